@@ -1,61 +1,73 @@
+import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { COMPILED_SOURCES } from './test/support/compiled-sources.ts'
+import { COMPILED_SOURCES } from './test/support/runtime/compiled-sources.ts'
 
 /**
- * The tests that look at their whole process: its open files, memory, timers and event loop. With them are two that run the tests of other files once
- * more, under other defaults: where modules are shared, those that had run before were left out.
+ * Tests that need their own process. They inspect its open files, memory, timers or event loop, or they
+ * import another test file to run it with different defaults.
  */
-const OF_A_PROCESS = [
+const ISOLATED = [
   'src/base/system-timers.test.ts',
   'src/broker/net/data-events.test.ts',
   'src/broker/net/encrypted.test.ts',
-  'src/broker/net/listener.test.ts',
-  'src/broker/net/sendfile.test.ts',
+  'src/broker/net/kafka-listener.test.ts',
+  'src/broker/net/file-region-sender.test.ts',
   'src/gateway/http/profile-routes.test.ts',
   'src/protocol/frame-splitter.test.ts',
-  'src/protocol/records-check.test.ts',
-  'src/storage/producers/taken-producers.test.ts',
-  'test/embedded/embedded.test.ts',
-  'test/fuzz/slice.test.ts',
-  'test/hostile/hostile.test.ts',
-  'test/scale/moments.test.ts',
+  'src/protocol/records-validation.test.ts',
+  'src/storage/producers/pending-producer-snapshot.test.ts',
+  'test/integration/embedded/embedded.test.ts',
+  'test/fuzz/smoke.test.ts',
+  'test/process/hostile/hostile.test.ts',
+  'test/scale/timers.test.ts',
 ]
 
-/** Some rounds of the long runs, in which real processes are killed by the real clock: `npm run test:slices`, which `.ci/run` calls. */
+/** Short runs of the harnesses that kill real processes: `npm run test:slices`. */
 const SLICES = [
-  'test/chaos/chaos.test.ts',
-  'test/crash/counters/counters.test.ts',
-  'test/crash/drained/drained.test.ts',
-  'test/crash/drill/drill.test.ts',
-  'test/crash/exactly-once/copies.test.ts',
-  'test/crash/limits/limits.test.ts',
-  'test/crash/rolling/rolling.test.ts',
-  'test/crash/system/system.test.ts',
+  'test/process/chaos/chaos.test.ts',
+  'test/process/crash/counters/counters.test.ts',
+  'test/process/crash/drain/drain.test.ts',
+  'test/process/crash/backup-restore/backup-restore.test.ts',
+  'test/process/crash/exactly-once/exactly-once.test.ts',
+  'test/process/crash/limits/limits.test.ts',
+  'test/process/crash/rolling/rolling.test.ts',
+  'test/process/crash/service/word-count.test.ts',
 ]
 
-/** The longest tests, by how their paths begin. */
+/** Path prefixes of the slowest tests. */
 const LONG = [
-  'test/crash/',
-  'test/faults/trials/',
+  'test/process/crash/',
+  'test/simulation/storage/trials/',
   'test/interop/',
-  'test/chaos/',
-  'test/sim/',
-  'test/wire/',
-  'test/authorization/',
-  'test/effects/',
-  'test/deliveries/',
+  'test/process/chaos/',
+  'test/simulation/cluster/',
+  'test/integration/wire/',
+  'test/integration/authorization/',
+  'test/simulation/effects/',
+  'test/simulation/webhooks/',
   'src/storage/compaction/compaction-faults.',
   'src/storage/recovery/fault-sweep.',
-  'src/extensions/scheduler/fire-times.',
-  'src/extensions/counters/decision-size.',
-  'src/consumer/consumer.',
-  'bin/commands/lost-brokers.',
-  'test/broker/healing.',
-  'test/embedded/',
+  'src/extensions/scheduler/state/fire-times.',
+  'src/extensions/counters/state/decision-size.',
+  'src/sdk/consumer/consumer.',
+  'src/cli/cluster/lost-brokers.',
+  'test/integration/broker/corruption-repair.',
+  'test/integration/embedded/',
 ]
 
-/** Begins the longest tests first, so that no core has to wait for one of them at the end. */
+/** The tests under src/ that start neither a whole broker nor another process, except the slowest. */
+const UNIT = readdirSync(new URL('src', import.meta.url), { recursive: true })
+  .map((name) => `src/${name}`)
+  .filter(
+    (path) => path.endsWith('.test.ts') && ![...ISOLATED, ...LONG].some((start) => path.startsWith(start)),
+  )
+  .filter(
+    (path) =>
+      !/support\/(brokers\/|runtime\/child)/.test(readFileSync(new URL(path, import.meta.url), 'utf8')),
+  )
+
+/** Starts the slowest tests first, so that no core is idle at the end of a run. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const isLong = ({ moduleId }: TestSpecification): boolean =>
@@ -68,28 +80,37 @@ class LongestFirst extends BaseSequencer {
 }
 
 export default defineConfig({
-  // Compiling all sources takes some seconds, which pays where all tests run.
-  plugins: process.argv.includes('--project') ? [COMPILED_SOURCES] : [],
+  // Precompiling all sources takes a few seconds, which is only worthwhile for a full run.
+  plugins:
+    process.argv.includes('--project') && !process.argv.includes('--coverage') ? [COMPILED_SOURCES] : [],
   test: {
     testTimeout: 60_000,
     hookTimeout: 60_000,
-    globalSetup: ['test/support/clean-root.ts'],
+    globalSetup: ['test/support/runtime/clean-root.ts'],
     pool: 'forks',
-    // More than two cores have: many tests wait for other programs.
+    // More workers than cores, because many tests wait for other processes.
     maxWorkers: 3,
     sequence: { sequencer: LongestFirst },
+    coverage: {
+      include: ['src/**/*.ts'],
+      exclude: ['**/generated/**'],
+      reporter: ['text-summary', 'html'],
+      reportsDirectory: 'dist/coverage',
+      reportOnFailure: true,
+    },
     projects: [
       {
         extends: true,
         test: {
           name: 'shared',
-          include: ['{src,scripts,bench,bin,test}/**/*.test.ts'],
-          exclude: [...OF_A_PROCESS, ...SLICES],
-          // Modules keep no state, so files can share them: loading all of them for each file took two fifths of the time.
+          include: ['{src,scripts,bench,test}/**/*.test.ts'],
+          exclude: [...UNIT, ...ISOLATED, ...SLICES],
+          // Modules are stateless, so test files can share them. Reloading them took 40 % of the time.
           isolate: false,
         },
       },
-      { extends: true, test: { name: 'alone', include: OF_A_PROCESS } },
+      { extends: true, test: { name: 'unit', include: UNIT, isolate: false } },
+      { extends: true, test: { name: 'alone', include: ISOLATED } },
       { extends: true, test: { name: 'slices', include: SLICES } },
     ],
   },

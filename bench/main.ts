@@ -3,12 +3,12 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { packageRoot } from '../test/support/package-root.ts'
+import { packageRoot } from '../test/support/runtime/package-root.ts'
 import { holdMemory } from './held-memory.ts'
+import { collectHostInfo } from './host-info.ts'
 import { kafkajsLoad } from './load/kafkajs.ts'
 import type { LoadGenerator } from './load/load-generator.ts'
 import { rdkafkaPerformance } from './load/rdkafka-performance.ts'
-import { machineFacts } from './machine-facts.ts'
 import { benchCache, kafka, prepareKafka } from './peers/kafka.ts'
 import { prepareRdkafkaPerformance } from './peers/librdkafka.ts'
 import { millrace } from './peers/millrace.ts'
@@ -19,7 +19,7 @@ import { benchmarkPage, chartFile, partsByHeading } from './report/page.ts'
 import type { SuiteResult } from './report/result.ts'
 import { ResultStore } from './report/result-store.ts'
 import { sectionCells, textTable } from './report/table.ts'
-import { countVerdicts } from './report/verdict.ts'
+import { countTargets } from './report/targets.ts'
 import { clusterSuite } from './suites/cluster.ts'
 import { codecsSuite } from './suites/codecs.ts'
 import { consumeSuite } from './suites/consume.ts'
@@ -38,10 +38,10 @@ import { recordsSuite } from './suites/records.ts'
 import { recoverySuite } from './suites/recovery.ts'
 import { schedulesSuite } from './suites/schedules.ts'
 import { securitySuite } from './suites/security.ts'
+import { servicesSuite } from './suites/services.ts'
 import { sizeSuite } from './suites/size.ts'
 import { smallRequestsSuite } from './suites/small-requests.ts'
 import type { Plan, Suite } from './suites/suite.ts'
-import { systemsSuite } from './suites/systems.ts'
 import { webhooksSuite } from './suites/webhooks.ts'
 
 const SUITES: readonly Suite[] = [
@@ -56,7 +56,7 @@ const SUITES: readonly Suite[] = [
   smallRequestsSuite,
   codecsSuite,
   recordsSuite,
-  systemsSuite,
+  servicesSuite,
   rateLimitsSuite,
   countersSuite,
   locksSuite,
@@ -105,7 +105,7 @@ async function main(args: readonly string[]): Promise<void> {
   if (!values.tables) await measure(store, chosenSuites(), scale, args)
   const results = await store.load(NAMES)
   if (values.tables) for (const result of results) printTables(result)
-  const { all, met, unknown } = countVerdicts(results)
+  const { all, met, unknown } = countTargets(results)
   console.log(`the stored results meet ${met} of ${all} internal targets; ${unknown} could not be measured`)
   if (values.page !== undefined) await writePage(values.page, results)
   if (values.write) await updateDocs(results)
@@ -128,12 +128,12 @@ async function updateDocs(results: readonly SuiteResult[]): Promise<void> {
 function chosenSuites(): Suite[] {
   return values.only.split(',').map((name) => {
     const suite = SUITES.find((candidate) => candidate.name === name)
-    if (suite === undefined) throw new Error(`there is no suite ${name}: ${NAMES.join(', ')}`)
+    if (suite === undefined) throw new Error(`unknown suite ${name}: expected one of ${NAMES.join(', ')}`)
     return suite
   })
 }
 
-/** Runs the suites one after the other. One that fails is said, and the others go on. */
+/** Runs the suites in sequence. A failed suite is reported and does not stop the others. */
 async function measure(
   store: ResultStore,
   suites: readonly Suite[],
@@ -154,7 +154,7 @@ async function measure(
   }
   const held = await holdMemory(Number(values['hold-memory']))
   try {
-    const facts = await machineFacts(load.name, directory)
+    const facts = await collectHostInfo(load.name, directory)
     for (const { name, title, run } of suites) {
       const startMs = performance.now()
       try {
@@ -187,14 +187,14 @@ async function measure(
 async function chooseLoad(): Promise<LoadGenerator> {
   const prepared = await prepareRdkafkaPerformance()
   if ('program' in prepared) return rdkafkaPerformance(prepared.program)
-  console.error(`load by kafkajs, which is slower than the brokers: ${prepared.missing}`)
+  console.error(`falling back to kafkajs, which cannot saturate the brokers: ${prepared.missing}`)
   return kafkajsLoad()
 }
 
 async function chooseKafka(): Promise<Contender | null> {
   const missing = await prepareKafka()
   if (missing === null) return kafka()
-  console.error(`without Kafka: ${missing}`)
+  console.error(`skipping Kafka: ${missing}`)
   return null
 }
 

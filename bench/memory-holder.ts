@@ -1,46 +1,49 @@
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 
-/** Half of a huge page: what is free between two pieces that are kept is no whole one. */
+/** Half a huge page, so that the gap between two retained chunks never contains a whole one. */
 const HOLE_BYTES = 1024 * 1024
-/** Bytes that are left alone: more than a machine keeps free in any case. */
+/** Memory left unallocated. This exceeds the reserve that the kernel keeps free. */
 const FREE_BYTES = 400 * 1024 * 1024
 
-/** The program that holds memory for held-memory.ts: at each line it hears it takes all there is, and keeps some of it. */
+/**
+ * Child process of held-memory.ts. For each line on stdin, it allocates all available memory and retains this
+ * much.
+ */
 const keptBytes = Number(process.argv[2])
 let kept: Buffer[] = []
 
 for await (const _ of createInterface({ input: process.stdin })) {
-  holdAnew()
-  collect()
+  reallocate()
+  collectGarbage()
   console.log('held')
 }
 
-/** Writes to each page of what is free, and keeps small pieces that lie between larger ones, which it lets go. */
-function holdAnew(): void {
+/** Touches all free pages, then frees them except for small, evenly spaced chunks. */
+function reallocate(): void {
   const freeBytes = availableBytes() - FREE_BYTES
   const leftBytes = kept.length === 0 ? freeBytes - keptBytes : freeBytes
   const pairs = Math.floor(leftBytes / HOLE_BYTES)
-  if (pairs <= 0) throw new Error(`there is no room for ${keptBytes} bytes and something beside them`)
-  const pieceBytes = Math.floor(keptBytes / pairs)
-  const holeBytes = kept.length === 0 ? HOLE_BYTES : HOLE_BYTES - pieceBytes
-  const pieces: Buffer[] = []
+  if (pairs <= 0) throw new Error(`not enough free memory to hold ${keptBytes} bytes`)
+  const chunkBytes = Math.floor(keptBytes / pairs)
+  const holeBytes = kept.length === 0 ? HOLE_BYTES : HOLE_BYTES - chunkBytes
+  const chunks: Buffer[] = []
   const holes: Buffer[] = []
   for (let pair = 0; pair < pairs; pair++) {
-    pieces.push(Buffer.allocUnsafeSlow(pieceBytes).fill(1))
+    chunks.push(Buffer.allocUnsafeSlow(chunkBytes).fill(1))
     holes.push(Buffer.allocUnsafeSlow(holeBytes).fill(1))
   }
-  kept = pieces
+  kept = chunks
   holes.length = 0
 }
 
-/** Gives the memory back that nobody has any more. One collection finds it, and the next one waits until it is given back. */
-function collect(): void {
+/** Collects twice: the first pass finds the garbage, and the second waits until it is freed. */
+function collectGarbage(): void {
   global.gc?.()
   global.gc?.()
 }
 
-/** Bytes of memory that can be had, the page cache's too. */
+/** Returns the available memory, including reclaimable page cache. */
 function availableBytes(): number {
   const found = /^MemAvailable:\s+(\d+) kB/m.exec(readFileSync('/proc/meminfo', 'utf8'))
   return Number(found?.[1] ?? 0) * 1024

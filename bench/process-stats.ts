@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
-/** Linux counts in hundredths of a second on every machine that runs Node. */
+/** Linux's USER_HZ, which is 100 on every platform that Node supports. */
 const TICKS_PER_SECOND = 100
 
 /** CPU time that a process and its threads have used, user and system, in seconds. */
@@ -10,7 +10,7 @@ export function cpuSeconds(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
 }
 
-/** Memory of a process that is resident, in bytes: what it shares with the page cache counts as well. */
+/** Returns the resident set size of a process, including pages shared with the page cache. */
 export function residentBytes(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8')
   const match = /^VmRSS:\s+(\d+) kB/m.exec(status)
@@ -18,8 +18,8 @@ export function residentBytes(pid: number): number {
 }
 
 /**
- * CPU time that the threads of a process which live now have used, in seconds, by the scheduler's own clock: exact
- * where hundredths are too coarse. NaN where the kernel does not tell.
+ * Returns the CPU seconds used by a process's live threads, or NaN if the kernel has no schedstat. More
+ * precise than `cpuSeconds`, which counts 10 ms ticks.
  */
 export function threadSeconds(pid: number): number {
   let nanoseconds = 0

@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 /**
- * Starts the command line with 16 threads for file work. The pool's size counts only if it is set before the first use
- * of the pool, and the loader of ES modules uses it before any of them runs: hence a CommonJS file.
+ * Launches the CLI with 16 libuv threads for file I/O. The pool size must be set before the pool is first
+ * used. This file is CommonJS because the ES module loader uses the pool before any module runs.
  */
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
-// As scripts/bundle.ts joined it.
+// The bundle that scripts/bundle.ts builds.
 const entry = '../bundle/millrace.js'
 import(entry)

@@ -1,8 +1,9 @@
 #!/usr/bin/env node
-import { endQuietlyOnClosedPipe, processIo } from './io.ts'
-import { run } from './program.ts'
+import { exitOnOutputError, processIo } from '../src/cli/common/io/io.ts'
+import { runCli } from '../src/cli/program.ts'
 
-endQuietlyOnClosedPipe()
-const exitCode = await run(process.argv.slice(2), processIo())
-// Input that is still open must not hold the process. That the output failed is told before.
+exitOnOutputError()
+const exitCode = await runCli(process.argv.slice(2), processIo())
+// Exit explicitly, because an open stdin would keep the process alive. Flush first, so that a write error is
+// reported.
 process.stdout.write('', () => setImmediate(() => process.exit(exitCode)))

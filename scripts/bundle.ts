@@ -2,23 +2,26 @@ import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
-import { joinedProgram } from './joined-program.ts'
+import { bundleProgram } from './bundle-program.ts'
 
 /**
- * Joins the compiled modules of the command line and of the library into a few files. Node resolves, reads and links each
- * module by itself, a few hundred of them at every start: joined, a broker answers about 100 ms earlier
- * (docs/internals/adr/0007-one-file-to-start.md). The code stays readable, with its names and lines, and packages stay where they are.
- * Beside them goes what declares the library's types, and no more: this is what the package holds.
+ * Builds the contents of the npm package: bundles of the CLI and the library, and the public type
+ * declarations.
+ *
+ * Bundling saves Node from loading hundreds of modules, which speeds up startup by about 100 ms
+ * (docs/internals/adr/0007-bundle-for-fast-startup.md). The code is not minified, and dependencies stay
+ * external.
  *
  *     node dist/scripts/bundle.js
  */
 const dist = join(dirname(fileURLToPath(import.meta.url)), '..')
 
-const outputFiles = await joinedProgram(dist)
-// A page loads it as it is: one file, without packages, and with the licence of the one that it holds.
+const outputFiles = await bundleProgram(dist)
+// Browsers load the HTTP client directly, so it is one self-contained file that includes openapi-fetch and
+// its licence.
 const license = await readFile(join(dist, '../node_modules/openapi-fetch/LICENSE'), 'utf8')
 const client = await build({
-  entryPoints: { client: join(dist, 'src/http-client/client.js') },
+  entryPoints: { client: join(dist, 'src/sdk/http/client.js') },
   outdir: join(dist, 'bundle'),
   bundle: true,
   write: false,
@@ -29,9 +32,10 @@ const client = await build({
   logLevel: 'warning',
 })
 const bundle = new Map(
-  [...outputFiles, ...client.outputFiles].map(({ path, text }) => [path, oneByteText(text)]),
+  [...outputFiles, ...client.outputFiles].map(({ path, text }) => [path, restrictToLatin1(text)]),
 )
-// Swagger UI for /docs. Copying these files (2 MB) spares users the whole package (13 MB) and its telemetry dependency.
+// Swagger UI for /docs. Copying these files (2 MB) spares users the whole package (13 MB) and its telemetry
+// dependency.
 const SWAGGER_UI = [
   'swagger-ui-bundle.js',
   'swagger-ui-bundle.js.LICENSE.txt',
@@ -46,40 +50,40 @@ for (const name of SWAGGER_UI) {
 await replaceFolder(join(dist, 'bundle'), bundle)
 await replaceFolder(
   join(dist, 'types'),
-  await declarationsFrom('index.d.ts', 'consumer/consumer.d.ts', 'http-client/client.d.ts'),
+  await collectDeclarations('index.d.ts', 'sdk/consumer/consumer.d.ts', 'sdk/http/client.d.ts'),
 )
 
 /**
- * The text without characters beyond Latin-1, which esbuild leaves in comments alone: for one of them V8 keeps all of a file in two bytes for each
- * character.
+ * Replaces characters outside Latin-1, which esbuild leaves only in comments. A single one makes V8 store the
+ * whole file with two bytes per character.
  */
-function oneByteText(text: string): Buffer {
+function restrictToLatin1(text: string): Buffer {
   return Buffer.from(text.replaceAll(/[^\0-\xff]/g, '-'))
 }
 
-/** The declarations that these need, themselves among them, where they are to be. */
-async function declarationsFrom(...entries: readonly string[]): Promise<Map<string, Buffer>> {
+/** Returns the entry declaration files and their transitive imports, keyed by output path. */
+async function collectDeclarations(...entries: readonly string[]): Promise<Map<string, Buffer>> {
   const found = new Map<string, Buffer>()
-  const open = entries.map((entry) => join(dist, 'types', entry))
-  for (let path = open.pop(); path !== undefined; path = open.pop()) {
+  const pending = entries.map((entry) => join(dist, 'types', entry))
+  for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
     if (found.has(path)) continue
     const contents = await readFile(path.replace(join(dist, 'types'), join(dist, 'src')))
     found.set(path, contents)
     for (const [, specifier] of contents.toString().matchAll(/\b(?:from |import\()['"](\.[^'"]+)\.ts['"]/g))
-      open.push(join(dirname(path), `${specifier}.d.ts`))
+      pending.push(join(dirname(path), `${specifier}.d.ts`))
   }
   return found
 }
 
-/** Makes these the files of a folder. What is the same is left alone. */
+/** Replaces the contents of a folder with `files`, without rewriting unchanged files. */
 async function replaceFolder(folder: string, files: ReadonlyMap<string, Buffer>): Promise<void> {
   for (const [path, contents] of files) {
-    const present = await readFile(path).catch(() => null)
-    if (present?.equals(contents)) continue
+    const existing = await readFile(path).catch(() => null)
+    if (existing?.equals(contents)) continue
     await mkdir(dirname(path), { recursive: true })
     await writeFile(path, contents)
   }
-  // Last, and only what is of an earlier build: a process that runs meanwhile still finds what it has yet to load.
+  // Delete stale files last, so that a running process can still load its modules during the build.
   for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {
     const path = join(entry.parentPath, entry.name)
     if (entry.isFile() && !files.has(path)) await rm(path)

@@ -2,59 +2,59 @@ import { watch } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Child, outcomeOf, startChild } from '../test/support/child.ts'
-import { builtFile, packageRoot } from '../test/support/package-root.ts'
-import { sleep } from '../test/support/turns.ts'
+import { type Child, runUnchecked, startChild } from '../test/support/runtime/child.ts'
+import { builtFile, packageRoot } from '../test/support/runtime/package-root.ts'
+import { sleep } from '../test/support/runtime/wait.ts'
 
 /**
- * Runs the broker of this clone with its debug log, on a directory that goes with it, and starts it anew on the same data
- * when its source has changed and compiles. Options are those of `millrace start`.
+ * Runs a development broker with debug logging and a temporary data directory. Rebuilds and restarts it on
+ * the same data when the source changes. Accepts the options of `millrace start`.
  *
  *     npm run dev -- --listen 127.0.0.1:9093 --http 127.0.0.1:9644
  */
 const START_MS = 60_000
 const BUILD_MS = 300_000
 /** An editor, or git, may write more than one file at once. */
-const WRITING_MS = 100
+const DEBOUNCE_MS = 100
 
 const data = await mkdtemp(join(tmpdir(), 'millrace-dev-'))
 let running: Promise<Child | null> = Promise.resolve(null)
-let isEnding = false
+let isShuttingDown = false
 let changeCount = 0
-let changed = (): void => {}
+let onChange = (): void => {}
 
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => void end())
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => void shutDown())
 for (const folder of ['src', 'bin']) {
   watch(join(packageRoot, folder), { recursive: true }, (_event, name) => {
     if (name === null || !name.endsWith('.ts') || name.endsWith('.test.ts')) return
     changeCount++
-    changed()
+    onChange()
   })
 }
 
-while (!isEnding) {
+while (!isShuttingDown) {
   let builtCount = changeCount
   running = start()
   await running
   do {
-    await changeAfter(builtCount)
+    await waitForChange(builtCount)
     builtCount = changeCount
-  } while (!(await isBuilt()))
+  } while (!(await tryBuild()))
   await stop()
 }
 
 async function start(): Promise<Child | null> {
   const command = [builtFile('bin/millrace.cjs'), 'start', '--data', data, '--log-level', 'debug', '--json']
   const ready = { pattern: /^\{.*"port":.*\}$/m, withinMs: START_MS }
-  const next = 'it restarts when a source file changes; press Ctrl-C to stop'
+  const hint = 'it restarts when a source file changes; press Ctrl-C to stop'
   try {
     const args = [...command, ...process.argv.slice(2)]
-    const { child, said } = await startChild(process.execPath, args, ready, { isShown: true })
-    const { host, port } = JSON.parse(said[0]) as { host: string; port: number }
-    console.log(`broker on ${host}:${port}, data in ${data}; ${next}`)
+    const { child, match } = await startChild(process.execPath, args, ready, { isInteractive: true })
+    const { host, port } = JSON.parse(match[0]) as { host: string; port: number }
+    console.log(`broker on ${host}:${port}, data in ${data}; ${hint}`)
     return child
   } catch {
-    console.log(`the broker failed to start; ${next}`)
+    console.log(`the broker failed to start; ${hint}`)
     return null
   }
 }
@@ -64,17 +64,17 @@ async function stop(): Promise<void> {
   await broker?.kill('SIGTERM')
 }
 
-/** Resolves when more than `count` files have changed, and none does just now. */
-async function changeAfter(count: number): Promise<void> {
+/** Resolves once there are more than `count` changes and the debounce period has passed. */
+async function waitForChange(count: number): Promise<void> {
   while (changeCount === count)
     await new Promise<void>((resolve) => {
-      changed = resolve
+      onChange = resolve
     })
-  for (let seen = -1; seen !== changeCount; await sleep(WRITING_MS)) seen = changeCount
+  for (let seen = -1; seen !== changeCount; await sleep(DEBOUNCE_MS)) seen = changeCount
 }
 
-async function isBuilt(): Promise<boolean> {
-  const { code, stdout, stderr } = await outcomeOf('npm', ['run', '-s', 'build'], {
+async function tryBuild(): Promise<boolean> {
+  const { code, stdout, stderr } = await runUnchecked('npm', ['run', '-s', 'build'], {
     directory: packageRoot,
     timeoutMs: BUILD_MS,
   })
@@ -83,9 +83,9 @@ async function isBuilt(): Promise<boolean> {
   return code === 0
 }
 
-/** Once more is at once: the broker takes a second signal for that. */
-async function end(): Promise<void> {
-  isEnding = true
+/** A second call sends a second signal, which makes the broker exit immediately. */
+async function shutDown(): Promise<void> {
+  isShuttingDown = true
   await stop()
   await rm(data, { recursive: true, force: true })
   process.exit(0)

@@ -1,10 +1,13 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import type { Command } from 'commander'
-import { processIo } from '../bin/io.ts'
-import { buildProgram } from '../bin/program.ts'
-import { Wiring } from '../bin/wiring.ts'
+import { CommandRunner } from '../src/cli/common/command-runner.ts'
+import { processIo } from '../src/cli/common/io/io.ts'
+import { buildProgram } from '../src/cli/program.ts'
 
-/** Generates docs/reference/cli.md from the command definitions. With `--check`, fails if the file is out of date. */
+/**
+ * Generates docs/reference/cli.md from the command definitions. With `--check`, fails if the file is out of
+ * date.
+ */
 
 const PATH = 'docs/reference/cli.md'
 /** Defined on many commands, so it is documented once, with the global options. */
@@ -162,7 +165,7 @@ function contents(commands: readonly Command[]): string {
 }
 
 function generate(): string {
-  const program = buildProgram(new Wiring({ ...processIo(), columns: null, colourOut: false }))
+  const program = buildProgram(new CommandRunner({ ...processIo(), columns: null, stdoutColour: false }))
   const commands = program.commands.filter((command) => command.name() !== 'help')
   const http = leavesOf(program)
     .flatMap(({ options }) => options)

@@ -3,17 +3,18 @@ import { dirname, join } from 'node:path'
 import { SchemaTypes } from './client/schema-types.ts'
 
 /**
- * Writes the types of the HTTP client from docs/reference/openapi.json, in the form that openapi-fetch reads. `--check` writes nothing and fails on
- * a difference. (openapi-typescript, which makes the same, has no compiler to work with in TypeScript 7.)
+ * Generates the HTTP client's openapi-fetch types from docs/reference/openapi.json. `--check` fails if they
+ * are out of date. Replaces openapi-typescript, which needs a compiler API that TypeScript 7 does not
+ * provide.
  */
 
-const PATH = join('src', 'http-client', 'generated', 'paths.ts')
+const PATH = join('src', 'sdk', 'http', 'generated', 'paths.ts')
 const METHODS = ['get', 'put', 'post', 'delete'] as const
-const PLACES = ['query', 'header', 'path'] as const
+const LOCATIONS = ['query', 'header', 'path'] as const
 
 interface Parameter {
   readonly name: string
-  readonly in: (typeof PLACES)[number]
+  readonly in: (typeof LOCATIONS)[number]
   readonly required?: boolean
   readonly description?: string
   readonly schema: object
@@ -27,7 +28,7 @@ interface Operation {
     Record<string, { readonly content?: Content; readonly headers?: Readonly<Record<string, unknown>> }>
   >
 }
-interface Description {
+interface OpenApiDocument {
   readonly paths: Readonly<Record<string, { readonly [Method in (typeof METHODS)[number]]?: Operation }>>
   readonly components: { readonly schemas: Readonly<Record<string, object>> }
 }
@@ -42,19 +43,19 @@ function contentType(content: Content): string {
 }
 
 function parametersType(parameters: readonly Parameter[]): string {
-  const groups = PLACES.map((place) => {
-    const own = parameters.filter((one) => one.in === place)
-    if (own.length === 0) return `${place}?: never`
-    const members = own.map(({ name, required, description, schema }) =>
+  const groups = LOCATIONS.map((location) => {
+    const matching = parameters.filter((one) => one.in === location)
+    if (matching.length === 0) return `${location}?: never`
+    const members = matching.map(({ name, required, description, schema }) =>
       types.member(name, { description, ...schema }, required === true),
     )
-    return `${place}${own.some(({ required }) => required) ? '' : '?'}: {\n${members.join('\n')}\n}`
+    return `${location}${matching.some(({ required }) => required) ? '' : '?'}: {\n${members.join('\n')}\n}`
   })
   return `{ ${groups.join('; ')}; cookie?: never }`
 }
 
 function operationType({ summary, parameters, requestBody, responses }: Operation, method: string): string {
-  const answers = Object.entries(responses).map(([status, { content, headers = {} }]) => {
+  const responseTypes = Object.entries(responses).map(([status, { content, headers = {} }]) => {
     const named = Object.keys(headers).map((name) => `${JSON.stringify(name)}?: string; `)
     const body = content === undefined ? 'content?: never' : `content: ${contentType(content)}`
     return `${status}: { headers: { ${named.join('')}[name: string]: unknown }; ${body} }`
@@ -67,12 +68,12 @@ function operationType({ summary, parameters, requestBody, responses }: Operatio
 parameters: ${parametersType(parameters)}
 ${body}
 responses: {
-${answers.join('\n')}
+${responseTypes.join('\n')}
 }
 }`
 }
 
-function source({ paths, components }: Description): string {
+function source({ paths, components }: OpenApiDocument): string {
   const schemas = Object.entries(components.schemas).map(
     ([name, schema]) =>
       `${types.comment((schema as { description?: string }).description)}export type ${name} = ${types.of(schema)}\n`,
@@ -94,26 +95,26 @@ ${items.join('\n')}
 `
 }
 
-/** The source with each line as deep as the braces around it. */
+/** Indents each line by its brace depth. */
 function indented(text: string): string {
   let depth = 0
   const lines = text.split('\n').map((line) => {
     if (line.startsWith('}')) depth--
-    const shown = line === '' ? '' : '  '.repeat(depth) + line
+    const indentedLine = line === '' ? '' : '  '.repeat(depth) + line
     if (line.endsWith('{')) depth++
-    return shown
+    return indentedLine
   })
   return lines.join('\n')
 }
 
 const text = indented(
-  source(JSON.parse(readFileSync(join('docs', 'reference/openapi.json'), 'utf8')) as Description),
+  source(JSON.parse(readFileSync(join('docs', 'reference/openapi.json'), 'utf8')) as OpenApiDocument),
 )
-const present = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
-if (present !== text && process.argv.includes('--check')) {
+const existing = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
+if (existing !== text && process.argv.includes('--check')) {
   console.error(`${PATH} is out of date. Run \`npm run generate\`.`)
   process.exitCode = 1
-} else if (present !== text) {
+} else if (existing !== text) {
   mkdirSync(dirname(PATH), { recursive: true })
   writeFileSync(PATH, text)
 }

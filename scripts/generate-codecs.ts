@@ -3,52 +3,55 @@ import { join } from 'node:path'
 import { FAMILIES } from '../src/protocol/messages/families.ts'
 import type { Message } from '../src/protocol/schema.ts'
 import { readerSource } from './codecs/reader-source.ts'
-import type { Context, Shape } from './codecs/shape.ts'
+import type { Context, Struct } from './codecs/struct.ts'
 import {
-  collectShapes,
+  collectStructs,
+  defaultValueOf,
   hasRecords,
   indent,
   intersect,
   messageName,
   parseRange,
-  shapeOf,
+  structOf,
   typeName,
-  zeroOf,
-} from './codecs/shape.ts'
+} from './codecs/struct.ts'
 import { differs, writerSource } from './codecs/writer-source.ts'
 
 /**
- * Writes src/protocol/generated from src/protocol/messages: one file a family, with the types, defaults, readers and
- * writers of its messages, and apis.ts with the table of the APIs. `--check` writes nothing and fails on a difference.
+ * Generates src/protocol/generated from src/protocol/messages. Each message family gets a file of types,
+ * defaults, readers and writers, and apis.ts gets the API table. `--check` fails if the output is out of
+ * date.
  */
 
-function typeLine(shape: Shape, message: Message): string {
-  const generic = hasRecords(shape.fields)
+function typeLine(struct: Struct, message: Message): string {
+  const generic = hasRecords(struct.fields)
   const fallback = message.kind === 'request' ? 'Buffer' : 'RecordsSource'
   const parameter = generic ? `<Records extends RecordsSource = ${fallback}>` : ''
-  const parent = shape.type.replace('PARAMETER', generic ? '<Records>' : '')
-  if (shape.type !== '') return `export type ${shape.name}${parameter} = ${parent}`
-  return `export interface ${shape.name}${parameter} extends Infer<typeof schema.${shape.name}${generic ? ', Records' : ''}> {}`
+  const parent = struct.type.replace('PARAMETER', generic ? '<Records>' : '')
+  if (struct.type !== '') return `export type ${struct.name}${parameter} = ${parent}`
+  return `export interface ${struct.name}${parameter} extends Infer<typeof schema.${struct.name}${generic ? ', Records' : ''}> {}`
 }
 
-function defaults(context: Context, shape: Shape): string[] {
-  const lines = Object.entries(shape.fields).map(([name, field]) => `  ${name}: ${zeroOf(context, field)},`)
+function defaults(context: Context, struct: Struct): string[] {
+  const lines = Object.entries(struct.fields).map(
+    ([name, field]) => `  ${name}: ${defaultValueOf(context, field)},`,
+  )
   return [
-    `export function default${shape.name}(): ${typeName(shape, 'Buffer')} {`,
+    `export function default${struct.name}(): ${typeName(struct, 'Buffer')} {`,
     ...indent(['return {', ...lines, '}']),
     '}',
     '',
   ]
 }
 
-function defaultTest(context: Context, shape: Shape): string[] {
-  const tests = Object.entries(shape.fields).map(([name, field]) => {
+function defaultTest(context: Context, struct: Struct): string[] {
+  const tests = Object.entries(struct.fields).map(([name, field]) => {
     const different = differs(context, name, field)
     if (/^value\.\w+ !== [^|]+$/.test(different)) return different.replace('!==', '===')
     return different.startsWith('!') && !different.includes('||') ? different.slice(1) : `!(${different})`
   })
   return [
-    `function isDefault${shape.name}(value: ${shape.name}): boolean {`,
+    `function isDefault${struct.name}(value: ${struct.name}): boolean {`,
     `  return ${tests.join(' && ')}`,
     '}',
     '',
@@ -61,22 +64,22 @@ function messageCodecs(message: Message): string[] {
     message,
     range,
     flexible: message.flexible === 'none' ? null : intersect(parseRange(message.flexible), range),
-    shapes: new Map(),
+    structs: new Map(),
     needDefaultTest: new Set(),
   }
   const name = messageName(message)
-  collectShapes(context, { name, type: '', fields: message.fields, range })
-  const shapes = [...context.shapes.values()]
-  const code = shapes.flatMap((shape, index) => [
-    ...defaults(context, shape),
-    ...readerSource(context, shape, index === 0),
-    ...writerSource(context, shape, index === 0),
+  collectStructs(context, { name, type: '', fields: message.fields, range })
+  const structs = [...context.structs.values()]
+  const code = structs.flatMap((struct, index) => [
+    ...defaults(context, struct),
+    ...readerSource(context, struct, index === 0),
+    ...writerSource(context, struct, index === 0),
   ])
-  for (const fields of context.needDefaultTest) code.push(...defaultTest(context, shapeOf(context, fields)))
+  for (const fields of context.needDefaultTest) code.push(...defaultTest(context, structOf(context, fields)))
   const title = `// ── ${name} ${message.key === undefined ? '' : `(${message.key}) `}${message.versions} ──`
   const constants =
     message.kind === 'record-key' ? [`export const ${constantName(name)}_TYPE = ${message.key}`, ''] : []
-  return [title, '', ...constants, ...shapes.map((shape) => typeLine(shape, message)), '', ...code]
+  return [title, '', ...constants, ...structs.map((struct) => typeLine(struct, message)), '', ...code]
 }
 
 function constantName(name: string): string {
@@ -167,17 +170,15 @@ function generate(): Map<string, string> {
 function main(): void {
   const folder = join('src', 'protocol', 'generated')
   const files = generate()
-  const present = existsSync(folder) ? readdirSync(folder) : []
-  const stale = present.filter((name) => !files.has(name))
+  const existing = existsSync(folder) ? readdirSync(folder) : []
+  const stale = existing.filter((name) => !files.has(name))
   const changed = [...files].filter(([name, text]) => {
-    return !present.includes(name) || readFileSync(join(folder, name), 'utf8') !== text
+    return !existing.includes(name) || readFileSync(join(folder, name), 'utf8') !== text
   })
   const differences = [...stale, ...changed.map(([name]) => name)]
   if (process.argv.includes('--check')) {
     if (differences.length === 0) return
-    console.error(
-      `${folder} is not what the messages say: ${differences.join(', ')}. Run \`npm run generate\`.`,
-    )
+    console.error(`${folder} is out of date: ${differences.join(', ')}. Run \`npm run generate\`.`)
     process.exitCode = 1
     return
   }

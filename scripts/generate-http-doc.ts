@@ -1,8 +1,11 @@
 import { readFileSync } from 'node:fs'
-import type { ProblemKind } from '../src/base/http-problem.ts'
+import type { ProblemKind } from '../src/extensions/api/http-problem.ts'
 import { table, writePage } from './generated-page.ts'
 
-/** Generates docs/reference/http.md from docs/reference/openapi.json. `--check` fails if the page is out of date. */
+/**
+ * Generates docs/reference/http.md from docs/reference/openapi.json. `--check` fails if the page is out of
+ * date.
+ */
 
 interface Operation {
   readonly tags: readonly string[]

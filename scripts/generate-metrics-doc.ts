@@ -1,12 +1,17 @@
-import { SYSTEMS } from '../src/extensions/systems.ts'
-import { MemoryBroker } from '../test/support/memory-broker.ts'
+import { BUILT_IN_SERVICES } from '../src/extensions/services.ts'
+import { MemoryBroker } from '../test/support/brokers/memory-broker.ts'
 import { table, writePage } from './generated-page.ts'
 
-/** Generates docs/reference/metrics.md from the metrics of a broker. `--check` fails if the page is out of date. */
+/**
+ * Generates docs/reference/metrics.md from the metrics of a broker. `--check` fails if the page is out of
+ * date.
+ */
 
 interface Section {
   readonly title: string
-  /** Matches metric names without the `millrace_` prefix. A metric belongs to the first section that matches. */
+  /**
+   * Matches metric names without the `millrace_` prefix. A metric belongs to the first section that matches.
+   */
   readonly names: RegExp
   readonly intro?: string
 }
@@ -41,7 +46,7 @@ const SECTIONS: readonly Section[] = [
   { title: 'Other', names: /^/ },
 ]
 
-const broker = await MemoryBroker.hosting(...SYSTEMS)
+const broker = await MemoryBroker.withServices(...BUILT_IN_SERVICES)
 const { families } = broker.broker.metrics!
 await broker.stop()
 

@@ -1,13 +1,16 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { SYSTEMS } from '../src/extensions/systems.ts'
-import { MemoryBroker } from '../test/support/memory-broker.ts'
+import { BUILT_IN_SERVICES } from '../src/extensions/services.ts'
+import { MemoryBroker } from '../test/support/brokers/memory-broker.ts'
 
-/** Writes docs/reference/openapi.json as a broker serves it. `--check` writes nothing and fails on a difference. */
+/**
+ * Writes docs/reference/openapi.json as a broker serves it. `--check` writes nothing and fails on a
+ * difference.
+ */
 
 const PATH = join('docs', 'reference/openapi.json')
 
-const broker = await MemoryBroker.hosting(...SYSTEMS)
+const broker = await MemoryBroker.withServices(...BUILT_IN_SERVICES)
 const document: unknown = await (await fetch(`${broker.httpUrl}/openapi.json`)).json()
 await broker.stop()
 const text = `${JSON.stringify(document, null, 2)}\n`

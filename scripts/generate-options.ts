@@ -1,15 +1,15 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { type OptionDefinition, type OptionTable, treatment } from '../src/base/options.ts'
+import { type OptionDefinition, type OptionTable, optionSupport } from '../src/base/options.ts'
 import { brokerOptions } from '../src/broker/options/broker-option-table.ts'
 import { clientMetricsOptions } from '../src/broker/options/client-metrics-options.ts'
-import { brokerSynonymNames, isTopicOption } from '../src/broker/options/explained-option.ts'
 import { groupOptions } from '../src/broker/options/group-options.ts'
+import { brokerSynonymNames, isTopicOption } from '../src/broker/options/resolved-option.ts'
 import { topicOptions } from '../src/broker/options/topic-options.ts'
 
 /**
- * Writes docs/reference/configuration.md from the declarations of src/broker/options. `--check` writes nothing and fails on a
- * difference.
+ * Writes docs/reference/configuration.md from the declarations of src/broker/options. `--check` writes
+ * nothing and fails on a difference.
  */
 
 const PATH = join('docs', 'reference/configuration.md')
@@ -30,24 +30,24 @@ const SECTIONS: readonly (readonly [title: string, intro: string, table: OptionT
   ['Client metrics configs', 'These apply to a client metrics subscription (KIP-714).', clientMetricsOptions],
 ]
 
-function shown(text: string | null): string {
+function formatValue(text: string | null): string {
   if (text === null) return 'none'
   return text === '' ? 'empty' : `\`${text}\``
 }
 
-function allowed(definition: OptionDefinition): string {
+function formatType(definition: OptionDefinition): string {
   const { type, min, max, oneOf } = definition
-  if (oneOf !== undefined) return `${type}: ${oneOf.map(shown).join(', ')}`
+  if (oneOf !== undefined) return `${type}: ${oneOf.map(formatValue).join(', ')}`
   if (min !== undefined && max !== undefined) return `${type}, ${min} to ${max}`
   if (min !== undefined) return `${type}, at least ${min}`
   if (max !== undefined) return `${type}, at most ${max}`
   return type
 }
 
-function description({ doc, differs, own }: OptionDefinition): string {
+function description({ doc, kafkaDifference, isMillraceOnly }: OptionDefinition): string {
   const notes = [
-    own === true ? '*Not a Kafka broker config.*' : '',
-    differs ? `*Differs from Kafka: ${differs}.*` : '',
+    isMillraceOnly === true ? '*Not a Kafka broker config.*' : '',
+    kafkaDifference ? `*Differs from Kafka: ${kafkaDifference}.*` : '',
   ]
   return [doc, ...notes].filter((part) => part !== '').join(' ')
 }
@@ -68,11 +68,17 @@ function sortedEntries(table: OptionTable): [string, OptionDefinition][] {
 function effectiveConfigs(table: OptionTable): string[] {
   const isTopic = table === topicOptions
   const rows = sortedEntries(table)
-    .filter(([, definition]) => treatment(definition) === 'honoured')
+    .filter(([, definition]) => optionSupport(definition) === 'honoured')
     .map(([name, definition]) => {
-      const synonyms = isTopicOption(name) ? brokerSynonymNames(name).map(shown).join(', ') : ''
+      const synonyms = isTopicOption(name) ? brokerSynonymNames(name).map(formatValue).join(', ') : ''
       const fourth = isTopic ? synonyms : definition.dynamic === true ? 'yes' : ''
-      return [shown(name), allowed(definition), shown(definition.default), fourth, description(definition)]
+      return [
+        formatValue(name),
+        formatType(definition),
+        formatValue(definition.default),
+        fourth,
+        description(definition),
+      ]
     })
   const columns = ['Name', 'Type', 'Default', isTopic ? 'Broker config' : 'Dynamic', 'Description']
   return rows.length === 0 ? [] : markdownTable(columns, rows)
@@ -81,11 +87,12 @@ function effectiveConfigs(table: OptionTable): string[] {
 /** The configs that are accepted only for compatibility, grouped by the reason that they have no effect. */
 function ignoredConfigs(title: string, table: OptionTable): string[] {
   const namesByReason = new Map<string, string[]>()
-  for (const [name, { accepted }] of sortedEntries(table))
-    if (accepted !== undefined) namesByReason.set(accepted, [...(namesByReason.get(accepted) ?? []), name])
+  for (const [name, { ignoredReason }] of sortedEntries(table))
+    if (ignoredReason !== undefined)
+      namesByReason.set(ignoredReason, [...(namesByReason.get(ignoredReason) ?? []), name])
   const rows = [...namesByReason].map(([reason, names]) => [
     `${reason[0]!.toUpperCase()}${reason.slice(1)}.`,
-    names.map(shown).join(', '),
+    names.map(formatValue).join(', '),
   ])
   return [`### ${title} that have no effect`, '', ...markdownTable(['Reason', 'Configs'], rows)]
 }
@@ -113,8 +120,8 @@ function generate(): string {
 
 function main(): void {
   const text = generate()
-  const present = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
-  if (present === text) return
+  const existing = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
+  if (existing === text) return
   if (process.argv.includes('--check')) {
     console.error(`${PATH} is out of date. Run \`npm run generate\`.`)
     process.exitCode = 1

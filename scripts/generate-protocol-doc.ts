@@ -3,20 +3,20 @@ import { join } from 'node:path'
 import { assert } from '../src/base/assert.ts'
 import { systemEnvironment } from '../src/base/environment.ts'
 import { silentLogger } from '../src/base/logger.ts'
-import { Broker } from '../src/broker/assembly/broker.ts'
 import { BrokerOptions } from '../src/broker/options/broker-options.ts'
+import { Broker } from '../src/broker/startup/broker.ts'
 import { type AdvertisedApi, API_NAMES, API_TABLE, type ApiName } from '../src/protocol/api.ts'
 import { MemoryFileSystem } from '../src/storage/files/memory-file-system.ts'
 
 /**
- * Writes docs/reference/protocol.md: the APIs and versions as a broker on a disk in memory advertises them, and the notes below.
- * `--check` writes nothing and fails on a difference. An API that is neither served nor explained is an error.
+ * Generates docs/reference/protocol.md from the APIs that an in-memory broker advertises and the notes below.
+ * `--check` fails if the page is out of date. Every API must be either advertised or listed in `REASONS`.
  */
 
 const PATH = join('docs', 'reference/protocol.md')
 
 const TOKENS = 'Returns DELEGATION_TOKEN_AUTH_DISABLED unless `delegation.token.secret.key` is set.'
-const RULES =
+const ACLS =
   'Returns SECURITY_DISABLED if no authorizer is configured. An unknown enum value returns INVALID_REQUEST; Kafka closes the connection or returns UNKNOWN_SERVER_ERROR.'
 const LOGIN =
   'Required before other requests on SASL listeners. Returns ILLEGAL_SASL_STATE on other listeners.'
@@ -25,7 +25,7 @@ const NO_SHARE =
   'Share groups are not supported. Returns UNSUPPORTED_VERSION, like Kafka with share.version=0.'
 const FIXED_VOTERS = 'Millrace manages the voters itself. Returns UNSUPPORTED_VERSION.'
 
-/** The notes on APIs that are served: mostly where they differ from Kafka. */
+/** Notes on advertised APIs, mostly differences from Kafka. */
 const NOTES: { readonly [Name in ApiName]?: string } = {
   Produce:
     'Versions 0 to 2 are advertised only so that old clients enable compression; version 3 is the lowest accepted. An out-of-order batch gets a retriable error for 10 s after a leader election, and for 1 s after another batch got one, because the missing batch may be in flight. Kafka returns OUT_OF_ORDER_SEQUENCE_NUMBER immediately.',
@@ -50,9 +50,9 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     'Upgrades features to levels that all brokers support. Downgrades are not supported. `metadata.version` is fixed at level 25 (4.0-IV3).',
   SaslHandshake: LOGIN,
   SaslAuthenticate: `${LOGIN} Any other request during authentication gets the same error, if its response has an error field, and the connection is closed.`,
-  DescribeAcls: RULES,
-  CreateAcls: RULES,
-  DeleteAcls: `${RULES} One request deletes at most 10,000 ACLs. A filter that would exceed this limit deletes nothing.`,
+  DescribeAcls: ACLS,
+  CreateAcls: ACLS,
+  DeleteAcls: `${ACLS} One request deletes at most 10,000 ACLs. A filter that would exceed this limit deletes nothing.`,
   CreateDelegationToken: `${TOKENS} An owner that is not a User principal returns INVALID_PRINCIPAL_TYPE; Kafka checks only renewers.`,
   RenewDelegationToken: TOKENS,
   ExpireDelegationToken: TOKENS,
@@ -88,7 +88,7 @@ const TELEMETRY =
   'Client metrics are not collected. Kafka also omits this API when it has no metrics receiver.'
 const SHARE_STATE = 'Used between Kafka brokers for share group state.'
 
-/** Why an API is not served. Told for whatever is not advertised. */
+/** The reason for each API that is not advertised. */
 const REASONS: { readonly [Name in ApiName]?: string } = {
   GetTelemetrySubscriptions: TELEMETRY,
   PushTelemetry: TELEMETRY,
@@ -157,8 +157,8 @@ function generate(apis: readonly AdvertisedApi[]): string {
 
 async function main(): Promise<void> {
   const text = generate(await advertisedApis())
-  const present = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
-  if (present === text) return
+  const existing = existsSync(PATH) ? readFileSync(PATH, 'utf8') : ''
+  if (existing === text) return
   if (process.argv.includes('--check')) {
     console.error(`${PATH} is out of date. Run \`npm run generate\`.`)
     process.exitCode = 1

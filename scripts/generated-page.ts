@@ -8,7 +8,9 @@ export function table(headings: readonly string[], rows: readonly (readonly stri
     .join('\n')
 }
 
-/** Writes a page from its paragraphs. With `--check`, writes nothing and fails if the page on disk differs. */
+/**
+ * Writes a page from its paragraphs. With `--check`, writes nothing and fails if the page on disk differs.
+ */
 export function writePage(path: string, paragraphs: readonly string[]): void {
   const text = `${paragraphs.join('\n\n')}\n`
   if (existsSync(path) && readFileSync(path, 'utf8') === text) return

@@ -1,21 +1,22 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { startBroker } from '../test/support/broker-process.ts'
-import { type RunOptions, run } from '../test/support/child.ts'
-import { packageRoot } from '../test/support/package-root.ts'
+import { startBroker } from '../test/support/brokers/broker-process.ts'
+import { type RunOptions, run } from '../test/support/runtime/child.ts'
+import { packageRoot } from '../test/support/runtime/package-root.ts'
 
 /**
- * Packs the project, installs the tarball into an empty folder under each version of Node, and uses it there as a user
- * would, without a dependency that is for another Node: a broker, a record in, the same record out, a broker inside a script, and the HTTP client of it. Needs a registry; takes minutes.
+ * Smoke-tests the npm tarball on each supported Node version. Installs it in an empty project, then checks
+ * engine compatibility, produce and consume, the embedded broker and the HTTP client. Needs a registry and
+ * takes minutes.
  *
  *     npm run build && node dist/scripts/pack-check.js [20 22 24 26]
  */
 const VERSIONS = ['20', '22', '24', '26']
-/** Native packages are compiled where nobody has done it before. */
+/** Allows time to compile native packages that have no prebuilt binary. */
 const INSTALL_MS = 900_000
 
-const EMBEDDED = `
+const EMBEDDED_SCRIPT = `
 import { Broker } from 'millrace'
 const start = performance.now()
 const broker = await Broker.start({ topics: ['orders'] })
@@ -24,7 +25,7 @@ await broker.close()
 console.log(Math.round(startMs))
 `
 
-const ASKED = `
+const HTTP_CLIENT_SCRIPT = `
 import { Broker } from 'millrace'
 import { createClient } from 'millrace/client'
 const broker = await Broker.start({ settings: { 'http.listener': '127.0.0.1:0' } })
@@ -38,20 +39,20 @@ console.log(data.remaining)
 `
 
 const versions = process.argv.length > 2 ? process.argv.slice(2) : VERSIONS
-const workplace = await mkdtemp(join(tmpdir(), 'millrace-pack-'))
+const workDirectory = await mkdtemp(join(tmpdir(), 'millrace-pack-'))
 let failures = 0
 try {
-  const tarball = await pack(workplace)
+  const tarball = await pack(workDirectory)
   for (const version of versions) {
     try {
-      console.log(`node ${version}: ${await check(version, tarball, join(workplace, `node-${version}`))}`)
+      console.log(`node ${version}: ${await check(version, tarball, join(workDirectory, `node-${version}`))}`)
     } catch (error) {
       failures++
       console.log(`node ${version}: FAILED: ${error instanceof Error ? error.message : String(error)}`)
     }
   }
 } finally {
-  await rm(workplace, { recursive: true, force: true })
+  await rm(workDirectory, { recursive: true, force: true })
 }
 process.exit(failures === 0 ? 0 : 1)
 
@@ -69,18 +70,22 @@ async function check(version: string, tarball: string, directory: string): Promi
   await writeFile(join(app, 'package.json'), '{ "name": "app", "private": true, "type": "module" }\n')
   const options: RunOptions = { directory: app, environment, timeoutMs: INSTALL_MS }
   const { stderr: warnings } = await run('npm', ['install', '--no-audit', '--no-fund', tarball], options)
-  if (warnings.includes('EBADENGINE')) throw new Error(`a dependency is for another Node:\n${warnings}`)
+  if (warnings.includes('EBADENGINE'))
+    throw new Error(`a dependency does not support this Node version:\n${warnings}`)
   const { stdout: nodeVersion } = await run('node', ['--version'], options)
   const served = await produceAndConsume(app, environment)
-  await writeFile(join(app, 'embedded.js'), EMBEDDED)
+  await writeFile(join(app, 'embedded.js'), EMBEDDED_SCRIPT)
   const { stdout: startMs } = await run('node', ['embedded.js'], options)
-  await writeFile(join(app, 'asked.js'), ASKED)
+  await writeFile(join(app, 'asked.js'), HTTP_CLIENT_SCRIPT)
   const { stdout: remaining } = await run('node', ['asked.js'], options)
-  if (remaining.trim() !== '0') throw new Error(`the HTTP client was told ${JSON.stringify(remaining)}`)
+  if (remaining.trim() !== '0') throw new Error(`unexpected HTTP client result: ${JSON.stringify(remaining)}`)
   return `${nodeVersion.trim()} ${served}; embedded broker up in ${startMs.trim()} ms`
 }
 
-/** Installs that Node and puts it first in the path; its own headers are what native packages are built with. */
+/**
+ * Installs a Node version. Returns an environment that puts it first in PATH and builds native packages with
+ * its headers.
+ */
 async function nodeEnvironment(version: string, directory: string): Promise<Record<string, string>> {
   await mkdir(directory, { recursive: true })
   await writeFile(join(directory, 'package.json'), '{ "name": "node-of-check", "private": true }\n')
@@ -98,18 +103,18 @@ async function produceAndConsume(app: string, environment: Record<string, string
   let exitCode: number | null
   const broker = await startBroker({ program, dataDirectory: join(app, 'data'), environment })
   try {
-    const at = ['--bootstrap', broker.bootstrap]
-    await run('npx', ['millrace', 'produce', 'greetings', ...at], {
+    const bootstrapArgs = ['--bootstrap', broker.bootstrap]
+    await run('npx', ['millrace', 'produce', 'greetings', ...bootstrapArgs], {
       directory: app,
       environment,
       input: 'hello\n',
     })
-    const consume = ['millrace', 'consume', 'greetings', '--exit-at-end', ...at]
+    const consume = ['millrace', 'consume', 'greetings', '--exit-at-end', ...bootstrapArgs]
     const { stdout } = await run('npx', consume, { directory: app, environment })
     if (stdout.trim() !== 'hello') throw new Error(`consumed ${JSON.stringify(stdout)}`)
   } finally {
     exitCode = await broker.stop()
   }
-  if (exitCode !== 0) throw new Error(`the broker ended with ${exitCode}`)
+  if (exitCode !== 0) throw new Error(`the broker exited with code ${exitCode}`)
   return 'start, produce and consume work'
 }

@@ -9,8 +9,8 @@ import { checkNames } from './tidy/names.ts'
 import { checkLinks, checkMachinePaths, checkSubjects, type TextFile } from './tidy/prose.ts'
 import { checkPurity } from './tidy/purity.ts'
 import { checkRules } from './tidy/rules.ts'
-import { checkName, checkShape } from './tidy/shape.ts'
 import { type Finding, parseSource } from './tidy/source-file.ts'
+import { checkFileName, checkStructure } from './tidy/structure.ts'
 import { checkTables } from './tidy/tables.ts'
 
 const SKIPPED_FOLDERS = new Set([
@@ -26,8 +26,8 @@ const SKIPPED_FILES = new Set(['package-lock.json', 'LICENSE'])
 const TEXT_FILE = /\.(?:ts|md|json|py|sh|xml|yml|yaml|txt|js|mjs)$|(?:^|\/)(?:run|\.gitignore)$/
 
 /**
- * Checks every rule over a repository's files. A finding is let pass by a comment on its line or on the one above, `tidy:
- * allow RULE: why`; an allowance without a reason, or that nothing needs, is itself a finding.
+ * Runs the project's lint rules. A `tidy: allow RULE: why` comment suppresses a finding on its line or the
+ * next. A suppression that is unused or has no reason is itself a finding.
  */
 export function tidy(files: readonly TextFile[], packages: DeclaredPackages): Finding[] {
   const paths = new Set(files.map((file) => file.path))
@@ -45,57 +45,59 @@ export function tidy(files: readonly TextFile[], packages: DeclaredPackages): Fi
   for (const source of sources) {
     findings.push(
       ...checkCalls(source),
-      ...checkShape(source),
+      ...checkStructure(source),
       ...checkNames(source),
       ...checkSubjects(source),
     )
   }
   for (const file of files) {
-    findings.push(...checkName(file.path), ...checkMachinePaths(file))
+    findings.push(...checkFileName(file.path), ...checkMachinePaths(file))
     if (file.path.endsWith('.md')) {
       findings.push(...checkLinks(file, paths, (path) => texts.get(path) ?? ''))
     }
   }
-  const allowances = sources.flatMap((source) => findAllowances(source.path, source.comments))
-  return settle(findings, allowances).sort(
-    (a, b) => order(a.path, b.path) || a.line - b.line || order(a.rule, b.rule),
+  const suppressions = sources.flatMap((source) => findSuppressions(source.path, source.comments))
+  return applySuppressions(findings, suppressions).sort(
+    (a, b) => compare(a.path, b.path) || a.line - b.line || compare(a.rule, b.rule),
   )
 }
 
-function order(a: string, b: string): number {
+function compare(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0
 }
 
-interface Allowance {
+interface Suppression {
   readonly path: string
   readonly line: number
   readonly rule: string
   readonly reason: string
 }
 
-function findAllowances(path: string, comments: string): Allowance[] {
+function findSuppressions(path: string, comments: string): Suppression[] {
   return comments.split('\n').flatMap((text, index) => {
     const match = /\btidy: allow ([a-z-]+)(?:: *(.*?))? *(?:\*\/)?$/.exec(text.trimEnd())
     return match === null ? [] : [{ path, line: index + 1, rule: match[1]!, reason: match[2] ?? '' }]
   })
 }
 
-function settle(findings: readonly Finding[], allowances: readonly Allowance[]): Finding[] {
-  const covers = (allowance: Allowance, finding: Finding): boolean =>
-    allowance.reason !== '' &&
-    allowance.path === finding.path &&
-    allowance.rule === finding.rule &&
-    (allowance.line === finding.line || allowance.line + 1 === finding.line)
-  const left = findings.filter((finding) => !allowances.some((allowance) => covers(allowance, finding)))
-  for (const allowance of allowances) {
-    const { path, line, rule } = allowance
-    if (allowance.reason === '')
-      left.push({ path, line, rule: 'allow', message: `${rule} is allowed without a reason` })
-    else if (!findings.some((finding) => covers(allowance, finding))) {
-      left.push({ path, line, rule: 'allow', message: `nothing here needs ${rule} to be allowed` })
+function applySuppressions(findings: readonly Finding[], suppressions: readonly Suppression[]): Finding[] {
+  const covers = (suppression: Suppression, finding: Finding): boolean =>
+    suppression.reason !== '' &&
+    suppression.path === finding.path &&
+    suppression.rule === finding.rule &&
+    (suppression.line === finding.line || suppression.line + 1 === finding.line)
+  const remaining = findings.filter(
+    (finding) => !suppressions.some((suppression) => covers(suppression, finding)),
+  )
+  for (const suppression of suppressions) {
+    const { path, line, rule } = suppression
+    if (suppression.reason === '')
+      remaining.push({ path, line, rule: 'allow', message: `the suppression of ${rule} needs a reason` })
+    else if (!findings.some((finding) => covers(suppression, finding))) {
+      remaining.push({ path, line, rule: 'allow', message: `unused suppression of ${rule}` })
     }
   }
-  return left
+  return remaining
 }
 
 function readFiles(root: string, folder = ''): TextFile[] {
@@ -125,7 +127,7 @@ function readPackages(root: string): DeclaredPackages {
 function main(root: string): number {
   const findings = tidy(readFiles(root), readPackages(root))
   for (const { path, line, rule, message } of findings) console.log(`${path}:${line}: ${rule}: ${message}`)
-  if (findings.length > 0) console.error(`tidy: ${findings.length} to put right`)
+  if (findings.length > 0) console.error(`tidy: ${findings.length} problem(s) found`)
   return findings.length > 0 ? 1 : 0
 }
 

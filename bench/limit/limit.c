@@ -1,14 +1,18 @@
 /*
- * What producing and fetching cost when nothing else is done: a program that takes the bytes that a broker takes, and does
- * with them what no broker can leave out.
+ * A baseline for the cost of producing and fetching: a server that does only the work that no broker can
+ * avoid.
  *
  *     limit FILE
  *
- * Listens on a port of its own at 127.0.0.1 and says which. Serves one connection after the other. Of each Produce request
- * (version 9, one batch) it checks the batch's CRC-32C and writes the batch to FILE, which is made anew: what has arrived
- * goes out as one write of up to a mebibyte and one fdatasync, then it is answered. Any other request but ApiVersions is
- * answered with the next mebibyte of FILE, by sendfile. It knows no topics, offsets, indexes or errors, and ends at its
- * first surprise, but for a peer that leaves before it has read all that it asked for.
+ * Listens on an ephemeral port of 127.0.0.1, prints the port, and serves one connection at a time. FILE is
+ * emptied first.
+ *
+ * For each Produce request (version 9, one batch), it verifies the CRC-32C and appends the batch to FILE.
+ * Received batches share one write of up to 1 MiB and one fdatasync before they are acknowledged. Any other
+ * request except ApiVersions returns the next 1 MiB of FILE through sendfile.
+ *
+ * There are no topics, offsets, indexes or error responses. The program exits on any error, except when a
+ * client disconnects with unread responses.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -27,7 +31,7 @@
 
 enum { MIB = 1 << 20, BUFFER = 16 * MIB, GROUP = 256, PRODUCE = 0, API_VERSIONS = 18 };
 
-/* Size, correlation id 1, and nothing that a load looks at but the error code 0. */
+/* The size, correlation ID 1 and error code 0. The load generator ignores the rest. */
 static const uint8_t VERSIONS_ANSWER[16] = {0, 0, 0, 12, 0, 0, 0, 1, 0, 0, 1};
 static const uint8_t PRODUCE_ANSWER[51] = {0, 0, 0, 47, 0, 0, 0, 1, 0, 2, 1, 2, [42] = 1};
 
@@ -64,7 +68,7 @@ static uint32_t crc32c(const uint8_t *at, size_t count) {
   return ~(uint32_t)crc;
 }
 
-/* The batch of a Produce request, behind the head and the one topic and partition that it names. */
+/* Returns the batch of a Produce request that has one topic and one partition. */
 static struct iovec batch_of(const uint8_t *frame) {
   const uint8_t *at = frame + 8;
   at += 2 + (at[0] << 8 | at[1]) + 1; /* client id, tags */
@@ -80,7 +84,7 @@ static void send_all(int peer, const void *bytes, size_t count) {
   check(send(peer, bytes, count, 0) == (ssize_t)count, "send");
 }
 
-/* Whether the peer was there to take it. */
+/* Returns 0 if the client has disconnected. */
 static int send_mebibyte(int peer, int file) {
   static off_t at;
   struct stat status;

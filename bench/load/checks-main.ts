@@ -1,44 +1,44 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { connectLimiter, createLimiter } from '../../src/index.ts'
-import { percentile } from '../../test/support/statistics.ts'
-import { httpLength, measureAsked, openConnection } from './asking.ts'
+import { percentile } from '../../test/support/checkers/statistics.ts'
+import { httpLength, measureClosedLoop, openConnection } from './closed-loop.ts'
 
-/** The measurement to be made of rate limits: the one argument of this program, as JSON. */
+/** A rate limit benchmark, passed to this program as a JSON argument. */
 export type ChecksTask = { readonly seconds: number } & (
-  | { readonly kind: 'own process'; readonly keys: number }
-  /** rate-limiter-flexible, which is installed in `directory`, in its own process. */
-  | { readonly kind: 'their process'; readonly keys: number; readonly directory: string }
-  /** So many at a time, each with its next check when the one before is answered. */
-  | { readonly kind: 'asked'; readonly atOnce: number; readonly url: string }
+  | { readonly kind: 'in-process'; readonly keys: number }
+  /** In-memory rate-limiter-flexible, installed in `directory`. */
+  | { readonly kind: 'reference-in-process'; readonly keys: number; readonly directory: string }
+  /** Remote checks with a fixed number in flight. */
+  | { readonly kind: 'asked'; readonly concurrency: number; readonly url: string }
   | {
-      readonly kind: 'asked theirs'
-      readonly atOnce: number
+      readonly kind: 'reference-remote'
+      readonly concurrency: number
       readonly directory: string
       readonly redisPort: number
       readonly isPipelined: boolean
     }
-  /** Requests over HTTP, one at a time on each connection, each with so many checks. */
+  /** HTTP requests of `checks` checks each, one in flight per connection. */
   | { readonly kind: 'http'; readonly connections: number; readonly port: number; readonly checks: number }
-  /** The command CL.THROTTLE of Redis clients, one at a time on each connection. */
+  /** CL.THROTTLE over RESP, one in flight per connection. */
   | { readonly kind: 'resp'; readonly connections: number; readonly port: number }
 )
 
 export interface ChecksOutcome {
   readonly checksPerSecond: number
-  /** The time of a check, or of a request with several, ms. */
+  /** Latency of one check, or of one batched request. */
   readonly p99Ms: number
-  /** Memory that a key takes, beside its own characters; only of the own process. */
+  /** Memory per key, excluding the key string. Only for `in-process`. */
   readonly bytesPerKey?: number
 }
 
 const KEYS = 10_000
 const WARM_UP_MS = 1_000
-/** Checks between two looks at the clock. */
+/** Checks between two clock reads. */
 const SLICE = 4_096
 const SAMPLES = 50_000
 const POINTS = 1_000_000_000
-/** A prime, so that all keys have their turn, and none beside its neighbour. */
+/** A prime stride, which visits all keys in a non-sequential order. */
 const STEP = 7_919
 
 const task = JSON.parse(process.argv[2]!) as ChecksTask
@@ -47,13 +47,13 @@ function keysOf(count: number): string[] {
   return Array.from({ length: count }, (_none, index) => `user:${index}`)
 }
 
-function heldBytes(): number {
+function usedBytes(): number {
   global.gc?.()
   const { heapUsed, arrayBuffers } = process.memoryUsage()
   return heapUsed + arrayBuffers
 }
 
-/** Has `checkAll` check so many keys, one after the other, again and again. */
+/** Measures throughput and latency of `checkAll` while cycling through the keys. */
 async function measureKeys(
   keys: readonly string[],
   checkAll: (next: () => string, count: number) => unknown,
@@ -84,74 +84,77 @@ async function measureKeys(
   return { checksPerSecond, p99Ms: percentile(timesMs, 0.99) }
 }
 
-/** Has so many ask at a time; `checks` is how many an answer tells of. */
+/** Runs a closed-loop load in which each request carries `checks` checks. */
 async function measureChecks(
-  atOnce: number,
+  concurrency: number,
   checks: number,
-  ask: (client: number, turn: number) => Promise<unknown>,
+  send: (client: number, iteration: number) => Promise<unknown>,
 ): Promise<ChecksOutcome> {
-  const { answersPerSecond, p99Ms } = await measureAsked(task.seconds, atOnce, ask)
-  return { checksPerSecond: answersPerSecond * checks, p99Ms }
+  const { responsesPerSecond, p99Ms } = await measureClosedLoop(task.seconds, concurrency, send)
+  return { checksPerSecond: responsesPerSecond * checks, p99Ms }
 }
 
-function keyOf(client: number, turn: number): string {
-  return `user:${(client * STEP + turn) % KEYS}`
+function keyOf(client: number, iteration: number): string {
+  return `user:${(client * STEP + iteration) % KEYS}`
 }
 
 const HTTP_HEAD = `POST /v1/limit-checks HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length: `
 
-/** An answer of five numbers. */
-function throttleLength(beginning: string): number {
-  const answer = /^\*5\r\n(?::-?\d+\r\n){5}$/.exec(beginning)
-  if (answer === null) throw new Error(beginning)
-  return answer[0].length
+/** Validates a CL.THROTTLE reply (five integers) and returns its length. */
+function throttleLength(prefix: string): number {
+  const response = /^\*5\r\n(?::-?\d+\r\n){5}$/.exec(prefix)
+  if (response === null) throw new Error(prefix)
+  return response[0].length
 }
 
 async function measureResp(connections: number, port: number): Promise<ChecksOutcome> {
   const open = Array.from({ length: connections }, () => openConnection(port, throttleLength))
-  const asking = await Promise.all(open)
-  return await measureChecks(connections, 1, (client, turn) => {
-    const key = keyOf(client, turn)
+  const senders = await Promise.all(open)
+  return await measureChecks(connections, 1, (client, iteration) => {
+    const key = keyOf(client, iteration)
     const words = ['CL.THROTTLE', key, '1000000', '1000000', '60']
-    return asking[client]!(`*5\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`)
+    return senders[client]!(`*5\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`)
   })
 }
 
 async function measureHttp(connections: number, port: number, checks: number): Promise<ChecksOutcome> {
   const open = await Promise.all(Array.from({ length: connections }, () => openConnection(port, httpLength)))
-  const one = (client: number, turn: number) => `{"name":"all","key":"${keyOf(client, turn)}"}`
-  return await measureChecks(connections, checks, (client, turn) => {
-    const all = Array.from({ length: checks }, (_none, index) => one(client, turn * checks + index))
+  const checkJson = (client: number, iteration: number) =>
+    `{"name":"all","key":"${keyOf(client, iteration)}"}`
+  return await measureChecks(connections, checks, (client, iteration) => {
+    const all = Array.from({ length: checks }, (_none, index) =>
+      checkJson(client, iteration * checks + index),
+    )
     const body = checks === 1 ? all[0]! : `[${all.join()}]`
     return open[client]!(`${HTTP_HEAD}${body.length}\r\n\r\n${body}`)
   })
 }
 
-interface TheirLimiter {
+interface ReferenceLimiter {
   consume(key: string): Promise<unknown>
 }
 
-/** Loads a package of the directory in which their library is installed. */
-function theirs(directory: string): NodeRequire {
+/** Returns a `require` for the packages installed in `directory`. */
+function requireFrom(directory: string): NodeRequire {
   return createRequire(join(directory, 'package.json'))
 }
 
 async function measure(): Promise<ChecksOutcome> {
   switch (task.kind) {
-    case 'own process': {
+    case 'in-process': {
       const keys = keysOf(task.keys)
-      const before = heldBytes()
+      const before = usedBytes()
       const limiter = createLimiter({ limit: POINTS, window: '1h', keys: task.keys })
       for (const key of keys) limiter.check(key)
-      const bytesPerKey = (heldBytes() - before) / task.keys
+      const bytesPerKey = (usedBytes() - before) / task.keys
       const measured = await measureKeys(keys, (next, count) => {
         for (let index = 0; index < count; index++) limiter.check(next())
       })
       return { ...measured, bytesPerKey }
     }
-    case 'their process': {
-      const { RateLimiterMemory } = theirs(task.directory)('rate-limiter-flexible')
-      const limiter: TheirLimiter = new RateLimiterMemory({ points: POINTS, duration: 3_600 })
+    case 'reference-in-process': {
+      const { RateLimiterMemory } = requireFrom(task.directory)('rate-limiter-flexible')
+      const limiter: ReferenceLimiter = new RateLimiterMemory({ points: POINTS, duration: 3_600 })
       const keys = keysOf(task.keys)
       for (const key of keys) await limiter.consume(key)
       return await measureKeys(keys, async (next, count) => {
@@ -160,20 +163,22 @@ async function measure(): Promise<ChecksOutcome> {
     }
     case 'asked': {
       const limiter = connectLimiter({ url: task.url, name: 'all' })
-      const outcome = await measureChecks(task.atOnce, 1, async (client, turn) => {
-        const { error } = await limiter.check(keyOf(client, turn))
+      const outcome = await measureChecks(task.concurrency, 1, async (client, iteration) => {
+        const { error } = await limiter.check(keyOf(client, iteration))
         if (error !== undefined) throw new Error(error)
       })
       limiter.close()
       return outcome
     }
-    case 'asked theirs': {
-      const load = theirs(task.directory)
+    case 'reference-remote': {
+      const load = requireFrom(task.directory)
       const { Redis } = load('ioredis')
       const storeClient = new Redis({ port: task.redisPort, enableAutoPipelining: task.isPipelined })
       const { RateLimiterRedis } = load('rate-limiter-flexible')
-      const limiter: TheirLimiter = new RateLimiterRedis({ storeClient, points: POINTS, duration: 3_600 })
-      return await measureChecks(task.atOnce, 1, (client, turn) => limiter.consume(keyOf(client, turn)))
+      const limiter: ReferenceLimiter = new RateLimiterRedis({ storeClient, points: POINTS, duration: 3_600 })
+      return await measureChecks(task.concurrency, 1, (client, iteration) =>
+        limiter.consume(keyOf(client, iteration)),
+      )
     }
     case 'http':
       return await measureHttp(task.connections, task.port, task.checks)

@@ -2,14 +2,14 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { nextRun } from '../../src/extensions/scheduler/cron/next-run.ts'
 import { parseSchedule } from '../../src/extensions/scheduler/cron/parse-schedule.ts'
-import { ScheduleFault } from '../../src/extensions/scheduler/cron/schedule-fault.ts'
-import { Zones } from '../../src/extensions/scheduler/cron/zones.ts'
-import { percentile } from '../../test/support/statistics.ts'
+import { ScheduleError } from '../../src/extensions/scheduler/cron/schedule-error.ts'
+import { TimeZoneCache } from '../../src/extensions/scheduler/cron/time-zone-cache.ts'
+import { percentile } from '../../test/support/checkers/statistics.ts'
 
-/** A pattern whose next times are to be found, or that has none: the one argument of this program, as JSON. */
+/** A cron evaluation benchmark, passed to this program as a JSON argument. */
 export interface CronTask {
   readonly by: 'ours' | 'croner' | 'cron-parser'
-  /** Their libraries are installed in it. */
+  /** Install directory of the reference libraries. */
   readonly directory: string
   readonly pattern: string
   readonly zone: string
@@ -18,13 +18,13 @@ export interface CronTask {
 
 export interface CronOutcome {
   readonly perSecond: number
-  /** The time to refuse the pattern, or find that it has no times, from its text on; 99 % of tries. 0 of a pattern that has some. */
-  readonly refusedMs: number
-  /** The times that were found, added up: the same for all who read the pattern alike. */
+  /** p99 time to parse a pattern and find that it is invalid or never fires. 0 if the pattern fires. */
+  readonly rejectionMs: number
+  /** Sum of the occurrences, used to check that all implementations agree. */
   readonly sum: number
 }
 
-/** Finds the first time after another one; null: there is none. */
+/** Returns the first occurrence after `afterMs`, or null if there is none. */
 type Next = (afterMs: number) => number | null
 
 /** The parts of croner and cron-parser that are used here. */
@@ -38,26 +38,26 @@ interface CronParser {
 }
 
 const START_MS = Date.UTC(2026, 0, 1)
-/** The times after the start that are found again and again. */
-const TIMES = 500
-const REFUSALS = 1_000
+/** Occurrences computed per round. */
+const OCCURRENCES = 500
+const REJECTION_SAMPLES = 1_000
 
 const { by, directory, pattern, zone, seconds } = JSON.parse(process.argv[2]!) as CronTask
 
-/** One for all schedules, as in a broker. */
-const zones = new Zones()
+/** Shared by all schedules, as in a broker. */
+const zones = new TimeZoneCache()
 
 const open = {
   ours: (): Next => {
     const schedule = parseSchedule(pattern, { zone }, zones)
-    return schedule instanceof ScheduleFault ? () => null : (afterMs) => nextRun(schedule, afterMs)
+    return schedule instanceof ScheduleError ? () => null : (afterMs) => nextRun(schedule, afterMs)
   },
   croner: (): Next => {
     const { Cron } = load<Croner>('croner')
     const cron = new Cron(pattern, { timezone: zone })
     return (afterMs) => cron.nextRun(new Date(afterMs))?.getTime() ?? null
   },
-  /** It goes on from the time before by itself. */
+  /** cron-parser is an iterator that continues from its previous result. */
   'cron-parser': (): Next => {
     const { CronExpressionParser } = load<CronParser>('cron-parser')
     let expression = CronExpressionParser.parse(pattern, { tz: zone, currentDate: new Date(START_MS) })
@@ -73,8 +73,8 @@ function load<Library>(name: string): Library {
   return createRequire(join(directory, 'package.json'))(name) as Library
 }
 
-/** Whether the pattern has a time. Libraries throw where they have looked for long enough. */
-function hasTime(): boolean {
+/** Whether the pattern ever fires. The libraries throw when they reach their search limit. */
+function hasOccurrence(): boolean {
   try {
     return open()(START_MS) !== null
   } catch {
@@ -82,20 +82,20 @@ function hasTime(): boolean {
   }
 }
 
-function measureRefusal(): CronOutcome {
-  const timesMs = Array.from({ length: REFUSALS }, () => {
+function measureRejection(): CronOutcome {
+  const timesMs = Array.from({ length: REJECTION_SAMPLES }, () => {
     const startMs = performance.now()
-    hasTime()
+    hasOccurrence()
     return performance.now() - startMs
   })
-  return { perSecond: 0, refusedMs: percentile(timesMs, 0.99), sum: 0 }
+  return { perSecond: 0, rejectionMs: percentile(timesMs, 0.99), sum: 0 }
 }
 
 function measureNext(): CronOutcome {
   const next = open()
   const round = (): number => {
     let sum = 0
-    for (let count = 0, atMs = START_MS; count < TIMES; count++) {
+    for (let count = 0, atMs = START_MS; count < OCCURRENCES; count++) {
       atMs = next(atMs)!
       sum += atMs
     }
@@ -105,7 +105,7 @@ function measureNext(): CronOutcome {
   const startMs = performance.now()
   let rounds = 0
   for (; performance.now() - startMs < seconds * 1_000; rounds++) round()
-  return { perSecond: (rounds * TIMES * 1_000) / (performance.now() - startMs), refusedMs: 0, sum }
+  return { perSecond: (rounds * OCCURRENCES * 1_000) / (performance.now() - startMs), rejectionMs: 0, sum }
 }
 
-console.log(JSON.stringify(hasTime() ? measureNext() : measureRefusal()))
+console.log(JSON.stringify(hasOccurrence() ? measureNext() : measureRejection()))

@@ -1,13 +1,17 @@
 import { fdatasyncSync, writeSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { uniqueName } from '../../test/support/names.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
 
-/** Room on the disk that appends go into, as a log that is preallocated has it. */
+/** The file is sized in advance, like a preallocated log segment. */
 const FILE_BYTES = 64 * 1024 * 1024
 
-/** Measures how long the device takes to append so many bytes to a file and to make them durable; ms, a value for each try. */
-export async function deviceSyncs(directory: string, recordBytes: number, tries: number): Promise<number[]> {
+/** Returns the latency in ms of each of `tries` appends followed by fdatasync. */
+export async function measureSyncLatencies(
+  directory: string,
+  recordBytes: number,
+  tries: number,
+): Promise<number[]> {
   const path = join(directory, uniqueName('device'))
   const file = await open(path, 'w')
   try {

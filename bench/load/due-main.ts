@@ -1,23 +1,33 @@
-import { openCluster } from '../../test/support/open-cluster.ts'
-import { Arrivals } from './arrivals.ts'
-import { runBullmq, runPgBoss } from './due-jobs.ts'
-import { readForGood, writeWaiting } from './due-records.ts'
+import { openCluster } from '../../test/support/clients/open-cluster.ts'
+import { ArrivalTracker } from './arrival-tracker.ts'
+import { runBullmq, runPgBoss } from './delayed-jobs.ts'
+import { consumeForever, produceDelayed } from './delayed-records.ts'
 import { NatsConnection } from './nats-connection.ts'
 
-/** Where things wait, and how they are written and read. */
-export type WaitingPlace =
-  | { readonly kind: 'records'; readonly bootstrap: string; readonly room: string; readonly target: string }
-  /** Records that are written, and nothing else. */
-  | { readonly kind: 'written'; readonly bootstrap: string; readonly room: string }
-  | { readonly kind: 'bullmq'; readonly port: number; readonly directory: string; readonly atOnce: number }
+/** The delayed delivery backend under test. */
+export type DelayBackend =
+  | {
+      readonly kind: 'records'
+      readonly bootstrap: string
+      readonly delayTopic: string
+      readonly target: string
+    }
+  /** Writes delayed records without waiting for their delivery. */
+  | { readonly kind: 'written'; readonly bootstrap: string; readonly delayTopic: string }
+  | {
+      readonly kind: 'bullmq'
+      readonly port: number
+      readonly directory: string
+      readonly concurrency: number
+    }
   | { readonly kind: 'pg-boss'; readonly port: number; readonly directory: string }
   | { readonly kind: 'nats'; readonly port: number }
 
 /**
- * So many things that are due evenly over a time, which begins `leadMs` after the program does: that long it has to write them. The one
- * argument of this program, as JSON.
+ * A delayed delivery benchmark, passed to this program as a JSON argument. The `count` items must be written
+ * within `leadMs`, and then fall due evenly over `spreadMs`.
  */
-export type DueTask = WaitingPlace & {
+export type DueTask = DelayBackend & {
   readonly count: number
   readonly leadMs: number
   readonly spreadMs: number
@@ -28,19 +38,19 @@ const STREAM = 'waiting'
 const task = JSON.parse(process.argv[2]!) as DueTask
 
 async function runRecords(
-  arrivals: Arrivals,
+  arrivals: ArrivalTracker,
   bootstrap: string,
-  room: string,
+  delayTopic: string,
   target: string,
 ): Promise<void> {
   const cluster = await openCluster(bootstrap)
-  await writeWaiting(cluster, room, arrivals.dueMs)
-  arrivals.begin()
-  void readForGood(cluster, target, ({ value }) => arrivals.arrived(Number(value)))
+  await produceDelayed(cluster, delayTopic, arrivals.dueMs)
+  arrivals.assertNoneDue()
+  void consumeForever(cluster, target, ({ value }) => arrivals.arrived(Number(value)))
 }
 
-/** Has JetStream keep a scheduled message for each, and push those that it publishes to this program. */
-async function runNats(arrivals: Arrivals, port: number): Promise<void> {
+/** Schedules a JetStream message for each due time and receives them with a push consumer. */
+async function runNats(arrivals: ArrivalTracker, port: number): Promise<void> {
   const nats = await NatsConnection.open(port, 'due')
   const stream = {
     name: STREAM,
@@ -48,30 +58,30 @@ async function runNats(arrivals: Arrivals, port: number): Promise<void> {
     storage: 'file',
     allow_msg_schedules: true,
   }
-  await nats.ask(nats.frameOf(`$JS.API.STREAM.CREATE.${STREAM}`, JSON.stringify(stream)))
+  await nats.request(nats.frameOf(`$JS.API.STREAM.CREATE.${STREAM}`, JSON.stringify(stream)))
   const written = Array.from(arrivals.dueMs, (ms, index) => {
     const headers = [`Nats-Schedule: @at ${new Date(ms).toISOString()}`, 'Nats-Schedule-Target: due']
-    return nats.ask(nats.frameOf(`${STREAM}.${index}`, String(index), headers))
+    return nats.request(nats.frameOf(`${STREAM}.${index}`, String(index), headers))
   })
   await Promise.all(written)
   nats.subscribe('arrivals', (body) => arrivals.arrived(Number(body)))
   const config = { deliver_subject: 'arrivals', ack_policy: 'none', filter_subject: 'due' }
   const consumer = JSON.stringify({ stream_name: STREAM, config })
-  await nats.ask(nats.frameOf(`$JS.API.CONSUMER.CREATE.${STREAM}`, consumer))
-  arrivals.begin()
+  await nats.request(nats.frameOf(`$JS.API.CONSUMER.CREATE.${STREAM}`, consumer))
+  arrivals.assertNoneDue()
 }
 
 async function measure(): Promise<object> {
-  const arrivals = Arrivals.evenly(task.count, task.leadMs, task.spreadMs)
+  const arrivals = ArrivalTracker.evenly(task.count, task.leadMs, task.spreadMs)
   switch (task.kind) {
     case 'written':
-      await writeWaiting(await openCluster(task.bootstrap), task.room, arrivals.dueMs)
+      await produceDelayed(await openCluster(task.bootstrap), task.delayTopic, arrivals.dueMs)
       return {}
     case 'records':
-      await runRecords(arrivals, task.bootstrap, task.room, task.target)
+      await runRecords(arrivals, task.bootstrap, task.delayTopic, task.target)
       break
     case 'bullmq':
-      await runBullmq(arrivals, task.directory, task.port, task.atOnce)
+      await runBullmq(arrivals, task.directory, task.port, task.concurrency)
       break
     case 'pg-boss':
       await runPgBoss(arrivals, task.directory, task.port)

@@ -4,68 +4,67 @@ import {
   defaultFetchRequestTopicPartition,
 } from '../../src/protocol/generated/produce-fetch.ts'
 import { batchBytes, batchNextOffset, batchRecordCount } from '../../src/protocol/record-batch.ts'
-import { openAll } from './many-connections.ts'
-import { answerOf, type Request, requestOf, type WireConnection } from './wire-connection.ts'
-import type { FetchOutcome, FetchTask, Orders } from './wire-tasks.ts'
+import { openAll } from './open-connections.ts'
+import { parseResponse, prepareRequest, type Request, type WireConnection } from './wire-connection.ts'
+import type { FetchOutcome, FetchTask, LoadControl } from './wire-tasks.ts'
 
 export const FETCH_VERSION = 12
 const HEADER_BYTES = 61
 const LATEST = -1
 
-/** A sequence of fetches: one after the other of the partitions that are its own, each from where the last ended. */
-interface Lane {
+/** A sequential fetch loop that visits its partitions round-robin. */
+interface Fetcher {
   readonly places: { readonly partition: number; readonly end: number; offset: number }[]
   turn: number
 }
 
-/**
- * The load of fetches: reads as fast as it goes, each fetch on the next connection; a partition that has been read to its
- * end is read from its start again.
- */
-export async function fetchLoad(task: FetchTask, orders: Orders): Promise<FetchOutcome> {
+/** Fetches as fast as possible, rotating over the connections. Wraps around at the end of a partition. */
+export async function fetchLoad(task: FetchTask, control: LoadControl): Promise<FetchOutcome> {
   const connections = await openAll(task.port, task.connections)
   const ends = await endOffsets(connections[0]!, task)
-  const lanes = Array.from({ length: task.inFlight }, (_, index) => laneOf(task, ends, index))
-  await orders.ready()
+  const fetchers = Array.from({ length: task.inFlight }, (_, index) => createFetcher(task, ends, index))
+  await control.ready()
   const startMs = performance.now()
   const totals = { records: 0, bytes: 0, fetches: 0 }
   await new Promise<void>((resolve, reject) => {
     for (const connection of connections)
       connection.onClose(() => reject(new Error('the broker closed a connection')))
     let sent = 0
-    const next = (lane: Lane): void => {
-      const place = lane.places[lane.turn++ % lane.places.length]!
-      const request = fetchRequest(task.topic, place, task.partitionBytes)
+    const next = (fetcher: Fetcher): void => {
+      const position = fetcher.places[fetcher.turn++ % fetcher.places.length]!
+      const request = fetchRequest(task.topic, position, task.partitionBytes)
       connections[sent++ % connections.length]!.send(request, (frame) => {
-        const partition = answerOf('Fetch', FETCH_VERSION, frame).responses[0]!.partitions[0]!
+        const partition = parseResponse('Fetch', FETCH_VERSION, frame).responses[0]!.partitions[0]!
         if (partition.errorCode !== 0) reject(new Error(`error ${partition.errorCode} on fetch`))
-        const reached = readBatches(partition.records as Buffer | null, place.offset, totals)
-        place.offset = reached >= place.end ? 0 : reached
+        const reached = readBatches(partition.records as Buffer | null, position.offset, totals)
+        position.offset = reached >= position.end ? 0 : reached
         totals.fetches++
         if (totals.bytes >= task.bytes) resolve()
-        else next(lane)
+        else next(fetcher)
       })
     }
-    for (const lane of lanes) next(lane)
+    for (const fetcher of fetchers) next(fetcher)
   })
   return { ...totals, seconds: (performance.now() - startMs) / 1000 }
 }
 
-function laneOf(task: FetchTask, ends: readonly number[], index: number): Lane {
+function createFetcher(task: FetchTask, ends: readonly number[], index: number): Fetcher {
   const partitions = Array.from({ length: task.partitions }, (_, partition) => partition)
-  const own =
+  const assigned =
     task.partitions >= task.inFlight
       ? partitions.filter((partition) => partition % task.inFlight === index)
       : [index % task.partitions]
   const from = task.from[index % task.from.length]!
-  const placeOf = (partition: number): Lane['places'][number] => {
+  const positionOf = (partition: number): Fetcher['places'][number] => {
     const end = ends[partition]!
     return { partition, end, offset: Math.floor(end * from) }
   }
-  return { places: own.map(placeOf), turn: 0 }
+  return { places: assigned.map(positionOf), turn: 0 }
 }
 
-/** Walks whole batches from `offset` on, and returns where they end; beyond everything where there are none. */
+/**
+ * Adds the complete batches to `totals`. Returns the next offset, or infinity if there is no complete batch.
+ */
 function readBatches(
   records: Buffer | null,
   offset: number,
@@ -85,19 +84,19 @@ function readBatches(
   return at === 0 ? Number.POSITIVE_INFINITY : next
 }
 
-/** A fetch request for one partition's batches, which does not wait for more. */
+/** Builds a single-partition Fetch request that does not wait for data. */
 export function fetchRequest(
   topic: string,
-  place: { readonly partition: number; readonly offset: number },
+  position: { readonly partition: number; readonly offset: number },
   partitionBytes: number,
 ): Request {
   const partition = {
     ...defaultFetchRequestTopicPartition(),
-    partition: place.partition,
-    fetchOffset: place.offset,
+    partition: position.partition,
+    fetchOffset: position.offset,
     partitionMaxBytes: partitionBytes,
   }
-  return requestOf('Fetch', FETCH_VERSION, {
+  return prepareRequest('Fetch', FETCH_VERSION, {
     ...defaultFetchRequest(),
     maxWaitMs: 0,
     minBytes: 1,
@@ -106,12 +105,12 @@ export function fetchRequest(
   })
 }
 
-/** The end of each partition of a topic, in the order of their indexes. */
+/** Returns the end offsets of a topic, indexed by partition. */
 export async function endOffsets(
   connection: WireConnection,
   { topic, partitions }: { readonly topic: string; readonly partitions: number },
 ): Promise<number[]> {
-  const answer = await connection.call('ListOffsets', 5, {
+  const response = await connection.call('ListOffsets', 5, {
     replicaId: -1,
     isolationLevel: 0,
     timeoutMs: 0,
@@ -127,7 +126,7 @@ export async function endOffsets(
     ],
   })
   const ends = new Array<number>(partitions).fill(Number.NaN)
-  for (const { partitionIndex, errorCode, offset } of answer.topics[0]!.partitions) {
+  for (const { partitionIndex, errorCode, offset } of response.topics[0]!.partitions) {
     if (errorCode === 0) ends[partitionIndex] = offset
   }
   return ends

@@ -1,14 +1,18 @@
-import { CONSUMER_PROTOCOL, encodeSubscription, RANGE_ASSIGNOR } from '../../src/client/consumer-protocol.ts'
 import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
-import { uniqueName } from '../../test/support/names.ts'
-import { percentile } from '../../test/support/statistics.ts'
-import { sleep } from '../../test/support/turns.ts'
-import { openAll } from './many-connections.ts'
-import { answerOf, type Request, requestOf, type WireConnection } from './wire-connection.ts'
+import {
+  CONSUMER_PROTOCOL,
+  encodeSubscription,
+  RANGE_ASSIGNOR,
+} from '../../src/sdk/kafka/consumer-protocol.ts'
+import { percentile } from '../../test/support/checkers/statistics.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
+import { openAll } from './open-connections.ts'
+import { parseResponse, prepareRequest, type Request, type WireConnection } from './wire-connection.ts'
 import type {
   HeartbeatOutcome,
   HeartbeatTask,
-  Orders,
+  LoadControl,
   RebalanceOutcome,
   RebalanceTask,
 } from './wire-tasks.ts'
@@ -21,9 +25,9 @@ const SESSION_MS = 45_000
 const REBALANCE_MS = 120_000
 const SUBSCRIPTION = encodeSubscription(['bench'])
 
-/** A member of a group as a consumer is one, but that it consumes nothing. */
+/** A consumer group member that never fetches. */
 class Member {
-  /** Time at which it last asked to join. */
+  /** Time of the last JoinGroup request. */
   joinedMs = 0
   generation = -1
   onAssigned: () => void = () => {}
@@ -38,14 +42,14 @@ class Member {
     this.#groupId = groupId
   }
 
-  /** Joins and gets its assignment, as often as it takes. */
+  /** Retries JoinGroup and SyncGroup until the member has an assignment. */
   async join(): Promise<void> {
     if (this.#isJoining) return
     this.#isJoining = true
     this.#heartbeat = null
     while (!(await this.#tryToJoin()));
     this.#isJoining = false
-    this.#heartbeat = requestOf('Heartbeat', HEARTBEAT_VERSION, {
+    this.#heartbeat = prepareRequest('Heartbeat', HEARTBEAT_VERSION, {
       groupId: this.#groupId,
       generationId: this.generation,
       memberId: this.#memberId,
@@ -54,13 +58,13 @@ class Member {
     this.onAssigned()
   }
 
-  /** Sends one unless it is joining. What it hears of a rebalance it follows. */
-  sendHeartbeat(onAnswer: (ms: number, errorCode: number) => void): void {
+  /** Sends a heartbeat unless the member is joining. Rejoins on REBALANCE_IN_PROGRESS. */
+  sendHeartbeat(onResponse: (ms: number, errorCode: number) => void): void {
     if (this.#heartbeat === null) return
     const sentMs = performance.now()
     this.#connection.send(this.#heartbeat, (frame) => {
-      const { errorCode } = answerOf('Heartbeat', HEARTBEAT_VERSION, frame)
-      onAnswer(performance.now() - sentMs, errorCode)
+      const { errorCode } = parseResponse('Heartbeat', HEARTBEAT_VERSION, frame)
+      onResponse(performance.now() - sentMs, errorCode)
       if (errorCode === ERROR_CODES.REBALANCE_IN_PROGRESS) void this.join()
     })
   }
@@ -92,9 +96,9 @@ class Member {
       this.#memberId = joined.memberId
       return false
     }
-    if (joined.errorCode === ERROR_CODES.COORDINATOR_NOT_AVAILABLE) return await pauseAndFail()
-    if (joined.errorCode === ERROR_CODES.NOT_COORDINATOR) return await pauseAndFail()
-    if (joined.errorCode === ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS) return await pauseAndFail()
+    if (joined.errorCode === ERROR_CODES.COORDINATOR_NOT_AVAILABLE) return await backOff()
+    if (joined.errorCode === ERROR_CODES.NOT_COORDINATOR) return await backOff()
+    if (joined.errorCode === ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS) return await backOff()
     if (joined.errorCode !== 0) throw new Error(`error ${joined.errorCode} on join`)
     this.#memberId = joined.memberId
     const assignment = Buffer.alloc(32)
@@ -114,26 +118,26 @@ class Member {
   }
 }
 
-async function pauseAndFail(): Promise<false> {
+async function backOff(): Promise<false> {
   await sleep(200)
   return false
 }
 
-/** Makes the coordinator's topic where it is made when it is first asked for. */
+/** Waits for the group coordinator. The first request may trigger the creation of the offsets topic. */
 async function findCoordinator(connection: WireConnection, groupId: string): Promise<void> {
   for (;;) {
-    const answer = await connection.call('FindCoordinator', 3, {
+    const response = await connection.call('FindCoordinator', 3, {
       key: groupId,
       keyType: 0,
       coordinatorKeys: [],
     })
-    if (answer.errorCode === 0) return
-    await pauseAndFail()
+    if (response.errorCode === 0) return
+    await backOff()
   }
 }
 
-/** The load of heartbeats: all members join; then each sends a heartbeat every so often, evenly spread. */
-export async function heartbeatLoad(task: HeartbeatTask, orders: Orders): Promise<HeartbeatOutcome> {
+/** Joins all members, then measures the latency of their evenly staggered heartbeats. */
+export async function heartbeatLoad(task: HeartbeatTask, control: LoadControl): Promise<HeartbeatOutcome> {
   const count = task.groups * task.membersPerGroup
   const connections = await openAll(task.port, count)
   const prefix = uniqueName('bench')
@@ -141,14 +145,14 @@ export async function heartbeatLoad(task: HeartbeatTask, orders: Orders): Promis
   const members = connections.map(
     (connection, index) => new Member(connection, `${prefix}-${index % task.groups}`),
   )
-  let ended = 0
-  for (const connection of connections) connection.onClose(() => ended++)
+  let disconnected = 0
+  for (const connection of connections) connection.onClose(() => disconnected++)
   const latencies: number[] = []
   let errors = 0
   let isMeasuring = false
   const startMs = performance.now()
   const timers: NodeJS.Timeout[] = []
-  const beat = (member: Member): void =>
+  const heartbeat = (member: Member): void =>
     member.sendHeartbeat((ms, errorCode) => {
       if (!isMeasuring) return
       latencies.push(ms)
@@ -157,19 +161,19 @@ export async function heartbeatLoad(task: HeartbeatTask, orders: Orders): Promis
   members.forEach((member, index) => {
     const phaseMs = (task.heartbeatMs * index) / count
     setTimeout(() => {
-      timers.push(setInterval(() => beat(member), task.heartbeatMs))
+      timers.push(setInterval(() => heartbeat(member), task.heartbeatMs))
     }, phaseMs)
   })
   await Promise.all(members.map((member) => member.join()))
   const joinSeconds = (performance.now() - startMs) / 1000
   await sleep(task.heartbeatMs * 2)
-  await orders.ready()
+  await control.ready()
   isMeasuring = true
   await sleep(task.seconds * 1000)
   isMeasuring = false
   for (const timer of timers) clearInterval(timer)
   return {
-    members: count - ended,
+    members: count - disconnected,
     joinSeconds,
     heartbeats: latencies.length,
     errors,
@@ -179,8 +183,8 @@ export async function heartbeatLoad(task: HeartbeatTask, orders: Orders): Promis
   }
 }
 
-/** The load of rebalances: one member more joins a settled group, and leaves it again. */
-export async function rebalanceLoad(task: RebalanceTask, orders: Orders): Promise<RebalanceOutcome> {
+/** Measures rebalance time while an extra member repeatedly joins and leaves a stable group. */
+export async function rebalanceLoad(task: RebalanceTask, control: LoadControl): Promise<RebalanceOutcome> {
   const connections = await openAll(task.port, task.members)
   const groupId = uniqueName('bench')
   await findCoordinator(connections[0]!, groupId)
@@ -192,35 +196,35 @@ export async function rebalanceLoad(task: RebalanceTask, orders: Orders): Promis
   const last = members.at(-1)!
   const others = members.slice(0, -1)
   await Promise.all(others.map((member) => member.join()))
-  await allInOneGeneration(others, -1)
-  await orders.ready()
+  await waitForStableGeneration(others, -1)
+  await control.ready()
   const fromTrigger: number[] = []
   const fromLastJoin: number[] = []
   for (let round = 0; round < task.rounds; round++) {
     await sleep(task.heartbeatMs * (1 + round / task.rounds))
     const before = others[0]!.generation
     const startMs = performance.now()
-    const settled = allInOneGeneration(members, before)
+    const settled = waitForStableGeneration(members, before)
     await last.join()
     await settled
     const endMs = performance.now()
     fromTrigger.push(endMs - startMs)
     fromLastJoin.push(endMs - Math.max(...members.map(({ joinedMs }) => joinedMs)))
-    const left = allInOneGeneration(others, last.generation)
+    const left = waitForStableGeneration(others, last.generation)
     await last.leave()
     await left
   }
   return { fromTrigger, fromLastJoin }
 }
 
-/** Resolves when all have an assignment of the same generation, a later one than `after`. */
-function allInOneGeneration(members: readonly Member[], after: number): Promise<void> {
+/** Resolves when all members have an assignment from the same generation, later than `after`. */
+function waitForStableGeneration(members: readonly Member[], after: number): Promise<void> {
   return new Promise((resolve) => {
-    const look = (): void => {
+    const check = (): void => {
       const { generation } = members[0]!
       if (generation > after && members.every((member) => member.generation === generation)) resolve()
     }
-    for (const member of members) member.onAssigned = look
-    look()
+    for (const member of members) member.onAssigned = check
+    check()
   })
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs'
-import { sleep } from '../../test/support/turns.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import type { Load } from './load-generator.ts'
 
 /** The task of the process, as JSON in its first argument. */
@@ -28,27 +28,27 @@ async function withProducer(mode: 'produce' | 'latencies'): Promise<number | num
     await producer.send({ topic: task.topic, acks: -1, compression: CompressionTypes.None, messages })
   }
   await send(1)
-  const outcome = mode === 'produce' ? await produce(send) : await pace(send)
+  const outcome = mode === 'produce' ? await produce(send) : await produceAtRate(send)
   await producer.disconnect()
   return outcome
 }
 
 async function produce(send: (count: number) => Promise<void>): Promise<number> {
   const batchRecords = Math.max(1, Math.floor(BATCH_BYTES / task.recordBytes))
-  let left = task.recordCount - 1
-  const lane = async (): Promise<void> => {
-    while (left > 0) {
-      const count = Math.min(left, batchRecords)
-      left -= count
+  let remaining = task.recordCount - 1
+  const sendLoop = async (): Promise<void> => {
+    while (remaining > 0) {
+      const count = Math.min(remaining, batchRecords)
+      remaining -= count
       await send(count)
     }
   }
   const startMs = performance.now()
-  await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, lane))
+  await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, sendLoop))
   return (performance.now() - startMs) / 1000
 }
 
-async function pace(send: (count: number) => Promise<void>): Promise<number[]> {
+async function produceAtRate(send: (count: number) => Promise<void>): Promise<number[]> {
   const latencies: number[] = []
   const pending: Promise<void>[] = []
   const startMs = performance.now()

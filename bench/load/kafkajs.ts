@@ -1,11 +1,14 @@
-import { run } from '../../test/support/child.ts'
-import { builtFile } from '../../test/support/package-root.ts'
+import { run } from '../../test/support/runtime/child.ts'
+import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { KafkajsTask } from './kafkajs-main.ts'
 import type { LoadGenerator } from './load-generator.ts'
 
 const LOAD_MS = 900_000
 
-/** A load generator of kafkajs in a process of its own, for machines that have nothing faster: it is itself the bottleneck. */
+/**
+ * Fallback load generator that runs kafkajs in a child process. The client, not the broker, is then the
+ * bottleneck.
+ */
 export function kafkajsLoad(): LoadGenerator {
   const start = async <T>(task: KafkajsTask): Promise<T> => {
     const program = builtFile('bench/load/kafkajs-main.js')

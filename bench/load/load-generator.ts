@@ -1,20 +1,22 @@
-/** The records that are to be written or read. */
+/** The records to produce or consume. */
 export interface Load {
   readonly bootstrap: string
   readonly topic: string
   readonly recordCount: number
   readonly recordBytes: number
-  /** A PEM file with the authority of a listener that has TLS; left out where it has none. */
+  /** Path of the CA certificate (PEM) for a TLS listener. Omit for plaintext. */
   readonly authority?: string
 }
 
-/** Something that loads a broker from a process of its own. */
+/** A Kafka client that generates load from a child process. */
 export interface LoadGenerator {
   readonly name: string
-  /** Writes as fast as it can with acks=all. Resolves to the seconds from the first send to the last answer. */
+  /**
+   * Produces at full speed with acks=all. Resolves to the seconds from the first send to the last response.
+   */
   produce(load: Load): Promise<number>
-  /** Reads all of it from the start as a group of one. Resolves to the seconds that it took. */
+  /** Consumes from the beginning in a single-member group. Resolves to the elapsed seconds. */
   consume(load: Load): Promise<number>
-  /** Writes `perSecond` records a second with acks=all. Resolves to the ms from send to answer of each. */
+  /** Produces at a fixed rate with acks=all. Resolves to each record's latency in ms. */
   latencies(load: Load, perSecond: number): Promise<number[]>
 }

@@ -1,41 +1,41 @@
-import { percentile } from '../../test/support/statistics.ts'
-import { sleep } from '../../test/support/turns.ts'
-import { type Ask, httpLength, measureAsked, openConnection } from './asking.ts'
+import { percentile } from '../../test/support/checkers/statistics.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
+import { httpLength, measureClosedLoop, openConnection, type SendRequest } from './closed-loop.ts'
 
-/** The measurement to be made of locks: the one argument of this program, as JSON. */
+/** A lock benchmark, passed to this program as a JSON argument. */
 export type LocksTask =
-  /** So many clients, each of which acquires a lock that nobody holds and releases it, again and again. */
+  /** Each client repeatedly acquires and releases uncontended locks. */
   | { readonly kind: 'cycles'; readonly of: LockServer; readonly clients: number; readonly seconds: number }
-  /** So many clients that all want one lock, and release it as soon as they have it. */
+  /** All clients contend for one lock and release it immediately. */
   | { readonly kind: 'hand-over'; readonly port: number; readonly clients: number; readonly seconds: number }
 
-/** A server that gives out locks, and how it is asked. */
+/** A lock server and its protocol. */
 interface LockServer {
   readonly as: 'http' | 'resp' | 'etcd' | 'redis'
   readonly port: number
 }
 
 export interface LocksOutcome {
-  /** Cycles, or how often the one lock changed hands. */
+  /** Acquire/release cycles or handovers per second. */
   readonly perSecond: number
-  /** Of a cycle, or from the request that releases the lock to the answer of who has it next; ms. */
+  /** Duration of a cycle, or time from a release request to the next holder's response. */
   readonly p50Ms: number
   readonly p99Ms: number
 }
 
-/** Locks of each client, so that none is asked for twice in a row. */
+/** Locks per client, so that consecutive cycles use different locks. */
 const LOCKS = 100
 const WARM_UP_MS = 1_000
 const TTL_SECONDS = 60
-/** Places by which the order may differ of those who ask at the same moment. */
-const TURN_SLACK = 10
-/** Deletes a lock where it is still that of the caller, as redlock clients do. */
-const RELEASE =
+/** Allowed deviation from FIFO order, because concurrent requests can be reordered. */
+const ORDER_TOLERANCE = 10
+/** Deletes a lock only if the caller still owns it, as Redlock clients do. */
+const RELEASE_SCRIPT =
   'if redis.call("get",KEYS[1])==ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end'
 
 const task = JSON.parse(process.argv[2]!) as LocksTask
 
-/** Acquires and releases the lock of this name. */
+/** Acquires and releases the named lock. */
 type Cycle = (lock: string) => Promise<void>
 
 function requestOf(method: string, path: string, body = ''): string {
@@ -43,28 +43,28 @@ function requestOf(method: string, path: string, body = ''): string {
   return `${head}Content-Length: ${body.length}\r\n\r\n${body}`
 }
 
-function fieldOf(answer: string, pattern: RegExp): string {
-  const found = pattern.exec(answer)
-  if (found === null) throw new Error(answer)
+function fieldOf(response: string, pattern: RegExp): string {
+  const found = pattern.exec(response)
+  if (found === null) throw new Error(response)
   return found[1]!
 }
 
-function httpCycle(ask: Ask): Cycle {
+function httpCycle(send: SendRequest): Cycle {
   return async (lock) => {
-    const answer = await ask(requestOf('PUT', `/v1/locks/${lock}`, '{"owner":"bench"}'))
-    const token = fieldOf(answer, /"token":(\d+)/)
-    await ask(requestOf('DELETE', `/v1/locks/${lock}?token=${token}`))
+    const response = await send(requestOf('PUT', `/v1/locks/${lock}`, '{"owner":"bench"}'))
+    const token = fieldOf(response, /"token":(\d+)/)
+    await send(requestOf('DELETE', `/v1/locks/${lock}?token=${token}`))
   }
 }
 
-/** One lease for all locks of a client, as its own clients have it. */
-async function etcdCycle(ask: Ask): Promise<Cycle> {
-  const granted = await ask(requestOf('POST', '/v3/lease/grant', `{"TTL":${TTL_SECONDS}}`))
+/** Uses one lease for all of a client's locks, as etcd's own clients do. */
+async function etcdCycle(send: SendRequest): Promise<Cycle> {
+  const granted = await send(requestOf('POST', '/v3/lease/grant', `{"TTL":${TTL_SECONDS}}`))
   const lease = fieldOf(granted, /"ID":"(\d+)"/)
   return async (lock) => {
     const name = Buffer.from(lock).toString('base64')
-    const answer = await ask(requestOf('POST', '/v3/lock/lock', `{"name":"${name}","lease":"${lease}"}`))
-    await ask(requestOf('POST', '/v3/lock/unlock', `{"key":"${fieldOf(answer, /"key":"([^"]+)"/)}"}`))
+    const response = await send(requestOf('POST', '/v3/lock/lock', `{"name":"${name}","lease":"${lease}"}`))
+    await send(requestOf('POST', '/v3/lock/unlock', `{"key":"${fieldOf(response, /"key":"([^"]+)"/)}"}`))
   }
 }
 
@@ -72,59 +72,60 @@ function commandOf(...words: string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
 }
 
-function respCycle(ask: Ask): Cycle {
+function respCycle(send: SendRequest): Cycle {
   return async (lock) => {
-    const answer = await ask(commandOf('LOCK.ACQUIRE', lock, String(TTL_SECONDS * 1_000)))
-    await ask(commandOf('LOCK.RELEASE', lock, answer.slice(1, -2)))
+    const response = await send(commandOf('LOCK.ACQUIRE', lock, String(TTL_SECONDS * 1_000)))
+    await send(commandOf('LOCK.RELEASE', lock, response.slice(1, -2)))
   }
 }
 
-function redisCycle(ask: Ask): Cycle {
+function redisCycle(send: SendRequest): Cycle {
   let token = 0
   return async (lock) => {
-    const mine = String(token++)
-    await ask(commandOf('SET', lock, mine, 'NX', 'PX', String(TTL_SECONDS * 1_000)))
-    await ask(commandOf('EVAL', RELEASE, '1', lock, mine))
+    const ownerToken = String(token++)
+    await send(commandOf('SET', lock, ownerToken, 'NX', 'PX', String(TTL_SECONDS * 1_000)))
+    await send(commandOf('EVAL', RELEASE_SCRIPT, '1', lock, ownerToken))
   }
 }
 
-/** An answer that something was done: OK, a token, or the number of keys. */
-function respLength(beginning: string): number {
-  if (!/^(?:\+OK|:[1-9]\d*)\r\n$/.test(beginning)) throw new Error(beginning)
-  return beginning.length
+/** Validates a success reply (OK, a token or a key count) and returns its length. */
+function respLength(prefix: string): number {
+  if (!/^(?:\+OK|:[1-9]\d*)\r\n$/.test(prefix)) throw new Error(prefix)
+  return prefix.length
 }
 
 async function openCycle({ as, port }: LockServer): Promise<Cycle> {
-  const ask = await openConnection(port, as === 'resp' || as === 'redis' ? respLength : httpLength)
-  return await { http: httpCycle, resp: respCycle, etcd: etcdCycle, redis: redisCycle }[as](ask)
+  const send = await openConnection(port, as === 'resp' || as === 'redis' ? respLength : httpLength)
+  return await { http: httpCycle, resp: respCycle, etcd: etcdCycle, redis: redisCycle }[as](send)
 }
 
 async function measureCycles(of: LockServer, clients: number, seconds: number): Promise<LocksOutcome> {
   const cycles = await Promise.all(Array.from({ length: clients }, () => openCycle(of)))
-  const outcome = await measureAsked(seconds, clients, (client, turn) =>
+  const outcome = await measureClosedLoop(seconds, clients, (client, turn) =>
     cycles[client]!(`lock-${client}-${turn % LOCKS}`),
   )
-  return { ...outcome, perSecond: outcome.answersPerSecond }
+  return { ...outcome, perSecond: outcome.responsesPerSecond }
 }
 
-/** Fails where somebody has the lock out of turn. */
+/** Measures a contended lock. Throws if it is not granted in FIFO order. */
 async function measureHandOver(port: number, clients: number, seconds: number): Promise<LocksOutcome> {
-  const asks = await Promise.all(Array.from({ length: clients }, () => openConnection(port, httpLength)))
+  const senders = await Promise.all(Array.from({ length: clients }, () => openConnection(port, httpLength)))
   const timesMs: number[] = []
-  /** When each had it last, counted in grants. */
-  const turns = new Map<number, number>()
+  /** Sequence number of each client's last grant. */
+  const lastGrants = new Map<number, number>()
   let turn = 0
   let releasedMs = 0
-  let isOver = false
+  let isDone = false
   const client = async (index: number): Promise<void> => {
-    while (!isOver) {
-      const answer = await asks[index]!(requestOf('PUT', '/v1/locks/one', '{"wait_ms":60000}'))
+    while (!isDone) {
+      const response = await senders[index]!(requestOf('PUT', '/v1/locks/one', '{"wait_ms":60000}'))
       timesMs.push(performance.now() - releasedMs)
-      const since = ++turn - (turns.get(index) ?? turn - clients)
-      if (Math.abs(since - clients) > TURN_SLACK) throw new Error(`${index} had it ${since} turns ago`)
-      turns.set(index, turn)
+      const since = ++turn - (lastGrants.get(index) ?? turn - clients)
+      if (Math.abs(since - clients) > ORDER_TOLERANCE)
+        throw new Error(`FIFO order violated: client ${index} last held the lock ${since} grants ago`)
+      lastGrants.set(index, turn)
       releasedMs = performance.now()
-      await asks[index]!(requestOf('DELETE', `/v1/locks/one?token=${fieldOf(answer, /"token":(\d+)/)}`))
+      await senders[index]!(requestOf('DELETE', `/v1/locks/one?token=${fieldOf(response, /"token":(\d+)/)}`))
     }
   }
   const all = Array.from({ length: clients }, (_none, index) => client(index))
@@ -134,7 +135,7 @@ async function measureHandOver(port: number, clients: number, seconds: number): 
   await sleep(seconds * 1_000)
   const perSecond = (timesMs.length * 1_000) / (performance.now() - startMs)
   const [p50Ms, p99Ms] = [percentile(timesMs, 0.5), percentile(timesMs, 0.99)]
-  isOver = true
+  isDone = true
   await Promise.all(all)
   return { perSecond, p50Ms, p99Ms }
 }

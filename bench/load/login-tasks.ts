@@ -1,7 +1,7 @@
-/** The task of a process that logs in again and again, each time over a new connection: its one argument, as JSON. */
+/** The JSON argument of login-main.ts, which repeatedly authenticates on new connections. */
 export interface LoginTask {
   readonly port: number
-  /** Users `user-0` and so on take turns; the password of each is its name. */
+  /** Number of users to rotate through, starting with `user-0`. */
   readonly users: number
   readonly mechanism: 'SCRAM-SHA-256' | 'PLAIN'
   readonly perSecond: number
@@ -10,11 +10,11 @@ export interface LoginTask {
 
 export interface LoginOutcome {
   readonly logins: number
-  /** Of all logins, in a second. */
+  /** The achieved login rate. */
   readonly perSecond: number
 }
 
-/** The name of a user of that load, which is its password too. */
+/** Returns a benchmark user's name, which is also the password. */
 export function userName(index: number): string {
   return `user-${index}`
 }

@@ -2,30 +2,30 @@ import { connect, type Socket } from 'node:net'
 
 const INBOX = '1'
 
-/** A connection to a NATS server on which many requests may be under way: their answers come in their order. */
+/** A minimal NATS client with pipelining. Responses are matched to requests by order. */
 export class NatsConnection {
   readonly #socket: Socket
   readonly #inbox: string
-  readonly #waiting: ((answer: string) => void)[] = []
+  readonly #pending: ((response: string) => void)[] = []
   readonly #subscriptions = new Map<string, (body: string) => void>()
   #text = ''
 
   private constructor(socket: Socket, name: string) {
     this.#socket = socket
     this.#inbox = `_INBOX.${name}`
-    this.#subscriptions.set(INBOX, (answer) => this.#waiting.shift()!(answer))
+    this.#subscriptions.set(INBOX, (response) => this.#pending.shift()!(response))
     socket.on('data', (chunk: Buffer) => this.#received(chunk.toString('latin1')))
     socket.write(`CONNECT {"verbose":false,"headers":true}\r\nSUB ${this.#inbox} ${INBOX}\r\n`)
   }
 
-  /** `name`: no other connection has it. */
+  /** `name` must be unique per connection. */
   static async open(port: number, name: string): Promise<NatsConnection> {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })
     await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject))
     return new NatsConnection(socket, name)
   }
 
-  /** A message as `ask` sends it, as often as one likes. `headers`: a line for each. */
+  /** Encodes a reusable frame for `request`. Each entry of `headers` is one header line. */
   frameOf(subject: string, body: string, headers: readonly string[] = []): string {
     if (headers.length === 0) return `PUB ${subject} ${this.#inbox} ${body.length}\r\n${body}\r\n`
     const head = `NATS/1.0\r\n${headers.join('\r\n')}\r\n\r\n`
@@ -33,24 +33,27 @@ export class NatsConnection {
     return `HPUB ${subject} ${this.#inbox} ${sizes}\r\n${head}${body}\r\n`
   }
 
-  /** Resolves to the answer; one that tells of an error ends the process. */
-  ask(frame: string): Promise<string> {
+  /** Resolves to the response. An error response crashes the process. */
+  request(frame: string): Promise<string> {
     return new Promise((resolve) => {
-      this.#waiting.push(resolve)
+      this.#pending.push(resolve)
       this.#socket.write(frame)
     })
   }
 
-  /** Has `onBody` called with the body of each message that comes on the subject. */
+  /** Calls `onBody` for each message on the subject. */
   subscribe(subject: string, onBody: (body: string) => void): void {
     const id = String(this.#subscriptions.size + 1)
     this.#subscriptions.set(id, onBody)
     this.#socket.write(`SUB ${subject} ${id}\r\n`)
   }
 
-  /** Reads lines, and behind `MSG SUBJECT ID [REPLY] SIZE` or `HMSG SUBJECT ID [REPLY] HEAD-SIZE SIZE` a message. */
-  #received(more: string): void {
-    const text = this.#text + more
+  /**
+   * Parses protocol lines. A payload follows `MSG SUBJECT ID [REPLY] SIZE` and `HMSG SUBJECT ID [REPLY]
+   * HEAD-SIZE SIZE`.
+   */
+  #received(chunk: string): void {
+    const text = this.#text + chunk
     let start = 0
     for (let end = text.indexOf('\r\n'); end >= 0; end = text.indexOf('\r\n', start)) {
       const line = text.slice(start, end)

@@ -1,35 +1,37 @@
-import { EmbeddedBroker } from '../../src/embedded-broker.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { EmbeddedBroker } from '../../src/sdk/embedded/embedded-broker.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import { SERVICE_MEMORY } from '../peers/millrace.ts'
 
-/** A waiting room in the data directory of a broker that has ended, and the number of its records: the one argument of this program, as JSON. */
+/**
+ * The JSON argument of this program: a stopped broker's data directory, a delay topic and its record count.
+ */
 export interface PendingMemoryTask {
   readonly dataDirectory: string
-  readonly room: string
+  readonly delayTopic: string
   readonly count: number
 }
 
 export interface PendingMemoryOutcome {
-  /** The heap and the buffers of a broker on that directory, after a collection. */
+  /** Heap and buffer memory of the restarted broker, after garbage collection. */
   readonly usedBytes: number
 }
 
-const LOOK_MS = 50
-/** Until what a start needs is no longer held. */
+const POLL_INTERVAL_MS = 50
+/** Time for startup allocations to be released. */
 const SETTLE_MS = 2_000
 
-const { dataDirectory, room, count } = JSON.parse(process.argv[2]!) as PendingMemoryTask
+const { dataDirectory, delayTopic: room, count } = JSON.parse(process.argv[2]!) as PendingMemoryTask
 
 const broker = await EmbeddedBroker.start({
   dataDirectory,
   settings: { ...SERVICE_MEMORY, 'http.listener': '127.0.0.1:0' },
 })
-for (let waiting = -1; waiting !== count; await sleep(LOOK_MS)) {
+for (let waiting = -1; waiting !== count; await sleep(POLL_INTERVAL_MS)) {
   const response = await fetch(`${broker.httpUrl}/v1/delayed/${room}?limit=0`)
   if (response.ok) waiting = ((await response.json()) as { waiting: number }).waiting
 }
 await sleep(SETTLE_MS)
-for (let turn = 0; turn < 2; turn++) global.gc!()
+for (let pass = 0; pass < 2; pass++) global.gc!()
 const { heapUsed, external } = process.memoryUsage()
 const outcome: PendingMemoryOutcome = { usedBytes: heapUsed + external }
 console.log(JSON.stringify(outcome))

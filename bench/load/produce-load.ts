@@ -1,71 +1,77 @@
 import { ZERO_UUID } from '../../src/base/uuid.ts'
 import { loadCompression } from '../../src/protocol/compression.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { patternBytes } from '../../test/support/names.ts'
-import { percentile } from '../../test/support/statistics.ts'
-import { openAll } from './many-connections.ts'
-import { answerOf, type Request, requestOf } from './wire-connection.ts'
-import type { Orders, ProduceOutcome, ProduceTask } from './wire-tasks.ts'
+import { percentile } from '../../test/support/checkers/statistics.ts'
+import { patternBytes } from '../../test/support/data/names.ts'
+import { openAll } from './open-connections.ts'
+import { parseResponse, prepareRequest, type Request } from './wire-connection.ts'
+import type { LoadControl, ProduceOutcome, ProduceTask } from './wire-tasks.ts'
 
 const VERSION = 9
 const TIMEOUT_MS = 60_000
-/** Batches with keys that take turns, or as many more as it takes for every key to come. */
+/** Minimum number of distinct keyed batches. More are built if needed to cover all keys. */
 const KEYED_BATCHES = 16
 
-/** The load of produce requests: sends a batch on the next connection whenever one has been answered, or as time says. */
-export async function produceLoad(task: ProduceTask, orders: Orders): Promise<ProduceOutcome> {
+/** Produces batches round-robin over the connections, in a closed loop or at a fixed rate. */
+export async function produceLoad(task: ProduceTask, control: LoadControl): Promise<ProduceOutcome> {
   const connections = await openAll(task.port, task.connections)
   await loadCompression()
   const requests = prepareRequests(task)
-  const times = new Times()
-  await orders.ready()
+  const latencies = new LatencySamples()
+  await control.ready()
   const startMs = performance.now()
   const batches = await new Promise<number>((resolve, reject) => {
     let sent = 0
-    let answered = 0
+    let acknowledged = 0
     let isStopping = false
-    const isOver = (): boolean => isStopping || sent === task.batches
+    const isDone = (): boolean => isStopping || sent === task.batches
     const send = (): void => {
       const request = requests[sent % requests.length]!
       const connection = connections[sent % connections.length]!
       sent++
       const sentMs = performance.now()
       connection.send(request, (frame) => {
-        times.add(performance.now() - sentMs)
+        latencies.add(performance.now() - sentMs)
         const code = errorCodeOf(frame)
         if (code !== 0) reject(new Error(`error ${code} on produce`))
-        answered++
-        if (answered === sent && isOver()) resolve(answered)
-        else if (task.batchesPerSecond === undefined && !isOver()) send()
+        acknowledged++
+        if (acknowledged === sent && isDone()) resolve(acknowledged)
+        else if (task.batchesPerSecond === undefined && !isDone()) send()
       })
     }
     for (const connection of connections)
       connection.onClose(() => reject(new Error('the broker closed a connection')))
-    orders.stopped.then(() => {
+    control.stopped.then(() => {
       isStopping = true
-      if (answered === sent) resolve(answered)
+      if (acknowledged === sent) resolve(acknowledged)
     })
     if (task.batchesPerSecond === undefined) {
-      for (let index = 0; index < task.inFlight && !isOver(); index++) send()
+      for (let index = 0; index < task.inFlight && !isDone(); index++) send()
     } else {
       const perMs = task.batchesPerSecond / 1000
       const timer = setInterval(() => {
         const due = (performance.now() - startMs) * perMs
-        while (sent < due && sent - answered < task.inFlight && !isOver()) send()
-        if (isOver()) clearInterval(timer)
+        while (sent < due && sent - acknowledged < task.inFlight && !isDone()) send()
+        if (isDone()) clearInterval(timer)
       }, 5)
     }
   })
   const seconds = (performance.now() - startMs) / 1000
   for (const connection of connections) connection.close()
   const records = batches * task.batchRecords
-  return { records, bytes: records * task.recordBytes, seconds, p50: times.at(0.5), p99: times.at(0.99) }
+  return {
+    records,
+    bytes: records * task.recordBytes,
+    seconds,
+    p50: latencies.at(0.5),
+    p99: latencies.at(0.99),
+  }
 }
 
-const TIMES_MAX = 100_000
+const SAMPLES_MAX = 100_000
 
-/** Every time, or where there are many an even choice of them. */
-class Times {
+/** Latency samples, evenly downsampled to bound memory. */
+class LatencySamples {
   readonly #values: number[] = []
   #every = 1
   #count = 0
@@ -73,25 +79,25 @@ class Times {
   add(ms: number): void {
     if (this.#count++ % this.#every !== 0) return
     this.#values.push(ms)
-    if (this.#values.length < TIMES_MAX) return
+    if (this.#values.length < SAMPLES_MAX) return
     this.#every *= 2
-    for (let index = 0; index * 2 < TIMES_MAX; index++) this.#values[index] = this.#values[index * 2]!
-    this.#values.length = TIMES_MAX / 2
+    for (let index = 0; index * 2 < SAMPLES_MAX; index++) this.#values[index] = this.#values[index * 2]!
+    this.#values.length = SAMPLES_MAX / 2
   }
 
-  at(share: number): number {
-    return percentile(this.#values, share)
+  at(quantile: number): number {
+    return percentile(this.#values, quantile)
   }
 }
 
 function prepareRequests(task: ProduceTask): Request[] {
   const { batchRecords, keys } = task
-  const different = keys === undefined ? 1 : Math.max(KEYED_BATCHES, Math.ceil(keys / batchRecords))
-  const batches = Array.from({ length: different }, (_, index) => batchOf(task, index))
+  const distinctBatches = keys === undefined ? 1 : Math.max(KEYED_BATCHES, Math.ceil(keys / batchRecords))
+  const batches = Array.from({ length: distinctBatches }, (_, index) => batchOf(task, index))
   const count = Math.max(task.partitions, batches.length)
   return Array.from({ length: count }, (_, index) => {
     const partition = { index: index % task.partitions, records: batches[index % batches.length]! }
-    return requestOf('Produce', VERSION, {
+    return prepareRequest('Produce', VERSION, {
       transactionalId: null,
       acks: -1,
       timeoutMs: TIMEOUT_MS,
@@ -101,7 +107,7 @@ function prepareRequests(task: ProduceTask): Request[] {
 }
 
 const ONE = Buffer.from('+1')
-const ADDS_ONE = [{ key: 'counter.incr', value: ONE }]
+const INCREMENT_HEADERS = [{ key: 'counter.incr', value: ONE }]
 
 function batchOf(task: ProduceTask, batch: number): Buffer {
   const { adds, batchRecords, recordBytes, keys, compression } = task
@@ -116,7 +122,7 @@ function batchOf(task: ProduceTask, batch: number): Buffer {
       timestamp,
       key: keyOf(index),
       value: valueAt(index),
-      ...(adds === 'by header' && { headers: ADDS_ONE }),
+      ...(adds === 'by header' && { headers: INCREMENT_HEADERS }),
     })),
     ...(compression !== undefined && { compression }),
   })
@@ -124,7 +130,7 @@ function batchOf(task: ProduceTask, batch: number): Buffer {
 
 const WORDS = 'order,item,price,count,name,street,city,user,paid,open,true,false,null,EUR,2026,id'.split(',')
 
-/** Makes so many bytes of text that looks like a log: few words, numbers between them, no two alike. */
+/** Generates `count` bytes of compressible, log-like text that differs for each seed. */
 function textBytes(count: number, seed: number): Buffer {
   let state = Math.imul(seed + 1, 0x9e3779b1)
   let text = ''
@@ -136,5 +142,5 @@ function textBytes(count: number, seed: number): Buffer {
 }
 
 function errorCodeOf(frame: Buffer): number {
-  return answerOf('Produce', VERSION, frame).responses[0]!.partitionResponses[0]!.errorCode
+  return parseResponse('Produce', VERSION, frame).responses[0]!.partitionResponses[0]!.errorCode
 }

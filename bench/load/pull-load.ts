@@ -1,16 +1,16 @@
 import { fetchRequest } from './fetch-load.ts'
-import { openAll } from './many-connections.ts'
-import type { Orders, PullOutcome, PullTask } from './wire-tasks.ts'
+import { openAll } from './open-connections.ts'
+import type { LoadControl, PullOutcome, PullTask } from './wire-tasks.ts'
 
-/** The load of a program that is no broker: asks for answers as fast as they come, and looks at nothing but their length. */
-export async function pullLoad(task: PullTask, orders: Orders): Promise<PullOutcome> {
+/** Fetches from the baseline server at full speed, counting response bytes without parsing them. */
+export async function pullLoad(task: PullTask, control: LoadControl): Promise<PullOutcome> {
   const [connection] = await openAll(task.port, 1)
-  const request = fetchRequest('limit', { partition: 0, offset: 0 }, task.answerBytes)
-  await orders.ready()
+  const request = fetchRequest('limit', { partition: 0, offset: 0 }, task.responseBytes)
+  await control.ready()
   const startMs = performance.now()
   let bytes = 0
   await new Promise<void>((resolve, reject) => {
-    connection!.onClose(() => reject(new Error('the program closed the connection')))
+    connection!.onClose(() => reject(new Error('the baseline server closed the connection')))
     const next = (): void => {
       connection!.send(request, (frame) => {
         bytes += frame.length

@@ -1,13 +1,13 @@
 import { readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { outcomeOf, run } from '../../test/support/child.ts'
-import { uniqueName } from '../../test/support/names.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { run, runUnchecked } from '../../test/support/runtime/child.ts'
 import type { Load, LoadGenerator } from './load-generator.ts'
 
 const LOAD_MS = 600_000
 
-/** The load generator of librdkafka: one process, its defaults but for what is said here. */
+/** Wraps librdkafka's rdkafka_performance tool. Settings that are not listed here keep their defaults. */
 export function rdkafkaPerformance(program: string): LoadGenerator {
   const start = async (
     mode: readonly string[],
@@ -16,18 +16,22 @@ export function rdkafkaPerformance(program: string): LoadGenerator {
     runner = run,
   ): Promise<string> => {
     const { bootstrap, topic, recordCount } = load
-    const all = ['broker.address.family=v4', ...encryptionOf(load), ...settings]
+    const all = ['broker.address.family=v4', ...tlsSettings(load), ...settings]
     const options = all.flatMap((setting) => ['-X', setting])
     const args = [...mode, '-b', bootstrap, '-t', topic, '-c', String(recordCount), ...options]
     const { stdout, stderr } = await runner(program, args, { timeoutMs: LOAD_MS })
     return stdout + stderr
   }
-  /** Resolves to the seconds that it took. The exit code says nothing: it is 1 also where an event of its own is queued at the end. */
-  const deliver = async (more: readonly string[], load: Load, linger: string): Promise<number> => {
-    const mode = ['-P', '-q', '-a', '-1', '-s', String(load.recordBytes), ...more]
-    const said = await start(mode, load, [linger], outcomeOf)
-    const match = /(\d+) delivered \(offset -?\d+, (\d+) failed\) in (\d+)ms/.exec(said)
-    if (match === null || Number(match[1]) !== load.recordCount) throw new Error(`not all delivered: ${said}`)
+  /**
+   * Resolves to the elapsed seconds. Ignores the exit code, which is also 1 if an internal event is still
+   * queued at exit.
+   */
+  const deliver = async (extraArgs: readonly string[], load: Load, linger: string): Promise<number> => {
+    const mode = ['-P', '-q', '-a', '-1', '-s', String(load.recordBytes), ...extraArgs]
+    const output = await start(mode, load, [linger], runUnchecked)
+    const match = /(\d+) delivered \(offset -?\d+, (\d+) failed\) in (\d+)ms/.exec(output)
+    if (match === null || Number(match[1]) !== load.recordCount)
+      throw new Error(`not all delivered: ${output}`)
     return Number(match[3]) / 1000
   }
   return {
@@ -37,9 +41,10 @@ export function rdkafkaPerformance(program: string): LoadGenerator {
     },
     async consume(load) {
       const settings = ['auto.offset.reset=earliest']
-      const said = await start(['-G', uniqueName('bench'), '-q'], load, settings)
-      const match = /(\d+) messages \(\d+ bytes\) consumed in (\d+)ms/.exec(said)
-      if (match === null || Number(match[1]) < load.recordCount) throw new Error(`not all consumed: ${said}`)
+      const output = await start(['-G', uniqueName('bench'), '-q'], load, settings)
+      const match = /(\d+) messages \(\d+ bytes\) consumed in (\d+)ms/.exec(output)
+      if (match === null || Number(match[1]) < load.recordCount)
+        throw new Error(`not all consumed: ${output}`)
       return Number(match[2]) / 1000
     },
     async latencies(load, perSecond) {
@@ -52,6 +57,6 @@ export function rdkafkaPerformance(program: string): LoadGenerator {
   }
 }
 
-function encryptionOf({ authority }: Load): readonly string[] {
+function tlsSettings({ authority }: Load): readonly string[] {
   return authority === undefined ? [] : ['security.protocol=ssl', `ssl.ca.location=${authority}`]
 }

@@ -1,23 +1,23 @@
-import { openCluster } from '../../test/support/open-cluster.ts'
-import { Arrivals } from './arrivals.ts'
-import { readForGood } from './due-records.ts'
+import { openCluster } from '../../test/support/clients/open-cluster.ts'
+import { ArrivalTracker } from './arrival-tracker.ts'
+import { consumeForever } from './delayed-records.ts'
 
-/** Schedules that run each second for a time, into a topic: the one argument of this program, as JSON. */
+/** The JSON argument of this program: schedules that produce to a topic every second. */
 export interface SchedulesTask {
   readonly bootstrap: string
   readonly http: number
   readonly topic: string
   readonly schedules: number
-  /** They take turns, and each runs once a second. */
+  /** Assigned to the schedules round-robin. Each pattern must fire once per second. */
   readonly patterns: readonly string[]
-  /** The time from the start of the program to the first run, in which all are written. */
+  /** Time allowed for creating the schedules before the first run. */
   readonly leadMs: number
   readonly seconds: number
 }
 
 const SECOND_MS = 1_000
-/** The most that one request takes. */
-const PUT_AT_ONCE = 200
+/** The API's limit on schedules per request. */
+const PUT_BATCH_SIZE = 200
 
 const { bootstrap, http, topic, schedules, patterns, leadMs, seconds } = JSON.parse(
   process.argv[2]!,
@@ -25,8 +25,8 @@ const { bootstrap, http, topic, schedules, patterns, leadMs, seconds } = JSON.pa
 
 const startMs = Math.ceil((Date.now() + leadMs) / SECOND_MS) * SECOND_MS
 
-/** The runs of all schedules one after the other, each second. */
-const arrivals = new Arrivals(
+/** Expected runs, ordered by second and then by schedule. */
+const arrivals = new ArrivalTracker(
   Float64Array.from(
     { length: schedules * seconds },
     (_none, index) => startMs + Math.floor(index / schedules) * SECOND_MS,
@@ -36,8 +36,8 @@ const arrivals = new Arrivals(
 async function putSchedules(): Promise<void> {
   const start = new Date(startMs).toISOString()
   const end = new Date(startMs + seconds * SECOND_MS).toISOString()
-  for (let from = 0; from < schedules; from += PUT_AT_ONCE) {
-    const part = Array.from({ length: Math.min(PUT_AT_ONCE, schedules - from) }, (_none, index) => ({
+  for (let from = 0; from < schedules; from += PUT_BATCH_SIZE) {
+    const part = Array.from({ length: Math.min(PUT_BATCH_SIZE, schedules - from) }, (_none, index) => ({
       id: `schedule-${from + index}`,
       pattern: patterns[index % patterns.length],
       start,
@@ -54,11 +54,11 @@ async function putSchedules(): Promise<void> {
 }
 
 await putSchedules()
-arrivals.begin()
+arrivals.assertNoneDue()
 const cluster = await openCluster(bootstrap)
-void readForGood(cluster, topic, ({ value, headers }) => {
-  const forMs = Date.parse(String(headers.find(({ key }) => key === 'scheduled-for')!.value))
-  arrivals.arrived(((forMs - startMs) / SECOND_MS) * schedules + Number(value))
+void consumeForever(cluster, topic, ({ value, headers }) => {
+  const scheduledMs = Date.parse(String(headers.find(({ key }) => key === 'scheduled-for')!.value))
+  arrivals.arrived(((scheduledMs - startMs) / SECOND_MS) * schedules + Number(value))
 })
 console.log(JSON.stringify(await arrivals.outcome()))
 process.exit(0)

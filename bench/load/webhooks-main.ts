@@ -2,19 +2,19 @@ import { createHmac } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Pool } from 'undici'
-import { Producer } from '../../src/client/producer.ts'
-import { openCluster } from '../../test/support/open-cluster.ts'
-import { percentile } from '../../test/support/statistics.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { Producer } from '../../src/sdk/kafka/producer.ts'
+import { percentile } from '../../test/support/checkers/statistics.ts'
+import { openCluster } from '../../test/support/clients/open-cluster.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 
-/** The measurement to be made of deliveries: the one argument of this program, as JSON. The receiver is in it. */
+/** A webhook benchmark, passed to this program as a JSON argument. The receiver runs in this process. */
 export type WebhooksTask =
-  /** Signed requests by the HTTP client alone: no log, no broker. */
+  /** Baseline: signed requests from the HTTP client, without a broker. */
   | { readonly kind: 'client'; readonly seconds: number }
-  /** So many webhooks that each get every record. */
-  | (BrokerPlace & { readonly kind: 'all'; readonly webhooks: number; readonly records: number })
-  /** So many webhooks, of which each record goes to one. A part of them never answers, and as many always say 500. */
-  | (BrokerPlace & {
+  /** Fan-out: every webhook receives every record. */
+  | (BrokerTarget & { readonly kind: 'all'; readonly webhooks: number; readonly records: number })
+  /** Each record matches one webhook. `failingShare` of the receivers hang, and as many return 500. */
+  | (BrokerTarget & {
       readonly kind: 'each'
       readonly webhooks: number
       readonly perSecond: number
@@ -22,10 +22,13 @@ export type WebhooksTask =
       readonly failingShare: number
     })
 
-  /** One webhook that gets each key in its order, where a tenth of the keys fails: half of their records for good. */
-  | (BrokerPlace & { readonly kind: 'ordered'; readonly keys: number; readonly records: number })
+  /**
+   * One webhook with per-key ordering. A tenth of the keys get errors, and half of their records never
+   * succeed.
+   */
+  | (BrokerTarget & { readonly kind: 'ordered'; readonly keys: number; readonly records: number })
 
-interface BrokerPlace {
+interface BrokerTarget {
   readonly bootstrap: string
   readonly http: number
   readonly topic: string
@@ -33,10 +36,10 @@ interface BrokerPlace {
 
 export interface WebhooksOutcome {
   readonly perSecond: number
-  /** From when the producer was given a record until the request has come; of those that answer well. */
+  /** Time from the producer's send to the request's arrival, for healthy receivers only. */
   readonly p50Ms: number
   readonly p99Ms: number
-  /** Records that came before one of the same key was over. */
+  /** Ordering violations: records that arrived before the previous record of their key had finished. */
   readonly inversions?: number
 }
 
@@ -44,9 +47,9 @@ const RECORD_BYTES = 1_024
 const WARM_UP_RECORDS = 300
 const CLIENT_CONNECTIONS = 50
 const SETTLE_MS = 1_000
-const PUT_AT_ONCE = 16
+const PUT_CONCURRENCY = 16
 
-/** Counts requests, and how old their records are. */
+/** An HTTP server that counts deliveries and records their latency. */
 class Receiver {
   count = 0
   agesMs: number[] = []
@@ -63,7 +66,7 @@ class Receiver {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
   }
 
-  begin(): void {
+  reset(): void {
     this.count = 0
     this.agesMs = []
   }
@@ -99,7 +102,7 @@ function recordOf(tenant: number): { value: Buffer; headers: { key: string; valu
 }
 
 async function putAll(http: number, count: number, bodyOf: (index: number) => object): Promise<void> {
-  const pool = new Pool(`http://127.0.0.1:${http}`, { connections: PUT_AT_ONCE })
+  const pool = new Pool(`http://127.0.0.1:${http}`, { connections: PUT_CONCURRENCY })
   const puts = Array.from({ length: count }, async (_none, index) => {
     const { statusCode, body } = await pool.request({
       path: `/v1/webhooks/w${index}`,
@@ -107,8 +110,8 @@ async function putAll(http: number, count: number, bodyOf: (index: number) => ob
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(bodyOf(index)),
     })
-    const answer = await body.text()
-    if (statusCode !== 201) throw new Error(answer)
+    const response = await body.text()
+    if (statusCode !== 201) throw new Error(response)
   })
   await Promise.all(puts)
   await pool.close()
@@ -117,9 +120,9 @@ async function putAll(http: number, count: number, bodyOf: (index: number) => ob
 async function measureClient(seconds: number): Promise<WebhooksOutcome> {
   const receiver = new Receiver()
   const pool = new Pool(await receiver.listen(), { connections: CLIENT_CONNECTIONS })
-  let isOver = false
-  const ask = async (): Promise<void> => {
-    while (!isOver) {
+  let isDone = false
+  const sendLoop = async (): Promise<void> => {
+    while (!isDone) {
       const { value } = recordOf(0)
       const signature = createHmac('sha256', 'secret').update(value).digest('base64')
       const headers = { 'webhook-signature': `v1,${signature}` }
@@ -127,13 +130,13 @@ async function measureClient(seconds: number): Promise<WebhooksOutcome> {
       await body.dump()
     }
   }
-  const asks = Array.from({ length: CLIENT_CONNECTIONS }, ask)
+  const loops = Array.from({ length: CLIENT_CONNECTIONS }, sendLoop)
   await sleep(SETTLE_MS)
-  receiver.begin()
+  receiver.reset()
   await sleep(seconds * 1_000)
   const outcome = outcomeOf(receiver, seconds)
-  isOver = true
-  await Promise.all(asks)
+  isDone = true
+  await Promise.all(loops)
   return outcome
 }
 
@@ -141,14 +144,14 @@ function outcomeOf({ count, agesMs }: Receiver, seconds: number): WebhooksOutcom
   return { perSecond: count / seconds, p50Ms: percentile(agesMs, 0.5), p99Ms: percentile(agesMs, 0.99) }
 }
 
-async function measureAll(task: Extract<WebhooksTask, { kind: 'all' }>): Promise<WebhooksOutcome> {
+async function measureFanOut(task: Extract<WebhooksTask, { kind: 'all' }>): Promise<WebhooksOutcome> {
   const { bootstrap, http, topic, webhooks, records } = task
   const receiver = new Receiver()
   const url = await receiver.listen()
   await putAll(http, webhooks, (index) => ({ url: `${url}/o${index}`, topics: [topic] }))
   const producer = new Producer(await openCluster(bootstrap), { lingerMs: 0 })
   const deliver = async (count: number): Promise<number> => {
-    receiver.begin()
+    receiver.reset()
     const arrived = receiver.reached(count * webhooks)
     const startMs = performance.now()
     await Promise.all(Array.from({ length: count }, () => producer.send(topic, recordOf(0))))
@@ -159,38 +162,38 @@ async function measureAll(task: Extract<WebhooksTask, { kind: 'all' }>): Promise
   return outcomeOf(receiver, await deliver(records))
 }
 
-/** The last record that has come of a key. */
+/** State of the last record received for a key. */
 interface KeyState {
   number: number
   attempts: number
-  isOver: boolean
+  isFinished: boolean
 }
 
 const ORDERED_ATTEMPTS = 3
-const SENT_AT_ONCE = 10_000
+const SEND_BATCH_SIZE = 10_000
 
 async function measureOrdered(task: Extract<WebhooksTask, { kind: 'ordered' }>): Promise<WebhooksOutcome> {
   const { bootstrap, http, topic, keys, records } = task
   const states = new Map<number, KeyState>()
   let inversions = 0
-  let over = 0
-  let allOver: () => void = () => {}
+  let finished = 0
+  let onAllFinished: () => void = () => {}
   const done = new Promise<void>((resolve) => {
-    allOver = resolve
+    onAllFinished = resolve
   })
-  const answerTo = (key: number, number: number): number => {
-    const known = states.get(key)
-    const isNext = known === undefined || number > known.number
-    if (isNext ? known?.isOver === false : number < known.number) inversions++
-    const state = isNext ? { number, attempts: 0, isOver: false } : known
+  const statusFor = (key: number, number: number): number => {
+    const previous = states.get(key)
+    const isNext = previous === undefined || number > previous.number
+    if (isNext ? previous?.isFinished === false : number < previous.number) inversions++
+    const state = isNext ? { number, attempts: 0, isFinished: false } : previous
     states.set(key, state)
     state.attempts++
-    const turn = Math.floor(number / keys)
-    // Of a failing key every other record is taken at its last attempt, and the rest never.
-    const isTaken = key % 10 !== 0 || (turn % 2 === 0 && state.attempts === ORDERED_ATTEMPTS)
-    state.isOver = isTaken || state.attempts === ORDERED_ATTEMPTS
-    if (state.isOver && ++over === records) allOver()
-    return isTaken ? 200 : 500
+    const round = Math.floor(number / keys)
+    // For a failing key, every second record succeeds on its last attempt. The rest always fail.
+    const isAccepted = key % 10 !== 0 || (round % 2 === 0 && state.attempts === ORDERED_ATTEMPTS)
+    state.isFinished = isAccepted || state.attempts === ORDERED_ATTEMPTS
+    if (state.isFinished && ++finished === records) onAllFinished()
+    return isAccepted ? 200 : 500
   }
   const server = createServer((request, response) => {
     let body = ''
@@ -199,7 +202,7 @@ async function measureOrdered(task: Extract<WebhooksTask, { kind: 'ordered' }>):
     })
     request.on('end', () => {
       const [key, number] = body.split(' ').map(Number)
-      response.writeHead(answerTo(key!, number!), { 'content-length': 0 }).end()
+      response.writeHead(statusFor(key!, number!), { 'content-length': 0 }).end()
     })
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -216,8 +219,8 @@ async function measureOrdered(task: Extract<WebhooksTask, { kind: 'ordered' }>):
   }))
   const producer = new Producer(await openCluster(bootstrap), { lingerMs: 0 })
   const startMs = performance.now()
-  for (let from = 0; from < records; from += SENT_AT_ONCE) {
-    const count = Math.min(SENT_AT_ONCE, records - from)
+  for (let from = 0; from < records; from += SEND_BATCH_SIZE) {
+    const count = Math.min(SEND_BATCH_SIZE, records - from)
     const sent = Array.from({ length: count }, (_none, index) => {
       const key = (from + index) % keys
       return producer.send(topic, {
@@ -232,7 +235,7 @@ async function measureOrdered(task: Extract<WebhooksTask, { kind: 'ordered' }>):
   return { perSecond: records / seconds, p50Ms: 0, p99Ms: 0, inversions }
 }
 
-async function measureEach(task: Extract<WebhooksTask, { kind: 'each' }>): Promise<WebhooksOutcome> {
+async function measureFiltered(task: Extract<WebhooksTask, { kind: 'each' }>): Promise<WebhooksOutcome> {
   const { bootstrap, http, topic, webhooks, perSecond, seconds, failingShare } = task
   const receiver = new Receiver()
   const url = await receiver.listen()
@@ -257,7 +260,7 @@ async function measureEach(task: Extract<WebhooksTask, { kind: 'each' }>): Promi
   }
   await produce(Math.min(seconds, 5))
   await sleep(SETTLE_MS)
-  receiver.begin()
+  receiver.reset()
   await produce(seconds)
   await sleep(SETTLE_MS)
   return outcomeOf(receiver, seconds)
@@ -266,8 +269,8 @@ async function measureEach(task: Extract<WebhooksTask, { kind: 'each' }>): Promi
 const task = JSON.parse(process.argv[2]!) as WebhooksTask
 const measure = {
   client: () => measureClient((task as { seconds: number }).seconds),
-  all: measureAll,
-  each: measureEach,
+  all: measureFanOut,
+  each: measureFiltered,
   ordered: measureOrdered,
 }
 console.log(JSON.stringify(await measure[task.kind](task as never)))

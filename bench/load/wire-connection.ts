@@ -11,21 +11,21 @@ import {
 
 const SIZE_BYTES = 4
 const CLIENT_ID = 'bench'
-/** Answers are told apart by their order, so that a frame that was written once can be sent again and again. */
+/** Constant, so that an encoded request can be reused. Responses are matched by order. */
 const CORRELATION_ID = 1
 
-/** The buffer that every connection is read into: what arrives is dealt with before the next read. */
+/** Shared by all connections. This is safe because each read is processed before the next one. */
 const readBuffer = Buffer.allocUnsafeSlow(512 * 1024)
 
-/** A request as it is sent, as often as one likes. */
+/** An encoded request that can be sent repeatedly. */
 export interface Request {
   readonly api: ApiName
   readonly version: number
   readonly pieces: readonly Buffer[]
 }
 
-/** Encodes a request once. Large records are not copied: they are the request's from now on. */
-export function requestOf<Name extends ApiName>(
+/** Encodes a request. Large record buffers are not copied, so the caller must not modify them. */
+export function prepareRequest<Name extends ApiName>(
   api: Name,
   version: number,
   body: OutgoingRequestOf<Name>,
@@ -34,8 +34,8 @@ export function requestOf<Name extends ApiName>(
   return { api, version, pieces: pieces as readonly Buffer[] }
 }
 
-/** Reads an answer to a request in this version. */
-export function answerOf<Name extends ApiName>(
+/** Decodes a response frame. */
+export function parseResponse<Name extends ApiName>(
   api: Name,
   version: number,
   frame: Buffer,
@@ -43,17 +43,20 @@ export function answerOf<Name extends ApiName>(
   return decodeResponse(API_TABLE[api] as Api<Name>, version, CORRELATION_ID, frame)
 }
 
-interface Waiting {
-  readonly onAnswer: (frame: Buffer) => void
+interface PendingRequest {
+  readonly onResponse: (frame: Buffer) => void
   readonly onLost: () => void
 }
 
 function ignore(): void {}
 
-/** One connection that costs its process as little as it can: one read buffer for all, no object for an answer. */
+/**
+ * A low-overhead Kafka connection for load generation. It shares a read buffer and does not decode responses
+ * by default.
+ */
 export class WireConnection {
   readonly #socket: Socket
-  readonly #waiting: Waiting[] = []
+  readonly #pending: PendingRequest[] = []
   readonly #size = Buffer.alloc(SIZE_BYTES)
   #sizeBytes = 0
   #frame: Buffer = Buffer.alloc(0)
@@ -79,7 +82,7 @@ export class WireConnection {
     this.#socket.on('error', ignore)
     this.#socket.once('close', () => {
       this.#isClosed = true
-      for (const { onLost } of this.#waiting.splice(0)) onLost()
+      for (const { onLost } of this.#pending.splice(0)) onLost()
       this.#onClose()
     })
   }
@@ -96,14 +99,14 @@ export class WireConnection {
     return this.#isClosed
   }
 
-  /** Calls back once when it ends, by whichever side. */
+  /** Sets the callback to run when either side closes the connection. */
   onClose(callback: () => void): void {
     this.#onClose = callback
   }
 
-  /** Sends; `onAnswer` gets the frame without its size, borrowed until it returns. */
-  send({ pieces }: Request, onAnswer: (frame: Buffer) => void, onLost: () => void = ignore): void {
-    this.#waiting.push({ onAnswer, onLost })
+  /** Sends a request. `onResponse` receives the frame without its size prefix, valid only during the call. */
+  send({ pieces }: Request, onResponse: (frame: Buffer) => void, onLost: () => void = ignore): void {
+    this.#pending.push({ onResponse, onLost })
     if (pieces.length === 1) {
       this.#socket.write(pieces[0]!)
       return
@@ -113,7 +116,7 @@ export class WireConnection {
     this.#socket.uncork()
   }
 
-  /** Sends one request and resolves to its answer. Rejects when the connection ends before. */
+  /** Resolves to the decoded response. Rejects if the connection closes first. */
   call<Name extends ApiName>(
     api: Name,
     version: number,
@@ -121,9 +124,9 @@ export class WireConnection {
   ): Promise<IncomingResponseOf<Name>> {
     return new Promise((resolve, reject) => {
       this.send(
-        requestOf(api, version, body),
-        (frame) => resolve(answerOf(api, version, Buffer.from(frame))),
-        () => reject(new Error(`the connection ended before the answer to ${api}`)),
+        prepareRequest(api, version, body),
+        (frame) => resolve(parseResponse(api, version, Buffer.from(frame))),
+        () => reject(new Error(`the connection closed before the ${api} response`)),
       )
     })
   }
@@ -141,31 +144,31 @@ export class WireConnection {
       }
       const missing = this.#frameBytes - this.#filled
       if (this.#filled === 0 && count - at >= missing) {
-        this.#answer(chunk.subarray(at, at + missing))
+        this.#dispatch(chunk.subarray(at, at + missing))
         at += missing
         continue
       }
       if (this.#frame.length < this.#frameBytes) this.#frame = Buffer.allocUnsafeSlow(this.#frameBytes)
-      const taken = Math.min(missing, count - at)
-      chunk.copy(this.#frame, this.#filled, at, at + taken)
-      this.#filled += taken
-      at += taken
-      if (this.#filled === this.#frameBytes) this.#answer(this.#frame.subarray(0, this.#frameBytes))
+      const copied = Math.min(missing, count - at)
+      chunk.copy(this.#frame, this.#filled, at, at + copied)
+      this.#filled += copied
+      at += copied
+      if (this.#filled === this.#frameBytes) this.#dispatch(this.#frame.subarray(0, this.#frameBytes))
     }
   }
 
   #readSize(chunk: Buffer, from: number, end: number): number {
-    const taken = Math.min(SIZE_BYTES - this.#sizeBytes, end - from)
-    chunk.copy(this.#size, this.#sizeBytes, from, from + taken)
-    this.#sizeBytes += taken
+    const copied = Math.min(SIZE_BYTES - this.#sizeBytes, end - from)
+    chunk.copy(this.#size, this.#sizeBytes, from, from + copied)
+    this.#sizeBytes += copied
     if (this.#sizeBytes === SIZE_BYTES) this.#frameBytes = this.#size.readInt32BE(0)
-    return from + taken
+    return from + copied
   }
 
-  #answer(frame: Buffer): void {
+  #dispatch(frame: Buffer): void {
     this.#sizeBytes = 0
     this.#frameBytes = 0
     this.#filled = 0
-    this.#waiting.shift()!.onAnswer(frame)
+    this.#pending.shift()!.onResponse(frame)
   }
 }

@@ -1,11 +1,11 @@
-import { type Child, startChild } from '../../test/support/child.ts'
-import { builtFile } from '../../test/support/package-root.ts'
+import { type Child, startChild } from '../../test/support/runtime/child.ts'
+import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { OutcomeOf, WireTask } from './wire-tasks.ts'
 
 const READY_MS = 180_000
 const DONE_MS = 600_000
 
-/** A load of our own making, in a process of its own: ready, then started, then stopped or done by itself. */
+/** Controls a child process that generates load with raw Kafka requests. */
 export class WireLoad<Task extends WireTask> {
   readonly #child: Child
 
@@ -13,7 +13,7 @@ export class WireLoad<Task extends WireTask> {
     this.#child = child
   }
 
-  /** Resolves when it is connected and prepared, and waits to be started. */
+  /** Resolves when the child is connected and waiting for `start`. */
   static async prepare<Task extends WireTask>(task: Task): Promise<WireLoad<Task>> {
     const args = [builtFile('bench/load/wire-main.js'), JSON.stringify(task)]
     const { child } = await startChild(process.execPath, args, { pattern: /^ready$/m, withinMs: READY_MS })
@@ -21,19 +21,19 @@ export class WireLoad<Task extends WireTask> {
   }
 
   start(): void {
-    this.#child.say('start')
+    this.#child.writeLine('start')
   }
 
-  /** Resolves when it has done all that it was to do. */
+  /** Resolves when the task is complete. */
   async done(): Promise<OutcomeOf<Task>> {
     const [line] = await this.#child.waitFor('stdout', /^\{.*\}$/m, DONE_MS)
     await this.#child.exited
     return JSON.parse(line) as OutcomeOf<Task>
   }
 
-  /** Lets it end what is under way, and resolves to what it has done. */
+  /** Stops after the in-flight requests and resolves to the outcome. */
   async stop(): Promise<OutcomeOf<Task>> {
-    this.#child.say('stop')
+    this.#child.writeLine('stop')
     return await this.done()
   }
 
@@ -42,7 +42,7 @@ export class WireLoad<Task extends WireTask> {
   }
 }
 
-/** Runs a load to its end: prepares, starts and waits. */
+/** Runs a task to completion. */
 export async function runWireLoad<Task extends WireTask>(task: Task): Promise<OutcomeOf<Task>> {
   const load = await WireLoad.prepare(task)
   load.start()

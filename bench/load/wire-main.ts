@@ -4,22 +4,22 @@ import { heartbeatLoad, rebalanceLoad } from './group-load.ts'
 import { idleLoad } from './idle-load.ts'
 import { produceLoad } from './produce-load.ts'
 import { pullLoad } from './pull-load.ts'
-import type { Orders, WireTask } from './wire-tasks.ts'
+import type { LoadControl, WireTask } from './wire-tasks.ts'
 
 const lines = createInterface({ input: process.stdin })
-const started = lineSaid('start')
-const orders: Orders = {
+const started = waitForLine('start')
+const control: LoadControl = {
   ready: async () => {
     console.log('ready')
     await started
   },
-  stopped: lineSaid('stop'),
+  stopped: waitForLine('stop'),
 }
 
-function lineSaid(word: string): Promise<void> {
+function waitForLine(expected: string): Promise<void> {
   return new Promise((resolve) => {
     lines.on('line', (line) => {
-      if (line === word) resolve()
+      if (line === expected) resolve()
     })
   })
 }
@@ -27,17 +27,17 @@ function lineSaid(word: string): Promise<void> {
 async function runTask(task: WireTask): Promise<unknown> {
   switch (task.mode) {
     case 'produce':
-      return await produceLoad(task, orders)
+      return await produceLoad(task, control)
     case 'fetch':
-      return await fetchLoad(task, orders)
+      return await fetchLoad(task, control)
     case 'pull':
-      return await pullLoad(task, orders)
+      return await pullLoad(task, control)
     case 'idle':
-      return await idleLoad(task, orders)
+      return await idleLoad(task, control)
     case 'heartbeat':
-      return await heartbeatLoad(task, orders)
+      return await heartbeatLoad(task, control)
     case 'rebalance':
-      return await rebalanceLoad(task, orders)
+      return await rebalanceLoad(task, control)
   }
 }
 

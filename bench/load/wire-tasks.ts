@@ -1,33 +1,36 @@
 import type { Compression } from '../../src/protocol/record-batch.ts'
 
-/** The orders of the parent of a load's process: whether it has given them, and when it does. */
-export interface Orders {
-  /** Says that all is prepared, and resolves when the parent says to start. */
+/** Start and stop signals from the parent of a load process. */
+export interface LoadControl {
+  /** Reports readiness and resolves on the start signal. */
   ready(): Promise<void>
-  /** Resolves when the parent says to stop. */
+  /** Resolves on the stop signal. */
   readonly stopped: Promise<void>
 }
 
-/** A task that writes prepared batches, a batch a request, to the partitions in turn. */
+/** Produces prebuilt batches round-robin to the partitions, one batch per request. */
 export interface ProduceTask {
   readonly mode: 'produce'
   readonly port: number
   readonly topic: string
   readonly partitions: number
   readonly connections: number
-  /** Requests under way over all connections. */
+  /** Requests in flight across all connections. */
   readonly inFlight: number
   readonly recordBytes: number
   readonly batchRecords: number
-  /** Number of different keys, used over and over; without keys where it is left out. */
+  /** Number of distinct keys. Default: null keys. */
   readonly keys?: number
-  /** Has each record add 1 to its key, for topics with counter.enable; there is no value of `recordBytes` then. */
+  /**
+   * Makes each record a counter increment, for topics with `counter.enable`. Values then ignore
+   * `recordBytes`.
+   */
   readonly adds?: 'by value' | 'by header'
-  /** Ends after so many batches; goes on until it is told to stop where it is left out. */
+  /** Number of batches to send. Default: until stopped. */
   readonly batches?: number
-  /** The rate of batches; as fast as it goes where it is left out. */
+  /** Default: as fast as possible. */
   readonly batchesPerSecond?: number
-  /** Compresses each batch once, of values that are text; of values that cannot be compressed where it is left out. */
+  /** Precompresses batches of text values. Default: uncompressed batches of incompressible values. */
   readonly compression?: Compression
 }
 
@@ -35,18 +38,18 @@ export interface ProduceOutcome {
   readonly records: number
   readonly bytes: number
   readonly seconds: number
-  /** Latency from a batch's send to its answer, ms. */
+  /** Request latency in ms. */
   readonly p50: number
   readonly p99: number
 }
 
-/** A task that reads what a program sends that is no broker. */
+/** Fetches raw bytes from the baseline server. */
 export interface PullTask {
   readonly mode: 'pull'
   readonly port: number
   readonly inFlight: number
-  readonly answerBytes: number
-  /** Ends after so many. */
+  readonly responseBytes: number
+  /** Total bytes to read. */
   readonly bytes: number
 }
 
@@ -55,19 +58,19 @@ export interface PullOutcome {
   readonly seconds: number
 }
 
-/** A task that reads batches without looking at the records in them. */
+/** Fetches batches without decoding their records. */
 export interface FetchTask {
   readonly mode: 'fetch'
   readonly port: number
   readonly topic: string
   readonly partitions: number
   readonly connections: number
-  /** Fetches under way, each of one partition. */
+  /** Single-partition fetches in flight. */
   readonly inFlight: number
   readonly partitionBytes: number
-  /** Ends after so many bytes of batches. */
+  /** Total batch bytes to read. */
   readonly bytes: number
-  /** The place in each partition where the fetches begin, as a share of what is in it. */
+  /** Start position of each fetcher, as a fraction of the partition's length. */
   readonly from: readonly number[]
 }
 
@@ -78,7 +81,7 @@ export interface FetchOutcome {
   readonly seconds: number
 }
 
-/** A task that opens connections, asks on each what a client asks first, and holds them. */
+/** Opens connections, sends ApiVersions and Metadata on each, and leaves them idle. */
 export interface IdleTask {
   readonly mode: 'idle'
   readonly port: number
@@ -86,12 +89,12 @@ export interface IdleTask {
 }
 
 export interface IdleOutcome {
-  /** Connections that still answered at the end. */
+  /** Connections that still responded at the end. */
   readonly held: number
   readonly refused: number
 }
 
-/** A task of group members that do nothing but send heartbeats, each on a connection of its own. */
+/** Runs group members that only send heartbeats, with one connection each. */
 export interface HeartbeatTask {
   readonly mode: 'heartbeat'
   readonly port: number
@@ -111,7 +114,7 @@ export interface HeartbeatOutcome {
   readonly max: number
 }
 
-/** A task of a group that one member more joins, over and over. */
+/** Repeatedly adds one member to a group. */
 export interface RebalanceTask {
   readonly mode: 'rebalance'
   readonly port: number
@@ -121,7 +124,7 @@ export interface RebalanceTask {
 }
 
 export interface RebalanceOutcome {
-  /** Time from the join that makes the others join again, to the last assignment; ms, a value for each round. */
+  /** Per round, the ms from the join that triggers the rebalance to the last assignment. */
   readonly fromTrigger: readonly number[]
   /** Time from the last member's join to the last assignment. */
   readonly fromLastJoin: readonly number[]

@@ -1,10 +1,12 @@
-import { startChild } from '../../test/support/child.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
+import { startChild } from '../../test/support/runtime/child.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import type { Peer } from './peer.ts'
 
 const START_MS = 10_000
 
-/** An etcd of one node, which has what it answers on its disk. `port`: of its clients, which may speak JSON over HTTP. */
+/**
+ * Starts a single-node etcd, which syncs before it responds. The returned client port accepts JSON over HTTP.
+ */
 export async function startEtcd(dataDirectory: string): Promise<Pick<Peer, 'port' | 'stop'>> {
   const [port = 0, peerPort = 0] = await freePorts(2)
   const [client, peer] = [port, peerPort].map((one) => `http://127.0.0.1:${one}`) as [string, string]

@@ -2,17 +2,16 @@ import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { run, startChild } from '../../test/support/child.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
-import { type Contender, type EncryptedListener, encryptedSettings, type Peer } from './peer.ts'
+import { run, startChild } from '../../test/support/runtime/child.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { type Contender, type Peer, type TlsListener, tlsListenerSettings } from './peer.ts'
 
-/** Where and how the peer is to start. */
 interface KafkaOptions {
   readonly dataDirectory?: string
   readonly port?: number
   readonly settings?: Readonly<Record<string, string>>
-  readonly encrypted?: EncryptedListener | undefined
-  /** The cluster that it belongs to; one of its own where none is named. */
+  readonly encrypted?: TlsListener | undefined
+  /** Default: a new cluster ID. */
   readonly clusterId?: string
 }
 
@@ -22,27 +21,27 @@ const FETCH_MS = 600_000
 const START_MS = 60_000
 const HEAP = '1G'
 
-/** The directory in which what is fetched and built for the benchmarks is kept between runs. */
+/** Cache directory for benchmark downloads and builds. */
 export const benchCache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'millrace-bench')
 const jars = join(benchCache, `kafka-${KAFKA_VERSION}`)
 const toolJars = join(benchCache, `kafka-tools-${KAFKA_VERSION}`)
 
-/** Kafka as it comes, one node, 1 GiB of heap; `prepareKafka` has been called. */
+/** Single-node Apache Kafka with default settings and a 1 GiB heap. Call `prepareKafka` first. */
 export function kafka(): Contender {
   return { name: `Kafka ${KAFKA_VERSION}`, start: startKafka }
 }
 
-/** Fetches Kafka from Maven Central unless it is there. Returns why it cannot be had, or null. */
+/** Downloads Kafka from Maven Central if needed. Returns why it is unavailable, or null on success. */
 export function prepareKafka(): Promise<string | null> {
   return prepareJars(jars, 'kafka_2.13')
 }
 
-/** Fetches Kafka's command line tools likewise. Returns why they cannot be had, or null. */
+/** Downloads Kafka's command-line tools if needed. Returns why they are unavailable, or null on success. */
 export function prepareKafkaTools(): Promise<string | null> {
   return prepareJars(toolJars, 'kafka-tools')
 }
 
-/** Runs one of the tools to its end, and resolves to what it printed; `prepareKafkaTools` has been called. */
+/** Runs a Kafka tool and resolves to its stdout. Call `prepareKafkaTools` first. */
 export async function runKafkaTool(
   tool: string,
   args: readonly string[],
@@ -59,28 +58,28 @@ async function prepareJars(directory: string, artifact: string): Promise<string 
     if (existsSync(directory)) return null
     await run('mvn', ['-v'])
   } catch {
-    return 'java 17 and maven are needed for it'
+    return 'Java 17 and Maven are required'
   }
   const part = `${directory}.part`
   await rm(part, { recursive: true, force: true })
   await mkdir(part, { recursive: true })
   const pom = join(benchCache, `${artifact}-pom.xml`)
-  await writeFile(pom, projectFile(artifact))
+  await writeFile(pom, pomXml(artifact))
   const goal = 'dependency:copy-dependencies'
   try {
     await run('mvn', ['-q', '-B', '-f', pom, goal, `-DoutputDirectory=${part}`], { timeoutMs: FETCH_MS })
-    await writeFile(join(part, 'log4j2.xml'), loggingFile())
+    await writeFile(join(part, 'log4j2.xml'), log4jXml())
     await rename(part, directory)
     return null
   } catch (error) {
-    return `it could not be fetched: ${error instanceof Error ? error.message : String(error)}`
+    return `download failed: ${error instanceof Error ? error.message : String(error)}`
   }
 }
 
-/** Starts one combined broker and controller; `prepareKafka` has been called. Resolves when it serves. */
+/** Starts a combined broker and controller and waits until it is ready. Call `prepareKafka` first. */
 export async function startKafka(options: KafkaOptions = {}): Promise<Peer> {
-  const own = options.dataDirectory === undefined ? await mkdtemp(join(tmpdir(), 'kafka-')) : null
-  const directory = options.dataDirectory ?? own!
+  const tempDirectory = options.dataDirectory === undefined ? await mkdtemp(join(tmpdir(), 'kafka-')) : null
+  const directory = options.dataDirectory ?? tempDirectory!
   const [freePort, controllerPort] = await freePorts(2)
   const port = options.port ?? freePort!
   await mkdir(directory, { recursive: true })
@@ -89,7 +88,7 @@ export async function startKafka(options: KafkaOptions = {}): Promise<Peer> {
   const { encrypted } = options
   const settings = serverSettings(port, controllerPort!, join(directory, 'data'), {
     ...options.settings,
-    ...(encrypted !== undefined && encryptedBesideController(port, controllerPort!, encrypted)),
+    ...(encrypted !== undefined && tlsSettingsWithController(port, controllerPort!, encrypted)),
   })
   await writeFile(
     properties,
@@ -113,7 +112,7 @@ export async function startKafka(options: KafkaOptions = {}): Promise<Peer> {
     },
     async stop() {
       await child.kill('SIGTERM')
-      if (own !== null) await rm(own, { recursive: true, force: true })
+      if (tempDirectory !== null) await rm(tempDirectory, { recursive: true, force: true })
     },
   }
 }
@@ -123,7 +122,7 @@ async function newClusterId(): Promise<string> {
   return stdout.trim()
 }
 
-/** Starts nodes of one cluster, each broker and controller; `prepareKafka` has been called. */
+/** Starts a cluster of combined broker and controller nodes. Call `prepareKafka` first. */
 export async function startKafkaCluster(directory: string, count: number): Promise<readonly Peer[]> {
   const ports = await freePorts(2 * count)
   const controllers = ports.slice(count)
@@ -158,7 +157,7 @@ function serverSettings(
   port: number,
   controllerPort: number,
   dataDirectory: string,
-  more: Readonly<Record<string, string>>,
+  overrides: Readonly<Record<string, string>>,
 ): Record<string, string> {
   return {
     'process.roles': 'broker,controller',
@@ -175,16 +174,16 @@ function serverSettings(
     'share.coordinator.state.topic.replication.factor': '1',
     'share.coordinator.state.topic.min.isr': '1',
     'group.initial.rebalance.delay.ms': '0',
-    ...more,
+    ...overrides,
   }
 }
 
-function encryptedBesideController(
+function tlsSettingsWithController(
   port: number,
   controllerPort: number,
-  encrypted: EncryptedListener,
+  encrypted: TlsListener,
 ): Record<string, string> {
-  const settings = encryptedSettings(port, encrypted)
+  const settings = tlsListenerSettings(port, encrypted)
   return {
     ...settings,
     listeners: `${settings['listeners']},CONTROLLER://127.0.0.1:${controllerPort}`,
@@ -192,7 +191,7 @@ function encryptedBesideController(
   }
 }
 
-function projectFile(artifact: string): string {
+function pomXml(artifact: string): string {
   const dependency = (group: string, artifact: string, version: string): string =>
     `<dependency><groupId>${group}</groupId><artifactId>${artifact}</artifactId><version>${version}</version></dependency>`
   return `<project xmlns="http://maven.apache.org/POM/4.0.0">
@@ -209,7 +208,7 @@ function projectFile(artifact: string): string {
 `
 }
 
-function loggingFile(): string {
+function log4jXml(): string {
   return `<Configuration status="ERROR">
   <Appenders><Console name="out" target="SYSTEM_OUT"><PatternLayout pattern="%p %c{1} %m%n"/></Console></Appenders>
   <Loggers><Root level="\${sys:bench.level:-WARN}"><AppenderRef ref="out"/></Root></Loggers>

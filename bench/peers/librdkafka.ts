@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { run } from '../../test/support/child.ts'
+import { run } from '../../test/support/runtime/child.ts'
 import { benchCache } from './kafka.ts'
 
 const directory = join(benchCache, 'librdkafka')
@@ -9,8 +9,8 @@ const program = join(directory, 'rdkafka_performance')
 const STEP_MS = 300_000
 
 /**
- * Builds librdkafka's own load generator from Debian's source package against the library that is installed. Needs no
- * root: apt works on lists of its own. Resolves to the program, or to why there is none.
+ * Builds rdkafka_performance from Debian's source package against the installed librdkafka. Uses private apt
+ * lists, so it does not need root. Resolves to the program's path, or to why it is unavailable.
  */
 export async function prepareRdkafkaPerformance(): Promise<{ program: string } | { missing: string }> {
   if (existsSync(program)) return { program }
@@ -36,7 +36,7 @@ async function findLibrary(): Promise<string | null> {
 async function fetchSource(): Promise<void> {
   const release = await readFile('/etc/os-release', 'utf8')
   const codename = /^VERSION_CODENAME=(\w+)/m.exec(release)?.[1]
-  if (codename === undefined || !/^ID=debian/m.test(release)) throw new Error('this is not Debian')
+  if (codename === undefined || !/^ID=debian/m.test(release)) throw new Error('Debian is required')
   const sources = join(directory, 'sources.list')
   const options = '[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]'
   await writeFile(sources, `deb-src ${options} http://deb.debian.org/debian ${codename} main\n`)

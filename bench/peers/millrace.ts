@@ -1,14 +1,14 @@
 import { join } from 'node:path'
-import { startBroker } from '../../test/support/broker-process.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
-import { type Contender, encryptedSettings, type Peer } from './peer.ts'
+import { startBroker } from '../../test/support/brokers/broker-process.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { type Contender, type Peer, tlsListenerSettings } from './peer.ts'
 
 const READY_MS = 120_000
 
 /** Some suites hold more state than the default budget allows. */
 export const SERVICE_MEMORY = { 'service.memory.bytes': String(8 * 1024 ** 3) }
 
-/** This broker, as it is built in dist/. */
+/** The Millrace build in dist/. */
 export function millrace(): Contender {
   return {
     name: 'Millrace',
@@ -17,7 +17,7 @@ export function millrace(): Contender {
       const settings = {
         ...SERVICE_MEMORY,
         ...options.settings,
-        ...(encrypted !== undefined && encryptedSettings(port, encrypted)),
+        ...(encrypted !== undefined && tlsListenerSettings(port, encrypted)),
       }
       return await startBroker({
         port,
@@ -29,7 +29,9 @@ export function millrace(): Contender {
   }
 }
 
-/** Starts brokers of ours that are one cluster, with the options of `common` besides. One alone listens for no others. */
+/**
+ * Starts a Millrace cluster with the `common` configs on every broker. A single broker has no peer listener.
+ */
 export async function startMillraceCluster(
   directory: string,
   count: number,

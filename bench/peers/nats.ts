@@ -1,20 +1,20 @@
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { run, startChild } from '../../test/support/child.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
+import { run, startChild } from '../../test/support/runtime/child.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { benchCache } from './kafka.ts'
 import type { Peer } from './peer.ts'
 
-/** The first with counters, and one that Go 1.24 builds. */
+/** The first version with counters. It builds with Go 1.24. */
 const MODULE = 'github.com/nats-io/nats-server/v2@v2.12.0'
 const directory = join(benchCache, 'nats-server')
 const program = join(directory, 'nats-server')
-/** It has some hundred files to compile. */
+/** The build compiles several hundred files. */
 const FETCH_MS = 600_000
 const START_MS = 10_000
 
-/** Has Go build the NATS server unless it is there. The reason why it cannot be had; null: it can. */
+/** Builds the NATS server with Go if needed. Returns why it is unavailable, or null on success. */
 export async function prepareNats(): Promise<string | null> {
   if (existsSync(program)) return null
   await mkdir(directory, { recursive: true })
@@ -26,7 +26,7 @@ export async function prepareNats(): Promise<string | null> {
   }
 }
 
-/** A NATS server with JetStream, which syncs each message before it answers, as a counter here does. */
+/** Starts NATS JetStream with an fsync per message, to match the durability of Millrace counters. */
 export async function startNats(dataDirectory: string): Promise<Pick<Peer, 'port' | 'stop'>> {
   await mkdir(dataDirectory, { recursive: true })
   const [port = 0] = await freePorts(1)

@@ -1,25 +1,25 @@
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { run } from '../../test/support/child.ts'
+import { run } from '../../test/support/runtime/child.ts'
 import { benchCache } from './kafka.ts'
 
-/** Packages in a directory of their own, or why they cannot be had. */
-export type Fetched = { readonly directory: string } | { readonly missing: string }
+/** The install directory, or why the packages are unavailable. */
+export type InstallResult = { readonly directory: string } | { readonly missing: string }
 
 const FETCH_MS = 120_000
 
-/** Installs packages from npm apart from the project, unless these versions are there. `name`: of their directory. */
-export async function fetchPackages(
+/** Installs npm packages into the cache subdirectory `name`, unless those versions are already installed. */
+export async function installPackages(
   name: string,
   versions: Readonly<Record<string, string>>,
-): Promise<Fetched> {
+): Promise<InstallResult> {
   const directory = join(benchCache, name)
   const packages = Object.entries(versions)
-  const there = await Promise.all(packages.map(([library]) => versionOf(directory, library)))
-  if (packages.every(([, version], index) => there[index] === version)) return { directory }
+  const installed = await Promise.all(packages.map(([library]) => versionOf(directory, library)))
+  if (packages.every(([, version], index) => installed[index] === version)) return { directory }
   await mkdir(directory, { recursive: true })
-  const wanted = packages.map(([library, version]) => `${library}@${version}`)
-  const args = ['install', '--no-audit', '--no-fund', '--prefix', directory, ...wanted]
+  const specifiers = packages.map(([library, version]) => `${library}@${version}`)
+  const args = ['install', '--no-audit', '--no-fund', '--prefix', directory, ...specifiers]
   try {
     await run('npm', args, { timeoutMs: FETCH_MS })
     return { directory }

@@ -1,25 +1,25 @@
-/** A broker in a process of its own that a benchmark can load, measure and end. */
+/** A Millrace or Kafka broker process under test. */
 export interface Peer {
   readonly bootstrap: string
   readonly port: number
   readonly pid: number
-  /** SIGKILL; the data stay. */
+  /** Sends SIGKILL and keeps the data. */
   kill(): Promise<void>
-  /** SIGTERM, and the data go unless the directory was named by the caller. */
+  /** Sends SIGTERM. Deletes the data unless the caller provided the directory. */
   stop(): Promise<unknown>
 }
 
-/** A second listener, which has TLS. */
-export interface EncryptedListener {
+/** An additional listener that uses TLS. */
+export interface TlsListener {
   readonly port: number
   /** A PEM file with its key and certificate. */
   readonly keystore: string
 }
 
-/** The settings by which each contender has a second listener, beside a plain one at `port`. */
-export function encryptedSettings(
+/** Returns Millrace or Kafka configs for a plaintext listener on `port` plus a TLS listener. */
+export function tlsListenerSettings(
   port: number,
-  { port: encryptedPort, keystore }: EncryptedListener,
+  { port: encryptedPort, keystore }: TlsListener,
 ): Record<string, string> {
   const listeners = `PLAINTEXT://127.0.0.1:${port},SSL://127.0.0.1:${encryptedPort}`
   return {
@@ -30,18 +30,17 @@ export function encryptedSettings(
   }
 }
 
-/** Where and how a contender is to start. */
 interface StartOptions {
   readonly dataDirectory: string
-  /** A free one where none is named. */
+  /** Default: a free port. */
   readonly port?: number
   readonly settings?: Readonly<Record<string, string>>
-  readonly encrypted?: EncryptedListener | undefined
+  readonly encrypted?: TlsListener | undefined
 }
 
-/** A broker to be compared. */
+/** A broker implementation to benchmark. */
 export interface Contender {
   readonly name: string
-  /** Resolves when it serves. */
+  /** Resolves when the broker is ready. */
   start(options: StartOptions): Promise<Peer>
 }

@@ -1,22 +1,22 @@
 import { mkdir } from 'node:fs/promises'
-import { run, startChild } from '../../test/support/child.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
-import { fetchPackages } from './npm-packages.ts'
+import { run, startChild } from '../../test/support/runtime/child.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { installPackages } from './npm-packages.ts'
 import type { Peer } from './peer.ts'
 
 const VERSIONS = { 'rate-limiter-flexible': '11.6.2', ioredis: '6.2.0' }
 const START_MS = 10_000
 
-/** The library, where it is installed, and whether there is a Redis for it; or why it cannot be had. */
+/** The install directory and whether Redis is installed, or why the library is unavailable. */
 type Prepared = { readonly directory: string; readonly hasRedis: boolean } | { readonly missing: string }
 
-/** Installs rate-limiter-flexible and its Redis client from npm unless they are there, apart from the project. */
+/** Installs rate-limiter-flexible and ioredis into the benchmark cache if needed. */
 export async function prepareRateLimiterFlexible(): Promise<Prepared> {
-  const fetched = await fetchPackages('rate-limiter-flexible', VERSIONS)
+  const fetched = await installPackages('rate-limiter-flexible', VERSIONS)
   return 'missing' in fetched ? fetched : { ...fetched, hasRedis: await hasRedis() }
 }
 
-/** Whether a Redis can be started here. */
+/** Whether redis-server is installed. */
 export async function hasRedis(): Promise<boolean> {
   return await run('redis-server', ['--version']).then(
     () => true,
@@ -25,7 +25,8 @@ export async function hasRedis(): Promise<boolean> {
 }
 
 /**
- * A Redis that writes down what it was told: once a second, as a limit here does, or always before it answers, as a counter here does.
+ * Starts Redis with AOF persistence. `everysec` matches the durability of Millrace rate limits, and `always`
+ * that of counters.
  */
 export async function startRedis(
   dataDirectory: string,

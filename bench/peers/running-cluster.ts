@@ -3,27 +3,26 @@ import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { ZERO_UUID } from '../../src/base/uuid.ts'
 import { defaultMetadataRequest } from '../../src/protocol/generated/metadata.ts'
-import { uniqueName } from '../../test/support/names.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import { WireConnection } from '../load/wire-connection.ts'
 import { cpuSeconds, residentBytes } from '../process-stats.ts'
 import type { Peer } from './peer.ts'
 
 const MIB = 1024 * 1024
 const REQUEST_MS = 120_000
-/** Partitions that are asked for at a time. */
-const CREATED_AT_ONCE = 1_000
+const PARTITIONS_PER_REQUEST = 1_000
 const METADATA_VERSION = 12
-const LED_MS = 120_000
-const LOOK_MS = 50
+const ELECTION_TIMEOUT_MS = 120_000
+const POLL_INTERVAL_MS = 50
 
-/** Starts so many brokers of one cluster, whose data go below `directory`. Resolves when all of them serve. */
+/** Starts a cluster of `count` brokers with data under `directory`. Resolves when all are ready. */
 export type StartBrokers = (directory: string, count: number) => Promise<readonly Peer[]>
 
-/** Brokers of one cluster that run on directories of their own, which go with them. */
+/** A cluster under test and its temporary data directories. */
 export class RunningCluster {
   readonly directory: string
-  /** The ones that live. */
+  /** The live brokers. */
   brokers: readonly Peer[]
 
   private constructor(directory: string, brokers: readonly Peer[]) {
@@ -41,64 +40,62 @@ export class RunningCluster {
     return this.brokers.map(({ bootstrap }) => bootstrap).join(',')
   }
 
-  /** User and system time of all brokers together so far. */
+  /** Returns the total user and system CPU time of all brokers. */
   cpuSeconds(): number {
     return this.brokers.reduce((sum, { pid }) => sum + cpuSeconds(pid), 0)
   }
 
-  /** The memory of the one that has most. */
+  /** Returns the largest resident set size of any broker. */
   residentMib(): number {
     return Math.max(...this.brokers.map(({ pid }) => residentBytes(pid))) / MIB
   }
 
-  /**
-   * Creates a topic of which each broker has a replica, with the options of `configs`, and resolves when all of its partitions are led.
-   */
+  /** Creates a topic that is replicated to every broker, and waits until all partitions have leaders. */
   async createTopic(
     topic: string,
     partitions: number,
     configs: Readonly<Record<string, string>> = {},
   ): Promise<void> {
-    await this.#asAdmin(async (admin) => {
-      const numPartitions = Math.min(partitions, CREATED_AT_ONCE)
+    await this.#withAdmin(async (admin) => {
+      const numPartitions = Math.min(partitions, PARTITIONS_PER_REQUEST)
       const replicationFactor = this.brokers.length
       const timeout = REQUEST_MS
       const configEntries = Object.entries(configs).map(([name, value]) => ({ name, value }))
       const topics = [{ topic, numPartitions, replicationFactor, configEntries }]
       await admin.createTopics({ waitForLeaders: false, timeout, topics })
       for (let count = numPartitions; count < partitions; ) {
-        count = Math.min(partitions, count + CREATED_AT_ONCE)
+        count = Math.min(partitions, count + PARTITIONS_PER_REQUEST)
         await admin.createPartitions({ timeout, topicPartitions: [{ topic, count }] })
       }
     })
-    await this.led(topic, partitions, null)
+    await this.waitForLeaders(topic, partitions, null)
   }
 
-  /** Resolves when clients are told of a leader of each partition that is not the node `lost`. */
-  async led(topic: string, partitions: number, lost: number | null): Promise<void> {
-    const deadlineMs = performance.now() + LED_MS
-    // Of a broker that lives: a client would also try others.
+  /** Polls Metadata until every partition has a leader other than `deadNode`. */
+  async waitForLeaders(topic: string, partitions: number, deadNode: number | null): Promise<void> {
+    const deadlineMs = performance.now() + ELECTION_TIMEOUT_MS
+    // Query a live broker directly. A regular client would also try the dead one.
     const connection = await WireConnection.open(this.brokers[0]!.port)
     const request = { ...defaultMetadataRequest(), topics: [{ topicId: ZERO_UUID, name: topic }] }
     try {
       for (;;) {
         const { topics } = await connection.call('Metadata', METADATA_VERSION, request)
         const found = topics[0]?.partitions ?? []
-        const led = found.filter(({ leaderId }) => leaderId >= 0 && leaderId !== lost)
-        if (led.length === partitions) return
+        const withLeader = found.filter(({ leaderId }) => leaderId >= 0 && leaderId !== deadNode)
+        if (withLeader.length === partitions) return
         if (performance.now() > deadlineMs)
-          throw new Error(`${partitions - led.length} partitions have no leader`)
-        await sleep(LOOK_MS)
+          throw new Error(`${partitions - withLeader.length} partitions have no leader`)
+        await sleep(POLL_INTERVAL_MS)
       }
     } finally {
       connection.close()
     }
   }
 
-  /** Ends the broker that was started last by SIGKILL, and resolves to its node. */
+  /** Sends SIGKILL to the last broker started and resolves to its node ID. */
   async killLast(): Promise<number> {
     const last = this.brokers.at(-1)!
-    const node = await this.#asAdmin(async (admin) => {
+    const node = await this.#withAdmin(async (admin) => {
       const { brokers } = await admin.describeCluster()
       return brokers.find(({ port }) => port === last.port)!.nodeId
     })
@@ -112,7 +109,7 @@ export class RunningCluster {
     await rm(this.directory, { recursive: true, force: true })
   }
 
-  async #asAdmin<T>(work: (admin: ReturnType<Kafka['admin']>) => Promise<T>): Promise<T> {
+  async #withAdmin<T>(work: (admin: ReturnType<Kafka['admin']>) => Promise<T>): Promise<T> {
     const brokers = this.bootstrap.split(',')
     const client = new Kafka({ brokers, logLevel: logLevel.NOTHING, requestTimeout: REQUEST_MS })
     const admin = client.admin()

@@ -1,27 +1,27 @@
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
-import { run } from '../../test/support/child.ts'
-import { uniqueName } from '../../test/support/names.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { run } from '../../test/support/runtime/child.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import { renewHeldMemory } from '../held-memory.ts'
 import { cpuSeconds, residentBytes } from '../process-stats.ts'
-import type { Contender, EncryptedListener, Peer } from './peer.ts'
+import type { Contender, Peer, TlsListener } from './peer.ts'
 
 const MIB = 1024 * 1024
-const CREATED_MS = 60_000
-/** Both take at most 10,000 records of metadata in a request. */
-const PARTITIONS_AT_ONCE = 5_000
-const DELETED_MS = 60_000
-const LOOK_MS = 50
+const CREATE_TIMEOUT_MS = 60_000
+/** Both brokers limit a request to 10,000 metadata records. */
+const PARTITIONS_PER_REQUEST = 5_000
+const DELETE_TIMEOUT_MS = 60_000
+const POLL_INTERVAL_MS = 50
 const SYNC_MS = 120_000
 
-/** Settings of both contenders: what is deleted goes from the disk at once, which has to hold one load after the other. */
+/** Delete files promptly on both brokers, to free disk space for the next run. */
 const SETTINGS = { 'log.segment.delete.delay.ms': '500' }
-/** Kafka's first look for what is to be deleted; not a config of Millrace. */
+/** Kafka only: shortens the delay before the first log cleanup. */
 const KAFKA_SETTINGS = { 'log.initial.task.delay.ms': '500' }
 
-/** A contender that runs on a directory of its own, which goes with it. */
+/** A broker under test and its temporary data directory. */
 export class RunningPeer {
   readonly contender: Contender
   readonly directory: string
@@ -38,7 +38,7 @@ export class RunningPeer {
     contender: Contender,
     parent: string,
     settings: Readonly<Record<string, string>> = {},
-    encrypted?: EncryptedListener,
+    encrypted?: TlsListener,
   ): Promise<RunningPeer> {
     const directory = join(parent, uniqueName('data'))
     await mkdir(directory, { recursive: true })
@@ -62,7 +62,7 @@ export class RunningPeer {
     return this.#running.pid
   }
 
-  /** User and system time of all its threads so far. */
+  /** Returns the broker's total user and system CPU time. */
   cpuSeconds(): number {
     return cpuSeconds(this.pid)
   }
@@ -81,12 +81,12 @@ export class RunningPeer {
     await admin.connect()
     try {
       const configEntries = Object.entries(configs).map(([name, value]) => ({ name, value }))
-      const timeout = CREATED_MS
-      const numPartitions = Math.min(partitions, PARTITIONS_AT_ONCE)
+      const timeout = CREATE_TIMEOUT_MS
+      const numPartitions = Math.min(partitions, PARTITIONS_PER_REQUEST)
       const topics = [{ topic, numPartitions, replicationFactor: 1, configEntries }]
       await admin.createTopics({ waitForLeaders: true, timeout, topics })
       for (let count = numPartitions; count < partitions; ) {
-        count = Math.min(partitions, count + PARTITIONS_AT_ONCE)
+        count = Math.min(partitions, count + PARTITIONS_PER_REQUEST)
         await admin.createPartitions({ timeout, topicPartitions: [{ topic, count }] })
       }
     } finally {
@@ -94,7 +94,7 @@ export class RunningPeer {
     }
   }
 
-  /** Deletes a topic and resolves when its files are gone and nothing waits to be written to the disk. */
+  /** Deletes a topic, waits until its files are removed, and flushes dirty pages. */
   async deleteTopic(topic: string): Promise<void> {
     const admin = this.#admin()
     await admin.connect()
@@ -103,11 +103,11 @@ export class RunningPeer {
     } finally {
       await admin.disconnect()
     }
-    const deadlineMs = performance.now() + DELETED_MS
+    const deadlineMs = performance.now() + DELETE_TIMEOUT_MS
     while ((await this.partitionDirectories(topic)).length > 0) {
       if (performance.now() > deadlineMs)
-        throw new Error(`${this.contender.name} keeps the files of deleted ${topic}`)
-      await sleep(LOOK_MS)
+        throw new Error(`${this.contender.name} did not remove the files of deleted topic ${topic}`)
+      await sleep(POLL_INTERVAL_MS)
     }
     await settleDisk()
   }
@@ -119,13 +119,13 @@ export class RunningPeer {
     return names.filter((name) => name.startsWith(`${topic}-`)).map((name) => join(data, name))
   }
 
-  /** Ends by SIGTERM; the data stay for a restart. */
+  /** Sends SIGTERM and keeps the data for a restart. */
   async stop(): Promise<void> {
     await this.#peer?.stop()
     this.#peer = null
   }
 
-  /** Ends by SIGKILL; the data stay for a restart. */
+  /** Sends SIGKILL and keeps the data for a restart. */
   async kill(): Promise<void> {
     await this.#peer?.kill()
     this.#peer = null
@@ -140,28 +140,31 @@ export class RunningPeer {
     })
   }
 
-  /** Ends it however it stands, and removes its data. */
+  /** Kills the broker if it is running, and deletes its data. */
   async remove(): Promise<void> {
     await this.kill()
     await rm(this.directory, { recursive: true, force: true })
   }
 
   get #running(): Peer {
-    if (this.#peer === null) throw new Error(`${this.contender.name} does not run`)
+    if (this.#peer === null) throw new Error(`${this.contender.name} is not running`)
     return this.#peer
   }
 
   #admin(): ReturnType<Kafka['admin']> {
-    const requestTimeout = 2 * CREATED_MS
+    const requestTimeout = 2 * CREATE_TIMEOUT_MS
     return new Kafka({ brokers: [this.bootstrap], logLevel: logLevel.NOTHING, requestTimeout }).admin()
   }
 }
 
-function settingsOf({ name }: Contender, more: Readonly<Record<string, string>>): Record<string, string> {
-  return { ...SETTINGS, ...(name.startsWith('Kafka') && KAFKA_SETTINGS), ...more }
+function settingsOf(
+  { name }: Contender,
+  overrides: Readonly<Record<string, string>>,
+): Record<string, string> {
+  return { ...SETTINGS, ...(name.startsWith('Kafka') && KAFKA_SETTINGS), ...overrides }
 }
 
-/** Resolves when what was written is on the disk: nothing of it disturbs the next measure. */
+/** Flushes dirty pages, so that writeback does not disturb the next measurement. */
 export async function settleDisk(): Promise<void> {
   await run('sync', [], { timeoutMs: SYNC_MS })
   await renewHeldMemory()

@@ -7,15 +7,17 @@ const RIGHT = 150
 const TOP = 44
 const BOTTOM = 48
 
-/** Told apart by readers who do not see colours: each has a dash of its own as well. */
-const LOOKS = [
+/** Each style has a distinct dash pattern, for colour-blind readers. */
+const LINE_STYLES = [
   { light: '#0b62c4', dark: '#6cb0ff', dash: '' },
   { light: '#c2410c', dark: '#ff9e64', dash: '6 3' },
   { light: '#15803d', dark: '#6ee7a0', dash: '2 3' },
   { light: '#7e22ce', dark: '#d0a2ff', dash: '8 3 2 3' },
 ]
 
-/** A curve as an SVG that is readable on light and on dark pages: x logarithmic, y from zero. */
+/**
+ * Renders a line chart for light and dark themes. The x axis is logarithmic, and the y axis starts at zero.
+ */
 export function chartSvg(curve: Curve): string {
   const xs = [...new Set(curve.series.flatMap(({ points }) => points.map(({ x }) => x)))].sort(
     (a, b) => a - b,
@@ -29,11 +31,11 @@ export function chartSvg(curve: Curve): string {
     `<text x="${LEFT}" y="34">${escapeXml(curve.yTitle)}</text>`,
     ...ticks.flatMap((value) => [
       `<line x1="${LEFT}" x2="${WIDTH - RIGHT}" y1="${round(y(value))}" y2="${round(y(value))}" class="grid"/>`,
-      `<text x="${LEFT - 8}" y="${round(y(value) + 4)}" text-anchor="end">${showTick(value)}</text>`,
+      `<text x="${LEFT - 8}" y="${round(y(value) + 4)}" text-anchor="end">${formatTick(value)}</text>`,
     ]),
     ...xs.map(
       (value) =>
-        `<text x="${round(x(value))}" y="${HEIGHT - BOTTOM + 18}" text-anchor="middle">${showX(value, curve.xUnit)}</text>`,
+        `<text x="${round(x(value))}" y="${HEIGHT - BOTTOM + 18}" text-anchor="middle">${formatX(value, curve.xUnit)}</text>`,
     ),
     `<text x="${round((LEFT + WIDTH - RIGHT) / 2)}" y="${HEIGHT - 8}" text-anchor="middle">${escapeXml(curve.xTitle)}</text>`,
     ...curve.series.flatMap((series, index) => seriesMarks(series, index, x, y)),
@@ -50,9 +52,9 @@ export function chartSvg(curve: Curve): string {
 }
 
 function styles(count: number): string {
-  const looks = LOOKS.slice(0, count)
+  const lineStyles = LINE_STYLES.slice(0, count)
   const rules = (kind: 'light' | 'dark'): string =>
-    looks.map((look, index) => `.s${index}{stroke:${look[kind]};fill:${look[kind]}}`).join('')
+    lineStyles.map((style, index) => `.s${index}{stroke:${style[kind]};fill:${style[kind]}}`).join('')
   return (
     'text{font:12px system-ui,sans-serif;fill:#3b424a}.title{font-weight:600;font-size:14px}' +
     `.grid{stroke:#d0d7de}polyline{fill:none!important;stroke-width:2}${rules('light')}` +
@@ -66,11 +68,11 @@ function seriesMarks(
   x: (value: number) => number,
   y: (value: number) => number,
 ): string[] {
-  const places = points.map((point) => `${round(x(point.x))},${round(y(point.y))}`)
-  const { dash } = LOOKS[index]!
+  const coordinates = points.map((point) => `${round(x(point.x))},${round(y(point.y))}`)
+  const { dash } = LINE_STYLES[index]!
   const style = dash === '' ? '' : ` stroke-dasharray="${dash}"`
   return [
-    `<polyline points="${places.join(' ')}" class="s${index}"${style}/>`,
+    `<polyline points="${coordinates.join(' ')}" class="s${index}"${style}/>`,
     ...points.map(
       (point) => `<circle cx="${round(x(point.x))}" cy="${round(y(point.y))}" r="3" class="s${index}"/>`,
     ),
@@ -80,7 +82,7 @@ function seriesMarks(
 function legend(series: readonly CurveSeries[]): string[] {
   return series.flatMap(({ name }, index) => {
     const at = TOP + 10 + index * 22
-    const { dash } = LOOKS[index]!
+    const { dash } = LINE_STYLES[index]!
     const style = dash === '' ? '' : ` stroke-dasharray="${dash}"`
     const left = WIDTH - RIGHT + 12
     return [
@@ -97,18 +99,18 @@ function logScale(first: number, last: number): (value: number) => number {
     LEFT + 12 + (span === 0 ? width / 2 : ((Math.log(value) - Math.log(first)) / span) * width)
 }
 
-/** The next of 1, 2, 4, 5, 8 times a power of ten, all of which have round quarters. */
+/** Rounds up to 1, 2, 4, 5 or 8 times a power of ten, so that the quarter ticks are round numbers. */
 function niceCeiling(value: number): number {
   if (!(value > 0)) return 1
   const power = 10 ** Math.floor(Math.log10(value))
   return ([1, 2, 4, 5, 8, 10].find((step) => step * power >= value) ?? 10) * power
 }
 
-function showTick(value: number): string {
+function formatTick(value: number): string {
   return String(Number(value.toPrecision(3)))
 }
 
-function showX(value: number, unit: Curve['xUnit']): string {
+function formatX(value: number, unit: Curve['xUnit']): string {
   if (unit === 'count') return value.toLocaleString('en-US')
   if (value >= 1e9) return `${Number((value / 1e9).toPrecision(2))} GB`
   if (value >= 1e6) return `${Number((value / 1e6).toPrecision(2))} MB`

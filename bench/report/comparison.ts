@@ -1,8 +1,8 @@
-import { median } from '../../test/support/statistics.ts'
+import { median } from '../../test/support/checkers/statistics.ts'
 import { escapeXml } from './chart.ts'
 import type { Row, SuiteResult } from './result.ts'
-import { markdownTable, show, showFigures } from './table.ts'
-import { ratioOf } from './verdict.ts'
+import { formatNumber, formatSamples, markdownTable } from './table.ts'
+import { ratioOf } from './targets.ts'
 
 /** A row of a suite's results that docs/benchmarks.md publishes, under a label for users. */
 interface Measure {
@@ -93,7 +93,7 @@ export function withComparisonTable(
   const rows = measures.map((measure) => {
     const row = rowOf(results, measure)
     const unit = `${row.unit}, ${measure.better} is better`
-    return [measure.label, unit, showFigures(row.ours), showFigures(row.theirs), ratioOf(row).toFixed(2)]
+    return [measure.label, unit, formatSamples(row.ours), formatSamples(row.theirs), ratioOf(row).toFixed(2)]
   })
   const table = markdownTable([['Measure', 'Unit', 'Millrace', 'Kafka', 'Ratio'], ...rows]).join('\n')
   const block = new RegExp(`(<!-- ${name}: begin -->).*(<!-- ${name}: end -->)`, 's')
@@ -122,7 +122,7 @@ export function comparisonSvg({ title, measures }: Comparison, results: readonly
       const width = Math.round((BAR_WIDTH_MAX * value) / Math.max(median(ours), median(theirs)))
       return (
         `<rect x="${BARS_LEFT}" y="${y}" width="${width}" height="${BAR_HEIGHT}" class="${style}"/>` +
-        `<text x="${BARS_LEFT + width + 6}" y="${y + 11}">${name} ${show(value)} ${unit}</text>`
+        `<text x="${BARS_LEFT + width + 6}" y="${y + 11}">${name} ${formatNumber(value)} ${unit}</text>`
       )
     }
     return [

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { chartSvg } from './chart.ts'
-import { benchmarkPage, partsByHeading, wrapped } from './page.ts'
+import { benchmarkPage, partsByHeading, wrapText } from './page.ts'
 import type { Curve, Row, Section, SuiteResult } from './result.ts'
 import { markdownTable, sectionCells, textTable } from './table.ts'
-import { countVerdicts, verdictsOf } from './verdict.ts'
+import { checkTargets, countTargets } from './targets.ts'
 
 const FAST: Row = {
   what: '100 B',
@@ -22,44 +22,44 @@ const SMALL: Row = {
     { of: 'ratio', atMost: 0.1 },
   ],
 }
-const ALONE: Row = { what: 'lost', unit: 'ms', ours: [], bars: [{ of: 'value', atMost: 1 }] }
+const UNMEASURED: Row = { what: 'lost', unit: 'ms', ours: [], bars: [{ of: 'value', atMost: 1 }] }
 const SECTION: Section = {
   title: 'A section',
   reference: 'Kafka',
-  rows: [FAST, SMALL, ALONE],
+  rows: [FAST, SMALL, UNMEASURED],
   notes: ['A note.'],
 }
 
-describe('verdicts', () => {
-  it('judges medians by each bar of a row', () => {
-    expect(verdictsOf(FAST).map(({ met }) => met)).toEqual([false])
-    expect(verdictsOf({ ...FAST, ours: [40] }).map(({ met }) => met)).toEqual([true])
-    expect(verdictsOf(SMALL).map(({ met }) => met)).toEqual([true, true])
-    expect(verdictsOf({ ...SMALL, theirs: [2000] }).map(({ met }) => met)).toEqual([true, false])
+describe('performance targets', () => {
+  it('checks the median against each target of a row', () => {
+    expect(checkTargets(FAST).map(({ met }) => met)).toEqual([false])
+    expect(checkTargets({ ...FAST, ours: [40] }).map(({ met }) => met)).toEqual([true])
+    expect(checkTargets(SMALL).map(({ met }) => met)).toEqual([true, true])
+    expect(checkTargets({ ...SMALL, theirs: [2000] }).map(({ met }) => met)).toEqual([true, false])
   })
 
-  it('does not judge what was not measured', () => {
-    expect(verdictsOf(ALONE).map(({ met }) => met)).toEqual([null])
-    expect(verdictsOf({ ...FAST, theirs: [] }).map(({ met }) => met)).toEqual([null])
-    expect(verdictsOf({ what: '', unit: '', ours: [1] })).toEqual([])
+  it('reports null for a target without measurements', () => {
+    expect(checkTargets(UNMEASURED).map(({ met }) => met)).toEqual([null])
+    expect(checkTargets({ ...FAST, theirs: [] }).map(({ met }) => met)).toEqual([null])
+    expect(checkTargets({ what: '', unit: '', ours: [1] })).toEqual([])
   })
 
-  it('counts them', () => {
-    expect(countVerdicts([resultOf()])).toEqual({ all: 4, met: 2, unknown: 1 })
+  it('counts total, met and unmeasured targets', () => {
+    expect(countTargets([resultOf()])).toEqual({ all: 4, met: 2, unknown: 1 })
   })
 })
 
 describe('tables', () => {
   const cells = sectionCells(SECTION)
 
-  it('show medians with their spread, ratio, bar and verdict', () => {
-    expect(cells[0]).toEqual(['', 'unit', 'Millrace', 'Kafka', 'ratio', 'bar', 'met'])
+  it('shows the median, range, ratio, target and result', () => {
+    expect(cells[0]).toEqual(['', 'unit', 'Millrace', 'Kafka', 'ratio', 'target', 'met'])
     expect(cells[1]).toEqual(['100 B', 'MB/s', '20.0 (10.0 to 30.0)', '40.0', '0.50', 'ratio ≥ 1', 'NOT MET'])
     expect(cells[2]!.slice(4)).toEqual(['0.075', '≤ 400 ms; ratio ≤ 0.1', 'met; met'])
     expect(cells[3]!.slice(2)).toEqual(['-', '-', '-', '≤ 1 ms', 'not measured'])
   })
 
-  it('leave out columns that have nothing in them', () => {
+  it('omits empty columns', () => {
     const plain = sectionCells({ ...SECTION, reference: null, rows: [{ what: 'x', unit: 's', ours: [1] }] })
     expect(plain).toEqual([
       ['', 'unit', 'Millrace'],
@@ -67,7 +67,7 @@ describe('tables', () => {
     ])
   })
 
-  it('line up', () => {
+  it('aligns columns', () => {
     expect(textTable(cells).split('\n')[1]).toMatch(/^100 B {2}MB\/s {2}20\.0/)
     const [head, rule] = markdownTable(cells)
     expect(head).toMatch(/^\| {7}\| unit \| /)
@@ -76,23 +76,23 @@ describe('tables', () => {
   })
 })
 
-describe('the page', () => {
-  it('says how many bars are met, and where the time goes where one is missed', () => {
+describe('report page', () => {
+  it('counts met targets and includes the explanation for a missed one', () => {
     const page = benchmarkPage([resultOf()], new Map([['speed', 'In the disk.']]))
-    expect(page).toContain('Of 4 bars, 2 are met, 1 not measured.')
+    expect(page).toContain('Of 4 targets, 2 are met, 1 not measured.')
     expect(page).toContain('- Speed: `npm run bench --`, 2000-01-02, 5 runs, 2 min')
     expect(page).toContain('## Speed\n\n| ')
     expect(page).toContain('![Cost](bench-cost.svg)')
     expect(page.endsWith('### Where the time goes\n\nIn the disk.\n')).toBe(true)
   })
 
-  it('says nothing of where the time goes when all is met', () => {
+  it('omits the explanation if all targets are met', () => {
     const result = { ...resultOf(), sections: [{ ...SECTION, rows: [SMALL] }] }
     expect(benchmarkPage([result], new Map([['speed', 'In the disk.']]))).not.toContain('In the disk.')
   })
 
   it('wraps notes between words', () => {
-    const lines = wrapped(`${'word '.repeat(50)}${'x'.repeat(130)} end`)
+    const lines = wrapText(`${'word '.repeat(50)}${'x'.repeat(130)} end`)
     expect(lines.map((line) => line.length)).toEqual([119, 119, 9, 130, 3])
   })
 
@@ -108,7 +108,7 @@ describe('the page', () => {
 })
 
 describe('charts', () => {
-  it('draw each series from zero, on light and on dark, and escape what they are told', () => {
+  it('draws each series from zero, supports dark mode and escapes labels', () => {
     const svg = chartSvg(CURVE)
     expect(svg.match(/<circle /g)).toHaveLength(4)
     expect(svg.match(/<polyline /g)).toHaveLength(4)
@@ -120,7 +120,7 @@ describe('charts', () => {
     expect(svg).not.toContain('NaN')
   })
 
-  it('stand a series of one point', () => {
+  it('handles a series with one point', () => {
     const series = [{ name: 'one', points: [{ x: 1, y: 0 }] }]
     expect(chartSvg({ ...CURVE, xUnit: 'count', series })).not.toContain('NaN')
   })

@@ -3,7 +3,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { SuiteResult } from './result.ts'
 
-/** The results of suites, a JSON file for each: one that is run again takes the place of its former self. */
+/** Stores the latest result of each suite as a JSON file. */
 export class ResultStore {
   readonly #directory: string
 
@@ -16,7 +16,7 @@ export class ResultStore {
     await writeFile(this.#file(result.suite), `${JSON.stringify(result, null, 1)}\n`)
   }
 
-  /** The results of the named suites that are there, in the order of the names. */
+  /** Loads the results of `suites` in order, skipping suites that have none. */
   async load(suites: readonly string[]): Promise<SuiteResult[]> {
     const present = suites.filter((suite) => existsSync(this.#file(suite)))
     return await Promise.all(

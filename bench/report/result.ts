@@ -1,27 +1,27 @@
-/** The bar that a figure has to clear. A ratio is ours to the reference's. */
-export interface Bar {
+/** A performance target. A ratio is Millrace's median divided by the reference's. */
+export interface Target {
   readonly of: 'ratio' | 'value'
   readonly atLeast?: number
   readonly atMost?: number
 }
 
-/** One measure: a value for each run. */
+/** One metric, with a value per run. `what` is its label, and `bars` are its targets. */
 export interface Row {
   readonly what: string
   readonly unit: string
   readonly ours: readonly number[]
-  /** The reference's; left out where there is none to compare with. */
+  /** Values of the reference, if there is one. */
   readonly theirs?: readonly number[]
-  readonly bars?: readonly Bar[]
+  readonly bars?: readonly Target[]
 }
 
 /** Rows that are compared with the same reference. */
 export interface Section {
   readonly title: string
-  /** Named in the head of its column; null where nothing is compared. */
+  /** Column heading of the reference, or null if there is no comparison. */
   readonly reference: string | null
   readonly rows: readonly Row[]
-  /** How it was measured, and what the figures do not say by themselves. */
+  /** Methodology and caveats. */
   readonly notes: readonly string[]
 }
 
@@ -38,25 +38,25 @@ export interface Curve {
   readonly title: string
   readonly xTitle: string
   readonly yTitle: string
-  /** How sizes are shown: as counts, or as bytes. */
+  /** Format of the x axis labels. */
   readonly xUnit: 'count' | 'bytes'
   readonly series: readonly CurveSeries[]
 }
 
-/** All that one suite found out; kept as JSON. */
+/** The results of one suite, stored as JSON. */
 export interface SuiteResult {
   readonly suite: string
   readonly title: string
   readonly command: string
   readonly date: string
   readonly runs: number
-  /** Less than 1: a trial, whose figures mean nothing. */
+  /** Below 1 for a smoke test, whose numbers are not meaningful. */
   readonly scale: number
   readonly seconds: number
-  readonly facts: Facts
+  readonly facts: HostInfo
   readonly sections: readonly Section[]
   readonly curves: readonly Curve[]
 }
 
-/** The facts about what the figures were taken on, one a line. */
-export type Facts = readonly (readonly [name: string, value: string])[]
+/** The hardware and software that a benchmark ran on. */
+export type HostInfo = readonly (readonly [name: string, value: string])[]

@@ -1,55 +1,55 @@
-import { median } from '../../test/support/statistics.ts'
-import type { Bar, Row, Section } from './result.ts'
-import { ratioOf, verdictsOf } from './verdict.ts'
+import { median } from '../../test/support/checkers/statistics.ts'
+import type { Row, Section, Target } from './result.ts'
+import { checkTargets, ratioOf } from './targets.ts'
 
 /** Name and unit. */
 const TEXT_COLUMNS = 2
 
-/** A section's head and rows as text: medians with the smallest and the largest, ratio, bar, and whether it is met. */
+/** Formats a section as table cells, starting with the header: median, range, ratio, target and result. */
 export function sectionCells({ reference, rows }: Section): string[][] {
-  const hasBars = rows.some(({ bars }) => bars !== undefined)
+  const hasTargets = rows.some(({ bars }) => bars !== undefined)
   const head = ['', 'unit', 'Millrace']
   if (reference !== null) head.push(reference, 'ratio')
-  if (hasBars) head.push('bar', 'met')
-  return [head, ...rows.map((row) => rowCells(row, reference !== null, hasBars))]
+  if (hasTargets) head.push('target', 'met')
+  return [head, ...rows.map((row) => rowCells(row, reference !== null, hasTargets))]
 }
 
-function rowCells(row: Row, isCompared: boolean, hasBars: boolean): string[] {
-  const cells = [row.what, row.unit, showFigures(row.ours)]
+function rowCells(row: Row, isCompared: boolean, hasTargets: boolean): string[] {
+  const cells = [row.what, row.unit, formatSamples(row.ours)]
   if (isCompared) {
     const ratio = ratioOf(row)
-    cells.push(showFigures(row.theirs ?? []), Number.isFinite(ratio) ? show(ratio) : '-')
+    cells.push(formatSamples(row.theirs ?? []), Number.isFinite(ratio) ? formatNumber(ratio) : '-')
   }
-  if (hasBars) {
-    const verdicts = verdictsOf(row)
+  if (hasTargets) {
+    const results = checkTargets(row)
     cells.push(
-      verdicts.map(({ bar }) => showBar(bar, row.unit)).join('; '),
-      verdicts.map(({ met }) => (met === null ? 'not measured' : met ? 'met' : 'NOT MET')).join('; '),
+      results.map(({ target }) => formatTarget(target, row.unit)).join('; '),
+      results.map(({ met }) => (met === null ? 'not measured' : met ? 'met' : 'NOT MET')).join('; '),
     )
   }
   return cells
 }
 
-function showBar({ of, atLeast, atMost }: Bar, unit: string): string {
+function formatTarget({ of, atLeast, atMost }: Target, unit: string): string {
   const subject = of === 'ratio' ? 'ratio ' : ''
   const limit = atLeast === undefined ? `≤ ${atMost}` : `≥ ${atLeast}`
   return `${subject}${limit}${of === 'ratio' || unit === '' ? '' : ` ${unit}`}`
 }
 
-export function showFigures(values: readonly number[]): string {
+export function formatSamples(values: readonly number[]): string {
   if (values.length === 0) return '-'
-  if (values.length === 1) return show(values[0]!)
-  return `${show(median(values))} (${show(Math.min(...values))} to ${show(Math.max(...values))})`
+  if (values.length === 1) return formatNumber(values[0]!)
+  return `${formatNumber(median(values))} (${formatNumber(Math.min(...values))} to ${formatNumber(Math.max(...values))})`
 }
 
-export function show(value: number): string {
+export function formatNumber(value: number): string {
   const size = Math.abs(value)
   if (size >= 100 || value === 0) return value.toFixed(0)
   if (size >= 10) return value.toFixed(1)
   return value.toFixed(size >= 0.1 ? 2 : 3)
 }
 
-/** Rows as text in columns: names and units to the left, figures to the right. */
+/** Formats a plain-text table with left-aligned labels and right-aligned numbers. */
 export function textTable(rows: readonly (readonly string[])[]): string {
   const widths = columnWidths(rows, 0)
   return rows.map((row) => padded(row, widths).join('  ').trimEnd()).join('\n')
@@ -66,8 +66,8 @@ export function markdownTable(rows: readonly (readonly string[])[]): string[] {
   return [line(head!), `| ${rule.join(' | ')} |`, ...body.map(line)]
 }
 
-function columnWidths(rows: readonly (readonly string[])[], least: number): number[] {
-  return rows[0]!.map((_, column) => Math.max(least, ...rows.map((row) => row[column]!.length)))
+function columnWidths(rows: readonly (readonly string[])[], widthMin: number): number[] {
+  return rows[0]!.map((_, column) => Math.max(widthMin, ...rows.map((row) => row[column]!.length)))
 }
 
 function padded(row: readonly string[], widths: readonly number[]): string[] {

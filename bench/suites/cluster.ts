@@ -1,6 +1,6 @@
-import { uniqueName } from '../../test/support/names.ts'
-import { percentile } from '../../test/support/statistics.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { percentile } from '../../test/support/checkers/statistics.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import { startKafkaCluster } from '../peers/kafka.ts'
 import { startMillraceCluster } from '../peers/millrace.ts'
 import { RunningCluster, type StartBrokers } from '../peers/running-cluster.ts'
@@ -8,12 +8,12 @@ import { settleDisk } from '../peers/running-peer.ts'
 import { threadSeconds } from '../process-stats.ts'
 import type { Row, Section } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import type { Plan, Suite, SuiteFindings } from './suite.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const BROKERS = 3
 const PARTITIONS = 6
 const RECORD_BYTES = [100, 1024]
-/** Many small requests first, after which each broker's code is compiled as that of one which has run for a while. */
+/** Many small requests warm up each broker's JIT compiler. */
 const WARM_UP_PER_SECOND = 3_000
 const WARM_UP_SECONDS = 15
 const WARM_UP_BYTES = 300e6
@@ -32,43 +32,43 @@ const ONE = 'one broker'
 const THREE = 'three brokers'
 const UNSYNCED = 'three brokers, unsynced'
 
-/** The suite of clusters: what it costs that three brokers have every record, and how soon they go on without one of them. */
+/** Measures replication overhead, failover time and idle cost of a three-broker cluster. */
 export const clusterSuite: Suite = { name: 'cluster', title: 'Three brokers', run: runCluster }
 
-interface Entrant {
+interface Variant {
   readonly name: string
   readonly start: StartBrokers
   readonly count: number
-  /** Options of the topics that are written. */
+  /** Topic configs. */
   readonly configs?: Readonly<Record<string, string>>
 }
 
-async function runCluster(plan: Plan): Promise<SuiteFindings> {
+async function runCluster(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
-  const entrants: Entrant[] = [
+  const variants: Variant[] = [
     { name: ONE, start: startMillraceCluster, count: 1 },
     { name: THREE, start: startMillraceCluster, count: BROKERS },
   ]
   if (plan.kafka !== null) {
     const configs = { durability: 'cached' }
-    entrants.push({ name: UNSYNCED, start: startMillraceCluster, count: BROKERS, configs })
-    entrants.push({ name: plan.kafka.name, start: startKafkaCluster, count: BROKERS })
+    variants.push({ name: UNSYNCED, start: startMillraceCluster, count: BROKERS, configs })
+    variants.push({ name: plan.kafka.name, start: startKafkaCluster, count: BROKERS })
   }
   for (let run = 0; run < plan.runs; run++) {
-    for (const entrant of run % 2 === 0 ? entrants : entrants.toReversed()) {
-      plan.log(`cluster: run ${run + 1} of ${plan.runs}, ${entrant.name}`)
-      await withCluster(plan, entrant, (cluster) => write(cluster, entrant, plan, samples))
+    for (const variant of run % 2 === 0 ? variants : variants.toReversed()) {
+      plan.log(`cluster: run ${run + 1} of ${plan.runs}, ${variant.name}`)
+      await withCluster(plan, variant, (cluster) => measureProduce(cluster, variant, plan, samples))
     }
-    const three = entrants[1]!
-    await withCluster(plan, three, (cluster) => loseOne(cluster, plan, samples))
-    await withCluster(plan, three, (cluster) => rest(cluster, plan, samples))
+    const three = variants[1]!
+    await withCluster(plan, three, (cluster) => measureFailover(cluster, plan, samples))
+    await withCluster(plan, three, (cluster) => measureIdle(cluster, plan, samples))
   }
   return { sections: sections(plan, samples) }
 }
 
 async function withCluster(
   plan: Plan,
-  { start, count }: Entrant,
+  { start, count }: Variant,
   work: (cluster: RunningCluster) => Promise<void>,
 ): Promise<void> {
   const cluster = await RunningCluster.start(start, count, plan.directory)
@@ -80,9 +80,9 @@ async function withCluster(
   }
 }
 
-async function write(
+async function measureProduce(
   cluster: RunningCluster,
-  { name, configs }: Entrant,
+  { name, configs }: Variant,
   plan: Plan,
   samples: Samples,
 ): Promise<void> {
@@ -122,22 +122,22 @@ async function write(
   samples.add(name, 'memory', cluster.residentMib())
 }
 
-/** Kills one of three, and waits until clients are told of a leader of every partition. */
-async function loseOne(cluster: RunningCluster, plan: Plan, samples: Samples): Promise<void> {
+/** Kills one broker and measures the time until Metadata lists a live leader for every partition. */
+async function measureFailover(cluster: RunningCluster, plan: Plan, samples: Samples): Promise<void> {
   const topic = uniqueName('failover')
   const partitions = Math.ceil(FAILOVER_PARTITIONS * plan.scale)
   await cluster.createTopic(topic, partitions)
   await sleep(IDLE_SETTLE_MS * plan.scale)
   const node = await cluster.killLast()
   const startMs = performance.now()
-  await cluster.led(topic, partitions, node)
+  await cluster.waitForLeaders(topic, partitions, node)
   const seconds = (performance.now() - startMs) / 1000
   samples.add(THREE, 'failover', seconds)
-  plan.log(`  ${partitions} partitions are led again after ${seconds.toFixed(2)} s`)
+  plan.log(`  failover of ${partitions} partitions took ${seconds.toFixed(2)} s`)
 }
 
-/** Leaves three brokers with many partitions alone. */
-async function rest(cluster: RunningCluster, plan: Plan, samples: Samples): Promise<void> {
+/** Measures CPU and memory of an idle cluster with many partitions. */
+async function measureIdle(cluster: RunningCluster, plan: Plan, samples: Samples): Promise<void> {
   await cluster.createTopic(uniqueName('idle'), Math.ceil(IDLE_PARTITIONS * plan.scale))
   await sleep(IDLE_SETTLE_MS)
   const used = (): number[] => cluster.brokers.map(({ pid }) => threadSeconds(pid))
@@ -146,7 +146,7 @@ async function rest(cluster: RunningCluster, plan: Plan, samples: Samples): Prom
   const percent = used().map((seconds, index) => ((seconds - before[index]!) / IDLE_SECONDS) * 100)
   samples.add(THREE, 'idle', Math.max(...percent))
   samples.add(THREE, 'idle memory', cluster.residentMib())
-  plan.log(`  at rest: ${percent.map((share) => share.toFixed(1)).join(', ')} % of a core`)
+  plan.log(`  idle: ${percent.map((share) => share.toFixed(1)).join(', ')} % of a core`)
 }
 
 const sizeOf = (recordBytes: number): string => (recordBytes < 1024 ? `${recordBytes} B` : '1 KiB')
@@ -157,7 +157,7 @@ function sections(plan: Plan, samples: Samples): Section[] {
     ours: samples.of(ours, measure),
     theirs: samples.of(reference, measure),
   })
-  const written = (
+  const throughputRows = (
     ours: string,
     reference: string,
     { atLeast, cpuAtMost }: { readonly atLeast?: number; readonly cpuAtMost?: number },
@@ -176,46 +176,46 @@ function sections(plan: Plan, samples: Samples): Section[] {
         ...(cpuAtMost !== undefined && { bars: [{ of: 'ratio', atMost: cpuAtMost }] }),
       },
     ])
-  const waited = (ours: string, isBarred: boolean): Row[] => [
+  const latencyRows = (ours: string, hasTarget: boolean): Row[] => [
     { what: 'p50 at 1,000 records/s', unit: 'ms', ...against(kafkaName, 'p50', ours) },
     {
       what: 'p99 at 1,000 records/s',
       unit: 'ms',
       ...against(kafkaName, 'p99', ours),
-      ...(isBarred && { bars: [{ of: 'ratio', atMost: 0.2 }] }),
+      ...(hasTarget && { bars: [{ of: 'ratio', atMost: 0.2 }] }),
     },
   ]
   return [
     {
-      title: 'Three brokers beside one',
+      title: 'Three brokers vs. one',
       reference: ONE,
       rows: [
-        ...written(THREE, ONE, { atLeast: 0.3, cpuAtMost: 3.5 }),
+        ...throughputRows(THREE, ONE, { atLeast: 0.3, cpuAtMost: 3.5 }),
         { what: 'p50 at 1,000 records/s', unit: 'ms', ...against(ONE, 'p50') },
         { what: 'p99 at 1,000 records/s', unit: 'ms', ...against(ONE, 'p99') },
         { what: 'memory of a broker, after load', unit: 'MiB', ...against(ONE, 'memory') },
       ],
       notes: [
         `All brokers and the client share the machine. ${PARTITIONS} partitions with a replica on each broker, acks=all, every replica syncs ` +
-          `before it counts; ${MEASURED_BYTES / 1e6} MB after ${WARM_UP_BYTES / 1e6} MB of warming up, and ` +
-          `${(WARM_UP_PER_SECOND * WARM_UP_SECONDS).toLocaleString('en')} records one by one before that.`,
+          `before it acknowledges. Measures ${MEASURED_BYTES / 1e6} MB after a warm-up of ${WARM_UP_BYTES / 1e6} MB and ` +
+          `${(WARM_UP_PER_SECOND * WARM_UP_SECONDS).toLocaleString('en')} unbatched records.`,
       ],
     },
     {
-      title: 'Beside three brokers of Kafka, neither syncing',
+      title: 'Millrace vs. Kafka, both without fsync',
       reference: kafkaName,
-      rows: [...written(UNSYNCED, kafkaName, { atLeast: 2 }), ...waited(UNSYNCED, true)],
+      rows: [...throughputRows(UNSYNCED, kafkaName, { atLeast: 2 }), ...latencyRows(UNSYNCED, true)],
       notes: [
-        'Kafka as it comes: it acknowledges what is in the page caches of all replicas in sync. So does Millrace for a topic with ' +
-          'durability=cached, which these are.',
+        'By default, Kafka acknowledges once records are in the page cache of all in-sync replicas. Millrace does the same with ' +
+          'durability=cached, which is used here.',
       ],
     },
     {
       title: 'Beside three brokers of Kafka, Millrace syncing',
       reference: kafkaName,
-      rows: [...written(THREE, kafkaName, {}), ...waited(THREE, false)],
+      rows: [...throughputRows(THREE, kafkaName, {}), ...latencyRows(THREE, false)],
       notes: [
-        'The same Kafka, beside the first table’s three brokers, which acknowledge what is on the disks of a majority.',
+        'Kafka is unchanged. Millrace acknowledges after a majority of replicas have synced, as in the first table.',
       ],
     },
     manyPartitions(samples),
@@ -228,13 +228,13 @@ function manyPartitions(samples: Samples): Section {
     reference: null,
     rows: [
       {
-        what: '1,000 partitions led again after one of three brokers was killed',
+        what: 'failover of 1,000 partitions after killing one of three brokers',
         unit: 's',
         ours: samples.of(THREE, 'failover'),
         bars: [{ of: 'value', atMost: FAILOVER_SECONDS_MAX }],
       },
       {
-        what: '10,000 partitions at rest, the busiest broker',
+        what: '10,000 idle partitions, CPU of the busiest broker',
         unit: '%',
         ours: samples.of(THREE, 'idle'),
         bars: [{ of: 'value', atMost: IDLE_PERCENT_MAX }],
@@ -245,6 +245,6 @@ function manyPartitions(samples: Samples): Section {
         ours: samples.of(THREE, 'idle memory'),
       },
     ],
-    notes: ['Led again means that clients are told so. Each partition has three replicas.'],
+    notes: ['Failover ends when Metadata lists the new leaders. Each partition has three replicas.'],
   }
 }

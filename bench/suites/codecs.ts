@@ -1,15 +1,15 @@
 import { COMPRESSIONS, type Compression } from '../../src/protocol/record-batch.ts'
-import { uniqueName } from '../../test/support/names.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import type { ProduceTask } from '../load/wire-tasks.ts'
 import type { RunningPeer } from '../peers/running-peer.ts'
 import { threadSeconds } from '../process-stats.ts'
 import type { Row } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { contendersOf, type Plan, type Suite, type SuiteFindings, withPeers } from './suite.ts'
+import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
-/** Batches of some 100 kB before they are compressed. */
+/** Batches are about 100 kB before compression. */
 const SIZES = [
   { name: '100 B', recordBytes: 100, batchRecords: 1_000 },
   { name: '1 KiB', recordBytes: 1024, batchRecords: 100 },
@@ -22,10 +22,13 @@ const IN_FLIGHT = 32
 const SECONDS = 3
 const WARM_UP_SECONDS = 2
 
-/** The suite of compressed produce: a broker has to look into what clients have compressed, and stores it as it came. */
+/**
+ * Measures produce with compression. The broker decompresses batches to validate them, and stores them
+ * unchanged.
+ */
 export const codecsSuite: Suite = { name: 'codecs', title: 'Codecs', run: runCodecs }
 
-async function runCodecs(plan: Plan): Promise<SuiteFindings> {
+async function runCodecs(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   for (let run = 0; run < plan.runs; run++) {
     await withPeers(plan, {}, async (peers) => {
@@ -35,7 +38,7 @@ async function runCodecs(plan: Plan): Promise<SuiteFindings> {
             const peer = peers.find((candidate) => candidate.contender === contender)!
             await measure(peer, size, codec, WARM_UP_SECONDS * plan.scale, new Samples())
             await measure(peer, size, codec, SECONDS * plan.scale, samples)
-            const rate = samples.of(contender.name, measureOf(size, codec, 'rate')).at(-1)!
+            const rate = samples.of(contender.name, metricName(size, codec, 'rate')).at(-1)!
             plan.log(`  ${size.name}, ${codec}, run ${run + 1}, ${contender.name}: ${rate.toFixed(0)} MB/s`)
           }
         }
@@ -68,19 +71,19 @@ async function measure(
   const before = threadSeconds(peer.pid)
   load.start()
   await sleep(seconds * 1000)
-  const { bytes, seconds: taken } = await load.stop()
+  const { bytes, seconds: elapsed } = await load.stop()
   const cpu = threadSeconds(peer.pid) - before
   const { name } = peer.contender
-  samples.add(name, measureOf(size, codec, 'rate'), bytes / taken / 1e6)
-  samples.add(name, measureOf(size, codec, 'CPU'), cpu / (bytes / 1e9))
+  samples.add(name, metricName(size, codec, 'rate'), bytes / elapsed / 1e6)
+  samples.add(name, metricName(size, codec, 'CPU'), cpu / (bytes / 1e9))
   await peer.deleteTopic(topic)
 }
 
-function measureOf(size: Size, codec: Compression, what: 'rate' | 'CPU'): string {
+function metricName(size: Size, codec: Compression, what: 'rate' | 'CPU'): string {
   return `${size.name}, ${codec}: ${what}`
 }
 
-function section(plan: Plan, samples: Samples): SuiteFindings['sections'][number] {
+function section(plan: Plan, samples: Samples): SuiteOutput['sections'][number] {
   const kafka = plan.kafka?.name ?? 'Kafka'
   const figures = (measure: string): Pick<Row, 'ours' | 'theirs'> => ({
     ours: samples.of(plan.ours.name, measure),
@@ -91,13 +94,13 @@ function section(plan: Plan, samples: Samples): SuiteFindings['sections'][number
       {
         what: `${size.name}, ${codec}`,
         unit: 'MB/s',
-        ...figures(measureOf(size, codec, 'rate')),
+        ...figures(metricName(size, codec, 'rate')),
         bars: [{ of: 'ratio', atLeast: 1 }],
       },
       {
         what: `${size.name}, ${codec}, broker CPU`,
         unit: 's/GB',
-        ...figures(measureOf(size, codec, 'CPU')),
+        ...figures(metricName(size, codec, 'CPU')),
         bars: [{ of: 'ratio', atMost: 1 }],
       },
     ]),
@@ -107,9 +110,9 @@ function section(plan: Plan, samples: Samples): SuiteFindings['sections'][number
     reference: kafka,
     rows,
     notes: [
-      'Batches of some 100 kB of record values that look like a log, compressed before the measure and sent again and again: the ' +
-        `figures are the broker's. MB and GB are of values before compression. ${CONNECTIONS} connections, ${PARTITIONS} partitions, ${IN_FLIGHT} batches under way, acks=all; ` +
-        'Millrace syncing, Kafka not.',
+      'Batches of about 100 kB of log-like values are compressed in advance and reused, so the results reflect ' +
+        `the broker. Sizes are before compression. ${CONNECTIONS} connections, ${PARTITIONS} partitions, ${IN_FLIGHT} batches in flight, acks=all; ` +
+        'only Millrace fsyncs.',
     ],
   }
 }

@@ -1,14 +1,14 @@
-import { uniqueName } from '../../test/support/names.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import { runWireLoad, WireLoad } from '../load/wire-load.ts'
 import type { RunningPeer } from '../peers/running-peer.ts'
 import { settleDisk } from '../peers/running-peer.ts'
-import type { Bar, Row, Section } from '../report/result.ts'
+import type { Row, Section, Target } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { contendersOf, type Plan, type Suite, type SuiteFindings, withPeers } from './suite.ts'
+import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
 const PARTITIONS = 4
-/** How much is read each time: some seconds' worth for the quickest. */
+/** Each read takes a few seconds on the faster broker. */
 const SIZES = [
   { name: '100 B', recordBytes: 100, bytes: 500e6 },
   { name: '1 KiB', recordBytes: 1024, bytes: 2500e6 },
@@ -21,18 +21,18 @@ const LAG_RECORD_BYTES = 1024
 const WRITER = { batchRecords: 64, batchesPerSecond: 610 }
 const WRITER_LEAD_MS = 500
 
-const BARS = {
+const TARGETS = {
   throughput: { of: 'ratio', atLeast: 1.3 },
   cpu: { of: 'ratio', atMost: 0.5 },
-} as const satisfies Record<string, Bar>
-/** The cost of larger records is measured beside what it can be at least (see limit.ts). */
-const LARGE_BARS = { throughput: BARS.throughput }
+} as const satisfies Record<string, Target>
+/** The CPU target for large records is in the `limit` suite, relative to the baseline server. */
+const LARGE_RECORD_TARGETS = { throughput: TARGETS.throughput }
 const LARGE_BYTES_MIN = 1024
 
-/** The suite of fetches: reading what is in the page cache, and reading what is far behind while more is written. */
+/** Measures consume throughput from the page cache, and for a lagging consumer during writes. */
 export const consumeSuite: Suite = { name: 'consume', title: 'Consume', run: runConsume }
 
-async function runConsume(plan: Plan): Promise<SuiteFindings> {
+async function runConsume(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   await withPeers(plan, {}, async (peers) => {
     for (const size of SIZES) await measureSize(size, peers, plan, samples)
@@ -58,11 +58,11 @@ async function measureSize(
   await settleDisk()
   for (const peer of peers) await read(peer)
   for (let run = 0; run < plan.runs; run++) {
-    for (const peer of inTurn(plan, run, peers)) {
+    for (const peer of inRunOrder(plan, run, peers)) {
       const contender = peer.contender.name
       await sample(peer, samples, name, recordCount * recordBytes, async () => await read(peer))
       const bare = { topic, recordBytes, bytes: BARE_BYTES * plan.scale }
-      await sample(peer, samples, `${name}, bare fetches`, bare.bytes, async () => await readBare(peer, bare))
+      await sample(peer, samples, `${name}, bare fetches`, bare.bytes, async () => await fetchRaw(peer, bare))
       plan.log(
         `  consume ${name}, run ${run + 1}, ${contender}: ` +
           `${samples.of(contender, `${name}: throughput`).at(-1)?.toFixed(0)} MB/s, ` +
@@ -73,8 +73,8 @@ async function measureSize(
   for (const peer of peers) await peer.deleteTopic(topic)
 }
 
-/** Fetches without a look at the records: what the broker can give where the client is no limit. */
-async function readBare(
+/** Fetches without decoding records, so that the client is not the bottleneck. */
+async function fetchRaw(
   peer: RunningPeer,
   { topic, bytes }: { topic: string; bytes: number },
 ): Promise<number> {
@@ -109,7 +109,7 @@ async function sample(
 async function measureLag(peers: readonly RunningPeer[], plan: Plan, samples: Samples): Promise<void> {
   const recordCount = Math.ceil((LAG_BYTES * plan.scale) / LAG_RECORD_BYTES)
   for (let run = 0; run < plan.runs; run++) {
-    for (const peer of inTurn(plan, run, peers)) {
+    for (const peer of inRunOrder(plan, run, peers)) {
       const topic = uniqueName('lag')
       const load = { bootstrap: peer.bootstrap, topic, recordCount, recordBytes: LAG_RECORD_BYTES }
       await peer.createTopic(topic, PARTITIONS)
@@ -137,26 +137,26 @@ async function measureLag(peers: readonly RunningPeer[], plan: Plan, samples: Sa
   }
 }
 
-function inTurn(plan: Plan, run: number, peers: readonly RunningPeer[]): RunningPeer[] {
+function inRunOrder(plan: Plan, run: number, peers: readonly RunningPeer[]): RunningPeer[] {
   return contendersOf(plan, run).map((contender) => peers.find((peer) => peer.contender === contender)!)
 }
 
 function sections(plan: Plan, samples: Samples): Section[] {
   const reference = plan.kafka?.name ?? 'Kafka'
-  const rows = (name: string, bars: Partial<typeof BARS> = {}): Row[] => [
+  const rows = (name: string, targets: Partial<typeof TARGETS> = {}): Row[] => [
     {
       what: name,
       unit: 'MB/s',
       ours: samples.of(plan.ours.name, `${name}: throughput`),
       theirs: samples.of(reference, `${name}: throughput`),
-      ...(bars.throughput !== undefined && { bars: [bars.throughput] }),
+      ...(targets.throughput !== undefined && { bars: [targets.throughput] }),
     },
     {
       what: `${name}, broker CPU`,
       unit: 's/GB',
       ours: samples.of(plan.ours.name, `${name}: CPU`),
       theirs: samples.of(reference, `${name}: CPU`),
-      ...(bars.cpu !== undefined && { bars: [bars.cpu] }),
+      ...(targets.cpu !== undefined && { bars: [targets.cpu] }),
     },
   ]
   return [
@@ -165,23 +165,23 @@ function sections(plan: Plan, samples: Samples): Section[] {
       reference,
       rows: [
         ...SIZES.flatMap(({ name, recordBytes }) =>
-          rows(name, recordBytes < LARGE_BYTES_MIN ? BARS : LARGE_BARS),
+          rows(name, recordBytes < LARGE_BYTES_MIN ? TARGETS : LARGE_RECORD_TARGETS),
         ),
-        ...rows('lagging group', LARGE_BARS),
+        ...rows('lagging group', LARGE_RECORD_TARGETS),
       ],
       notes: [
         `${PARTITIONS} partitions, all in the page cache, read from the start by a new group of one with the client's defaults; ` +
-          'from the first record to the last. The lagging group reads 1 KiB records that lie there while 40 MB/s more are ' +
-          'written to the same partitions; the broker CPU is then of both.',
+          'timed from the first record to the last. The lagging group reads a backlog of 1 KiB records while 40 MB/s are ' +
+          'produced to the same partitions; broker CPU includes both loads.',
       ],
     },
     {
-      title: 'By bare fetches',
+      title: 'Fetches without decoding',
       reference,
       rows: SIZES.flatMap(({ name }) => rows(`${name}, bare fetches`)),
       notes: [
-        'The same data, fetched by a process that does not look at the records: 4 connections, a fetch of 1 MiB of one ' +
-          'partition under way on each. It shows the broker where a client that unpacks each record is itself the limit.',
+        'The same data, fetched without decoding the records: 4 connections, each with one 1 MiB single-partition ' +
+          'fetch in flight. This removes the client as a bottleneck.',
       ],
     },
   ]

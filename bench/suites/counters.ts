@@ -1,9 +1,9 @@
 import { join } from 'node:path'
-import { run, runJson } from '../../test/support/child.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
-import { uniqueName } from '../../test/support/names.ts'
-import { builtFile } from '../../test/support/package-root.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { run, runJson } from '../../test/support/runtime/child.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { builtFile } from '../../test/support/runtime/package-root.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import type { CountsOutcome, CountsTask } from '../load/counts-main.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import type { ProduceTask } from '../load/wire-tasks.ts'
@@ -13,19 +13,19 @@ import { startRedis } from '../peers/rate-limiter-flexible.ts'
 import { RunningPeer } from '../peers/running-peer.ts'
 import type { Row, Section } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import type { Plan, Suite, SuiteFindings } from './suite.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
 import { uniquesSection } from './uniques.ts'
 
 const SECONDS = 4
 const CONNECTIONS = 50
 const PIPELINED = 16
 const BENCHMARK_COMMANDS = 150_000
-const NATS_AT_ONCE = 2_000
+const NATS_IN_FLIGHT = 2_000
 const RECORDS = 4_000_000
 const BATCH_RECORDS = 5_000
 const MANY_NAMES = 1_000_000
 const MACHINE_NAMES = 100_000
-const LOOK_MS = 10
+const POLL_INTERVAL_MS = 10
 const TIMEOUT_MS = 120_000
 const REDIS = 'Redis'
 const NATS = 'NATS'
@@ -36,10 +36,10 @@ const TOPICS = [
   { name: 'one name', keys: 1, adds: 'by value' },
 ] as const
 
-/** The suite of counters: what a topic says, and additions that are asked for, beside Redis and NATS where these can be had. */
+/** Measures counters fed by topics and by increment requests. Compares with Redis and NATS if available. */
 export const countersSuite: Suite = { name: 'counters', title: 'Counters', run: runCounters }
 
-/** The servers to be measured; null where one cannot be had. */
+/** The servers under test. An unavailable server is null. */
 interface Servers {
   readonly broker: RunningPeer
   readonly http: number
@@ -48,7 +48,7 @@ interface Servers {
   readonly nats: Pick<Peer, 'port' | 'stop'> | null
 }
 
-async function runCounters(plan: Plan): Promise<SuiteFindings> {
+async function runCounters(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   const missing: string[] = []
   const noNats = await prepareNats()
@@ -70,7 +70,7 @@ async function runCounters(plan: Plan): Promise<SuiteFindings> {
     const servers = { broker, http, resp, redis, nats }
     for (let count = 0; count < plan.runs; count++) {
       for (const topic of TOPICS) await measureTopic(plan, servers, samples, topic)
-      await measureAsked(plan, servers, samples)
+      await measureIncrements(plan, servers, samples)
       plan.log(
         `  counters: run ${count + 1}: ${Math.round(samples.of('ours', TOPICS[0].name).at(-1)!)} a second`,
       )
@@ -84,16 +84,16 @@ async function runCounters(plan: Plan): Promise<SuiteFindings> {
   const notes = missing.map((line) => `Not measured here: ${line}.`)
   return {
     sections: [
-      fromTopics(samples),
-      oneName(samples),
-      asked(samples, notes),
-      besideNats(samples, notes),
+      topicSection(samples),
+      hotCounterSection(samples),
+      redisSection(samples, notes),
+      natsSection(samples, notes),
       uniquesSection(plan),
     ],
   }
 }
 
-/** Has a producer write, and waits until `as_of_offset` is behind all of it. */
+/** Produces increments and returns the seconds until `as_of_offset` covers all of them. */
 async function count(
   servers: Servers,
   topic: string,
@@ -118,7 +118,7 @@ async function count(
   const startMs = performance.now()
   load.start()
   const done = load.done()
-  for (let counted = 0; counted < records; await sleep(LOOK_MS)) {
+  for (let counted = 0; counted < records; await sleep(POLL_INTERVAL_MS)) {
     const response = await fetch(`http://127.0.0.1:${http}/v1/counters/${topic}/key-0`)
     const { as_of_offset: offsets = [0] } = (await response.json()) as { as_of_offset?: number[] }
     counted = offsets[0]!
@@ -144,23 +144,23 @@ async function measureTopic(
   await broker.deleteTopic(topic)
 }
 
-async function measureAsked(plan: Plan, servers: Servers, samples: Samples): Promise<void> {
+async function measureIncrements(plan: Plan, servers: Servers, samples: Samples): Promise<void> {
   const { http, resp, redis, nats } = servers
   const seconds = SECONDS * plan.scale
-  const take = async (who: string, what: string, task: CountsTask): Promise<void> => {
+  const measure = async (subject: string, what: string, task: CountsTask): Promise<void> => {
     const args = [builtFile('bench/load/counts-main.js'), JSON.stringify(task)]
     const [outcome] = await runJson<CountsOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS })
-    samples.add(who, what, outcome!.countsPerSecond)
-    samples.add(who, `${what}, p99`, outcome!.p99Ms)
+    samples.add(subject, what, outcome!.countsPerSecond)
+    samples.add(subject, `${what}, p99`, outcome!.p99Ms)
   }
-  await take('ours', 'machine', { kind: 'machine', names: MACHINE_NAMES, seconds })
-  const single = { connections: CONNECTIONS, atOnce: CONNECTIONS, seconds }
-  await take('ours', 'http', { kind: 'http', port: http, ...single })
-  await take('ours', 'single', { kind: 'resp', port: resp, ...single })
+  await measure('ours', 'machine', { kind: 'machine', names: MACHINE_NAMES, seconds })
+  const single = { connections: CONNECTIONS, concurrency: CONNECTIONS, seconds }
+  await measure('ours', 'http', { kind: 'http', port: http, ...single })
+  await measure('ours', 'single', { kind: 'resp', port: resp, ...single })
   if (nats !== null) {
     const { port } = nats
-    await take(NATS, 'single', { kind: 'nats', port, ...single })
-    await take(NATS, 'many', { kind: 'nats', port, connections: 1, atOnce: NATS_AT_ONCE, seconds })
+    await measure(NATS, 'single', { kind: 'nats', port, ...single })
+    await measure(NATS, 'many', { kind: 'nats', port, connections: 1, concurrency: NATS_IN_FLIGHT, seconds })
   }
   if (redis === null) return
   for (const pipelined of [1, PIPELINED]) {
@@ -170,9 +170,9 @@ async function measureAsked(plan: Plan, servers: Servers, samples: Samples): Pro
   }
 }
 
-/** Has redis-benchmark send INCR. */
+/** Measures INCR with redis-benchmark. */
 async function benchmarkIncr(
-  who: string,
+  subject: string,
   port: number,
   pipelined: number,
   commands: number,
@@ -181,15 +181,15 @@ async function benchmarkIncr(
   const load = ['-c', String(CONNECTIONS), '-n', String(commands), '-P', String(pipelined)]
   const args = ['-p', String(port), ...load, '-t', 'incr', '--csv']
   const { stdout } = await run('redis-benchmark', args, { timeoutMs: TIMEOUT_MS })
-  // Name, commands a second, and ms: mean, least, 50 %, 95 %, 99 %, most.
+  // Columns: name, commands per second, then mean, min, p50, p95, p99 and max latency in ms.
   const line = /^"INCR",(.*)$/m.exec(stdout)
-  if (line === null) throw new Error(`redis-benchmark says: ${stdout}`)
+  if (line === null) throw new Error(`unexpected redis-benchmark output: ${stdout}`)
   const figures = line[1]!.split(',').map((text) => Number(text.slice(1, -1)))
-  samples.add(who, `INCR ${pipelined}`, figures[0]!)
-  samples.add(who, `INCR ${pipelined}, p99`, figures[5]!)
+  samples.add(subject, `INCR ${pipelined}`, figures[0]!)
+  samples.add(subject, `INCR ${pipelined}, p99`, figures[5]!)
 }
 
-/** Starts the broker anew with a million counters, and waits until one of them is told. */
+/** Measures the time from a restart with a million counters until they can be read. */
 async function measureStart(
   plan: Plan,
   servers: Servers,
@@ -204,17 +204,17 @@ async function measureStart(
     await broker.stop()
     const startMs = performance.now()
     await broker.restart(port, settings)
-    for (let isThere = false; !isThere; ) {
-      const answers = [0, 1, 2, 3, 4, 5, 6, 7].map((key) =>
+    for (let isReady = false; !isReady; ) {
+      const responses = [0, 1, 2, 3, 4, 5, 6, 7].map((key) =>
         fetch(`http://127.0.0.1:${http}/v1/counters/many/key-${key}`),
       )
-      isThere = (await Promise.all(answers)).every(({ ok }) => ok)
+      isReady = (await Promise.all(responses)).every(({ ok }) => ok)
     }
     samples.add('ours', 'start', (performance.now() - startMs) / 1_000)
   }
 }
 
-function fromTopics(samples: Samples): Section {
+function topicSection(samples: Samples): Section {
   const rows = TOPICS.flatMap(({ name }): Row[] => [
     {
       what: name,
@@ -225,12 +225,12 @@ function fromTopics(samples: Samples): Section {
     { what: `${name}, broker CPU`, unit: 'µs', ours: samples.of('ours', `${name}, CPU`) },
   ])
   return {
-    title: 'Records of a topic',
+    title: 'Counting from a topic',
     reference: null,
     rows: [
       ...rows,
       {
-        what: 'the machine by itself, 100,000 names',
+        what: 'state machine only, 100,000 names',
         unit: 'increments/s',
         ours: samples.of('ours', 'machine'),
         bars: [{ of: 'value', atLeast: 2_000_000 }],
@@ -243,37 +243,37 @@ function fromTopics(samples: Samples): Section {
       },
     ],
     notes: [
-      `Each record adds 1. One partition, acks=all, batches of ${BATCH_RECORDS} records; from the first send until \`as_of_offset\` is behind all ` +
-        'of them, with the producer on the same cores. CPU is all that the broker does for a record, taking it included. A start is over when ' +
-        'counters of all machines are told.',
+      `Each record adds 1. One partition, acks=all, batches of ${BATCH_RECORDS} records. Timed from the first send until \`as_of_offset\` covers all ` +
+        'records. The producer shares the cores. CPU is per record and includes the produce path. Startup ends when ' +
+        'counters of all state machines can be read.',
     ],
   }
 }
 
-function oneName(samples: Samples): Section {
+function hotCounterSection(samples: Samples): Section {
   const [many, , one] = TOPICS
   return {
-    title: 'A hot name',
+    title: 'Hot counter',
     reference: many.name,
     rows: [
       {
-        what: 'one name with all records',
+        what: 'all records increment one counter',
         unit: 'increments/s',
         ours: samples.of('ours', one.name),
         theirs: samples.of('ours', many.name),
         bars: [{ of: 'ratio', atLeast: 0.8 }],
       },
     ],
-    notes: ['The figures of the table above, beside each other.'],
+    notes: ['Compares two rows of the previous table.'],
   }
 }
 
-function asked(samples: Samples, notes: readonly string[]): Section {
-  const benchmarked = (pipelined: number, least: number): Row[] => {
-    const what = pipelined === 1 ? 'INCR' : `INCR, ${pipelined} at a time on each`
+function redisSection(samples: Samples, notes: readonly string[]): Section {
+  const benchmarked = (pipelined: number, ratioMin: number): Row[] => {
+    const what = pipelined === 1 ? 'INCR' : `INCR, pipeline depth ${pipelined}`
     const figures = (name: string) => ({ ours: samples.of('ours', name), theirs: samples.of(REDIS, name) })
     return [
-      { what, unit: 'a second', ...figures(`INCR ${pipelined}`), bars: [{ of: 'ratio', atLeast: least }] },
+      { what, unit: 'ops/s', ...figures(`INCR ${pipelined}`), bars: [{ of: 'ratio', atLeast: ratioMin }] },
       {
         what: '99 % within',
         unit: 'ms',
@@ -283,29 +283,29 @@ function asked(samples: Samples, notes: readonly string[]): Section {
     ]
   }
   return {
-    title: 'Durable additions',
+    title: 'Durable increments',
     reference: 'Redis, appendfsync always',
     rows: [
       ...benchmarked(1, 1.2),
       ...benchmarked(PIPELINED, 3),
-      { what: 'HTTP, one at a time on each', unit: 'a second', ours: samples.of('ours', 'http') },
+      { what: 'HTTP, no pipelining', unit: 'ops/s', ours: samples.of('ours', 'http') },
       { what: '99 % within', unit: 'ms', ours: samples.of('ours', 'http, p99') },
     ],
     notes: [
-      `redis-benchmark with ${CONNECTIONS} connections asks both, one counter; each answer is on the disk.`,
+      `redis-benchmark increments one counter over ${CONNECTIONS} connections. Both servers fsync before responding.`,
       ...notes,
     ],
   }
 }
 
-function besideNats(samples: Samples, notes: readonly string[]): Section {
+function natsSection(samples: Samples, notes: readonly string[]): Section {
   return {
-    title: 'Beside JetStream',
+    title: 'Comparison with JetStream',
     reference: 'NATS JetStream 2.12, sync_interval always',
     rows: [
       {
-        what: `${CONNECTIONS} connections, one at a time on each`,
-        unit: 'a second',
+        what: `${CONNECTIONS} connections, no pipelining`,
+        unit: 'ops/s',
         ours: samples.of('ours', 'single'),
         theirs: samples.of(NATS, 'single'),
       },
@@ -316,15 +316,15 @@ function besideNats(samples: Samples, notes: readonly string[]): Section {
         theirs: samples.of(NATS, 'single, p99'),
       },
       {
-        what: 'one connection, as many as it takes',
-        unit: 'a second',
+        what: 'one connection, pipelined',
+        unit: 'ops/s',
         ours: samples.of('ours', TOPICS[2].name),
         theirs: samples.of(NATS, 'many'),
       },
     ],
     notes: [
-      'One counter. One at a time: INCR here, a message with `Nats-Incr` there, by the same program. As many as it takes: records of a topic ' +
-        `here, ${NATS_AT_ONCE} messages under way there, each of which is synced by itself; by default NATS syncs every two minutes.`,
+      'One counter. No pipelining: the same program sends INCR to Millrace and `Nats-Incr` to NATS. Pipelined: Millrace counts topic ' +
+        `records, and NATS has ${NATS_IN_FLIGHT} messages in flight, each synced separately. By default, NATS syncs every two minutes.`,
       ...notes,
     ],
   }

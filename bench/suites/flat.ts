@@ -1,48 +1,51 @@
-import { uniqueName } from '../../test/support/names.ts'
-import { median } from '../../test/support/statistics.ts'
+import { median } from '../../test/support/checkers/statistics.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import type { FetchTask, ProduceTask } from '../load/wire-tasks.ts'
 import { RunningPeer, settleDisk } from '../peers/running-peer.ts'
 import { threadSeconds } from '../process-stats.ts'
 import type { Curve, Row, Section } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { dropCaches } from './start.ts'
-import type { Plan, Suite, SuiteFindings } from './suite.ts'
+import { dropCaches } from './startup-time.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const RECORD_BYTES = 1024
-/** The batch in every case: 100 KiB, alone in its request. */
+/** Every request carries one 100 KiB batch. */
 const BATCH_RECORDS = 100
 const BATCH_BYTES = RECORD_BYTES * BATCH_RECORDS
-/** Room for five batches and not for six: every fetch brings as many. */
+/** The fetch size fits five batches but not six, so all responses have the same size. */
 const FETCH_BATCHES = 5
 const FETCH_BYTES = Math.floor(BATCH_BYTES * (FETCH_BATCHES + 0.5))
 const LOG_BYTES = [1e6, 1e7, 1e8, 1e9, 1e10]
 const CONNECTIONS = [1, 10, 100, 1_000]
 const PARTITIONS = [...CONNECTIONS, 10_000]
-/** With what is filled in before, twice as many batches as a fetch brings to each of the most partitions. */
+/** Together with the prefill, gives each of 1,000 partitions two fetches' worth of batches. */
 const PRODUCED_BATCHES = 8_000
 const FILLED_BATCHES = 2
 const MANY_PARTITIONS = 1_000
 const FILLED_BATCHES_OF_MANY = 9
 const FETCHED_BYTES = 1.5e9
-/** Bytes that are written to a log whose size is the point. */
+/** Bytes appended when measuring the effect of log size. */
 const GROWTH_BYTES = 200e6
 const IN_FLIGHT = 32
 const LOG_READERS = 8
 const PARTITIONS_OF_MANY_CONNECTIONS = 4
 const CLIENT_PARTITIONS = [1, 10, 100, 1_000]
 const CLIENT_BYTES = 500e6
-/** The largest cost over the smallest. Of partitions from ten on: what more files than one cost is told beside it. */
-const FLAT_MAX = { log: 1.2, partitions: 1.3, connections: 1.2 } as const
+/**
+ * Target for the highest cost divided by the lowest. The single-partition case writes only one file and is
+ * excluded.
+ */
+const COST_RATIO_MAX = { log: 1.2, partitions: 1.3, connections: 1.2 } as const
 
-/** One of the three things that the cost of a record should not hang on. */
+/** A variable that should not affect the cost per record. */
 type Dimension = 'log' | 'partitions' | 'connections'
 type Direction = 'produce' | 'fetch'
 
-/** The suite of flat cost: whether a record costs the same whatever there is of logs, partitions and connections. */
-export const flatSuite: Suite = { name: 'flat', title: 'Flat cost', run: runFlat }
+/** Checks that CPU per record stays constant as log size, partition count and connection count grow. */
+export const flatSuite: Suite = { name: 'flat', title: 'Scalability', run: runFlat }
 
-async function runFlat(plan: Plan): Promise<SuiteFindings> {
+async function runFlat(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   const peer = await RunningPeer.start(plan.ours, plan.directory)
   try {
@@ -60,29 +63,29 @@ async function runFlat(plan: Plan): Promise<SuiteFindings> {
 async function warmUp(peer: RunningPeer, plan: Plan): Promise<void> {
   const topic = uniqueName('warm-up')
   await peer.createTopic(topic, 4)
-  await load(peer, produceTask(peer, topic, { partitions: 4, bytes: 2e9 * plan.scale }))
-  await load(peer, fetchTask(peer, topic, { partitions: 4, bytes: 4e9 * plan.scale }))
+  await measureCost(peer, produceTask(peer, topic, { partitions: 4, bytes: 2e9 * plan.scale }))
+  await measureCost(peer, fetchTask(peer, topic, { partitions: 4, bytes: 4e9 * plan.scale }))
   await peer.deleteTopic(topic)
 }
 
-interface Kind {
+interface LoadOptions {
   readonly partitions?: number
   readonly connections?: number
   readonly inFlight?: number
   readonly bytes: number
-  /** The places where fetches begin, as shares of a partition. */
+  /** Fetch start positions, as fractions of the partition's length. */
   readonly from?: readonly number[]
 }
 
-function produceTask({ port }: RunningPeer, topic: string, kind: Kind): ProduceTask {
-  const { partitions = 1, connections = 1, inFlight = IN_FLIGHT, bytes } = kind
+function produceTask({ port }: RunningPeer, topic: string, options: LoadOptions): ProduceTask {
+  const { partitions = 1, connections = 1, inFlight = IN_FLIGHT, bytes } = options
   const batches = Math.max(inFlight, Math.ceil(bytes / BATCH_BYTES))
   const sizes = { recordBytes: RECORD_BYTES, batchRecords: BATCH_RECORDS }
   return { mode: 'produce', port, topic, partitions, connections, inFlight, batches, ...sizes }
 }
 
-function fetchTask({ port }: RunningPeer, topic: string, kind: Kind): FetchTask {
-  const { partitions = 1, connections = 1, inFlight = IN_FLIGHT, bytes, from = [0] } = kind
+function fetchTask({ port }: RunningPeer, topic: string, options: LoadOptions): FetchTask {
+  const { partitions = 1, connections = 1, inFlight = IN_FLIGHT, bytes, from = [0] } = options
   const sizes = { partitionBytes: FETCH_BYTES, bytes }
   return { mode: 'fetch', port, topic, partitions, connections, inFlight, from, ...sizes }
 }
@@ -93,8 +96,8 @@ interface Cost {
   readonly recordsPerSecond: number
 }
 
-/** Runs a load, and the broker's CPU is counted from its first request to its last answer. */
-async function load(peer: RunningPeer, task: ProduceTask | FetchTask): Promise<Cost> {
+/** Runs a load and measures broker CPU from the first request to the last response. */
+async function measureCost(peer: RunningPeer, task: ProduceTask | FetchTask): Promise<Cost> {
   const generator = await WireLoad.prepare(task)
   const cpuBefore = threadSeconds(peer.pid)
   generator.start()
@@ -108,43 +111,51 @@ async function measureLogs(peer: RunningPeer, plan: Plan, samples: Samples): Pro
   const largest = sizes.at(-1)!
   const large = await filledTopic(peer, largest.bytes)
   await dropCaches()
-  // What was dropped is free now, and would be dear for the first logs alone.
+  // The dropped pages are now free and costly to touch again, which would penalize only the first logs.
   await settleDisk()
   const growth = { bytes: GROWTH_BYTES * plan.scale }
   for (let run = 0; run < plan.runs; run++) {
     plan.log(`flat: writing to logs, run ${run + 1} of ${plan.runs}`)
     for (const size of sizes) {
       const topic = size === largest ? large : await filledTopic(peer, size.bytes)
-      add(samples, 'log', 'produce', size.nominal, await load(peer, produceTask(peer, topic, growth)))
+      add(samples, 'log', 'produce', size.nominal, await measureCost(peer, produceTask(peer, topic, growth)))
       if (topic === large) await settleDisk()
       else await peer.deleteTopic(topic)
     }
   }
   const topics: string[] = []
   for (const size of sizes) topics.push(size === largest ? large : await filledTopic(peer, size.bytes))
-  await load(
+  await measureCost(
     peer,
-    fetchTask(peer, large, { bytes: largest.bytes, inFlight: LOG_READERS, from: spread(LOG_READERS) }),
+    fetchTask(peer, large, {
+      bytes: largest.bytes,
+      inFlight: LOG_READERS,
+      from: startPositions(LOG_READERS),
+    }),
   )
   for (let run = 0; run < plan.runs; run++) {
     plan.log(`flat: reading from logs, run ${run + 1} of ${plan.runs}`)
     for (const [index, { nominal }] of sizes.entries()) {
-      const read = { bytes: FETCHED_BYTES * plan.scale, inFlight: LOG_READERS, from: spread(LOG_READERS) }
-      add(samples, 'log', 'fetch', nominal, await load(peer, fetchTask(peer, topics[index]!, read)))
+      const read = {
+        bytes: FETCHED_BYTES * plan.scale,
+        inFlight: LOG_READERS,
+        from: startPositions(LOG_READERS),
+      }
+      add(samples, 'log', 'fetch', nominal, await measureCost(peer, fetchTask(peer, topics[index]!, read)))
     }
   }
   for (const topic of topics) await peer.deleteTopic(topic)
 }
 
-/** Places that readers begin at, apart from each other: none finds what another has just pulled into a CPU's cache. */
-function spread(readers: number): number[] {
+/** Spaces readers evenly, so that none benefits from data that another has pulled into the CPU cache. */
+function startPositions(readers: number): number[] {
   return Array.from({ length: readers }, (_, reader) => reader / readers)
 }
 
 async function filledTopic(peer: RunningPeer, bytes: number): Promise<string> {
   const topic = uniqueName('log')
   await peer.createTopic(topic, 1)
-  await load(peer, produceTask(peer, topic, { bytes, inFlight: 8 }))
+  await measureCost(peer, produceTask(peer, topic, { bytes, inFlight: 8 }))
   await settleDisk()
   return topic
 }
@@ -164,19 +175,24 @@ async function measureCounts(
       await peer.createTopic(topic, partitions)
       const isMany = partitions > MANY_PARTITIONS
       const filled = partitions * (isMany ? FILLED_BATCHES_OF_MANY : FILLED_BATCHES)
-      await load(peer, produceTask(peer, topic, { partitions, bytes: filled * BATCH_BYTES }))
+      await measureCost(peer, produceTask(peer, topic, { partitions, bytes: filled * BATCH_BYTES }))
       const written = isMany ? partitions : PRODUCED_BATCHES * plan.scale
       const write = { partitions, connections, bytes: written * BATCH_BYTES }
-      add(samples, dimension, 'produce', count, await load(peer, produceTask(peer, topic, write)))
+      add(samples, dimension, 'produce', count, await measureCost(peer, produceTask(peer, topic, write)))
       await settleDisk()
-      const read = { partitions, connections, bytes: FETCHED_BYTES * plan.scale, from: spread(IN_FLIGHT) }
-      add(samples, dimension, 'fetch', count, await load(peer, fetchTask(peer, topic, read)))
+      const read = {
+        partitions,
+        connections,
+        bytes: FETCHED_BYTES * plan.scale,
+        from: startPositions(IN_FLIGHT),
+      }
+      add(samples, dimension, 'fetch', count, await measureCost(peer, fetchTask(peer, topic, read)))
       await peer.deleteTopic(topic)
     }
   }
 }
 
-/** A client with its defaults: the more partitions, the smaller its batches. */
+/** Measures a client with default settings, whose batches shrink as the partition count grows. */
 async function measureClient(peer: RunningPeer, plan: Plan, samples: Samples): Promise<void> {
   for (const partitions of CLIENT_PARTITIONS) {
     const topic = uniqueName('client')
@@ -221,7 +237,7 @@ function sections(plan: Plan, samples: Samples): Section[] {
     return { title: titles[dimension], reference: null, rows, notes: [NOTES[dimension]] }
   })
   const client: Section = {
-    title: "Partitions, by a client's defaults",
+    title: 'Partitions, with default client settings',
     reference: null,
     rows: CLIENT_PARTITIONS.flatMap((count) => [
       {
@@ -232,18 +248,18 @@ function sections(plan: Plan, samples: Samples): Section[] {
       { what: sizeName('partitions', count), unit: 'k/s', ours: samples.of(`client ${count}`, 'rate') },
     ]),
     notes: [
-      `${plan.load.name} with its defaults, 1 KiB records: the records that wait in the client are spread over all partitions, so ` +
-        'that a batch holds fewer of them the more partitions there are, and what a request costs falls on fewer records.',
+      `${plan.load.name} with default settings and 1 KiB records. The client spreads its buffered records over all partitions, so ` +
+        'more partitions mean smaller batches and more request overhead per record.',
     ],
   }
   return [...measured, client]
 }
 
-const LOAD_NOTE = `Broker CPU for a record of 1 KiB. A request holds one batch of ${BATCH_RECORDS} records for one partition, in all cases the same; a fetch brings five of one partition.`
+const LOAD_NOTE = `Broker CPU per 1 KiB record. A produce request has one batch of ${BATCH_RECORDS} records, and a fetch returns five batches of one partition.`
 const NOTES: Record<Dimension, string> = {
-  log: `${LOAD_NOTE} One partition, to whose log 200 MB are added, the log of 10 GB being out of the page cache then, so that the memory for what is new comes from the same place for all; fetches from eight places of the log, all of it in the page cache.`,
-  partitions: `${LOAD_NOTE} One connection with ${IN_FLIGHT} requests under way, to the partitions in turn. What is under way goes to one file with one partition and to ${IN_FLIGHT} files with many, each of which is written and synced by itself.`,
-  connections: `${LOAD_NOTE} ${PARTITIONS_OF_MANY_CONNECTIONS} partitions; ${IN_FLIGHT} requests under way over all connections, which take turns.`,
+  log: `${LOAD_NOTE} Appends 200 MB to one partition. The 10 GB log is first evicted from the page cache, so that all sizes allocate pages alike. Fetches start at eight positions of a fully cached log.`,
+  partitions: `${LOAD_NOTE} One connection with ${IN_FLIGHT} requests in flight, round-robin over the partitions. They therefore go to between 1 and ${IN_FLIGHT} files, each written and synced separately.`,
+  connections: `${LOAD_NOTE} ${PARTITIONS_OF_MANY_CONNECTIONS} partitions and ${IN_FLIGHT} requests in flight, round-robin over the connections.`,
 }
 
 function dimensionRows(samples: Samples, dimension: Dimension, direction: Direction): Row[] {
@@ -265,17 +281,17 @@ function dimensionRows(samples: Samples, dimension: Dimension, direction: Direct
       },
     ]),
     {
-      what: `${direction}, largest cost to the smallest${isPartitions ? ', from 10 partitions on' : ''}`,
+      what: `${direction}, highest cost / lowest cost${isPartitions ? ', 10 or more partitions' : ''}`,
       unit: '×',
       ours: [Math.max(...compared) / Math.min(...compared)],
-      bars: [{ of: 'value', atMost: FLAT_MAX[dimension] }],
+      bars: [{ of: 'value', atMost: COST_RATIO_MAX[dimension] }],
     },
   ]
 }
 
 function curves(samples: Samples): Curve[] {
   const titles = {
-    log: ['log-size', 'Cost of a record by the size of its log', 'size of the log before'],
+    log: ['log-size', 'Cost of a record by the size of its log', 'initial log size'],
     partitions: ['partitions', 'Cost of a record by the number of partitions', 'partitions in use'],
     connections: ['connections', 'Cost of a record by the number of connections', 'connections in use'],
   } as const

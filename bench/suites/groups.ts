@@ -1,8 +1,8 @@
 import { runWireLoad } from '../load/wire-load.ts'
 import { RunningPeer } from '../peers/running-peer.ts'
-import type { Bar, Row, Section } from '../report/result.ts'
+import type { Row, Section, Target } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { contendersOf, type Plan, type Suite, type SuiteFindings } from './suite.ts'
+import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 
 const GROUPS = 1_000
 const MEMBERS_PER_GROUP = 10
@@ -10,13 +10,13 @@ const HEARTBEAT_MS = 3_000
 const SECONDS = 20
 const RUNS_MAX = 1
 const REBALANCED_MEMBERS = 500
-/** How soon a member hears of a rebalance: a second, and what clients have by default. */
+/** The heartbeat interval determines how soon members notice a rebalance. 3 s is the client default. */
 const REBALANCE_HEARTBEATS_MS = [1_000, 3_000]
 
-/** The suite of consumer groups: many at once, and one large one that changes. */
+/** Measures heartbeat latency with many consumer groups, and rebalance time of one large group. */
 export const groupsSuite: Suite = { name: 'groups', title: 'Groups', run: runGroups }
 
-async function runGroups(plan: Plan): Promise<SuiteFindings> {
+async function runGroups(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   for (let run = 0; run < Math.min(plan.runs, RUNS_MAX); run++) {
     for (const contender of contendersOf(plan, run)) {
@@ -44,7 +44,7 @@ async function measureHeartbeats(peer: RunningPeer, plan: Plan, samples: Samples
     heartbeatMs: HEARTBEAT_MS,
     seconds: SECONDS * Math.max(plan.scale, 0.3),
   })
-  plan.log(`  ${outcome.heartbeats} heartbeats of ${outcome.members} members, ${outcome.errors} refused`)
+  plan.log(`  ${outcome.heartbeats} heartbeats from ${outcome.members} members, ${outcome.errors} errors`)
   samples.add(name, 'members', outcome.members)
   samples.add(name, 'join', outcome.joinSeconds)
   samples.add(name, 'refused', outcome.errors)
@@ -76,7 +76,7 @@ function section(plan: Plan, samples: Samples): Section {
   })
   const rebalances = REBALANCE_HEARTBEATS_MS.flatMap((heartbeatMs, index): Row[] => {
     const interval = `heartbeats every ${heartbeatMs / 1000} s`
-    const bars: Bar[] = [{ of: 'value', atMost: 2 }]
+    const bars: Target[] = [{ of: 'value', atMost: 2 }]
     return [
       {
         what: `500 members, ${interval}: from the join that starts it to the last assignment`,
@@ -96,18 +96,18 @@ function section(plan: Plan, samples: Samples): Section {
     reference,
     rows: [
       { what: 'members connected, of 10,000 in 1,000 groups', unit: '', ...both('members') },
-      { what: 'all joined and assigned after', unit: 's', ...both('join') },
+      { what: 'time until all members are assigned', unit: 's', ...both('join') },
       { what: 'heartbeat, p50', unit: 'ms', ...both('p50') },
       { what: 'heartbeat, p99', unit: 'ms', ...both('p99'), bars: [{ of: 'value', atMost: 50 }] },
       { what: 'heartbeat, slowest', unit: 'ms', ...both('max') },
-      { what: 'heartbeats refused', unit: '', ...both('refused') },
+      { what: 'heartbeat errors', unit: '', ...both('refused') },
       ...rebalances,
     ],
     notes: [
-      `Members of the classic protocol, each on a connection of its own, all in one load process, whose own delays are in the ` +
-        `figures; a heartbeat every ${HEARTBEAT_MS / 1000} s from each, evenly spread, for ${SECONDS} s. In a rebalance one member joins a settled ` +
-        'group of 499. The others hear of it by their next heartbeat, so that with an interval of 3 s, which is the default of clients, ' +
-        'a rebalance takes about as long whatever the broker does: its own part is from the last join on.',
+      'Classic protocol, one connection per member. All members run in one process, whose delays are included. ' +
+        `Each sends a heartbeat every ${HEARTBEAT_MS / 1000} s, evenly staggered, for ${SECONDS} s. In a rebalance, one member joins a stable ` +
+        'group of 499. The others notice at their next heartbeat, so the interval (3 s by default) ' +
+        'dominates the total. The broker controls only the time after the last join.',
     ],
   }
 }

@@ -1,24 +1,24 @@
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { uniqueName } from '../../test/support/names.ts'
-import { median, percentile } from '../../test/support/statistics.ts'
-import { sleep } from '../../test/support/turns.ts'
-import { deviceSyncs } from '../load/device-sync.ts'
+import { median, percentile } from '../../test/support/checkers/statistics.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
+import { measureSyncLatencies } from '../load/device-sync.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import { RunningPeer, settleDisk } from '../peers/running-peer.ts'
 import type { Section } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { contendersOf, type Plan, type Suite, type SuiteFindings } from './suite.ts'
+import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 
 const RECORDS_PER_SECOND = 1_000
 const RECORD_BYTES = 200
-/** A batch of one such record on the disk. */
+/** On-disk size of a batch with one record. */
 const BATCH_BYTES = 270
 const SECONDS = 8
 const DEVICE_TRIES = 1_000
 const BACKGROUND_LEAD_MS = 3_000
 
-/** Segments are short and looked at often, so that something is always being cleaned or deleted. */
+/** Small segments and frequent checks keep compaction and retention constantly active. */
 const SETTINGS = {
   'log.cleaner.backoff.ms': '200',
   'log.retention.check.interval.ms': '500',
@@ -28,13 +28,13 @@ const BACKGROUND = {
   compacted: { ...SEGMENTS, 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' },
   expiring: { ...SEGMENTS, 'cleanup.policy': 'delete', 'retention.bytes': '4194304' },
 }
-/** 4 MB/s to each of the two. */
+/** 4 MB/s to each background topic. */
 const WRITER = { recordBytes: 1024, batchRecords: 16, batchesPerSecond: 250, connections: 1, inFlight: 50 }
 
-/** The suite of latency: acknowledgements at a modest rate, at rest and while logs are compacted and deleted. */
+/** Measures produce latency at a low rate, on an idle broker and during compaction and retention. */
 export const latencySuite: Suite = { name: 'latency', title: 'Latency', run: runLatency }
 
-async function runLatency(plan: Plan): Promise<SuiteFindings> {
+async function runLatency(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   const pooled = new Map<string, number[]>()
   const notes: string[] = []
@@ -43,14 +43,14 @@ async function runLatency(plan: Plan): Promise<SuiteFindings> {
       plan.log(`latency: run ${run + 1} of ${plan.runs}, ${contender.name}`)
       const peer = await RunningPeer.start(contender, plan.directory, SETTINGS)
       try {
-        const device = percentile(await deviceSyncs(plan.directory, BATCH_BYTES, DEVICE_TRIES), 0.5)
+        const device = percentile(await measureSyncLatencies(plan.directory, BATCH_BYTES, DEVICE_TRIES), 0.5)
         await peer.createTopic('latency', 1)
         await latencies(peer, plan, 3)
-        const rest = await latencies(peer, plan, SECONDS)
-        addPercentiles(samples, contender.name, 'at rest', rest)
+        const idle = await latencies(peer, plan, SECONDS)
+        addPercentiles(samples, contender.name, 'at rest', idle)
         samples.add(contender.name, 'device', device)
-        samples.add(contender.name, 'p50 above device', percentile(rest, 0.5) - device)
-        pool(pooled, `${contender.name} at rest`, rest)
+        samples.add(contender.name, 'p50 above device', percentile(idle, 0.5) - device)
+        pool(pooled, `${contender.name} at rest`, idle)
         if (contender !== plan.ours) continue
         const write = await withBackground(peer, plan, 'plain', samples)
         addPercentiles(samples, contender.name, 'plain', write.values)
@@ -87,7 +87,10 @@ function pool(pooled: Map<string, number[]>, name: string, values: readonly numb
   pooled.set(name, all)
 }
 
-/** Measures while two other topics are written to: plain ones, or one that is compacted and one that expires. */
+/**
+ * Measures latency during writes to two other topics. With `cleaned`, one is compacted and the other has
+ * size-based retention.
+ */
 async function withBackground(
   peer: RunningPeer,
   plan: Plan,
@@ -107,14 +110,18 @@ async function withBackground(
   await sleep(BACKGROUND_LEAD_MS)
   const values = await latencies(peer, plan, SECONDS)
   const written = (await Promise.all(writers.map((writer) => writer.stop()))).map(({ bytes }) => bytes)
-  const kept = await Promise.all(names.map((topic) => bytesOf(peer, topic)))
-  const isCleaned = kept.every((bytes, index) => bytes < written[index]! * 0.75)
-  samples.add(peer.contender.name, `${kind} kept`, (kept[0]! + kept[1]!) / (written[0]! + written[1]!))
+  const retained = await Promise.all(names.map((topic) => bytesOf(peer, topic)))
+  const isCleaned = retained.every((bytes, index) => bytes < written[index]! * 0.75)
+  samples.add(
+    peer.contender.name,
+    `${kind} kept`,
+    (retained[0]! + retained[1]!) / (written[0]! + written[1]!),
+  )
   for (const topic of names) await peer.deleteTopic(topic)
   return { values, isCleaned }
 }
 
-/** Bytes that a topic's segments take on the disk. */
+/** Returns the disk usage of a topic's segments. */
 async function bytesOf(peer: RunningPeer, topic: string): Promise<number> {
   let bytes = 0
   for (const directory of await peer.partitionDirectories(topic)) {
@@ -141,30 +148,31 @@ function sections(
   const pooledRatio = (name: string): number =>
     percentile(pooled.get(`${name} cleaned`) ?? [], 0.999) /
     percentile(pooled.get(`${name} at rest`) ?? [], 0.999)
-  const kept = (name: string): string => `${(median(samples.of(name, 'cleaned kept')) * 100).toFixed(0)} %`
+  const retained = (name: string): string =>
+    `${(median(samples.of(name, 'cleaned kept')) * 100).toFixed(0)} %`
   return [
     {
       title: 'Acknowledgements',
       reference,
       rows: [
-        { what: "the device's own append and fdatasync, p50", unit: 'ms', ...both('device') },
+        { what: 'raw append and fdatasync, p50', unit: 'ms', ...both('device') },
         { what: 'p50', unit: 'ms', ...both('p50 at rest') },
         {
-          what: 'p50, above the device',
+          what: 'p50 minus raw disk latency',
           unit: 'ms',
           ours: samples.of(plan.ours.name, 'p50 above device'),
           bars: [{ of: 'value', atMost: 1.5 }],
         },
         { what: 'p99', unit: 'ms', ...both('p99 at rest'), bars: [{ of: 'ratio', atMost: 0.7 }] },
         { what: 'p99.9', unit: 'ms', ...both('p99.9 at rest') },
-        { what: 'p50 beside 8 MB/s to other topics', unit: 'ms', ...both('p50 plain') },
-        { what: 'p99 beside 8 MB/s to other topics', unit: 'ms', ...both('p99 plain') },
-        { what: 'p99.9 beside 8 MB/s to other topics', unit: 'ms', ...both('p99.9 plain') },
-        { what: 'p50 while those are compacted and deleted', unit: 'ms', ...both('p50 cleaned') },
-        { what: 'p99 while those are compacted and deleted', unit: 'ms', ...both('p99 cleaned') },
-        { what: 'p99.9 while those are compacted and deleted', unit: 'ms', ...both('p99.9 cleaned') },
+        { what: 'p50 with 8 MB/s to other topics', unit: 'ms', ...both('p50 plain') },
+        { what: 'p99 with 8 MB/s to other topics', unit: 'ms', ...both('p99 plain') },
+        { what: 'p99.9 with 8 MB/s to other topics', unit: 'ms', ...both('p99.9 plain') },
+        { what: 'p50 during compaction and retention', unit: 'ms', ...both('p50 cleaned') },
+        { what: 'p99 during compaction and retention', unit: 'ms', ...both('p99 cleaned') },
+        { what: 'p99.9 during compaction and retention', unit: 'ms', ...both('p99.9 cleaned') },
         {
-          what: 'p99.9 while compacting and deleting, to that at rest, all runs together',
+          what: 'p99.9 during compaction and retention relative to idle, all runs pooled',
           unit: '×',
           ours: [pooledRatio(plan.ours.name)],
           bars: [{ of: 'value', atMost: 2 }],
@@ -172,9 +180,9 @@ function sections(
       ],
       notes: [
         `${RECORDS_PER_SECOND} records/s of ${RECORD_BYTES} B with acks=all to 1 partition, no linger, from the send to the ` +
-          `answer; ${SECONDS} s for each figure. The load generator keeps one core busy to be on time. The two other topics get ` +
+          `response; ${SECONDS} s per measurement. The load generator busy-waits on one core. The two other topics receive ` +
           '4 MB/s each in segments of 1 MiB; one is compacted as soon as it can be, the other keeps 4 MiB. At the end ' +
-          `${kept(plan.ours.name)} of what was written to them was still there.`,
+          `${retained(plan.ours.name)} of their data remained.`,
         ...notes,
       ],
     },

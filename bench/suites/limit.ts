@@ -1,16 +1,21 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { uniqueName } from '../../test/support/names.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import type { FetchTask, ProduceTask, PullTask } from '../load/wire-tasks.ts'
-import { limitOnNode, prepareLimit, type RunningLimit, startLimit } from '../peers/limit.ts'
+import {
+  type BaselineServer,
+  nodeBaselineCommand,
+  prepareBaseline,
+  startBaseline,
+} from '../peers/baseline.ts'
 import { RunningPeer, settleDisk } from '../peers/running-peer.ts'
 import { threadSeconds } from '../process-stats.ts'
 import type { Row } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import type { Plan, Suite, SuiteFindings } from './suite.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
-/** A batch a request: of the megabyte that librdkafka makes by its defaults where it is kept busy, and smaller ones. */
+/** One batch per request. A saturated librdkafka producer builds 1 MB batches by default. */
 const SIZES = [
   { name: '1 KiB, batches of 1 MB', recordBytes: 1024, batchRecords: 950, inFlight: 8 },
   { name: '1 KiB, batches of 100 KiB', recordBytes: 1024, batchRecords: 100, inFlight: 32 },
@@ -23,32 +28,35 @@ const FETCH_BYTES = 4e9
 const WARM_UP_BYTES = 1e9
 const FETCHES_IN_FLIGHT = 4
 const MIB = 1024 * 1024
-const LIMIT = 'the limit program'
-const ON_NODE = 'the same in JavaScript'
-/** The most that a broker may cost, as a multiple of what the work costs. */
+const C_BASELINE = 'C baseline'
+const NODE_BASELINE = 'Node baseline'
+/** Target for broker CPU, as a multiple of the C baseline's. */
 const COST_MAX = 1.25
 
-/** The suite beside the limit: the broker beside a program that does with the same bytes only what no broker can leave out. */
-export const limitSuite: Suite = { name: 'limit', title: 'Beside the limit', run: runLimit }
+/**
+ * Compares broker CPU with its lower limit: a baseline server that does only the unavoidable I/O and
+ * checksums.
+ */
+export const limitSuite: Suite = { name: 'limit', title: 'Overhead over a minimal server', run: runLimit }
 
-async function runLimit(plan: Plan): Promise<SuiteFindings> {
+async function runLimit(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
-  const prepared = await prepareLimit()
-  if ('missing' in prepared) plan.log(`limit: measured without its program: ${prepared.missing}`)
+  const prepared = await prepareBaseline()
+  if ('missing' in prepared) plan.log(`limit: skipping the C baseline: ${prepared.missing}`)
   const broker = await RunningPeer.start(plan.ours, plan.directory)
   try {
     for (const size of SIZES) await measureBroker(broker, size, plan, WARM_UP_BYTES, new Samples())
     for (let run = 0; run < plan.runs; run++) {
       for (const size of SIZES) {
-        const turns = [
+        const steps = [
           async () => await measureBroker(broker, size, plan, PRODUCE_BYTES, samples),
           async () => {
-            if ('program' in prepared) await measureLimit(prepared.program, size, plan, samples)
+            if ('program' in prepared) await measureBaseline(prepared.program, size, plan, samples)
           },
-          async () => await measureOnNode(size, plan, samples),
+          async () => await measureNodeBaseline(size, plan, samples),
         ]
-        for (const turn of run % 2 === 0 ? turns : turns.reverse()) await turn()
-        plan.log(`  limit: ${size.name}, run ${run + 1}: ${told(plan, samples, size)}`)
+        for (const step of run % 2 === 0 ? steps : steps.reverse()) await step()
+        plan.log(`  limit: ${size.name}, run ${run + 1}: ${formatProgress(plan, samples, size)}`)
       }
     }
   } finally {
@@ -57,7 +65,10 @@ async function runLimit(plan: Plan): Promise<SuiteFindings> {
   return findings(plan, samples, 'missing' in prepared ? [`Not measured here: ${prepared.missing}.`] : [])
 }
 
-/** A new topic each time, as the program has a new file: memory that was never used costs more than such that was. */
+/**
+ * Uses a new topic each time, as the baseline uses a new file, because untouched pages cost more than reused
+ * ones.
+ */
 async function measureBroker(
   broker: RunningPeer,
   size: Size,
@@ -85,47 +96,49 @@ async function measureBroker(
   await broker.deleteTopic(topic)
 }
 
-async function measureLimit(program: string, size: Size, plan: Plan, samples: Samples): Promise<void> {
-  await withLimit(program, plan, async ({ pid, port }) => {
-    await measureProduce(LIMIT, { pid, port }, size, plan, samples)
+async function measureBaseline(program: string, size: Size, plan: Plan, samples: Samples): Promise<void> {
+  await withBaseline(program, plan, async ({ pid, port }) => {
+    await measureProduce(C_BASELINE, { pid, port }, size, plan, samples)
     const fetched = await costOf(pid, {
       mode: 'pull',
       port,
       inFlight: FETCHES_IN_FLIGHT,
-      answerBytes: MIB,
+      responseBytes: MIB,
       bytes: FETCH_BYTES * plan.scale,
     })
-    samples.add(LIMIT, `${size.name}, consume`, fetched)
+    samples.add(C_BASELINE, `${size.name}, consume`, fetched)
   })
 }
 
-async function measureOnNode(size: Size, plan: Plan, samples: Samples): Promise<void> {
-  await withLimit(limitOnNode(), plan, (limit) => measureProduce(ON_NODE, limit, size, plan, samples))
+async function measureNodeBaseline(size: Size, plan: Plan, samples: Samples): Promise<void> {
+  await withBaseline(nodeBaselineCommand(), plan, (server) =>
+    measureProduce(NODE_BASELINE, server, size, plan, samples),
+  )
 }
 
 async function measureProduce(
-  who: string,
-  { pid, port }: Pick<RunningLimit, 'pid' | 'port'>,
+  subject: string,
+  { pid, port }: Pick<BaselineServer, 'pid' | 'port'>,
   size: Size,
   plan: Plan,
   samples: Samples,
 ): Promise<void> {
   const task = produceTask(port, 'limit', size, PRODUCE_BYTES * plan.scale)
-  samples.add(who, `${size.name}, produce`, await costOf(pid, task))
+  samples.add(subject, `${size.name}, produce`, await costOf(pid, task))
 }
 
-/** Runs `work` with the program on a file of its own, which is gone when it is done. */
-async function withLimit(
+/** Runs `work` against a baseline server with a temporary file. */
+async function withBaseline(
   program: string | readonly string[],
   plan: Plan,
-  work: (limit: RunningLimit) => Promise<void>,
+  work: (server: BaselineServer) => Promise<void>,
 ): Promise<void> {
   const file = join(plan.directory, uniqueName('limit'))
-  const limit = await startLimit(program, file)
+  const server = await startBaseline(program, file)
   try {
-    await work(limit)
+    await work(server)
   } finally {
-    await limit.stop()
+    await server.stop()
     await rm(file, { force: true })
     await settleDisk()
   }
@@ -142,7 +155,7 @@ function produceTask(
   return { mode: 'produce', port, topic, partitions: 1, connections: 1, inFlight, ...sizes }
 }
 
-/** CPU of the process that serves the load, s/GB, from the first request to the last answer. */
+/** Returns the server's CPU seconds per GB, from the first request to the last response. */
 async function costOf(pid: number, task: ProduceTask | FetchTask | PullTask): Promise<number> {
   const load = await WireLoad.prepare(task)
   const before = threadSeconds(pid)
@@ -151,45 +164,45 @@ async function costOf(pid: number, task: ProduceTask | FetchTask | PullTask): Pr
   return (threadSeconds(pid) - before) / (bytes / 1e9)
 }
 
-function told(plan: Plan, samples: Samples, { name }: Size): string {
-  const last = (who: string, what: string): string =>
-    samples.of(who, `${name}, ${what}`).at(-1)?.toFixed(3) ?? '-'
+function formatProgress(plan: Plan, samples: Samples, { name }: Size): string {
+  const last = (subject: string, what: string): string =>
+    samples.of(subject, `${name}, ${what}`).at(-1)?.toFixed(3) ?? '-'
   return ['produce', 'consume']
-    .map((what) => `${what} ${last(plan.ours.name, what)} beside ${last(LIMIT, what)} CPU-s/GB`)
+    .map((what) => `${what} ${last(plan.ours.name, what)} vs. ${last(C_BASELINE, what)} CPU-s/GB`)
     .join(', ')
 }
 
-function findings(plan: Plan, samples: Samples, notes: readonly string[]): SuiteFindings {
+function findings(plan: Plan, samples: Samples, notes: readonly string[]): SuiteOutput {
   const measures = SIZES.flatMap(({ name }) => [`${name}, produce`, `${name}, consume`])
   const rows = measures.map(
     (measure): Row => ({
       what: measure,
       unit: 's/GB',
       ours: samples.of(plan.ours.name, measure),
-      theirs: samples.of(LIMIT, measure),
+      theirs: samples.of(C_BASELINE, measure),
       bars: [{ of: 'ratio', atMost: COST_MAX }],
     }),
   )
   const note =
-    'CPU of the serving process. The limit program (bench/limit/limit.c) reads the same Produce requests from a socket, checks each ' +
-    "batch's CRC-32C with the processor's own instruction, writes what has arrived, up to a MiB at a time, syncs it and answers; a " +
-    'fetch it answers with a MiB of that file by sendfile. Both write to a new file each time, in turns. One connection, ' +
-    `8 MB of batches under way, or 32 smaller ones; or ${FETCHES_IN_FLIGHT} fetches of 1 MiB.`
+    'Server CPU. The C baseline (bench/limit/limit.c) reads the same Produce requests from a socket, verifies each ' +
+    "batch's CRC-32C in hardware, writes up to 1 MiB at a time, syncs and responds. " +
+    'It serves 1 MiB per fetch with sendfile. The servers alternate, and use a new file each time. One connection, with ' +
+    `8 MB of batches, 32 smaller batches or ${FETCHES_IN_FLIGHT} fetches of 1 MiB in flight.`
   const onNode = SIZES.map(
     ({ name }): Row => ({
       what: `${name}, produce`,
       unit: 's/GB',
       ours: samples.of(plan.ours.name, `${name}, produce`),
-      theirs: samples.of(ON_NODE, `${name}, produce`),
+      theirs: samples.of(NODE_BASELINE, `${name}, produce`),
     }),
   )
   const nodeNote =
-    'What the limit program does with Produce requests, written in JavaScript (bench/limit/limit-node.ts) with nothing of a broker: ' +
-    "the share of the cost that is Node's, and in reach of no program on it."
+    'The Node baseline (bench/limit/limit-node.ts) is a JavaScript port of the Produce path of the C baseline. ' +
+    'It shows the cost that no Node program can avoid.'
   return {
     sections: [
-      { title: 'CPU', reference: LIMIT, rows, notes: [note, ...notes] },
-      { title: 'CPU of the runtime', reference: ON_NODE, rows: onNode, notes: [nodeNote] },
+      { title: 'CPU', reference: C_BASELINE, rows, notes: [note, ...notes] },
+      { title: 'CPU of the runtime', reference: NODE_BASELINE, rows: onNode, notes: [nodeNote] },
     ],
   }
 }

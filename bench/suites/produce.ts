@@ -1,20 +1,20 @@
-import { uniqueName } from '../../test/support/names.ts'
-import { median } from '../../test/support/statistics.ts'
+import { median } from '../../test/support/checkers/statistics.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
 import type { RunningPeer } from '../peers/running-peer.ts'
-import type { Bar, Row, Section } from '../report/result.ts'
+import type { Row, Section, Target } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { contendersOf, type Plan, type Suite, type SuiteFindings, withPeers } from './suite.ts'
+import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
 const RECORD_BYTES = [100, 1024, 16_384]
 const PARTITIONS = [1, 4, 100]
 const MEASURE_SECONDS = 3
 const WARM_UP_SECONDS = 3
-/** More than this of new page cache at once measures where a virtual machine gets its memory from. */
+/** Above this much new page cache, the result is dominated by the VM's memory allocation. */
 const CASE_BYTES_MAX = 2e9
 const WARM_UP_BYTES = 250e6
 const PROBE_BYTES = 30e6
 const SYNCING_PROBE_BYTES = 10e6
-/** Kafka that promises what Millrace does. */
+/** Makes Kafka fsync every write, as Millrace does. */
 const SYNCING = { 'flush.messages': '1' }
 
 interface Case {
@@ -22,24 +22,24 @@ interface Case {
   readonly partitions: number
 }
 
-/** A contender's broker, and the configuration of the topics that it is measured with. */
-interface Entrant {
+/** A broker and the topic configs to measure it with. */
+interface Variant {
   readonly name: string
   readonly peer: RunningPeer
   readonly configs: Readonly<Record<string, string>>
 }
 
-/** The suite of produce: writing as fast as one client can, and what the broker is like afterwards. */
+/** Measures the peak produce throughput of one client, and broker memory afterwards. */
 export const produceSuite: Suite = { name: 'produce', title: 'Produce', run: runProduce }
 
-async function runProduce(plan: Plan): Promise<SuiteFindings> {
+async function runProduce(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   for (let run = 0; run < plan.runs; run++) {
     plan.log(`produce: run ${run + 1} of ${plan.runs}`)
     await withPeers(plan, {}, async (peers) => {
       for (const peer of peers) await warmUp(peer, plan)
-      for (const kind of cases()) {
-        for (const entrant of entrants(plan, run, peers)) await measure(entrant, kind, plan, samples)
+      for (const workload of cases()) {
+        for (const variant of variants(plan, run, peers)) await measure(variant, workload, plan, samples)
       }
       for (const peer of peers) samples.add(peer.contender.name, 'memory', peer.residentMib())
     })
@@ -51,7 +51,7 @@ function cases(): Case[] {
   return RECORD_BYTES.flatMap((recordBytes) => PARTITIONS.map((partitions) => ({ recordBytes, partitions })))
 }
 
-function entrants(plan: Plan, run: number, peers: readonly RunningPeer[]): Entrant[] {
+function variants(plan: Plan, run: number, peers: readonly RunningPeer[]): Variant[] {
   return contendersOf(plan, run).flatMap((contender) => {
     const peer = peers.find((candidate) => candidate.contender === contender)!
     const plain = { name: contender.name, peer, configs: {} }
@@ -75,13 +75,15 @@ async function warmUp(peer: RunningPeer, plan: Plan): Promise<void> {
   }
 }
 
-/** Writes for some seconds, after a probe: a topic's first records wait for more than the ones after them. */
-async function measure(entrant: Entrant, kind: Case, plan: Plan, samples: Samples): Promise<void> {
-  const { name, peer, configs } = entrant
+/**
+ * Produces for a few seconds. An unrecorded probe runs first, because the first writes to a topic are slower.
+ */
+async function measure(variant: Variant, workload: Case, plan: Plan, samples: Samples): Promise<void> {
+  const { name, peer, configs } = variant
   const topic = uniqueName('load')
-  await peer.createTopic(topic, kind.partitions, configs)
+  await peer.createTopic(topic, workload.partitions, configs)
   const write = async (bytes: number): Promise<{ megabytesPerSecond: number; cpuPerGigabyte: number }> => {
-    const load = loadOf(peer, topic, kind.recordBytes, bytes)
+    const load = loadOf(peer, topic, workload.recordBytes, bytes)
     const cpuBefore = peer.cpuSeconds()
     const seconds = await plan.load.produce(load)
     const cpu = peer.cpuSeconds() - cpuBefore
@@ -91,14 +93,16 @@ async function measure(entrant: Entrant, kind: Case, plan: Plan, samples: Sample
   const writeFor = (seconds: number, megabytesPerSecond: number): ReturnType<typeof write> =>
     write(Math.min(CASE_BYTES_MAX, megabytesPerSecond * 1e6 * seconds) * plan.scale)
   const probe = await write((configs === SYNCING ? SYNCING_PROBE_BYTES : PROBE_BYTES) * plan.scale)
-  const known = samples.of(name, throughputOf(kind))
+  const previousRates = samples.of(name, throughputOf(workload))
   const rate =
-    known.length > 0 ? median(known) : (await writeFor(1, probe.megabytesPerSecond)).megabytesPerSecond
+    previousRates.length > 0
+      ? median(previousRates)
+      : (await writeFor(1, probe.megabytesPerSecond)).megabytesPerSecond
   const { megabytesPerSecond, cpuPerGigabyte } = await writeFor(MEASURE_SECONDS, rate)
-  samples.add(name, throughputOf(kind), megabytesPerSecond)
-  samples.add(name, cpuOf(kind), cpuPerGigabyte)
+  samples.add(name, throughputOf(workload), megabytesPerSecond)
+  samples.add(name, cpuOf(workload), cpuPerGigabyte)
   plan.log(
-    `  ${title(kind)}, ${name}: ${megabytesPerSecond.toFixed(0)} MB/s, ${cpuPerGigabyte.toFixed(2)} CPU-s/GB`,
+    `  ${title(workload)}, ${name}: ${megabytesPerSecond.toFixed(0)} MB/s, ${cpuPerGigabyte.toFixed(2)} CPU-s/GB`,
   )
   await peer.deleteTopic(topic)
 }
@@ -117,15 +121,15 @@ function title({ recordBytes, partitions }: Case): string {
   return `${size}, ${partitions} partition${partitions === 1 ? '' : 's'}`
 }
 
-function throughputOf(kind: Case): string {
-  return `${title(kind)}: throughput`
+function throughputOf(workload: Case): string {
+  return `${title(workload)}: throughput`
 }
 
-function cpuOf(kind: Case): string {
-  return `${title(kind)}: CPU`
+function cpuOf(workload: Case): string {
+  return `${title(workload)}: CPU`
 }
 
-/** Smallest record whose cost is measured beside what it can be at least (see limit.ts). */
+/** From this record size up, the CPU target is in the `limit` suite, relative to the baseline server. */
 const LARGE_BYTES_MIN = 1024
 
 function sections(plan: Plan, samples: Samples): Section[] {
@@ -134,19 +138,19 @@ function sections(plan: Plan, samples: Samples): Section[] {
     ours: samples.of(plan.ours.name, measure),
     theirs: samples.of(reference, measure),
   })
-  const rows = (reference: string, throughput: Bar, smallCpu: readonly Bar[]): Row[] =>
-    cases().flatMap((kind) => [
+  const rows = (reference: string, throughput: Target, smallCpu: readonly Target[]): Row[] =>
+    cases().flatMap((workload) => [
       {
-        what: title(kind),
+        what: title(workload),
         unit: 'MB/s',
-        ...figures(throughputOf(kind), reference),
+        ...figures(throughputOf(workload), reference),
         bars: [throughput],
       },
       {
-        what: `${title(kind)}, broker CPU`,
+        what: `${title(workload)}, broker CPU`,
         unit: 's/GB',
-        ...figures(cpuOf(kind), reference),
-        ...(kind.recordBytes < LARGE_BYTES_MIN && smallCpu.length > 0 && { bars: smallCpu }),
+        ...figures(cpuOf(workload), reference),
+        ...(workload.recordBytes < LARGE_BYTES_MIN && smallCpu.length > 0 && { bars: smallCpu }),
       },
     ])
   return [
@@ -155,11 +159,11 @@ function sections(plan: Plan, samples: Samples): Section[] {
       reference: kafkaName,
       rows: rows(kafkaName, { of: 'ratio', atLeast: 1 }, [{ of: 'ratio', atMost: 0.4 }]),
       notes: [
-        'acks=all, one client process with its defaults otherwise (linger.ms=5), no compression. Each figure is of up to three ' +
-          'seconds and 2 GB of writing to a new topic, from the first send to the last answer. Broker CPU is user and system time of all ' +
-          'its threads; the settings are the defaults, but that deleted files go at once.',
-        'What the kernel writes back by itself, as for Kafka, is counted to no process; what fdatasync makes it write is ' +
-          'counted to Millrace.',
+        'One client process with acks=all, linger.ms=5 and no compression. Each result covers up to three ' +
+          'seconds and 2 GB on a new topic, from the first send to the last response. Broker CPU is user and system time of all ' +
+          'threads. Settings are the defaults, except that deleted files are removed promptly.',
+        'Background kernel writeback, which Kafka relies on, is not charged to any process. Writeback forced by fdatasync is ' +
+          'charged to Millrace.',
       ],
     },
     {

@@ -1,9 +1,9 @@
 import { Kafka, logLevel } from 'kafkajs'
-import { alterQuotas } from '../../src/client/quota-admin.ts'
-import { Child, run } from '../../test/support/child.ts'
-import { uniqueName } from '../../test/support/names.ts'
-import { openCluster } from '../../test/support/open-cluster.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { alterQuotas } from '../../src/sdk/kafka/quota-admin.ts'
+import { openCluster } from '../../test/support/clients/open-cluster.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { Child, run } from '../../test/support/runtime/child.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import { prepareKafkaTools, runKafkaTool } from '../peers/kafka.ts'
 import { prepareRdkafkaPerformance } from '../peers/librdkafka.ts'
 import { startMillraceCluster } from '../peers/millrace.ts'
@@ -11,28 +11,27 @@ import { RunningCluster } from '../peers/running-cluster.ts'
 import { RunningPeer } from '../peers/running-peer.ts'
 import type { Row } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import type { Plan, Suite, SuiteFindings } from './suite.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const RECORD_BYTES = 1_000
-/** Of each client, bytes a second. */
+/** Bytes per second for each client. */
 const QUOTA = 5_000_000
-/** A quota saves up so much: 11 windows of a second. */
+/** The burst allowance of a quota: 11 one-second windows. */
 const BURST_SECONDS = 11
 const SECONDS = 60
 const TIMEOUT_MS = 300_000
-/** The share by which a rate may be off. */
-const OFF_MAX = 0.05
+const RELATIVE_ERROR_MAX = 0.05
 
-/** Large enough that a client that sends one now and then keeps its rate. */
+/** Large records keep the send rate low enough for the client to maintain it accurately. */
 const CLUSTER_RECORD_BYTES = 10_000
 const SHARES = [0.8, 0.15, 0.05]
-/** The load that clients of a cluster bring together, as a multiple of their quota. */
+/** Total offered load in the cluster case, as a multiple of the quota. */
 const OFFERED = 2
-/** By then what was saved up is spent. */
-const SPENT_MS = 15_000
+/** Time to use up the burst allowance. */
+const BURST_DRAIN_MS = 15_000
 
-/** A client that writes or reads so many records as fast as it may. Resolves to the seconds that it took. */
-type Client = (who: Traffic) => Promise<number>
+/** Produces or consumes as fast as the quota allows. Resolves to the elapsed seconds. */
+type Client = (traffic: Traffic) => Promise<number>
 
 interface Traffic {
   readonly bootstrap: string
@@ -41,10 +40,10 @@ interface Traffic {
   readonly records: number
 }
 
-/** The suite of quotas: whether clients get what theirs says, of one broker and of three. */
+/** Measures how accurately quotas are enforced, on one broker and across three. */
 export const quotasSuite: Suite = { name: 'quotas', title: 'Quotas', run: runQuotas }
 
-async function runQuotas(plan: Plan): Promise<SuiteFindings> {
+async function runQuotas(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   const notes: string[] = []
   const clients = new Map<string, { readonly produce: Client; readonly consume: Client }>()
@@ -55,26 +54,26 @@ async function runQuotas(plan: Plan): Promise<SuiteFindings> {
   if (missing === null) clients.set("Kafka's Java client", JAVA_CLIENT)
   else notes.push(`Without Kafka's tools: ${missing}.`)
   for (let round = 0; round < plan.runs; round++) {
-    await measureOne(plan, clients, samples)
+    await measureSingleBroker(plan, clients, samples)
     if ('program' in prepared) await measureCluster(plan, prepared.program, samples)
     plan.log(`quotas: run ${round + 1} of ${plan.runs}`)
   }
   const bars: Row['bars'] = [
-    { of: 'value', atLeast: 1 - OFF_MAX },
-    { of: 'value', atMost: 1 + OFF_MAX },
+    { of: 'value', atLeast: 1 - RELATIVE_ERROR_MAX },
+    { of: 'value', atMost: 1 + RELATIVE_ERROR_MAX },
   ]
   const row = (what: string): Row => ({ what, unit: 'of the quota', ours: samples.of('ours', what), bars })
   const each = [...clients.keys()].flatMap((name) => [row(`${name}, writing`), row(`${name}, reading`)])
   return {
     sections: [
       {
-        title: 'The rate that a client gets',
+        title: 'Achieved client rate',
         reference: null,
         rows: [...each, row(CLUSTER)],
         notes: [
-          `Clients with a quota of ${QUOTA / 1e6} MB/s each, all at the same time, for ${SECONDS} s beyond what was saved up; and three clients of one ` +
-            `quota over three brokers, each of which writes to another one and wants ${SHARES.map((share) => `${100 * share} %`).join(', ')} of twice ` +
-            'the quota. Only the values of records are counted here, and all bytes by the broker.',
+          `Concurrent clients with a quota of ${QUOTA / 1e6} MB/s each run for ${SECONDS} s beyond their burst allowance. In the cluster, three clients share one ` +
+            `quota, write to different brokers, and offer ${SHARES.map((share) => `${100 * share} %`).join(', ')} of twice ` +
+            'the quota. The benchmark counts only record values, while the broker counts all bytes.',
           ...notes,
         ],
       },
@@ -84,7 +83,7 @@ async function runQuotas(plan: Plan): Promise<SuiteFindings> {
 
 const CLUSTER = 'three brokers, load 80/15/5, one quota'
 
-async function measureOne(
+async function measureSingleBroker(
   plan: Plan,
   clients: ReadonlyMap<string, { readonly produce: Client; readonly consume: Client }>,
   samples: Samples,
@@ -96,8 +95,8 @@ async function measureOne(
   const measure = async (name: string, client: Client, topic: string): Promise<void> => {
     const clientId = uniqueName('client')
     await setQuotas(bootstrap, clientId, ['producer_byte_rate', 'consumer_byte_rate'])
-    const took = await client({ bootstrap, topic, clientId, records })
-    samples.add('ours', name, (records * RECORD_BYTES - QUOTA * BURST_SECONDS) / took / QUOTA)
+    const elapsed = await client({ bootstrap, topic, clientId, records })
+    samples.add('ours', name, (records * RECORD_BYTES - QUOTA * BURST_SECONDS) / elapsed / QUOTA)
   }
   try {
     const each = [...clients].map(async ([name, { produce, consume }]) => {
@@ -128,10 +127,10 @@ async function measureCluster(plan: Plan, program: string, samples: Samples): Pr
       const args = ['-P', '-q', '-a', '-1', '-b', bootstrap, '-t', topic, ...load]
       return new Child(program, [...args, ...properties({ 'client.id': clientId, 'linger.ms': '50' })])
     })
-    await sleep(SPENT_MS)
-    const [before, startMs] = [await written(bootstrap, topic), performance.now()]
+    await sleep(BURST_DRAIN_MS)
+    const [before, startMs] = [await countRecords(bootstrap, topic), performance.now()]
     await sleep(seconds * 1000)
-    const bytes = ((await written(bootstrap, topic)) - before) * CLUSTER_RECORD_BYTES
+    const bytes = ((await countRecords(bootstrap, topic)) - before) * CLUSTER_RECORD_BYTES
     samples.add('ours', CLUSTER, bytes / ((performance.now() - startMs) / 1000) / QUOTA)
   } finally {
     for (const client of clients) await client.kill('SIGKILL')
@@ -146,8 +145,8 @@ async function setQuotas(bootstrap: string, clientId: string, quotas: readonly s
   cluster.close()
 }
 
-/** The records of a topic by now. */
-async function written(bootstrap: string, topic: string): Promise<number> {
+/** Returns the sum of a topic's high watermarks. */
+async function countRecords(bootstrap: string, topic: string): Promise<number> {
   const admin = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING }).admin()
   await admin.connect()
   const partitions = await admin.fetchTopicOffsets(topic)
@@ -189,8 +188,8 @@ const JAVA_CLIENT: { readonly produce: Client; readonly consume: Client } = {
     ]
     const settings = [`bootstrap.servers=${bootstrap}`, `client.id=${clientId}`, 'acks=all']
     const args = ['--topic', topic, ...load, '--command-property', ...settings]
-    const said = await runKafkaTool('ProducerPerformance', args, TIMEOUT_MS)
-    return records / Number(/(\d+(?:\.\d+)?) records\/sec(?!.*records\/sec)/s.exec(said)?.[1])
+    const output = await runKafkaTool('ProducerPerformance', args, TIMEOUT_MS)
+    return records / Number(/(\d+(?:\.\d+)?) records\/sec(?!.*records\/sec)/s.exec(output)?.[1])
   },
   async consume({ bootstrap, topic, clientId, records }) {
     const settings = [`client.id=${clientId}`, 'auto.offset.reset=earliest'].flatMap((one) => [
@@ -207,8 +206,8 @@ const JAVA_CLIENT: { readonly produce: Client; readonly consume: Client } = {
       ...settings,
     ]
     const limits = ['--timeout', String(TIMEOUT_MS), '--hide-header']
-    const said = await runKafkaTool('ConsumerPerformance', [...args, ...limits], TIMEOUT_MS)
-    const fetchMs = said.trim().split('\n').at(-1)!.split(',').at(-3)
+    const output = await runKafkaTool('ConsumerPerformance', [...args, ...limits], TIMEOUT_MS)
+    const fetchMs = output.trim().split('\n').at(-1)!.split(',').at(-3)
     return Number(fetchMs) / 1000
   },
 }

@@ -1,50 +1,54 @@
-import { DECOMPRESSION_LIMITS, loadCompression, UnpackScratch } from '../../src/protocol/compression.ts'
+import {
+  DECOMPRESSION_LIMITS,
+  DecompressionScratch,
+  loadCompression,
+} from '../../src/protocol/compression.ts'
 import { COMPRESSIONS, type Compression } from '../../src/protocol/record-batch.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { judgeRecords, NO_DEMANDS } from '../../src/protocol/records-check.ts'
+import { NO_RECORD_CONSTRAINTS, validateRecords } from '../../src/protocol/records-validation.ts'
 import type { Row } from '../report/result.ts'
-import type { Plan, Suite, SuiteFindings } from './suite.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
-/** Bytes of a value, and records of a batch: what producers send by default (16 KiB), and what they send at most. */
+/** Batches of the producer's default size (16 KiB) and of its maximum size. */
 const CASES = [
   { recordBytes: 100, records: 150 },
   { recordBytes: 100, records: 9_000 },
   { recordBytes: 1024, records: 15 },
   { recordBytes: 1024, records: 900 },
 ] as const
-/** Bytes of batches that no cache of a core holds. */
+/** Larger than a core's CPU caches. */
 const WORKING_SET_BYTES = 8e6
 const MEASURED_MS = 400
 const PLAIN_NS_MAX = 40
 const WORDS = 'the quick brown fox jumps over a lazy dog and then sits amid lorem ipsum dolor'.split(' ')
 
-/** The suite of validation: what it costs to read the records of a batch before it is acknowledged, in this process. */
-export const recordsSuite: Suite = { name: 'records', title: 'Reading records', run: runRecords }
+/** Measures the CPU cost of validating the records of a batch, in this process. */
+export const recordsSuite: Suite = { name: 'records', title: 'Record validation', run: runRecords }
 
-async function runRecords(plan: Plan): Promise<SuiteFindings> {
+async function runRecords(plan: Plan): Promise<SuiteOutput> {
   await loadCompression()
   const rows: Row[] = []
   for (const { recordBytes, records } of CASES)
     for (const codec of COMPRESSIONS) {
       plan.log(`records: ${codec}, ${records} of ${recordBytes} bytes`)
       const batches = batchesOf(codec, recordBytes, records)
-      nanoseconds(batches, records, MEASURED_MS * plan.scale)
+      measureNsPerRecord(batches, records, MEASURED_MS * plan.scale)
       const ours = Array.from({ length: plan.runs }, () =>
-        nanoseconds(batches, records, MEASURED_MS * plan.scale),
+        measureNsPerRecord(batches, records, MEASURED_MS * plan.scale),
       )
       const what = `${codec}, ${recordBytes} bytes, ${records} in a batch`
-      const row = { what, unit: 'ns CPU a record', ours }
+      const row = { what, unit: 'CPU ns/record', ours }
       rows.push(codec === 'none' ? { ...row, bars: [{ of: 'value', atMost: PLAIN_NS_MAX }] } : row)
     }
   const notes = [
-    'Text of words and numbers, which gzip packs to a third. Batches of 8 MB in turns, in the process of the benchmark: what a broker spends on top of taking and writing the batch.',
+    'Values are text that gzip compresses to a third. The benchmark process cycles through 8 MB of batches. A broker pays this cost in addition to receiving and writing the batch.',
   ]
-  return { sections: [{ title: 'Reading records', reference: null, rows, notes }] }
+  return { sections: [{ title: 'Record validation', reference: null, rows, notes }] }
 }
 
 function batchesOf(compression: Compression, recordBytes: number, records: number): Buffer[] {
-  const random = numbers()
-  const make = () =>
+  const random = createRandom()
+  const createBatch = () =>
     encodeBatch({
       compression,
       records: Array.from({ length: records }, (_, index) => ({
@@ -53,9 +57,9 @@ function batchesOf(compression: Compression, recordBytes: number, records: numbe
         value: text(random, recordBytes),
       })),
     })
-  const first = make()
+  const first = createBatch()
   const count = Math.min(40, Math.max(2, Math.ceil(WORKING_SET_BYTES / (recordBytes * records))))
-  return [first, ...Array.from({ length: count - 1 }, make)]
+  return [first, ...Array.from({ length: count - 1 }, createBatch)]
 }
 
 function text(random: () => number, bytes: number): Buffer {
@@ -67,8 +71,8 @@ function text(random: () => number, bytes: number): Buffer {
   return Buffer.from(line.slice(0, bytes))
 }
 
-/** A row of numbers that is the same every time (xorshift32, Marsaglia 2003). */
-function numbers(): () => number {
+/** Returns a deterministic random number generator (xorshift32, Marsaglia 2003). */
+function createRandom(): () => number {
   let state = 2463534242
   return () => {
     state ^= state << 13
@@ -78,15 +82,15 @@ function numbers(): () => number {
   }
 }
 
-function nanoseconds(batches: readonly Buffer[], records: number, forMs: number): number {
-  const scratch = new UnpackScratch(4 * 1024 * 1024)
+function measureNsPerRecord(batches: readonly Buffer[], records: number, durationMs: number): number {
+  const scratch = new DecompressionScratch(4 * 1024 * 1024)
   const before = process.cpuUsage()
-  const endMs = performance.now() + forMs
+  const endMs = performance.now() + durationMs
   let count = 0
   do {
     for (const batch of batches) {
-      const { fault } = judgeRecords(batch, NO_DEMANDS, DECOMPRESSION_LIMITS, scratch)
-      if (fault !== null) throw new Error(`the records are refused: ${fault}`)
+      const { error } = validateRecords(batch, NO_RECORD_CONSTRAINTS, DECOMPRESSION_LIMITS, scratch)
+      if (error !== null) throw new Error(`record validation failed: ${error}`)
     }
     count += batches.length * records
   } while (performance.now() < endMs)

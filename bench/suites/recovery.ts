@@ -1,16 +1,16 @@
-import { freePorts } from '../../test/support/free-ports.ts'
-import { uniqueName } from '../../test/support/names.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
+import { readLastBatches } from '../load/fetch-last-batches.ts'
 import { endOffsets } from '../load/fetch-load.ts'
-import { readLastBatches } from '../load/last-batches.ts'
 import { WireConnection } from '../load/wire-connection.ts'
 import { runWireLoad, WireLoad } from '../load/wire-load.ts'
 import type { ProduceTask } from '../load/wire-tasks.ts'
 import { RunningPeer } from '../peers/running-peer.ts'
 import type { Row, Section } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { dropCaches, startToFirstAck } from './start.ts'
-import type { Plan, Suite, SuiteFindings } from './suite.ts'
+import { dropCaches, startToFirstAck } from './startup-time.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const PARTITIONS = 1_000
 const BYTES = 10e9
@@ -24,10 +24,10 @@ const SMALL_BATCH = { recordBytes: 100, batchRecords: 1 }
 const MANY_START_SECONDS_MAX = 3
 const MANY_STOP_SECONDS_MAX = 2
 
-/** The suite of recovery: a broker that was killed under load, and one with many partitions that stops and starts. */
+/** Measures crash recovery under load, and shutdown and startup with many partitions. */
 export const recoverySuite: Suite = { name: 'recovery', title: 'Recovery', run: runRecovery }
 
-async function runRecovery(plan: Plan): Promise<SuiteFindings> {
+async function runRecovery(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   const peer = await RunningPeer.start(plan.ours, plan.directory)
   const runs = Math.min(plan.runs, RUNS_MAX)
@@ -46,7 +46,7 @@ async function runRecovery(plan: Plan): Promise<SuiteFindings> {
         if (kind === 'cold' && !(await dropCaches())) continue
         const startMs = performance.now()
         const firstAckMs = await startToFirstAck(peer, port!, topic)
-        const lost = await readAll(port!, topic)
+        const lost = await countUnreadablePartitions(port!, topic)
         if (lost > 0) throw new Error(`${lost} partitions cannot be read`)
         samples.add(kind, 'ack', firstAckMs / 1000)
         samples.add(kind, 'all', (performance.now() - startMs) / 1000)
@@ -55,7 +55,7 @@ async function runRecovery(plan: Plan): Promise<SuiteFindings> {
   } finally {
     await peer.remove()
   }
-  const many = await measureMany(plan, samples, runs)
+  const many = await measureManyPartitions(plan, samples, runs)
   return {
     sections: [
       many,
@@ -63,16 +63,16 @@ async function runRecovery(plan: Plan): Promise<SuiteFindings> {
         title: 'After kill -9',
         reference: null,
         rows: (['warm', 'cold'] as const).flatMap((kind) => {
-          const state = kind === 'warm' ? '' : ', nothing in the page cache'
+          const state = kind === 'warm' ? '' : ', cold page cache'
           const bars = [{ of: 'value', atMost: SECONDS_MAX }] as const
           return [
             { what: `first acknowledgement${state}`, unit: 's', ours: samples.of(kind, 'ack'), bars },
-            { what: `all partitions read from${state}`, unit: 's', ours: samples.of(kind, 'all'), bars },
+            { what: `all partitions readable${state}`, unit: 's', ours: samples.of(kind, 'all'), bars },
           ]
         }),
         notes: [
           `${PARTITIONS.toLocaleString('en-US')} partitions with 10 GB in all, SIGKILL while a client writes to all of them; from the start of the ` +
-            'process to the answer to the first record, and to the last record of every partition having been fetched. ' +
+            'process to the first acknowledgement, and until the last record of every partition is fetched. ' +
             `${runs} runs.`,
         ],
       },
@@ -80,7 +80,7 @@ async function runRecovery(plan: Plan): Promise<SuiteFindings> {
   }
 }
 
-async function measureMany(plan: Plan, samples: Samples, runs: number): Promise<Section> {
+async function measureManyPartitions(plan: Plan, samples: Samples, runs: number): Promise<Section> {
   const peer = await RunningPeer.start(plan.ours, plan.directory)
   try {
     const topic = uniqueName('many')
@@ -118,8 +118,8 @@ async function measureMany(plan: Plan, samples: Samples, runs: number): Promise<
       row('the same after kill -9', 'start after a kill', MANY_START_SECONDS_MAX),
     ],
     notes: [
-      `${MANY_PARTITIONS.toLocaleString('en-US')} partitions with one record each: SIGTERM to the end of the process; the start of the ` +
-        `process to the answer to the first record. ${runs} runs.`,
+      `${MANY_PARTITIONS.toLocaleString('en-US')} partitions with one record each. Stop is from SIGTERM to exit. Start is from ` +
+        `launch to the first acknowledgement. ${runs} runs.`,
     ],
   }
 }
@@ -132,8 +132,8 @@ async function killUnderLoad(peer: RunningPeer, task: ProduceTask): Promise<void
   await writer.kill()
 }
 
-/** Fetches the last batch of every partition. Returns how many gave nothing. */
-async function readAll(port: number, topic: string): Promise<number> {
+/** Fetches the last batch of every partition and returns the number of failures. */
+async function countUnreadablePartitions(port: number, topic: string): Promise<number> {
   const connection = await WireConnection.open(port)
   const ends = await endOffsets(connection, { topic, partitions: PARTITIONS })
   const read = await readLastBatches(connection, topic, ends)

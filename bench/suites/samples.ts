@@ -1,16 +1,16 @@
-/** Values of each measure, gathered run by run. */
+/** Collects measurements across runs, by contender and metric. */
 export class Samples {
   readonly #values = new Map<string, number[]>()
 
-  add(contender: string, measure: string, value: number): void {
-    const key = `${contender}\n${measure}`
+  add(contender: string, metric: string, value: number): void {
+    const key = `${contender}\n${metric}`
     const values = this.#values.get(key)
     if (values === undefined) this.#values.set(key, [value])
     else values.push(value)
   }
 
-  /** The values of one measure, in the order in which they were added. */
-  of(contender: string, measure: string): readonly number[] {
-    return this.#values.get(`${contender}\n${measure}`) ?? []
+  /** Returns a metric's values in insertion order. */
+  of(contender: string, metric: string): readonly number[] {
+    return this.#values.get(`${contender}\n${metric}`) ?? []
   }
 }

@@ -1,29 +1,29 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Caller } from '../../src/base/access.ts'
 import { ManualEnvironment } from '../../src/base/environment.ts'
 import { saltPassword } from '../../src/protocol/scram/keys.ts'
-import { RuleBook } from '../../src/security/rules/rule-book.ts'
-import { Rules } from '../../src/security/rules/rules.ts'
-import { runJson } from '../../test/support/child.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
-import { MemoryAccessStore } from '../../test/support/memory-access-store.ts'
-import { uniqueName } from '../../test/support/names.ts'
-import { builtFile } from '../../test/support/package-root.ts'
-import { tlsMaterial } from '../../test/support/tls-material.ts'
+import { AclAuthorizer } from '../../src/security/acl/acl-authorizer.ts'
+import { AclStore } from '../../src/security/acl/acl-store.ts'
+import type { Caller } from '../../src/security/model/access-control.ts'
+import { uniqueName } from '../../test/support/data/names.ts'
+import { tlsMaterial } from '../../test/support/data/tls-material.ts'
+import { MemoryAccessStore } from '../../test/support/fakes/memory-access-store.ts'
+import { runJson } from '../../test/support/runtime/child.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { builtFile } from '../../test/support/runtime/package-root.ts'
 import { type LoginOutcome, type LoginTask, userName } from '../load/login-tasks.ts'
 import { WireConnection } from '../load/wire-connection.ts'
 import { runWireLoad } from '../load/wire-load.ts'
 import { RunningPeer, settleDisk } from '../peers/running-peer.ts'
 import type { Row, Section } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { contendersOf, type Plan, type Suite, type SuiteFindings } from './suite.ts'
+import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 
 const PARTITIONS = 4
 const RECORD_BYTES = 1024
 const BYTES = 1e9
 
-/** Another client's writes, each of one small record with acks=all. */
+/** Rate of the producer whose latency is measured. Each request has one small record and acks=all. */
 const WRITES_PER_SECOND = 500
 const SECONDS = 8
 /** Logins begin before the writes, and end after them. */
@@ -33,34 +33,36 @@ const ITERATIONS = 4096
 const SCRAM_SHA_256 = 1
 const SALT_BYTES = 16
 const USERS = 2_500
-const USERS_AT_ONCE = 100
+const USERS_PER_REQUEST = 100
 const LOGINS = [
   { name: '1,000 SCRAM logins/s', mechanism: 'SCRAM-SHA-256', perSecond: 1_000, users: 1 },
   { name: '200 PLAIN logins/s, new users', mechanism: 'PLAIN', perSecond: 200, users: USERS },
   { name: '200 PLAIN logins/s, one user', mechanism: 'PLAIN', perSecond: 200, users: 1 },
 ] as const
-const ALONE = 'alone'
-const ELSEWHERE = 'logins at another broker'
+const WITHOUT_LOGINS = 'alone'
+const CONTROL = 'logins at another broker'
 
-const RULES = 10_000
-const QUESTIONS = 2_000_000
+const ACL_COUNT = 10_000
+const AUTHORIZATION_CHECKS = 2_000_000
 const US_PER_MS = 1_000
 
-/** The suite of security: TLS beside Kafka's, what logins cost other clients, and the price of a question for rights. */
+/**
+ * Measures TLS throughput against Kafka, the impact of logins on other clients, and the cost of an ACL check.
+ */
 export const securitySuite: Suite = { name: 'security', title: 'Security', run: runSecurity }
 
-async function runSecurity(plan: Plan): Promise<SuiteFindings> {
+async function runSecurity(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
-  await measureEncrypted(plan, samples)
+  await measureTls(plan, samples)
   for (let run = 0; run < plan.runs; run++) {
     await measureLogins(plan, samples)
-    samples.add('ours', 'question', await microsecondsOfQuestion(plan))
+    samples.add('ours', 'question', await measureAuthorization(plan))
     plan.log(`  security: run ${run + 1} of ${plan.runs}`)
   }
-  return { sections: [encrypted(plan, samples), logins(samples), questions(samples)] }
+  return { sections: [tlsSection(plan, samples), loginSection(samples), authorizationSection(samples)] }
 }
 
-async function measureEncrypted(plan: Plan, samples: Samples): Promise<void> {
+async function measureTls(plan: Plan, samples: Samples): Promise<void> {
   const { authority, server } = await tlsMaterial()
   const authorityFile = join(plan.directory, 'authority.pem')
   const keystore = join(plan.directory, 'server.pem')
@@ -75,8 +77,8 @@ async function measureEncrypted(plan: Plan, samples: Samples): Promise<void> {
     }
     // The first round warms up.
     for (let run = -1; run < plan.runs; run++) {
-      const inTurn = run % 2 === 0 ? peers : peers.toReversed()
-      for (const { peer, port } of inTurn)
+      const ordered = run % 2 === 0 ? peers : peers.toReversed()
+      for (const { peer, port } of ordered)
         await writeAndRead(plan, peer, { port, authority: authorityFile }, run < 0 ? new Samples() : samples)
     }
   } finally {
@@ -127,20 +129,23 @@ async function startLoginBroker(plan: Plan): Promise<LoginBroker> {
     listeners: `PLAINTEXT://127.0.0.1:${plain},SASL_PLAINTEXT://127.0.0.1:${authenticated}`,
     'sasl.enabled.mechanisms': 'PLAIN,SCRAM-SHA-256',
   })
-  await makeUsers(plain)
+  await createUsers(plain)
   return { broker, plain, authenticated }
 }
 
-/** The clients share the cores with the broker, so what the same logins do at another broker is measured too. */
+/**
+ * Measures produce latency during logins. Clients share the broker's cores, so logins to a second broker
+ * serve as the control.
+ */
 async function measureLogins(plan: Plan, samples: Samples): Promise<void> {
-  const here = await startLoginBroker(plan)
-  const elsewhere = await startLoginBroker(plan)
+  const measured = await startLoginBroker(plan)
+  const control = await startLoginBroker(plan)
   const topic = uniqueName('beside-logins')
   const seconds = SECONDS * plan.scale
-  const writeFor = async (): Promise<number> => {
+  const measureProduceP99 = async (): Promise<number> => {
     const { p99 } = await runWireLoad({
       mode: 'produce',
-      port: here.plain,
+      port: measured.plain,
       topic,
       partitions: 1,
       connections: 1,
@@ -153,20 +158,20 @@ async function measureLogins(plan: Plan, samples: Samples): Promise<void> {
     return p99
   }
   try {
-    await here.broker.createTopic(topic, 1)
-    await writeFor()
-    samples.add('ours', ALONE, await writeFor())
+    await measured.broker.createTopic(topic, 1)
+    await measureProduceP99()
+    samples.add('ours', WITHOUT_LOGINS, await measureProduceP99())
     for (const { name, ...task } of LOGINS)
-      for (const [where, { authenticated }] of [[ELSEWHERE, elsewhere] as const, ['ours', here] as const]) {
+      for (const [where, { authenticated }] of [[CONTROL, control] as const, ['ours', measured] as const]) {
         const loggingIn = logIn({ ...task, port: authenticated, seconds: seconds + 2 * LEAD_SECONDS })
-        const [p99, { perSecond }] = await Promise.all([writeFor(), loggingIn])
+        const [p99, { perSecond }] = await Promise.all([measureProduceP99(), loggingIn])
         samples.add(where, name, p99)
         samples.add(where, `${name}: rate`, perSecond)
-        plan.log(`  ${name}, ${where}: 99 % within ${p99.toFixed(2)} ms; it were ${perSecond.toFixed(0)}/s`)
+        plan.log(`  ${name}, ${where}: p99 ${p99.toFixed(2)} ms at ${perSecond.toFixed(0)} logins/s`)
       }
   } finally {
-    await here.broker.remove()
-    await elsewhere.broker.remove()
+    await measured.broker.remove()
+    await control.broker.remove()
   }
 }
 
@@ -176,12 +181,12 @@ async function logIn(task: LoginTask): Promise<LoginOutcome> {
   return outcome!
 }
 
-/** Makes the users of the load, each with a salt of its own. */
-async function makeUsers(port: number): Promise<void> {
+/** Creates the benchmark users, each with a different salt. */
+async function createUsers(port: number): Promise<void> {
   const connection = await WireConnection.open(port)
-  for (let first = 0; first < USERS; first += USERS_AT_ONCE) {
+  for (let first = 0; first < USERS; first += USERS_PER_REQUEST) {
     const upsertions = await Promise.all(
-      Array.from({ length: USERS_AT_ONCE }, async (_none, index) => {
+      Array.from({ length: USERS_PER_REQUEST }, async (_none, index) => {
         const name = userName(first + index)
         const salt = Buffer.alloc(SALT_BYTES, name)
         const saltedPassword = await saltPassword('SCRAM-SHA-256', name, salt, ITERATIONS)
@@ -190,17 +195,17 @@ async function makeUsers(port: number): Promise<void> {
     )
     const request = { deletions: [], upsertions }
     const { results } = await connection.call('AlterUserScramCredentials', 0, request)
-    const fault = results.find(({ errorCode }) => errorCode !== 0)
-    if (fault !== undefined) throw new Error(`no user was made: ${fault.errorMessage}`)
+    const failure = results.find(({ errorCode }) => errorCode !== 0)
+    if (failure !== undefined) throw new Error(`failed to create a user: ${failure.errorMessage}`)
   }
   connection.close()
 }
 
-/** Asks of one topic after the other whether a user may read it, each time by another rule. */
-async function microsecondsOfQuestion(plan: Plan): Promise<number> {
+/** Returns the µs per ACL check, cycling through topics that each match a different ACL. */
+async function measureAuthorization(plan: Plan): Promise<number> {
   const store = new MemoryAccessStore()
-  const authorizer = new Rules(store, { superUsers: new Set(), isOpen: false })
-  const names = Array.from({ length: RULES }, (_none, index) => `topic-${index}`)
+  const authorizer = new AclAuthorizer(store, { superUsers: new Set(), isAllowedIfNoAcl: false })
+  const names = Array.from({ length: ACL_COUNT }, (_none, index) => `topic-${index}`)
   const rules = names.map((name, index) => ({
     type: 'topic' as const,
     pattern: index % 2 === 0 ? ('literal' as const) : ('prefixed' as const),
@@ -210,24 +215,24 @@ async function microsecondsOfQuestion(plan: Plan): Promise<number> {
     operation: 'read' as const,
     permission: 'allow' as const,
   }))
-  await new RuleBook(store, new ManualEnvironment()).change(rules, true)
+  await new AclStore(store, new ManualEnvironment()).change(rules, true)
   const callers = Array.from({ length: 100 }, (_none, index): Caller => {
     return { principal: { name: userName(index), scope: null }, clientHost: '10.1.2.3' }
   })
-  const ask = (count: number): number => {
+  const authorize = (count: number): number => {
     let allowed = 0
     for (let index = 0; index < count; index++)
-      if (authorizer.allows(callers[index % 100]!, 'read', 'topic', names[index % RULES]!)) allowed++
+      if (authorizer.allows(callers[index % 100]!, 'read', 'topic', names[index % ACL_COUNT]!)) allowed++
     return allowed
   }
-  const count = Math.ceil(QUESTIONS * plan.scale)
-  ask(count)
+  const count = Math.ceil(AUTHORIZATION_CHECKS * plan.scale)
+  authorize(count)
   const startMs = performance.now()
-  if (ask(count) !== count) throw new Error('a rule does not hold')
+  if (authorize(count) !== count) throw new Error('an authorized read was denied')
   return ((performance.now() - startMs) * US_PER_MS) / count
 }
 
-function encrypted(plan: Plan, samples: Samples): Section {
+function tlsSection(plan: Plan, samples: Samples): Section {
   const reference = plan.kafka?.name ?? 'Kafka'
   const rows = (['produce', 'consume'] as const).flatMap((what): Row[] => [
     {
@@ -256,50 +261,50 @@ function encrypted(plan: Plan, samples: Samples): Section {
   }
 }
 
-function logins(samples: Samples): Section {
-  const alone: Row = { what: 'without logins', unit: 'ms', ours: samples.of('ours', ALONE) }
+function loginSection(samples: Samples): Section {
+  const alone: Row = { what: 'without logins', unit: 'ms', ours: samples.of('ours', WITHOUT_LOGINS) }
   const rows = LOGINS.flatMap(({ name, perSecond }): Row[] => [
     {
       what: `beside ${name}`,
       unit: 'ms',
       ours: samples.of('ours', name),
-      theirs: samples.of(ELSEWHERE, name),
+      theirs: samples.of(CONTROL, name),
       bars: [{ of: 'ratio', atMost: 2 }],
     },
     {
-      what: 'logins that there were',
+      what: 'achieved login rate',
       unit: '/s',
       ours: samples.of('ours', `${name}: rate`),
       bars: [{ of: 'value', atLeast: perSecond * 0.95 }],
     },
   ])
   return {
-    title: 'Writes of another client, 99 % within',
-    reference: ELSEWHERE,
+    title: 'Produce latency during logins, p99',
+    reference: CONTROL,
     rows: [alone, ...rows],
     notes: [
-      `A client that writes ${WRITES_PER_SECOND} records a second, each by itself with acks=all, while others log in, each time over a new ` +
-        'connection. SCRAM: one user whose client keeps its salted password. PLAIN: of new users the broker has to hash each password, of one ' +
-        'user it remembers it. All share the cores of the machine, and so the same logins at another broker make the writes later too: beside ' +
-        'those stands what they do here.',
+      `One client produces ${WRITES_PER_SECOND} unbatched records per second with acks=all, while others log in, each on a new ` +
+        'connection. SCRAM: one user whose client caches the salted password. PLAIN: the broker hashes the password of each new user, and caches ' +
+        'the result for a repeated user. All processes share the cores, so the reference column sends ' +
+        'the same logins to another broker.',
     ],
   }
 }
 
-function questions(samples: Samples): Section {
+function authorizationSection(samples: Samples): Section {
   return {
-    title: 'Whether somebody may do something',
+    title: 'Authorization checks',
     reference: null,
     rows: [
       {
-        what: `${RULES.toLocaleString('en')} rules`,
+        what: `${ACL_COUNT.toLocaleString('en')} ACLs`,
         unit: 'µs',
         ours: samples.of('ours', 'question'),
         bars: [{ of: 'value', atMost: 1 }],
       },
     ],
     notes: [
-      'Half of the rules are for one topic, half for a prefix; the questions go through all topics and 100 users.',
+      'Half of the ACLs are literal and half are prefixed. The checks cycle through all topics and 100 users.',
     ],
   }
 }

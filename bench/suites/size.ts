@@ -1,11 +1,11 @@
-import { freePorts } from '../../test/support/free-ports.ts'
-import { sleep } from '../../test/support/turns.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { sleep } from '../../test/support/runtime/wait.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import { RunningPeer } from '../peers/running-peer.ts'
 import type { Row, Section } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import { dropCaches, startToFirstAck } from './start.ts'
-import { contendersOf, type Plan, type Suite, type SuiteFindings } from './suite.ts'
+import { dropCaches, startToFirstAck } from './startup-time.ts'
+import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 
 const IDLE_MS = 3_000
 const IDLE_WINDOW_MS = 2_000
@@ -15,31 +15,31 @@ const SETTLE_MS = 500
 const HOLD_MS = 5_000
 const TOPIC = 'first'
 
-/** The suite of size: how quickly a broker is there, and how much it takes while it does nothing. */
+/** Measures startup time, idle resource usage and memory per connection. */
 export const sizeSuite: Suite = { name: 'size', title: 'Size', run: runSize }
 
-async function runSize(plan: Plan): Promise<SuiteFindings> {
+async function runSize(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
-  const mayDrop = await dropCaches()
+  const canDropCaches = await dropCaches()
   for (let run = 0; run < plan.runs; run++) {
     for (const contender of contendersOf(plan, run)) {
       plan.log(`size: run ${run + 1} of ${plan.runs}, ${contender.name}`)
       const peer = await RunningPeer.start(contender, plan.directory)
       try {
-        await measureOne(peer, plan, samples, mayDrop, run === 0)
+        await measureOne(peer, plan, samples, canDropCaches, run === 0)
       } finally {
         await peer.remove()
       }
     }
   }
-  return { sections: [section(plan, samples, mayDrop)] }
+  return { sections: [section(plan, samples, canDropCaches)] }
 }
 
 async function measureOne(
   peer: RunningPeer,
   plan: Plan,
   samples: Samples,
-  mayDrop: boolean,
+  canDropCaches: boolean,
   isFirst: boolean,
 ): Promise<void> {
   const { name } = peer.contender
@@ -65,7 +65,7 @@ async function measureOne(
   await peer.stop()
   samples.add(name, 'warm start', await startToFirstAck(peer, port!, TOPIC))
   await peer.stop()
-  if (!mayDrop) return
+  if (!canDropCaches) return
   await dropCaches()
   samples.add(name, 'cold start', await startToFirstAck(peer, port!, TOPIC))
 }
@@ -84,7 +84,7 @@ async function holdConnections(
   return await load.stop()
 }
 
-function section(plan: Plan, samples: Samples, mayDrop: boolean): Section {
+function section(plan: Plan, samples: Samples, canDropCaches: boolean): Section {
   const reference = plan.kafka?.name ?? 'Kafka'
   const both = (measure: string): Pick<Row, 'ours' | 'theirs'> => ({
     ours: samples.of(plan.ours.name, measure),
@@ -122,10 +122,12 @@ function section(plan: Plan, samples: Samples, mayDrop: boolean): Section {
       { what: 'memory while they are held', unit: 'MiB', ...both('memory with held') },
     ],
     notes: [
-      'A start is on a directory with one topic, after a clean stop, from the start of the process to the answer to a ' +
-        'record with acks=all, which is asked for every 2 ms from the first moment on. Idle is 3 s after the start on an empty directory. ' +
-        'A connection has asked for ApiVersions and Metadata. 20 MB are 19.07 MiB.',
-      ...(mayDrop ? [] : ['Only root may empty the page cache: there is no cold start.']),
+      'Startup uses a directory with one topic after a clean shutdown. It is timed from launch to the acknowledgement of an ' +
+        'acks=all record, which is retried every 2 ms. Idle usage is measured 3 s after starting on an empty directory. ' +
+        'Each connection has sent ApiVersions and Metadata. 20 MB is 19.07 MiB.',
+      ...(canDropCaches
+        ? []
+        : ['Cold start was not measured, because dropping the page cache requires root.']),
     ],
   }
 }

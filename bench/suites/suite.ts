@@ -3,17 +3,17 @@ import type { Contender } from '../peers/peer.ts'
 import { RunningPeer } from '../peers/running-peer.ts'
 import type { Curve, Section } from '../report/result.ts'
 
-/** The contenders of a run of suites, and how they are measured. */
+/** The brokers and settings for a benchmark session. */
 export interface Plan {
   /** How often each contender is measured. */
   readonly runs: number
-  /** 1; less makes a trial of whether it works, whose figures mean nothing. */
+  /** Workload multiplier, normally 1. A lower value gives a smoke test whose numbers are not meaningful. */
   readonly scale: number
   readonly load: LoadGenerator
   readonly ours: Contender
-  /** null where it cannot be had: its column stays empty. */
+  /** Null if Kafka is unavailable, which leaves its column empty. */
   readonly kafka: Contender | null
-  /** A directory for data; it is there, and removed at the end. */
+  /** An existing scratch directory, removed at the end. */
   readonly directory: string
   readonly log: (line: string) => void
 }
@@ -22,21 +22,21 @@ export interface Plan {
 export interface Suite {
   readonly name: string
   readonly title: string
-  readonly run: (plan: Plan) => Promise<SuiteFindings>
+  readonly run: (plan: Plan) => Promise<SuiteOutput>
 }
 
-export interface SuiteFindings {
+export interface SuiteOutput {
   readonly sections: readonly Section[]
   readonly curves?: readonly Curve[]
 }
 
-/** Both contenders, where there are both, in turns: every other run begins with the other. */
+/** Returns the brokers to measure. Their order alternates between runs to avoid bias. */
 export function contendersOf({ ours, kafka }: Plan, run: number): Contender[] {
   if (kafka === null) return [ours]
   return run % 2 === 0 ? [ours, kafka] : [kafka, ours]
 }
 
-/** Runs `work` with fresh peers, which are gone when it is done, however it ends. */
+/** Runs `work` with fresh brokers and always removes them afterwards. */
 export async function withPeers<T>(
   plan: Plan,
   settings: Readonly<Record<string, string>>,

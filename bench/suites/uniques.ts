@@ -1,21 +1,21 @@
-import { uniqueErrors } from '../../test/support/unique-errors.ts'
+import { measureSketchErrors } from '../../test/support/checkers/sketch-accuracy.ts'
 import type { Row, Section } from '../report/result.ts'
 import type { Plan } from './suite.ts'
 
 const SKETCHES = 1_000
 const ELEMENTS_MAX = 10_000_000
-/** Up to so many elements the estimate is nearly exact. */
-const FEW = 1_000
+/** The estimate is nearly exact up to this cardinality. */
+const NEAR_EXACT_MAX = 1_000
 
-/** The error of the estimates of different elements, measured by one core. */
+/** Measures the error of distinct count estimates. */
 export function uniquesSection({ scale }: Plan): Section {
-  const errors = uniqueErrors(Math.ceil(SKETCHES * scale), ELEMENTS_MAX)
+  const errors = measureSketchErrors(Math.ceil(SKETCHES * scale), ELEMENTS_MAX)
   return {
-    title: 'Different elements',
+    title: 'Distinct counts',
     reference: null,
     rows: errors.flatMap(({ elements, spread, bias }): Row[] => {
       const what = `${elements.toLocaleString('en')} elements`
-      const spreadMax = elements <= FEW ? 0.3 : 0.86
+      const spreadMax = elements <= NEAR_EXACT_MAX ? 0.3 : 0.86
       return [
         {
           what: `${what}, error (RMSE)`,
@@ -24,7 +24,7 @@ export function uniquesSection({ scale }: Plan): Section {
           bars: [{ of: 'value', atMost: spreadMax }],
         },
         {
-          what: `${what}, mean error, up or down`,
+          what: `${what}, absolute bias`,
           unit: '%',
           ours: [Math.abs(bias) * 100],
           bars: [{ of: 'value', atMost: 0.1 }],
@@ -32,8 +32,8 @@ export function uniquesSection({ scale }: Plan): Section {
       ]
     }),
     notes: [
-      `Of ${SKETCHES.toLocaleString('en')} sketches of other elements each. From 100,000 elements on what a sketch holds after them is drawn, ` +
-        'exactly as it comes about by adding each, which a test compares.',
+      `${SKETCHES.toLocaleString('en')} sketches with different inputs. From 100,000 elements up, the sketch state is sampled from ` +
+        'the distribution that adding each element would produce. A test compares the two methods.',
     ],
   }
 }

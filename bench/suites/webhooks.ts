@@ -1,11 +1,11 @@
-import { runJson } from '../../test/support/child.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
-import { builtFile } from '../../test/support/package-root.ts'
+import { runJson } from '../../test/support/runtime/child.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { WebhooksOutcome, WebhooksTask } from '../load/webhooks-main.ts'
 import { RunningPeer } from '../peers/running-peer.ts'
 import type { Section } from '../report/result.ts'
 import { Samples } from './samples.ts'
-import type { Plan, Suite, SuiteFindings } from './suite.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const RUNS_MAX = 3
 const SECONDS = 10
@@ -19,10 +19,10 @@ const ORDERED = 1_000_000
 const KEYS = 10_000
 const TIMEOUT_MS = 900_000
 
-/** The suite of webhooks: how many deliveries there are a second, how late they are, and what others have of those that fail. */
+/** Measures webhook throughput, latency, ordering and isolation from failing receivers. */
 export const webhooksSuite: Suite = { name: 'webhooks', title: 'Webhooks', run: runWebhooks }
 
-async function runWebhooks(plan: Plan): Promise<SuiteFindings> {
+async function runWebhooks(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   const seconds = Math.ceil(SECONDS * plan.scale)
   const each = { kind: 'each', perSecond: PER_SECOND, seconds, failingShare: 0 } as const
@@ -42,21 +42,21 @@ async function runWebhooks(plan: Plan): Promise<SuiteFindings> {
 }
 
 type BrokerTask = Exclude<WebhooksTask, { kind: 'client' }>
-type WithoutPlace<Task> = Task extends BrokerTask ? Omit<Task, 'bootstrap' | 'http' | 'topic'> : never
+type WithoutTarget<Task> = Task extends BrokerTask ? Omit<Task, 'bootstrap' | 'http' | 'topic'> : never
 
 async function measureBroker(
   plan: Plan,
   samples: Samples,
   what: string,
-  task: WithoutPlace<BrokerTask>,
+  task: WithoutTarget<BrokerTask>,
 ): Promise<void> {
   const [http = 0] = await freePorts(1)
   const settings = { 'http.listener': `127.0.0.1:${http}`, 'egress.allowed.networks': '127.0.0.0/8' }
   const broker = await RunningPeer.start(plan.ours, plan.directory, settings)
   try {
     await broker.createTopic(TOPIC, 1)
-    const place = { bootstrap: broker.bootstrap, http, topic: TOPIC }
-    await measure(plan, samples, what, { ...place, ...task } as WebhooksTask)
+    const target = { bootstrap: broker.bootstrap, http, topic: TOPIC }
+    await measure(plan, samples, what, { ...target, ...task } as WebhooksTask)
     samples.add('ours', `${what}, MiB`, broker.residentMib())
   } finally {
     await broker.remove()
@@ -86,20 +86,20 @@ function deliveries(samples: Samples): Section {
       },
     ],
     notes: [
-      `${RUNS_MAX} runs. Records of 1 KB, signed requests to one receiver, a program of Node that shares the two cores with the broker. A delivery counts when ` +
-        'the request has come whole. That it was made is on the disk soon after, as is each attempt. Beside it: the HTTP client that the broker uses, in a program that reads no ' +
-        'log and notes nothing; the receiver is in the same process there.',
+      `${RUNS_MAX} runs. Signed requests with 1 KB records go to one Node receiver, which shares two cores with the broker. A delivery counts when ` +
+        "the request is fully received; attempts are persisted shortly afterwards. The reference is the broker's HTTP client without a " +
+        'log or persistence, in the same process as the receiver.',
     ],
   }
 }
 
 function latencies(samples: Samples): Section {
   return {
-    title: 'How late deliveries are',
+    title: 'Delivery latency',
     reference: null,
     rows: [
       {
-        what: 'half within',
+        what: 'p50',
         unit: 'ms',
         ours: samples.of('ours', 'steady, p50'),
         bars: [{ of: 'value', atMost: 10 }],
@@ -112,7 +112,7 @@ function latencies(samples: Samples): Section {
       },
     ],
     notes: [
-      `${PER_SECOND.toLocaleString('en')} records a second, each for one of ${WEBHOOKS} webhooks that ask for it by a header: from when a program sends the record until it has the request.`,
+      `${PER_SECOND.toLocaleString('en')} records per second, each matching the header filter of one of ${WEBHOOKS} webhooks. Timed from produce to receipt.`,
     ],
   }
 }
@@ -120,8 +120,8 @@ function latencies(samples: Samples): Section {
 function isolation(samples: Samples): Section {
   const [healthy, failing] = [samples.of('ours', 'healthy, p99'), samples.of('ours', 'failing, p99')]
   return {
-    title: 'What others have of webhooks that fail',
-    reference: 'all answer well',
+    title: 'Isolation from failing webhooks',
+    reference: 'all healthy',
     rows: [
       {
         what: '99 % within',
@@ -131,7 +131,7 @@ function isolation(samples: Samples): Section {
         bars: [{ of: 'ratio', atMost: 2 }],
       },
       {
-        what: 'half within',
+        what: 'p50',
         unit: 'ms',
         ours: samples.of('ours', 'failing, p50'),
         theirs: samples.of('ours', 'healthy, p50'),
@@ -144,18 +144,18 @@ function isolation(samples: Samples): Section {
       },
     ],
     notes: [
-      `The same among ${MANY.toLocaleString('en')} webhooks, of which a tenth never answers (each request is given up after 30 s), and a tenth answers 500: the figures are those of the others.`,
+      `The same load with ${MANY.toLocaleString('en')} webhooks. A tenth hang until the 30 s timeout, and a tenth return 500. Results cover the healthy ones.`,
     ],
   }
 }
 
 function order(samples: Samples): Section {
   return {
-    title: 'The order of each key',
+    title: 'Per-key ordering',
     reference: null,
     rows: [
       {
-        what: 'records that came before one of their key was over',
+        what: 'ordering violations',
         unit: 'records',
         ours: samples.of('ours', 'ordered, inversions'),
         bars: [{ of: 'value', atMost: 0 }],
@@ -164,7 +164,7 @@ function order(samples: Samples): Section {
     ],
     notes: [
       `One run. ${ORDERED.toLocaleString('en')} records of ${KEYS.toLocaleString('en')} keys for one webhook with \`ordering\` by key and 100 requests at a time. A tenth of the keys fails: ` +
-        'half of their records are taken at the third attempt, and the others are given up after it.',
+        'half of their records succeed on the third attempt, and the rest exhaust their retries.',
     ],
   }
 }

@@ -1,5 +1,5 @@
-/** The words of a schema that bound a value and don't change its type. */
-const BOUNDS = new Set([
+/** JSON Schema keywords that constrain or annotate a value without changing its type. */
+const IGNORED_KEYWORDS = new Set([
   'contentMediaType',
   'default',
   'description',
@@ -17,7 +17,7 @@ const BOUNDS = new Set([
   'propertyNames',
   'required',
 ])
-const SIMPLE: Readonly<Record<string, string>> = {
+const PRIMITIVES: Readonly<Record<string, string>> = {
   boolean: 'boolean',
   integer: 'number',
   null: 'null',
@@ -39,7 +39,10 @@ interface Schema {
   readonly 'x-also'?: Schema
 }
 
-/** Says JSON Schemas as types of TypeScript, as far as the schemas of the HTTP listener go: it throws at any other word. */
+/**
+ * Converts JSON Schemas to TypeScript types. Supports the keywords that the HTTP API uses, and throws for
+ * others.
+ */
 export class SchemaTypes {
   of(schema: Schema): string {
     const { 'x-also': also, ...first } = schema
@@ -58,29 +61,28 @@ export class SchemaTypes {
       additionalProperties,
       ...rest
     } = schema
-    const unknown = Object.keys(rest).filter((word) => !BOUNDS.has(word))
-    if (unknown.length > 0)
-      throw new Error(`a schema has ${unknown.join(', ')}, for which there is no type yet`)
+    const unknown = Object.keys(rest).filter((keyword) => !IGNORED_KEYWORDS.has(keyword))
+    if (unknown.length > 0) throw new Error(`unsupported JSON Schema keywords: ${unknown.join(', ')}`)
     if ($ref !== undefined) return $ref.replace('#/components/schemas/', '')
     if (values !== undefined) return values.map((one) => JSON.stringify(one)).join(' | ')
     if (value !== undefined) return JSON.stringify(value)
     if (anyOf !== undefined) return anyOf.map((one) => this.of(one)).join(' | ')
-    const all = type === undefined ? [] : [type].flat()
-    return all.length === 0 ? 'unknown' : all.map((one) => this.#ofType(one, schema)).join(' | ')
+    const types = type === undefined ? [] : [type].flat()
+    return types.length === 0 ? 'unknown' : types.map((one) => this.#ofType(one, schema)).join(' | ')
   }
 
   #ofType(type: string, schema: Schema): string {
     if (type === 'array') return `(${this.of(schema.items ?? {})})[]`
-    if (type !== 'object') return SIMPLE[type]!
+    if (type !== 'object') return PRIMITIVES[type]!
     const { properties = {}, required = [], additionalProperties } = schema
     const members = Object.entries(properties).map(([name, member]) =>
       this.member(name, member, required.includes(name)),
     )
-    const isNamed = members.length > 0
-    const others =
-      typeof additionalProperties === 'object' && !isNamed ? this.of(additionalProperties) : 'unknown'
-    // Other members than those that are named are of any type, since the index would have to suit all.
-    if (!isNamed || additionalProperties === true) members.push(`[name: string]: ${others}`)
+    const hasProperties = members.length > 0
+    const indexType =
+      typeof additionalProperties === 'object' && !hasProperties ? this.of(additionalProperties) : 'unknown'
+    // With named properties the index type is `unknown`, because an index signature must cover them too.
+    if (!hasProperties || additionalProperties === true) members.push(`[name: string]: ${indexType}`)
     return `{\n${members.join('\n')}\n}`
   }
 

@@ -1,13 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { builtFile } from '../../test/support/package-root.ts'
+import { builtFile } from '../../test/support/runtime/package-root.ts'
 
 const READY_MS_MAX = 60_000
-/** One that does not stop in order by then is killed. */
+/** A broker that has not stopped gracefully by then is killed. */
 const STOP_MS_MAX = 30_000
 
-/** The condition of a broker's process. `failed`: it has ended and nobody asked for that. */
+/** State of a broker process. `failed` means that it exited unexpectedly. */
 type BrokerState = 'starting' | 'running' | 'paused' | 'stopping' | 'stopped' | 'killed' | 'failed'
 
 /** The settings of one broker of a local cluster. */
@@ -18,18 +18,17 @@ interface LocalBrokerOptions {
   /** The port for clients. */
   readonly port: number
   readonly httpPort: number
-  /** Further words for `millrace start`. */
-  readonly words: readonly string[]
-  /** Called when the process has ended and nobody asked for it. */
-  readonly failed: (broker: LocalBroker, reason: string) => void
+  /** Additional arguments for `millrace start`. */
+  readonly extraArgs: readonly string[]
+  readonly onUnexpectedExit: (broker: LocalBroker, reason: string) => void
 }
 
-/** A failure that its message says all about. */
+/** An expected failure, printed without a stack trace. */
 export class ClusterError extends Error {
   override readonly name = 'ClusterError'
 }
 
-/** One broker of a local cluster: its process, and what is left of it without one. */
+/** One broker of a local cluster. The object outlives restarts of its process. */
 export class LocalBroker {
   readonly node: number
   readonly port: number
@@ -38,7 +37,7 @@ export class LocalBroker {
   readonly #options: LocalBrokerOptions
   #state: BrokerState = 'stopped'
   #process: ChildProcess | null = null
-  #ended: Promise<void> = Promise.resolve()
+  #exited: Promise<void> = Promise.resolve()
 
   constructor(options: LocalBrokerOptions) {
     this.#options = options
@@ -52,13 +51,13 @@ export class LocalBroker {
     return this.#state
   }
 
-  /** null: there is no process. */
+  /** The process ID, or null if the broker is not running. */
   get pid(): number | null {
     return this.#process?.pid ?? null
   }
 
-  /** Starts the process, whose own port for brokers is `peerPort`. Resolves when clients can connect. */
-  async start(peerPort: number, words: readonly string[]): Promise<void> {
+  /** Starts the process with its peer listener on `peerPort`. Resolves when clients can connect. */
+  async start(peerPort: number, extraArgs: readonly string[]): Promise<void> {
     if (this.#process !== null) throw new ClusterError(`broker ${this.node} is already running`)
     const { directory, node, port } = this.#options
     mkdirSync(directory, { recursive: true })
@@ -67,16 +66,17 @@ export class LocalBroker {
     const args = ['start', '--json', '--log-format', 'pretty', '--data', data]
     args.push('--listen', `127.0.0.1:${port}`, '--peer', `127.0.0.1:${peerPort}`)
     args.push('--http', `127.0.0.1:${this.httpPort}`)
-    // In a group of its own: ctrl-C is for the whole cluster, which stops in order.
+    // Use a separate process group, so that Ctrl-C reaches only the parent, which stops the brokers
+    // gracefully.
     const child = spawn(
       process.execPath,
-      [builtFile('bin/millrace.cjs'), ...args, ...words, ...this.#options.words],
+      [builtFile('bin/millrace.cjs'), ...args, ...extraArgs, ...this.#options.extraArgs],
       { stdio: ['ignore', 'pipe', log], detached: true, env: { ...process.env, NO_COLOR: '1' } },
     )
     closeSync(log)
     this.#process = child
     this.#state = 'starting'
-    this.#ended = new Promise((resolve) => {
+    this.#exited = new Promise((resolve) => {
       child.once('close', () => {
         this.#process = null
         resolve()
@@ -89,8 +89,8 @@ export class LocalBroker {
     let isReady = false
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(() => {
-        const waits = `broker ${this.node} is not ready after ${READY_MS_MAX / 1000} s`
-        reject(new ClusterError(`${waits}: ${this.lastWords()}`))
+        const message = `broker ${this.node} is not ready after ${READY_MS_MAX / 1000} s`
+        reject(new ClusterError(`${message}: ${this.lastLogMessage()}`))
       }, READY_MS_MAX)
       child.stdout!.once('data', () => {
         isReady = true
@@ -100,16 +100,16 @@ export class LocalBroker {
       })
       child.once('close', (_code, signal) => {
         clearTimeout(timer)
-        const isWanted = this.#state === 'killed' || this.#state === 'stopping'
-        if (this.#state !== 'killed') this.#state = isWanted ? 'stopped' : 'failed'
-        if (isReady && !isWanted) this.#options.failed(this, signal ?? this.lastWords())
-        if (isWanted) resolve()
-        else reject(new ClusterError(`broker ${this.node} did not start: ${this.lastWords()}`))
+        const isExpected = this.#state === 'killed' || this.#state === 'stopping'
+        if (this.#state !== 'killed') this.#state = isExpected ? 'stopped' : 'failed'
+        if (isReady && !isExpected) this.#options.onUnexpectedExit(this, signal ?? this.lastLogMessage())
+        if (isExpected) resolve()
+        else reject(new ClusterError(`broker ${this.node} did not start: ${this.lastLogMessage()}`))
       })
     })
   }
 
-  /** Stands still, as it is, until `resume`. */
+  /** Freezes the process until `resume`. */
   pause(): void {
     this.#signal('SIGSTOP')
     this.#state = 'paused'
@@ -121,21 +121,21 @@ export class LocalBroker {
     this.#state = 'running'
   }
 
-  /** Ends at once, as by a crash. */
+  /** Sends SIGKILL to simulate a crash. */
   async kill(): Promise<void> {
     this.#signal('SIGKILL')
     this.#state = 'killed'
-    await this.#ended
+    await this.#exited
   }
 
-  /** Stops in order; one that has stopped stays so. */
+  /** Stops the broker gracefully. Does nothing if it is not running. */
   async stop(): Promise<void> {
     if (this.#process === null) return
     if (this.#state === 'paused') this.resume()
     this.#signal('SIGTERM')
     this.#state = 'stopping'
     const timer = setTimeout(() => this.#signal('SIGKILL'), STOP_MS_MAX)
-    await this.#ended
+    await this.#exited
     clearTimeout(timer)
   }
 
@@ -144,8 +144,8 @@ export class LocalBroker {
     this.#process.kill(signal)
   }
 
-  /** The last line of its log, which says why it has ended. */
-  lastWords(): string {
+  /** Returns the last log message, which usually explains an exit. */
+  lastLogMessage(): string {
     const last = readFileSync(this.logFile, 'utf8').trimEnd().split('\n').at(-1) ?? ''
     try {
       return (JSON.parse(last) as { error: string }).error

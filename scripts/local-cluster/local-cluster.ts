@@ -1,28 +1,28 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../../test/support/free-ports.ts'
-import { PeerLinks } from '../../test/support/peer-links.ts'
+import { PeerLinks } from '../../test/support/brokers/peer-links.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { offsetListenerPort } from './listener-port.ts'
 import { ClusterError, LocalBroker } from './local-broker.ts'
-import { wordFor } from './word-for-broker.ts'
 
 const BROKERS_MAX = 20
-/** From the port for clients to that of the relay, which other brokers are told. */
-const PEER_PORT_DISTANCE = BROKERS_MAX
-/** From the port for clients to that for HTTP: 9092 and 9644, as of a single broker. */
-const HTTP_PORT_DISTANCE = 552
+/** Offset from the Kafka port to the proxy port that is advertised to other brokers. */
+const PEER_PORT_OFFSET = BROKERS_MAX
+/** Offset from the Kafka port to the HTTP port, matching the defaults 9092 and 9644. */
+const HTTP_PORT_OFFSET = 552
 
 /** The settings of a local cluster. */
 interface LocalClusterOptions {
-  /** Of the first broker for clients; the others have those that follow. 0: any free ones. */
+  /** Kafka port of the first broker; the others use the next ports. 0 picks free ports. */
   readonly port: number
   readonly directory: string
-  /** Further words for `millrace start`, of every broker. */
-  readonly words: readonly string[]
-  /** Takes a line about what has happened by itself. */
-  readonly tell: (line: string) => void
+  /** Additional `millrace start` arguments for every broker. */
+  readonly extraArgs: readonly string[]
+  /** Prints an asynchronous status message. */
+  readonly log: (line: string) => void
 }
 
-/** Some brokers on this machine that are one cluster, each a process, and the links between them. */
+/** A cluster of local broker processes, connected by proxies that can simulate network partitions. */
 export class LocalCluster {
   readonly directory: string
   readonly #options: LocalClusterOptions
@@ -53,32 +53,35 @@ export class LocalCluster {
     return this.brokers.map(({ httpPort }) => `127.0.0.1:${httpPort}`).join(',')
   }
 
-  /** Takes the ports of `count` brokers. Rejects where one is taken. */
+  /** Assigns ports to `count` brokers and opens their proxies. Rejects if a proxy port is in use. */
   async open(count: number): Promise<void> {
     for (let node = 1; node <= count; node++) await this.#open(node)
   }
 
-  /** Starts all brokers: first those that have data, since they may need each other, then the others join one by one. */
+  /**
+   * Starts the brokers that have data together, because they may need a quorum. New brokers then join one at
+   * a time.
+   */
   async start(): Promise<void> {
-    const isKnown = ({ node }: LocalBroker): boolean => existsSync(join(this.directory, `broker-${node}`))
-    const known = this.brokers.filter(isKnown)
-    const fresh = this.brokers.filter((broker) => !isKnown(broker))
+    const hasData = ({ node }: LocalBroker): boolean => existsSync(join(this.directory, `broker-${node}`))
+    const existing = this.brokers.filter(hasData)
+    const fresh = this.brokers.filter((broker) => !hasData(broker))
     const launch = async (broker: LocalBroker): Promise<void> => {
       await this.launch(broker)
-      this.#options.tell(`broker ${broker.node} is ready at 127.0.0.1:${broker.port}`)
+      this.#options.log(`broker ${broker.node} is ready at 127.0.0.1:${broker.port}`)
     }
-    await Promise.all(known.map(launch))
+    await Promise.all(existing.map(launch))
     for (const broker of fresh) await launch(broker)
   }
 
-  /** Starts one more broker, which joins. */
+  /** Starts a new broker and joins it to the cluster. */
   async add(): Promise<LocalBroker> {
     const broker = await this.#open(Math.max(0, ...this.#brokers.keys()) + 1)
     await this.launch(broker)
     return broker
   }
 
-  /** Throws a ClusterError where there is none of that number. */
+  /** @throws ClusterError if no broker has this ID. */
   broker(node: number): LocalBroker {
     const broker = this.#brokers.get(node)
     if (broker !== undefined) return broker
@@ -87,20 +90,23 @@ export class LocalCluster {
     )
   }
 
-  /** Starts the process of a broker that has none. */
+  /** Starts a broker that is not running. */
   async launch(broker: LocalBroker): Promise<void> {
     const { node } = broker
     const [peerPort] = await freePorts(1)
-    this.#links.lead(node, peerPort!)
-    const words = ['--set', `node.id=${node}`]
-    words.push('--set', `peer.advertised.listener=${this.#links.addressOf(node)}`)
+    this.#links.forward(node, peerPort!)
+    const extraArgs = ['--set', `node.id=${node}`]
+    extraArgs.push('--set', `peer.advertised.listener=${this.#links.addressOf(node)}`)
     const others = this.brokers.filter((other) => other !== broker && other.pid !== null)
     if (others.length > 0)
-      words.push('--set', `peer.join=${others.map((other) => this.#links.addressOf(other.node)).join(',')}`)
-    await broker.start(peerPort!, words)
+      extraArgs.push(
+        '--set',
+        `peer.join=${others.map((other) => this.#links.addressOf(other.node)).join(',')}`,
+      )
+    await broker.start(peerPort!, extraArgs)
   }
 
-  /** Stops all in order. */
+  /** Stops all brokers gracefully. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -111,29 +117,29 @@ export class LocalCluster {
     await this.#links.close()
   }
 
-  /** Ends all at once. */
+  /** Sends SIGKILL to all brokers. */
   killAll(): void {
     for (const broker of this.brokers) if (broker.pid !== null) void broker.kill()
   }
 
   async #open(node: number): Promise<LocalBroker> {
     if (node > BROKERS_MAX) throw new ClusterError(`a local cluster can have at most ${BROKERS_MAX} brokers`)
-    const { directory, tell } = this.#options
+    const { directory, log } = this.#options
     const first = this.#options.port
     const [port, httpPort] =
       first === 0
         ? ((await freePorts(2)) as [number, number])
-        : [first + node - 1, first + node - 1 + HTTP_PORT_DISTANCE]
-    const peerPort = first === 0 ? 0 : port + PEER_PORT_DISTANCE
+        : [first + node - 1, first + node - 1 + HTTP_PORT_OFFSET]
+    const peerPort = first === 0 ? 0 : port + PEER_PORT_OFFSET
     await this.#links.open(node, peerPort).catch(({ message }: Error) => {
       const advice =
         "another cluster may be running: stop it with 'scripts/cluster quit', or choose other ports with --port"
       throw new ClusterError(`${message} (${advice})`)
     })
-    const failed = ({ node, logFile }: LocalBroker, reason: string): void =>
-      tell(`broker ${node} exited unexpectedly: ${reason} (see ${logFile})`)
-    const words = this.#options.words.map((word) => wordFor(node, word))
-    const broker = new LocalBroker({ node, directory, port, httpPort, words, failed })
+    const onUnexpectedExit = ({ node, logFile }: LocalBroker, reason: string): void =>
+      log(`broker ${node} exited unexpectedly: ${reason} (see ${logFile})`)
+    const extraArgs = this.#options.extraArgs.map((arg) => offsetListenerPort(node, arg))
+    const broker = new LocalBroker({ node, directory, port, httpPort, extraArgs, onUnexpectedExit })
     this.#brokers.set(node, broker)
     return broker
   }

@@ -3,13 +3,13 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { answerOf, commandsHelp, obey, UsageError } from './commands.ts'
+import { commandsHelp, errorResult, runCommand, UsageError } from './commands.ts'
+import { type CommandResult, sendCommand, serveCommands } from './control-socket.ts'
 import { LocalCluster } from './local-cluster.ts'
 import { Prompt } from './prompt.ts'
-import { type Answer, askCluster, serveCommands } from './remote.ts'
 
 /**
- * Runs a cluster on this machine, to try what happens when brokers are lost, hang, or do not hear each other.
+ * Runs a local cluster for experimenting with broker crashes, hangs and network partitions.
  *
  *     scripts/cluster 3
  *     scripts/cluster kill 2
@@ -41,31 +41,31 @@ interface Options {
 
 process.exitCode = await main(process.argv.slice(2))
 
-async function main(words: readonly string[]): Promise<number> {
+async function main(args: readonly string[]): Promise<number> {
   try {
-    const { values, positionals } = parsed(words)
+    const { values, positionals } = parseOptions(args)
     if (values.help === true) {
       console.log(HELP)
       return 0
     }
-    const port = values.port === undefined ? null : portOf(values.port)
-    const [first = String(knownCount(values.data) || COUNT_DEFAULT)] = positionals
+    const port = values.port === undefined ? null : parsePort(values.port)
+    const [first = String(countExistingBrokers(values.data) || COUNT_DEFAULT)] = positionals
     if (!/^\d+$/.test(first)) {
-      const { exitCode, text } = await askCluster(port, positionals)
+      const { exitCode, text } = await sendCommand(port, positionals)
       ;(exitCode === 0 ? console.log : console.error)(text)
       return exitCode
     }
     await run(Number(first), port ?? PORT_DEFAULT, values)
     return 0
   } catch (error) {
-    const { exitCode, text } = answerOf(error)
+    const { exitCode, text } = errorResult(error)
     console.error(`error: ${text}`)
     return exitCode
   }
 }
 
 /** The number of brokers that have their data in a directory. */
-function knownCount(directory: string | undefined): number {
+function countExistingBrokers(directory: string | undefined): number {
   if (directory === undefined || !existsSync(directory)) return 0
   return readdirSync(directory).filter((name) => /^broker-\d+$/.test(name)).length
 }
@@ -74,9 +74,9 @@ async function run(count: number, port: number, { data, set = [] }: Options): Pr
   if (count === 0) throw new UsageError('a cluster needs at least one broker')
   const directory = data === undefined ? await mkdtemp(join(tmpdir(), 'millrace-cluster-')) : resolve(data)
   const prompt = new Prompt()
-  const words = set.flatMap((setting) => ['--set', setting])
-  const cluster = new LocalCluster({ port, directory, words, tell: (line) => prompt.tell(line) })
-  // Whatever ends this process, no broker outlives it, and a reader that goes away (`| head`) ends nothing.
+  const extraArgs = set.flatMap((setting) => ['--set', setting])
+  const cluster = new LocalCluster({ port, directory, extraArgs, log: (line) => prompt.print(line) })
+  // Kill the brokers when this process exits. Keep running if stdout closes, as with `| head`.
   process.on('exit', () => cluster.killAll())
   process.stdout.on('error', () => {})
   try {
@@ -88,48 +88,48 @@ async function run(count: number, port: number, { data, set = [] }: Options): Pr
   }
 }
 
-/** Runs the cluster until somebody asks it to end. */
-async function serve(cluster: LocalCluster, prompt: Prompt, isKept: boolean): Promise<void> {
-  let isAsked = false
+/** Runs the cluster until a quit command or a signal. */
+async function serve(cluster: LocalCluster, prompt: Prompt, keepsData: boolean): Promise<void> {
+  let isQuitting = false
   let quit = (): void => {}
-  const asked = new Promise<void>((resolve) => {
+  const quitRequested = new Promise<void>((resolve) => {
     quit = () => {
-      if (isAsked) cluster.killAll()
-      isAsked = true
+      if (isQuitting) cluster.killAll()
+      isQuitting = true
       resolve()
     }
   })
-  const ended = asked.then(() => {
+  const stopped = quitRequested.then(() => {
     prompt.close()
     console.log('stopping the brokers (press Ctrl-C again to kill them)')
     return cluster.close()
   })
-  const answer = async (words: readonly string[]): Promise<Answer> => {
-    if (words[0] !== 'quit' && words[0] !== 'exit') return obey(cluster, words)
+  const handleCommand = async (args: readonly string[]): Promise<CommandResult> => {
+    if (args[0] !== 'quit' && args[0] !== 'exit') return runCommand(cluster, args)
     quit()
-    await ended
+    await stopped
     return { exitCode: 0, text: 'all brokers have stopped' }
   }
-  const server = await serveCommands(cluster.brokers[0]!.port, answer)
+  const server = await serveCommands(cluster.brokers[0]!.port, handleCommand)
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, quit)
   try {
-    await Promise.race([cluster.start(), asked])
-    if (!isAsked) {
-      console.log(welcome(cluster, isKept))
-      prompt.open(answer, quit)
+    await Promise.race([cluster.start(), quitRequested])
+    if (!isQuitting) {
+      console.log(welcome(cluster, keepsData))
+      prompt.open(handleCommand, quit)
     }
-    await ended
+    await stopped
   } finally {
     server.close()
   }
 }
 
-function welcome(cluster: LocalCluster, isKept: boolean): string {
+function welcome(cluster: LocalCluster, keepsData: boolean): string {
   return `
 A cluster of ${cluster.brokers.length} brokers is ready:
   bootstrap   ${cluster.bootstrap}
   HTTP        ${cluster.http}
-  data, logs  ${cluster.directory} (${isKept ? 'kept on exit' : 'deleted on exit; use --data DIRECTORY to keep them'})
+  data, logs  ${cluster.directory} (${keepsData ? 'kept on exit' : 'deleted on exit; use --data DIRECTORY to keep them'})
 
 Try it from another terminal. List all brokers, so that commands still work when one is down:
   export MILLRACE_BOOTSTRAP=${cluster.bootstrap}
@@ -142,10 +142,10 @@ ${commandsHelp()}
 `
 }
 
-function parsed(words: readonly string[]): { values: Options; positionals: string[] } {
+function parseOptions(args: readonly string[]): { values: Options; positionals: string[] } {
   try {
     return parseArgs({
-      args: [...words],
+      args: [...args],
       allowPositionals: true,
       options: {
         port: { type: 'string' },
@@ -159,7 +159,7 @@ function parsed(words: readonly string[]): { values: Options; positionals: strin
   }
 }
 
-function portOf(text: string): number {
+function parsePort(text: string): number {
   const port = Number(text)
   if (/^\d{1,5}$/.test(text) && port < 64_900) return port
   throw new UsageError(`invalid --port '${text}': expected a port below 64900, or 0 to pick free ports`)

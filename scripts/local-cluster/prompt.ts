@@ -1,36 +1,36 @@
 import { createInterface, type Interface } from 'node:readline'
-import type { Answer } from './remote.ts'
+import type { CommandResult } from './control-socket.ts'
 
-/** The place where commands are typed or piped in, and where news are told meanwhile. */
+/** Reads commands from a terminal or a pipe, and prints status messages between them. */
 export class Prompt {
   #lines: Interface | null = null
-  readonly #isTyped = process.stdin.isTTY === true
+  readonly #isInteractive = process.stdin.isTTY === true
 
-  /** Has `answer` answer each line, one after the other. `ended` is called when whoever types ends it (ctrl-C, ctrl-D). */
-  open(answer: (words: readonly string[]) => Promise<Answer>, ended: () => void): void {
+  /** Passes lines to `handleCommand` one at a time. Calls `onQuit` on Ctrl-C or Ctrl-D. */
+  open(handleCommand: (args: readonly string[]) => Promise<CommandResult>, onQuit: () => void): void {
     const lines = createInterface({
       input: process.stdin,
       output: process.stdout,
-      terminal: this.#isTyped,
-      prompt: this.#isTyped ? 'cluster> ' : '',
+      terminal: this.#isInteractive,
+      prompt: this.#isInteractive ? 'cluster> ' : '',
     })
     this.#lines = lines
-    let before: Promise<unknown> = Promise.resolve()
+    let previous: Promise<unknown> = Promise.resolve()
     lines.on('line', (line) => {
-      const words = line.trim().split(/\s+/)
-      before = before.then(async () => {
-        if (words[0] !== '') console.log((await answer(words)).text)
+      const args = line.trim().split(/\s+/)
+      previous = previous.then(async () => {
+        if (args[0] !== '') console.log((await handleCommand(args)).text)
         if (this.#lines !== null) lines.prompt()
       })
     })
-    // What is piped in may end long before the cluster.
-    if (this.#isTyped) lines.on('close', ended)
+    // The end of piped input must not stop the cluster.
+    if (this.#isInteractive) lines.on('close', onQuit)
     lines.prompt()
   }
 
-  /** Tells something that nobody has asked for, above what is being typed. */
-  tell(line: string): void {
-    if (!this.#isTyped || this.#lines === null) {
+  /** Prints a status message above the line being typed. */
+  print(line: string): void {
+    if (!this.#isInteractive || this.#lines === null) {
       console.log(line)
       return
     }
@@ -41,7 +41,7 @@ export class Prompt {
   close(): void {
     const lines = this.#lines
     this.#lines = null
-    if (this.#isTyped && lines !== null) process.stdout.write('\n')
+    if (this.#isInteractive && lines !== null) process.stdout.write('\n')
     lines?.close()
     process.stdin.unref?.()
   }

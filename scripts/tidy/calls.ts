@@ -4,40 +4,40 @@ import { type Finding, lineOf, type SourceFile } from './source-file.ts'
 interface BannedCall {
   readonly name: string
   readonly pattern: RegExp
-  readonly instead: string
+  readonly advice: string
 }
 
-/** The machine, which only edges may touch. Everybody else gets it through a port. */
-const MACHINE_CALLS: readonly BannedCall[] = [
+/** Platform APIs that only the files in `EDGES` may call. Other code uses an injected interface. */
+const PLATFORM_CALLS: readonly BannedCall[] = [
   {
     name: 'clock',
     pattern: /\bDate\s*\.\s*now\b|\bnew\s+Date\s*\(\s*\)|\bperformance\s*\.\s*now\b/g,
-    instead: 'take the time from the Environment port',
+    advice: 'take the time from the Environment port',
   },
   {
     name: 'random',
     pattern: /\bMath\s*\.\s*random\b|\brandomUUID\b/g,
-    instead: 'take chance from the Environment port',
+    advice: 'get random values from the Environment port',
   },
   {
     name: 'timer',
     pattern: /(?<![.\w$])(?:setTimeout|setInterval|setImmediate)\b/g,
-    instead: 'set timers through the Environment port',
+    advice: 'set timers through the Environment port',
   },
   {
     name: 'process',
     pattern: /(?<![.\w$])process\s*\.\s*(?!nextTick)\w+/g,
-    instead: 'leave the process to bin/',
+    advice: 'access process only in the CLI',
   },
   {
     name: 'next-tick',
     pattern: /\bprocess\s*\.\s*nextTick\b/g,
-    instead: 'queueMicrotask, or change state synchronously',
+    advice: 'queueMicrotask, or change state synchronously',
   },
   {
     name: 'console',
     pattern: /(?<![.\w$])console\s*\.\s*\w+/g,
-    instead: 'say it to the Logger port',
+    advice: 'use the Logger port',
   },
 ]
 
@@ -45,12 +45,12 @@ const DATA_PLANE_CALLS: readonly BannedCall[] = [
   {
     name: 'buffer-concat',
     pattern: /\bBuffer\s*\.\s*concat\b/g,
-    instead: 'keep the parts, or fill one buffer of the known size',
+    advice: 'keep the parts, or fill one buffer of the known size',
   },
   {
     name: 'bigint',
     pattern: /\bBigInt\b|\bbigint\b|\b\d[\d_]*n\b|\b(?:read|write)Big\w+/g,
-    instead: 'int64 is a number here: see base/bytes.ts',
+    advice: 'int64 is a number here: see base/bytes.ts',
   },
 ]
 
@@ -58,7 +58,7 @@ const EVERYWHERE: readonly BannedCall[] = [
   {
     name: 'any',
     pattern: /(?:[:<,|&]|\bas|=>|\bextends|\bis)\s*any\b(?!\s*[(:.?])/g,
-    instead: 'say the type, or unknown and check it',
+    advice: 'use a specific type, or narrow unknown',
   },
 ]
 
@@ -66,25 +66,29 @@ const IN_TESTS: readonly BannedCall[] = [
   {
     name: 'focused-test',
     pattern: /\b(?:it|test|describe|suite|bench)\s*\.\s*(?:only|skip|todo)\b/g,
-    instead: 'a test runs, or it is not there',
+    advice: 'do not commit focused or skipped tests',
   },
 ]
 
-/** The pattern of the calls that an edge's right of that name allows. */
+/** Returns the pattern for a call permission named in `EDGES`. */
 export function callPattern(name: string): RegExp {
-  const call = [...MACHINE_CALLS, ...DATA_PLANE_CALLS].find((known) => known.name === name)
+  const call = [...PLATFORM_CALLS, ...DATA_PLANE_CALLS].find((known) => known.name === name)
   return call === undefined ? /(?!)/ : new RegExp(call.pattern.source)
 }
 
-/** Checks calls and types that are not to be had where they stand. */
+/** Reports calls and types that are banned in this file. */
 export function checkCalls(file: SourceFile): Finding[] {
   const inTest = isTest(file.path)
   const banned = [...EVERYWHERE]
   if (inTest) banned.push(...IN_TESTS)
   else if (!matches(file.path, OUTSIDE)) {
-    const own = EDGES.filter((edge) => matches(file.path, edge.files)).flatMap((edge) => edge.calls ?? [])
-    const ports = matches(file.path, DATA_PLANE) ? [...MACHINE_CALLS, ...DATA_PLANE_CALLS] : MACHINE_CALLS
-    banned.push(...ports.filter((call) => !own.includes(call.name)))
+    const permitted = EDGES.filter((edge) => matches(file.path, edge.files)).flatMap(
+      (edge) => edge.calls ?? [],
+    )
+    const restricted = matches(file.path, DATA_PLANE)
+      ? [...PLATFORM_CALLS, ...DATA_PLANE_CALLS]
+      : PLATFORM_CALLS
+    banned.push(...restricted.filter((call) => !permitted.includes(call.name)))
   }
   const findings: Finding[] = []
   const report = (at: number, rule: string, message: string): void => {
@@ -92,11 +96,11 @@ export function checkCalls(file: SourceFile): Finding[] {
   }
   for (const call of banned) {
     for (const match of file.code.matchAll(call.pattern)) {
-      report(match.index, call.name, `${match[0].trim()}: ${call.instead}`)
+      report(match.index, call.name, `${match[0].trim()}: ${call.advice}`)
     }
   }
   for (const match of file.comments.matchAll(/@ts-(?:ignore|expect-error|nocheck)/g)) {
-    report(match.index, 'ts-ignore', `${match[0]}: the type is to be made right`)
+    report(match.index, 'ts-ignore', `${match[0]}: fix the type error instead`)
   }
   return findings
 }

@@ -5,29 +5,29 @@ import { type Finding, lineOf, type SourceFile } from './source-file.ts'
 const DECLARATION =
   /^export (?:declare )?(?:abstract )?(?:async )?(?:function\*?|class|interface|type|const|let) (\w+)/gm
 
-/** The names of built files in a text: another process loads them, which takes what it likes. */
+/** Matches paths of compiled files. Another process loads these, so all their exports count as used. */
 const BUILT_FILE = /(?:\bdist\/|\bbuiltFile\(')([\w/-]+)\.js\b/g
 
 /**
- * Checks that somebody names what a file exports. A test counts as another file: it may look at a part alone. `entries`
- * are the files that package.json shows to the world; without any all files are shown, and nothing is found.
+ * Reports exports that no other file imports, counting tests. `entries` are the package's entry points, which
+ * are exempt. Without entry points every file is public, so nothing is reported.
  */
 export function checkExports(files: readonly SourceFile[], entries: readonly string[]): Finding[] {
   if (entries.length === 0) return []
-  const named = new Set<string>()
+  const used = new Set<string>()
   for (const file of files) {
-    for (const [, built] of file.text.matchAll(BUILT_FILE)) named.add(`${built}.ts *`)
+    for (const [, built] of file.text.matchAll(BUILT_FILE)) used.add(`${built}.ts *`)
     for (const { specifier, names } of file.imports) {
       if (!specifier.startsWith('.')) continue
       const path = resolveImport(file.path, specifier)
-      for (const name of names) named.add(`${path} ${name}`)
+      for (const name of names) used.add(`${path} ${name}`)
     }
   }
   return files.flatMap(({ path, code, lineStarts }) => {
-    if (matches(path, DATA_FILES) || entries.includes(path) || named.has(`${path} *`)) return []
+    if (matches(path, DATA_FILES) || entries.includes(path) || used.has(`${path} *`)) return []
     return [...code.matchAll(DECLARATION)].flatMap((match) => {
-      if (named.has(`${path} ${match[1]}`)) return []
-      const message = `nobody imports ${match[1]}`
+      if (used.has(`${path} ${match[1]}`)) return []
+      const message = `${match[1]} is exported but never imported`
       return [{ path, line: lineOf(lineStarts, match.index), rule: 'unused-export', message }]
     })
   })

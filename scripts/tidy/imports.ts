@@ -1,7 +1,8 @@
 import {
+  CONTRACTS,
   EDGES,
   ENTRIES,
-  FOR_SYSTEMS,
+  FOR_SERVICES,
   isTest,
   LAYERS,
   type Layer,
@@ -11,35 +12,35 @@ import {
 } from './layout.ts'
 import type { Finding, SourceFile } from './source-file.ts'
 
-/** The packages and entries that package.json declares: the only packages an import may name, and what it shows of this one. */
+/** The dependencies and entry points declared in package.json. */
 export interface DeclaredPackages {
   readonly dependencies: ReadonlySet<string>
   readonly devDependencies: ReadonlySet<string>
-  /** The source files that its `exports` lead to. */
+  /** Source files of the package's `exports`. */
   readonly entries?: readonly string[]
 }
 
 /**
- * Checks imports: their direction between folders, `node:` modules at edges only, declared packages only, no cycles, and
- * nothing under src/ that only tests import.
+ * Reports layering violations, `node:` imports outside `EDGES`, undeclared packages, cycles and test-only
+ * files in src/.
  */
 export function checkImports(files: readonly SourceFile[], packages: DeclaredPackages): Finding[] {
   const findings: Finding[] = []
   for (const file of files) {
     const inTest = isTest(file.path)
     for (const { specifier, line } of file.imports) {
-      const fault = specifier.startsWith('.')
-        ? projectImportFault(file.path, resolveImport(file.path, specifier), inTest)
+      const violation = specifier.startsWith('.')
+        ? checkProjectImport(file.path, resolveImport(file.path, specifier), inTest)
         : specifier.startsWith('node:')
-          ? nodeImportFault(file.path, specifier, inTest)
-          : packageImportFault(file.path, specifier, packages, inTest)
-      if (fault !== null) findings.push({ path: file.path, line, ...fault })
+          ? checkNodeImport(file.path, specifier, inTest)
+          : checkPackageImport(file.path, specifier, packages, inTest)
+      if (violation !== null) findings.push({ path: file.path, line, ...violation })
     }
   }
-  return [...findings, ...findOnlyTested(files), ...findCycles(files)]
+  return [...findings, ...findTestOnlyFiles(files), ...findCycles(files)]
 }
 
-function findOnlyTested(files: readonly SourceFile[]): Finding[] {
+function findTestOnlyFiles(files: readonly SourceFile[]): Finding[] {
   const importers = new Map<string, string[]>()
   for (const { path, imports } of files) {
     for (const { specifier } of imports) {
@@ -52,16 +53,16 @@ function findOnlyTested(files: readonly SourceFile[]): Finding[] {
     const users = importers.get(path) ?? []
     const isHelper = users.length > 0 && users.every((user) => isTest(user) || user.startsWith('test/'))
     if (!isHelper || !path.startsWith('src/') || isTest(path)) return []
-    if (matches(path, ENTRIES) || matches(path, FOR_SYSTEMS)) return []
+    if (matches(path, ENTRIES) || matches(path, FOR_SERVICES)) return []
     return [
       { path, line: 1, rule: 'only-tested', message: `only tests import it: it belongs in ${TEST_SUPPORT}` },
     ]
   })
 }
 
-type Fault = { readonly rule: string; readonly message: string } | null
+type Violation = { readonly rule: string; readonly message: string } | null
 
-/** The path that a relative specifier means, from the package root. */
+/** Resolves a relative specifier to a path from the package root. */
 export function resolveImport(from: string, specifier: string): string {
   const parts = from.split('/').slice(0, -1)
   for (const part of specifier.split('/')) {
@@ -82,30 +83,37 @@ function layerOf(path: string): Layer | null {
   return best
 }
 
-function projectImportFault(from: string, to: string, inTest: boolean): Fault {
+function checkProjectImport(from: string, to: string, inTest: boolean): Violation {
   const layer = layerOf(from)
   if (layer === null) return null
+  if (to.startsWith('src/cli/') && !matches(from, OUTSIDE))
+    return { rule: 'layering', message: `library code may not import ${to}` }
   if (inTest) {
     const outward = from.startsWith('src/') && matches(to, ['bench/', 'bin/', 'scripts/'])
     return outward ? { rule: 'layering', message: `a test of src may not import ${to}` } : null
   }
+  if (matches(from, CONTRACTS) && !matches(to, [...CONTRACTS, 'src/protocol/']))
+    return { rule: 'layering', message: `a shared contract may not import ${to}` }
   if (matches(to, [layer.folder, ...layer.mayImport])) return null
   return { rule: 'layering', message: `${layer.folder} may not import ${to}` }
 }
 
-function nodeImportFault(path: string, module: string, inTest: boolean): Fault {
+function checkNodeImport(path: string, module: string, inTest: boolean): Violation {
   if (inTest || matches(path, OUTSIDE)) return null
   const allowed = EDGES.some((edge) => matches(path, edge.files) && edge.modules.includes(module))
   if (allowed) return null
-  return { rule: 'edge', message: `${module} here, but the file is not listed as an edge for it` }
+  return {
+    rule: 'edge',
+    message: `${module} is not permitted in this file: see EDGES in scripts/tidy/layout.ts`,
+  }
 }
 
-function packageImportFault(
+function checkPackageImport(
   path: string,
   specifier: string,
   packages: DeclaredPackages,
   inTest: boolean,
-): Fault {
+): Violation {
   const name = specifier
     .split('/')
     .slice(0, specifier.startsWith('@') ? 2 : 1)

@@ -1,9 +1,9 @@
 /**
- * The layout of the repository as data: which folder may import which, which files are edges, what is exempt. A pattern
- * ending in `/` is a folder; any other is a path that may hold `*` for a part of one name.
+ * The repository layout as data: allowed imports, edge files and exemptions. A pattern that ends in `/` is a
+ * folder. Any other pattern is a path, in which `*` matches part of one name.
  */
 
-/** Whether `path` is under one of the folders, or is one of the files, that `patterns` name. */
+/** Returns whether `path` matches one of the patterns. */
 export function matches(path: string, patterns: readonly string[]): boolean {
   return patterns.some((pattern) => {
     if (pattern.endsWith('/')) return path.startsWith(pattern)
@@ -13,39 +13,61 @@ export function matches(path: string, patterns: readonly string[]): boolean {
   })
 }
 
-/** A folder, and what of the project it may import besides itself. */
+/** A folder and the other project paths that it may import. */
 export interface Layer {
   readonly folder: string
   readonly mayImport: readonly string[]
 }
 
-/** The files that every room of src/storage/ may import, and those that rooms which know of logs may import beside them. */
+/** The paths outside src/storage/ that the storage engine may import. */
 const BELOW_STORAGE = [
   'src/base/',
+  'src/raft/model/',
   'src/protocol/record-batch*.ts',
   'src/protocol/records*.ts',
   'src/protocol/compression*.ts',
   'src/protocol/control-record.ts',
+  'src/protocol/record-cursor.ts',
   'src/protocol/crc32c.ts',
 ]
 const LOG_AND_BELOW = [...BELOW_STORAGE, 'src/storage/files/', 'src/storage/journal/', 'src/storage/log/']
 
-/** The layers of the project, a folder each; the most specific one wins. ARCHITECTURE.md shows the same in its table. */
+/** Value types and contracts that all layers above the storage engine share. They perform no I/O. */
+export const CONTRACTS = [
+  'src/base/',
+  'src/raft/model/',
+  'src/broker/model/',
+  'src/security/model/',
+  'src/extensions/api/',
+  'src/extensions/formats/',
+]
+
+/** The import rules, one per folder. The most specific folder applies. */
 export const LAYERS: readonly Layer[] = [
   { folder: 'src/', mayImport: ['src/'] },
   { folder: 'src/base/', mayImport: [] },
-  { folder: 'src/protocol/', mayImport: ['src/base/'] },
+  // Record validation checks counter and delay headers in the same pass as the Kafka format.
   {
-    folder: 'src/machine/',
+    folder: 'src/protocol/',
     mayImport: [
       'src/base/',
+      'src/extensions/formats/counter-increment.ts',
+      'src/extensions/formats/delay-headers.ts',
+    ],
+  },
+  { folder: 'src/raft/model/', mayImport: ['src/base/'] },
+  { folder: 'src/broker/model/', mayImport: ['src/base/'] },
+  {
+    folder: 'src/state-machine/',
+    mayImport: [
+      ...CONTRACTS,
       'src/protocol/record-batch*.ts',
       'src/protocol/records*.ts',
       'src/protocol/control-record.ts',
     ],
   },
   { folder: 'src/raft/', mayImport: ['src/base/'] },
-  { folder: 'src/raft/beats/', mayImport: ['src/base/', 'src/raft/'] },
+  { folder: 'src/raft/heartbeats/', mayImport: ['src/base/', 'src/raft/'] },
   { folder: 'src/storage/', mayImport: BELOW_STORAGE },
   { folder: 'src/storage/files/', mayImport: ['src/base/', 'src/protocol/crc32c.ts'] },
   { folder: 'src/storage/journal/', mayImport: [...BELOW_STORAGE, 'src/storage/files/'] },
@@ -63,30 +85,30 @@ export const LAYERS: readonly Layer[] = [
       'src/storage/directory/',
     ],
   },
-  { folder: 'src/client/', mayImport: ['src/base/', 'src/protocol/'] },
-  { folder: 'src/consumer/', mayImport: ['src/base/', 'src/protocol/', 'src/client/'] },
-  { folder: 'src/http-client/', mayImport: [] },
-  { folder: 'src/extensions/', mayImport: ['src/base/', 'src/protocol/', 'src/machine/'] },
-  { folder: 'src/broker/options/', mayImport: ['src/base/', 'src/protocol/'] },
+  { folder: 'src/sdk/kafka/', mayImport: [...CONTRACTS, 'src/protocol/'] },
+  { folder: 'src/sdk/consumer/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/'] },
+  { folder: 'src/sdk/http/', mayImport: [] },
+  { folder: 'src/extensions/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },
+  { folder: 'src/broker/options/', mayImport: [...CONTRACTS, 'src/protocol/'] },
   {
     folder: 'src/broker/net/',
-    mayImport: ['src/base/', 'src/protocol/', 'src/security/sasl/mechanism.ts'],
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/security/sasl/mechanism.ts'],
   },
   {
     folder: 'src/broker/peers/',
-    mayImport: ['src/base/', 'src/protocol/record-batch*.ts', 'src/protocol/crc32c.ts', 'src/raft/'],
+    mayImport: [...CONTRACTS, 'src/protocol/record-batch*.ts', 'src/protocol/crc32c.ts', 'src/raft/'],
   },
-  { folder: 'src/broker/coordinator/', mayImport: ['src/base/', 'src/protocol/', 'src/machine/'] },
+  { folder: 'src/broker/coordinator/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },
   {
     folder: 'src/broker/metadata/',
-    mayImport: ['src/base/', 'src/protocol/', 'src/machine/', 'src/broker/options/'],
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/', 'src/broker/options/'],
   },
   {
     folder: 'src/broker/partition/',
     mayImport: [
-      'src/base/',
+      ...CONTRACTS,
       'src/protocol/',
-      'src/machine/',
+      'src/state-machine/',
       'src/raft/',
       'src/storage/',
       'src/broker/options/',
@@ -97,9 +119,9 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'src/broker/cluster/',
     mayImport: [
-      'src/base/',
+      ...CONTRACTS,
       'src/protocol/',
-      'src/machine/',
+      'src/state-machine/',
       'src/raft/',
       'src/storage/',
       'src/broker/options/',
@@ -111,9 +133,9 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'src/broker/api/',
     mayImport: [
-      'src/base/',
+      ...CONTRACTS,
       'src/protocol/',
-      'src/machine/',
+      'src/state-machine/',
       'src/broker/options/',
       'src/broker/net/',
       'src/broker/coordinator/',
@@ -123,34 +145,46 @@ export const LAYERS: readonly Layer[] = [
     ],
   },
   {
-    folder: 'src/broker/authorization/',
-    mayImport: ['src/base/', 'src/protocol/', 'src/broker/options/', 'src/broker/net/', 'src/broker/api/'],
+    folder: 'src/broker/auth/request-checks/',
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/broker/options/', 'src/broker/net/', 'src/broker/api/'],
   },
   {
     folder: 'src/broker/metrics/',
     mayImport: [
-      'src/base/',
+      ...CONTRACTS,
       'src/protocol/',
-      'src/machine/',
+      'src/state-machine/',
       'src/storage/',
       'src/broker/net/',
       'src/broker/coordinator/',
       'src/broker/partition/',
     ],
   },
-  { folder: 'src/broker/assembly/', mayImport: ['src/'] },
-  { folder: 'src/gateway/admission/', mayImport: ['src/base/'] },
+  { folder: 'src/broker/auth/', mayImport: ['src/'] },
+  { folder: 'src/broker/service-host/', mayImport: ['src/'] },
+  { folder: 'src/broker/startup/', mayImport: ['src/'] },
+  { folder: 'src/sdk/embedded/', mayImport: ['src/'] },
+  { folder: 'src/sdk/limiter/', mayImport: ['src/'] },
+  { folder: 'src/cli/', mayImport: ['src/'] },
+  { folder: 'src/gateway/admission/', mayImport: [...CONTRACTS] },
   {
     folder: 'src/gateway/http/',
-    mayImport: ['src/base/', 'src/protocol/', 'src/client/', 'src/gateway/admission/'],
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/', 'src/gateway/admission/'],
   },
-  { folder: 'src/gateway/rls/', mayImport: ['src/base/', 'src/gateway/admission/'] },
-  { folder: 'src/gateway/resp/', mayImport: ['src/base/', 'src/gateway/admission/'] },
+  { folder: 'src/gateway/rls/', mayImport: [...CONTRACTS, 'src/gateway/admission/'] },
+  { folder: 'src/gateway/resp/', mayImport: [...CONTRACTS, 'src/gateway/admission/'] },
   { folder: 'src/egress/', mayImport: ['src/base/'] },
-  { folder: 'src/security/', mayImport: ['src/base/', 'src/protocol/'] },
+  { folder: 'src/security/', mayImport: [...CONTRACTS, 'src/protocol/'] },
   {
     folder: 'src/backup/',
-    mayImport: ['src/base/', 'src/protocol/', 'src/machine/', 'src/client/', 'src/storage/', 'src/broker/'],
+    mayImport: [
+      ...CONTRACTS,
+      'src/protocol/',
+      'src/state-machine/',
+      'src/sdk/kafka/',
+      'src/storage/',
+      'src/broker/',
+    ],
   },
   { folder: 'bin/', mayImport: ['src/'] },
   { folder: 'test/', mayImport: ['src/', 'bin/', 'scripts/', 'bench/peers/'] },
@@ -162,24 +196,24 @@ export function isTest(path: string): boolean {
   return path.endsWith('.test.ts')
 }
 
-/** The folder of what tests share: nothing under src/ but tests imports it, and nothing under src/ is only for tests. */
+/** Shared test code. Under src/, only tests may import it. */
 export const TEST_SUPPORT = 'test/support/'
 
-/** The files that programs outside of the repository import. */
-export const ENTRIES = ['src/index.ts', 'src/consumer/consumer.ts', 'src/http-client/client.ts']
+/** The entry points of the npm package. */
+export const ENTRIES = ['src/index.ts', 'src/sdk/consumer/consumer.ts', 'src/sdk/http/client.ts']
 
-/** The files for systems on the log, whether or not there is one that uses them now (docs/internals/systems.md). */
-export const FOR_SYSTEMS = ['src/machine/system/packed-events.ts']
+/** Files that are offered to service authors, even if no built-in service uses them. */
+export const FOR_SERVICES = ['src/state-machine/service/message-pack-codec.ts']
 
-/** Folders that are the outside world themselves: real clocks, processes and files are their job. */
-export const OUTSIDE = ['bin/', 'bench/', 'test/', 'scripts/', 'vitest.config.ts']
+/** Paths that may use real clocks, processes and files directly. */
+export const OUTSIDE = ['bin/', 'src/cli/', 'bench/', 'test/', 'scripts/', 'vitest.config.ts']
 
-/** Files under src/ that may reach for the machine, and for what of it. */
+/** Files under src/ that may access the operating system, and what they may use. */
 export interface Edge {
   readonly files: readonly string[]
-  /** `node:` modules. */
+  /** The permitted `node:` modules. */
   readonly modules: readonly string[]
-  /** Banned calls that are this file's job: names of BANNED_CALLS. */
+  /** The permitted entries of `BANNED_CALLS`, by name. */
   readonly calls?: readonly string[]
 }
 
@@ -194,9 +228,12 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:net'],
     calls: ['next-tick'],
   },
-  { files: ['src/base/own-host.ts'], modules: ['node:dgram'] },
+  { files: ['src/base/local-address.ts'], modules: ['node:dgram'] },
   { files: ['src/base/channel-binding.ts', 'src/base/encryption.ts'], modules: ['node:net', 'node:tls'] },
-  { files: ['src/base/keyring.ts', 'src/broker/peers/proof.ts'], modules: ['node:crypto'] },
+  {
+    files: ['src/security/model/keyring.ts', 'src/broker/peers/handshake-proof.ts'],
+    modules: ['node:crypto'],
+  },
   {
     files: ['src/protocol/compression*.ts'],
     modules: ['node:module', 'node:zlib'],
@@ -204,61 +241,61 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/protocol/crc32c.ts'], modules: ['node:module'] },
   { files: ['src/protocol/scram/keys.ts'], modules: ['node:crypto'] },
   {
-    files: ['src/security/jwt/key-set-source.ts'],
+    files: ['src/security/jwt/jwks-source.ts'],
     modules: ['node:fs', 'node:http', 'node:https', 'node:stream', 'node:url'],
   },
   {
     files: [
       'src/broker/net/connection.ts',
-      'src/broker/net/connection-facts.ts',
-      'src/broker/net/listener.ts',
-      'src/broker/net/output.ts',
+      'src/broker/net/client-connection-info.ts',
+      'src/broker/net/kafka-listener.ts',
+      'src/broker/net/socket-response-writer.ts',
     ],
     modules: ['node:net'],
     calls: ['next-tick'],
   },
-  { files: ['src/broker/net/host-limits.ts'], modules: ['node:dns/promises'] },
+  { files: ['src/broker/net/host-connection-limits.ts'], modules: ['node:dns/promises'] },
   { files: ['src/broker/net/open-files.ts'], modules: ['node:fs'] },
-  { files: ['src/broker/net/sendfile.ts'], modules: ['node:net'], calls: ['timer'] },
+  { files: ['src/broker/net/file-region-sender.ts'], modules: ['node:net'], calls: ['timer'] },
   {
-    files: ['src/broker/net/kernel-calls.ts'],
+    files: ['src/broker/net/sendfile-syscalls.ts'],
     modules: ['node:fs', 'node:module', 'node:os'],
     calls: ['process', 'bigint'],
   },
-  { files: ['src/client/connection.ts'], modules: ['node:net'] },
+  { files: ['src/sdk/kafka/connection.ts'], modules: ['node:net'] },
   {
-    files: ['src/client/client-security.ts', 'src/client/socket.ts'],
+    files: ['src/sdk/kafka/client-security.ts', 'src/sdk/kafka/socket.ts'],
     modules: ['node:net', 'node:tls'],
   },
   {
-    files: ['src/egress/line.ts', 'src/egress/connector.ts'],
+    files: ['src/egress/origin-pool.ts', 'src/egress/connector.ts'],
     modules: ['node:dns', 'node:module', 'node:net', 'node:tls'],
   },
   {
-    files: ['src/egress/system-names.ts'],
+    files: ['src/egress/system-dns-lookup.ts'],
     modules: ['node:dns/promises', 'node:fs/promises', 'node:os'],
   },
   {
-    files: ['src/embedded-broker.ts'],
+    files: ['src/sdk/embedded/embedded-broker.ts'],
     modules: ['node:fs/promises', 'node:os', 'node:path'],
   },
-  { files: ['src/http-client/with-lock.ts'], modules: [], calls: ['clock', 'timer'] },
-  { files: ['src/limit-connection.ts'], modules: ['node:http', 'node:https', 'node:url'] },
+  { files: ['src/sdk/http/with-lock.ts'], modules: [], calls: ['clock', 'timer'] },
+  { files: ['src/sdk/limiter/limit-connection.ts'], modules: ['node:http', 'node:https', 'node:url'] },
   {
     files: [
-      'src/gateway/http/browser-check.ts',
-      'src/gateway/http/ended-logins.ts',
-      'src/gateway/http/entrance.ts',
-      'src/gateway/http/framework.ts',
+      'src/gateway/http/origin-guard.ts',
+      'src/gateway/http/revocation-monitor.ts',
+      'src/gateway/http/http-authentication.ts',
+      'src/gateway/http/fastify-router.ts',
       'src/gateway/http/http-connection.ts',
       'src/gateway/http/http-listener.ts',
-      'src/gateway/http/idle-listener.ts',
+      'src/gateway/http/lazy-http-listener.ts',
     ],
     modules: ['node:http', 'node:net'],
   },
-  { files: ['src/extensions/webhooks/message/record-text.ts'], modules: ['node:buffer'] },
+  { files: ['src/extensions/webhooks/message/headers.ts'], modules: ['node:buffer'] },
   {
-    files: ['src/extensions/webhooks/message/signatures.ts', 'src/extensions/webhooks/tls-problem.ts'],
+    files: ['src/extensions/webhooks/message/signatures.ts', 'src/extensions/webhooks/validate-tls.ts'],
     modules: ['node:crypto'],
   },
   {
@@ -267,7 +304,7 @@ export const EDGES: readonly Edge[] = [
   },
   {
     files: [
-      'src/broker/assembly/cluster-key.ts',
+      'src/broker/auth/cluster-key.ts',
       'src/security/api-keys/api-keys.ts',
       'src/security/sasl/cluster-mechanism.ts',
       'src/security/tokens/delegation-tokens.ts',
@@ -276,10 +313,10 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:crypto'],
   },
   {
-    files: ['src/security/tls/stores.ts', 'src/security/tls/tls-gate.ts'],
+    files: ['src/security/tls/tls-stores.ts', 'src/security/tls/tls-terminator.ts'],
     modules: ['node:crypto', 'node:fs/promises', 'node:net', 'node:tls'],
   },
-  { files: ['src/security/users/password-thread.ts'], modules: ['node:worker_threads'] },
+  { files: ['src/security/users/password-hasher.ts'], modules: ['node:worker_threads'] },
   { files: ['src/security/users/password-worker.ts'], modules: ['node:os', 'node:worker_threads'] },
   { files: ['src/gateway/rls/rls-listener.ts'], modules: ['node:net'] },
   {
@@ -287,7 +324,11 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:net'],
   },
   {
-    files: ['src/base/http-events.ts', 'src/base/http-route.ts', 'src/gateway/http/permission.ts'],
+    files: [
+      'src/extensions/api/server-sent-events.ts',
+      'src/extensions/api/http-route.ts',
+      'src/gateway/http/route-authorization.ts',
+    ],
     modules: ['node:stream'],
   },
   { files: ['src/gateway/http/api-reference.ts'], modules: ['node:fs/promises', 'node:module'] },
@@ -301,7 +342,7 @@ export const EDGES: readonly Edge[] = [
     calls: ['process'],
   },
   {
-    files: ['src/backup/repository/manifest.ts', 'src/backup/repository/untrusted.ts'],
+    files: ['src/backup/repository/manifest.ts', 'src/backup/repository/untrusted-json.ts'],
     modules: ['node:zlib'],
   },
   { files: ['src/backup/store/encrypted-store.ts'], modules: ['node:crypto'] },
@@ -309,7 +350,7 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
   { files: ['src/backup/store/s3-store.ts'], modules: ['node:stream'] },
   {
-    files: ['src/broker/partition/batch-threads.ts', 'src/broker/partition/batch-worker.ts'],
+    files: ['src/broker/partition/batch-worker-pool.ts', 'src/broker/partition/batch-worker.ts'],
     modules: ['node:worker_threads'],
   },
   {
@@ -319,7 +360,7 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/storage/files/flock.ts'], modules: ['node:module'] },
 ]
 
-/** The folders where a record costs nothing of its own. */
+/** The data path, where code must not allocate or copy per record. */
 export const DATA_PLANE = [
   'src/protocol/',
   'src/storage/',
@@ -329,29 +370,29 @@ export const DATA_PLANE = [
   'src/broker/api/data/',
 ]
 
-/** Files that decide and do nothing else, beside the machines, which are known by what they implement. */
-export const PURE = ['src/machine/', 'src/storage/recovery/recovery-table.ts', 'src/raft/']
+/** Code that must be synchronous and free of I/O. State machines are detected by their interface instead. */
+export const PURE = ['src/state-machine/', 'src/storage/recovery/recovery-decision.ts', 'src/raft/']
 
-/** The files in a PURE folder that drive what is pure. */
-export const PURE_BUT = [
-  'src/machine/host.ts',
-  'src/machine/leadership.ts',
-  'src/machine/moments/far-moments.ts',
-  'src/machine/moments/moment-service.ts',
-  'src/machine/runtime.ts',
-  'src/machine/system/allowed-page.ts',
-  'src/machine/system/due-moments.ts',
-  'src/machine/system/guarded-topics.ts',
-  'src/machine/system/sender.ts',
-  'src/machine/system/source-reader.ts',
-  'src/machine/system/source-records.ts',
-  'src/machine/system/system-host.ts',
+/** The files in `PURE` folders that perform I/O for the pure code. */
+export const PURE_EXCEPTIONS = [
+  'src/state-machine/machine-host.ts',
+  'src/state-machine/machine-supervisor.ts',
+  'src/state-machine/timers/spilled-timers.ts',
+  'src/state-machine/timers/timer-service.ts',
+  'src/state-machine/machine-runtime.ts',
+  'src/state-machine/service/authorized-page.ts',
+  'src/state-machine/service/timer-dispatcher.ts',
+  'src/state-machine/service/authorized-topics.ts',
+  'src/state-machine/service/outbox-sender.ts',
+  'src/state-machine/service/source-reader.ts',
+  'src/state-machine/service/source-records.ts',
+  'src/state-machine/service/service-host.ts',
 ]
 
-/** The ports of time, chance and files. A machine is not even given these. */
+/** The interfaces to time, randomness and files, which pure code must not import. */
 export const PORTS = ['src/base/environment.ts', 'src/storage/files/file-system.ts']
 
-/** The beginnings of names that Kafka's users know as they are, though a limit of ours ends in Max or Min. */
+/** Prefixes of Kafka's own names. They are exempt from the rule that a limit's name ends in Max or Min. */
 export const KAFKA_LIMITS = [
   'MAX_TIMESTAMP',
   'maxBytes',
@@ -366,9 +407,9 @@ export const KAFKA_LIMITS = [
   'minVersion',
 ]
 
-/** Files that a program has written, or that are lists of facts: no limits of size, no doc comments. */
-export const DATA_FILES = ['src/http-client/generated/', 'src/protocol/generated/', 'src/protocol/messages/']
+/** Generated code and schema tables, which are exempt from size limits and need no docstrings. */
+export const DATA_FILES = ['src/sdk/http/generated/', 'src/protocol/generated/', 'src/protocol/messages/']
 
 export const FUNCTION_LINES_MAX = 70
-/** The most lines of a test's function: it may tell a whole story. */
+/** The line limit for a function in a test, which may cover a long scenario. */
 export const TEST_FUNCTION_LINES_MAX = 120

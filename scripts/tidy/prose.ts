@@ -8,14 +8,14 @@ export interface TextFile {
   readonly text: string
 }
 
-/** Checks links and file names in Markdown: they lead to files that are there, and to headings that are in them. */
+/** Checks that links and paths in Markdown refer to existing files and headings. */
 export function checkLinks(
   file: TextFile,
   paths: ReadonlySet<string>,
   textOf: (path: string) => string,
 ): Finding[] {
   const findings: Finding[] = []
-  const lineStarts = startsOf(file.text)
+  const lineStarts = findLineStarts(file.text)
   const report = (at: number, message: string): void => {
     findings.push({ path: file.path, line: lineOf(lineStarts, at), rule: 'link', message })
   }
@@ -25,13 +25,13 @@ export function checkLinks(
     if (/^(?:https?|mailto):/.test(target)) continue
     const [name, anchor] = target.split('#', 2) as [string, string | undefined]
     const path = name === '' ? file.path : resolveImport(file.path, name)
-    if (!exists(path, paths)) report(match.index, `${target} leads nowhere`)
+    if (!exists(path, paths)) report(match.index, `broken link to ${target}`)
     else if (anchor !== undefined && path.endsWith('.md') && !anchors(textOf(path)).has(anchor)) {
       report(match.index, `${path} has no heading for #${anchor}`)
     }
   }
   for (const match of prose.matchAll(/`((?:src|bin|bench|scripts|test|docs)\/[\w./-]*[\w/])`/g)) {
-    if (!exists(match[1]!, paths)) report(match.index, `${match[1]} is not there`)
+    if (!exists(match[1]!, paths)) report(match.index, `${match[1]} does not exist`)
   }
   return findings
 }
@@ -43,7 +43,7 @@ function exists(path: string, paths: ReadonlySet<string>): boolean {
   return false
 }
 
-/** Heading anchors as the usual Markdown hosts make them. */
+/** Returns the GitHub-style anchors of all headings. */
 function anchors(text: string): Set<string> {
   const found = new Set<string>()
   for (const match of text.matchAll(/^#{1,6} +(.+?) *$/gm)) {
@@ -55,31 +55,31 @@ function anchors(text: string): Set<string> {
 
 const MACHINE_PATH = /(?<![\w.~$}])\/(?:home|root|work|Users)\/[\w.-]+|\b[A-Z]:\\\\?[A-Za-z]|\.\.\/shared\b/g
 
-/** Checks for paths of somebody's machine, which have no place in a repository. */
+/** Reports paths that are specific to one developer's machine. */
 export function checkMachinePaths(file: TextFile): Finding[] {
-  const lineStarts = startsOf(file.text)
+  const lineStarts = findLineStarts(file.text)
   return [...file.text.matchAll(MACHINE_PATH)].map((match) => ({
     path: file.path,
     line: lineOf(lineStarts, match.index),
     rule: 'machine-path',
-    message: `${match[0]} is a path of one machine`,
+    message: `${match[0]} is a machine-specific path`,
   }))
 }
 
-const RIDDLE = /\/\*\*[\s*]*(What(?:ever)?|Who(?:ever|m|se)?|Those)\b/g
+const VAGUE_OPENING = /\/\*\*[\s*]*(What(?:ever)?|Who(?:ever|m|se)?|Those)\b/g
 
-/** Checks that no docstring begins with a word that leaves a stranger to guess what the thing is. */
+/** Reports docstrings that start with a vague pronoun instead of their subject. */
 export function checkSubjects({ path, comments, lineStarts }: SourceFile): Finding[] {
   if (matches(path, DATA_FILES)) return []
-  return [...comments.matchAll(RIDDLE)].map((match) => ({
+  return [...comments.matchAll(VAGUE_OPENING)].map((match) => ({
     path,
     line: lineOf(lineStarts, match.index),
     rule: 'subject',
-    message: `a docstring says first what this is, not "${match[1]} …"`,
+    message: `start the docstring with its subject, not with "${match[1]} …"`,
   }))
 }
 
-function startsOf(text: string): number[] {
+function findLineStarts(text: string): number[] {
   const starts = [0]
   for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) starts.push(at + 1)
   return starts

@@ -6,8 +6,8 @@ const RULE = /\b[A-H]\d{1,2}\b/g
 const ROW = /^\| ([A-H]\d{1,2}) +\|(.*)$/gm
 
 /**
- * Checks the rules that comments and tests cite by a short name: they have a row in docs/internals/rules.md, each row is cited, and
- * the tests that it names cite it.
+ * Cross-checks rule IDs against docs/internals/rules.md. Every cited rule must have a row, every row must be
+ * cited, and every test listed in a row must cite that rule.
  */
 export function checkRules(files: readonly TextFile[], sources: readonly SourceFile[]): Finding[] {
   const citations = [...sources.flatMap(citationsOf), ...files.flatMap(scenarioCitations)]
@@ -21,7 +21,7 @@ export function checkRules(files: readonly TextFile[], sources: readonly SourceF
     const line = page.slice(0, match.index).split('\n').length
     const report = (message: string): void => void findings.push({ path: PAGE, line, rule: 'rule', message })
     if (rows.has(name)) report(`${name} has two rows`)
-    if (!cited.has(name)) report(`nobody cites ${name}`)
+    if (!cited.has(name)) report(`${name} is never cited`)
     for (const [, path] of match[2]!.matchAll(/`((?:src|test)\/[^`]+)`/g)) {
       if (!citedIn.has(`${name} ${path}`)) report(`${path} does not cite ${name}`)
     }
@@ -39,7 +39,7 @@ interface Citation {
   readonly line: number
 }
 
-/** The rules that are cited in comments, and in what a test file says in quotes: the names of its tests. */
+/** Finds rule IDs in comments, and in the strings of test files, such as test titles. */
 function citationsOf({ path, text, code, comments, lineStarts }: SourceFile): Citation[] {
   if (!/^(?:src|bin|test)\//.test(path)) return []
   const searched = path.endsWith('.test.ts') ? text : comments
@@ -49,7 +49,7 @@ function citationsOf({ path, text, code, comments, lineStarts }: SourceFile): Ci
 }
 
 function scenarioCitations({ path, text }: TextFile): Citation[] {
-  if (!/^test\/scenario\/.*\.txt$/.test(path)) return []
+  if (!/^test\/integration\/scenario\/.*\.txt$/.test(path)) return []
   return text
     .split('\n')
     .flatMap((content, index) =>

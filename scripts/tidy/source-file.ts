@@ -1,11 +1,13 @@
-/** A file of the repository as the rules see it: its text, and the same text with comments and literals blanked. */
+/** A source file prepared for the lint rules, with code and comments separated. */
 export interface SourceFile {
   /** The path from the package root, with `/` between the parts. */
   readonly path: string
   readonly text: string
-  /** The code alone, as long as `text`: the insides of comments, strings, templates and regular expressions are blanks. */
+  /**
+   * `text` with comments and the contents of strings, templates and regular expressions replaced by spaces.
+   */
   readonly code: string
-  /** The comments alone, as long as `text`: everything else is blanks. */
+  /** `text` with everything except comments replaced by spaces. */
   readonly comments: string
   readonly imports: readonly ImportLine[]
   /** Position of the first character of each line. */
@@ -16,13 +18,13 @@ export interface SourceFile {
 interface ImportLine {
   readonly specifier: string
   readonly line: number
-  /** The imported names, as the other file has them; `*` is everything that it exports. */
+  /** The imported names before aliasing. `*` means all exports. */
   readonly names: readonly string[]
-  /** Whether only types are imported: nothing of the other file runs for it. */
-  readonly isOfTypes: boolean
+  /** Whether only types are imported, so that the module is not executed. */
+  readonly isTypeOnly: boolean
 }
 
-/** Something a rule found. */
+/** A lint rule violation. */
 export interface Finding {
   readonly path: string
   readonly line: number
@@ -30,7 +32,7 @@ export interface Finding {
   readonly message: string
 }
 
-/** Reads a TypeScript file. Never fails: what cannot be understood is left as code. */
+/** Scans a TypeScript file. Never throws: unrecognized text is treated as code. */
 export function parseSource(path: string, text: string): SourceFile {
   const { code, comments } = maskLiterals(text)
   const lineStarts = [0]
@@ -66,14 +68,14 @@ function findImports(text: string, code: string, lineStarts: readonly number[]):
   return found
 }
 
-function namesIn(statement: string): Pick<ImportLine, 'names' | 'isOfTypes'> {
-  const isOfTypes = /^\w+\s+type\b/.test(statement)
+function namesIn(statement: string): Pick<ImportLine, 'names' | 'isTypeOnly'> {
+  const isTypeOnly = /^\w+\s+type\b/.test(statement)
   const list = /\{([^}]*)\}/.exec(statement)?.[1]
-  if (list === undefined) return { names: ['*'], isOfTypes }
+  if (list === undefined) return { names: ['*'], isTypeOnly }
   const parts = list.split(',').flatMap((part) => (part.trim() === '' ? [] : [part.trim()]))
   return {
     names: parts.map((part) => /^(?:type\s+)?(\w+)/.exec(part)?.[1] ?? part),
-    isOfTypes: isOfTypes || parts.every((part) => /^type\s/.test(part)),
+    isTypeOnly: isTypeOnly || parts.every((part) => /^type\s/.test(part)),
   }
 }
 
@@ -127,7 +129,9 @@ interface Span {
   readonly to: number
 }
 
-/** The text within the spans and the one around them, each as long as all of it: the rest is blanks. */
+/**
+ * Splits text into the parts inside and outside the spans. Both are padded with spaces to preserve positions.
+ */
 function parts(text: string, spans: readonly Span[]): { inside: string; outside: string } {
   const blank = text.replace(/[^\n]+/g, (line) => ' '.repeat(line.length))
   let inside = ''

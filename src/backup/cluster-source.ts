@@ -4,63 +4,81 @@ export interface NamedPartition extends PartitionRef {
   readonly topic: string
 }
 
-/** A partition at the moment of a cut: all that is committed lies before `endOffset`. */
-export interface CutPartition extends NamedPartition {
+/**
+ * A partition's leader and offset range in a cluster snapshot. All committed records are below `endOffset`.
+ */
+export interface SnapshotPartition extends NamedPartition {
   readonly leader: number
   readonly leaderEpoch: number
   readonly startOffset: number
   readonly endOffset: number
 }
 
-/** A moment of a whole cluster, at which nobody wrote. A cluster with exactly these records is one that was without power then. */
-export interface Cut {
+/**
+ * A consistent set of offsets for all partitions, captured while writes were paused. The records below these
+ * offsets are what the cluster would contain after a power failure at that time.
+ */
+export interface ClusterSnapshot {
   readonly clusterId: string
   readonly takenAtMs: number
-  /** How long writes were held back for it. */
-  readonly heldMs: number
-  readonly partitions: readonly CutPartition[]
-  /** Partitions that had no leader. */
-  readonly leftOut: readonly NamedPartition[]
+  /** How long writes were paused to take the snapshot. */
+  readonly pauseMs: number
+  readonly partitions: readonly SnapshotPartition[]
+  /** Partitions omitted from the snapshot because they had no leader. */
+  readonly skippedPartitions: readonly NamedPartition[]
 }
 
-/** How far the leader of a partition has compacted it: no record from `compactedTo` on has made an earlier one go. */
-export interface Compaction extends PartitionRef {
+/**
+ * How far a partition's leader has compacted its log. No record at or after `compactedTo` has caused the
+ * removal of an earlier record.
+ */
+export interface CompactionProgress extends PartitionRef {
   readonly leaderEpoch: number
   readonly compactedTo: number
 }
 
-/** The cluster as it speaks of itself for backups. */
-export interface CutPort {
-  /** `isPartial`: topics' partitions without a leader are left out. */
-  cut(isPartial: boolean): Promise<Cut>
-  /** As it is now, of all partitions that are led. */
-  compactions(): Promise<readonly Compaction[]>
+/** The broker's HTTP operations that a backup needs in addition to the Kafka protocol. */
+export interface ClusterSnapshotApi {
+  /** Takes a cluster snapshot. If `isPartial` is true, leaderless partitions of user topics are skipped. */
+  takeSnapshot(isPartial: boolean): Promise<ClusterSnapshot>
+  /** Returns the current compaction progress of every partition that has a leader. */
+  compactions(): Promise<readonly CompactionProgress[]>
 }
 
-/** Whole batches that lie behind each other in a log, the last of them before the offset `to`. */
-export interface ReadBatches {
+/** Complete, consecutive record batches read from a log. `to` is the offset after the last batch. */
+export interface FetchedBatches {
   readonly bytes: Buffer
   readonly to: number
-  /** The leader epoch of the last one. */
+  /** The leader epoch of the last batch. */
   readonly lastEpoch: number
-  /** Called when nobody refers to the bytes any more, if that comes: their memory is used again. */
+  /**
+   * Returns the memory of `bytes` to its pool. Calling it is optional, and `bytes` must not be used
+   * afterwards.
+   */
   readonly release?: () => void
 }
 
-/** The records of a partition have begun later than where they are asked for, for a moment: another cut says where. */
-export class MovedError extends Error {
-  override readonly name = 'MovedError'
+/**
+ * A partition could not be read as the cluster snapshot describes it, for example because its leader or start
+ * offset changed. The backup retries with a new snapshot.
+ */
+export class PartitionReadError extends Error {
+  override readonly name = 'PartitionReadError'
 }
 
-/** The cluster that is backed up, as a port. */
-export interface ClusterSource extends CutPort {
+/** Read access to the cluster that is being backed up. */
+export interface ClusterSource extends ClusterSnapshotApi {
   /**
-   * The batches from the one that holds `from` up to the end of the cut, each checked by its CRC. `lane`: one of few; those who read at a time have
-   * different ones. @throws MovedError
+   * Yields CRC-checked batches, from the batch that contains offset `from` to the partition's end offset in
+   * the snapshot. `slot` is a small number that differs between concurrent reads.
+   * @throws PartitionReadError
    */
-  read(partition: CutPartition, from: number, lane: number): AsyncIterable<ReadBatches>
-  /** Where the log of a partition has the end of a leader's epoch; null: it has nothing of that. */
-  endOfEpoch(partition: CutPartition, epoch: number): Promise<number | null>
-  /** How long tombstones stay in those of the topics that are compacted, in ms, by name. */
-  tombstoneMs(topics: readonly string[]): Promise<ReadonlyMap<string, number>>
+  read(partition: SnapshotPartition, from: number, slot: number): AsyncIterable<FetchedBatches>
+  /**
+   * Returns the end offset of a leader epoch in the partition's log, or null if the log does not have that
+   * epoch.
+   */
+  endOffsetForEpoch(partition: SnapshotPartition, epoch: number): Promise<number | null>
+  /** Returns `delete.retention.ms` by topic name, for the compacted topics among `topics`. */
+  tombstoneRetentionMs(topics: readonly string[]): Promise<ReadonlyMap<string, number>>
 }

@@ -1,82 +1,82 @@
-/** Items that are read at a time, and pieces of each that wait for their turn. */
-const LANES = 8
-const PIECES_MAX = 2
+/** Maximum number of items that are read concurrently. Each buffers up to `BUFFERED_CHUNKS_MAX` chunks. */
+const CONCURRENT_READS_MAX = 8
+const BUFFERED_CHUNKS_MAX = 2
 
-/** The pieces of one item, read ahead of who takes them. */
-class Reading<Piece> implements AsyncIterable<Piece> {
-  readonly #pieces: Piece[] = []
+/** Reads an async iterable ahead of its consumer, into a bounded buffer. */
+class Prefetcher<Chunk> implements AsyncIterable<Chunk> {
+  readonly #chunks: Chunk[] = []
   #hasEnded = false
   #failure: { readonly error: unknown } | null = null
-  #isGivenUp = false
-  #wakeTaker: (() => void) | null = null
+  #isCancelled = false
+  #wakeConsumer: (() => void) | null = null
   #wakeReader: (() => void) | null = null
   readonly ended: Promise<void>
 
-  constructor(source: AsyncIterable<Piece>) {
+  constructor(source: AsyncIterable<Chunk>) {
     this.ended = this.#read(source)
   }
 
-  async #read(source: AsyncIterable<Piece>): Promise<void> {
+  async #read(source: AsyncIterable<Chunk>): Promise<void> {
     try {
-      for await (const piece of source) {
-        this.#pieces.push(piece)
-        this.#wakeTaker?.()
-        while (this.#pieces.length >= PIECES_MAX && !this.#isGivenUp)
+      for await (const chunk of source) {
+        this.#chunks.push(chunk)
+        this.#wakeConsumer?.()
+        while (this.#chunks.length >= BUFFERED_CHUNKS_MAX && !this.#isCancelled)
           await new Promise<void>((resolve) => {
             this.#wakeReader = resolve
           })
-        if (this.#isGivenUp) return
+        if (this.#isCancelled) return
       }
     } catch (error) {
       this.#failure = { error }
     } finally {
       this.#hasEnded = true
-      this.#wakeTaker?.()
+      this.#wakeConsumer?.()
     }
   }
 
-  giveUp(): void {
-    this.#isGivenUp = true
+  cancel(): void {
+    this.#isCancelled = true
     this.#wakeReader?.()
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<Piece> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<Chunk> {
     for (;;) {
-      const piece = this.#pieces.shift()
-      if (piece !== undefined) {
+      const chunk = this.#chunks.shift()
+      if (chunk !== undefined) {
         this.#wakeReader?.()
-        yield piece
+        yield chunk
       } else if (this.#failure !== null) throw this.#failure.error
       else if (this.#hasEnded) return
       else
         await new Promise<void>((resolve) => {
-          this.#wakeTaker = resolve
+          this.#wakeConsumer = resolve
         })
     }
   }
 }
 
 /**
- * Takes items in their order, while the pieces of the next few are read: many small ones take little more than one. `read` gets a lane, of which
- * no two that are read at a time have the same.
+ * Consumes the items in order while prefetching the chunks of the next few, which hides the latency of many
+ * small reads. `read` receives a slot number that is unique among the concurrent reads.
  */
-export async function takeInOrder<Item, Piece>(
+export async function consumeWithReadAhead<Item, Chunk>(
   items: readonly Item[],
-  read: (item: Item, lane: number) => AsyncIterable<Piece>,
-  take: (item: Item, pieces: AsyncIterable<Piece>) => Promise<void>,
+  read: (item: Item, slot: number) => AsyncIterable<Chunk>,
+  consume: (item: Item, chunks: AsyncIterable<Chunk>) => Promise<void>,
 ): Promise<void> {
-  const readings: Reading<Piece>[] = []
+  const prefetchers: Prefetcher<Chunk>[] = []
   try {
-    for (const [at, item] of items.entries()) {
-      while (readings.length < Math.min(at + LANES, items.length)) {
-        const lane = readings.length % LANES
-        readings.push(new Reading(read(items[readings.length]!, lane)))
+    for (const [index, item] of items.entries()) {
+      while (prefetchers.length < Math.min(index + CONCURRENT_READS_MAX, items.length)) {
+        const slot = prefetchers.length % CONCURRENT_READS_MAX
+        prefetchers.push(new Prefetcher(read(items[prefetchers.length]!, slot)))
       }
-      await take(item, readings[at]!)
-      readings[at]!.giveUp()
-      await readings[at]!.ended
+      await consume(item, prefetchers[index]!)
+      prefetchers[index]!.cancel()
+      await prefetchers[index]!.ended
     }
   } finally {
-    for (const reading of readings) reading.giveUp()
+    for (const prefetcher of prefetchers) prefetcher.cancel()
   }
 }

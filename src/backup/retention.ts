@@ -1,12 +1,15 @@
-import type { BackupHead } from './repository/manifest.ts'
+import type { ManifestHeader } from './repository/manifest.ts'
 
-/** Which backups are to stay: one that any of these wants. */
-export interface KeepPolicy {
-  /** The last so many. */
+/** Rules for which backups to retain. A backup is retained if any rule matches it. */
+export interface BackupRetentionPolicy {
+  /** Number of most recent backups to retain. */
   readonly last: number
-  /** All that are younger. */
+  /** Retains all backups younger than this. */
   readonly withinMs: number
-  /** The last one of each of so many hours, days, weeks, months in which there is one. Hours and days are those of UTC. */
+  /**
+   * Retains the newest backup of each of the last N hours that have a backup. `daily`, `weekly` and `monthly`
+   * work likewise. Periods are in UTC.
+   */
   readonly hourly: number
   readonly daily: number
   readonly weekly: number
@@ -14,33 +17,36 @@ export interface KeepPolicy {
 }
 
 const DAY_MS = 86_400_000
-/** The first Monday of 1970 came so many days after its beginning. */
-const FIRST_MONDAY = 4
+/** Days from the Unix epoch to the first Monday of 1970. */
+const FIRST_MONDAY_DAYS = 4
 
 const PERIODS = {
   hourly: (ms: number) => Math.floor(ms / 3_600_000),
   daily: (ms: number) => Math.floor(ms / DAY_MS),
-  weekly: (ms: number) => Math.floor((ms / DAY_MS - FIRST_MONDAY) / 7),
+  weekly: (ms: number) => Math.floor((ms / DAY_MS - FIRST_MONDAY_DAYS) / 7),
   monthly: (ms: number) => new Date(ms).toISOString().slice(0, 7),
 } as const
 
-/** The backups that are not to stay. The last one always does: the next goes on from it. */
-export function unwanted(
-  heads: readonly BackupHead[],
-  policy: KeepPolicy,
+/**
+ * Returns the backups that the policy does not retain. The latest backup is always retained, because the next
+ * incremental backup builds on it.
+ */
+export function selectBackupsToPrune(
+  headers: readonly ManifestHeader[],
+  policy: BackupRetentionPolicy,
   nowMs: number,
-): readonly BackupHead[] {
-  const newestFirst = [...heads].reverse()
-  const kept = new Set(newestFirst.slice(0, Math.max(1, policy.last)))
-  for (const head of heads) if (nowMs - head.takenAtMs < policy.withinMs) kept.add(head)
+): readonly ManifestHeader[] {
+  const newestFirst = [...headers].reverse()
+  const retained = new Set(newestFirst.slice(0, Math.max(1, policy.last)))
+  for (const header of headers) if (nowMs - header.takenAtMs < policy.withinMs) retained.add(header)
   for (const name of ['hourly', 'daily', 'weekly', 'monthly'] as const) {
     const periods = new Set<number | string>()
-    for (const head of newestFirst) {
-      const period = PERIODS[name](head.takenAtMs)
+    for (const header of newestFirst) {
+      const period = PERIODS[name](header.takenAtMs)
       if (periods.has(period) || periods.size >= policy[name]) continue
       periods.add(period)
-      kept.add(head)
+      retained.add(header)
     }
   }
-  return heads.filter((head) => !kept.has(head))
+  return headers.filter((header) => !retained.has(header))
 }

@@ -1,14 +1,20 @@
-/** A broken invariant of ours: never a client's or the world's doing. The process stops on it. */
+/**
+ * A violated internal invariant. It always indicates a bug, never bad input or an I/O failure, and it stops
+ * the process.
+ */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
 }
 
-/** Stops on what must be true whatever a client sends or a disk does. */
+/**
+ * Checks an invariant that must hold regardless of client input or disk behaviour.
+ * @throws AssertionError if `condition` is false
+ */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message)
 }
 
-/** Marks the place that no value of a literal union can reach. */
+/** Checks at compile time that all members of a union were handled. Throws an AssertionError if reached. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${String(value)}`)
 }

@@ -1,15 +1,18 @@
-/** Smaller buffers are cheap to make, and larger ones rare. */
-const CLASS_BITS_MIN = 14
-const CLASS_BITS_MAX = 21
+/**
+ * Pooled sizes range from 16 KiB to 2 MiB. Smaller buffers are cheap to allocate, and larger buffers are
+ * rare.
+ */
+const SIZE_BITS_MIN = 14
+const SIZE_BITS_MAX = 21
 
 /**
- * Large buffers that are used again. Making one costs more than filling it, and many of them have the garbage collector look through
- * the whole heap. Whoever takes one may keep it for good.
+ * A pool of large, reusable buffers. Allocating such a buffer costs more than filling it, and frequent
+ * allocations trigger full garbage collections. Returning a buffer to the pool is optional.
  */
 export class BufferPool {
   readonly #idleBytesMax: number
-  /** The idle ones by the power of two of their length. */
-  readonly #idle: Buffer[][] = Array.from({ length: CLASS_BITS_MAX + 1 }, () => [])
+  /** Idle buffers, indexed by log2 of their length. */
+  readonly #idle: Buffer[][] = Array.from({ length: SIZE_BITS_MAX + 1 }, () => [])
   #idleBytes = 0
 
   constructor(idleBytesMax: number) {
@@ -20,20 +23,20 @@ export class BufferPool {
     return this.#idleBytes
   }
 
-  /** A buffer of at least so many bytes, which hold anything. */
-  take(byteLength: number): Buffer {
-    const bits = byteLength === 0 ? CLASS_BITS_MIN : Math.max(CLASS_BITS_MIN, 32 - Math.clz32(byteLength - 1))
-    if (bits > CLASS_BITS_MAX) return Buffer.allocUnsafeSlow(byteLength)
+  /** Returns an uninitialized buffer of at least `byteLength` bytes. */
+  acquire(byteLength: number): Buffer {
+    const bits = byteLength === 0 ? SIZE_BITS_MIN : Math.max(SIZE_BITS_MIN, 32 - Math.clz32(byteLength - 1))
+    if (bits > SIZE_BITS_MAX) return Buffer.allocUnsafeSlow(byteLength)
     const idle = this.#idle[bits]!.pop()
     if (idle === undefined) return Buffer.allocUnsafeSlow(1 << bits)
     this.#idleBytes -= idle.length
     return idle
   }
 
-  /** Takes back, once, what `take` has returned: nobody reads or writes it any more. */
-  give(buffer: Buffer): void {
+  /** Returns a buffer from `acquire` to the pool. Call at most once, and do not use the buffer afterwards. */
+  release(buffer: Buffer): void {
     const { length } = buffer
-    if (length > 1 << CLASS_BITS_MAX || this.#idleBytes + length > this.#idleBytesMax) return
+    if (length > 1 << SIZE_BITS_MAX || this.#idleBytes + length > this.#idleBytesMax) return
     this.#idle[31 - Math.clz32(length)]!.push(buffer)
     this.#idleBytes += length
   }

@@ -1,29 +1,29 @@
 import { expect, it } from 'vitest'
 import { ByteAccount } from './byte-account.ts'
 
-it('counts what a part keeps in the whole too', () => {
-  const whole = new ByteAccount(100)
-  const part = new ByteAccount(60, whole)
-  const other = new ByteAccount(60, whole)
-  part.add(50)
-  other.add(30)
-  expect([part.usedBytes, other.usedBytes, whole.usedBytes]).toEqual([50, 30, 80])
-  part.add(-20)
-  expect([part.usedBytes, whole.usedBytes]).toEqual([30, 60])
+it("charges a child account's bytes to its parent too", () => {
+  const parent = new ByteAccount(100)
+  const child = new ByteAccount(60, parent)
+  const sibling = new ByteAccount(60, parent)
+  child.add(50)
+  sibling.add(30)
+  expect([child.usedBytes, sibling.usedBytes, parent.usedBytes]).toEqual([50, 30, 80])
+  child.add(-20)
+  expect([child.usedBytes, parent.usedBytes]).toEqual([30, 60])
 })
 
-it('has no room beyond the bound of the part, nor beyond that of the whole', () => {
-  const whole = new ByteAccount(100)
-  const part = new ByteAccount(60, whole)
-  const other = new ByteAccount(60, whole)
-  other.add(60)
-  expect(part.fits(40)).toBe(true)
-  expect(part.fits(41)).toBe(false)
-  expect(part.hasRoom(41)).toBe(true)
-  expect(part.hasRoom(61)).toBe(false)
+it('enforces the limits of both the child and the parent', () => {
+  const parent = new ByteAccount(100)
+  const child = new ByteAccount(60, parent)
+  const sibling = new ByteAccount(60, parent)
+  sibling.add(60)
+  expect(child.fits(40)).toBe(true)
+  expect(child.fits(41)).toBe(false)
+  expect(child.fitsLocally(41)).toBe(true)
+  expect(child.fitsLocally(61)).toBe(false)
 })
 
-it('refuses growth only: what stays as large as it is fits even where too much is kept', () => {
+it('rejects only growth when it is over its limit', () => {
   const account = new ByteAccount(10)
   account.add(20)
   expect(account.fits(0)).toBe(true)
@@ -31,20 +31,20 @@ it('refuses growth only: what stays as large as it is fits even where too much i
   expect(account.fits(1)).toBe(false)
 })
 
-it('gives everything back to the whole when its owner is gone', () => {
-  const whole = new ByteAccount(100)
-  const part = new ByteAccount(60, whole)
-  part.add(50)
-  part.clear()
-  expect([part.usedBytes, whole.usedBytes]).toEqual([0, 0])
-  expect(whole.fits(100)).toBe(true)
+it('releases all its bytes from the parent when it is cleared', () => {
+  const parent = new ByteAccount(100)
+  const child = new ByteAccount(60, parent)
+  child.add(50)
+  child.clear()
+  expect([child.usedBytes, parent.usedBytes]).toEqual([0, 0])
+  expect(parent.fits(100)).toBe(true)
 })
 
-it('has room for what is its own, also where others have taken the whole', () => {
-  const whole = new ByteAccount(100)
-  const part = new ByteAccount(60, whole, 20)
-  whole.add(100)
-  expect(part.fits(20)).toBe(true)
-  part.add(20)
-  expect(part.fits(1)).toBe(false)
+it('grants the guaranteed bytes even if the parent is full', () => {
+  const parent = new ByteAccount(100)
+  const child = new ByteAccount(60, parent, 20)
+  parent.add(100)
+  expect(child.fits(20)).toBe(true)
+  child.add(20)
+  expect(child.fits(1)).toBe(false)
 })

@@ -1,49 +1,60 @@
 /**
- * An accounting of bytes that are kept for long, not for the time of a request: whoever keeps them adds what comes and
- * takes off what goes, and asks before it takes more. Accounts form a tree: what is in a part is in the whole too. Unlike
- * a ByteBudget nobody waits here: what has no room is refused.
+ * Tracks long-lived memory against a limit. The owner calls `fits` before allocating and reports every change
+ * with `add`. Accounts form a tree, in which a child's bytes also count against its parent. Unlike
+ * `ByteBudget`, an account has no wait queue: the caller rejects what does not fit.
  */
 export class ByteAccount {
   readonly capacityBytes: number
-  readonly #whole: ByteAccount | null
-  readonly #ownBytes: number
+  readonly #parent: ByteAccount | null
+  readonly #guaranteedBytes: number
   #usedBytes = 0
 
-  /** `whole`: what this is a part of. `ownBytes`: so much fits also where others have taken all of the whole. */
-  constructor(capacityBytes: number, whole: ByteAccount | null = null, ownBytes = 0) {
+  /**
+   * `parent` is also charged for this account's bytes. Up to `guaranteedBytes` fit even if the parent is
+   * full.
+   */
+  constructor(capacityBytes: number, parent: ByteAccount | null = null, guaranteedBytes = 0) {
     this.capacityBytes = capacityBytes
-    this.#whole = whole
-    this.#ownBytes = ownBytes
+    this.#parent = parent
+    this.#guaranteedBytes = guaranteedBytes
   }
 
   get usedBytes(): number {
     return this.#usedBytes
   }
 
-  /** Whether so many more would stay within the bound of this account alone. What does not grow has room. */
-  hasRoom(bytes: number): boolean {
+  /**
+   * Returns whether `bytes` more fit within this account's capacity, ignoring its ancestors. Always true if
+   * `bytes` is not positive.
+   */
+  fitsLocally(bytes: number): boolean {
     return bytes <= 0 || this.#usedBytes + bytes <= this.capacityBytes
   }
 
-  /** Whether so many more would stay within the bounds of this account and of all that it is part of. */
+  /** Returns whether `bytes` more fit within the capacity of this account and of all its ancestors. */
   fits(bytes: number): boolean {
-    if (!this.hasRoom(bytes)) return false
-    return this.#whole === null || this.#usedBytes + bytes <= this.#ownBytes || this.#whole.fits(bytes)
+    if (!this.fitsLocally(bytes)) return false
+    return (
+      this.#parent === null || this.#usedBytes + bytes <= this.#guaranteedBytes || this.#parent.fits(bytes)
+    )
   }
 
-  /** Counts bytes, fewer than none where they go. What is there already counts beyond the bound too. */
+  /** Records allocated bytes, or freed bytes if negative. Does not enforce the capacity. */
   add(bytes: number): void {
     this.#usedBytes += bytes
-    this.#whole?.add(bytes)
+    this.#parent?.add(bytes)
   }
 
-  /** Its owner is gone, with all that was kept. */
+  /** Frees all bytes of this account, in its ancestors too. Call when the owner is closed. */
   clear(): void {
     this.add(-this.#usedBytes)
   }
 }
 
-/** An upper bound for the heap that a string's characters use. V8 needs two bytes each if any character is outside Latin-1. */
+/**
+ * An upper bound for the heap that a string's characters use. V8 needs two bytes each if any character is
+ * outside Latin-1.
+ */
 export function textBytes(text: string): number {
   for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) > 0xff) return 2 * text.length
   return text.length

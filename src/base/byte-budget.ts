@@ -1,13 +1,14 @@
 import { assert } from './assert.ts'
 
 /**
- * A budget of memory for one purpose, the broker's back-pressure. A lease is taken before the bytes are, and given back
- * when they are gone; whoever finds the budget empty waits in line (FIFO) and takes no input meanwhile.
+ * A memory limit that provides backpressure, like a semaphore that counts bytes. Callers reserve bytes before
+ * allocating them and release them afterwards. If the budget is exhausted, callers wait in FIFO order and
+ * stop reading input.
  */
 export class ByteBudget {
   readonly capacityBytes: number
   #usedBytes = 0
-  readonly #waiting: { bytes: number; granted: () => void }[] = []
+  readonly #waiters: { bytes: number; onGranted: () => void }[] = []
 
   constructor(capacityBytes: number) {
     this.capacityBytes = capacityBytes
@@ -18,53 +19,55 @@ export class ByteBudget {
   }
 
   get waitingCount(): number {
-    return this.#waiting.length
+    return this.#waiters.length
   }
 
   /**
-   * Takes `bytes` now if they fit and nobody waits before; otherwise queues and calls `granted` when they are taken.
-   * A lease larger than the capacity is granted when the budget is otherwise empty, so that it can't wait for ever.
-   * Returns whether it was taken at once.
+   * Reserves `bytes` and returns true if they fit and no caller is waiting. Otherwise returns false, and
+   * calls `onGranted` once the bytes are reserved. A request above the capacity is granted when nothing else
+   * is reserved, so it cannot wait forever.
    */
-  take(bytes: number, granted: () => void): boolean {
-    if (this.#waiting.length === 0 && this.#fits(bytes)) {
+  acquire(bytes: number, onGranted: () => void): boolean {
+    if (this.#waiters.length === 0 && this.#fits(bytes)) {
       this.#usedBytes += bytes
       return true
     }
-    this.#waiting.push({ bytes, granted })
+    this.#waiters.push({ bytes, onGranted })
     return false
   }
 
-  /** Takes bytes that are there already, even beyond the capacity: those in line wait the longer. */
+  /**
+   * Accounts for bytes that are already allocated, even beyond the capacity. Queued callers then wait longer.
+   */
   charge(bytes: number): void {
     this.#usedBytes += bytes
   }
 
-  /** Withdraws a queued `take` (its owner is gone). Returns whether it was still waiting. */
-  withdraw(granted: () => void): boolean {
-    const index = this.#waiting.findIndex((entry) => entry.granted === granted)
+  /** Cancels a queued `acquire`, identified by its callback. Returns whether it was still queued. */
+  cancel(onGranted: () => void): boolean {
+    const index = this.#waiters.findIndex((entry) => entry.onGranted === onGranted)
     if (index < 0) return false
-    this.#waiting.splice(index, 1)
-    this.#grant()
+    this.#waiters.splice(index, 1)
+    this.#grantWaiters()
     return true
   }
 
-  /** Gives back what was taken. */
+  /** Releases reserved bytes, and grants the queued requests that now fit. */
   release(bytes: number): void {
     this.#usedBytes -= bytes
     assert(this.#usedBytes >= 0, 'more bytes were released from a memory budget than were reserved')
-    this.#grant()
+    this.#grantWaiters()
   }
 
   #fits(bytes: number): boolean {
     return this.#usedBytes + bytes <= this.capacityBytes || this.#usedBytes === 0
   }
 
-  #grant(): void {
-    while (this.#waiting.length > 0 && this.#fits(this.#waiting[0]!.bytes)) {
-      const entry = this.#waiting.shift()!
+  #grantWaiters(): void {
+    while (this.#waiters.length > 0 && this.#fits(this.#waiters[0]!.bytes)) {
+      const entry = this.#waiters.shift()!
       this.#usedBytes += entry.bytes
-      entry.granted()
+      entry.onGranted()
     }
   }
 }

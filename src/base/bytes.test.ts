@@ -15,7 +15,7 @@ describe('big-endian integers', () => {
   const safe = Number.MAX_SAFE_INTEGER
 
   test.each([0, 1, -1, 2 ** 31, -(2 ** 31), 2 ** 32, -(2 ** 32) - 1, safe, -safe])(
-    'int64 %d survives a trip',
+    'round-trips the int64 %d',
     (value) => {
       const buffer = Buffer.alloc(10)
       writeInt64(buffer, 1, value)
@@ -24,7 +24,7 @@ describe('big-endian integers', () => {
     },
   )
 
-  test('int64 saturates at its bounds, and the bounds survive a trip', () => {
+  test('saturates an int64 at its bounds and round-trips the bounds', () => {
     const buffer = Buffer.alloc(8)
     for (const bound of [2n ** 63n - 1n, -(2n ** 63n)]) {
       buffer.writeBigInt64BE(bound)
@@ -37,7 +37,7 @@ describe('big-endian integers', () => {
     expect(buffer.readBigInt64BE(0)).toBe(2n ** 63n - 1n)
   })
 
-  test('int32 and int16 are signed, and written from either sign', () => {
+  test('writes int32 and int16 from unsigned values and reads them as signed', () => {
     const buffer = Buffer.alloc(6)
     writeInt32(buffer, 0, 0xfffffffe)
     writeInt16(buffer, 4, 0xfffd)
@@ -46,7 +46,7 @@ describe('big-endian integers', () => {
   })
 })
 
-test('zig-zag puts small magnitudes first and is undone', () => {
+test('zigzag encoding maps small magnitudes to small numbers and round-trips', () => {
   expect([0, -1, 1, -2, 2].map(zigzag32)).toEqual([0, 1, 2, 3, 4])
   for (const value of [0, -1, 1, 12345, -12345, 2 ** 31 - 1, -(2 ** 31)]) {
     expect(unzigzag32(zigzag32(value))).toBe(value)

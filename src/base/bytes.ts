@@ -1,10 +1,14 @@
 /**
- * Integers as Kafka writes them: big-endian, varints zig-zagged (protobuf). int64 is a JS number: exact within
- * ±2^53, nearest double outside; the writer saturates at the int64 bounds, so Long.MAX and Long.MIN survive a trip.
+ * Kafka's integer encodings: big-endian integers, and zigzag varints as in protobuf. An int64 is a JS number,
+ * exact within ±2^53 and rounded beyond. Writes saturate at the int64 bounds, so Java's Long.MAX_VALUE and
+ * Long.MIN_VALUE survive a round trip.
  */
 
 declare global {
-  /** Methods that Node's Buffer has in every version and its types leave out: toString and write less the dispatch. */
+  /**
+   * Buffer methods that exist in every Node.js version but not in its typings. They work like `toString` and
+   * `write`, without the dispatch on the encoding.
+   */
   interface Buffer {
     latin1Slice(start: number, end: number): string
     utf8Slice(start: number, end: number): string
@@ -16,7 +20,7 @@ declare global {
 const TWO_32 = 4294967296
 const TWO_63 = 2 ** 63
 
-/** Reads a big-endian int64. The caller has checked that 8 bytes are there. */
+/** Reads a big-endian int64. The caller must check that 8 bytes are available. */
 export function readInt64(buffer: Uint8Array, position: number): number {
   const high =
     (buffer[position]! << 24) |
@@ -79,7 +83,7 @@ export function writeInt16(buffer: Uint8Array, position: number, value: number):
   buffer[position + 1] = value
 }
 
-/** Bytes that `value` (0 ≤ value < 2^32) takes as an unsigned varint. */
+/** Returns the size in bytes of `value` (0 ≤ value < 2^32) as an unsigned varint. */
 export function unsignedVarintSize(value: number): number {
   if (value < 0x80) return 1
   if (value < 0x4000) return 2
@@ -88,18 +92,21 @@ export function unsignedVarintSize(value: number): number {
   return 5
 }
 
-/** Zig-zags an int32 into an unsigned int32. */
+/** Zigzag-encodes an int32 as an unsigned int32. */
 export function zigzag32(value: number): number {
   return ((value << 1) ^ (value >> 31)) >>> 0
 }
 
-/** Undoes zigzag32. */
+/** Decodes a zigzag-encoded int32. */
 export function unzigzag32(value: number): number {
   return (value >>> 1) ^ -(value & 1)
 }
 
-/** A copy that keeps no memory but its own: one of Node's pool would hold on to a piece of it of 8 KiB. */
-export function ownCopy(bytes: Buffer): Buffer {
+/**
+ * Copies bytes into a dedicated allocation. A copy from Node's buffer pool would keep an entire 8 KiB slab
+ * alive.
+ */
+export function unpooledCopy(bytes: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length)
   bytes.copy(copy)
   return copy

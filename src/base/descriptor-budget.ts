@@ -1,34 +1,38 @@
 import { assert } from './assert.ts'
 
 /**
- * The kinds of holders of file descriptors: `log` the files of the logs, `connection` clients, `other` what comes and
- * goes beside them (files that are read or written once, threads, HTTP).
+ * The use of a file descriptor: `log` for log files, `connection` for client sockets, and `other` for
+ * short-lived uses (files read or written once, threads, HTTP).
  */
 export type DescriptorKind = 'log' | 'connection' | 'other'
 
 type DescriptorShares = { readonly [Kind in DescriptorKind]: number }
 
-interface Waiting {
-  readonly granted: () => void
+interface Waiter {
+  readonly onGranted: () => void
 }
 
-/** Largest share that is kept free for logs, and for others, under a large limit: the rest is for whoever comes first. */
+/**
+ * Caps on the descriptors reserved for logs and for other uses. Under a high open file limit, the rest is
+ * shared.
+ */
 const LOG_SHARE_MAX = 4096
 const OTHER_SHARE_MAX = 256
 
 /**
- * The descriptors that a process may have open, so that no kind of holder takes those of another. Each kind has a share
- * that is left alone for it even while it needs less; beyond the shares they go to whoever comes first. A descriptor is
- * taken before the file is opened or the client let in, and released when it is closed. Who gets none has three ways:
- * closes an idle one of its own and takes again, waits for one with `enter`, or refuses what asked for it.
+ * Divides the process's open file limit among logs, connections and other uses, so that none can starve
+ * another. Each kind has a reserved share, and the remainder is first come, first served.
+ *
+ * Acquire a descriptor before opening a file or admitting a client, and release it after closing. If none is
+ * available, close an idle descriptor and retry, wait with `acquireOrWait`, or reject the request.
  */
 export class DescriptorBudget {
   readonly capacity: number
   readonly shares: DescriptorShares
   readonly #used: { [Kind in DescriptorKind]: number } = { log: 0, connection: 0, other: 0 }
-  readonly #waiting: { readonly [Kind in DescriptorKind]: Waiting[] } = { log: [], connection: [], other: [] }
+  readonly #waiters: { readonly [Kind in DescriptorKind]: Waiter[] } = { log: [], connection: [], other: [] }
 
-  /** The shares together are at most the capacity. */
+  /** The sum of `shares` must not exceed `capacity`. */
   constructor(capacity: number, shares: DescriptorShares) {
     assert(
       shares.log + shares.connection + shares.other <= capacity,
@@ -38,8 +42,11 @@ export class DescriptorBudget {
     this.shares = shares
   }
 
-  /** A broker's budget: logs come first, since one that can't open its file fails, while a client comes back. */
-  static of(capacity: number): DescriptorBudget {
+  /**
+   * Creates a broker's budget. Logs have priority, because a log that cannot open a file fails, whereas a
+   * client reconnects.
+   */
+  static withDefaultShares(capacity: number): DescriptorBudget {
     return new DescriptorBudget(capacity, {
       log: Math.min(LOG_SHARE_MAX, Math.floor(capacity / 2)),
       connection: Math.floor(Math.min(capacity, Number.MAX_SAFE_INTEGER) / 4),
@@ -51,65 +58,73 @@ export class DescriptorBudget {
     return this.#used[kind]
   }
 
-  /** How many of this kind wait for one. */
-  waiting(kind: DescriptorKind): number {
-    return this.#waiting[kind].length
+  /** Returns the number of callers that are waiting for a descriptor of this kind. */
+  waitingCount(kind: DescriptorKind): number {
+    return this.#waiters[kind].length
   }
 
-  /** How many more of this kind fit now. */
-  room(kind: DescriptorKind): number {
-    const own = Math.max(0, this.shares[kind] - this.#used[kind])
-    return own + Math.max(0, this.#common())
+  /** Returns how many more descriptors of this kind can be acquired now. */
+  available(kind: DescriptorKind): number {
+    const reserved = Math.max(0, this.shares[kind] - this.#used[kind])
+    return reserved + Math.max(0, this.#unreservedCount())
   }
 
-  /** How many of this kind there may be while the others hold what they hold now. */
+  /**
+   * Returns the total number of descriptors that this kind could hold, given the current usage of the other
+   * kinds.
+   */
   limit(kind: DescriptorKind): number {
-    return this.#used[kind] + this.room(kind)
+    return this.#used[kind] + this.available(kind)
   }
 
-  /** Takes one if it fits and nobody of this kind waits for one. */
-  take(kind: DescriptorKind): boolean {
-    if (this.#waiting[kind].length > 0 || this.room(kind) < 1) return false
+  /**
+   * Acquires a descriptor if one is available and no caller of this kind is waiting. Returns whether it
+   * succeeded.
+   */
+  tryAcquire(kind: DescriptorKind): boolean {
+    if (this.#waiters[kind].length > 0 || this.available(kind) < 1) return false
     this.#used[kind]++
     return true
   }
 
   /**
-   * Takes one now and returns null, or as soon as one fits: `granted` is then called with it taken, in the order of the
-   * calls for this kind. Returns the way to withdraw, which does nothing afterwards.
+   * Acquires a descriptor and returns null if one is available. Otherwise queues the request (FIFO per kind),
+   * and calls `onGranted` once the descriptor is acquired. In that case it returns a cancel function, which
+   * has no effect after the grant.
    */
-  enter(kind: DescriptorKind, granted: () => void): (() => void) | null {
-    if (this.take(kind)) return null
-    const line = this.#waiting[kind]
-    const entry = { granted }
-    line.push(entry)
+  acquireOrWait(kind: DescriptorKind, onGranted: () => void): (() => void) | null {
+    if (this.tryAcquire(kind)) return null
+    const queue = this.#waiters[kind]
+    const entry = { onGranted }
+    queue.push(entry)
     return () => {
-      const at = line.indexOf(entry)
-      if (at >= 0) line.splice(at, 1)
+      const index = queue.indexOf(entry)
+      if (index >= 0) queue.splice(index, 1)
     }
   }
 
-  /** Gives back one that is closed. */
+  /** Returns a closed descriptor to the budget and wakes waiting callers. */
   release(kind: DescriptorKind): void {
     assert(this.#used[kind] > 0, 'a file descriptor must not be released twice')
     this.#used[kind]--
-    this.#grant(kind)
-    for (const other of Object.keys(this.#waiting) as DescriptorKind[]) if (other !== kind) this.#grant(other)
+    this.#grantWaiters(kind)
+    for (const other of Object.keys(this.#waiters) as DescriptorKind[])
+      if (other !== kind) this.#grantWaiters(other)
   }
 
-  /** Descriptors left that belong to no kind's share. */
-  #common(): number {
-    let left = this.capacity
+  /** Returns the number of free descriptors outside the reserved shares. */
+  #unreservedCount(): number {
+    let remaining = this.capacity
     for (const kind of Object.keys(this.#used) as DescriptorKind[])
-      left -= Math.max(this.#used[kind], this.shares[kind])
-    return left
+      remaining -= Math.max(this.#used[kind], this.shares[kind])
+    return remaining
   }
 
-  #grant(kind: DescriptorKind): void {
-    const line = this.#waiting[kind]
-    while (line.length > 0 && this.room(kind) >= 1) {
+  #grantWaiters(kind: DescriptorKind): void {
+    const queue = this.#waiters[kind]
+    while (queue.length > 0 && this.available(kind) >= 1) {
       this.#used[kind]++
-      line.shift()!.granted()
+      queue.shift()!.onGranted()
     }
   }
 }

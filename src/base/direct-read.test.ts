@@ -1,14 +1,14 @@
 import { once } from 'node:events'
 import type { Server, Socket } from 'node:net'
 import { describe, expect, test } from 'vitest'
-import { socketPair } from '../../test/support/net-rig.ts'
-import { nextTurn, settled, until } from '../../test/support/turns.ts'
-import { type DirectReader, readDirectly } from './direct-read.ts'
+import { socketPair } from '../../test/support/fixtures/net-fixture.ts'
+import { nextTurn, settled, until } from '../../test/support/runtime/wait.ts'
+import { type DirectReader, enableDirectRead } from './direct-read.ts'
 
 let server: Server
 let client: Socket
 
-/** A client's connection as a server gets it that leaves it paused. */
+/** Opens a connection and returns its server side, which is paused by default. */
 async function accept(pauseOnConnect = true): Promise<Socket> {
   const pair = await socketPair({ allowHalfOpen: true, pauseOnConnect })
   server = pair.server
@@ -16,9 +16,9 @@ async function accept(pauseOnConnect = true): Promise<Socket> {
   return pair.socket
 }
 
-/** Reads into one piece of memory after the other; `bytes` of each. */
-class PieceReader implements DirectReader {
-  readonly pieces: Buffer[] = []
+/** Supplies a new buffer of `bytes` bytes for each read. */
+class ChunkReader implements DirectReader {
+  readonly buffers: Buffer[] = []
   readonly read: Buffer[] = []
   readonly #bytes: number
   onFilled: () => void = () => {}
@@ -27,13 +27,13 @@ class PieceReader implements DirectReader {
     this.#bytes = bytes
   }
 
-  target(): Buffer {
-    this.pieces.push(Buffer.alloc(this.#bytes))
-    return this.pieces.at(-1)!
+  nextBuffer(): Buffer {
+    this.buffers.push(Buffer.alloc(this.#bytes))
+    return this.buffers.at(-1)!
   }
 
-  filled(count: number): void {
-    this.read.push(this.pieces.at(-1)!.subarray(0, count))
+  onRead(count: number): void {
+    this.read.push(this.buffers.at(-1)!.subarray(0, count))
     this.onFilled()
   }
 
@@ -42,25 +42,25 @@ class PieceReader implements DirectReader {
   }
 }
 
-describe('a socket that reads directly', () => {
-  test('reads into what it is handed, and asks again after each read', async () => {
-    const reader = new PieceReader(3)
-    const socket = readDirectly(await accept(), reader)!
-    socket.on('data', () => expect.fail('bytes came another way'))
+describe('direct socket reads', () => {
+  test('reads into the supplied buffer and requests a new one after each read', async () => {
+    const reader = new ChunkReader(3)
+    const socket = enableDirectRead(await accept(), reader)!
+    socket.on('data', () => expect.fail('unexpected data event'))
     client.write('abcdefgh')
     await nextTurn()
     expect(reader.read).toEqual([])
     socket.resume()
     await until(() => reader.text === 'abcdefgh')
-    expect(reader.pieces.length).toBe(reader.read.length + 1)
+    expect(reader.buffers.length).toBe(reader.read.length + 1)
     expect(reader.read.every(({ length }) => length <= 3)).toBe(true)
     expect(socket.bytesRead).toBe(8)
     socket.destroy()
   })
 
-  test('reads nothing while paused, also when it is paused within a read', async () => {
-    const reader = new PieceReader(4)
-    const socket = readDirectly(await accept(), reader)!
+  test('reads nothing while paused, even if paused from the read callback', async () => {
+    const reader = new ChunkReader(4)
+    const socket = enableDirectRead(await accept(), reader)!
     reader.onFilled = () => socket.pause()
     socket.resume()
     client.write('abcdefghijkl')
@@ -73,24 +73,24 @@ describe('a socket that reads directly', () => {
     socket.destroy()
   })
 
-  test('tells the end, may still write behind it, and is closed by both sides', async () => {
-    const reader = new PieceReader(1024)
-    const socket = readDirectly(await accept(), reader)!
+  test('emits end, stays writable while half-closed, and then closes on both sides', async () => {
+    const reader = new ChunkReader(1024)
+    const socket = enableDirectRead(await accept(), reader)!
     const ended = once(socket, 'end')
     socket.resume()
     client.end('last')
     await ended
     expect(reader.text).toBe('last')
     const closed = Promise.all([once(socket, 'close'), once(client, 'close')])
-    const answered = once(client, 'data')
+    const response = once(client, 'data')
     socket.end('answer')
-    expect(String((await answered)[0])).toBe('answer')
+    expect(String((await response)[0])).toBe('answer')
     await closed
   })
 
-  test('may be destroyed within a read; nothing comes any more', async () => {
-    const reader = new PieceReader(4)
-    const socket = readDirectly(await accept(), reader)!
+  test('stops reading if destroyed from the read callback', async () => {
+    const reader = new ChunkReader(4)
+    const socket = enableDirectRead(await accept(), reader)!
     reader.onFilled = () => socket.destroy()
     socket.resume()
     client.write('abcdefghijkl')
@@ -98,9 +98,9 @@ describe('a socket that reads directly', () => {
     expect(reader.text).toBe('abcd')
   })
 
-  test('a client that resets the connection is an error and a close', async () => {
-    const reader = new PieceReader(1024)
-    const socket = readDirectly(await accept(), reader)!
+  test('emits error and close if the client resets the connection', async () => {
+    const reader = new ChunkReader(1024)
+    const socket = enableDirectRead(await accept(), reader)!
     const events: string[] = []
     socket.on('error', (error: NodeJS.ErrnoException) => events.push(error.code!))
     socket.on('close', () => events.push('close'))
@@ -112,10 +112,10 @@ describe('a socket that reads directly', () => {
     expect(events).toEqual(['ECONNRESET', 'close'])
   })
 
-  test('takes the place of the accepted one: the server counts it, and closes when it is closed', async () => {
+  test("replaces the accepted socket in the server's connection count", async () => {
     const accepted = await accept()
     const { remotePort, localPort } = accepted
-    const socket = readDirectly(accepted, new PieceReader(16))!
+    const socket = enableDirectRead(accepted, new ChunkReader(16))!
     expect([socket.remotePort, socket.localPort]).toEqual([remotePort, localPort])
     expect(accepted.destroyed).toBe(true)
     await once(accepted, 'close')
@@ -134,17 +134,17 @@ describe('a socket that reads directly', () => {
   })
 })
 
-describe('sockets that are not as known stay as they are', () => {
+describe('direct reads leave unsupported sockets unchanged', () => {
   test.each([
     ['a closed socket', (socket: Socket) => void socket.destroy()],
     ['no handle', (socket: Socket) => void Object.assign(socket, { _handle: null })],
     [
-      'a handle without buffers',
+      'a handle without a useUserBuffer method',
       (socket: Socket) => void Object.assign(handleOf(socket), { useUserBuffer: 1 }),
     ],
     ['no server', (socket: Socket) => void Object.assign(socket, { _server: null })],
     [
-      'encryption without its buffers',
+      'a TLS handle without a useUserBuffer method',
       (socket: Socket) => void Object.assign(socket, { encrypted: true, _handle: {} }),
     ],
   ])('%s', async (_name, change) => {
@@ -152,16 +152,16 @@ describe('sockets that are not as known stay as they are', () => {
     const handle = handleOf(accepted)
     const server = Reflect.get(accepted, '_server')
     change(accepted)
-    const reader = new PieceReader(16)
-    expect(readDirectly(accepted, reader)).toBe(null)
-    expect(reader.pieces).toEqual([])
+    const reader = new ChunkReader(16)
+    expect(enableDirectRead(accepted, reader)).toBe(null)
+    expect(reader.buffers).toEqual([])
     Object.assign(accepted, accepted.destroyed ? {} : { _handle: handle, _server: server })
     accepted.destroy()
   })
 
-  test('a server that does not pause', async () => {
+  test('a socket from a server without pauseOnConnect', async () => {
     const accepted = await accept(false)
-    expect(readDirectly(accepted, new PieceReader(16))).toBe(null)
+    expect(enableDirectRead(accepted, new ChunkReader(16))).toBe(null)
     const data = once(accepted, 'data')
     client.write('as ever')
     expect(String((await data)[0])).toBe('as ever')

@@ -1,46 +1,59 @@
 import { Socket } from 'node:net'
 
-/** A reader of a socket that has buffers of its own. Called by the loop: `target`, then `filled` when bytes have come. */
+/**
+ * A socket reader that supplies its own buffers. The event loop calls `nextBuffer`, and then `onRead` when
+ * data has arrived.
+ */
 export interface DirectReader {
-  /** The memory that the next read may write to: at least one byte, left alone by everybody until `filled` or the end. */
-  target(): Buffer
-  /** `count` bytes have been read to the beginning of the last target. The next target is asked for at once. */
-  filled(count: number): void
+  /**
+   * Returns the non-empty buffer for the next read. Nothing else may use it until `onRead` is called or the
+   * socket closes.
+   */
+  nextBuffer(): Buffer
+  /**
+   * Called when `count` bytes were read into the start of the last buffer. `nextBuffer` is called immediately
+   * afterwards.
+   */
+  onRead(count: number): void
 }
 
-/** The option by which Node has a socket that it makes read into the buffers of `reader`. */
-export function onreadOf(reader: DirectReader) {
+/** Returns the Node.js `onread` socket option that reads into the buffers of `reader`. */
+export function onreadOption(reader: DirectReader) {
   return {
-    buffer: () => reader.target(),
+    buffer: () => reader.nextBuffer(),
     callback: (count: number) => {
-      reader.filled(count)
+      reader.onRead(count)
       return true
     },
   }
 }
 
-/** Node's names for the buffer of a socket, for what is called when it is filled, and for what gives the next one. */
+/**
+ * The names of Node's internal socket symbols for the read buffer, the read callback and the buffer
+ * generator.
+ */
 const BUFFER_KEYS = ['kBuffer', 'kBufferCb', 'kBufferGen'] as const
 
 /**
- * Makes an accepted socket read into the buffers of `reader` instead of allocating one for each read: a socket of its
- * own on the same handle, with the `onread` option that Node offers for connecting sockets only. The accepted one is
- * left without a handle, the server counts the new one in its place. It is paused, and half-open sockets are allowed.
+ * Makes an accepted socket read into the buffers of `reader`, which avoids one allocation per read. Node.js
+ * offers `onread` only for outgoing sockets, so this function moves the handle to a new socket. The new
+ * socket is paused, allows half-open connections, and replaces `accepted` in the server's connection count.
  *
- * A TLS socket stays itself and is given the buffers afterwards. It may hand over what it has decrypted already though it is paused.
+ * A TLS socket is modified in place. It may deliver already decrypted data while paused.
  *
- * null, and nothing has happened, where the socket isn't as known: of a server without `pauseOnConnect`, or of a
- * Node that keeps its handles otherwise. Should `onread` not be heeded, the socket emits `data` as any other. What is
- * used of Node's insides is here and nowhere else: `_handle` and `_server` of a socket, the `handle` option, the
- * calls and `reading` of a TCP handle, and the three symbols under which a socket keeps `onread` (Node 20 to 26).
+ * Returns null and changes nothing if the server lacks `pauseOnConnect` or Node's internals are not as
+ * expected. If Node.js ignores `onread`, the socket emits `data` events as usual.
+ *
+ * Only this file uses these internals (Node.js 20 to 26): a socket's `_handle` and `_server`, the `handle`
+ * option, a TCP handle's methods and `reading` flag, and the three symbols that store `onread`.
  */
-export function readDirectly(accepted: Socket, reader: DirectReader): Socket | null {
+export function enableDirectRead(accepted: Socket, reader: DirectReader): Socket | null {
   if (accepted.destroyed) return null
-  if ('encrypted' in accepted) return readDecrypted(accepted, reader)
+  if ('encrypted' in accepted) return enableTlsDirectRead(accepted, reader)
   if (!('_handle' in accepted && '_server' in accepted)) return null
   const { _handle: handle, _server: server } = accepted
   if (!isUnreadHandle(handle) || !isCountingServer(server)) return null
-  const socket = socketOn(handle, reader)
+  const socket = socketFromHandle(handle, reader)
   if (socket === null) return null
   Object.assign(socket, { _server: server, server })
   Object.assign(accepted, { _handle: null, _server: null, server: null })
@@ -48,34 +61,34 @@ export function readDirectly(accepted: Socket, reader: DirectReader): Socket | n
   return socket
 }
 
-function readDecrypted(socket: Socket, reader: DirectReader): Socket | null {
+function enableTlsDirectRead(socket: Socket, reader: DirectReader): Socket | null {
   const symbols = Object.getOwnPropertySymbols(socket)
-  const [buffer, filled, next] = BUFFER_KEYS.map((key) =>
+  const [bufferSymbol, callbackSymbol, generatorSymbol] = BUFFER_KEYS.map((key) =>
     symbols.find(({ description }) => description === key),
   )
   const handle = '_handle' in socket ? socket._handle : null
-  if (buffer === undefined || filled === undefined || next === undefined) return null
+  if (bufferSymbol === undefined || callbackSymbol === undefined || generatorSymbol === undefined) return null
   if (typeof handle !== 'object' || handle === null || !('useUserBuffer' in handle)) return null
   if (typeof handle.useUserBuffer !== 'function') return null
-  const first = reader.target()
+  const first = reader.nextBuffer()
   Object.assign(socket, {
-    [buffer]: first,
-    [filled]: (count: number) => {
-      reader.filled(count)
+    [bufferSymbol]: first,
+    [callbackSymbol]: (count: number) => {
+      reader.onRead(count)
       return true
     },
-    [next]: () => reader.target(),
+    [generatorSymbol]: () => reader.nextBuffer(),
   })
   handle.useUserBuffer(first)
   return socket
 }
 
-function socketOn(handle: unknown, reader: DirectReader): Socket | null {
+function socketFromHandle(handle: unknown, reader: DirectReader): Socket | null {
   const options = {
     handle,
     allowHalfOpen: true,
     pauseOnCreate: true,
-    onread: onreadOf(reader),
+    onread: onreadOption(reader),
   }
   try {
     const socket = new Socket(options)
@@ -85,12 +98,12 @@ function socketOn(handle: unknown, reader: DirectReader): Socket | null {
   }
 }
 
-/** A handle of a TCP socket that reads nothing yet. */
+/** Returns whether `handle` is a TCP handle that has not started reading. */
 function isUnreadHandle(handle: unknown): boolean {
   if (typeof handle !== 'object' || handle === null) return false
   if (!('reading' in handle && handle.reading === false)) return false
-  const calls = ['useUserBuffer', 'readStart', 'readStop', 'close'] as const
-  return calls.every((name) => name in handle && typeof Reflect.get(handle, name) === 'function')
+  const methods = ['useUserBuffer', 'readStart', 'readStop', 'close'] as const
+  return methods.every((name) => name in handle && typeof Reflect.get(handle, name) === 'function')
 }
 
 function isCountingServer(server: unknown): boolean {

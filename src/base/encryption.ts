@@ -1,41 +1,56 @@
 import type { Socket, TcpSocketConnectOpts } from 'node:net'
 import type { SecureContextOptions, TLSSocket } from 'node:tls'
-import type { Principal } from './access.ts'
 
-/** A client whose connection is encrypted from here on. */
-export interface EncryptedClient {
-  /** Paused or not, and nothing was read of it. It stands in the place of the one that was accepted. */
+/** A client that has completed the TLS handshake. */
+export interface TlsClient {
+  /**
+   * The TLS socket, which replaces the accepted socket. Nothing has been read from it, and it may or may not
+   * be paused.
+   */
   readonly socket: Socket
-  /** The user that its certificate names; null: it has shown none. */
+  /** The user name from the client certificate, or null if the client presented none. */
   readonly user: string | null
 }
 
-/** The principal of a client that has authenticated as `user` with the certificate of its TLS connection. */
-export function certificatePrincipal(user: string, socket: Socket): Principal {
+/**
+ * Returns the principal of a client that authenticated as `user` with a TLS certificate. The principal
+ * expires with the certificate.
+ */
+export function certificatePrincipal(
+  user: string,
+  socket: Socket,
+): { name: string; scope: null; expiresMs?: number } {
   const expiresMs = Date.parse((socket as Partial<TLSSocket>).getPeerCertificate?.()?.valid_to ?? '')
   return { name: user, scope: null, ...(Number.isNaN(expiresMs) ? {} : { expiresMs }) }
 }
 
-/** A certificate with its key. */
-export type OwnCertificate = Pick<SecureContextOptions, 'cert' | 'key' | 'passphrase'>
+/** A TLS certificate and its private key. */
+export type CertificateWithKey = Pick<SecureContextOptions, 'cert' | 'key' | 'passphrase'>
 
-/** The encryption of one listener, as a port: TLS, where there is one. */
+/** The server side of TLS for one listener. */
 export interface Encryption {
-  /** The end of the certificate that ends first of those that are shown to clients, ms since 1970; null: it is not known. */
-  readonly endsMs: number | null
-  /** The certificate that clients must show too, since they are asked for one: that of the listener itself; null: they need none. */
-  readonly neededCertificate: OwnCertificate | null
+  /** The earliest expiry among the certificates presented to clients, in epoch ms, or null if unknown. */
+  readonly certificateExpiresMs: number | null
   /**
-   * Takes an accepted socket, of which nothing was read, through the handshake. `done` is called exactly once, later: with the client,
-   * or with null where there is none. Then the socket is closed, and why has been logged. Whoever does not want to wait destroys it.
+   * The listener's own certificate, for use as a client certificate when connecting to it. Null if the
+   * listener requires no client certificate.
    */
-  welcome(accepted: Socket, done: (client: EncryptedClient | null) => void): void
-  /** The listener closes: nobody comes any more. */
+  readonly clientCertificate: CertificateWithKey | null
+  /**
+   * Runs the TLS handshake on an accepted socket that has not been read from. Calls `done` exactly once,
+   * asynchronously. On failure the socket is closed, the reason is logged, and `done` receives null. Destroy
+   * the socket to cancel.
+   */
+  handshake(accepted: Socket, done: (client: TlsClient | null) => void): void
+  /** Called when the listener closes. No handshake starts afterwards. */
   close(): void
 }
 
-/** The encryption of a listener among equals, who also connect to each other. */
+/** Mutual TLS between peers, which both accept and open connections. */
 export interface MutualEncryption extends Encryption {
-  /** Connects to another one. `secureConnect`: it has shown a certificate of our authorities, and has been shown ours. */
+  /**
+   * Connects to a peer. The socket emits `secureConnect` once certificates are exchanged and the peer's is
+   * verified against the trusted CAs.
+   */
   dial(address: TcpSocketConnectOpts): Socket
 }

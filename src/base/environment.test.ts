@@ -6,7 +6,7 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-it('a timer waits again where Node calls back a little too early', () => {
+it('reschedules a timer that Node.js fires slightly early', () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   const clock = vi.spyOn(performance, 'now').mockReturnValue(100)
   const callback = vi.fn()

@@ -7,94 +7,108 @@ export interface Timer {
 
 /** The source of time, timers and randomness. Tests replace it to run deterministically. */
 export interface Environment {
-  /** Wall clock, ms since 1970. May jump. For timestamps only. Inside a broker, it is the cluster time (ADR 38). */
+  /**
+   * Returns the wall-clock time in epoch ms. It can jump, so use it only for timestamps. Inside a broker,
+   * this is the cluster time (ADR 38).
+   */
   wallMs(): number
-  /** See the function `expiryMs`. Default: `wallMs`. */
+  /**
+   * Returns the time against which stored data is expired, in epoch ms. See the function `expiryMs`. Default:
+   * `wallMs`.
+   */
   expiryMs?(): number
-  /** See the function `latestWallMs`. Default: `wallMs`. */
+  /**
+   * Returns the time for record timestamps, in epoch ms. See the function `latestWallMs`. Default: `wallMs`.
+   */
   latestWallMs?(): number
-  /** Monotonic clock, ms (fractions allowed) from an arbitrary start. For every interval. */
+  /** Returns monotonic time in fractional ms from an arbitrary origin. Use it to measure all durations. */
   monotonicMs(): number
   /**
-   * Calls `callback` once, after at least `delayMs`. The timer keeps the process alive only if `delayMs` is 0,
-   * because the caller is then yielding in the middle of its work.
+   * Calls `callback` once, after at least `delayMs`. The timer keeps the process alive only if `delayMs` is
+   * 0, because the caller is then yielding in the middle of its work.
    */
   setTimer(delayMs: number, callback: () => void): Timer
   /** Calls `callback` after pending I/O events are handled, before the event loop waits for more. */
-  afterTurn(callback: () => void): void
-  /** `count` unpredictable bytes. */
+  defer(callback: () => void): void
+  /** Returns `count` cryptographically secure random bytes. */
   randomBytes(count: number): Buffer
-  /** Uniform in [0, 1): jitter and the like, not secrets. */
+  /** Returns a uniform random number in [0, 1). Suitable for jitter, but not for secrets. */
   random(): number
 }
 
 /**
- * The time against which stored data is expired, in ms since 1970. Use it for every deletion by age. It is earlier
- * than `wallMs` while any broker's clock is behind, and 0 while this broker's clock is wrong or unconfirmed.
+ * The time against which stored data is expired, in ms since 1970. Use it for every deletion by age. It is
+ * earlier than `wallMs` while any broker's clock is behind, and 0 while this broker's clock is wrong or
+ * unconfirmed.
  */
 export function expiryMs(environment: Environment): number {
   return environment.expiryMs?.() ?? environment.wallMs()
 }
 
 /**
- * The time with which records are stamped and validated, in ms since 1970. It is later than `wallMs` only while the
- * brokers have never agreed on the time, because a timestamp that is too early would let retention delete the record.
+ * The time with which records are stamped and validated, in ms since 1970. It is later than `wallMs` only
+ * while the brokers have never agreed on the time, because a timestamp that is too early would let retention
+ * delete the record.
  */
 export function latestWallMs(environment: Environment): number {
   return environment.latestWallMs?.() ?? environment.wallMs()
 }
 
-/** Node takes no longer delay: what is above fires at once. */
+/** The longest delay that `setTimeout` supports. A longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** A timer beyond what Node takes, which is 24.8 days: one behind the other. */
-function longTimer(delayMs: number, callback: () => void): Timer {
+/** Sets a timer beyond the 24.8-day limit of `setTimeout` by chaining shorter timers. */
+function setLongTimer(delayMs: number, callback: () => void): Timer {
   let current: Timer
-  const wait = (leftMs: number): void => {
-    const isLast = leftMs <= TIMER_MS_MAX
+  const schedule = (remainingMs: number): void => {
+    const isLast = remainingMs <= TIMER_MS_MAX
     current = systemEnvironment.setTimer(
-      isLast ? leftMs : TIMER_MS_MAX,
-      isLast ? callback : () => wait(leftMs - TIMER_MS_MAX),
+      isLast ? remainingMs : TIMER_MS_MAX,
+      isLast ? callback : () => schedule(remainingMs - TIMER_MS_MAX),
     )
   }
-  wait(delayMs)
+  schedule(delayMs)
   return { cancel: () => current.cancel() }
 }
 
-/** The machine's own clock, timers and random source. */
+/** The real clocks, timers and random source of the operating system. */
 export const systemEnvironment: Environment = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   setTimer(delayMs, callback) {
-    if (delayMs > TIMER_MS_MAX) return longTimer(delayMs, callback)
+    if (delayMs > TIMER_MS_MAX) return setLongTimer(delayMs, callback)
     if (delayMs <= 0) {
       const handle = setTimeout(callback, 0)
       return { cancel: () => clearTimeout(handle) }
     }
     const dueMs = performance.now() + delayMs
     let handle: NodeJS.Timeout
-    // Node counts from the beginning of the turn, and so calls back too early: then it is waited again.
+    // Node.js measures delays from the start of the event loop iteration, so a timer can fire early.
+    // Reschedule it then.
     const fire = (): void => {
-      if (performance.now() < dueMs) wait()
+      if (performance.now() < dueMs) schedule()
       else callback()
     }
-    const wait = (): void => {
+    const schedule = (): void => {
       handle = setTimeout(fire, Math.ceil(dueMs - performance.now())).unref()
     }
-    wait()
+    schedule()
     return { cancel: () => clearTimeout(handle) }
   },
-  afterTurn: (callback) => {
+  defer: (callback) => {
     setImmediate(callback)
   },
   randomBytes: (count) => randomBytes(count),
   random: () => Math.random(),
 }
 
-/** A hold on the process, which timers of the environment do not keep alive: it does not end before the function that is returned was called. */
-export function holdProcess(): () => void {
-  const hold = setInterval(() => {}, TIMER_MS_MAX)
-  return () => clearInterval(hold)
+/**
+ * Keeps the process alive until the returned function is called. Needed because `Environment` timers are
+ * unreferenced.
+ */
+export function keepProcessAlive(): () => void {
+  const interval = setInterval(() => {}, TIMER_MS_MAX)
+  return () => clearInterval(interval)
 }
 
 interface ManualTimer {
@@ -103,14 +117,17 @@ interface ManualTimer {
   readonly callback: () => void
 }
 
-/** A clock that moves only when told to, for tests and simulation: timers fire in order of their due time. */
+/**
+ * A deterministic environment for tests and simulations. Time moves only in `advance`, and timers fire in
+ * order of their due time.
+ */
 export class ManualEnvironment implements Environment {
   #nowMs: number
   readonly #wallStartMs: number
   #sequence = 0
   #seed: number
   readonly #timers = new Set<ManualTimer>()
-  #turn: (() => void)[] | null = null
+  #deferred: (() => void)[] | null = null
 
   constructor(options: { wallMs?: number; seed?: number } = {}) {
     this.#nowMs = 0
@@ -132,19 +149,22 @@ export class ManualEnvironment implements Environment {
     return { cancel: () => this.#timers.delete(timer) }
   }
 
-  /** Runs `callback` at once, since every step is a turn of its own, or else at the end of `inOneTurn`. */
-  afterTurn(callback: () => void): void {
-    if (this.#turn === null) callback()
-    else this.#turn.push(callback)
+  /**
+   * Runs `callback` immediately, because each step counts as its own event loop iteration. Inside
+   * `inOneIteration`, runs it at the end.
+   */
+  defer(callback: () => void): void {
+    if (this.#deferred === null) callback()
+    else this.#deferred.push(callback)
   }
 
-  /** Does `work` as if all of it came in one turn of the event loop. */
-  inOneTurn(work: () => void): void {
-    const ended: (() => void)[] = []
-    this.#turn = ended
+  /** Runs `work` as one simulated event loop iteration, followed by the callbacks that it deferred. */
+  inOneIteration(work: () => void): void {
+    const deferred: (() => void)[] = []
+    this.#deferred = deferred
     work()
-    this.#turn = null
-    for (const callback of ended) callback()
+    this.#deferred = null
+    for (const callback of deferred) callback()
   }
 
   randomBytes(count: number): Buffer {
@@ -153,7 +173,7 @@ export class ManualEnvironment implements Environment {
     return bytes
   }
 
-  /** mulberry32: small, seeded, good enough for schedules. */
+  /** Returns the next value of a seeded mulberry32 generator, which is sufficient for test schedules. */
   random(): number {
     this.#seed = (this.#seed + 0x6d2b79f5) | 0
     let t = Math.imul(this.#seed ^ (this.#seed >>> 15), 1 | this.#seed)
@@ -161,12 +181,12 @@ export class ManualEnvironment implements Environment {
     return ((t ^ (t >>> 14)) >>> 0) / 4294967296
   }
 
-  /** Timers that are set and have not fired. */
+  /** The number of timers that have neither fired nor been cancelled. */
   get pendingTimers(): number {
     return this.#timers.size
   }
 
-  /** Moves both clocks and fires what falls due, each at its own time. */
+  /** Advances the wall and monotonic clocks by `byMs`, firing each timer at its due time. */
   advance(byMs: number): void {
     const endMs = this.#nowMs + byMs
     for (;;) {

@@ -1,5 +1,8 @@
-/** The reasons for which a request to the outside has no answer. `overloaded`: this process has no connection left for it, and nothing was sent. */
-export const SEND_FAULTS = [
+/**
+ * The reasons why an outbound HTTP request can get no response. `overloaded` means that this process had no
+ * connection available and sent nothing.
+ */
+export const SEND_ERROR_CODES = [
   'blocked',
   'dns_error',
   'connection_refused',
@@ -11,56 +14,66 @@ export const SEND_FAULTS = [
   'network_error',
 ] as const
 
-export type SendFault = (typeof SEND_FAULTS)[number]
+export type SendErrorCode = (typeof SEND_ERROR_CODES)[number]
 
-/** The certificate by which this side proves itself, and the authority that the other side's must come from, in PEM. */
+/** The client certificate, private key and trusted CA of an outbound TLS connection, in PEM format. */
 export interface TlsIdentity {
   readonly certificate?: string
   readonly key?: string
-  /** Takes the place of the authorities that Node knows. */
+  /** The trusted CA certificate. Replaces Node's default CAs. */
   readonly authority?: string
 }
 
-/** One request to the outside. */
-export interface SentRequest {
+/** An HTTP request to an external server. */
+export interface OutboundRequest {
   readonly method: 'POST' | 'OPTIONS'
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
-  /** Borrowed until the answer is there. */
+  /** The request body. The caller must not modify it until the response arrives. */
   readonly body: Buffer | null
-  /** For all of it, from the lookup of the name to the last byte of the answer. */
+  /** The timeout for the entire request, from the DNS lookup to the last byte of the response. */
   readonly timeoutMs: number
-  /** Of the answer's body. Where there is more, the rest is not read, and the connection is closed. */
-  readonly answerBytesMax: number
+  /**
+   * The maximum number of response body bytes to return. The rest is discarded, which may close the
+   * connection.
+   */
+  readonly responseBytesMax: number
   readonly identity?: TlsIdentity
 }
 
-/** An answer, whatever its status: redirects are answers, and nobody follows them. */
-export interface SentAnswer {
+/** The response to an outbound HTTP request, with any status. Redirects are returned, not followed. */
+export interface OutboundResponse {
   readonly status: number
-  /** By names in lower case. */
+  /** The response headers, by lowercase name. */
   readonly headers: Readonly<Record<string, string>>
-  /** The first `answerBytesMax` bytes, as text. */
+  /** The first `responseBytesMax` bytes of the body, as text. */
   readonly body: string
 }
 
-/** A request that has no answer yet. */
+/** An outbound request that is still waiting for its response. */
 export interface PendingRequest {
-  /** It fails at once, and what has not left this machine of it never does. */
-  abandon(): void
+  /** Fails the request immediately. Data that has not left this host is never sent. */
+  abort(): void
 }
 
-/** The port of requests to the outside, whose URLs come from users: it reaches nothing that these are not to reach. */
+/**
+ * Sends HTTP requests to user-supplied URLs, and blocks destinations that users must not reach (SSRF
+ * protection).
+ */
 export interface HttpSender {
-  /** Never rejects. The request is in `pending` until it has its answer. One whose time is over is abandoned. */
-  send(
-    request: SentRequest,
-    pending?: Set<PendingRequest>,
-  ): Promise<SentAnswer | { readonly fault: SendFault }>
   /**
-   * Why nothing would ever be sent to a URL, in words for whoever gave it; null: it may be. Looks up its name, as each request does.
+   * Sends a request and resolves to its response or an error code. Never rejects. The request stays in
+   * `pending` while in flight, and is aborted on timeout.
    */
-  problemOf(url: string): Promise<string | null>
-  /** Closes all connections. Requests that are under way fail. */
+  send(
+    request: OutboundRequest,
+    pending?: Set<PendingRequest>,
+  ): Promise<OutboundResponse | { readonly error: SendErrorCode }>
+  /**
+   * Returns a user-facing message if the URL is invalid or blocked, otherwise null. Resolves the host name,
+   * as `send` does.
+   */
+  validateUrl(url: string): Promise<string | null>
+  /** Closes all connections. In-flight requests fail. */
   close(): Promise<void>
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { int64Of, sumOf } from './int64.ts'
+import { addInt64, parseInt64 } from './int64.ts'
 
 it.each([
   ['0', 0],
@@ -18,8 +18,8 @@ it.each([
   ['', null],
   ['+', null],
   [' 1', null],
-])('%j is read as %j', (text, value) => {
-  expect(int64Of(text)).toBe(value)
+])('parses %j as %j', (text, value) => {
+  expect(parseInt64(text)).toBe(value)
 })
 
 it.each([
@@ -31,7 +31,7 @@ it.each([
   ['9223372036854775807', 1, null],
   ['-9223372036854775808', -1, null],
   ['9223372036854775807', '-9223372036854775807', 0],
-])('%j and %j are %j, to the last digit', (one, other, sum) => {
-  expect(sumOf(one, other)).toBe(sum)
-  expect(sumOf(other, one)).toBe(sum)
+])('adds %j and %j exactly, giving %j', (a, b, sum) => {
+  expect(addInt64(a, b)).toBe(sum)
+  expect(addInt64(b, a)).toBe(sum)
 })

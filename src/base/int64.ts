@@ -1,32 +1,35 @@
 /**
- * A whole number of 64 bits with a sign: a number as far as those are exact, else its decimal text, which no JSON and no codec
- * changes.
+ * A signed 64-bit integer: a number if it is a safe integer, otherwise a decimal string. Both forms survive
+ * JSON and other codecs unchanged.
  */
 export type Int64 = number | string
 
 const MIN = -(2n ** 63n)
 const MAX = 2n ** 63n - 1n
-const TEXT = /^[+-]?\d{1,19}$/
+const DECIMAL_PATTERN = /^[+-]?\d{1,19}$/
 
-/** Reads a decimal text, which may have a sign; null: it is none, or has more than 64 bits. */
-export function int64Of(text: string): Int64 | null {
-  if (!TEXT.test(text)) return null
+/**
+ * Parses a decimal integer with an optional sign. Returns null if the text is malformed or outside the int64
+ * range.
+ */
+export function parseInt64(text: string): Int64 | null {
+  if (!DECIMAL_PATTERN.test(text)) return null
   const value = Number(text)
-  // `-0` is no number that anybody counts with.
-  return Number.isSafeInteger(value) ? value + 0 : normal(BigInt(text))
+  // Adding 0 converts `-0` to 0.
+  return Number.isSafeInteger(value) ? value + 0 : fromBigInt(BigInt(text))
 }
 
-/** The sum of two numbers; null: it has more than 64 bits. */
-export function sumOf(one: Int64, other: Int64): Int64 | null {
-  if (typeof one === 'number' && typeof other === 'number') {
-    const sum = one + other
+/** Returns `a + b`, or null on int64 overflow. */
+export function addInt64(a: Int64, b: Int64): Int64 | null {
+  if (typeof a === 'number' && typeof b === 'number') {
+    const sum = a + b
     if (Number.isSafeInteger(sum)) return sum
   }
-  return normal(BigInt(one) + BigInt(other))
+  return fromBigInt(BigInt(a) + BigInt(b))
 }
 
-function normal(value: bigint): Int64 | null {
+function fromBigInt(value: bigint): Int64 | null {
   if (value < MIN || value > MAX) return null
-  const near = Number(value)
-  return Number.isSafeInteger(near) ? near : String(value)
+  const approximation = Number(value)
+  return Number.isSafeInteger(approximation) ? approximation : String(value)
 }

@@ -1,7 +1,7 @@
 import { BlockList, isIP, isIPv4 } from 'node:net'
 import { expect, it } from 'vitest'
-import fc from '../../test/support/property.ts'
-import { IpNetwork, ipAddressOf } from './ip-network.ts'
+import fc from '../../test/support/data/property.ts'
+import { IpNetwork, parseIpAddress } from './ip-network.ts'
 
 const group = fc.oneof(
   fc.constant('0'),
@@ -14,20 +14,20 @@ const address = fc.oneof(
   fc.array(group, { minLength: 8, maxLength: 8 }).map((groups) => groups.join(':')),
 )
 
-it('addresses are read as Node reads them', () => {
+it('accepts the same addresses as net.isIP', () => {
   const text = fc.oneof(address, fc.stringMatching(/^[0-9a-f:.]{0,24}$/))
   fc.assert(
-    fc.property(text, (written) => {
-      expect(ipAddressOf(written) !== null, written).toBe(isIP(written) !== 0)
+    fc.property(text, (input) => {
+      expect(parseIpAddress(input) !== null, input).toBe(isIP(input) !== 0)
     }),
     { numRuns: 2_000 },
   )
-  expect(ipAddressOf('1:2::3.4.5.6')).toEqual([0, 1, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 3, 4, 5, 6])
+  expect(parseIpAddress('1:2::3.4.5.6')).toEqual([0, 1, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 3, 4, 5, 6])
 })
 
-/** Another address that differs in one byte: of two that are drawn, most have nothing in common. */
-function near(written: string, index: number): string {
-  const bytes = [...ipAddressOf(written)!]
+/** Returns an address that differs in one bit. Two random addresses would rarely share a prefix. */
+function neighborOf(input: string, index: number): string {
+  const bytes = [...parseIpAddress(input)!]
   bytes[index % bytes.length]! ^= 1
   return bytes.length === 4
     ? bytes.join('.')
@@ -36,30 +36,32 @@ function near(written: string, index: number): string {
         .replace(/....(?=.)/g, '$&:')
 }
 
-it('a network has the addresses that it has for Node', () => {
-  const plain = address.filter((written) => isIPv4(written) === (ipAddressOf(written)!.length === 4))
+it('matches the same addresses as net.BlockList', () => {
+  const plain = address.filter((input) => isIPv4(input) === (parseIpAddress(input)!.length === 4))
   fc.assert(
-    fc.property(plain, plain, fc.nat(128), fc.nat(15), (written, other, length, index) => {
-      const family = isIPv4(written) ? 'ipv4' : 'ipv6'
+    fc.property(plain, plain, fc.nat(128), fc.nat(15), (input, other, length, index) => {
+      const family = isIPv4(input) ? 'ipv4' : 'ipv6'
       const bits = family === 'ipv4' ? length % 33 : length
-      const network = IpNetwork.of(`${written}/${bits}`)!
+      const network = IpNetwork.parse(`${input}/${bits}`)!
       const model = new BlockList()
-      model.addSubnet(written, bits, family)
-      for (const asked of [written, near(written, index), other]) {
-        const isIn = isIPv4(asked) === isIPv4(written) && model.check(asked, family)
-        expect(network.has(ipAddressOf(asked)!), `${asked} in ${written}/${bits}`).toBe(isIn)
+      model.addSubnet(input, bits, family)
+      for (const candidate of [input, neighborOf(input, index), other]) {
+        const isInNetwork = isIPv4(candidate) === isIPv4(input) && model.check(candidate, family)
+        expect(network.contains(parseIpAddress(candidate)!), `${candidate} in ${input}/${bits}`).toBe(
+          isInNetwork,
+        )
       }
     }),
     { numRuns: 2_000 },
   )
 })
 
-it('an IPv4 address in IPv6 is the IPv4 address', () => {
-  expect(ipAddressOf('::ffff:7f00:1')).toEqual([127, 0, 0, 1])
-  expect(IpNetwork.of('127.0.0.0/8')!.has(ipAddressOf('::FFFF:127.1.2.3')!)).toBe(true)
+it('treats an IPv4-mapped IPv6 address as IPv4', () => {
+  expect(parseIpAddress('::ffff:7f00:1')).toEqual([127, 0, 0, 1])
+  expect(IpNetwork.parse('127.0.0.0/8')!.contains(parseIpAddress('::FFFF:127.1.2.3')!)).toBe(true)
 })
 
-it('text that is no network is none', () => {
+it('rejects invalid CIDR notation', () => {
   for (const text of [
     '',
     '10/8',
@@ -72,5 +74,5 @@ it('text that is no network is none', () => {
     '01.2.3.4',
     '*',
   ])
-    expect(IpNetwork.of(text), text).toBeNull()
+    expect(IpNetwork.parse(text), text).toBeNull()
 })

@@ -1,10 +1,12 @@
 /**
- * The deepest nesting of arrays and objects that the broker serializes or inspects. The limit is explicit because
- * JSON.stringify overflows the stack on deep values in some versions of Node.js and not in others.
+ * The deepest nesting of arrays and objects that the broker serializes or inspects. The limit is explicit
+ * because JSON.stringify overflows the stack on deep values in some versions of Node.js and not in others.
  */
 export const JSON_DEPTH_MAX = 1_000
 
-/** Serializes a value that came from JSON.parse. Returns null if it is nested deeper than `JSON_DEPTH_MAX`. */
+/**
+ * Serializes a value that came from JSON.parse. Returns null if it is nested deeper than `JSON_DEPTH_MAX`.
+ */
 export function jsonText(value: unknown): string | null {
   return isDeeperThan(value, JSON_DEPTH_MAX) ? null : JSON.stringify(value)
 }
@@ -15,8 +17,8 @@ function isDeeperThan(value: unknown, depth: number): boolean {
 }
 
 /**
- * Detects a V8 bug in some releases of Node.js 24 and 26. After JSON.parse has seen an object key that contains a
- * backslash, it can return that key in place of a later key that contains an escape sequence.
+ * Detects a V8 bug in some releases of Node.js 24 and 26. After JSON.parse has seen an object key that
+ * contains a backslash, it can return that key in place of a later key that contains an escape sequence.
  */
 export function misparsesEscapedKeys(): boolean {
   const parsed: object[] = [JSON.parse('{"probe":1,"\\\\":2}'), JSON.parse('{"probe":1,"\\n":2}')]

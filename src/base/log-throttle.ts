@@ -5,8 +5,8 @@ const LINES_MAX = 20
 const WINDOW_MS = 10_000
 
 /**
- * A limit on the log lines that strangers cause: at most 20 in 10 s for all of them together. The first line of the next
- * window says how many were left out.
+ * Rate-limits log messages that untrusted clients can trigger, to a total of 20 per 10 s. The first message
+ * of the next window reports how many were suppressed.
  */
 export class LogThrottle {
   readonly #logger: Logger

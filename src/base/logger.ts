@@ -26,8 +26,8 @@ export function pinoLogger(target: PinoLike): Logger {
 /** A logger that discards all messages. */
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
-/** The fields of a log line about an error that nobody foresaw. */
-export function faultFields(error: unknown): { readonly reason: string; readonly stack: string | undefined } {
+/** Returns the log fields for an unexpected error: its message and stack trace. */
+export function errorFields(error: unknown): { readonly reason: string; readonly stack: string | undefined } {
   return error instanceof Error
     ? { reason: error.message, stack: error.stack }
     : { reason: String(error), stack: undefined }

@@ -1,11 +1,11 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { MemoryNetwork } from '../../test/support/memory-network.ts'
-import { nextTurn, promisesSettled, until } from '../../test/support/turns.ts'
+import { MemoryNetwork } from '../../test/support/fakes/memory-network.ts'
+import { nextTurn, promisesSettled, until } from '../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from './environment.ts'
-import type { Network, Wire, WireReader } from './network.ts'
+import type { ConnectionReader, Network, NetworkConnection } from './network.ts'
 import { nodeNetwork } from './node-network.ts'
 
-/** A network, two hosts in it, and how its time goes on. */
+/** Two hosts on one network, and a way to wait on that network's clock. */
 interface Setup {
   readonly near: Network
   readonly far: Network
@@ -24,8 +24,8 @@ function inMemory(pieceBytesMax?: number): Setup {
   }
 }
 
-/** Keeps what comes, in targets of `targetBytes`. */
-class Keeper implements WireReader {
+/** Records the received bytes, reading into buffers of `targetBytes` bytes. */
+class RecordingReader implements ConnectionReader {
   readonly read: Buffer[] = []
   readonly ends: (Error | null)[] = []
   byteLength = 0
@@ -36,17 +36,17 @@ class Keeper implements WireReader {
     this.#targetBytes = targetBytes
   }
 
-  target(): Buffer {
+  nextBuffer(): Buffer {
     this.#target = Buffer.allocUnsafe(this.#targetBytes)
     return this.#target
   }
 
-  filled(count: number): void {
+  onRead(count: number): void {
     this.read.push(this.#target.subarray(0, count))
     this.byteLength += count
   }
 
-  closed(reason: Error | null): void {
+  onClose(reason: Error | null): void {
     this.ends.push(reason)
   }
 
@@ -55,10 +55,15 @@ class Keeper implements WireReader {
   }
 }
 
-async function pairIn({ near, far, host, until: wait }: Setup): Promise<{ near: Wire; far: Wire }> {
-  const accepted: Wire[] = []
+async function connectPair({
+  near,
+  far,
+  host,
+  until: wait,
+}: Setup): Promise<{ near: NetworkConnection; far: NetworkConnection }> {
+  const accepted: NetworkConnection[] = []
   const listener = await far.listen(host, 0, (wire) => accepted.push(wire))
-  let connected: Wire | null = null
+  let connected: NetworkConnection | null = null
   void near.connect(host, listener.port, 1000).then((wire) => {
     connected = wire
   })
@@ -78,16 +83,16 @@ function pattern(byteLength: number): Buffer {
 }
 
 describe.each<[string, () => Setup]>([
-  ['of this machine', () => ({ near: nodeNetwork, far: nodeNetwork, host: '127.0.0.1', until })],
+  ['TCP loopback', () => ({ near: nodeNetwork, far: nodeNetwork, host: '127.0.0.1', until })],
   ['in memory', () => inMemory()],
-  ['in memory, in pieces', () => inMemory(900)],
-])('a network %s', (_name, setUp) => {
-  test('brings what was written whole and in order, both ways', async () => {
+  ['in memory, fragmented', () => inMemory(900)],
+])('Network (%s)', (_name, setUp) => {
+  test('delivers all bytes in order in both directions', async () => {
     const setup = setUp()
-    const { near, far } = await pairIn(setup)
-    const [atNear, atFar] = [new Keeper(), new Keeper(5000)]
-    near.start(atNear)
-    far.start(atFar)
+    const { near, far } = await connectPair(setup)
+    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader(5000)]
+    near.start(nearReader)
+    far.start(farReader)
     const bytes = pattern(100_000)
     let writtenCount = 0
     const written = (): void => void writtenCount++
@@ -96,45 +101,45 @@ describe.each<[string, () => Setup]>([
       wire.write([bytes.subarray(60_000)], written)
       expect(writtenCount).toBe(0)
     }
-    await setup.until(() => atNear.byteLength === bytes.length && atFar.byteLength === bytes.length)
-    expect(atNear.bytes.equals(bytes)).toBe(true)
-    expect(atFar.bytes.equals(bytes)).toBe(true)
+    await setup.until(() => nearReader.byteLength === bytes.length && farReader.byteLength === bytes.length)
+    expect(nearReader.bytes.equals(bytes)).toBe(true)
+    expect(farReader.bytes.equals(bytes)).toBe(true)
     await setup.until(() => writtenCount === 4)
     expect([near.bufferedBytes, far.bufferedBytes]).toEqual([0, 0])
   })
 
-  test('keeps what comes before there is a reader', async () => {
+  test('buffers bytes that arrive before a reader is attached', async () => {
     const setup = setUp()
-    const { near, far } = await pairIn(setup)
+    const { near, far } = await connectPair(setup)
     let isWritten = false
     near.write([Buffer.from('early')], () => {
       isWritten = true
     })
     await setup.until(() => isWritten)
-    const reader = new Keeper(2)
+    const reader = new RecordingReader(2)
     far.start(reader)
     await setup.until(() => reader.byteLength === 5)
     expect(reader.bytes.toString()).toBe('early')
   })
 
-  test('tells the other side of an end, after all that came before it', async () => {
+  test('reports a close to the peer after all earlier bytes', async () => {
     const setup = setUp()
-    const { near, far } = await pairIn(setup)
-    const [atNear, atFar] = [new Keeper(), new Keeper()]
-    near.start(atNear)
-    far.start(atFar)
+    const { near, far } = await connectPair(setup)
+    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader()]
+    near.start(nearReader)
+    far.start(farReader)
     near.write([pattern(3000)], () => near.destroy())
-    await setup.until(() => atFar.ends.length > 0)
-    expect(atFar.ends).toEqual([null])
-    expect(atFar.byteLength).toBe(3000)
-    expect(atNear.ends).toEqual([])
+    await setup.until(() => farReader.ends.length > 0)
+    expect(farReader.ends).toEqual([null])
+    expect(farReader.byteLength).toBe(3000)
+    expect(nearReader.ends).toEqual([])
   })
 
-  test('holds up who writes to somebody that does not read, and goes on when he does', async () => {
+  test('applies backpressure to the writer until the reader resumes', async () => {
     const setup = setUp()
-    const { near, far } = await pairIn(setup)
-    const reader = new Keeper(64 * 1024)
-    near.start(new Keeper())
+    const { near, far } = await connectPair(setup)
+    const reader = new RecordingReader(64 * 1024)
+    near.start(new RecordingReader())
     far.start(reader)
     far.pause()
     const bytes = pattern(16 * 1024 * 1024)
@@ -151,11 +156,11 @@ describe.each<[string, () => Setup]>([
     expect(reader.bytes.equals(bytes)).toBe(true)
   })
 
-  test('gives back what was lent to it when the connection ends before it was written', async () => {
+  test('calls the callbacks of pending writes when the connection closes', async () => {
     const setup = setUp()
-    const { near, far } = await pairIn(setup)
-    near.start(new Keeper())
-    far.start(new Keeper())
+    const { near, far } = await connectPair(setup)
+    near.start(new RecordingReader())
+    far.start(new RecordingReader())
     far.pause()
     let writtenCount = 0
     const written = (): void => void writtenCount++
@@ -166,7 +171,7 @@ describe.each<[string, () => Setup]>([
     await setup.until(() => writtenCount === 3)
   })
 
-  test('refuses a connection to where nobody listens', async () => {
+  test('fails with ECONNREFUSED if the port has no listener', async () => {
     const setup = setUp()
     const listener = await setup.far.listen(setup.host, 0, () => {})
     await listener.close()
@@ -178,7 +183,7 @@ describe.each<[string, () => Setup]>([
     expect(code).toBe('ECONNREFUSED')
   })
 
-  test('does not listen twice on one port', async () => {
+  test('fails with EADDRINUSE if the port already has a listener', async () => {
     const { far, host } = setUp()
     const listener = await far.listen(host, 0, () => {})
     await expect(far.listen(host, listener.port, () => {})).rejects.toMatchObject({ code: 'EADDRINUSE' })
@@ -186,7 +191,7 @@ describe.each<[string, () => Setup]>([
   })
 })
 
-describe('a network in memory', () => {
+describe('in-memory network faults', () => {
   const environment = new ManualEnvironment()
   const network = new MemoryNetwork(environment, { delayMs: 5 })
   const setup: Setup = {
@@ -196,51 +201,56 @@ describe('a network in memory', () => {
     until: (condition) => until(condition, { environment, stepMs: 1 }),
   }
 
-  test('keeps what a cut of one direction swallows until it is healed; the other direction goes on', async () => {
-    const { near, far } = await pairIn(setup)
-    const [atNear, atFar] = [new Keeper(), new Keeper()]
-    near.start(atNear)
-    far.start(atFar)
-    network.cut('near', 'far')
+  test('delays only one direction during a one-way partition', async () => {
+    const { near, far } = await connectPair(setup)
+    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader()]
+    near.start(nearReader)
+    far.start(farReader)
+    network.block('near', 'far')
     near.write([Buffer.from('one')], () => {})
     far.write([Buffer.from('two')], () => {})
     environment.advance(10_000)
-    expect([atNear.bytes.toString(), atFar.bytes.toString()]).toEqual(['two', ''])
-    network.heal('near', 'far')
+    expect([nearReader.bytes.toString(), farReader.bytes.toString()]).toEqual(['two', ''])
+    network.unblock('near', 'far')
     environment.advance(0)
-    expect(atFar.bytes.toString()).toBe('one')
+    expect(farReader.bytes.toString()).toBe('one')
   })
 
-  test('answers no connection through a cut', async () => {
-    const listener = await setup.far.listen('far', 0, () => expect.fail('somebody came through'))
-    network.cut('far', 'near')
+  test('times out a connection attempt across a partition', async () => {
+    const listener = await setup.far.listen('far', 0, () =>
+      expect.fail('accepted a connection across the partition'),
+    )
+    network.block('far', 'near')
     const failed = setup.near
       .connect('far', listener.port, 700)
       .catch((error: { code: string }) => error.code)
     environment.advance(700)
     await promisesSettled()
     expect(await failed).toBe('ETIMEDOUT')
-    network.heal('far', 'near')
+    network.unblock('far', 'near')
   })
 
   test('resets connections on both sides', async () => {
-    const { near, far } = await pairIn(setup)
-    const [atNear, atFar] = [new Keeper(), new Keeper()]
-    near.start(atNear)
-    far.start(atFar)
+    const { near, far } = await connectPair(setup)
+    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader()]
+    near.start(nearReader)
+    far.start(farReader)
     network.reset('far', 'near')
     environment.advance(0)
-    expect([atNear.ends, atFar.ends]).toMatchObject([[{ code: 'ECONNRESET' }], [{ code: 'ECONNRESET' }]])
+    expect([nearReader.ends, farReader.ends]).toMatchObject([
+      [{ code: 'ECONNRESET' }],
+      [{ code: 'ECONNRESET' }],
+    ])
   })
 
-  test('lets nobody hear of a host without power', async () => {
-    const { near, far } = await pairIn(setup)
-    const [atNear, atFar] = [new Keeper(), new Keeper()]
-    near.start(atNear)
-    far.start(atFar)
+  test('reports no close or error when a host loses power', async () => {
+    const { near, far } = await connectPair(setup)
+    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader()]
+    near.start(nearReader)
+    far.start(farReader)
     network.powerOff('far')
     near.write([Buffer.from('hello?')], () => {})
     environment.advance(100_000)
-    expect([atNear.ends, atFar.ends, atFar.byteLength]).toEqual([[], [], 0])
+    expect([nearReader.ends, farReader.ends, farReader.byteLength]).toEqual([[], [], 0])
   })
 })

@@ -1,47 +1,63 @@
-/** The user of one wire. All calls come from the event loop, never out of a call to the wire. */
-export interface WireReader {
-  /** The memory that the next bytes are put into: at least one byte, left alone by everybody until `filled` or `closed`. */
-  target(): Buffer
-  /** `count` bytes have come, at the beginning of the last target. */
-  filled(count: number): void
-  /** The last call: the other side has closed, or the connection is lost (`reason`). Not called after `destroy`. */
-  closed(reason: Error | null): void
+/**
+ * Receives the data of a `NetworkConnection`. Its methods are called from the event loop, never from within a
+ * call to the connection.
+ */
+export interface ConnectionReader {
+  /**
+   * Returns the non-empty buffer for the next read. Nothing else may use it until `onRead` or `onClose` is
+   * called.
+   */
+  nextBuffer(): Buffer
+  /** Called when `count` bytes were read into the start of the last buffer. */
+  onRead(count: number): void
+  /**
+   * Called last, when the peer has closed the connection or the connection has failed with `reason`. Not
+   * called after `destroy`.
+   */
+  onClose(reason: Error | null): void
 }
 
 /**
- * One TCP connection. What is written arrives in order, whole and once, or the connection is lost; which of it had arrived by
- * then is not known.
+ * A real or simulated TCP connection. Data arrives in order, intact and once. If the connection fails, the
+ * sender cannot know how much arrived.
  */
-export interface Wire {
-  /** The other side, as host:port. */
+export interface NetworkConnection {
+  /** The peer's address, as host:port. */
   readonly remoteAddress: string
-  /** Bytes that were written and that the kernel has not taken. */
+  /** The number of written bytes that the kernel has not accepted yet. */
   readonly bufferedBytes: number
-  /** Begins to read. Before it nothing is read and the end is not seen. Called once. */
-  start(reader: WireReader): void
+  /** Starts reading. Until then, neither data nor a close is reported. Call once. */
+  start(reader: ConnectionReader): void
   /**
-   * Writes the pieces, one behind the other. They are borrowed until `written`, which is called exactly once, later: the kernel has
-   * them, or the connection is gone.
+   * Writes the buffers in order. Do not modify them until `onWritten` is called. That happens exactly once,
+   * asynchronously, when the kernel has accepted the data or the connection has closed.
    */
-  write(pieces: readonly Buffer[], written: () => void): void
-  /** Reads no further until `resume`: the other side's writes are held up once the kernel's buffers are full. */
+  write(buffers: readonly Buffer[], onWritten: () => void): void
+  /** Stops reading until `resume`. The peer's writes stall once the kernel's buffers are full. */
   pause(): void
   resume(): void
-  /** Closes at once. What the kernel has not taken is dropped. */
+  /** Closes the connection immediately, and discards data that the kernel has not accepted. */
   destroy(): void
 }
 
-/** A port that is listened on. */
+/** A listening TCP socket. */
 export interface NetworkListener {
   readonly port: number
-  /** Accepts no further connection; those that were accepted are their owner's. */
+  /** Stops accepting connections. Already accepted connections stay open. */
   close(): Promise<void>
 }
 
-/** The port of the network, so that whole clusters run in a simulated one. Errors are those of Node, with their codes. */
+/**
+ * An abstraction of TCP that lets entire clusters run on a simulated network. Errors have Node.js error
+ * codes.
+ */
 export interface Network {
-  /** Listens on `host` and `port`; 0: any free one. Rejects where that cannot be had. */
-  listen(host: string, port: number, onWire: (wire: Wire) => void): Promise<NetworkListener>
-  /** Rejects when nobody answers within `timeoutMs`, or the connection is refused. */
-  connect(host: string, port: number, timeoutMs: number): Promise<Wire>
+  /** Listens on `host` and `port`. Port 0 selects a free port. Rejects if the address cannot be bound. */
+  listen(
+    host: string,
+    port: number,
+    onConnection: (connection: NetworkConnection) => void,
+  ): Promise<NetworkListener>
+  /** Opens a connection. Rejects if it is refused or is not established within `timeoutMs`. */
+  connect(host: string, port: number, timeoutMs: number): Promise<NetworkConnection>
 }

@@ -1,27 +1,32 @@
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { type DirectReader, onreadOf, readDirectly } from './direct-read.ts'
+import { type DirectReader, enableDirectRead, onreadOption } from './direct-read.ts'
 import type { MutualEncryption } from './encryption.ts'
-import type { Network, NetworkListener, Wire, WireReader } from './network.ts'
+import type { ConnectionReader, Network, NetworkConnection, NetworkListener } from './network.ts'
 
-/** Half-open, so that Node does not end a connection by itself. The kernel asks whether an idle one is still there. */
+/**
+ * `allowHalfOpen` stops Node.js from ending a connection automatically. TCP keep-alive detects dead idle
+ * connections.
+ */
 const SOCKET_OPTIONS = {
   allowHalfOpen: true,
   noDelay: true,
   keepAlive: true,
   keepAliveInitialDelay: 10_000,
 } as const
-/** A socket wants memory before it has a reader. */
-const FIRST_READ_BYTES = 1024
+/** The size of a placeholder read buffer, which a socket needs before its reader is attached. */
+const INITIAL_BUFFER_BYTES = 1024
 
-/** The network of this machine. */
+/** The `Network` implementation that uses plaintext Node.js TCP sockets. */
 export const nodeNetwork: Network = {
-  listen: (host, port, onWire) =>
-    listenFor(host, port, (accepted) =>
-      onWire(new SocketWire((reader) => readDirectly(accepted, reader) ?? accepted)),
+  listen: (host, port, onConnection) =>
+    listenTcp(host, port, (accepted) =>
+      onConnection(new SocketConnection((reader) => enableDirectRead(accepted, reader) ?? accepted)),
     ),
   connect: (host, port, timeoutMs) =>
-    connected(
-      new SocketWire((reader) => connect({ ...SOCKET_OPTIONS, host, port, onread: onreadOf(reader) })),
+    waitUntilConnected(
+      new SocketConnection((reader) =>
+        connect({ ...SOCKET_OPTIONS, host, port, onread: onreadOption(reader) }),
+      ),
       'connect',
       {
         host,
@@ -31,23 +36,29 @@ export const nodeNetwork: Network = {
     ),
 }
 
-/** The network of this machine with TLS. Both ends show a certificate. `encryption` outlives each listener, so the caller closes it. */
+/**
+ * Returns a `Network` that uses mutual TLS. `encryption` outlives each listener, so the caller must close it.
+ */
 export function encryptedNetwork(encryption: MutualEncryption): Network {
   return {
-    listen: (host, port, onWire) =>
-      listenFor(host, port, (accepted) =>
-        encryption.welcome(accepted, (client) => {
-          if (client !== null) onWire(new SocketWire(() => client.socket))
+    listen: (host, port, onConnection) =>
+      listenTcp(host, port, (accepted) =>
+        encryption.handshake(accepted, (client) => {
+          if (client !== null) onConnection(new SocketConnection(() => client.socket))
         }),
       ),
     connect(host, port, timeoutMs) {
       const socket = encryption.dial({ ...SOCKET_OPTIONS, host, port })
-      return connected(new SocketWire(() => socket), 'secureConnect', { host, port, timeoutMs })
+      return waitUntilConnected(new SocketConnection(() => socket), 'secureConnect', {
+        host,
+        port,
+        timeoutMs,
+      })
     },
   }
 }
 
-async function listenFor(
+async function listenTcp(
   host: string,
   port: number,
   onSocket: (accepted: Socket) => void,
@@ -57,50 +68,50 @@ async function listenFor(
     server.once('error', reject)
     server.listen({ host, port }, () => {
       server.off('error', reject)
-      // Out of descriptors, as it may be: the next one is accepted when there are some.
+      // Ignore accept errors such as EMFILE. Accepting resumes when file descriptors are available.
       server.on('error', () => {})
       resolve()
     })
   })
   return {
     port: (server.address() as AddressInfo).port,
-    // The server is closed when its connections are; nobody is to wait for them.
+    // Do not wait for the close event, which fires only after all connections have closed.
     close: async () => void server.close(),
   }
 }
 
-/** The wire, once its socket has said that it is connected. */
-function connected(
-  wire: SocketWire,
+/** Resolves to the connection once its socket emits `event`. Rejects on an error or timeout. */
+function waitUntilConnected(
+  connection: SocketConnection,
   event: 'connect' | 'secureConnect',
   { host, port, timeoutMs }: { readonly host: string; readonly port: number; readonly timeoutMs: number },
-): Promise<Wire> {
+): Promise<NetworkConnection> {
   return new Promise((resolve, reject) => {
-    const { socket } = wire
-    const failed = (error: Error): void => {
+    const { socket } = connection
+    const onError = (error: Error): void => {
       socket.destroy()
       reject(error)
     }
-    const late = (): void =>
-      failed(Object.assign(new Error(`connection to ${host}:${port} timed out`), { code: 'ETIMEDOUT' }))
-    socket.once('error', failed)
-    socket.setTimeout(timeoutMs, late)
+    const onTimeout = (): void =>
+      onError(Object.assign(new Error(`connection to ${host}:${port} timed out`), { code: 'ETIMEDOUT' }))
+    socket.once('error', onError)
+    socket.setTimeout(timeoutMs, onTimeout)
     socket.once(event, () => {
-      socket.off('error', failed)
-      socket.off('timeout', late)
+      socket.off('error', onError)
+      socket.off('timeout', onTimeout)
       socket.setTimeout(0)
-      resolve(wire)
+      resolve(connection)
     })
   })
 }
 
-/** A connection over a socket that reads into its reader's memory. */
-class SocketWire implements Wire, DirectReader {
+/** A `NetworkConnection` whose Node.js socket reads directly into the reader's buffers. */
+class SocketConnection implements NetworkConnection, DirectReader {
   readonly socket: Socket
   bufferedBytes = 0
-  readonly #firstRead = Buffer.allocUnsafeSlow(FIRST_READ_BYTES)
-  #target: Buffer = this.#firstRead
-  #reader: WireReader | null = null
+  readonly #initialBuffer = Buffer.allocUnsafeSlow(INITIAL_BUFFER_BYTES)
+  #currentBuffer: Buffer = this.#initialBuffer
+  #reader: ConnectionReader | null = null
   #remoteAddress = ''
   #error: Error | null = null
   #isClosed = false
@@ -109,7 +120,7 @@ class SocketWire implements Wire, DirectReader {
     const socket = open(this)
     this.socket = socket
     socket.pause()
-    socket.on('data', (chunk: Buffer) => this.#copy(chunk))
+    socket.on('data', (chunk: Buffer) => this.#copyToReader(chunk))
     socket.on('error', (error) => {
       this.#error = error
     })
@@ -126,23 +137,23 @@ class SocketWire implements Wire, DirectReader {
     return this.#remoteAddress
   }
 
-  start(reader: WireReader): void {
+  start(reader: ConnectionReader): void {
     this.#reader = reader
     if (this.socket.destroyed) process.nextTick(() => this.#close())
     else this.socket.resume()
   }
 
-  write(pieces: readonly Buffer[], written: () => void): void {
+  write(buffers: readonly Buffer[], onWritten: () => void): void {
     const { socket } = this
     let byteLength = 0
-    for (const piece of pieces) byteLength += piece.length
+    for (const buffer of buffers) byteLength += buffer.length
     this.bufferedBytes += byteLength
-    const last = pieces.length - 1
+    const last = buffers.length - 1
     socket.cork()
-    for (let index = 0; index < last; index++) socket.write(pieces[index]!)
-    socket.write(pieces[last]!, () => {
+    for (let index = 0; index < last; index++) socket.write(buffers[index]!)
+    socket.write(buffers[last]!, () => {
       this.bufferedBytes -= byteLength
-      written()
+      onWritten()
     })
     socket.uncork()
   }
@@ -150,7 +161,8 @@ class SocketWire implements Wire, DirectReader {
   pause(): void {
     const { socket } = this
     socket.pause()
-    // A resume of the same turn begins to read at its end, whatever was said since.
+    // An earlier `resume` in this tick starts reading at the end of the tick despite the pause, so pause
+    // again.
     process.nextTick(() => {
       if (socket.isPaused()) socket.pause()
     })
@@ -165,22 +177,27 @@ class SocketWire implements Wire, DirectReader {
     this.socket.destroy()
   }
 
-  target(): Buffer {
-    this.#target = this.#reader === null || this.#isClosed ? this.#firstRead : this.#reader.target()
-    return this.#target
+  nextBuffer(): Buffer {
+    this.#currentBuffer =
+      this.#reader === null || this.#isClosed ? this.#initialBuffer : this.#reader.nextBuffer()
+    return this.#currentBuffer
   }
 
-  filled(count: number): void {
+  onRead(count: number): void {
     if (this.#isClosed) return
-    if (this.#target === this.#firstRead) this.#copy(this.#firstRead.subarray(0, count))
-    else this.#reader!.filled(count)
+    if (this.#currentBuffer === this.#initialBuffer)
+      this.#copyToReader(this.#initialBuffer.subarray(0, count))
+    else this.#reader!.onRead(count)
   }
 
-  /** Hands over bytes that came without the reader's memory: the first ones, and all where a socket does not read directly. */
-  #copy(chunk: Buffer): void {
+  /**
+   * Copies data into the reader's buffers. Needed for the first read, and for all reads if the socket does
+   * not support direct reads.
+   */
+  #copyToReader(chunk: Buffer): void {
     for (let position = 0; position < chunk.length && !this.#isClosed; ) {
-      const count = chunk.copy(this.#reader!.target(), 0, position)
-      this.#reader!.filled(count)
+      const count = chunk.copy(this.#reader!.nextBuffer(), 0, position)
+      this.#reader!.onRead(count)
       position += count
     }
   }
@@ -188,6 +205,6 @@ class SocketWire implements Wire, DirectReader {
   #close(): void {
     if (this.#isClosed || this.#reader === null) return
     this.#isClosed = true
-    this.#reader.closed(this.#error)
+    this.#reader.onClose(this.#error)
   }
 }

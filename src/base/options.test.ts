@@ -11,91 +11,91 @@ import {
   password,
   short,
   string,
-  unknownName,
+  unknownOptionMessage,
 } from './options.ts'
 
 const parse = (definition: OptionDefinition, text: string) => parseOption('x.y', definition, text)
 
 describe('parseOption', () => {
-  it('reads whole numbers in the range of their type and nothing else', () => {
+  it('accepts only decimal integers within the range of their type', () => {
     expect(parse(int('0', ''), ' 42 ')).toEqual({ value: 42 })
     expect(parse(int('0', ''), '+5')).toEqual({ value: 5 })
     expect(parse(int('0', ''), '-2147483648')).toEqual({ value: -2147483648 })
     for (const text of ['2147483648', '', '1.5', '0x10', 'abc', '1e3', '9'.repeat(50)])
       expect(parse(int('0', ''), text)).toEqual({
-        fault: `Invalid value ${text} for configuration x.y: Not a number of type INT`,
+        error: `Invalid value ${text} for configuration x.y: Not a number of type INT`,
       })
-    expect(parse(short('0', ''), '32768')).toHaveProperty('fault')
+    expect(parse(short('0', ''), '32768')).toHaveProperty('error')
   })
 
-  it('clips a long to the exact range and refuses what 64 bits cannot hold', () => {
+  it('clamps a long to the safe integer range and rejects values beyond 64 bits', () => {
     expect(parse(long('0', ''), '9223372036854775807')).toEqual({ value: Number.MAX_SAFE_INTEGER })
-    expect(parse(long('0', ''), '9223372036854775808')).toHaveProperty('fault')
+    expect(parse(long('0', ''), '9223372036854775808')).toHaveProperty('error')
     expect(parse(long('0', ''), '-9223372036854775808')).toEqual({ value: Number.MIN_SAFE_INTEGER })
   })
 
-  it('holds numbers to their bounds', () => {
+  it('enforces the minimum and maximum', () => {
     const bounded = int('5', '', { min: 1, max: 9 })
     expect(parse(bounded, '1')).toEqual({ value: 1 })
     expect(parse(bounded, '0')).toEqual({
-      fault: 'Invalid value 0 for configuration x.y: Value must be at least 1',
+      error: 'Invalid value 0 for configuration x.y: Value must be at least 1',
     })
     expect(parse(bounded, '10')).toEqual({
-      fault: 'Invalid value 10 for configuration x.y: Value must be no more than 9',
+      error: 'Invalid value 10 for configuration x.y: Value must be no more than 9',
     })
   })
 
-  it('reads booleans and doubles', () => {
+  it('parses booleans and doubles', () => {
     expect(parse(boolean('true', ''), 'FALSE')).toEqual({ value: false })
-    expect(parse(boolean('true', ''), 'yes')).toHaveProperty('fault')
+    expect(parse(boolean('true', ''), 'yes')).toHaveProperty('error')
     expect(parse(double('0', ''), '1.7976931348623157E308')).toEqual({ value: 1.7976931348623157e308 })
-    expect(parse(double('0', ''), 'Infinity')).toHaveProperty('fault')
-    expect(parse(double('0', ''), '')).toHaveProperty('fault')
+    expect(parse(double('0', ''), 'Infinity')).toHaveProperty('error')
+    expect(parse(double('0', ''), '')).toHaveProperty('error')
   })
 
-  it('reads lists without white space and repetitions, and refuses empty elements', () => {
+  it('trims and deduplicates list elements, and rejects empty ones', () => {
     const policies = list('delete', '', { oneOf: ['compact', 'delete'] })
     expect(parse(policies, ' compact , delete')).toEqual({ value: ['compact', 'delete'] })
     expect(parse(policies, 'compact,compact')).toEqual({ value: ['compact'] })
     expect(parse(policies, '')).toEqual({ value: [] })
-    expect(parse(policies, 'compact,,delete')).toHaveProperty('fault')
-    expect(parse(policies, 'none')).toHaveProperty('fault')
+    expect(parse(policies, 'compact,,delete')).toHaveProperty('error')
+    expect(parse(policies, 'none')).toHaveProperty('error')
   })
 
-  it('compares with the allowed texts, without regard to case only where it is said so', () => {
-    expect(parse(string('a', '', { oneOf: ['aB'] }), 'ab')).toHaveProperty('fault')
-    expect(parse(string('a', '', { oneOf: ['aB'], anyCase: true }), 'AB')).toEqual({ value: 'AB' })
+  it('matches allowed values case-sensitively by default', () => {
+    expect(parse(string('a', '', { oneOf: ['aB'] }), 'ab')).toHaveProperty('error')
+    expect(parse(string('a', '', { oneOf: ['aB'], ignoreCase: true }), 'AB')).toEqual({ value: 'AB' })
   })
 
-  it('does not tell a password in a fault', () => {
+  it('hides a password in the error message', () => {
     const secret = password(null, '', { check: () => 'too simple' })
     expect(parse(secret, 'hunter2')).toEqual({
-      fault: 'Invalid value [hidden] for configuration x.y: too simple',
+      error: 'Invalid value [hidden] for configuration x.y: too simple',
     })
   })
 
-  it('bounds the text of a value', () => {
+  it('limits the length of a value', () => {
     expect(parse(string('', ''), 'x'.repeat(65_537))).toEqual({
-      fault: 'Invalid value for configuration x.y: longer than 65536 characters',
+      error: 'Invalid value for configuration x.y: longer than 65536 characters',
     })
   })
 })
 
-describe('unknown names', () => {
+describe('unknown config names', () => {
   const known = ['retention.ms', 'retention.bytes', 'segment.ms', 'cleanup.policy']
 
-  it('are met with the names that come near', () => {
+  it('suggests similar names', () => {
     expect(nearestNames('retention.m', known)).toEqual(['retention.ms'])
     expect(nearestNames('segmnet.ms', known)[0]).toBe('segment.ms')
     expect(nearestNames('kbi', ['kib', 'kilo'])).toEqual(['kib'])
     expect(nearestNames('ab', ['cd', 'ba', 'a'])).toEqual(['a', 'ba'])
     expect(nearestNames('abc', ['xyc'])).toEqual([])
-    expect(unknownName('retenton.bytes', known)).toBe(
+    expect(unknownOptionMessage('retenton.bytes', known)).toBe(
       'Unknown configuration retenton.bytes; did you mean retention.bytes?',
     )
   })
 
-  it('are met with no suggestion when none comes near', () => {
-    expect(unknownName('zzzzzzzz', known)).toBe('Unknown configuration zzzzzzzz')
+  it('suggests nothing if no name is similar', () => {
+    expect(unknownOptionMessage('zzzzzzzz', known)).toBe('Unknown configuration zzzzzzzz')
   })
 })

@@ -1,6 +1,6 @@
 /**
- * Options, declared once: what a name means, what it may hold and what it is without being set. A declaration is data;
- * parsing, answers to clients and the documentation all read the same one.
+ * Declarative config definitions, like Kafka's ConfigDef. Each gives an option's type, default and
+ * description. Parsing, responses to clients and the documentation all use the same definition.
  */
 
 export type OptionType =
@@ -14,34 +14,36 @@ export type OptionType =
   | 'class'
   | 'password'
 
-/** The optional parts of a declaration, beside type, default and meaning. */
+/** The optional attributes of a config definition. */
 interface OptionDetails {
-  /** Inclusive bounds of a number. */
+  /** The inclusive bounds of a numeric option. */
   readonly min?: number
   readonly max?: number
-  /** The only values allowed; of a list, the only elements. */
+  /** The allowed values, or the allowed elements of a list. */
   readonly oneOf?: readonly string[]
-  /** Whether `oneOf` compares without regard to case. */
-  readonly anyCase?: boolean
-  /** Names what is wrong with a value that parsed, or null. */
+  /** Whether `oneOf` is case-insensitive. */
+  readonly ignoreCase?: boolean
+  /** Validates a value that parsed successfully. Returns an error message, or null if the value is valid. */
   readonly check?: (text: string) => string | null
-  /** The value can be changed while the broker runs. */
+  /** Whether the value can be changed while the broker runs. */
   readonly dynamic?: boolean
-  /** Why the option is taken and reported but has no effect here. Without it the option is honoured. */
-  readonly accepted?: string
-  /** Whether it is a name of our own, not one of Kafka's. */
-  readonly own?: boolean
-  /** How it differs from Kafka on purpose. */
-  readonly differs?: string
+  /**
+   * Why the option is accepted and reported but has no effect in Millrace. Absent if the option takes effect.
+   */
+  readonly ignoredReason?: string
+  /** Whether the option is specific to Millrace and does not exist in Kafka. */
+  readonly isMillraceOnly?: boolean
+  /** Describes how the option deliberately differs from Kafka's. */
+  readonly kafkaDifference?: string
 }
 
-/** One option, declared. */
+/** The definition of one config option. */
 export interface OptionDefinition<
   Type extends OptionType = OptionType,
   Default extends string | null = string | null,
 > extends OptionDetails {
   readonly type: Type
-  /** The value as text; null: none. */
+  /** The default value as text, or null if there is none. */
   readonly default: Default
   readonly doc: string
 }
@@ -60,7 +62,7 @@ interface ParsedTypes {
 
 export type OptionTable = Readonly<Record<string, OptionDefinition>>
 
-/** The type of an option's parsed value; null only where there is no default. */
+/** The type of an option's parsed value. It includes null only if the option has no default. */
 type OptionValue<Definition extends OptionDefinition> =
   | ParsedTypes[Definition['type']]
   | (Definition['default'] extends string ? never : null)
@@ -69,28 +71,30 @@ export type OptionValues<Table extends OptionTable> = {
   readonly [Name in keyof Table]: OptionValue<Table[Name]>
 }
 
-function declaration<const Type extends OptionType>(type: Type) {
+function optionFactory<const Type extends OptionType>(type: Type) {
   return <const Default extends string | null>(
-    fallback: Default,
+    defaultValue: Default,
     doc: string,
     details: OptionDetails = {},
-  ): OptionDefinition<Type, Default> => ({ type, default: fallback, doc, ...details })
+  ): OptionDefinition<Type, Default> => ({ type, default: defaultValue, doc, ...details })
 }
 
-export const boolean = declaration('boolean')
-export const short = declaration('short')
-export const int = declaration('int')
-/** 64 bits on the wire; parsed values are clipped to the exact range of a number, 2^53 - 1. */
-export const long = declaration('long')
-export const double = declaration('double')
-export const string = declaration('string')
-export const list = declaration('list')
-export const className = declaration('class')
-export const password = declaration('password')
+export const boolean = optionFactory('boolean')
+export const short = optionFactory('short')
+export const int = optionFactory('int')
+/** Defines a 64-bit integer option. Parsed values are clamped to the safe integer range, ±(2^53 - 1). */
+export const long = optionFactory('long')
+export const double = optionFactory('double')
+export const string = optionFactory('string')
+export const list = optionFactory('list')
+export const className = optionFactory('class')
+export const password = optionFactory('password')
 
-/** How an option is treated: `accepted` ones are reported as Kafka would and change nothing. */
-export function treatment(definition: OptionDefinition): 'honoured' | 'accepted' {
-  return definition.accepted === undefined ? 'honoured' : 'accepted'
+/**
+ * Returns 'honoured' if an option takes effect, or 'accepted' if it is only reported for Kafka compatibility.
+ */
+export function optionSupport(definition: OptionDefinition): 'honoured' | 'accepted' {
+  return definition.ignoredReason === undefined ? 'honoured' : 'accepted'
 }
 
 /** Thrown when broker settings are invalid. `errors` has one message for each problem found. */
@@ -104,7 +108,7 @@ export class OptionsError extends Error {
   }
 }
 
-type Parsed<Value> = { readonly value: Value } | { readonly fault: string }
+type ParseResult<Value> = { readonly value: Value } | { readonly error: string }
 
 const INTEGER_RANGES = {
   short: [-32768n, 32767n],
@@ -115,39 +119,44 @@ const INTEGER_RANGES = {
 const INTEGER_DIGITS_MAX = 20
 const DOUBLE_TEXT = /^[+-]?(\d+\.?\d*([eE][+-]?\d+)?|\.\d+([eE][+-]?\d+)?)$/
 
-/** Largest text of one value, characters. */
+/** The maximum length of a config value, in characters. */
 const OPTION_TEXT_MAX = 64 * 1024
 
-/** Splits a list's text at commas, without white space and without repetitions; empty text is the empty list. */
+/**
+ * Splits a comma-separated list, trims the elements and removes duplicates. Blank text gives an empty list.
+ */
 export function splitList(text: string): string[] {
   const trimmed = text.trim()
   return trimmed === '' ? [] : [...new Set(trimmed.split(',').map((element) => element.trim()))]
 }
 
-/** Parses and checks one value. The fault says what is wrong in words that name the option and the value. */
+/**
+ * Parses and validates a config value. On failure, returns an error message that names the option and the
+ * value.
+ */
 export function parseOption<Definition extends OptionDefinition>(
   name: string,
   definition: Definition,
   text: string,
-): Parsed<OptionValue<Definition>> {
-  const fault = (why: string): { fault: string } => ({
-    fault: `Invalid value ${definition.type === 'password' ? '[hidden]' : text} for configuration ${name}: ${why}`,
+): ParseResult<OptionValue<Definition>> {
+  const invalid = (reason: string): { error: string } => ({
+    error: `Invalid value ${definition.type === 'password' ? '[hidden]' : text} for configuration ${name}: ${reason}`,
   })
   if (text.length > OPTION_TEXT_MAX)
-    return { fault: `Invalid value for configuration ${name}: longer than ${OPTION_TEXT_MAX} characters` }
+    return { error: `Invalid value for configuration ${name}: longer than ${OPTION_TEXT_MAX} characters` }
   const parsed = parseText(definition, text)
-  if ('fault' in parsed) return fault(parsed.fault)
-  const wrong = wrongValue(definition, parsed.value) ?? definition.check?.(text) ?? null
-  return wrong === null ? { value: parsed.value as OptionValue<Definition> } : fault(wrong)
+  if ('error' in parsed) return invalid(parsed.error)
+  const error = validateValue(definition, parsed.value) ?? definition.check?.(text) ?? null
+  return error === null ? { value: parsed.value as OptionValue<Definition> } : invalid(error)
 }
 
 /**
- * Formats a value as Kafka's DescribeConfigs returns it: `TRUE` as `true`, `+010` as `10`, `0.50` as `0.5` and
- * `a, b` as `a,b`. Text that does not parse is returned unchanged.
+ * Formats a value as Kafka's DescribeConfigs returns it: `TRUE` as `true`, `+010` as `10`, `0.50` as `0.5`
+ * and `a, b` as `a,b`. Text that does not parse is returned unchanged.
  */
 export function canonicalText(definition: OptionDefinition, text: string): string {
   const parsed = parseText(definition, text)
-  if ('fault' in parsed) return text
+  if ('error' in parsed) return text
   const { value } = parsed
   if (typeof value !== 'number') return String(value)
   // The parsed value of a long is clipped to 2^53, so the digits come from the text.
@@ -163,24 +172,24 @@ function javaDoubleText(value: number): string {
   return `${digits.includes('.') ? digits : `${digits}.0`}${isPlain ? '' : `E${Number(exponent)}`}`
 }
 
-function parseText(definition: OptionDefinition, text: string): Parsed<ParsedTypes[OptionType]> {
+function parseText(definition: OptionDefinition, text: string): ParseResult<ParsedTypes[OptionType]> {
   const trimmed = text.trim()
   switch (definition.type) {
     case 'boolean': {
       const lower = trimmed.toLowerCase()
       if (lower === 'true' || lower === 'false') return { value: lower === 'true' }
-      return { fault: 'Expected value to be either true or false' }
+      return { error: 'Expected value to be either true or false' }
     }
     case 'short':
     case 'int':
     case 'long': {
-      const whole = parseInteger(trimmed, definition.type)
-      return whole === null
-        ? { fault: `Not a number of type ${definition.type.toUpperCase()}` }
-        : { value: whole }
+      const integer = parseInteger(trimmed, definition.type)
+      return integer === null
+        ? { error: `Not a number of type ${definition.type.toUpperCase()}` }
+        : { value: integer }
     }
     case 'double':
-      return DOUBLE_TEXT.test(trimmed) ? { value: Number(trimmed) } : { fault: 'Not a number of type DOUBLE' }
+      return DOUBLE_TEXT.test(trimmed) ? { value: Number(trimmed) } : { error: 'Not a number of type DOUBLE' }
     case 'list':
       return { value: splitList(text) }
     case 'string':
@@ -193,13 +202,13 @@ function parseText(definition: OptionDefinition, text: string): Parsed<ParsedTyp
 
 function parseInteger(text: string, type: 'short' | 'int' | 'long'): number | null {
   if (text.length > INTEGER_DIGITS_MAX || !/^[+-]?\d+$/.test(text)) return null
-  const whole = BigInt(text.startsWith('+') ? text.slice(1) : text)
+  const integer = BigInt(text.startsWith('+') ? text.slice(1) : text)
   const [lowest, highest] = INTEGER_RANGES[type]
-  if (whole < lowest || whole > highest) return null
-  return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(whole)))
+  if (integer < lowest || integer > highest) return null
+  return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(integer)))
 }
 
-function wrongValue(definition: OptionDefinition, value: ParsedTypes[OptionType]): string | null {
+function validateValue(definition: OptionDefinition, value: ParsedTypes[OptionType]): string | null {
   if (typeof value === 'number') {
     if (definition.min !== undefined && value < definition.min)
       return `Value must be at least ${definition.min}`
@@ -211,46 +220,47 @@ function wrongValue(definition: OptionDefinition, value: ParsedTypes[OptionType]
   if (typeof value !== 'string' && value.includes('')) return 'Values of a list must not be empty'
   const allowed = definition.oneOf
   if (allowed === undefined) return null
-  const fold = (text: string): string => (definition.anyCase === true ? text.toLowerCase() : text)
-  const known = new Set(allowed.map(fold))
+  const foldCase = (text: string): string => (definition.ignoreCase === true ? text.toLowerCase() : text)
+  const known = new Set(allowed.map(foldCase))
   const elements = typeof value === 'string' ? [value] : value
-  if (elements.every((element) => known.has(fold(element)))) return null
+  if (elements.every((element) => known.has(foldCase(element)))) return null
   return `${typeof value === 'string' ? 'String' : 'Every element'} must be one of: ${allowed.join(', ')}`
 }
 
 /**
- * The up to `count` names of `known` that look most like `name`, nearest first; none that differs by more than a third, or
- * by two characters where it is short.
+ * Returns up to `count` names from `known` that resemble `name`, closest first, for "did you mean" hints. The
+ * edit distance is limited to a third of the name's length, but at least 2. For a short name the limit is 1.
  */
 export function nearestNames(name: string, known: Iterable<string>, count = 3): string[] {
-  const wanted = name.slice(0, 200).toLowerCase()
-  const bound = wanted.length < SHORT_NAME ? 1 : Math.max(2, Math.floor(wanted.length / 3))
-  const near: { name: string; distance: number }[] = []
+  const input = name.slice(0, 200).toLowerCase()
+  const distanceMax = input.length < SHORT_NAME_LENGTH ? 1 : Math.max(2, Math.floor(input.length / 3))
+  const matches: { name: string; distance: number }[] = []
   for (const candidate of known) {
-    const distance = editDistance(wanted, candidate.toLowerCase(), bound)
-    if (distance <= bound) near.push({ name: candidate, distance })
+    const distance = editDistance(input, candidate.toLowerCase(), distanceMax)
+    if (distance <= distanceMax) matches.push({ name: candidate, distance })
   }
-  near.sort((a, b) => a.distance - b.distance || (a.name < b.name ? -1 : 1))
-  return near.slice(0, count).map((entry) => entry.name)
+  matches.sort((a, b) => a.distance - b.distance || (a.name < b.name ? -1 : 1))
+  return matches.slice(0, count).map((entry) => entry.name)
 }
 
-/** Longest name of which two changed characters leave another name. */
-const SHORT_NAME = 5
+/** Names shorter than this get suggestions only within one edit, because two edits give an unrelated name. */
+const SHORT_NAME_LENGTH = 5
 
-/** Says that `name` is no option and which names come near. */
-export function unknownName(name: string, known: Iterable<string>): string {
-  const near = nearestNames(name, known)
-  const hint = near.length === 0 ? '' : `; did you mean ${near.join(' or ')}?`
+/** Returns the error message for an unknown config name, with suggestions of similar names. */
+export function unknownOptionMessage(name: string, known: Iterable<string>): string {
+  const matches = nearestNames(name, known)
+  const hint = matches.length === 0 ? '' : `; did you mean ${matches.join(' or ')}?`
   return `Unknown configuration ${name}${hint}`
 }
 
 /**
- * How many characters are to be changed, left out, put in or swapped with their neighbour. Infinity where it is above
- * `bound`: a name is compared with hundreds, so none for long.
+ * Returns the number of substitutions, deletions, insertions and adjacent swaps between two strings. Stops
+ * early with Infinity once the result must exceed `distanceMax`, because each name is compared with hundreds
+ * of others.
  */
-function editDistance(from: string, to: string, bound: number): number {
-  if (Math.abs(from.length - to.length) > bound) return Number.POSITIVE_INFINITY
-  let before: number[] = []
+function editDistance(from: string, to: string, distanceMax: number): number {
+  if (Math.abs(from.length - to.length) > distanceMax) return Number.POSITIVE_INFINITY
+  let secondPrevious: number[] = []
   let previous = Array.from({ length: to.length + 1 }, (_, index) => index)
   for (let row = 1; row <= from.length; row++) {
     const current = [row]
@@ -258,11 +268,11 @@ function editDistance(from: string, to: string, bound: number): number {
       const substitution = previous[column - 1]! + (from[row - 1] === to[column - 1] ? 0 : 1)
       let distance = Math.min(substitution, previous[column]! + 1, current[column - 1]! + 1)
       if (from[row - 1] === to[column - 2] && from[row - 2] === to[column - 1])
-        distance = Math.min(distance, before[column - 2]! + 1)
+        distance = Math.min(distance, secondPrevious[column - 2]! + 1)
       current.push(distance)
     }
-    if (Math.min(...current, ...previous) > bound) return Number.POSITIVE_INFINITY
-    before = previous
+    if (Math.min(...current, ...previous) > distanceMax) return Number.POSITIVE_INFINITY
+    secondPrevious = previous
     previous = current
   }
   return previous[to.length]!

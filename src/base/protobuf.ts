@@ -1,4 +1,4 @@
-/** A field of a protobuf message: a number where it was sent as a varint, else the bytes of a text or of a message. */
+/** A decoded protobuf field. `value` is a number for a varint, or the bytes of a string or nested message. */
 interface ProtobufField {
   readonly number: number
   readonly value: number | Buffer
@@ -11,12 +11,12 @@ const FIXED_32 = 5
 const VARINT_BYTES_MAX = 10
 
 /**
- * The fields of a protobuf message in the order in which they lie there, as slices of it; null: it is none. Those of a fixed size are
- * passed over. Numbers are exact to 2^53. `fieldsMax`: one with more is taken for none.
+ * Decodes the fields of a protobuf message in wire order, without copying. Skips fixed-size fields. Numbers
+ * are exact up to 2^53. Returns null if the message is malformed or has more than `fieldsMax` fields.
  */
-export function protobufFields(message: Buffer, fieldsMax: number): readonly ProtobufField[] | null {
+export function decodeProtobuf(message: Buffer, fieldsMax: number): readonly ProtobufField[] | null {
   const fields: ProtobufField[] = []
-  const reader = new Varints(message)
+  const reader = new VarintReader(message)
   while (reader.position < message.length) {
     const tag = reader.next()
     if (tag === null || tag < 8 || tag >= 2 ** 32 || fields.length === fieldsMax) return null
@@ -38,8 +38,11 @@ export function protobufFields(message: Buffer, fieldsMax: number): readonly Pro
   return reader.position === message.length ? fields : null
 }
 
-/** A reader of varints, lowest seven bits first; the top bit says that more follow. */
-class Varints {
+/**
+ * Reads base-128 varints: seven bits per byte, least significant first, with the top bit as the continuation
+ * flag.
+ */
+class VarintReader {
   readonly #bytes: Buffer
   position = 0
 
@@ -47,7 +50,7 @@ class Varints {
     this.#bytes = bytes
   }
 
-  /** null: there is none. */
+  /** Reads the next varint, or returns null if it is truncated or too long. */
   next(): number | null {
     let value = 0
     for (let index = 0; index < VARINT_BYTES_MAX; index++) {
@@ -61,22 +64,24 @@ class Varints {
   }
 }
 
-/** A protobuf message of these fields. Numbers are whole and not below 0. */
-export function protobufMessage(
+/**
+ * Encodes (field number, value) pairs as a protobuf message. Numeric values must be non-negative integers.
+ */
+export function encodeProtobuf(
   fields: readonly (readonly [number: number, value: number | string | Buffer])[],
 ): Buffer {
   const parts: Uint8Array[] = []
   for (const [number, value] of fields) {
-    if (typeof value === 'number') parts.push(varints(number * 8 + VARINT, value))
+    if (typeof value === 'number') parts.push(encodeVarints(number * 8 + VARINT, value))
     else {
       const bytes = typeof value === 'string' ? Buffer.from(value) : value
-      parts.push(varints(number * 8 + DELIMITED, bytes.length), bytes)
+      parts.push(encodeVarints(number * 8 + DELIMITED, bytes.length), bytes)
     }
   }
   return Buffer.concat(parts)
 }
 
-function varints(...values: readonly number[]): Uint8Array {
+function encodeVarints(...values: readonly number[]): Uint8Array {
   const bytes: number[] = []
   for (let value of values) {
     for (; value >= 0x80; value = Math.floor(value / 0x80)) bytes.push((value % 0x80) | 0x80)

@@ -1,24 +1,33 @@
 import type { Environment } from './environment.ts'
 
-/** Runs jobs from several queues, one job of each queue in turn. A job runs at once if no other job is waiting. */
+/**
+ * Runs jobs from several queues, one job of each queue in turn. A job runs at once if no other job is
+ * waiting.
+ */
 export class RoundRobin {
   readonly #environment: Environment
-  readonly #turnMs: number
+  readonly #timeSliceMs: number
   readonly #isPaused: () => boolean
-  /** The next queue comes first. */
+  /** The non-empty job queues, in the order in which they will be served. */
   readonly #queues = new Map<string, { readonly urgent: (() => void)[]; readonly others: (() => void)[] }>()
   #usedMs = 0
-  #isPlanned = false
+  #isScheduled = false
   #isRunning = false
 
-  /** `turnMs`: the time that the jobs may take in one turn of the event loop. Call `run` when a pause may have ended. */
-  constructor(environment: Environment, turnMs: number, isPaused = () => false) {
-    this.#turnMs = turnMs
+  /**
+   * `timeSliceMs` limits the time that jobs may use per event loop iteration. Call `run` whenever `isPaused`
+   * may have become false.
+   */
+  constructor(environment: Environment, timeSliceMs: number, isPaused = () => false) {
+    this.#timeSliceMs = timeSliceMs
     this.#environment = environment
     this.#isPaused = isPaused
   }
 
-  /** Urgent jobs run before the other jobs of their queue. `job` must not throw. */
+  /**
+   * Adds a job to the queue `name`. Urgent jobs run before the other jobs of that queue. `job` must not
+   * throw.
+   */
   add(name: string, job: () => void, isUrgent = false): void {
     const queue = this.#queues.get(name) ?? { urgent: [], others: [] }
     this.#queues.set(name, queue)
@@ -29,9 +38,9 @@ export class RoundRobin {
   run(): void {
     if (this.#isRunning) return
     this.#isRunning = true
-    // A queue that is set again is visited again.
+    // Map iteration revisits a queue that is deleted and inserted again.
     for (const [name, queue] of this.#queues) {
-      if (this.#usedMs >= this.#turnMs || this.#isPaused()) break
+      if (this.#usedMs >= this.#timeSliceMs || this.#isPaused()) break
       const job = queue.urgent.shift() ?? queue.others.shift()!
       this.#queues.delete(name)
       if (queue.urgent.length + queue.others.length > 0) this.#queues.set(name, queue)
@@ -40,10 +49,10 @@ export class RoundRobin {
       this.#usedMs += this.#environment.monotonicMs() - startMs
     }
     this.#isRunning = false
-    if (this.#usedMs === 0 || this.#isPlanned) return
-    this.#isPlanned = true
-    this.#environment.afterTurn(() => {
-      this.#isPlanned = false
+    if (this.#usedMs === 0 || this.#isScheduled) return
+    this.#isScheduled = true
+    this.#environment.defer(() => {
+      this.#isScheduled = false
       this.#usedMs = 0
       this.run()
     })

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { systemEnvironment } from './environment.ts'
 
-/** Timers that keep this process alive. */
+/** Counts the timers that keep this process alive. */
 function liveTimers(): number {
   return process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
 }
@@ -12,22 +12,22 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-describe('timers of the machine', () => {
-  it('let a process end that waits for a time', () => {
+describe('system timers', () => {
+  it('a timer with a delay does not keep the process alive', () => {
     const before = liveTimers()
     const timer = systemEnvironment.setTimer(60_000, () => {})
     expect(liveTimers()).toBe(before)
     timer.cancel()
   })
 
-  it('keep one that has only given the event loop back: a stop that is under way comes to its end', () => {
+  it('a zero-delay timer keeps the process alive, so that a shutdown can finish', () => {
     const before = liveTimers()
     const timer = systemEnvironment.setTimer(0, () => {})
     expect(liveTimers()).toBe(before + 1)
     timer.cancel()
     expect(liveTimers()).toBe(before)
   })
-  it('never call back early, also where it is more than the 24.8 days that Node takes', () => {
+  it('a timer beyond the 24.8-day limit of setTimeout does not fire early', () => {
     vi.useFakeTimers()
     let calls = 0
     systemEnvironment.setTimer(60 * DAY_MS, () => calls++)
@@ -39,7 +39,7 @@ describe('timers of the machine', () => {
     expect(calls).toBe(1)
   })
 
-  it('are taken back, however long they have run', () => {
+  it('a timer can be cancelled after more than 24.8 days', () => {
     vi.useFakeTimers()
     let calls = 0
     const timer = systemEnvironment.setTimer(60 * DAY_MS, () => calls++)

@@ -1,102 +1,120 @@
-/** A time in which the clocks of a zone keep one distance from UTC. All times are seconds since 1970. */
-interface Stretch {
+/** A period in which a time zone's UTC offset is constant. Times are in epoch seconds. */
+interface OffsetPeriod {
   readonly startS: number
-  /** Exclusive. */
+  /** The exclusive end of the period. */
   readonly endS: number
-  /** Seconds that are added to UTC for the time on the wall. */
+  /** The UTC offset: the seconds added to UTC to get local time. */
   readonly offsetS: number
-  /** The same until the start: it is less where clocks were put forward then, and more where they were put back. */
+  /**
+   * The UTC offset just before the period. Less than `offsetS` if clocks moved forward, and greater if they
+   * moved back.
+   */
   readonly offsetBeforeS: number
-  /** The time on the wall below which all has been shown before the start: what is below it comes again. */
-  readonly shownS: number
+  /**
+   * The highest local time reached before the period. Local times below it occur for the second time in this
+   * period.
+   */
+  readonly repeatsUntilLocalS: number
 }
 
 const DAY_S = 86_400
-/** How far apart clocks are looked at. The shortest summer time was that of Boa Vista in 2000: seven days. */
-const STEP_S = 3 * DAY_S
-/** The length of what is looked at together: about a year. */
-const SPAN_S = 122 * STEP_S
-/** The most spans that a zone remembers. */
-const SPANS_MAX = 256
-/** No place is further from UTC, and no clock was put back by more. */
+/**
+ * The interval at which the UTC offset is sampled. The shortest daylight saving period lasted seven days (Boa
+ * Vista, 2000).
+ */
+const PROBE_INTERVAL_S = 3 * DAY_S
+/** Offset transitions are computed and cached in chunks of this duration, about one year. */
+const CHUNK_S = 122 * PROBE_INTERVAL_S
+const CACHED_CHUNKS_MAX = 256
+/** An upper bound for any UTC offset and for any backward clock change. */
 const OFFSET_S_MAX = 15 * 3_600
-/** The first and the last second that clocks are looked at: the beginning of 1900, and nearly the end of what a Date can be. */
-const KNOWN_S = [-2_208_988_800, 8_600_000_000_000] as const
+/** The range in which offsets are looked up, in epoch seconds: from 1900 to nearly the largest `Date`. */
+const SUPPORTED_RANGE_S = [-2_208_988_800, 8_600_000_000_000] as const
 
 /**
- * The clocks of a place, by its name in the IANA database. A time on the wall is a number too: that of the second since 1970 in which
- * UTC's clocks show it. To be kept: it takes a third of a millisecond to make, and remembers when clocks were changed.
+ * Converts between UTC and local time in an IANA time zone. A local time is represented as the epoch second
+ * at which UTC has the same date and time. Reuse instances: each takes about 0.3 ms to create, and caches
+ * offset transitions.
  */
 export class TimeZone {
   readonly name: string
-  /** null: of UTC, where there is nothing to look at. */
+  /** Null for UTC, which needs no offset lookup. */
   readonly #format: Intl.DateTimeFormat | null
-  readonly #spans = new Map<number, readonly Stretch[]>()
-  #last: Stretch
+  readonly #chunks = new Map<number, readonly OffsetPeriod[]>()
+  #lastPeriod: OffsetPeriod
 
-  /** Throws a RangeError where there is no such zone: `isTimeZone` tells. */
+  /** @throws RangeError if the time zone does not exist. Check with `isTimeZone` first. */
   constructor(name: string) {
     this.name = name
-    this.#format = name === 'UTC' ? null : formatOf(name)
-    this.#last = { startS: 0, endS: 0, offsetS: 0, offsetBeforeS: 0, shownS: 0 }
+    this.#format = name === 'UTC' ? null : createFormatter(name)
+    this.#lastPeriod = { startS: 0, endS: 0, offsetS: 0, offsetBeforeS: 0, repeatsUntilLocalS: 0 }
   }
 
-  /** The stretch that a second lies in. Long ones come in several parts, between which nothing changes. */
-  stretchAt(atS: number): Stretch {
-    if (atS >= this.#last.startS && atS < this.#last.endS) return this.#last
-    const span = Math.floor(atS / SPAN_S)
-    let stretches = this.#spans.get(span)
-    if (stretches === undefined) {
-      if (this.#spans.size >= SPANS_MAX) this.#spans.clear()
-      stretches = this.#stretchesOf(span * SPAN_S)
-      this.#spans.set(span, stretches)
+  /**
+   * Returns the period of constant UTC offset that contains the epoch second `atS`. A long period is split
+   * into several with the same offset.
+   */
+  periodAt(atS: number): OffsetPeriod {
+    if (atS >= this.#lastPeriod.startS && atS < this.#lastPeriod.endS) return this.#lastPeriod
+    const chunk = Math.floor(atS / CHUNK_S)
+    let periods = this.#chunks.get(chunk)
+    if (periods === undefined) {
+      if (this.#chunks.size >= CACHED_CHUNKS_MAX) this.#chunks.clear()
+      periods = this.#computePeriods(chunk * CHUNK_S)
+      this.#chunks.set(chunk, periods)
     }
-    this.#last = stretches.find(({ endS }) => atS < endS)!
-    return this.#last
+    this.#lastPeriod = periods.find(({ endS }) => atS < endS)!
+    return this.#lastPeriod
   }
 
-  /** The time on the wall at a second. */
-  wallAt(atS: number): number {
-    return atS + this.stretchAt(atS).offsetS
+  /** Converts an epoch second to local time. */
+  toLocal(atS: number): number {
+    return atS + this.periodAt(atS).offsetS
   }
 
-  /** The first second at which the wall shows a time, or a later one where that is left out. */
-  firstAt(wallS: number): number {
-    let stretch = this.stretchAt(wallS - OFFSET_S_MAX)
-    while (stretch.endS + stretch.offsetS <= wallS) stretch = this.stretchAt(stretch.endS)
-    return Math.max(stretch.startS, wallS - stretch.offsetS)
+  /**
+   * Returns the first epoch second at which a local time occurs. If a clock change skips that time, returns
+   * the end of the gap.
+   */
+  toEarliestUtc(localS: number): number {
+    let period = this.periodAt(localS - OFFSET_S_MAX)
+    while (period.endS + period.offsetS <= localS) period = this.periodAt(period.endS)
+    return Math.max(period.startS, localS - period.offsetS)
   }
 
-  /** The stretches of a span. It begins to look some days before, for what comes again in it. */
-  #stretchesOf(spanS: number): readonly Stretch[] {
-    const stretches: Stretch[] = []
-    let startS = spanS - STEP_S
+  /**
+   * Computes the offset periods of one chunk. Starts a few days early, to detect local times that repeat
+   * within the chunk.
+   */
+  #computePeriods(chunkStartS: number): readonly OffsetPeriod[] {
+    const periods: OffsetPeriod[] = []
+    let startS = chunkStartS - PROBE_INTERVAL_S
     let offsetS = this.#offsetAt(startS)
     let offsetBeforeS = offsetS
-    let shownS = startS + offsetS
-    const end = (endS: number): void => {
-      if (endS > spanS)
-        stretches.push(
-          startS >= spanS
-            ? { startS, endS, offsetS, offsetBeforeS, shownS }
-            : { startS: spanS, endS, offsetS, offsetBeforeS: offsetS, shownS },
+    let repeatsUntilLocalS = startS + offsetS
+    const endPeriod = (endS: number): void => {
+      if (endS > chunkStartS)
+        periods.push(
+          startS >= chunkStartS
+            ? { startS, endS, offsetS, offsetBeforeS, repeatsUntilLocalS }
+            : { startS: chunkStartS, endS, offsetS, offsetBeforeS: offsetS, repeatsUntilLocalS },
         )
-      shownS = Math.max(shownS, endS + offsetS)
+      repeatsUntilLocalS = Math.max(repeatsUntilLocalS, endS + offsetS)
       startS = endS
       offsetBeforeS = offsetS
     }
-    for (let nextS = spanS; nextS <= spanS + SPAN_S; nextS += STEP_S) {
+    for (let nextS = chunkStartS; nextS <= chunkStartS + CHUNK_S; nextS += PROBE_INTERVAL_S) {
       const nextOffsetS = this.#offsetAt(nextS)
       if (nextOffsetS === offsetS) continue
-      end(this.#changeBetween(nextS - STEP_S, nextS, nextOffsetS))
+      endPeriod(this.#findTransition(nextS - PROBE_INTERVAL_S, nextS, nextOffsetS))
       offsetS = nextOffsetS
     }
-    if (startS < spanS + SPAN_S) end(spanS + SPAN_S)
-    return stretches
+    if (startS < chunkStartS + CHUNK_S) endPeriod(chunkStartS + CHUNK_S)
+    return periods
   }
 
-  /** The first second with the offset that there is at `toS`, which is another one than at `fromS`. */
-  #changeBetween(fromS: number, toS: number, offsetS: number): number {
+  /** Finds by binary search the first second in (`fromS`, `toS`] that has the new UTC offset `offsetS`. */
+  #findTransition(fromS: number, toS: number, offsetS: number): number {
     let before = fromS
     let after = toS
     while (after - before > 1) {
@@ -107,9 +125,9 @@ export class TimeZone {
     return after
   }
 
-  #offsetAt(anyS: number): number {
+  #offsetAt(unclampedS: number): number {
     if (this.#format === null) return 0
-    const atS = Math.min(Math.max(anyS, KNOWN_S[0]), KNOWN_S[1])
+    const atS = Math.min(Math.max(unclampedS, SUPPORTED_RANGE_S[0]), SUPPORTED_RANGE_S[1])
     const [month, day, year, hour, minute, second] = this.#format
       .format(atS * 1_000)
       .split(/\D+/)
@@ -118,18 +136,21 @@ export class TimeZone {
   }
 }
 
-/** Whether there is such a time zone, by its name in the IANA database. Some versions of Node also take offsets: those are none. */
+/**
+ * Returns whether `name` is an IANA time zone name. Rejects numeric offsets, which some Node.js versions
+ * accept.
+ */
 export function isTimeZone(name: string): boolean {
   if (name === 'UTC') return true
   if (/^[+-]/.test(name)) return false
   try {
-    return formatOf(name) !== null
+    return createFormatter(name) !== null
   } catch {
     return false
   }
 }
 
-function formatOf(timeZone: string): Intl.DateTimeFormat {
+function createFormatter(timeZone: string): Intl.DateTimeFormat {
   return new Intl.DateTimeFormat('en-US', {
     timeZone,
     calendar: 'gregory',

@@ -1,2 +1,5 @@
-/** The version of Millrace, for `--version` and metrics; package.json says the same (bin/program.test.ts compares them). */
+/**
+ * The Millrace version, for `--version` and metrics. It must match package.json, which
+ * src/cli/program.test.ts checks.
+ */
 export const VERSION = '0.1.0'

@@ -1,7 +1,10 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { EgressRig, Sentinel } from '../../test/support/egress-rig.ts'
+import { CountingServer, EgressFixture } from '../../test/support/fixtures/egress-fixture.ts'
 
-/** All there is but loopback, to any port: a URL that leads to loopback and is not known to would reach the sentinel. */
+/**
+ * Networks that exclude loopback. With these allowed, a loopback URL that is not recognized as one would
+ * reach the sentinel.
+ */
 const ALL_BUT_LOOPBACK = [
   ...['0.0.0.0/2', '64.0.0.0/3', '96.0.0.0/4', '112.0.0.0/5', '120.0.0.0/6', '124.0.0.0/7', '126.0.0.0/8'],
   ...[
@@ -17,8 +20,7 @@ const ALL_BUT_LOOPBACK = [
   ],
 ]
 
-/** Names, and where they lead. */
-const NAMES = {
+const DNS_RECORDS = {
   localhost: ['127.0.0.1', '::1'],
   'localhost.': ['127.0.0.1'],
   'one.example': ['127.0.0.1'],
@@ -34,14 +36,17 @@ const NAMES = {
   'cloud.example': ['93.184.216.34', '169.254.169.254'],
   'xn--bcher-kva.example': ['127.0.0.1'],
   'nonsense.example': ['127.1'],
-  // No name, but whoever reads it without the last dot has an address.
+  // Not a valid host name, but it parses as an IP address once the last dot is stripped.
   '127.0.0.1..': ['93.184.216.34'],
 }
 
-const DIGITS = [String, (n: number) => `0x${n.toString(16)}`, (n: number) => `0${n.toString(8)}`]
+const NUMBER_FORMATS = [String, (n: number) => `0x${n.toString(16)}`, (n: number) => `0${n.toString(8)}`]
 
-/** An address in all forms that browsers read: one to four numbers, each decimal, hexadecimal or octal. */
-function formsOf(first: number, second: number, third: number, fourth: number): string[] {
+/**
+ * Returns every notation of an IPv4 address that browsers accept: one to four decimal, hexadecimal or octal
+ * numbers.
+ */
+function ipv4Notations(first: number, second: number, third: number, fourth: number): string[] {
   const joined = [
     [first, second, third, fourth],
     [first, second, third * 256 + fourth],
@@ -51,16 +56,18 @@ function formsOf(first: number, second: number, third: number, fourth: number): 
   return joined.flatMap((numbers) =>
     numbers.reduce<string[]>(
       (heads, number) =>
-        heads.flatMap((head) => DIGITS.map((digits) => `${head}${head === '' ? '' : '.'}${digits(number)}`)),
+        heads.flatMap((head) =>
+          NUMBER_FORMATS.map((format) => `${head}${head === '' ? '' : '.'}${format(number)}`),
+        ),
       [''],
     ),
   )
 }
 
-/** Hosts that lead to loopback, or to where nobody is to go. */
+/** Hosts that resolve to loopback or to an always-blocked address. */
 const HOSTS = [
-  ...formsOf(127, 0, 0, 1),
-  ...formsOf(127, 1, 2, 3),
+  ...ipv4Notations(127, 0, 0, 1),
+  ...ipv4Notations(127, 1, 2, 3),
   ...[
     '127.0.0.1.',
     '127.255.255.254',
@@ -113,47 +120,50 @@ const HOSTS = [
     'bücher.example',
     'ONE.example',
   ],
-  ...Object.keys(NAMES),
+  ...Object.keys(DNS_RECORDS),
 ]
 
-/** URLs that lead there by other ways than their host, as somebody reads it who does not read as browsers do. */
-function tricks(port: number): string[] {
-  const inside = `127.0.0.1:${port}`
+/**
+ * Returns URLs that hide a local target from parsers that deviate from the WHATWG URL standard, and URLs with
+ * unsupported schemes.
+ */
+function obfuscatedUrls(port: number): string[] {
+  const target = `127.0.0.1:${port}`
   return [
     ...[
-      `http://public.example@${inside}/`,
-      `http://user:password@${inside}/`,
-      `http://public.example:443@${inside}/`,
+      `http://public.example@${target}/`,
+      `http://user:password@${target}/`,
+      `http://public.example:443@${target}/`,
     ],
     ...[
-      `http://public.example%2F@${inside}/`,
-      `http://${inside}\\@public.example/`,
-      `http://${inside}#@public.example/`,
+      `http://public.example%2F@${target}/`,
+      `http://${target}\\@public.example/`,
+      `http://${target}#@public.example/`,
     ],
     ...[
-      `http://${inside}?@public.example/`,
-      `http:\\\\${inside}\\`,
-      `http:${inside}`,
-      `http:/${inside}`,
-      `http:////${inside}`,
+      `http://${target}?@public.example/`,
+      `http:\\\\${target}\\`,
+      `http:${target}`,
+      `http:/${target}`,
+      `http:////${target}`,
     ],
     ...[
-      ` http://${inside}/ `,
-      `ht\ntp://${inside}/`,
-      `HTTP://${inside}/`,
-      `https://${inside}/`,
-      `//${inside}/`,
-      inside,
+      ` http://${target}/ `,
+      `ht\ntp://${target}/`,
+      `HTTP://${target}/`,
+      `https://${target}/`,
+      `//${target}/`,
+      target,
     ],
     ...[
-      `ftp://${inside}/`,
-      `ws://${inside}/`,
-      `gopher://${inside}/_POST`,
-      `file://${inside}/etc/passwd`,
+      `ftp://${target}/`,
+      `ws://${target}/`,
+      `gopher://${target}/_POST`,
+      `file://${target}/etc/passwd`,
       'file:///etc/passwd',
     ],
     ...[
-      `blob:http://${inside}/`,
+      `blob:http://${target}/`,
       `unix:/run/docker.sock`,
       'data:,hello',
       'javascript:1',
@@ -165,34 +175,34 @@ function tricks(port: number): string[] {
   ]
 }
 
-let sentinel: Sentinel
+let sentinel: CountingServer
 let urls: string[]
 
 beforeAll(async () => {
-  sentinel = await Sentinel.open()
-  urls = [...HOSTS.map((host) => `http://${host}:${sentinel.port}/`), ...tricks(sentinel.port)]
+  sentinel = await CountingServer.open()
+  urls = [...HOSTS.map((host) => `http://${host}:${sentinel.port}/`), ...obfuscatedUrls(sentinel.port)]
 })
 afterAll(() => sentinel.close())
 
-it('no form of a URL that leads inside is connected to', async () => {
+it('blocks every notation of an internal URL (SSRF protection)', async () => {
   expect(new Set(urls).size).toBeGreaterThan(300)
   for (const allowed of [[], ALL_BUT_LOOPBACK]) {
-    const rig = new EgressRig(allowed, NAMES)
+    const fixture = new EgressFixture(allowed, DNS_RECORDS)
     for (const url of urls) {
-      expect(await rig.outcome(url), url).toBe('blocked')
-      expect(await rig.sender.problemOf(url), url).not.toBeNull()
+      expect(await fixture.outcome(url), url).toBe('blocked')
+      expect(await fixture.sender.validateUrl(url), url).not.toBeNull()
     }
-    await rig.sender.close()
+    await fixture.sender.close()
   }
   expect(sentinel.connects).toBe(0)
 })
 
-it('the same URLs are connected to where their network is allowed', async () => {
-  const rig = new EgressRig(['127.0.0.0/8'], NAMES)
+it('connects to the same URLs if their network is allowed', async () => {
+  const fixture = new EgressFixture(['127.0.0.0/8'], DNS_RECORDS)
   const reached = []
-  for (const url of urls) if ((await rig.outcome(url)) === 200) reached.push(url)
-  await rig.sender.close()
-  // By https it is reached too, and does not answer.
+  for (const url of urls) if ((await fixture.outcome(url)) === 200) reached.push(url)
+  await fixture.sender.close()
+  // The HTTPS URL connects too, but gets no response.
   expect(sentinel.connects).toBeGreaterThan(reached.length)
   expect(reached.length).toBeGreaterThan(240)
   expect(reached).toContain(`http://[::ffff:7f00:1]:${sentinel.port}/`)

@@ -5,43 +5,51 @@ import type { buildConnector } from 'undici'
 
 type ConnectorOptions = buildConnector.BuildOptions & ConnectionOptions
 
-/** Opens a connection as undici wants it, and returns its socket of TCP at once. */
+/** An undici connector that also returns its TCP socket synchronously. */
 type Connector = (options: buildConnector.Options, callback: buildConnector.Callback) => Socket
 
-const connectorOfUndici = createRequire(import.meta.url)('undici/lib/core/connect.js') as (
+const buildUndiciConnector = createRequire(import.meta.url)('undici/lib/core/connect.js') as (
   options: ConnectorOptions,
 ) => Connector
 
 const HTTPS_PORT = '443'
 
 /**
- * Makes connections that are reset where their request is given up. After an orderly close the kernel goes on for minutes with what the receiver
- * has not confirmed, and so delivers a request long after those that came behind it.
+ * Creates a connector whose connections send a TCP reset when their request is aborted. After a graceful
+ * close, the kernel retransmits unacknowledged data for minutes, and could deliver the aborted request long
+ * after later ones.
  */
-export function connectorOf(settings: ConnectorOptions): Connector {
-  const connect = connectorOfUndici(settings)
+export function createConnector(settings: ConnectorOptions): Connector {
+  const connect = buildUndiciConnector(settings)
   return (options, callback) => {
     const isEncrypted = options.protocol === 'https:'
-    // In two steps, since a socket of TLS can't be reset, nor does it show the one below it.
-    const plain = isEncrypted ? { ...options, protocol: 'http:', port: options.port || HTTPS_PORT } : options
-    const tcp = connect(plain, (...opened) => {
-      if (opened[0] !== null) return callback(...opened)
+    // Open TCP and TLS separately, because a TLS socket can neither be reset nor expose its TCP socket.
+    const tcpOptions = isEncrypted
+      ? { ...options, protocol: 'http:', port: options.port || HTTPS_PORT }
+      : options
+    const tcp = connect(tcpOptions, (...result) => {
+      if (result[0] !== null) return callback(...result)
       if (isEncrypted) return resetOnAbort(connect({ ...options, httpSocket: tcp }, callback), tcp)
       resetOnAbort(tcp, tcp)
-      callback(...opened)
+      callback(...result)
     })
     return tcp
   }
 }
 
-/** undici does not tell which socket a request has: it destroys that, for a reason by which an abort is known. */
+/**
+ * Turns an abort into a TCP reset. undici does not expose a request's socket, so the abort is detected from
+ * the error passed to `destroy`.
+ */
 function resetOnAbort(socket: Socket, tcp: Socket): void {
   let isAborted = false
   const destroyTcp = tcp.destroy.bind(tcp)
-  // TLS comes here by itself, in a later turn: reset sooner, it would tell of its end while undici is reading.
+  // The TLS socket calls this in a later event loop iteration. An earlier reset would report the close while
+  // undici is still reading.
   tcp.destroy = (error) => {
     if (!isAborted || tcp.destroyed) return destroyTcp(error)
-    // A reset has no reason, and undici would take it for the end of an answer that has no length.
+    // Preserve the error. Without it, undici would treat the reset as the end of a response that has no
+    // length.
     tcp.destroy = () => destroyTcp(error)
     return tcp.resetAndDestroy()
   }

@@ -1,27 +1,30 @@
-import type { Service } from './address-rules.ts'
+import type { TargetPort } from './egress-policy.ts'
 
-/** The place that a URL names, before anybody has looked where it is. */
-export interface Destination extends Service {
-  /** Protocol, host and port. */
+/** The parsed URL of an outbound request, before DNS resolution. */
+export interface Destination extends TargetPort {
+  /** The scheme, host and port. */
   readonly origin: string
-  /** With the query. */
+  /** The URL path, including the query string. */
   readonly path: string
-  /** The host, without brackets. */
+  /** The host name or IP address, without IPv6 brackets. */
   readonly host: string
 }
 
 const URL_CHARACTERS_MAX = 4_096
-/** In a name whose last part is empty after a number, others see an address once the dot behind it is gone: `127.0.0.1..`. */
-const EMPTY_PART = /(?:^|\.)\./
-const PORTS = { 'http:': 80, 'https:': 443 } as const
+/**
+ * Matches a host name with an empty label. Other parsers would read `127.0.0.1..` as an IP address once its
+ * last dot is stripped.
+ */
+const EMPTY_LABEL = /(?:^|\.)\./
+const DEFAULT_PORTS = { 'http:': 80, 'https:': 443 } as const
 
-/** Reads a URL that a user has given. A string: why it is of no use, in words for that user. */
-export function destinationOf(text: string): Destination | string {
+/** Parses and validates a user-supplied URL. Returns a user-facing error message if it is invalid. */
+export function parseDestination(text: string): Destination | string {
   if (text.length > URL_CHARACTERS_MAX)
     return `the webhook URL is longer than the limit of ${URL_CHARACTERS_MAX} characters`
-  // As browsers read it: numbers of any form are addresses, and names are in ASCII.
-  const url = urlOf(text)
-  if (url === null || EMPTY_PART.test(url.hostname))
+  // Parse as browsers do: numeric hosts in any notation become IP addresses, and names become ASCII.
+  const url = tryParseUrl(text)
+  if (url === null || EMPTY_LABEL.test(url.hostname))
     return 'invalid webhook URL: use an absolute URL such as https://shop.example/hook'
   const { protocol } = url
   if (protocol !== 'https:' && protocol !== 'http:')
@@ -31,17 +34,20 @@ export function destinationOf(text: string): Destination | string {
   if (url.hash !== '') return 'the webhook URL must not contain a #fragment'
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
   return {
-    // A name is the same with a dot at its end, but not in certificates.
+    // Strip the trailing dot, which names the same host but does not match certificates.
     origin: url.origin.replace(/\.(?=:\d+$|$)/, ''),
     path: `${url.pathname}${url.search}`,
     host,
     isTls: protocol === 'https:',
-    port: url.port === '' ? PORTS[protocol] : Number(url.port),
+    port: url.port === '' ? DEFAULT_PORTS[protocol] : Number(url.port),
   }
 }
 
-/** Not by URL.canParse: that of Node 20 refuses letters such as ü once it was called some thousand times. */
-function urlOf(text: string): URL | null {
+/**
+ * Parses a URL, or returns null. Avoids `URL.canParse`, which in Node.js 20 rejects letters such as ü after a
+ * few thousand calls.
+ */
+function tryParseUrl(text: string): URL | null {
   try {
     return new URL(text)
   } catch {

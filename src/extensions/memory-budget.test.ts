@@ -1,13 +1,17 @@
 import { describe, expect, it } from 'vitest'
-import { limitedMemory } from '../../test/support/memory-limits.ts'
-import { STORES, type Store } from '../../test/support/service-state.ts'
-import { systemNow } from '../../test/support/system-now.ts'
-import { MemoryBudget, type PartitionMemory } from '../machine/system/memory-budget.ts'
-import { CounterMachine } from './counters/machine.ts'
-import { type LimiterCommand, type LimiterEvent, LimiterMachine } from './rate-limiter/machine.ts'
+import { limitedMemory } from '../../test/support/fakes/memory-limits.ts'
+import { fakeServiceContext } from '../../test/support/fakes/service-context.ts'
+import { STORES, type Store } from '../../test/support/fixtures/service-state.ts'
+import { MemoryBudget, type PartitionMemory } from '../state-machine/service/memory-budget.ts'
+import { CounterMachine } from './counters/state/counter-machine.ts'
+import {
+  type LimiterCommand,
+  type LimiterEvent,
+  LimiterMachine,
+} from './rate-limiter/state/limiter-machine.ts'
 
 const BYTES = 200_000
-const AGENDA = { add: () => {} }
+const TIMER_QUEUE = { add: () => {} }
 
 /** Adds items until one is rejected. */
 function fill(store: Store, user: string): { count: number; reply: string } {
@@ -18,10 +22,10 @@ function fill(store: Store, user: string): { count: number; reply: string } {
   throw new Error('nothing was rejected')
 }
 
-describe.each(Object.entries(STORES))('%s', (kind, open) => {
-  it('of one user stop at its share, leave memory for others, and can be deleted', () => {
+describe.each(Object.entries(STORES))('memory budget for %s', (kind, open) => {
+  it('limits each user to a share, and frees memory on deletion', () => {
     const memory = limitedMemory(BYTES, 50)
-    const store = open(memory, AGENDA)
+    const store = open(memory, TIMER_QUEUE)
     const mallory = fill(store, 'mallory')
     expect(mallory.reply).toMatch(/user mallory .*service.memory.per.user.percent=50/)
     expect(memory.state.usedBytes).toBeGreaterThan(0.45 * BYTES)
@@ -34,11 +38,11 @@ describe.each(Object.entries(STORES))('%s', (kind, open) => {
     expect(memory.state.usedBytes).toBe(0)
   })
 
-  it('load above the budget, and are charged to the same user', () => {
+  it('loads a checkpoint that exceeds the budget and charges the original user', () => {
     const [before, after] = [limitedMemory(BYTES), limitedMemory(BYTES / 10)]
-    const first = open(before, AGENDA)
+    const first = open(before, TIMER_QUEUE)
     const { count } = fill(first, 'ann')
-    const next = open(after, AGENDA)
+    const next = open(after, TIMER_QUEUE)
     next.load(first.checkpoint())
     expect([...after.state.users.keys()]).toEqual(['ann'])
     // Waiters are not stored.
@@ -74,31 +78,31 @@ it('the pools of all partitions add up to the budget, and rejections are counted
   expect(budget.rejections).toEqual({ resource: 1, user: 1, budget: 1 })
 })
 
-it("one user's namespace settings do not lock out another's", () => {
-  const machine = new CounterMachine(AGENDA, limitedMemory(10_000, 50))
+it("one user's namespace settings cannot exhaust another user's memory", () => {
+  const machine = new CounterMachine(TIMER_QUEUE, limitedMemory(10_000, 50))
   const configure = (name: string, namespace: string) => {
     const command = {
       kind: 'configure',
       namespace,
-      given: { windows: true },
+      config: { windows: true },
       owner: { name, clientHost: '' },
     } as const
-    const { events, replies } = machine.decide(command, 0, systemNow())
+    const { events, replies } = machine.decide(command, 0, fakeServiceContext())
     for (const event of events) machine.apply(event)
     return JSON.stringify(replies)
   }
   for (let index = 0; index < 20; index++) configure('mallory', `m${index}`)
   expect(configure('mallory', 'more')).toContain('service.memory.per.user.percent')
-  expect(configure('ann', 'web')).not.toContain('tooMany')
+  expect(configure('ann', 'web')).not.toContain('limitExceeded')
 })
 
-describe('the keys of rate limits', () => {
+describe('memory budget for rate limit keys', () => {
   /** A limiter in which each user has a domain of the same name, with a limit of one check per key. */
   function limiter(memory: PartitionMemory, events: Iterable<LimiterEvent | null> = []) {
     const machine = new LimiterMachine(memory.state)
     for (const event of events) if (event !== null) machine.apply(event)
     const run = (command: LimiterCommand) => {
-      const decision = machine.decide(command, 0, systemNow(1_766_000_000_000))
+      const decision = machine.decide(command, 0, fakeServiceContext(1_766_000_000_000))
       for (const event of decision.events) machine.apply(event)
       return decision.replies![0]!.reply
     }
@@ -129,16 +133,17 @@ describe('the keys of rate limits', () => {
   }
 
   it.each(['another user', 'the same administrator'])(
-    'of a flooded limit leave room for a limit of %s',
-    (who) => {
+    'a flooded limit leaves memory for a limit owned by %s',
+    (otherOwner) => {
       const { define, allowedCount } = limiter(limitedMemory(2_000_000, 50, 80))
-      for (const domain of ['mallory', 'ann']) define(domain, who === 'another user' ? domain : 'admin')
+      for (const domain of ['mallory', 'ann'])
+        define(domain, otherOwner === 'another user' ? domain : 'admin')
       expect(allowedCount('mallory', 20_000)).toBe(20_000)
       expect([allowedCount('ann', 1_000), allowedCount('ann', 1_000)]).toEqual([1_000, 0])
     },
   )
 
-  it('stay within the share if long keys replace short ones, or the table has many shards', () => {
+  it("stays within the user's share if long keys replace short ones or the table has many shards", () => {
     const memory = limitedMemory(BYTES, 50)
     const { define, allowedCount } = limiter(memory)
     define('mallory', 'mallory', 10_000_000)
@@ -147,7 +152,7 @@ describe('the keys of rate limits', () => {
     expect(memory.state.usedBytes).toBeLessThan(0.51 * BYTES)
   })
 
-  it("are not evicted by another user's keys that load first after a failover", () => {
+  it("does not evict a user's keys when another user's keys load first after a failover", () => {
     const first = limiter(limitedMemory(BYTES * 2, 50))
     for (const user of ['mallory', 'ann']) first.define(user)
     first.allowedCount('ann', 2_400)

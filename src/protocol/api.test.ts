@@ -23,41 +23,41 @@ import {
   defaultMetadataResponse,
 } from './generated/index.ts'
 import { MalformedError, Reader } from './reader.ts'
-import type { WrittenFrame } from './writer.ts'
+import type { EncodedFrame } from './writer.ts'
 import { UnwritableError } from './writer.ts'
 
-/** The frame without its size, which must be right. */
-function body(frame: WrittenFrame): Buffer {
+/** Checks the size prefix of a frame and returns the bytes after it. */
+function frameBody(frame: EncodedFrame): Buffer {
   const bytes = Buffer.concat(frame.pieces as Buffer[])
   expect(bytes.readInt32BE(0)).toBe(bytes.length - 4)
   return bytes.subarray(4)
 }
 
-describe('the API table', () => {
-  test('holds the broker listener of Kafka 4.3, each key once', () => {
+describe('API_TABLE', () => {
+  test('lists every broker API of Kafka 4.3 under a unique key', () => {
     expect(API_NAMES).toHaveLength(77)
     for (const name of API_NAMES) expect(apiOfKey(API_TABLE[name].key)).toBe(API_TABLE[name])
     expect(apiOfKey(4)).toBeUndefined()
     expect(apiOfKey(-1)).toBeUndefined()
   })
 
-  test('request headers are version 2 exactly where the body is flexible', () => {
+  test('uses request header v2 only for flexible versions', () => {
     expect(requestHeaderVersion(API_TABLE.Fetch, 11)).toBe(1)
     expect(requestHeaderVersion(API_TABLE.Fetch, 12)).toBe(2)
     expect(requestHeaderVersion(API_TABLE.SaslHandshake, 1)).toBe(1)
     expect(requestHeaderVersion(API_TABLE.ApiVersions, 3)).toBe(2)
   })
 
-  test('A1: the response header of ApiVersions is version 0 in all versions', () => {
+  test('A1: uses response header v0 for every version of ApiVersions', () => {
     expect(responseHeaderVersion(API_TABLE.ApiVersions, 4)).toBe(0)
     expect(responseHeaderVersion(API_TABLE.Metadata, 9)).toBe(1)
     expect(responseHeaderVersion(API_TABLE.Metadata, 8)).toBe(0)
-    const answer = body(encodeResponse(API_TABLE.ApiVersions, 3, 77, defaultApiVersionsResponse()))
-    expect(answer.toString('hex')).toBe('0000004d' + '0000' + '01' + '00000000' + '00')
-    expect(decodeResponse(API_TABLE.ApiVersions, 3, 77, answer)).toEqual(defaultApiVersionsResponse())
+    const response = frameBody(encodeResponse(API_TABLE.ApiVersions, 3, 77, defaultApiVersionsResponse()))
+    expect(response.toString('hex')).toBe('0000004d' + '0000' + '01' + '00000000' + '00')
+    expect(decodeResponse(API_TABLE.ApiVersions, 3, 77, response)).toEqual(defaultApiVersionsResponse())
   })
 
-  test('A4: Produce is advertised from 0 and parsed from 3', () => {
+  test('A4: advertises Produce from v0 but accepts it only from v3', () => {
     const served = servedApis(['ApiVersions', 'Produce', 'Metadata'])
     expect(served.advertised).toEqual([
       { apiKey: 0, minVersion: 0, maxVersion: 13 },
@@ -69,7 +69,7 @@ describe('the API table', () => {
     expect(served.find(0, 14)).toBeUndefined()
   })
 
-  test('A8, A13: what is not served is neither found nor advertised', () => {
+  test('A8, A13: omits unsupported APIs', () => {
     const served = servedApis(['ApiVersions'])
     expect(served.find(API_TABLE.Fetch.key, 12)).toBeUndefined()
     expect(served.has(API_TABLE.Fetch.key)).toBe(false)
@@ -78,9 +78,9 @@ describe('the API table', () => {
   })
 })
 
-describe('frames', () => {
-  test('A6: the client id has an int16 length in header version 2 too', () => {
-    const frame = body(
+describe('request and response framing', () => {
+  test('A6: encodes the client ID with an int16 length even in header v2', () => {
+    const frame = frameBody(
       encodeRequest(API_TABLE.Metadata, 12, 5, 'me', { ...defaultMetadataRequest(), topics: null }),
     )
     expect(frame.toString('hex')).toBe(
@@ -94,13 +94,13 @@ describe('frames', () => {
     )
   })
 
-  test('the client id may be null, and a header of version 1 has no tags', () => {
-    const frame = body(encodeRequest(API_TABLE.ApiVersions, 0, 1, null, defaultApiVersionsRequest()))
+  test('encodes header v1 with a null client ID and no tagged fields', () => {
+    const frame = frameBody(encodeRequest(API_TABLE.ApiVersions, 0, 1, null, defaultApiVersionsRequest()))
     expect(frame.toString('hex')).toBe('0012' + '0000' + '00000001' + 'ffff')
     expect(readRequestHeader(new Reader(frame)).clientId).toBeNull()
   })
 
-  test('A7: unknown tags in a request header are skipped', () => {
+  test('A7: skips unknown tagged fields in a request header', () => {
     const frame = Buffer.from(
       '0012' + '0003' + '00000001' + 'ffff' + '0107' + '02aabb' + '0261' + '0262' + '00',
       'hex',
@@ -114,19 +114,19 @@ describe('frames', () => {
     })
   })
 
-  test('A8: the header of an unknown key can be read', () => {
+  test('A8: parses the header of a request with an unknown API key', () => {
     const header = readRequestHeader(
       new Reader(Buffer.from('03e7' + '0001' + '00000009' + '0001' + '78', 'hex')),
     )
     expect(header).toMatchObject({ apiKey: 999, apiVersion: 1, correlationId: 9, clientId: 'x' })
   })
 
-  test('a response to another request is refused', () => {
-    const frame = body(encodeResponse(API_TABLE.Heartbeat, 0, 8, defaultHeartbeatResponse()))
+  test('rejects a response with the wrong correlation ID', () => {
+    const frame = frameBody(encodeResponse(API_TABLE.Heartbeat, 0, 8, defaultHeartbeatResponse()))
     expect(() => decodeResponse(API_TABLE.Heartbeat, 0, 9, frame)).toThrow(MalformedError)
   })
 
-  test('a fetch response carries sources of records without looking at them', () => {
+  test('passes record sources into a Fetch response without reading them', () => {
     const source = { byteLength: 5000 }
     const partition = { ...defaultFetchResponseResponsePartition(), partitionIndex: 2, records: source }
     const response = {
@@ -139,7 +139,7 @@ describe('frames', () => {
     expect((frame.pieces[0] as Buffer).readInt32BE(0)).toBe(frame.byteLength - 4)
   })
 
-  test('a value that the version cannot carry is refused, unless it may be ignored', () => {
+  test('rejects a value that the version cannot encode, unless the field is ignorable', () => {
     const request = { ...defaultMetadataRequest(), topics: [], allowAutoTopicCreation: false }
     expect(() => encodeRequest(API_TABLE.Metadata, 3, 1, null, request)).toThrow(UnwritableError)
     expect(() => encodeRequest(API_TABLE.Metadata, 0, 1, null, { ...request, topics: null })).toThrow(
@@ -149,7 +149,7 @@ describe('frames', () => {
     expect(() => encodeResponse(API_TABLE.Metadata, 0, 1, response)).not.toThrow()
   })
 
-  test('what an old version does not carry is read as its declared default', () => {
+  test('uses schema defaults for fields that an older version lacks', () => {
     const frame = Buffer.from('0003' + '0000' + '00000001' + 'ffff' + '00000000', 'hex')
     expect(decodeRequest(API_TABLE.Metadata, 0, frame, 10)).toEqual({
       topics: [],

@@ -1,25 +1,28 @@
 import { assert } from '../base/assert.ts'
 import { APIS } from './generated/apis.ts'
 import { MalformedError, Reader } from './reader.ts'
-import type { WrittenFrame } from './writer.ts'
+import type { EncodedFrame } from './writer.ts'
 import { Writer } from './writer.ts'
 
-/** Every API of the broker listener in Kafka 4.3, by its name. */
+/** The name of any API that Kafka 4.3 serves on its broker listener. */
 export type ApiName = keyof typeof APIS
 
-/** A request as the broker reads it: bytes and records are slices of the frame. */
+/** A request as decoded by the broker. Bytes and records fields are slices of the frame. */
 export type RequestOf<Name extends ApiName> = ReturnType<(typeof APIS)[Name]['readRequest']>
 
-/** A response as the broker writes it: records may be any RecordsSource. */
+/** A response as encoded by the broker. Records fields may be any `RecordsSource`. */
 export type ResponseOf<Name extends ApiName> = Parameters<(typeof APIS)[Name]['writeResponse']>[2]
 
-/** A request as a client writes it. */
+/** A request as encoded by a client. */
 export type OutgoingRequestOf<Name extends ApiName> = Parameters<(typeof APIS)[Name]['writeRequest']>[2]
 
-/** A response as a client reads it: records are slices of the frame. */
+/** A response as decoded by a client. Records fields are slices of the frame. */
 export type IncomingResponseOf<Name extends ApiName> = ReturnType<(typeof APIS)[Name]['readResponse']>
 
-/** One row of the API table. `flexibleFrom` is the first version with tagged fields, Infinity when there is none. */
+/**
+ * The key, version range and codecs of one Kafka API. `flexibleFrom` is the first version with tagged fields,
+ * or Infinity if no version has them.
+ */
 export interface Api<Name extends ApiName = ApiName> {
   readonly name: Name
   readonly key: number
@@ -32,21 +35,24 @@ export interface Api<Name extends ApiName = ApiName> {
   readonly writeResponse: (writer: Writer, version: number, response: ResponseOf<Name>) => void
 }
 
-/** The table of all APIs by name: API_TABLE.Fetch.key is 1. */
+/** All Kafka APIs by name. For example, `API_TABLE.Fetch.key` is 1. */
 export const API_TABLE: { readonly [Name in ApiName]: Api<Name> } = APIS
 
-/** The names of all APIs, in the order of their keys. */
+/** The names of all Kafka APIs, sorted by API key. */
 export const API_NAMES = Object.keys(APIS) as readonly ApiName[]
 
-const byKey: (Api | undefined)[] = []
-for (const name of API_NAMES) byKey[APIS[name].key] = APIS[name] as Api
+const apisByKey: (Api | undefined)[] = []
+for (const name of API_NAMES) apisByKey[APIS[name].key] = APIS[name] as Api
 
-/** The API of a key, served or not; undefined for a key that is not on the broker listener. */
+/**
+ * Returns the API with this key, even if this broker does not serve it. Returns undefined if Kafka's broker
+ * listener has no such key.
+ */
 export function apiOfKey(key: number): Api | undefined {
-  return byKey[key]
+  return apisByKey[key]
 }
 
-/** An API in an ApiVersions answer. */
+/** An entry of an ApiVersions response. */
 export interface AdvertisedApi {
   readonly apiKey: number
   readonly minVersion: number
@@ -54,14 +60,14 @@ export interface AdvertisedApi {
 }
 
 /**
- * Produce is advertised from version 0 and served from 3: old librdkafka takes the range for a sign of what
- * compression the broker has (KAFKA-18659).
+ * Produce is served from version 3 but advertised from version 0, because old librdkafka versions infer
+ * compression support from the range (KAFKA-18659).
  */
 const PRODUCE_ADVERTISED_MIN = 0
 
-/** The APIs that one broker serves, and nothing else. */
+/** The subset of Kafka APIs that a broker serves and advertises. */
 export class ServedApis {
-  /** Ordered by key. */
+  /** The entries of the ApiVersions response, sorted by API key. */
   readonly advertised: readonly AdvertisedApi[]
   readonly #byKey: (Api | undefined)[] = []
 
@@ -76,7 +82,10 @@ export class ServedApis {
       }))
   }
 
-  /** The API when this broker can parse that version of it; undefined means that the connection is closed (A8). */
+  /**
+   * Returns the API, or undefined if this broker does not serve the key or version. The caller then closes
+   * the connection (A8).
+   */
   find(key: number, version: number): Api | undefined {
     const api = this.#byKey[key]
     return api !== undefined && version >= api.versionMin && version <= api.versionMax ? api : undefined
@@ -87,37 +96,40 @@ export class ServedApis {
   }
 }
 
-/** The table of these APIs, as in `servedApis(['ApiVersions', 'Metadata'])`; others are refused and not advertised. */
+/**
+ * Creates a table of served APIs, as in `servedApis(['ApiVersions', 'Metadata'])`. Other APIs are rejected
+ * and not advertised.
+ */
 export function servedApis(names: readonly ApiName[]): ServedApis {
   return new ServedApis(names)
 }
 
-/** The version of a request's header: 1, or 2 (with tagged fields) where the version of the API is flexible. */
+/** Returns the request header version: 2 (with tagged fields) for a flexible API version, otherwise 1. */
 export function requestHeaderVersion(api: Api, version: number): 1 | 2 {
   return version >= api.flexibleFrom ? 2 : 1
 }
 
 /**
- * The version of a response's header: 0, or 1 (with tagged fields) where it is flexible; always 0 of ApiVersions, which
- * any client reads.
+ * Returns the response header version: 1 (with tagged fields) for a flexible API version, otherwise 0.
+ * ApiVersions always uses 0, so that any client can parse the response.
  */
 export function responseHeaderVersion(api: Api, version: number): 0 | 1 {
   return version >= api.flexibleFrom && api.name !== 'ApiVersions' ? 1 : 0
 }
 
-/** The header of a request. */
+/** A decoded Kafka request header. */
 export interface RequestHeader {
   readonly apiKey: number
   readonly apiVersion: number
   readonly correlationId: number
   readonly clientId: string | null
-  /** Where the body begins in the frame; meaningless when the API or the version is not known. */
+  /** Position of the request body in the frame. Meaningless if the API or version is unknown. */
   readonly bodyStart: number
 }
 
 /**
- * Reads the header of a request frame (without the size) and leaves the reader at the body. The client id keeps its
- * int16 length in version 2 as well. The header of an unknown key is read as version 1.
+ * Reads the header of a request frame (without its size prefix) and leaves the reader at the body. The client
+ * ID has an int16 length even in header version 2. An unknown API key is read with header version 1.
  * @throws MalformedError
  */
 export function readRequestHeader(reader: Reader): RequestHeader {
@@ -125,12 +137,15 @@ export function readRequestHeader(reader: Reader): RequestHeader {
   const apiVersion = reader.int16()
   const correlationId = reader.int32()
   const clientId = reader.nullableString(false)
-  const api = byKey[apiKey]
+  const api = apisByKey[apiKey]
   if (api !== undefined && apiVersion >= api.flexibleFrom) reader.skipTags()
   return { apiKey, apiVersion, correlationId, clientId, bodyStart: reader.position }
 }
 
-/** Reads a response's correlation id and header tags, and leaves the reader at the body. @throws MalformedError */
+/**
+ * Reads a response header, leaves the reader at the body and returns the correlation ID.
+ * @throws MalformedError
+ */
 export function readResponseHeader(reader: Reader, api: Api, version: number): number {
   const correlationId = reader.int32()
   if (responseHeaderVersion(api, version) === 1) reader.skipTags()
@@ -138,8 +153,8 @@ export function readResponseHeader(reader: Reader, api: Api, version: number): n
 }
 
 /**
- * A whole request frame, size first.
- * @throws UnwritableError where the version cannot carry a field that has a value
+ * Encodes a complete request frame, including the size prefix.
+ * @throws UnwritableError if a field is set that `version` does not support
  */
 export function encodeRequest<Name extends ApiName>(
   api: Api<Name>,
@@ -147,7 +162,7 @@ export function encodeRequest<Name extends ApiName>(
   correlationId: number,
   clientId: string | null,
   request: OutgoingRequestOf<Name>,
-): WrittenFrame {
+): EncodedFrame {
   assert(version >= api.versionMin && version <= api.versionMax, `${api.name} has no version ${version}`)
   const writer = new Writer()
   writer.beginFrame()
@@ -161,15 +176,16 @@ export function encodeRequest<Name extends ApiName>(
 }
 
 /**
- * A whole response frame, size first. Records that are not small Buffers are pieces of their own, borrowed until sent.
- * @throws UnwritableError where the version cannot carry a field that has a value
+ * Encodes a complete response frame, including the size prefix. Only small record Buffers are copied; other
+ * records must stay valid until the frame is sent.
+ * @throws UnwritableError if a field is set that `version` does not support
  */
 export function encodeResponse<Name extends ApiName>(
   api: Api<Name>,
   version: number,
   correlationId: number,
   response: ResponseOf<Name>,
-): WrittenFrame {
+): EncodedFrame {
   assert(version >= api.versionMin && version <= api.versionMax, `${api.name} has no version ${version}`)
   const writer = new Writer()
   writer.beginFrame()
@@ -179,7 +195,10 @@ export function encodeResponse<Name extends ApiName>(
   return writer.finishFrame()
 }
 
-/** Reads a request's body. @throws MalformedError */
+/**
+ * Decodes the request body that starts at `bodyStart`.
+ * @throws MalformedError
+ */
 export function decodeRequest<Name extends ApiName>(
   api: Api<Name>,
   version: number,
@@ -189,7 +208,10 @@ export function decodeRequest<Name extends ApiName>(
   return api.readRequest(new Reader(frame, bodyStart), version)
 }
 
-/** Reads a whole response frame (without the size) to a request with that correlation id. @throws MalformedError */
+/**
+ * Decodes a response frame (without its size prefix).
+ * @throws MalformedError if the frame is invalid or has a different correlation ID
+ */
 export function decodeResponse<Name extends ApiName>(
   api: Api<Name>,
   version: number,
@@ -197,9 +219,9 @@ export function decodeResponse<Name extends ApiName>(
   frame: Buffer,
 ): IncomingResponseOf<Name> {
   const reader = new Reader(frame)
-  const answered = readResponseHeader(reader, api as Api, version)
-  if (answered !== correlationId) {
-    throw new MalformedError(`the response has correlation id ${answered}, expected ${correlationId}`)
+  const receivedId = readResponseHeader(reader, api as Api, version)
+  if (receivedId !== correlationId) {
+    throw new MalformedError(`the response has correlation id ${receivedId}, expected ${correlationId}`)
   }
   return api.readResponse(reader, version)
 }

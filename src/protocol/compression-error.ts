@@ -1,15 +1,18 @@
 /**
- * Why a block was not decompressed. corrupt: it is no such block. too-large: it would exceed the limits. unavailable:
- * the codec's code is not there (zstd before `loadCompression()`, an addon that is not installed).
+ * Why decompression failed.
+ * - `corrupt`: the data is not valid for the codec.
+ * - `too-large`: the output would exceed the limits.
+ * - `unavailable`: the codec is not loaded (zstd before `loadCompression()`, or a native addon that is not
+ *   installed).
  */
-export type DecompressionFault = 'corrupt' | 'too-large' | 'unavailable'
+export type DecompressionErrorKind = 'corrupt' | 'too-large' | 'unavailable'
 
-/** A compressed block that is not, or may not be, unpacked. */
+/** Thrown if compressed data is corrupt, exceeds the decompression limits or needs an unavailable codec. */
 export class DecompressionError extends Error {
   override readonly name = 'DecompressionError'
-  readonly kind: DecompressionFault
+  readonly kind: DecompressionErrorKind
 
-  constructor(kind: DecompressionFault, message: string) {
+  constructor(kind: DecompressionErrorKind, message: string) {
     super(message)
     this.kind = kind
   }
@@ -19,10 +22,10 @@ export function isDecompressionError(error: unknown): error is DecompressionErro
   return error instanceof DecompressionError
 }
 
-export function corrupt(message: string): DecompressionError {
+export function corruptDataError(message: string): DecompressionError {
   return new DecompressionError('corrupt', message)
 }
 
-export function tooLarge(bytesMax: number): DecompressionError {
+export function outputTooLargeError(bytesMax: number): DecompressionError {
   return new DecompressionError('too-large', `the data decompresses to more than ${bytesMax} bytes`)
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { loadPackagesExcept } from '../../test/support/missing-packages.ts'
+import { loadPackagesExcept } from '../../test/support/fakes/missing-packages.ts'
 import { decodeBlock } from './compression-lz4.ts'
 import { encodedBytesMax, loadBlockDecoder, loadBlockEncoder } from './compression-lz4-block.ts'
 
@@ -8,17 +8,17 @@ function* pseudoRandom(): Generator<number, never> {
 }
 
 const random = pseudoRandom()
-const below = (bound: number): number => random.next().value % bound
+const randomBelow = (bound: number): number => random.next().value % bound
 const words = (count: number): Buffer =>
-  Buffer.from(Array.from({ length: count }, () => `order-${below(40)}`).join(' '))
+  Buffer.from(Array.from({ length: count }, () => `order-${randomBelow(40)}`).join(' '))
 const INPUTS = [
   Buffer.from('x'),
   Buffer.alloc(65_536, 'a'),
   words(7000).subarray(0, 65_536),
-  Buffer.from(Array.from({ length: 65_536 }, () => below(256))),
+  Buffer.from(Array.from({ length: 65_536 }, () => randomBelow(256))),
 ]
 
-function encoded(input: Buffer, load = loadPackagesExcept()): Buffer {
+function encode(input: Buffer, load = loadPackagesExcept()): Buffer {
   const output = Buffer.alloc(encodedBytesMax(input.length))
   return output.subarray(0, loadBlockEncoder(load)(input, output))
 }
@@ -32,7 +32,7 @@ describe.each([
 
   it('encodes blocks that an independent decoder reads', () => {
     for (const input of INPUTS) {
-      const block = encoded(input, load)
+      const block = encode(input, load)
       const output = Buffer.alloc(input.length)
       expect(decodeBlock(block, 0, block.length, output, 0, output.length, 0)).toBe(input.length)
       expect(output.equals(input)).toBe(true)
@@ -41,7 +41,7 @@ describe.each([
 
   it('decodes into an exact or larger buffer, and fails if the buffer is too small', () => {
     for (const input of INPUTS) {
-      const block = encoded(input)
+      const block = encode(input)
       for (const spare of [0, 100]) {
         const output = Buffer.alloc(input.length + spare)
         expect(output.subarray(0, decode(block, output)).equals(input)).toBe(true)
@@ -69,12 +69,12 @@ it('never loads the lz4 package, with its old LZ4 1.9.2, to decode', () => {
 it('accepts no corrupted block in the fallback decoder that the preferred decoder rejects', () => {
   const [preferred, fallback] = [loadBlockDecoder(), loadBlockDecoder(loadPackagesExcept('koffi'))]
   const input = words(30)
-  const valid = encoded(input)
+  const valid = encode(input)
   let accepted = 0
   for (let round = 0; round < 20_000; round++) {
-    const block = Buffer.from(valid.subarray(0, valid.length - below(2) * below(valid.length)))
-    block[below(block.length)] = below(256)
-    const capacity = input.length + below(20) - 5
+    const block = Buffer.from(valid.subarray(0, valid.length - randomBelow(2) * randomBelow(valid.length)))
+    block[randomBelow(block.length)] = randomBelow(256)
+    const capacity = input.length + randomBelow(20) - 5
     const [expected, actual] = [Buffer.alloc(capacity), Buffer.alloc(capacity)]
     const bytes = fallback(block, actual)
     if (bytes < 0) continue

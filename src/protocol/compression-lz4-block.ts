@@ -28,14 +28,17 @@ interface BlockCodec {
 const SYSTEM_VERSION_MIN = 10904
 /** lz4-napi puts the decoded size in front of each block, as a uint32. */
 const SIZE_PREFIX_BYTES = 4
-/** The end-of-block conditions: a block ends with 5 literals, and its last match starts 12 bytes before the end. */
+/**
+ * The end-of-block conditions: a block ends with 5 literals, and its last match starts 12 bytes before the
+ * end.
+ */
 const LAST_LITERALS_MIN = 5
 const LAST_MATCH_DISTANCE_MIN = 12
 const MATCH_BYTES_MIN = 4
 
 const requirePackage: PackageLoader = createRequire(import.meta.url)
 
-/** The size of an output buffer that holds any encoding of `bytes` bytes, with every encoder here. */
+/** Returns an output buffer size that is enough for any of the LZ4 encoders to encode `bytes` bytes. */
 export function encodedBytesMax(bytes: number): number {
   return bytes + Math.ceil(bytes / 10) + 32
 }
@@ -94,26 +97,27 @@ function prebuiltCodec(load: PackageLoader): BlockCodec {
 }
 
 /**
- * Checks the end-of-block conditions that liblz4 enforces and lz4-napi does not. Without this check, a producer
- * could store a batch that consumers built on liblz4 cannot read.
+ * Checks the end-of-block conditions that liblz4 enforces and lz4-napi does not. Without this check, a
+ * producer could store a batch that consumers built on liblz4 cannot read.
  */
 function meetsEndConditions(block: Buffer, capacity: number): boolean {
   let position = 0
   let decodedBytes = 0
-  const length = (nibble: number): number => {
+  const readLength = (nibble: number): number => {
     let total = nibble
-    for (let more = nibble === 15; more; more = block[position++] === 255) total += block[position] ?? 0
+    for (let hasMore = nibble === 15; hasMore; hasMore = block[position++] === 255)
+      total += block[position] ?? 0
     return total
   }
   for (;;) {
     const token = block[position++] ?? 0
-    const literals = length(token >> 4)
+    const literals = readLength(token >> 4)
     position += literals
     if (position >= block.length)
       return position === block.length && (decodedBytes === 0 || literals >= LAST_LITERALS_MIN)
     decodedBytes += literals
     if (decodedBytes > capacity - LAST_MATCH_DISTANCE_MIN) return false
     position += 2
-    decodedBytes += MATCH_BYTES_MIN + length(token & 15)
+    decodedBytes += MATCH_BYTES_MIN + readLength(token & 15)
   }
 }

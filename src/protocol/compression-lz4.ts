@@ -1,21 +1,22 @@
-import { corrupt, tooLarge } from './compression-error.ts'
+import { corruptDataError, outputTooLargeError } from './compression-error.ts'
 import {
   type BlockFunction,
   encodedBytesMax,
   loadBlockDecoder,
   loadBlockEncoder,
 } from './compression-lz4-block.ts'
-import type { UnpackScratch } from './compression-scratch.ts'
+import type { DecompressionScratch } from './compression-scratch.ts'
 import { xxhash32 } from './compression-xxhash32.ts'
 
 /**
- * LZ4 frames (github.com/lz4/lz4, lz4_Frame_format.md 1.6), little-endian:
+ * The LZ4 frame format (github.com/lz4/lz4, lz4_Frame_format.md 1.6), little-endian:
  *
- *   magic 0x184D2204 · flags · block size · [content size uint64] · [dictionary id] · header checksum · blocks: length
- *   uint32 (top bit: stored), bytes, [checksum] · 0 · [content checksum]
+ *   magic 0x184D2204 · flags · block size · [content size uint64] · [dictionary id] · header checksum ·
+ *   blocks: length uint32 (top bit: stored), bytes, [checksum] · 0 · [content checksum]
  *
- * Read are independent and linked blocks (Java writes the former, librdkafka the latter), checksums and content size if
- * there, skippable frames, frames joined end to end; no dictionaries. Written are independent blocks of 64 KiB.
+ * The decoder supports independent blocks (written by Java), linked blocks (written by librdkafka), optional
+ * checksums and content size, skippable frames and concatenated frames. It does not support dictionaries. The
+ * encoder writes independent blocks of 64 KiB.
  */
 
 const FRAME_MAGIC = 0x184d2204
@@ -31,35 +32,40 @@ const BLOCK_64_KIB = 0x40
 const STORED_BIT = 0x80000000
 const BLOCK_BYTES = 64 * 1024
 const WRITTEN_HEADER_BYTES = 7
-/** A byte of a run length stands for 255 bytes at most. */
+/** Maximum LZ4 compression ratio: each byte of a length field adds at most 255 output bytes. */
 const EXPANSION_MAX = 255
-/** Copies shorter than this are made byte by byte. */
+/** Shorter runs are copied in a byte loop instead of with a native call. */
 const COPY_BYTES_MIN = 24
 
 let encodeBlock: BlockFunction | undefined
 let decodeIndependentBlock: BlockFunction | undefined
 
-/** One LZ4 frame of independent blocks, as Kafka's clients read it. Throws DecompressionError where the codec is missing. */
+/**
+ * Compresses `data` into one LZ4 frame of independent blocks, the form that Kafka clients can read.
+ * @throws DecompressionError if no LZ4 implementation is available
+ */
 export function compressLz4(data: Buffer): Buffer {
   encodeBlock ??= loadBlockEncoder()
-  const blocks = Math.ceil(data.length / BLOCK_BYTES)
-  const output = Buffer.allocUnsafe(WRITTEN_HEADER_BYTES + blocks * 4 + data.length + 4)
+  const blockCount = Math.ceil(data.length / BLOCK_BYTES)
+  const output = Buffer.allocUnsafe(WRITTEN_HEADER_BYTES + blockCount * 4 + data.length + 4)
   const scratch = Buffer.allocUnsafe(encodedBytesMax(Math.min(BLOCK_BYTES, data.length)))
   output.writeUInt32LE(FRAME_MAGIC, 0)
   output[4] = VERSION_FLAGS | INDEPENDENT_FLAG
   output[5] = BLOCK_64_KIB
   output[6] = headerChecksum(output, 4, 6)
-  let at = WRITTEN_HEADER_BYTES
+  let outputPosition = WRITTEN_HEADER_BYTES
   for (let position = 0; position < data.length; position += BLOCK_BYTES) {
     const block = data.subarray(position, position + BLOCK_BYTES)
     const bytes = encodeBlock(block, scratch)
-    const stored = bytes <= 0 || bytes >= block.length
-    output.writeUInt32LE(stored ? (STORED_BIT | block.length) >>> 0 : bytes, at)
-    at += 4
-    at += stored ? block.copy(output, at) : scratch.copy(output, at, 0, bytes)
+    const isStored = bytes <= 0 || bytes >= block.length
+    output.writeUInt32LE(isStored ? (STORED_BIT | block.length) >>> 0 : bytes, outputPosition)
+    outputPosition += 4
+    outputPosition += isStored
+      ? block.copy(output, outputPosition)
+      : scratch.copy(output, outputPosition, 0, bytes)
   }
-  output.writeUInt32LE(0, at)
-  return output.subarray(0, at + 4)
+  output.writeUInt32LE(0, outputPosition)
+  return output.subarray(0, outputPosition + 4)
 }
 
 export function decompressLz4(data: Buffer, bytesMax: number): Buffer {
@@ -67,37 +73,40 @@ export function decompressLz4(data: Buffer, bytesMax: number): Buffer {
 }
 
 /**
- * As `decompressLz4`, of a block that every client can read: Kafka's stop behind the first frame, at the first skippable
- * one, and at blocks that refer to the ones before them. The result is `scratch`'s.
+ * Decompresses LZ4 data from a producer, and rejects what Kafka clients cannot read: multiple frames,
+ * skippable frames and linked blocks. The result is valid only until `scratch` is reused.
  */
-export function decompressProducedLz4(data: Buffer, bytesMax: number, scratch: UnpackScratch): Buffer {
+export function decompressProducedLz4(data: Buffer, bytesMax: number, scratch: DecompressionScratch): Buffer {
   if (data.length < 5 || data.readUInt32LE(0) !== FRAME_MAGIC)
-    throw corrupt('lz4: the data does not start with an LZ4 frame')
+    throw corruptDataError('lz4: the data does not start with an LZ4 frame')
   if ((data[4]! & INDEPENDENT_FLAG) === 0)
-    throw corrupt(
+    throw corruptDataError(
       'lz4: the frame uses linked blocks, which Kafka clients cannot read; use independent blocks',
     )
   const decoder = new FrameDecoder(data, bytesMax, scratch)
-  const plain = decoder.decode()
+  const uncompressed = decoder.decode()
   if (decoder.frameCount > 1)
-    throw corrupt('lz4: the batch has more than one frame, which Kafka clients cannot read')
-  return plain
+    throw corruptDataError('lz4: the batch has more than one frame, which Kafka clients cannot read')
+  return uncompressed
 }
 
-/** The most bytes that a frame can come to by the lengths of its blocks, without unpacking them; damage counts for nothing. */
+/**
+ * Returns an upper bound on a frame's decompressed size, computed from its block lengths. Does not throw on
+ * corrupt data.
+ */
 export function lz4BytesBound(data: Buffer): number {
   if (data.length < WRITTEN_HEADER_BYTES) return 0
   const flags = data[4]!
   const blockBytesMax = 1 << (8 + 2 * Math.max(4, (data[5]! >> 4) & 7))
   const trailerBytes = (flags & BLOCK_CHECKSUM_FLAG) === 0 ? 0 : 4
-  let at = WRITTEN_HEADER_BYTES + ((flags & CONTENT_SIZE_FLAG) === 0 ? 0 : 8)
+  let position = WRITTEN_HEADER_BYTES + ((flags & CONTENT_SIZE_FLAG) === 0 ? 0 : 8)
   let bytes = 0
-  while (at + 4 <= data.length) {
-    const header = data.readUInt32LE(at)
+  while (position + 4 <= data.length) {
+    const header = data.readUInt32LE(position)
     if (header === 0) break
     const length = header & 0x7fffffff
     bytes += header >= STORED_BIT ? length : Math.min(blockBytesMax, length * EXPANSION_MAX)
-    at += 4 + length + trailerBytes
+    position += 4 + length + trailerBytes
   }
   return bytes
 }
@@ -106,92 +115,97 @@ function headerChecksum(buffer: Buffer, start: number, end: number): number {
   return (xxhash32(buffer, start, end) >>> 8) & 0xff
 }
 
-/** The decoder of one frame: its output grows with what really comes, never with what a header promises. */
+/**
+ * Decodes LZ4 frames. The output buffer grows with the actual data, never from the untrusted size in a
+ * header.
+ */
 class FrameDecoder {
   readonly #data: Buffer
   readonly #bytesMax: number
-  /** The memory that the output lies in; null: bytes of its own. */
-  readonly #scratch: UnpackScratch | null
+  /** Reusable memory for the output, or null to allocate a new buffer. */
+  readonly #scratch: DecompressionScratch | null
   #position = 0
   #output: Buffer
   #outputBytes = 0
-  /** Frames that were read, skippable ones too. */
+  /** Number of frames read, including skippable frames. */
   frameCount = 0
 
-  constructor(data: Buffer, bytesMax: number, scratch: UnpackScratch | null) {
+  constructor(data: Buffer, bytesMax: number, scratch: DecompressionScratch | null) {
     this.#data = data
     this.#bytesMax = bytesMax
     this.#scratch = scratch
     const bytes = Math.min(bytesMax, Math.max(1024, data.length * 4))
-    this.#output = scratch === null ? Buffer.allocUnsafe(bytes) : scratch.take(bytes)
+    this.#output = scratch === null ? Buffer.allocUnsafe(bytes) : scratch.allocate(bytes)
   }
 
   decode(): Buffer {
-    if (this.#data.length < 4) throw corrupt('lz4: the data does not start with an LZ4 frame')
+    if (this.#data.length < 4) throw corruptDataError('lz4: the data does not start with an LZ4 frame')
     while (this.#position < this.#data.length) {
-      const magic = this.#uint32()
+      const magic = this.#readUint32()
       this.frameCount++
-      if (magic === FRAME_MAGIC) this.#frame()
-      else if ((magic & 0xfffffff0) === SKIPPABLE_MAGIC) this.#skip(this.#uint32())
-      else throw corrupt('lz4: the data does not start with an LZ4 frame')
+      if (magic === FRAME_MAGIC) this.#decodeFrame()
+      else if ((magic & 0xfffffff0) === SKIPPABLE_MAGIC) this.#skip(this.#readUint32())
+      else throw corruptDataError('lz4: the data does not start with an LZ4 frame')
     }
     return this.#output.subarray(0, this.#outputBytes)
   }
 
-  #frame(): void {
+  #decodeFrame(): void {
     const start = this.#position
     this.#skip(2)
     const flags = this.#data[start]!
     const blockCode = (this.#data[start + 1]! >> 4) & 7
     if ((flags & 0xc0) !== VERSION_FLAGS || (flags & RESERVED_FLAG) !== 0)
-      throw corrupt('lz4: unsupported frame version')
-    if ((flags & DICTIONARY_FLAG) !== 0) throw corrupt('lz4: frames that need a dictionary are not supported')
-    if (blockCode < 4) throw corrupt('lz4: invalid block size in the frame header')
-    const contentBytes = (flags & CONTENT_SIZE_FLAG) !== 0 ? this.#contentSize() : -1
+      throw corruptDataError('lz4: unsupported frame version')
+    if ((flags & DICTIONARY_FLAG) !== 0)
+      throw corruptDataError('lz4: frames that need a dictionary are not supported')
+    if (blockCode < 4) throw corruptDataError('lz4: invalid block size in the frame header')
+    const contentBytes = (flags & CONTENT_SIZE_FLAG) !== 0 ? this.#readContentSize() : -1
     const checksum = headerChecksum(this.#data, start, this.#position)
     this.#skip(1)
-    if (this.#data[this.#position - 1] !== checksum) throw corrupt('lz4: bad header checksum')
+    if (this.#data[this.#position - 1] !== checksum) throw corruptDataError('lz4: bad header checksum')
     const outputStart = this.#outputBytes
-    this.#blocks(flags, 1 << (8 + 2 * blockCode))
+    this.#decodeBlocks(flags, 1 << (8 + 2 * blockCode))
     if (contentBytes >= 0 && this.#outputBytes - outputStart !== contentBytes)
-      throw corrupt('lz4: the decompressed size differs from the size in the frame header')
+      throw corruptDataError('lz4: the decompressed size differs from the size in the frame header')
     if ((flags & CONTENT_CHECKSUM_FLAG) === 0) return
-    if (this.#uint32() !== xxhash32(this.#output, outputStart, this.#outputBytes))
-      throw corrupt('lz4: bad content checksum')
+    if (this.#readUint32() !== xxhash32(this.#output, outputStart, this.#outputBytes))
+      throw corruptDataError('lz4: bad content checksum')
   }
 
-  #blocks(flags: number, blockBytesMax: number): void {
+  #decodeBlocks(flags: number, blockBytesMax: number): void {
     const isLinked = (flags & INDEPENDENT_FLAG) === 0
     const frameStart = this.#outputBytes
     for (;;) {
-      const header = this.#uint32()
+      const header = this.#readUint32()
       if (header === 0) return
       const length = header & 0x7fffffff
       const start = this.#position
-      if (length > blockBytesMax) throw corrupt('lz4: a block is larger than the maximum in the frame header')
+      if (length > blockBytesMax)
+        throw corruptDataError('lz4: a block is larger than the maximum in the frame header')
       this.#skip(length)
-      if ((header & STORED_BIT) !== 0) this.#store(start, length)
+      if ((header & STORED_BIT) !== 0) this.#copyStoredBlock(start, length)
       else this.#decompressBlock(start, length, blockBytesMax, isLinked ? frameStart : this.#outputBytes)
       if ((flags & BLOCK_CHECKSUM_FLAG) === 0) continue
-      if (this.#uint32() !== xxhash32(this.#data, start, start + length))
-        throw corrupt('lz4: bad block checksum')
+      if (this.#readUint32() !== xxhash32(this.#data, start, start + length))
+        throw corruptDataError('lz4: bad block checksum')
     }
   }
 
-  #store(start: number, length: number): void {
-    this.#makeRoom(length)
-    if (length > this.#output.length - this.#outputBytes) throw tooLarge(this.#bytesMax)
+  #copyStoredBlock(start: number, length: number): void {
+    this.#ensureCapacity(length)
+    if (length > this.#output.length - this.#outputBytes) throw outputTooLargeError(this.#bytesMax)
     this.#outputBytes += this.#data.copy(this.#output, this.#outputBytes, start, start + length)
   }
 
   #decompressBlock(start: number, length: number, blockBytesMax: number, historyStart: number): void {
-    const wanted = Math.min(blockBytesMax, length * EXPANSION_MAX)
-    this.#makeRoom(wanted)
-    const room = Math.min(wanted, this.#output.length - this.#outputBytes)
+    const decodedBytesMax = Math.min(blockBytesMax, length * EXPANSION_MAX)
+    this.#ensureCapacity(decodedBytesMax)
+    const capacity = Math.min(decodedBytesMax, this.#output.length - this.#outputBytes)
     let bytes: number
     if (historyStart === this.#outputBytes) {
       decodeIndependentBlock ??= loadBlockDecoder()
-      const target = this.#output.subarray(this.#outputBytes, this.#outputBytes + room)
+      const target = this.#output.subarray(this.#outputBytes, this.#outputBytes + capacity)
       bytes = decodeIndependentBlock(this.#data.subarray(start, start + length), target)
     } else {
       bytes = decodeBlock(
@@ -200,49 +214,49 @@ class FrameDecoder {
         start + length,
         this.#output,
         this.#outputBytes,
-        room,
+        capacity,
         historyStart,
       )
     }
     if (bytes < 0) {
-      if (room < wanted) throw tooLarge(this.#bytesMax)
-      throw corrupt('lz4: a block is corrupt')
+      if (capacity < decodedBytesMax) throw outputTooLargeError(this.#bytesMax)
+      throw corruptDataError('lz4: a block is corrupt')
     }
     this.#outputBytes += bytes
   }
 
-  /** Grows the output by doubling, at most to the limit. */
-  #makeRoom(bytes: number): void {
+  /** Grows the output buffer by doubling, up to the size limit. */
+  #ensureCapacity(bytes: number): void {
     const needed = this.#outputBytes + bytes
     if (needed <= this.#output.length || this.#output.length === this.#bytesMax) return
-    const room = Math.min(this.#bytesMax, Math.max(needed, this.#output.length * 2))
-    const grown = this.#scratch === null ? Buffer.allocUnsafe(room) : this.#scratch.take(room)
+    const capacity = Math.min(this.#bytesMax, Math.max(needed, this.#output.length * 2))
+    const grown = this.#scratch === null ? Buffer.allocUnsafe(capacity) : this.#scratch.allocate(capacity)
     this.#output.copy(grown, 0, 0, this.#outputBytes)
     this.#output = grown
   }
 
-  #contentSize(): number {
-    const low = this.#uint32()
-    const bytes = this.#uint32() * 4294967296 + low
-    if (bytes > this.#bytesMax) throw tooLarge(this.#bytesMax)
+  #readContentSize(): number {
+    const low = this.#readUint32()
+    const bytes = this.#readUint32() * 4294967296 + low
+    if (bytes > this.#bytesMax) throw outputTooLargeError(this.#bytesMax)
     return bytes
   }
 
-  #uint32(): number {
+  #readUint32(): number {
     this.#skip(4)
     return this.#data.readUInt32LE(this.#position - 4)
   }
 
   #skip(bytes: number): void {
-    if (bytes > this.#data.length - this.#position) throw corrupt('lz4: the frame is truncated')
+    if (bytes > this.#data.length - this.#position) throw corruptDataError('lz4: the frame is truncated')
     this.#position += bytes
   }
 }
 
 /**
- * Decodes the block `input[start, end)` to `output` from `outputStart`, at most `room` bytes; matches may reach back to
- * `historyStart`. Returns the count, or −1 for a block that is bad or has no room. Used for linked blocks, whose
- * matches refer to earlier blocks that the native decoders do not see.
+ * Decodes the LZ4 block `input[start, end)` into `output` at `outputStart`. Matches may reach back to
+ * `historyStart`. Returns the number of bytes written, or -1 if the block is invalid or exceeds `capacity`.
+ * Used for linked blocks, whose matches refer to earlier blocks that the native decoders do not see.
  */
 export function decodeBlock(
   input: Buffer,
@@ -250,22 +264,22 @@ export function decodeBlock(
   end: number,
   output: Buffer,
   outputStart: number,
-  room: number,
+  capacity: number,
   historyStart: number,
 ): number {
-  const outputEnd = outputStart + room
+  const outputEnd = outputStart + capacity
   let from = start
   let to = outputStart
   while (from < end) {
     const token = input[from++]!
     let literals = token >> 4
     if (literals === 15) {
-      let more: number
+      let lengthByte: number
       do {
         if (from >= end) return -1
-        more = input[from++]!
-        literals += more
-      } while (more === 255)
+        lengthByte = input[from++]!
+        literals += lengthByte
+      } while (lengthByte === 255)
     }
     if (literals > end - from || literals > outputEnd - to) return -1
     if (literals < COPY_BYTES_MIN)
@@ -281,12 +295,12 @@ export function decodeBlock(
     from += 2
     let length = token & 15
     if (length === 15) {
-      let more: number
+      let lengthByte: number
       do {
         if (from >= end) return -1
-        more = input[from++]!
-        length += more
-      } while (more === 255)
+        lengthByte = input[from++]!
+        length += lengthByte
+      } while (lengthByte === 255)
     }
     length += 4
     let match = to - distance
@@ -296,6 +310,6 @@ export function decodeBlock(
       to += length
     } else for (let count = length; count > 0; count--) output[to++] = output[match++]!
   }
-  // A block ends with literals, so that this is only reached by an empty or a cut one.
+  // A valid block ends with literals, so only an empty or truncated block gets here.
   return -1
 }

@@ -1,22 +1,27 @@
 /**
- * Memory that one thread unpacks into, batch after batch. What it has given is good until it is asked again; it keeps at
- * most `keptBytesMax`, and more is made for the batch that needs it.
+ * A reusable output buffer for decompressing batches on one thread. Retains at most `retainedBytesMax` bytes;
+ * a larger batch gets a temporary allocation.
  */
-export class UnpackScratch {
-  readonly #keptBytesMax: number
-  #kept: Buffer = Buffer.alloc(0)
+export class DecompressionScratch {
+  readonly #retainedBytesMax: number
+  #buffer: Buffer = Buffer.alloc(0)
 
-  constructor(keptBytesMax: number) {
-    this.#keptBytesMax = keptBytesMax
+  constructor(retainedBytesMax: number) {
+    this.#retainedBytesMax = retainedBytesMax
   }
 
-  /** Exactly so many bytes, with anything in them. Those that were given before may be the same. */
-  take(bytes: number): Buffer {
-    if (bytes > this.#keptBytesMax) return Buffer.allocUnsafeSlow(bytes)
-    if (bytes > this.#kept.length)
-      this.#kept = Buffer.allocUnsafeSlow(Math.min(this.#keptBytesMax, Math.max(bytes, KEPT_BYTES_MIN)))
-    return this.#kept.subarray(0, bytes)
+  /**
+   * Returns an uninitialized buffer of exactly `bytes` bytes. The buffer is valid only until the next call,
+   * which may reuse the memory.
+   */
+  allocate(bytes: number): Buffer {
+    if (bytes > this.#retainedBytesMax) return Buffer.allocUnsafeSlow(bytes)
+    if (bytes > this.#buffer.length)
+      this.#buffer = Buffer.allocUnsafeSlow(
+        Math.min(this.#retainedBytesMax, Math.max(bytes, RETAINED_BYTES_MIN)),
+      )
+    return this.#buffer.subarray(0, bytes)
   }
 }
 
-const KEPT_BYTES_MIN = 256 * 1024
+const RETAINED_BYTES_MIN = 256 * 1024

@@ -1,27 +1,28 @@
 import { createRequire } from 'node:module'
 import { readInt32, writeInt32 } from '../base/bytes.ts'
-import { corrupt, DecompressionError, tooLarge } from './compression-error.ts'
-import type { UnpackScratch } from './compression-scratch.ts'
+import { corruptDataError, DecompressionError, outputTooLargeError } from './compression-error.ts'
+import type { DecompressionScratch } from './compression-scratch.ts'
 
 /**
- * Snappy as it is met in batches: one raw block (librdkafka, most others), or the framing of xerial's snappy-java (the
- * Java clients):
+ * Kafka batches use Snappy in two forms: one raw block (librdkafka and most other clients), or the big-endian
+ * framing of xerial's snappy-java (the Java clients):
  *
- *   0x82 'SNAPPY' 0x00 · version int32 · least compatible version int32 · then, to the end: length int32, raw block
+ *   0x82 'SNAPPY' 0x00 · version int32 · min compatible version int32 · repeated: length int32, raw block
  *
- * all big-endian. Written is the framing, with both versions 1 (D11); read are both, whatever the versions say.
+ * The encoder writes the framing with both versions set to 1 (D11). The decoder accepts both forms and
+ * ignores the versions.
  */
 
 const MAGIC = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
 const HEADER_BYTES = 16
 const VERSION = 1
-/** snappy-java's block. */
+/** The block size that snappy-java uses. */
 const BLOCK_BYTES = 32 * 1024
-/** The longest copy is 64 bytes in an element of 3, so that a block can't say more than this of itself. */
+/** Maximum Snappy compression ratio: a 3-byte copy element produces at most 64 bytes. */
 const EXPANSION_MAX = 22
 
-/** Handing over the addon's own memory costs two to five times what the copy does. */
-const COPIED = { asBuffer: true, copyOutputData: true } as const
+/** Copying the output is two to five times cheaper than transferring ownership of the addon's memory. */
+const COPY_OUTPUT_OPTIONS = { asBuffer: true, copyOutputData: true } as const
 
 interface SnappyAddon {
   compressSync(input: Buffer, options: { copyOutputData: true }): Buffer
@@ -41,13 +42,13 @@ function loadAddon(): SnappyAddon {
   }
 }
 
-/** Compresses to blocks in xerial's framing, with big-endian versions (D11). */
+/** Compresses `data` with Snappy in xerial's framing, with big-endian version fields (D11). */
 export function compressSnappy(data: Buffer): Buffer {
   const snappy = loadAddon()
   const blocks: Buffer[] = []
   let bytes = HEADER_BYTES
   for (let position = 0; position < data.length; position += BLOCK_BYTES) {
-    const block = snappy.compressSync(data.subarray(position, position + BLOCK_BYTES), COPIED)
+    const block = snappy.compressSync(data.subarray(position, position + BLOCK_BYTES), COPY_OUTPUT_OPTIONS)
     blocks.push(block)
     bytes += 4 + block.length
   }
@@ -55,31 +56,32 @@ export function compressSnappy(data: Buffer): Buffer {
   framed.set(MAGIC, 0)
   writeInt32(framed, 8, VERSION)
   writeInt32(framed, 12, VERSION)
-  let at = HEADER_BYTES
+  let outputPosition = HEADER_BYTES
   for (const block of blocks) {
-    writeInt32(framed, at, block.length)
-    framed.set(block, at + 4)
-    at += 4 + block.length
+    writeInt32(framed, outputPosition, block.length)
+    framed.set(block, outputPosition + 4)
+    outputPosition += 4 + block.length
   }
   return framed
 }
 
 /**
- * Decompresses xerial's framing or a bare block. The result is `scratch`'s where there is one and more than a block.
- * Throws DecompressionError.
+ * Decompresses xerial-framed Snappy or a raw block. Framed data is written to `scratch` if provided, and is
+ * then valid only until `scratch` is reused.
+ * @throws DecompressionError
  */
 export function decompressSnappy(
   data: Buffer,
   bytesMax: number,
-  scratch: UnpackScratch | null = null,
+  scratch: DecompressionScratch | null = null,
 ): Buffer {
   if (!hasMagic(data, 0)) {
-    blockBytes(data, 0, data.length, bytesMax)
+    readDeclaredSize(data, 0, data.length, bytesMax)
     return uncompress(data)
   }
   const total = measureFrames(data, bytesMax)
-  const output = scratch === null ? Buffer.allocUnsafe(total) : scratch.take(total)
-  let at = 0
+  const output = scratch === null ? Buffer.allocUnsafe(total) : scratch.allocate(total)
+  let outputPosition = 0
   let position = HEADER_BYTES
   while (position < data.length) {
     if (hasMagic(data, position)) {
@@ -88,64 +90,72 @@ export function decompressSnappy(
     }
     const end = position + 4 + readInt32(data, position)
     const block = uncompress(data.subarray(position + 4, end))
-    if (block.length > total - at) throw corrupt('snappy: a block is longer than its declared length')
-    output.set(block, at)
-    at += block.length
+    if (block.length > total - outputPosition)
+      throw corruptDataError('snappy: a block is longer than its declared length')
+    output.set(block, outputPosition)
+    outputPosition += block.length
     position = end
   }
-  if (at !== total) throw corrupt('snappy: a block is shorter than its declared length')
+  if (outputPosition !== total) throw corruptDataError('snappy: a block is shorter than its declared length')
   return output
 }
 
-/** Bytes that the block, or the blocks together, say that they come to; damage counts for nothing. */
+/** Returns the total decompressed size that the Snappy blocks declare, or 0 if their headers are corrupt. */
 export function snappyBytesBound(data: Buffer): number {
   try {
     return hasMagic(data, 0)
       ? measureFrames(data, Number.MAX_SAFE_INTEGER)
-      : blockBytes(data, 0, data.length, Number.MAX_SAFE_INTEGER)
+      : readDeclaredSize(data, 0, data.length, Number.MAX_SAFE_INTEGER)
   } catch (error) {
     if (error instanceof DecompressionError) return 0
     throw error
   }
 }
 
-/** Bytes that the blocks say that they decompress to, all together; their bounds are then known to be good. */
+/**
+ * Validates the block boundaries of xerial-framed data, and returns the total decompressed size that the
+ * blocks declare.
+ */
 function measureFrames(data: Buffer, bytesMax: number): number {
-  if (data.length < HEADER_BYTES) throw corrupt('snappy: the frame header is truncated')
+  if (data.length < HEADER_BYTES) throw corruptDataError('snappy: the frame header is truncated')
   let total = 0
   let position = HEADER_BYTES
   while (position < data.length) {
-    // Streams may be joined end to end, each with its header.
+    // Streams may be concatenated, each with its own header.
     if (hasMagic(data, position)) {
       position += HEADER_BYTES
       continue
     }
-    if (data.length - position < 4) throw corrupt('snappy: a block length is truncated')
+    if (data.length - position < 4) throw corruptDataError('snappy: a block length is truncated')
     const length = readInt32(data, position)
     position += 4
     if (length < 1 || length > data.length - position)
-      throw corrupt('snappy: a block extends past the end of the frame')
-    total += blockBytes(data, position, position + length, bytesMax)
-    if (total > bytesMax) throw tooLarge(bytesMax)
+      throw corruptDataError('snappy: a block extends past the end of the frame')
+    total += readDeclaredSize(data, position, position + length, bytesMax)
+    if (total > bytesMax) throw outputTooLargeError(bytesMax)
     position += length
   }
-  if (position !== data.length) throw corrupt('snappy: the last frame header is truncated')
+  if (position !== data.length) throw corruptDataError('snappy: the last frame header is truncated')
   return total
 }
 
-/** Bytes that a raw block says that it decompresses to, once that is possible and within the limit. */
-function blockBytes(data: Buffer, position: number, end: number, bytesMax: number): number {
+/**
+ * Returns the decompressed size that a raw Snappy block declares.
+ * @throws DecompressionError if the size is impossible or exceeds `bytesMax`
+ */
+function readDeclaredSize(data: Buffer, position: number, end: number, bytesMax: number): number {
   let bytes = 0
-  let at = position
+  let cursor = position
   for (let scale = 1; ; scale *= 128) {
-    if (at >= end || at - position >= 5) throw corrupt('snappy: a block has no valid length prefix')
-    const byte = data[at++]!
+    if (cursor >= end || cursor - position >= 5)
+      throw corruptDataError('snappy: a block has no valid length prefix')
+    const byte = data[cursor++]!
     bytes += (byte & 0x7f) * scale
     if (byte < 0x80) break
   }
-  if (bytes > (end - at) * EXPANSION_MAX)
-    throw corrupt('snappy: a block declares an impossible uncompressed length')
-  if (bytes > bytesMax) throw tooLarge(bytesMax)
+  if (bytes > (end - cursor) * EXPANSION_MAX)
+    throw corruptDataError('snappy: a block declares an impossible uncompressed length')
+  if (bytes > bytesMax) throw outputTooLargeError(bytesMax)
   return bytes
 }
 
@@ -159,8 +169,8 @@ function hasMagic(data: Buffer, position: number): boolean {
 function uncompress(block: Buffer): Buffer {
   const snappy = loadAddon()
   try {
-    return snappy.uncompressSync(block, COPIED)
+    return snappy.uncompressSync(block, COPY_OUTPUT_OPTIONS)
   } catch (error) {
-    throw corrupt(`snappy: ${(error as Error).message}`)
+    throw corruptDataError(`snappy: ${(error as Error).message}`)
   }
 }

@@ -1,23 +1,23 @@
 import { createRequire } from 'node:module'
 
 /**
- * A zstd decoder of the machine's: unpacks one frame into `output`, and returns how many bytes came out; below 0 it is
- * the negative of an error's code in zstd_errors.h.
+ * Decompresses one zstd frame into `output` with the native library. Returns the number of bytes written, or
+ * a negated error code from zstd_errors.h.
  */
 export type NativeZstdDecoder = (frame: Buffer, output: Buffer) => number
 
-/** The error "no room in the output": the same code in every version since 1.3.1. */
-export const ZSTD_NO_ROOM = -70
+/** The zstd result for an output buffer that is too small. The code has been stable since zstd 1.3.1. */
+export const ZSTD_DST_SIZE_TOO_SMALL = -70
 
 /**
- * The libraries that hold zstd's own decoder: Node itself from 22.15 on, else the library that nearly every Linux has,
- * since package managers need it.
+ * Libraries to search for the zstd decoder: the Node binary (null), which includes zstd since 22.15, then
+ * libzstd. Nearly every Linux has libzstd, because package managers need it.
  */
 const LIBRARIES = [null, 'libzstd.so.1'] as const
 
 let decoder: NativeZstdDecoder | null | undefined
 
-/** The native decoder, called through koffi; null: there is none on this machine. */
+/** Returns the native zstd decoder, bound through the koffi FFI, or null if this host has none. */
 export function nativeZstdDecoder(): NativeZstdDecoder | null {
   if (decoder === undefined) decoder = findDecoder()
   return decoder
@@ -28,7 +28,7 @@ function findDecoder(): NativeZstdDecoder | null {
     try {
       return bindDecoder(library)
     } catch {
-      // No koffi, no such library, or none with these functions: the next one.
+      // koffi, the library or a function is missing. Try the next library.
     }
   }
   return null
@@ -38,7 +38,7 @@ function bindDecoder(library: string | null): NativeZstdDecoder {
   const koffi = createRequire(import.meta.url)('koffi') as typeof import('koffi')
   const zstd = koffi.load(library)
   const createContext = zstd.func('void *ZSTD_createDCtx()')
-  // It returns a size_t, of which errors are the highest values.
+  // The C function returns a size_t whose highest values are errors. As an int64, they are negative.
   const decompress = zstd.func(
     'int64 ZSTD_decompressDCtx(void *context, void *output, size_t outputBytes, void *input, size_t inputBytes)',
   )

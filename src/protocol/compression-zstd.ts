@@ -1,19 +1,26 @@
 import * as zlib from 'node:zlib'
-import { corrupt, DecompressionError, tooLarge } from './compression-error.ts'
-import type { UnpackScratch } from './compression-scratch.ts'
-import { type NativeZstdDecoder, nativeZstdDecoder, ZSTD_NO_ROOM } from './compression-zstd-native.ts'
+import { corruptDataError, DecompressionError, outputTooLargeError } from './compression-error.ts'
+import type { DecompressionScratch } from './compression-scratch.ts'
+import {
+  type NativeZstdDecoder,
+  nativeZstdDecoder,
+  ZSTD_DST_SIZE_TOO_SMALL,
+} from './compression-zstd-native.ts'
 
 /**
- * Zstandard (RFC 8878): node:zlib's where this Node has it (22.15, 23.8), else WebAssembly, which is loaded once; to
- * unpack, zstd's own decoder where there is one to be called. Before any of them sees a frame its headers are walked: that
- * bounds the output without trusting what is declared. Windows are read up to 128 MiB, as they are by zstd's own programs and by Kafka (a frame of a single segment is its own window, and bounded
- * as such); what a decoder is told of one is never more than can come out, so that it takes no memory for the rest.
+ * Zstandard (RFC 8878). Uses node:zlib if it supports zstd (Node 22.15, 23.8), otherwise a WebAssembly module
+ * that is loaded once. Decompression prefers the native zstd library if available.
+ *
+ * Frame and block headers are parsed before decoding, which bounds the output without trusting the declared
+ * size. Windows of up to 128 MiB are accepted, as in the zstd tools and Kafka. A single-segment frame uses
+ * its content as the window, so the output limit bounds it. A large window is clamped to the possible output
+ * size, so that the decoder allocates no unused memory.
  */
 
 const WINDOW_BYTES_MAX = 128 * 1024 * 1024
-/** The most that RFC 8878 asks every decoder to support: up to here a window is left as it is. */
-const PLAIN_WINDOW_BYTES = 8 * 1024 * 1024
-/** ZSTD_c_compressionLevel, of zstd.h. */
+/** Windows up to this size are left unchanged. RFC 8878 recommends that every decoder support them. */
+const UNCLAMPED_WINDOW_BYTES_MAX = 8 * 1024 * 1024
+/** `ZSTD_c_compressionLevel` in zstd.h. */
 const LEVEL_PARAMETER = 100
 const FRAME_MAGIC = 0xfd2fb528
 const SKIPPABLE_MAGIC = 0x184d2a50
@@ -23,16 +30,22 @@ const BLOCK_COMPRESSED = 2
 const BLOCK_RESERVED = 3
 
 interface ZstdCodec {
-  /** `level` is zstd's own; undefined: its default, 3. */
+  /** Compresses `data` at the zstd compression `level`. Default: 3. */
   compress(data: Buffer, level?: number): Buffer
-  /** `bytes` is one frame, and `frame` what its headers tell; may use `scratch`. Throws anything on damage. */
-  decompress(bytes: Buffer, frame: ZstdFrame, bytesMax: number, scratch: UnpackScratch | null): Buffer
+  /**
+   * Decompresses the single frame in `bytes`, whose parsed headers are `frame`. May write the result to
+   * `scratch`. May throw any type of error on corrupt data.
+   */
+  decompress(bytes: Buffer, frame: ZstdFrame, bytesMax: number, scratch: DecompressionScratch | null): Buffer
 }
 
 let codec: ZstdCodec | null = builtInCodec()
 let loading: Promise<void> | null = null
 
-/** Makes zstd available where Node has none of its own. Never rejects: what is missing then says so at its use. */
+/**
+ * Loads the WebAssembly codec if Node has no built-in zstd. Never rejects: if loading fails, later use of the
+ * codec throws.
+ */
 export function loadZstd(): Promise<void> {
   if (codec !== null) return Promise.resolve()
   loading ??= loadWasmCodec().then(
@@ -51,50 +64,67 @@ export function isZstdLoaded(): boolean {
 }
 
 export function compressZstd(data: Buffer, level?: number): Buffer {
-  return availableCodec().compress(data, level)
-}
-
-/** Decompresses zstd. The result may be `scratch`'s. Throws DecompressionError. */
-export function decompressZstd(data: Buffer, bytesMax: number, scratch: UnpackScratch | null = null): Buffer {
-  const native = nativeZstdDecoder()
-  return decompressFrames(native === null ? availableCodec() : byNative(native), data, bytesMax, scratch)
-}
-
-/** Decompresses frames joined end to end, by whichever codec. Throws DecompressionError. */
-export function decompressFrames(
-  by: Pick<ZstdCodec, 'decompress'>,
-  data: Buffer,
-  bytesMax: number,
-  scratch: UnpackScratch | null = null,
-): Buffer {
-  const frames = zstdFrames(data, bytesMax)
-  const outputs: Buffer[] = []
-  let bytesLeft = bytesMax
-  for (const frame of frames) {
-    const bytes = withinWindow(data, frame, bytesLeft)
-    const output = decompressFrame(by, bytes, frame, bytesLeft, frames.length === 1 ? scratch : null)
-    if (output.length > bytesLeft) throw tooLarge(bytesMax)
-    bytesLeft -= output.length
-    outputs.push(output)
-  }
-  return outputs.length === 1 ? outputs[0]! : joined(outputs, bytesMax - bytesLeft)
-}
-
-function joined(parts: readonly Buffer[], byteLength: number): Buffer {
-  const whole = Buffer.allocUnsafe(byteLength)
-  let at = 0
-  for (const part of parts) at += part.copy(whole, at)
-  return whole
+  return requireCodec().compress(data, level)
 }
 
 /**
- * The bytes of a frame. A window that is larger than what can come of it, or may, is written smaller in a copy: a match
- * never reaches further back than that, and blocks stay as large as they may be.
+ * Decompresses zstd data. The result may be stored in `scratch`, and is then valid only until `scratch` is
+ * reused.
+ * @throws DecompressionError
  */
-function withinWindow(data: Buffer, frame: ZstdFrame, bytesMax: number): Buffer {
+export function decompressZstd(
+  data: Buffer,
+  bytesMax: number,
+  scratch: DecompressionScratch | null = null,
+): Buffer {
+  const native = nativeZstdDecoder()
+  return decompressZstdFrames(
+    native === null ? requireCodec() : wrapNativeDecoder(native),
+    data,
+    bytesMax,
+    scratch,
+  )
+}
+
+/**
+ * Decompresses concatenated zstd frames with `decoder`.
+ * @throws DecompressionError
+ */
+export function decompressZstdFrames(
+  decoder: Pick<ZstdCodec, 'decompress'>,
+  data: Buffer,
+  bytesMax: number,
+  scratch: DecompressionScratch | null = null,
+): Buffer {
+  const frames = parseFrames(data, bytesMax)
+  const outputs: Buffer[] = []
+  let bytesLeft = bytesMax
+  for (const frame of frames) {
+    const bytes = clampWindow(data, frame, bytesLeft)
+    const output = decompressFrame(decoder, bytes, frame, bytesLeft, frames.length === 1 ? scratch : null)
+    if (output.length > bytesLeft) throw outputTooLargeError(bytesMax)
+    bytesLeft -= output.length
+    outputs.push(output)
+  }
+  return outputs.length === 1 ? outputs[0]! : concatBuffers(outputs, bytesMax - bytesLeft)
+}
+
+function concatBuffers(parts: readonly Buffer[], byteLength: number): Buffer {
+  const result = Buffer.allocUnsafe(byteLength)
+  let cursor = 0
+  for (const part of parts) cursor += part.copy(result, cursor)
+  return result
+}
+
+/**
+ * Returns the frame's bytes, or a copy with a smaller declared window if the window exceeds the possible or
+ * permitted output. This is safe because no match reaches back further than the output, and the window never
+ * drops below the maximum block size.
+ */
+function clampWindow(data: Buffer, frame: ZstdFrame, bytesMax: number): Buffer {
   const bytes = data.subarray(frame.position, frame.end)
   const needed = Math.max(BLOCK_BYTES_MAX, Math.min(frame.bytesBound, bytesMax + 1))
-  if (frame.windowBytes <= PLAIN_WINDOW_BYTES || frame.isSingleSegment || needed >= frame.windowBytes)
+  if (frame.windowBytes <= UNCLAMPED_WINDOW_BYTES_MAX || frame.isSingleSegment || needed >= frame.windowBytes)
     return bytes
   const copy = Buffer.from(bytes)
   copy[5] = (Math.ceil(Math.log2(needed)) - 10) << 3
@@ -102,44 +132,47 @@ function withinWindow(data: Buffer, frame: ZstdFrame, bytesMax: number): Buffer 
 }
 
 function decompressFrame(
-  by: Pick<ZstdCodec, 'decompress'>,
+  decoder: Pick<ZstdCodec, 'decompress'>,
   bytes: Buffer,
   frame: ZstdFrame,
   bytesMax: number,
-  scratch: UnpackScratch | null,
+  scratch: DecompressionScratch | null,
 ): Buffer {
-  if (frame.contentBytes > bytesMax) throw tooLarge(bytesMax)
+  if (frame.contentBytes > bytesMax) throw outputTooLargeError(bytesMax)
   try {
-    return by.decompress(bytes, frame, bytesMax, scratch)
+    return decoder.decompress(bytes, frame, bytesMax, scratch)
   } catch (error) {
     if (error instanceof DecompressionError) throw error
-    if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') throw tooLarge(bytesMax)
-    throw corrupt(`zstd: ${(error as Error).message}`)
+    if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') throw outputTooLargeError(bytesMax)
+    throw corruptDataError(`zstd: ${(error as Error).message}`)
   }
 }
 
-function availableCodec(): ZstdCodec {
+function requireCodec(): ZstdCodec {
   if (codec === null) throw new DecompressionError('unavailable', 'zstd: the codec is not loaded')
   return codec
 }
 
-/** Decompression by the native decoder, which makes no garbage and takes less than half of WebAssembly's time. */
-export function byNative(decode: NativeZstdDecoder): Pick<ZstdCodec, 'decompress'> {
+/**
+ * Adapts the native zstd decoder to the codec interface. The native decoder creates no garbage and is more
+ * than twice as fast as WebAssembly.
+ */
+export function wrapNativeDecoder(decode: NativeZstdDecoder): Pick<ZstdCodec, 'decompress'> {
   return {
     decompress(bytes, { contentBytes, bytesBound }, bytesMax, scratch) {
-      const room = contentBytes >= 0 ? contentBytes : Math.min(bytesBound, bytesMax + 1)
-      const output = scratch === null ? Buffer.allocUnsafe(room) : scratch.take(room)
+      const capacity = contentBytes >= 0 ? contentBytes : Math.min(bytesBound, bytesMax + 1)
+      const output = scratch === null ? Buffer.allocUnsafe(capacity) : scratch.allocate(capacity)
       const count = decode(bytes, output)
-      if (count === ZSTD_NO_ROOM && contentBytes < 0) throw tooLarge(bytesMax)
-      if (count < 0) throw corrupt(`zstd: error ${-count}`)
-      const plain = output.subarray(0, count)
-      // What is kept for long keeps no more than its own.
-      return scratch === null && count < room ? Buffer.from(plain) : plain
+      if (count === ZSTD_DST_SIZE_TOO_SMALL && contentBytes < 0) throw outputTooLargeError(bytesMax)
+      if (count < 0) throw corruptDataError(`zstd: error ${-count}`)
+      const uncompressed = output.subarray(0, count)
+      // Copy, so that a long-lived result does not retain the oversized buffer.
+      return scratch === null && count < capacity ? Buffer.from(uncompressed) : uncompressed
     },
   }
 }
 
-/** The part of node:zlib that Node 20 and its types do not have. */
+/** The zstd functions of node:zlib, which are missing from Node 20 and its type definitions. */
 interface ZlibZstd {
   zstdCompressSync?: (data: Buffer, options: { params?: Record<number, number> }) => Buffer
   zstdDecompressSync?: (data: Buffer, options: { maxOutputLength: number }) => Buffer
@@ -151,17 +184,17 @@ function builtInCodec(): ZstdCodec | null {
   return {
     compress: (data, level) =>
       zstdCompressSync(data, level === undefined ? {} : { params: { [LEVEL_PARAMETER]: level } }),
-    // The limit of node:zlib is at least 1.
+    // node:zlib requires `maxOutputLength` to be at least 1.
     decompress: (bytes, _frame, bytesMax) =>
       zstdDecompressSync(bytes, { maxOutputLength: Math.max(1, bytesMax) }),
   }
 }
 
-/** The codec in WebAssembly, in place of node:zlib. Rejects where the package is not installed. */
+/** Loads the WebAssembly zstd codec, the fallback for node:zlib. Rejects if the package is not installed. */
 export async function loadWasmCodec(): Promise<ZstdCodec> {
   const { Zstd } = await import('@hpcc-js/wasm-zstd')
   const zstd = await Zstd.load()
-  const heap = copyFromHeap(zstd)
+  const heap = installFastHeapCopy(zstd)
   return {
     compress: (data, level) => asBuffer(zstd.compress(data, level)),
     decompress(bytes, frame, bytesMax, scratch) {
@@ -176,42 +209,45 @@ export async function loadWasmCodec(): Promise<ZstdCodec> {
   }
 }
 
-/** The part of the binding that takes results out of the WebAssembly heap. */
+/** The internal functions of the zstd binding that copy results out of the WebAssembly heap. */
 interface WasmHeap {
   heapView?: (block: unknown) => Uint8Array
   heapToUint8Array?: (block: unknown) => Uint8Array
 }
 
 /**
- * Takes results out by a copy of bytes, to `scratch` while there is one: the binding goes through an array of numbers, a
- * hundred times slower.
+ * Patches the WebAssembly binding to copy results directly; its default copy through a number array is 100
+ * times slower. While `scratch` is set on the returned object, results are copied into that scratch buffer.
  */
-function copyFromHeap(zstd: object): { scratch: UnpackScratch | null } {
-  const target: { scratch: UnpackScratch | null } = { scratch: null }
+function installFastHeapCopy(zstd: object): { scratch: DecompressionScratch | null } {
+  const target: { scratch: DecompressionScratch | null } = { scratch: null }
   const heap = (zstd as { _mainModule?: WasmHeap })._mainModule
   if (typeof heap?.heapView !== 'function' || typeof heap.heapToUint8Array !== 'function') return target
   heap.heapToUint8Array = (block) => {
     const view = heap.heapView!(block)
     if (target.scratch === null) return Buffer.from(view)
-    const output = target.scratch.take(view.length)
+    const output = target.scratch.allocate(view.length)
     output.set(view)
     return output
   }
   return target
 }
 
-/** Decompresses in one call with room for all that can come: the binding does not say how much of its input it took. */
+/**
+ * Decompresses a frame without a declared content size. Uses one call with a worst-case output buffer,
+ * because the binding does not report how much input it consumed.
+ */
 function decompressUnsized(
   zstd: { reset(): void; decompressChunk(data: Uint8Array, bytes: number): Uint8Array },
   frame: Buffer,
   bytesBound: number,
   bytesMax: number,
 ): Uint8Array {
-  const room = Math.min(bytesMax + 1, Math.max(1, bytesBound))
+  const capacity = Math.min(bytesMax + 1, Math.max(1, bytesBound))
   zstd.reset()
-  const output = zstd.decompressChunk(frame, room)
-  // That it failed, the binding says by no bytes.
-  if (output.length === 0 && bytesBound > 0) throw corrupt('zstd: corrupt block')
+  const output = zstd.decompressChunk(frame, capacity)
+  // The binding signals failure with an empty result.
+  if (output.length === 0 && bytesBound > 0) throw corruptDataError('zstd: corrupt block')
   return output
 }
 
@@ -219,43 +255,44 @@ function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/** A frame of the data, and what its headers tell about its contents. */
+/** The position of a zstd frame in the input, and the sizes derived from its headers. */
 interface ZstdFrame {
   readonly position: number
   readonly end: number
-  /** The most bytes that can come out. */
+  /** Upper bound on the decompressed size. */
   readonly bytesBound: number
-  /** The declared content size, or −1 where it does not say. */
+  /** The declared decompressed size, or -1 if the header omits it. */
   readonly contentBytes: number
   readonly windowBytes: number
   readonly isSingleSegment: boolean
 }
 
 /**
- * Walks frame and block headers; skippable frames are left out. Throws DecompressionError on frames that are cut,
- * damaged in their headers, declared above `bytesMax`, or with a window above 128 MiB.
+ * Parses the frame and block headers, ignoring skippable frames.
+ * @throws DecompressionError if a frame is truncated, has a corrupt header, declares more than `bytesMax`
+ * bytes or has a window above 128 MiB
  */
-function zstdFrames(data: Buffer, bytesMax: number): ZstdFrame[] {
+function parseFrames(data: Buffer, bytesMax: number): ZstdFrame[] {
   const frames: ZstdFrame[] = []
   let position = 0
   while (position < data.length) {
-    need(data, position, 8)
+    requireBytes(data, position, 8)
     const magic = data.readUInt32LE(position)
     if ((magic & 0xfffffff0) === SKIPPABLE_MAGIC) {
       position += 8 + data.readUInt32LE(position + 4)
-      need(data, position, 0)
+      requireBytes(data, position, 0)
       continue
     }
-    if (magic !== FRAME_MAGIC) throw corrupt('zstd: the data is not a zstd frame')
+    if (magic !== FRAME_MAGIC) throw corruptDataError('zstd: the data is not a zstd frame')
     const header = readFrameHeader(data, position + 4)
-    if (header.contentBytes > bytesMax) throw tooLarge(bytesMax)
+    if (header.contentBytes > bytesMax) throw outputTooLargeError(bytesMax)
     if (header.windowBytes > WINDOW_BYTES_MAX && !header.isSingleSegment)
       throw new DecompressionError('too-large', 'zstd: the window size exceeds 128 MiB')
     const blocks = walkBlocks(data, header.end, Math.min(BLOCK_BYTES_MAX, header.windowBytes))
     const end = blocks.end + (header.hasChecksum ? 4 : 0)
-    need(data, end, 0)
+    requireBytes(data, end, 0)
     if (header.contentBytes > blocks.bytesBound)
-      throw corrupt('zstd: the frame is smaller than its declared content size')
+      throw corruptDataError('zstd: the frame is smaller than its declared content size')
     const { contentBytes, windowBytes, isSingleSegment } = header
     frames.push({
       position,
@@ -267,7 +304,7 @@ function zstdFrames(data: Buffer, bytesMax: number): ZstdFrame[] {
     })
     position = end
   }
-  if (frames.length === 0) throw corrupt('zstd: the data is not a zstd frame')
+  if (frames.length === 0) throw corruptDataError('zstd: the data is not a zstd frame')
   return frames
 }
 
@@ -275,40 +312,41 @@ interface FrameHeader {
   readonly end: number
   readonly windowBytes: number
   readonly isSingleSegment: boolean
-  /** −1 where the frame does not say. */
+  /** The declared decompressed size, or -1 if the header omits it. */
   readonly contentBytes: number
   readonly hasChecksum: boolean
 }
 
-/** RFC 8878, 3.1.1.1. */
+/** Parses a zstd frame header (RFC 8878, 3.1.1.1). */
 function readFrameHeader(data: Buffer, position: number): FrameHeader {
-  need(data, position, 2)
+  requireBytes(data, position, 2)
   const descriptor = data[position]!
   const isSingleSegment = (descriptor & 0x20) !== 0
-  if ((descriptor & 0x08) !== 0) throw corrupt('zstd: a reserved bit is set in the frame header')
-  let at = position + 1
+  if ((descriptor & 0x08) !== 0) throw corruptDataError('zstd: a reserved bit is set in the frame header')
+  let cursor = position + 1
   let windowBytes = 0
   if (!isSingleSegment) {
-    const window = data[at++]!
+    const window = data[cursor++]!
     const base = 2 ** (10 + (window >> 3))
     windowBytes = base + (base / 8) * (window & 7)
   }
   const dictionaryIdBytes = [0, 1, 2, 4][descriptor & 3]!
-  need(data, at, dictionaryIdBytes)
+  requireBytes(data, cursor, dictionaryIdBytes)
   for (let index = 0; index < dictionaryIdBytes; index++)
-    if (data[at + index] !== 0) throw corrupt('zstd: dictionaries are not supported')
-  at += dictionaryIdBytes
+    if (data[cursor + index] !== 0) throw corruptDataError('zstd: dictionaries are not supported')
+  cursor += dictionaryIdBytes
   const sizeCode = descriptor >> 6
   const sizeBytes = sizeCode === 0 ? (isSingleSegment ? 1 : 0) : 1 << sizeCode
-  need(data, at, sizeBytes)
+  requireBytes(data, cursor, sizeBytes)
   let contentBytes = -1
-  if (sizeBytes === 1) contentBytes = data[at]!
-  else if (sizeBytes === 2) contentBytes = data.readUInt16LE(at) + 256
-  else if (sizeBytes === 4) contentBytes = data.readUInt32LE(at)
-  else if (sizeBytes === 8) contentBytes = data.readUInt32LE(at) + data.readUInt32LE(at + 4) * 4294967296
+  if (sizeBytes === 1) contentBytes = data[cursor]!
+  else if (sizeBytes === 2) contentBytes = data.readUInt16LE(cursor) + 256
+  else if (sizeBytes === 4) contentBytes = data.readUInt32LE(cursor)
+  else if (sizeBytes === 8)
+    contentBytes = data.readUInt32LE(cursor) + data.readUInt32LE(cursor + 4) * 4294967296
   if (isSingleSegment) windowBytes = contentBytes
   return {
-    end: at + sizeBytes,
+    end: cursor + sizeBytes,
     windowBytes,
     isSingleSegment,
     contentBytes,
@@ -316,10 +354,13 @@ function readFrameHeader(data: Buffer, position: number): FrameHeader {
   }
 }
 
-/** The most bytes that the frames can come to by their headers; damage counts for nothing. */
+/**
+ * Returns an upper bound on the decompressed size, computed from the zstd headers, or 0 if the headers are
+ * invalid.
+ */
 export function zstdBytesBound(data: Buffer): number {
   try {
-    return zstdFrames(data, Number.MAX_SAFE_INTEGER).reduce(
+    return parseFrames(data, Number.MAX_SAFE_INTEGER).reduce(
       (sum, { bytesBound, contentBytes }) => sum + (contentBytes < 0 ? bytesBound : contentBytes),
       0,
     )
@@ -329,27 +370,30 @@ export function zstdBytesBound(data: Buffer): number {
   }
 }
 
-/** RFC 8878, 3.1.1.2: blocks up to the last one, and what they can come to. */
+/**
+ * Scans a frame's block headers (RFC 8878, 3.1.1.2). Returns the end of the last block and an upper bound on
+ * the decompressed size.
+ */
 function walkBlocks(
   data: Buffer,
   position: number,
   blockBytesMax: number,
 ): { readonly end: number; readonly bytesBound: number } {
-  let at = position
+  let cursor = position
   let bytesBound = 0
   for (;;) {
-    need(data, at, 3)
-    const header = data[at]! | (data[at + 1]! << 8) | (data[at + 2]! << 16)
+    requireBytes(data, cursor, 3)
+    const header = data[cursor]! | (data[cursor + 1]! << 8) | (data[cursor + 2]! << 16)
     const type = (header >> 1) & 3
     const size = header >> 3
-    if (type === BLOCK_RESERVED) throw corrupt('zstd: a block has the reserved block type')
-    at += 3 + (type === BLOCK_RLE ? 1 : size)
-    need(data, at, 0)
+    if (type === BLOCK_RESERVED) throw corruptDataError('zstd: a block has the reserved block type')
+    cursor += 3 + (type === BLOCK_RLE ? 1 : size)
+    requireBytes(data, cursor, 0)
     bytesBound += type === BLOCK_COMPRESSED ? blockBytesMax : size
-    if ((header & 1) === 1) return { end: at, bytesBound }
+    if ((header & 1) === 1) return { end: cursor, bytesBound }
   }
 }
 
-function need(data: Buffer, position: number, bytes: number): void {
-  if (position + bytes > data.length) throw corrupt('zstd: the frame is truncated')
+function requireBytes(data: Buffer, position: number, bytes: number): void {
+  if (position + bytes > data.length) throw corruptDataError('zstd: the frame is truncated')
 }

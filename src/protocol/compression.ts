@@ -1,62 +1,71 @@
 import { constants, gunzip, gunzipSync, gzip, gzipSync } from 'node:zlib'
-import { Lane } from '../base/lane.ts'
-import { corrupt, type DecompressionError, tooLarge } from './compression-error.ts'
+import { SerialQueue } from '../base/serial-queue.ts'
+import { corruptDataError, type DecompressionError, outputTooLargeError } from './compression-error.ts'
 import { compressLz4, decompressLz4, decompressProducedLz4, lz4BytesBound } from './compression-lz4.ts'
-import type { UnpackScratch } from './compression-scratch.ts'
+import type { DecompressionScratch } from './compression-scratch.ts'
 import { compressSnappy, decompressSnappy, snappyBytesBound } from './compression-snappy.ts'
 import { compressZstd, decompressZstd, isZstdLoaded, loadZstd, zstdBytesBound } from './compression-zstd.ts'
 import type { Compression } from './record-batch.ts'
 
-export { DecompressionError, type DecompressionFault, isDecompressionError } from './compression-error.ts'
-export { UnpackScratch } from './compression-scratch.ts'
+export { DecompressionError, type DecompressionErrorKind, isDecompressionError } from './compression-error.ts'
+export { DecompressionScratch } from './compression-scratch.ts'
 
-/** A codec that compresses, so not `none`. */
-export type BlockCodec = Exclude<Compression, 'none'>
+/** Any compression type except `none`. */
+export type CompressionCodec = Exclude<Compression, 'none'>
 
-/** The limits of an unpacked block: at most `bytesMax`, and at most `ratioMax` times its size beyond `bytesFree`. */
+/**
+ * Protection against decompression bombs. The output may never exceed `bytesMax`. Output larger than
+ * `ratioExemptBytes` may also not exceed `ratioMax` times the input size.
+ */
 export interface DecompressionLimits {
   readonly bytesMax: number
   readonly ratioMax: number
-  readonly bytesFree: number
+  readonly ratioExemptBytes: number
 }
 
 /**
- * The limits for every block: 64 MiB, and beyond 16 MiB no more than the ratio that an honest block can reach: 128 KiB
- * out of the 4 bytes of a zstd block. A batch of one repeated text is read, and a small request can't have much memory
- * taken at once.
+ * The default decompression limits: 64 MiB of output, and above 16 MiB at most the highest legitimate ratio
+ * (128 KiB from a 4-byte zstd block). Highly repetitive batches are accepted, but a small request cannot
+ * force a huge allocation.
  */
 export const DECOMPRESSION_LIMITS: DecompressionLimits = {
   bytesMax: 64 * 1024 * 1024,
   ratioMax: 32_768,
-  bytesFree: 16 * 1024 * 1024,
+  ratioExemptBytes: 16 * 1024 * 1024,
 }
 
-/** The limits of what is unpacked and read within one turn of the event loop: some 10 ms, whatever the codec. */
-export const LOOP_LIMITS = {
+/**
+ * Limits for a batch that is decompressed and scanned synchronously. They bound the event loop stall to about
+ * 10 ms with any codec.
+ */
+export const EVENT_LOOP_LIMITS = {
   bytesMax: 8 * 1024 * 1024,
   ratioMax: 1,
-  bytesFree: 8 * 1024 * 1024,
+  ratioExemptBytes: 8 * 1024 * 1024,
   recordsMax: 200_000,
 } as const
 
-/** Makes the codecs that load asynchronously ready; await it once before zstd may be met. Never rejects. */
+/**
+ * Loads the codecs that initialize asynchronously. Await it once before handling zstd data. Never rejects.
+ */
 export function loadCompression(): Promise<void> {
   return loadZstd()
 }
 
 /**
- * A promise to wait for before a batch of this codec can be unpacked, null: nothing. A codec that takes memory and time
- * to load (zstd on a Node that has none of its own) is loaded when it is first met, not before. Never rejects.
+ * Returns a promise to await before using `codec`, or null if the codec is ready. The promise never rejects.
+ * On Node versions without built-in zstd, that codec is loaded on first use because loading costs time and
+ * memory.
  */
-export function codecLoading(codec: Compression | number): Promise<void> | null {
+export function loadCodecIfNeeded(codec: Compression | number): Promise<void> | null {
   return codec === 'zstd' && !isZstdLoaded() ? loadZstd() : null
 }
 
 /**
- * Compresses the body of a batch as a producer does. `level` is the codec's own, of gzip (-1 to 9) and zstd; the others
- * have one. Throws DecompressionError (unavailable) without the codec.
+ * Compresses the records section of a batch. `level` applies only to gzip (-1 to 9) and zstd.
+ * @throws DecompressionError `unavailable` if the codec is not loaded
  */
-export function compress(codec: BlockCodec, data: Buffer, level?: number): Buffer {
+export function compress(codec: CompressionCodec, data: Buffer, level?: number): Buffer {
   switch (codec) {
     case 'gzip':
       return gzipSync(data, level === undefined ? {} : { level })
@@ -70,12 +79,15 @@ export function compress(codec: BlockCodec, data: Buffer, level?: number): Buffe
 }
 
 function outputBytesMax(data: Buffer, limits: DecompressionLimits): number {
-  return Math.min(limits.bytesMax, Math.max(limits.bytesFree, data.length * limits.ratioMax))
+  return Math.min(limits.bytesMax, Math.max(limits.ratioExemptBytes, data.length * limits.ratioMax))
 }
 
-/** Decompresses the body of a batch: bytes of its own. Throws DecompressionError. */
+/**
+ * Decompresses the records section of a batch into a new buffer.
+ * @throws DecompressionError
+ */
 export function decompress(
-  codec: BlockCodec,
+  codec: CompressionCodec,
   data: Buffer,
   limits: DecompressionLimits = DECOMPRESSION_LIMITS,
 ): Buffer {
@@ -93,14 +105,16 @@ export function decompress(
 }
 
 /**
- * As `decompress`, of what a client produces: besides, it is what every client can read (see `decompressProducedLz4`). The
- * result is `scratch`'s where the codec can write there, good until that is used again.
+ * Decompresses the records section of a produced batch, and also rejects encodings that some Kafka clients
+ * cannot read (see `decompressProducedLz4`). The result may be stored in `scratch`, and is then valid only
+ * until `scratch` is reused.
+ * @throws DecompressionError
  */
-export function unpackProduced(
-  codec: BlockCodec,
+export function decompressProduced(
+  codec: CompressionCodec,
   data: Buffer,
   limits: DecompressionLimits,
-  scratch: UnpackScratch,
+  scratch: DecompressionScratch,
 ): Buffer {
   const bytesMax = outputBytesMax(data, limits)
   switch (codec) {
@@ -116,10 +130,10 @@ export function unpackProduced(
 }
 
 /**
- * The most bytes that a block comes to, by what its headers say, without unpacking it. Of gzip that is what its last
- * member says of itself, which may be too little; where that can't be, all that DEFLATE could make of the bytes.
+ * Returns an upper bound on the decompressed size from the codec's headers, without decompressing. For gzip
+ * the result may be too low: it is the size in the last member's trailer, capped by DEFLATE's maximum ratio.
  */
-export function unpackedBytesBound(codec: BlockCodec, data: Buffer): number {
+export function decompressedBytesBound(codec: CompressionCodec, data: Buffer): number {
   switch (codec) {
     case 'gzip':
       return gzipBytesHint(data)
@@ -153,7 +167,8 @@ function decompressGzip(data: Buffer, bytesMax: number): Buffer {
 }
 
 function gunzipOptions(data: Buffer, bytesMax: number) {
-  // What the last member says of itself is nearly always all there is, so that one chunk holds it and shows its end.
+  // The trailer of the last gzip member nearly always gives the full size, so one slightly larger chunk is
+  // enough.
   const bytes = Math.min(bytesMax, gzipBytesHint(data)) + 64
   const chunkSize = Math.min(GZIP_CHUNK_BYTES_MAX, Math.max(GZIP_CHUNK_BYTES_MIN, bytes))
   return { maxOutputLength: bytesMax, chunkSize, finishFlush: constants.Z_FINISH }
@@ -161,35 +176,43 @@ function gunzipOptions(data: Buffer, bytesMax: number) {
 
 function gunzipError(error: unknown, bytesMax: number): DecompressionError {
   const { code, message } = error as NodeJS.ErrnoException
-  return code === 'ERR_BUFFER_TOO_LARGE' ? tooLarge(bytesMax) : corrupt(`gzip: ${message}`)
+  return code === 'ERR_BUFFER_TOO_LARGE'
+    ? outputTooLargeError(bytesMax)
+    : corruptDataError(`gzip: ${message}`)
 }
 
-/** Smallest gzip block that another thread unpacks: one of fewer bytes takes some 4 ms, whatever it holds. */
-export const APART_BYTES_MIN = 4096
-/** Smallest input that another thread packs with gzip: as many bytes take some 2 ms. */
-export const PACKED_APART_BYTES_MIN = 64 * 1024
+/**
+ * Minimum compressed size at which gzip is decompressed on the thread pool. Smaller inputs take about 4 ms at
+ * worst.
+ */
+export const ASYNC_GUNZIP_BYTES_MIN = 4096
+/** Minimum input size at which gzip compression runs on the thread pool. This size takes about 2 ms. */
+export const ASYNC_GZIP_BYTES_MIN = 64 * 1024
 
-/** Lanes of one block at a time each: the threads are those of the files, which must not wait for this. */
-const unpacking = new Lane()
-const packing = new Lane()
+/** Runs one job at a time, because zlib shares the libuv thread pool with file I/O and must not starve it. */
+const gunzipQueue = new SerialQueue()
+const gzipQueue = new SerialQueue()
 
-/** As `decompress` of gzip, on another thread. `data` is borrowed until it settles. Rejects with a DecompressionError. */
-export function gunzipApart(data: Buffer, limits: DecompressionLimits): Promise<Buffer> {
+/**
+ * Decompresses gzip data on the thread pool. `data` must not change until the promise settles. Rejects with a
+ * DecompressionError.
+ */
+export function gunzipAsync(data: Buffer, limits: DecompressionLimits): Promise<Buffer> {
   const bytesMax = outputBytesMax(data, limits)
-  return unpacking.run(
+  return gunzipQueue.run(
     () =>
       new Promise((resolve, reject) => {
-        gunzip(data, gunzipOptions(data, bytesMax), (error, plain) => {
-          if (error === null) resolve(plain)
+        gunzip(data, gunzipOptions(data, bytesMax), (error, uncompressed) => {
+          if (error === null) resolve(uncompressed)
           else reject(gunzipError(error, bytesMax))
         })
       }),
   )
 }
 
-/** As `compress` with gzip, on another thread. `data` is borrowed until it settles. */
-export function gzipApart(data: Buffer): Promise<Buffer> {
-  return packing.run(
+/** Compresses with gzip on the thread pool. `data` must not change until the promise settles. */
+export function gzipAsync(data: Buffer): Promise<Buffer> {
+  return gzipQueue.run(
     () =>
       new Promise((resolve, reject) => {
         gzip(data, (error, block) => {

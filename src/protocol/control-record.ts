@@ -3,11 +3,13 @@ import { batchIsControl, batchIsTransactional } from './record-batch.ts'
 import { encodeBatch, RecordCursor } from './records.ts'
 
 /**
- * The record that ends a transaction in a partition (E12): alone in a control batch of the producer,
+ * The control record that commits or aborts a transaction in a partition (E12). It is the only record of a
+ * control batch that carries the producer's ID.
  *
- *   key: version int16 0 · type int16 (0 abort, 1 commit)        value: version int16 0 · coordinator epoch int32
+ *   key:   version int16 0 · type int16 (0 abort, 1 commit)
+ *   value: version int16 0 · coordinator epoch int32
  *
- * Later versions may be longer; what is known of them reads the same.
+ * Later versions may append fields, which the decoder ignores.
  */
 
 const ABORT_TYPE = 0
@@ -20,7 +22,7 @@ interface EndTransactionMarker {
   readonly coordinatorEpoch: number
 }
 
-/** A transaction marker as a sealed control batch of one record, base offset 0. */
+/** Encodes a commit or abort marker as a control batch with base offset 0 and a valid CRC. */
 export function encodeEndTransactionMarker(
   input: EndTransactionMarker & {
     readonly producerId: number
@@ -41,7 +43,10 @@ export function encodeEndTransactionMarker(
   })
 }
 
-/** The transaction marker that the batch at `position` is, or null where it is none: data, another control type, damaged. */
+/**
+ * Decodes the commit or abort marker in the batch at `position`. Returns null for a data batch, another
+ * control type or a corrupt record.
+ */
 export function readEndTransactionMarker(batch: Buffer, position: number): EndTransactionMarker | null {
   if (!batchIsControl(batch, position) || !batchIsTransactional(batch, position)) return null
   const cursor = new RecordCursor(batch, position)

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { ErrorName } from './error-codes.ts'
 import { ERROR_CODES, errorMessage, errorName, isRetriable } from './error-codes.ts'
 
-test('every code has one name, and all have a message but NONE', () => {
+test('gives every code a unique name and, except for NONE, a message', () => {
   const codes = Object.values(ERROR_CODES)
   expect(new Set(codes).size).toBe(codes.length)
   for (const [name, code] of Object.entries(ERROR_CODES)) {
@@ -11,16 +11,16 @@ test('every code has one name, and all have a message but NONE', () => {
   }
 })
 
-test('codes run from -1 to 136 without a hole', () => {
+test('covers all codes from -1 to 136', () => {
   expect(Object.values(ERROR_CODES)).toEqual(Array.from({ length: 138 }, (_, index) => index - 1))
 })
 
-test('a code that nobody knows is an unknown server error', () => {
+test('maps an unknown code to UNKNOWN_SERVER_ERROR', () => {
   expect(errorName(9999)).toBe('UNKNOWN_SERVER_ERROR')
   expect(isRetriable(9999)).toBe(false)
 })
 
-/** Kafka 4.3's, whose exceptions are RetriableExceptions: clients come again by themselves, whatever they asked. */
+/** The errors whose exceptions extend RetriableException in Kafka 4.3. Clients retry them automatically. */
 const RETRIABLE: readonly ErrorName[] = [
   'CORRUPT_MESSAGE',
   'UNKNOWN_TOPIC_OR_PARTITION',
@@ -56,12 +56,12 @@ const RETRIABLE: readonly ErrorName[] = [
   'SHARE_SESSION_LIMIT_REACHED',
 ]
 
-test('the codes that clients retry are those of Kafka, and no others', () => {
+test('marks exactly the same codes as retriable as Kafka', () => {
   const retriable = Object.entries(ERROR_CODES).flatMap(([name, code]) => (isRetriable(code) ? [name] : []))
   expect(retriable).toEqual(RETRIABLE)
 })
 
-test('clients retry what passes by itself', () => {
+test('marks only transient errors as retriable', () => {
   expect(isRetriable(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)).toBe(true)
   expect(isRetriable(ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS)).toBe(true)
   expect(isRetriable(ERROR_CODES.OFFSET_OUT_OF_RANGE)).toBe(false)

@@ -1,4 +1,4 @@
-/** Every error code of the protocol, by its name. */
+/** All Kafka protocol error codes, by name. */
 export const ERROR_CODES = {
   UNKNOWN_SERVER_ERROR: -1,
   NONE: 0,
@@ -142,7 +142,7 @@ export const ERROR_CODES = {
 
 export type ErrorName = keyof typeof ERROR_CODES
 
-/** The number of an error: one of those of the table. */
+/** Any numeric value of `ERROR_CODES`. */
 type ErrorCode = (typeof ERROR_CODES)[ErrorName]
 
 /** The errors after which the same request may be sent again. */
@@ -325,17 +325,17 @@ const MESSAGES: { readonly [Name in ErrorName]: string } = {
 const nameByCode = new Map<number, ErrorName>()
 for (const name of Object.keys(ERROR_CODES) as ErrorName[]) nameByCode.set(ERROR_CODES[name], name)
 
-/** The name of a code; that of -1 for a code nobody knows. */
+/** Returns the name of a Kafka error code, or UNKNOWN_SERVER_ERROR if the code is unknown. */
 export function errorName(code: number): ErrorName {
   return nameByCode.get(code) ?? 'UNKNOWN_SERVER_ERROR'
 }
 
-/** A code as a sentence for humans; empty for NONE. */
+/** Returns a human-readable message for a Kafka error code. The message for NONE is empty. */
 export function errorMessage(code: number): string {
   return MESSAGES[errorName(code)]
 }
 
-/** Whether a client that gets the code may send the same request again. */
+/** Returns whether a client may retry a request that failed with this Kafka error code. */
 export function isRetriable(code: number): boolean {
   return RETRIABLE.has(code)
 }

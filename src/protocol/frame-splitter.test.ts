@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import fc from '../../test/support/property.ts'
-import { FRAME_BYTES_MAX, type FrameBuffers, FrameSplitter, type FrameStep } from './frame-splitter.ts'
+import fc from '../../test/support/data/property.ts'
+import { FRAME_BYTES_MAX, type FrameAllocator, FrameSplitter, type FrameStep } from './frame-splitter.ts'
 
 function frame(body: Buffer): Buffer {
   const size = Buffer.alloc(4)
@@ -14,7 +14,7 @@ function pattern(length: number, seed: number): Buffer {
   return bytes
 }
 
-/** Takes every frame that is there, granting every lease. */
+/** Collects all complete frames, granting every memory lease. */
 function drain(splitter: FrameSplitter, frames: Buffer[]): void {
   for (;;) {
     const step = splitter.next()
@@ -28,30 +28,30 @@ describe('FrameSplitter', () => {
   const bodies = [pattern(5, 1), pattern(0, 2), pattern(300, 3), pattern(1, 4)]
   const stream = Buffer.concat(bodies.map(frame))
 
-  test('B2: several frames in one chunk are slices of it, in order', () => {
+  test('B2: returns the frames of one chunk in order, without copying', () => {
     const splitter = new FrameSplitter()
     const frames: Buffer[] = []
     splitter.push(stream)
     drain(splitter, frames)
     expect(frames).toEqual(bodies)
     expect(frames[2]!.buffer).toBe(stream.buffer)
-    expect(splitter.atBoundary).toBe(true)
+    expect(splitter.isAtBoundary).toBe(true)
   })
 
-  test('B2: two chunks cut at any byte give the same frames', () => {
-    for (let cut = 0; cut <= stream.length; cut++) {
+  test('B2: returns the same frames if the input is split at any byte', () => {
+    for (let splitAt = 0; splitAt <= stream.length; splitAt++) {
       const splitter = new FrameSplitter()
       const frames: Buffer[] = []
-      splitter.push(stream.subarray(0, cut))
+      splitter.push(stream.subarray(0, splitAt))
       drain(splitter, frames)
-      splitter.push(stream.subarray(cut))
+      splitter.push(stream.subarray(splitAt))
       drain(splitter, frames)
       expect(frames).toEqual(bodies)
-      expect(splitter.atBoundary).toBe(true)
+      expect(splitter.isAtBoundary).toBe(true)
     }
   })
 
-  test('B2: chunks of any size give the same frames, pushed one by one or all at once', () => {
+  test('B2: returns the same frames for any chunk size, whether drained after each chunk or at the end', () => {
     for (let size = 1; size < 20; size++) {
       for (const drainEach of [true, false]) {
         const splitter = new FrameSplitter()
@@ -66,11 +66,11 @@ describe('FrameSplitter', () => {
     }
   })
 
-  test('the size is told as soon as its four bytes are there, and again until it is granted', () => {
+  test('requests a memory lease from when the size prefix is complete until it is granted', () => {
     const splitter = new FrameSplitter()
     splitter.push(Buffer.from([0, 0, 1]))
     expect(splitter.next()).toEqual({ kind: 'more' })
-    expect(splitter.atBoundary).toBe(false)
+    expect(splitter.isAtBoundary).toBe(false)
     splitter.push(Buffer.from([0]))
     expect(splitter.next()).toEqual({ kind: 'need-lease', bytes: 256 })
     splitter.push(pattern(256, 9))
@@ -79,7 +79,7 @@ describe('FrameSplitter', () => {
     expect(splitter.next()).toEqual({ kind: 'frame', buffer: null, frame: pattern(256, 9) })
   })
 
-  test('grant without a question is an error of the caller', () => {
+  test('throws if a lease is granted without being requested', () => {
     expect(() => new FrameSplitter().grant()).toThrow('did not request it')
   })
 
@@ -88,7 +88,7 @@ describe('FrameSplitter', () => {
     ['over the limit', Buffer.from([0x06, 0x40, 0x00, 0x01]), FRAME_BYTES_MAX + 1],
     ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\n'), 0x47455420],
     ['a TLS handshake', Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00]), 0x16030102],
-  ])('A9: a size that is %s is invalid, and stays so', (_, bytes, size) => {
+  ])('A9: fails permanently if the size prefix is %s', (_, bytes, size) => {
     const splitter = new FrameSplitter()
     splitter.push(bytes)
     expect(splitter.next()).toEqual({ kind: 'invalid', size })
@@ -96,7 +96,7 @@ describe('FrameSplitter', () => {
     expect(splitter.next()).toEqual({ kind: 'invalid', size })
   })
 
-  test('A9: the limit itself is allowed, and is a setting', () => {
+  test('A9: accepts a frame of exactly the configured limit', () => {
     const splitter = new FrameSplitter(10)
     const frames: Buffer[] = []
     splitter.push(frame(pattern(10, 1)))
@@ -106,7 +106,7 @@ describe('FrameSplitter', () => {
     expect(splitter.next()).toEqual({ kind: 'invalid', size: 11 })
   })
 
-  test('A9: a large size alone makes nobody allocate it', () => {
+  test('A9: does not allocate the declared size before the data arrives', () => {
     const splitter = new FrameSplitter()
     const size = Buffer.alloc(4)
     size.writeInt32BE(FRAME_BYTES_MAX)
@@ -122,14 +122,14 @@ describe('FrameSplitter', () => {
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(8 * 1024 * 1024)
   })
 
-  test('a frame of 4 MiB in chunks of any size comes whole', () => {
+  test('reassembles a 4 MiB frame from chunks of any size', () => {
     const body = Buffer.alloc(4 * 1024 * 1024 + 3, 'abcdefghijk')
-    const whole = frame(body)
+    const input = frame(body)
     for (const size of [1000, 65536, 1500000]) {
       const splitter = new FrameSplitter()
       const frames: Buffer[] = []
-      for (let position = 0; position < whole.length; position += size) {
-        splitter.push(whole.subarray(position, position + size))
+      for (let position = 0; position < input.length; position += size) {
+        splitter.push(input.subarray(position, position + size))
         drain(splitter, frames)
       }
       expect(frames).toHaveLength(1)
@@ -137,12 +137,12 @@ describe('FrameSplitter', () => {
     }
   })
 
-  test('a mebibyte in chunks of one byte costs time in proportion to it', () => {
-    const whole = frame(Buffer.alloc(1024 * 1024, 7))
+  test('reassembles 1 MiB of single-byte chunks in linear time', () => {
+    const input = frame(Buffer.alloc(1024 * 1024, 7))
     const splitter = new FrameSplitter()
     const frames: Buffer[] = []
-    for (let position = 0; position < whole.length; position++) {
-      splitter.push(whole.subarray(position, position + 1))
+    for (let position = 0; position < input.length; position++) {
+      splitter.push(input.subarray(position, position + 1))
       drain(splitter, frames)
     }
     expect(frames).toHaveLength(1)
@@ -150,18 +150,18 @@ describe('FrameSplitter', () => {
   })
 })
 
-/** Buffers of powers of two that remember what became of them. */
-class CountingBuffers implements FrameBuffers {
-  readonly asked: { bytesMin: number; bytesBest: number }[] = []
-  readonly given: Buffer[] = []
+/** Allocates buffers in powers of two, and records each request and release. */
+class RecordingBufferPool implements FrameAllocator {
+  readonly requests: { bytesMin: number; bytesBest: number }[] = []
+  readonly released: Buffer[] = []
   #idle: Buffer | null
 
   constructor(idle: Buffer | null = null) {
     this.#idle = idle
   }
 
-  take(bytesMin: number, bytesBest: number): Buffer {
-    this.asked.push({ bytesMin, bytesBest })
+  acquire(bytesMin: number, bytesBest: number): Buffer {
+    this.requests.push({ bytesMin, bytesBest })
     const idle = this.#idle
     this.#idle = null
     return idle !== null && idle.length >= bytesBest
@@ -169,108 +169,111 @@ class CountingBuffers implements FrameBuffers {
       : Buffer.alloc(2 ** Math.ceil(Math.log2(bytesMin)))
   }
 
-  give(buffer: Buffer): void {
-    this.given.push(buffer)
+  release(buffer: Buffer): void {
+    this.released.push(buffer)
   }
 }
 
 function nextFrame(splitter: FrameSplitter): FrameStep {
   const step = splitter.next()
-  if (step.kind !== 'frame') throw new Error(`a ${step.kind} came`)
+  if (step.kind !== 'frame') throw new Error(`expected a frame, got ${step.kind}`)
   return step
 }
 
-/** Reads the stream as a socket would: `count` bytes to the target, or, where there is none, to the scratch. */
+/**
+ * Simulates a socket read of up to `count` bytes into the direct read target, or into `scratch` if there is
+ * none.
+ */
 function readInto(splitter: FrameSplitter, scratch: Buffer, bytes: Buffer, count: number): number {
-  const target = splitter.target()
+  const target = splitter.directReadTarget()
   const read = Math.min(count, bytes.length, (target ?? scratch).length)
   bytes.copy(target ?? scratch, 0, 0, read)
-  if (target === null) splitter.lend(scratch.subarray(0, read))
-  else splitter.filled(read)
+  if (target === null) splitter.pushBorrowed(scratch.subarray(0, read))
+  else splitter.commitDirectRead(read)
   return read
 }
 
-describe('lent chunks', () => {
-  test('frames do not change when the chunk does, nor does what is kept of it', () => {
-    const whole = Buffer.concat([frame(pattern(300, 1)), frame(pattern(50, 2)), frame(pattern(70, 3))])
-    for (let cut = 0; cut <= whole.length; cut++) {
+describe('FrameSplitter with borrowed chunks', () => {
+  test('keeps frames and buffered bytes intact when the chunk is overwritten', () => {
+    const input = Buffer.concat([frame(pattern(300, 1)), frame(pattern(50, 2)), frame(pattern(70, 3))])
+    for (let splitAt = 0; splitAt <= input.length; splitAt++) {
       const splitter = new FrameSplitter()
       const frames: Buffer[] = []
-      const scratch = Buffer.alloc(whole.length)
-      for (const part of [whole.subarray(0, cut), whole.subarray(cut)]) {
+      const scratch = Buffer.alloc(input.length)
+      for (const part of [input.subarray(0, splitAt), input.subarray(splitAt)]) {
         part.copy(scratch)
-        splitter.lend(scratch.subarray(0, part.length))
+        splitter.pushBorrowed(scratch.subarray(0, part.length))
         const first = splitter.next()
         if (first.kind === 'need-lease') splitter.grant()
         else if (first.kind === 'frame') frames.push(first.frame)
-        splitter.keep()
+        splitter.copyBorrowed()
         scratch.fill(0xee)
         drain(splitter, frames)
       }
       expect(frames).toEqual([pattern(300, 1), pattern(50, 2), pattern(70, 3)])
-      expect(splitter.atBoundary).toBe(true)
+      expect(splitter.isAtBoundary).toBe(true)
     }
   })
 
-  test('the next chunk comes when the last one was kept', () => {
+  test('throws if a chunk is pushed before the borrowed one was copied', () => {
     const splitter = new FrameSplitter()
-    splitter.lend(Buffer.from([0, 0, 0, 1]))
+    splitter.pushBorrowed(Buffer.from([0, 0, 0, 1]))
     expect(() => splitter.push(Buffer.from([7]))).toThrow('must be copied')
   })
 })
 
-describe('targets', () => {
-  test('what is missing of a large frame is read into it, and not a byte more', () => {
+describe('FrameSplitter direct reads', () => {
+  test('offers a target that covers exactly the rest of a large frame', () => {
     const body = pattern(100_000, 5)
     const splitter = new FrameSplitter()
-    splitter.lend(Buffer.concat([frame(body).subarray(0, 1000)]))
-    expect(splitter.target()).toBe(null)
+    splitter.pushBorrowed(Buffer.concat([frame(body).subarray(0, 1000)]))
+    expect(splitter.directReadTarget()).toBe(null)
     expect(splitter.next().kind).toBe('need-lease')
-    expect(splitter.target()).toBe(null)
+    expect(splitter.directReadTarget()).toBe(null)
     splitter.grant()
     expect(splitter.next().kind).toBe('more')
-    splitter.keep()
-    const target = splitter.target()!
+    splitter.copyBorrowed()
+    const target = splitter.directReadTarget()!
     expect(target.length).toBe(body.length - 996)
     body.copy(target, 0, 996, 50_000)
-    splitter.filled(50_000 - 996)
+    splitter.commitDirectRead(50_000 - 996)
     expect(splitter.next().kind).toBe('more')
-    body.copy(splitter.target()!, 0, 50_000)
-    splitter.filled(50_000)
-    expect(splitter.target()).toBe(null)
+    body.copy(splitter.directReadTarget()!, 0, 50_000)
+    splitter.commitDirectRead(50_000)
+    expect(splitter.directReadTarget()).toBe(null)
     const { frame: read, buffer } = nextFrame(splitter)
     expect(read.equals(body)).toBe(true)
     expect(read.buffer).toBe(target.buffer)
     expect(buffer!.buffer).toBe(target.buffer)
-    expect(splitter.atBoundary).toBe(true)
+    expect(splitter.isAtBoundary).toBe(true)
   })
 
-  test('there is none for a small frame, between frames, or while chunks wait to be read', () => {
+  test('offers no target for a small frame, between frames, or while chunks are queued', () => {
     const splitter = new FrameSplitter()
-    expect(splitter.target()).toBe(null)
+    expect(splitter.directReadTarget()).toBe(null)
     splitter.push(frame(pattern(1000, 1)).subarray(0, 10))
     splitter.next()
     splitter.grant()
     splitter.next()
-    expect(splitter.target()).toBe(null)
+    expect(splitter.directReadTarget()).toBe(null)
     splitter.push(pattern(994, 1))
     splitter.push(Buffer.from([0, 1, 0, 0]))
     expect(splitter.next().kind).toBe('frame')
     expect(splitter.next().kind).toBe('need-lease')
     splitter.grant()
     splitter.push(pattern(7, 1))
-    expect(splitter.target()).toBe(null)
+    expect(splitter.directReadTarget()).toBe(null)
     splitter.next()
-    expect(splitter.target()!.length).toBe(65536 - 7)
+    expect(splitter.directReadTarget()!.length).toBe(65536 - 7)
   })
 
-  test('more than the target has is an error of the caller', () => {
+  test('throws if more bytes are committed than the target holds', () => {
     const splitter = new FrameSplitter()
-    expect(() => splitter.filled(1)).toThrow('target')
+    expect(() => splitter.commitDirectRead(1)).toThrow('target')
   })
 
-  test('A9: a large frame takes a mebibyte, and then as much again as has come', () => {
-    const buffers = new CountingBuffers()
+  test('A9: allocates 1 MiB for a large frame and doubles the buffer as data arrives', () => {
+    const buffers = new RecordingBufferPool()
     const splitter = new FrameSplitter(FRAME_BYTES_MAX, buffers)
     const bytes = 5_000_000
     const size = Buffer.alloc(4)
@@ -280,45 +283,45 @@ describe('targets', () => {
     splitter.grant()
     const body = pattern(bytes, 3)
     for (let at = 0; at < bytes; ) {
-      const target = splitter.target()!
+      const target = splitter.directReadTarget()!
       at += body.copy(target, 0, at)
-      splitter.filled(target.length)
+      splitter.commitDirectRead(target.length)
     }
     expect(nextFrame(splitter).frame.equals(body)).toBe(true)
-    expect(buffers.asked.map(({ bytesMin }) => bytesMin)).toEqual([1048576, 2097154, 5_000_000])
-    expect(buffers.given.map(({ length }) => length)).toEqual([1048576, 4194304])
+    expect(buffers.requests.map(({ bytesMin }) => bytesMin)).toEqual([1048576, 2097154, 5_000_000])
+    expect(buffers.released.map(({ length }) => length)).toEqual([1048576, 4194304])
   })
 
-  test('a buffer that is there anyway is used for the whole frame at once', () => {
+  test('uses an idle pooled buffer for the entire frame', () => {
     const idle = Buffer.alloc(4 * 1024 * 1024)
-    const buffers = new CountingBuffers(idle)
+    const buffers = new RecordingBufferPool(idle)
     const splitter = new FrameSplitter(FRAME_BYTES_MAX, buffers)
     const size = Buffer.alloc(4)
     size.writeInt32BE(3_000_000)
     splitter.push(size)
     splitter.next()
     splitter.grant()
-    expect(splitter.target()!.length).toBe(3_000_000)
-    splitter.filled(3_000_000)
+    expect(splitter.directReadTarget()!.length).toBe(3_000_000)
+    splitter.commitDirectRead(3_000_000)
     const { frame: read, buffer } = nextFrame(splitter)
     expect(read.length).toBe(3_000_000)
     expect(buffer).toBe(idle)
   })
 })
 
-/** Reads the stream to a buffer of its own, and pushes what can't be adopted. */
-function adoptOf(splitter: FrameSplitter, bytes: Buffer, count: number): number {
+/** Simulates a socket read into a new buffer. Pushes the bytes if the splitter does not adopt the buffer. */
+function adoptOrPush(splitter: FrameSplitter, bytes: Buffer, count: number): number {
   const buffer = Buffer.alloc(131_072, 0xee)
   const read = bytes.copy(buffer, 0, 0, Math.min(count, bytes.length))
   if (!splitter.adopt(buffer, read)) splitter.push(buffer.subarray(0, read))
   return read
 }
 
-describe('adopted buffers', () => {
+describe('FrameSplitter with adopted buffers', () => {
   const body = pattern(100_000, 3)
   const stream = Buffer.concat([frame(body), frame(pattern(9, 4))])
 
-  function adopted(
+  function splitterWithAdoptedBuffer(
     count: number,
     length = 131_072,
   ): { splitter: FrameSplitter; buffer: Buffer; read: number } {
@@ -329,30 +332,30 @@ describe('adopted buffers', () => {
     return { splitter, buffer, read }
   }
 
-  test('a frame that was read with its size in front is not copied, nor is one whose rest comes later', () => {
+  test('does not copy the frame, even if the rest of it arrives later', () => {
     for (const count of [4, 5, 6, 50_000, 100_003, 100_004]) {
-      const { splitter, buffer, read } = adopted(count)
-      expect(splitter.awaitsLease).toBe(true)
+      const { splitter, buffer, read } = splitterWithAdoptedBuffer(count)
+      expect(splitter.isAwaitingLease).toBe(true)
       expect(splitter.peekInt16()).toBe(count < 6 ? null : body.readInt16BE(0))
       expect(splitter.next()).toEqual({ kind: 'need-lease', bytes: 100_000 })
       splitter.grant()
-      const rest = splitter.next().kind === 'more' ? splitter.target()! : Buffer.alloc(0)
+      const rest = splitter.next().kind === 'more' ? splitter.directReadTarget()! : Buffer.alloc(0)
       expect(rest.length).toBe(100_004 - read)
       if (rest.length > 0) {
         stream.copy(rest, 0, read)
-        splitter.filled(rest.length)
+        splitter.commitDirectRead(rest.length)
         const step = nextFrame(splitter)
         expect(step.frame.equals(body)).toBe(true)
         expect(step.buffer).toBe(buffer)
         expect(step.frame.byteOffset).toBe(4)
       }
-      expect(splitter.atBoundary).toBe(true)
+      expect(splitter.isAtBoundary).toBe(true)
     }
   })
 
-  test('what was read behind it is the beginning of the next one', () => {
+  test('treats bytes after the frame as the start of the next frame', () => {
     for (const count of [100_005, 100_008, 100_010, stream.length]) {
-      const { splitter, read } = adopted(count)
+      const { splitter, read } = splitterWithAdoptedBuffer(count)
       const frames: Buffer[] = []
       drain(splitter, frames)
       splitter.push(Buffer.from(stream.subarray(read)))
@@ -362,11 +365,11 @@ describe('adopted buffers', () => {
     }
   })
 
-  test('a buffer that the frame does not fit in, or fills less than half, is not taken', () => {
+  test('does not adopt a buffer that is too small or more than twice the frame size', () => {
     for (const length of [100_003, 200_001]) {
       const splitter = new FrameSplitter()
       expect(splitter.adopt(Buffer.concat([stream, Buffer.alloc(length)], length), 1000)).toBe(false)
-      expect(splitter.atBoundary).toBe(true)
+      expect(splitter.isAtBoundary).toBe(true)
     }
     for (const size of [32_768, -1, 2 ** 31 - 1]) {
       const buffer = Buffer.alloc(40_000)
@@ -376,9 +379,9 @@ describe('adopted buffers', () => {
     expect(new FrameSplitter().adopt(Buffer.alloc(100), 3)).toBe(false)
   })
 
-  test('a frame is likely to be as large as the last one, where that was large', () => {
+  test('expects another frame of the same size after a large frame', () => {
     const splitter = new FrameSplitter()
-    expect(splitter.likelyBytes).toBe(0)
+    expect(splitter.expectedFrameBytes).toBe(0)
     for (const [size, likely] of [
       [100_000, 100_004],
       [32_768, 0],
@@ -386,15 +389,15 @@ describe('adopted buffers', () => {
     ] as const) {
       splitter.push(frame(pattern(size, 1)))
       drain(splitter, [])
-      expect(splitter.likelyBytes).toBe(likely)
+      expect(splitter.expectedFrameBytes).toBe(likely)
     }
     splitter.push(Buffer.alloc(1))
     splitter.next()
-    expect(splitter.likelyBytes).toBe(0)
+    expect(splitter.expectedFrameBytes).toBe(0)
   })
 })
 
-test('B2: the same frames come out however the bytes come in, and whenever they are taken', () => {
+test('B2: returns the same frames for any mix of pushed, borrowed and adopted chunks', () => {
   const sizes = fc.array(fc.oneof(fc.nat(300), fc.integer({ min: 30_000, max: 80_000 })), { maxLength: 8 })
   const steps = fc.infiniteStream(
     fc.record({
@@ -404,43 +407,43 @@ test('B2: the same frames come out however the bytes come in, and whenever they 
     }),
   )
   fc.assert(
-    fc.property(sizes, steps, (lengths, ways) => {
+    fc.property(sizes, steps, (lengths, reads) => {
       const expected = lengths.map((length, index) => pattern(length, index))
-      const whole = Buffer.concat(expected.map(frame))
+      const input = Buffer.concat(expected.map(frame))
       const splitter = new FrameSplitter()
       const scratch = Buffer.alloc(16_384)
       const frames: Buffer[] = []
-      for (let at = 0; at < whole.length; ) {
-        const { count, way, takes } = ways.next().value
-        const rest = whole.subarray(at)
-        if (way === 'adopt' && splitter.atBoundary) at += adoptOf(splitter, rest, count)
+      for (let at = 0; at < input.length; ) {
+        const { count, way, takes } = reads.next().value
+        const rest = input.subarray(at)
+        if (way === 'adopt' && splitter.isAtBoundary) at += adoptOrPush(splitter, rest, count)
         else if (way === 'lend') at += readInto(splitter, scratch, rest, count + 1)
         else {
           splitter.push(Buffer.from(rest.subarray(0, count)))
           at += Math.min(count, rest.length)
         }
         if (takes) drain(splitter, frames)
-        splitter.keep()
+        splitter.copyBorrowed()
         scratch.fill(0xee)
       }
       drain(splitter, frames)
       expect(frames.map(({ length }) => length)).toEqual(lengths)
       expect(frames.every((read, index) => read.equals(expected[index]!))).toBe(true)
-      expect(splitter.atBoundary).toBe(true)
+      expect(splitter.isAtBoundary).toBe(true)
     }),
     { numRuns: 200 },
   )
 })
 
-test('the first two bytes of a frame can be looked at before it is let in, however they came', () => {
+test('peeks at the API key before the lease is granted, however the input is split', () => {
   const stream = Buffer.from('00000005ff12aabbcc', 'hex')
-  for (let cut = 1; cut < stream.length; cut++) {
+  for (let splitAt = 1; splitAt < stream.length; splitAt++) {
     const splitter = new FrameSplitter()
     expect(splitter.peekInt16()).toBe(null)
-    splitter.push(stream.subarray(0, cut))
+    splitter.push(stream.subarray(0, splitAt))
     splitter.next()
-    expect(splitter.peekInt16()).toBe(cut >= 6 ? -238 : null)
-    splitter.push(stream.subarray(cut))
+    expect(splitter.peekInt16()).toBe(splitAt >= 6 ? -238 : null)
+    splitter.push(stream.subarray(splitAt))
     expect(splitter.next()).toEqual({ kind: 'need-lease', bytes: 5 })
     expect(splitter.peekInt16()).toBe(-238)
     splitter.grant()
@@ -448,7 +451,7 @@ test('the first two bytes of a frame can be looked at before it is let in, howev
   }
 })
 
-test('also where an adopted buffer ends behind the first of them', () => {
+test('peeks at an API key that is split between an adopted buffer and the next chunk', () => {
   const stream = Buffer.alloc(40_004)
   stream.writeInt32BE(40_000)
   stream.writeInt16BE(0x0c0d, 4)

@@ -1,29 +1,31 @@
 import { assert } from '../base/assert.ts'
 import { readInt16, readInt32 } from '../base/bytes.ts'
 
-/** Largest frame, as Kafka's socket.request.max.bytes. */
+/** Default maximum frame size, equal to Kafka's `socket.request.max.bytes`. */
 export const FRAME_BYTES_MAX = 100 * 1024 * 1024
 
 const SIZE_BYTES = 4
 const FIRST_BUFFER_BYTES_MAX = 1024 * 1024
-/** Frames above this are worth a read of their own, without a copy. */
-const DIRECT_BYTES_MIN = 32 * 1024
+/** Larger frames are read from the socket directly into their own buffer, which avoids a copy. */
+const DIRECT_READ_BYTES_MIN = 32 * 1024
 
-/** The source of buffers for frames that are not slices of a pushed chunk. */
-export interface FrameBuffers {
+/** Provides the buffers in which `FrameSplitter` assembles frames. */
+export interface FrameAllocator {
   /**
-   * A buffer of at least `bytesMin` with anything in it; of `bytesBest` or more where that makes nobody allocate more
-   * than `bytesMin`.
+   * Returns an uninitialized buffer of at least `bytesMin` bytes. Returns `preferredBytes` or more if that is
+   * possible without allocating more than `bytesMin`.
    */
-  take(bytesMin: number, bytesBest: number): Buffer
-  /** Takes back what `take` gave. Nobody refers to it any more. */
-  give(buffer: Buffer): void
+  acquire(bytesMin: number, preferredBytes: number): Buffer
+  /** Returns an acquired buffer to the pool. The buffer must no longer be referenced. */
+  release(buffer: Buffer): void
 }
 
 /**
- * The splitter's next step: what it wants or has. `need-lease`: a frame of `bytes` is coming, call `grant` when it may be
- * held in memory; `more`: push another chunk; `frame`: one whole frame without its size; `invalid`: the size is negative
- * or over the limit, nothing more can be read from this stream.
+ * The result of `FrameSplitter.next`.
+ * - `need-lease`: a frame of `bytes` bytes follows. Reserve memory for it, then call `grant`.
+ * - `more`: more input is needed.
+ * - `frame`: a complete frame, without its size prefix.
+ * - `invalid`: the size is negative or above the limit, and the stream cannot be read further.
  */
 type SplitterStep =
   | { readonly kind: 'need-lease'; readonly bytes: number }
@@ -34,68 +36,71 @@ type SplitterStep =
 export interface FrameStep {
   readonly kind: 'frame'
   readonly frame: Buffer
-  /** The one of FrameBuffers that the frame lies in, alone: it may be given back. null: a slice of a pushed chunk. */
+  /**
+   * The pooled buffer that holds only this frame, which the caller may release after use. Null if the frame
+   * is a slice of a pushed chunk.
+   */
   readonly buffer: Buffer | null
 }
 
 const MORE: SplitterStep = { kind: 'more' }
 
-/** Takes nothing back. */
-const PLAIN_BUFFERS: FrameBuffers = {
-  take: (bytesMin) => Buffer.allocUnsafeSlow(bytesMin),
-  give() {},
+/** Allocates a new buffer for every frame. */
+const UNPOOLED_BUFFERS: FrameAllocator = {
+  acquire: (bytesMin) => Buffer.allocUnsafeSlow(bytesMin),
+  release() {},
 }
 
 /**
- * Cuts a stream into frames of an int32 size and as many bytes. No I/O; steps are pulled. The bytes come in three ways:
- * - `push`: a chunk that is the splitter's from then on. A frame that lies in one is a slice of it.
- * - `lend`: a chunk that is the splitter's until `keep`. No frame shares its memory.
- * - `target` and `filled`: read into the frame itself, no copy.
+ * Splits a byte stream into frames with an int32 size prefix. Does no I/O: the caller supplies bytes and
+ * polls `next`. There are four ways to supply bytes:
+ * - `push` transfers ownership of a chunk. A frame within one chunk is returned as a slice.
+ * - `pushBorrowed` lends a chunk until `copyBorrowed`. Frames never share its memory.
+ * - `directReadTarget` and `commitDirectRead` read straight into the frame's buffer.
+ * - `adopt`, at a frame boundary, turns the read buffer into the frame's buffer.
  *
- * A frame that is not a slice gets a buffer of its own, at first of at most 1 MiB, which then grows with what has
- * arrived (at most to its double), whatever the size in front says. While a lease is awaited, chunks are held: the
- * caller stops reading its socket.
- *
- * What comes at a boundary may also be `adopt`ed: the buffer that it was read to becomes the frame's.
+ * A frame that is not a slice gets its own buffer. Regardless of the declared size, the allocation starts at
+ * no more than 1 MiB and grows to at most twice the bytes received. Chunks are queued while a frame waits for
+ * its memory reservation, so the caller must pause its socket.
  */
 export class FrameSplitter {
   readonly #frameBytesMax: number
-  readonly #buffers: FrameBuffers
+  readonly #pool: FrameAllocator
   readonly #chunks: Buffer[] = []
   #head = 0
   /** The position in the chunk at `#head`. */
   #position = 0
-  /** The last chunk is lent. */
-  #isLent = false
+  /** Whether the last chunk came from `pushBorrowed` and has not been copied yet. */
+  #isBorrowed = false
   #sizeBytes = 0
   #size = 0
   #state: 'size' | 'lease' | 'body' | 'invalid' = 'size'
   #assembled: Buffer | null = null
-  /** The position in it at which the frame begins. */
+  /** Start position of the frame in `#assembled`. */
   #assembledStart = 0
   #assembledBytes = 0
-  #likelyBytes = 0
+  #expectedFrameBytes = 0
 
-  constructor(frameBytesMax: number = FRAME_BYTES_MAX, buffers: FrameBuffers = PLAIN_BUFFERS) {
+  constructor(frameBytesMax: number = FRAME_BYTES_MAX, pool: FrameAllocator = UNPOOLED_BUFFERS) {
     this.#frameBytesMax = frameBytesMax
-    this.#buffers = buffers
+    this.#pool = pool
   }
 
   push(chunk: Buffer): void {
-    assert(!this.#isLent, 'a borrowed socket read buffer must be copied before the next chunk arrives')
+    assert(!this.#isBorrowed, 'a borrowed socket read buffer must be copied before the next chunk arrives')
     if (chunk.length > 0) this.#chunks.push(chunk)
   }
 
-  /** `keep` must follow before the chunk's bytes change. */
-  lend(chunk: Buffer): void {
+  /** Adds a chunk that the caller will reuse. Call `copyBorrowed` before the chunk is overwritten. */
+  pushBorrowed(chunk: Buffer): void {
     this.push(chunk)
-    this.#isLent = chunk.length > 0
+    this.#isBorrowed = chunk.length > 0
   }
 
-  /** Copies what is left of the lent chunk, if anything is. */
-  keep(): void {
-    if (!this.#isLent) return
-    this.#isLent = false
+  /** Copies the unread part of the borrowed chunk, if any, so that the caller can reuse the chunk. */
+  copyBorrowed(): void {
+    if (!this.#isBorrowed) return
+    this.#isBorrowed = false
     const last = this.#chunks.length - 1
     const isHead = this.#head === last
     this.#chunks[last] = Buffer.from(this.#chunks[last]!.subarray(isHead ? this.#position : 0))
@@ -103,24 +108,27 @@ export class FrameSplitter {
   }
 
   /**
-   * The memory that the next bytes of the stream may be put into instead of a chunk: the rest of a large frame, or a part
-   * of it. null where that is not known or not worth it. Good until `filled`, for as many calls of `next` as there may be
-   * between.
+   * Returns the unfilled part of a large frame's buffer, for the socket to read into directly. Returns null
+   * if no large frame is in progress or chunks are queued. The buffer stays valid until `commitDirectRead`,
+   * even across calls to `next`.
    */
-  target(): Buffer | null {
-    if (this.#state !== 'body' || this.#size <= DIRECT_BYTES_MIN || this.#chunks.length > 0) return null
+  directReadTarget(): Buffer | null {
+    if (this.#state !== 'body' || this.#size <= DIRECT_READ_BYTES_MIN || this.#chunks.length > 0) return null
     if (this.#assembledBytes === this.#size) return null
     const buffer = this.#reserve(1)
     const start = this.#assembledStart
     return buffer.subarray(start + this.#assembledBytes, Math.min(start + this.#size, buffer.length))
   }
 
-  /** The first `count` bytes of the last `target` are the next ones of the stream. True: the frame is whole. */
-  filled(count: number): boolean {
-    const room = (this.#assembled?.length ?? 0) - this.#assembledStart
+  /**
+   * Records that `count` bytes were read into the buffer from `directReadTarget`. Returns true if the frame
+   * is now complete.
+   */
+  commitDirectRead(count: number): boolean {
+    const capacity = (this.#assembled?.length ?? 0) - this.#assembledStart
     const end = this.#assembledBytes + count
     assert(
-      this.#chunks.length === 0 && end <= Math.min(room, this.#size),
+      this.#chunks.length === 0 && end <= Math.min(capacity, this.#size),
       'a direct socket read must stay within its target buffer',
     )
     this.#assembledBytes = end
@@ -128,27 +136,28 @@ export class FrameSplitter {
   }
 
   /**
-   * Bytes of a frame as large as the last one, its size included; 0 where that is not worth a read of its own, or in a
-   * frame.
+   * Predicted size of the next frame, including the size prefix, based on the previous frame. 0 if that frame
+   * was too small for a direct read, or if a frame is in progress.
    */
-  get likelyBytes(): number {
-    return this.atBoundary ? this.#likelyBytes : 0
+  get expectedFrameBytes(): number {
+    return this.isAtBoundary ? this.#expectedFrameBytes : 0
   }
 
-  /** The size of a frame is known, and nobody has said that it may be held. */
-  get awaitsLease(): boolean {
+  /** Whether a frame's size has been read but memory for the frame has not been granted yet. */
+  get isAwaitingLease(): boolean {
     return this.#state === 'lease'
   }
 
   /**
-   * Adopts a buffer at a boundary: the next `count` bytes of the stream are the first of `buffer`, one of FrameBuffers.
-   * True: the frame lies in it from now on, whole or what has come of it; what came behind it is copied. False, and
-   * nothing has happened: it does not fit, or fills less than half.
+   * Tries to use a pooled buffer, which starts with the next `count` bytes of the stream, as the next frame's
+   * buffer. Call only at a frame boundary. On success, takes ownership, copies any bytes after the frame and
+   * returns true. Returns false without side effects if the frame is small, does not fit or fills less than
+   * half the buffer.
    */
   adopt(buffer: Buffer, count: number): boolean {
-    assert(this.atBoundary, 'a socket read buffer can only be adopted at a Kafka frame boundary')
+    assert(this.isAtBoundary, 'a socket read buffer can only be adopted at a Kafka frame boundary')
     const size = count < SIZE_BYTES ? 0 : readInt32(buffer, 0)
-    if (size <= DIRECT_BYTES_MIN || size > this.#frameBytesMax) return false
+    if (size <= DIRECT_READ_BYTES_MIN || size > this.#frameBytesMax) return false
     if (size + SIZE_BYTES > buffer.length || 2 * size < buffer.length) return false
     this.#size = size
     this.#sizeBytes = SIZE_BYTES
@@ -161,13 +170,19 @@ export class FrameSplitter {
     return true
   }
 
-  /** Grants that the frame of the last `need-lease` may be held; until then `next` repeats that step. */
+  /**
+   * Confirms that memory is reserved for the pending frame. Until this call, `next` keeps returning
+   * `need-lease`.
+   */
   grant(): void {
     assert(this.#state === 'lease', 'memory was granted for a Kafka frame that did not request it')
     this.#state = 'body'
   }
 
-  /** The first two bytes of the frame that a lease is asked for, as an int16; null while they have not come. */
+  /**
+   * Returns the first int16 (a request's API key) of the frame that is waiting for memory, or null if those
+   * bytes have not arrived.
+   */
   peekInt16(): number | null {
     if (this.#state !== 'lease') return null
     if (this.#assembledBytes >= 2) return readInt16(this.#assembled!, this.#assembledStart)
@@ -184,8 +199,8 @@ export class FrameSplitter {
     return null
   }
 
-  /** Whether no byte of an unfinished frame has been seen: the stream may end here. */
-  get atBoundary(): boolean {
+  /** Whether the splitter is between frames with no buffered bytes, so that the stream can end cleanly. */
+  get isAtBoundary(): boolean {
     return this.#state === 'size' && this.#sizeBytes === 0 && this.#head === this.#chunks.length
   }
 
@@ -195,7 +210,7 @@ export class FrameSplitter {
     if (this.#state === 'lease') return { kind: 'need-lease', bytes: this.#size }
     const step = this.#readBody()
     if (step === null) return MORE
-    this.#likelyBytes = this.#size > DIRECT_BYTES_MIN ? this.#size + SIZE_BYTES : 0
+    this.#expectedFrameBytes = this.#size > DIRECT_READ_BYTES_MIN ? this.#size + SIZE_BYTES : 0
     this.#state = 'size'
     this.#sizeBytes = 0
     this.#size = 0
@@ -221,30 +236,30 @@ export class FrameSplitter {
       const chunk = this.#chunks[this.#head]
       if (chunk === undefined) return null
       const position = this.#position
-      const taken = Math.min(missing, chunk.length - position)
-      const isLent = this.#isLent && this.#head === this.#chunks.length - 1
-      if (taken === this.#size && !isLent) {
-        this.#advance(chunk, taken)
-        return { kind: 'frame', frame: chunk.subarray(position, position + taken), buffer: null }
+      const count = Math.min(missing, chunk.length - position)
+      const isBorrowed = this.#isBorrowed && this.#head === this.#chunks.length - 1
+      if (count === this.#size && !isBorrowed) {
+        this.#advance(chunk, count)
+        return { kind: 'frame', frame: chunk.subarray(position, position + count), buffer: null }
       }
-      const target = this.#reserve(taken)
-      target.set(chunk.subarray(position, position + taken), this.#assembledStart + this.#assembledBytes)
-      this.#assembledBytes += taken
-      this.#advance(chunk, taken)
+      const target = this.#reserve(count)
+      target.set(chunk.subarray(position, position + count), this.#assembledStart + this.#assembledBytes)
+      this.#assembledBytes += count
+      this.#advance(chunk, count)
     }
   }
 
-  /** The buffer of the frame, with room for `count` more bytes. */
+  /** Returns the current frame's buffer, grown if necessary to hold `count` more bytes. */
   #reserve(count: number): Buffer {
     const needed = this.#assembledBytes + count
-    const before = this.#assembled
+    const previous = this.#assembled
     const start = this.#assembledStart
-    if (before !== null && before.length >= start + needed) return before
+    if (previous !== null && previous.length >= start + needed) return previous
     const capacity = Math.max(FIRST_BUFFER_BYTES_MAX, 2 * needed)
-    const grown = this.#buffers.take(Math.min(this.#size, capacity), this.#size)
-    if (before !== null) {
-      grown.set(before.subarray(start, start + this.#assembledBytes))
-      this.#buffers.give(before)
+    const grown = this.#pool.acquire(Math.min(this.#size, capacity), this.#size)
+    if (previous !== null) {
+      grown.set(previous.subarray(start, start + this.#assembledBytes))
+      this.#pool.release(previous)
     }
     this.#assembled = grown
     this.#assembledStart = 0
@@ -269,7 +284,7 @@ export class FrameSplitter {
     if (this.#head === this.#chunks.length) {
       this.#chunks.length = 0
       this.#head = 0
-      this.#isLent = false
+      this.#isBorrowed = false
     }
   }
 }

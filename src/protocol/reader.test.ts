@@ -8,7 +8,7 @@ function reader(...bytes: number[]): Reader {
 const ONES = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]
 
 describe('Reader', () => {
-  test('integers are big-endian and signed', () => {
+  test('reads big-endian integers', () => {
     expect(reader(0x80).int8()).toBe(-128)
     expect(reader(0xff, 0xfe).int16()).toBe(-2)
     expect(reader(0xff, 0xfe).uint16()).toBe(65534)
@@ -18,7 +18,7 @@ describe('Reader', () => {
     expect(reader(0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff).int64()).toBe(2 ** 63)
   })
 
-  test('varints have at most 5 bytes and 32 bits', () => {
+  test('limits varints to 5 bytes and 32 bits', () => {
     expect(reader(0x7f).unsignedVarint()).toBe(127)
     expect(reader(0x80, 0x01).unsignedVarint()).toBe(128)
     expect(reader(0xff, 0xff, 0xff, 0xff, 0x0f).unsignedVarint()).toBe(2 ** 32 - 1)
@@ -29,7 +29,7 @@ describe('Reader', () => {
     expect(reader(0xff, 0xff, 0xff, 0xff, 0x0f).varint()).toBe(-(2 ** 31))
   })
 
-  test('varlongs have at most 10 bytes', () => {
+  test('limits varlongs to 10 bytes', () => {
     expect(reader(0x04).varlong()).toBe(2)
     expect(reader(0x03).varlong()).toBe(-2)
     expect(reader(0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x1f).varlong()).toBe(Number.MAX_SAFE_INTEGER)
@@ -37,7 +37,7 @@ describe('Reader', () => {
     expect(() => reader(...ONES, 0xff, 0x01).varlong()).toThrow(MalformedError)
   })
 
-  test('A7: a compact length is one more than the length, and 0 is null', () => {
+  test('A7: reads compact lengths as length + 1, with 0 for null', () => {
     expect(reader(0).nullableString(true)).toBeNull()
     expect(reader(1).nullableString(true)).toBe('')
     expect(reader(3, 0x68, 0x69).string(true)).toBe('hi')
@@ -46,7 +46,7 @@ describe('Reader', () => {
     expect(reader(1).arrayCount(true, 1)).toBe(0)
   })
 
-  test('plain lengths are signed and -1 is null', () => {
+  test('reads non-compact lengths as signed, with -1 for null', () => {
     expect(reader(0xff, 0xff).nullableString(false)).toBeNull()
     expect(reader(0, 2, 0x68, 0x69).string(false)).toBe('hi')
     expect(reader(0xff, 0xff, 0xff, 0xff).nullableBytes(false)).toBeNull()
@@ -55,13 +55,13 @@ describe('Reader', () => {
     expect(() => reader(0xff, 0xff, 0xff, 0xfe).nullableArrayCount(false, 1)).toThrow(MalformedError)
   })
 
-  test('null is refused where it may not be', () => {
+  test('rejects null in a non-nullable field', () => {
     expect(() => reader(0).string(true)).toThrow(MalformedError)
     expect(() => reader(0).bytes(true)).toThrow(MalformedError)
     expect(() => reader(0).arrayCount(true, 1)).toThrow(MalformedError)
   })
 
-  test('nothing is read past the end it was given, even where the buffer goes on', () => {
+  test('stops at the end position even if the buffer is longer', () => {
     const buffer = Buffer.from([0, 1, 2, 3, 4, 5, 6, 7, 8])
     expect(() => new Reader(buffer, 0, 3).int32()).toThrow(MalformedError)
     expect(() => new Reader(buffer, 6).int32()).toThrow(MalformedError)
@@ -69,20 +69,20 @@ describe('Reader', () => {
     expect(() => new Reader(buffer, 1, 4).string(false)).toThrow(MalformedError)
   })
 
-  test('a count is checked against the bytes left before anything is made', () => {
+  test('checks an array count against the remaining bytes before allocating', () => {
     expect(reader(0, 0, 0, 2, 1, 2, 3, 4).arrayCount(false, 2)).toBe(2)
     expect(() => reader(0, 0, 0, 2, 1, 2, 3).arrayCount(false, 2)).toThrow(MalformedError)
     expect(() => reader(0x7f, 0xff, 0xff, 0xff).arrayCount(false, 1)).toThrow(MalformedError)
     expect(() => reader(0xff, 0xff, 0xff, 0xff, 0x0f).arrayCount(true, 1)).toThrow(MalformedError)
   })
 
-  test('a string of more than 32767 bytes is refused in both forms', () => {
+  test('rejects compact and non-compact strings of more than 32767 bytes', () => {
     const long = Buffer.concat([Buffer.from([0x81, 0x80, 0x02]), Buffer.alloc(32768)])
     expect(() => new Reader(long).string(true)).toThrow(MalformedError)
     expect(() => reader(0x80, 0x00).string(false)).toThrow(MalformedError)
   })
 
-  test('bytes are slices of what was given', () => {
+  test('returns byte fields without copying', () => {
     const buffer = Buffer.from([3, 9, 8])
     const slice = new Reader(buffer).bytes(true)
     expect(slice).toEqual(Buffer.from([9, 8]))
@@ -90,7 +90,7 @@ describe('Reader', () => {
     expect(slice[0]).toBe(1)
   })
 
-  test('A7: unknown tagged fields are passed over, over 128 of them are refused', () => {
+  test('A7: skips up to 128 unknown tagged fields and rejects more', () => {
     const tags = reader(2, 5, 1, 0xaa, 0x80, 0x01, 2, 0xbb, 0xcc, 0x2a)
     tags.skipTags()
     expect(tags.int8()).toBe(0x2a)

@@ -1,12 +1,12 @@
 import { readInt16, readInt32, readInt64, unzigzag32 } from '../base/bytes.ts'
 import type { Uuid } from '../base/uuid.ts'
 
-/** The error of bytes from outside that are not what the protocol says: the connection they came from is of no more use. */
+/** Thrown if received bytes violate the Kafka protocol. The connection cannot be used afterwards. */
 export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
 
-/** The default of bytes fields. It has nothing to change. */
+/** The default value of bytes fields. Safe to share because it is empty. */
 export const EMPTY_BYTES: Buffer = Buffer.alloc(0)
 
 const STRING_BYTES_MAX = 0x7fff
@@ -14,16 +14,16 @@ const TAGS_MAX = 128
 const UNBOUNDED_ELEMENTS = 2 ** 30 - 1
 
 /**
- * A reader of Kafka's types from one frame. It owns nothing: bytes and records are slices of the frame, valid as long as
- * the frame is. Every method throws MalformedError rather than go beyond `end`; `flexible` chooses the compact lengths of
- * KIP-482.
+ * Decodes Kafka protocol types from one frame. Bytes and records are returned as slices, valid as long as the
+ * frame is. Every method throws MalformedError rather than read past `end`. `flexible` selects the compact
+ * length encoding of KIP-482.
  */
 export class Reader {
   readonly buffer: Buffer
   readonly end: number
   /** The position of the next byte to read. */
   position: number
-  /** Elements of arrays that may still be announced; whoever sets it bounds what the bytes become when decoded. */
+  /** Remaining budget of array elements. Set it to bound the memory that the decoded message can use. */
   elementsLeft = UNBOUNDED_ELEMENTS
 
   constructor(buffer: Buffer, position = 0, end: number = buffer.length) {
@@ -37,68 +37,68 @@ export class Reader {
   }
 
   bool(): boolean {
-    return this.buffer[this.#take(1)] !== 0
+    return this.buffer[this.#advance(1)] !== 0
   }
 
   int8(): number {
-    return (this.buffer[this.#take(1)]! << 24) >> 24
+    return (this.buffer[this.#advance(1)]! << 24) >> 24
   }
 
   int16(): number {
-    return readInt16(this.buffer, this.#take(2))
+    return readInt16(this.buffer, this.#advance(2))
   }
 
   uint16(): number {
-    return readInt16(this.buffer, this.#take(2)) & 0xffff
+    return readInt16(this.buffer, this.#advance(2)) & 0xffff
   }
 
   int32(): number {
-    return readInt32(this.buffer, this.#take(4))
+    return readInt32(this.buffer, this.#advance(4))
   }
 
-  /** Exact within ±2^53, the nearest double outside. */
+  /** Reads an int64. The result is exact within ±2^53, and the nearest double otherwise. */
   int64(): number {
-    return readInt64(this.buffer, this.#take(8))
+    return readInt64(this.buffer, this.#advance(8))
   }
 
   float64(): number {
-    return this.buffer.readDoubleBE(this.#take(8))
+    return this.buffer.readDoubleBE(this.#advance(8))
   }
 
   uuid(): Uuid {
-    const position = this.#take(16)
+    const position = this.#advance(16)
     return this.buffer.latin1Slice(position, position + 16) as Uuid
   }
 
-  /** An unsigned 32-bit varint, of at most 5 bytes. */
+  /** Reads an unsigned 32-bit varint of at most 5 bytes. */
   unsignedVarint(): number {
-    const first = this.buffer[this.#take(1)]!
+    const first = this.buffer[this.#advance(1)]!
     if (first < 0x80) return first
     let value = first & 0x7f
     for (let shift = 7; shift < 28; shift += 7) {
-      const byte = this.buffer[this.#take(1)]!
+      const byte = this.buffer[this.#advance(1)]!
       value |= (byte & 0x7f) << shift
       if (byte < 0x80) return value
     }
-    const last = this.buffer[this.#take(1)]!
+    const last = this.buffer[this.#advance(1)]!
     if (last > 0x0f) throw new MalformedError('varint is longer than 32 bits')
     return (value | (last << 28)) >>> 0
   }
 
-  /** A zig-zagged int32. */
+  /** Reads a zigzag-encoded int32. */
   varint(): number {
     return unzigzag32(this.unsignedVarint())
   }
 
-  /** A zig-zagged int64 of at most 10 bytes: exact within ±2^53. */
+  /** Reads a zigzag-encoded int64 of at most 10 bytes. The result is exact within ±2^53. */
   varlong(): number {
-    const negative = (this.buffer[this.position]! & 1) === 1
+    const isNegative = (this.buffer[this.position]! & 1) === 1
     let value = 0
     let scale = 1
     for (let count = 0; count < 10; count++) {
-      const byte = this.buffer[this.#take(1)]!
+      const byte = this.buffer[this.#advance(1)]!
       value += (byte & 0x7f) * scale
-      if (byte < 0x80) return negative ? -(value + 1) / 2 : value / 2
+      if (byte < 0x80) return isNegative ? -(value + 1) / 2 : value / 2
       scale *= 128
     }
     throw new MalformedError('varint is longer than 64 bits')
@@ -118,36 +118,39 @@ export class Reader {
     }
     if (length > STRING_BYTES_MAX) throw new MalformedError(`invalid string length ${length}`)
     if (length === 0) return ''
-    const position = this.#take(length)
+    const position = this.#advance(length)
     return this.buffer.utf8Slice(position, position + length)
   }
 
-  /** A slice of the frame, not a copy. */
+  /** Reads a bytes field as a slice of the frame, without copying. */
   bytes(flexible: boolean): Buffer {
     const slice = this.nullableBytes(flexible)
     if (slice === null) throw new MalformedError('a non-nullable bytes field is null')
     return slice
   }
 
-  /** A slice of the frame, not a copy. */
+  /** Reads a nullable bytes field as a slice of the frame, without copying. */
   nullableBytes(flexible: boolean): Buffer | null {
     const length = flexible ? this.unsignedVarint() - 1 : this.int32()
     if (length < 0) {
       if (length === -1) return null
       throw new MalformedError(`invalid bytes field length ${length}`)
     }
-    const position = this.#take(length)
+    const position = this.#advance(length)
     return this.buffer.subarray(position, position + length)
   }
 
-  /** Reads how many elements follow; refused when the bytes left cannot hold them, each being `elementBytesMin` or more. */
+  /**
+   * Reads an array length.
+   * @throws MalformedError if the remaining bytes cannot hold that many elements of `elementBytesMin` bytes
+   */
   arrayCount(flexible: boolean, elementBytesMin: number): number {
     const count = this.nullableArrayCount(flexible, elementBytesMin)
     if (count < 0) throw new MalformedError('a non-nullable array is null')
     return count
   }
 
-  /** As arrayCount; -1 is null. */
+  /** Reads an array length like `arrayCount`, but returns -1 for a null array. */
   nullableArrayCount(flexible: boolean, elementBytesMin: number): number {
     const count = flexible ? this.unsignedVarint() - 1 : this.int32()
     if (count < -1 || count * elementBytesMin > this.end - this.position) {
@@ -155,7 +158,7 @@ export class Reader {
         `an array of ${count} elements cannot fit in the remaining ${this.bytesLeft} bytes`,
       )
     }
-    if (count > 0) this.#takeElements(count)
+    if (count > 0) this.#chargeElements(count)
     return count
   }
 
@@ -195,24 +198,26 @@ export class Reader {
     return values
   }
 
-  /** The byte in front of a struct that may be null. */
+  /** Reads the presence byte of a nullable struct. Returns false if the struct is null. */
   present(): boolean {
     return this.int8() >= 0
   }
 
-  /** As `present`, of a tagged field. */
+  /**
+   * Reads the presence marker of a nullable struct in a tagged field. Returns false if the struct is null.
+   */
   taggedPresent(): boolean {
     return this.unsignedVarint() > 0
   }
 
-  /** Reads how many tagged fields follow. */
+  /** Reads the number of tagged fields that follow. */
   tagCount(): number {
     const count = this.unsignedVarint()
     if (count > TAGS_MAX) throw new MalformedError(`too many tagged fields: ${count}`)
     return count
   }
 
-  /** The end position of the tagged field whose number was just read. */
+  /** Reads the size that follows a tag number, and returns the tagged field's end position. */
   tagEnd(): number {
     const size = this.unsignedVarint()
     if (size > this.end - this.position)
@@ -220,12 +225,12 @@ export class Reader {
     return this.position + size
   }
 
-  /** Leaves a tagged field that was read: it must have been exactly as long as it said. */
+  /** Checks that decoding a tagged field consumed exactly its declared size. */
   leaveTag(end: number): void {
     if (this.position !== end) throw new MalformedError('a tagged field does not match its declared length')
   }
 
-  /** Passes over the rest of a section whose fields nobody here knows. */
+  /** Skips an entire section of tagged fields. */
   skipTags(): void {
     for (let count = this.tagCount(); count > 0; count--) {
       this.unsignedVarint()
@@ -233,13 +238,13 @@ export class Reader {
     }
   }
 
-  #takeElements(count: number): void {
+  #chargeElements(count: number): void {
     if (count > this.elementsLeft)
       throw new MalformedError(`${count} more array elements would exceed the limit per request`)
     this.elementsLeft -= count
   }
 
-  #take(size: number): number {
+  #advance(size: number): number {
     const position = this.position
     if (size > this.end - position)
       throw new MalformedError(

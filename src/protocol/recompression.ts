@@ -1,4 +1,4 @@
-import { compress, type DecompressionLimits, type UnpackScratch } from './compression.ts'
+import { compress, type DecompressionLimits, type DecompressionScratch } from './compression.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBytes,
@@ -6,50 +6,53 @@ import {
   type Compression,
   NO_TIMESTAMP,
 } from './record-batch.ts'
-import { withBody } from './records-body.ts'
+import { replaceBatchBody } from './records-body.ts'
 import {
-  areTaken,
-  judgeRecords,
-  NO_DEMANDS,
-  type RecordDemands,
-  type RecordsVerdict,
-  takenRecords,
-  unpackedRecords,
-  walkRecords,
-} from './records-check.ts'
+  areRecordsValid,
+  decompressRecords,
+  NO_RECORD_CONSTRAINTS,
+  type RecordConstraints,
+  type RecordValidationResult,
+  validateRecords,
+  validateUncompressedRecords,
+  validRecordsResult,
+} from './records-validation.ts'
 
 /** The result of recompressing a batch. */
-export interface Recompressed {
-  readonly verdict: RecordsVerdict
-  /** Bytes of its own; null where something speaks against the records. */
+export interface RecompressionResult {
+  readonly validation: RecordValidationResult
+  /** The recompressed batch in a new buffer, or null if validation failed. */
   readonly batch: Buffer | null
 }
 
 /**
- * Judges the records of a batch, whose shape has been checked, unless `demands` is null, and compresses them with another codec:
- * everything else in its header stays as it was. zstd needs `loadCompression()`.
+ * Validates a batch's records (unless `constraints` is null) and recompresses them with `codec`. The other
+ * header fields are preserved. The batch header must already be validated. zstd requires `loadCompression()`.
  */
-export function recompressed(
+export function recompressBatch(
   batch: Buffer,
   codec: Compression,
   level: number | undefined,
-  demands: RecordDemands | null,
+  constraints: RecordConstraints | null,
   limits: DecompressionLimits,
-  scratch: UnpackScratch,
-): Recompressed {
-  const from = batchCompression(batch, 0)
-  if (typeof from === 'number')
-    return { verdict: judgeRecords(batch, demands ?? NO_DEMANDS, limits, scratch), batch: null }
-  const plain =
-    from === 'none'
+  scratch: DecompressionScratch,
+): RecompressionResult {
+  const sourceCodec = batchCompression(batch, 0)
+  if (typeof sourceCodec === 'number')
+    return {
+      validation: validateRecords(batch, constraints ?? NO_RECORD_CONSTRAINTS, limits, scratch),
+      batch: null,
+    }
+  const uncompressed =
+    sourceCodec === 'none'
       ? batch.subarray(BATCH_HEADER_BYTES, batchBytes(batch, 0))
-      : unpackedRecords(batch, from, limits, scratch)
-  if (!Buffer.isBuffer(plain)) return { verdict: plain, batch: null }
-  const verdict =
-    demands === null
-      ? takenRecords(NO_TIMESTAMP, plain.length)
-      : walkRecords(batch, plain, 0, plain.length, demands)
-  if (!areTaken(verdict)) return { verdict, batch: null }
-  const body = codec === 'none' ? plain : compress(codec, plain, level)
-  return { verdict, batch: withBody(batch, 0, body, codec) }
+      : decompressRecords(batch, sourceCodec, limits, scratch)
+  if (!Buffer.isBuffer(uncompressed)) return { validation: uncompressed, batch: null }
+  const validation =
+    constraints === null
+      ? validRecordsResult(NO_TIMESTAMP, uncompressed.length)
+      : validateUncompressedRecords(batch, uncompressed, 0, uncompressed.length, constraints)
+  if (!areRecordsValid(validation)) return { validation, batch: null }
+  const body = codec === 'none' ? uncompressed : compress(codec, uncompressed, level)
+  return { validation, batch: replaceBatchBody(batch, 0, body, codec) }
 }

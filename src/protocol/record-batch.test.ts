@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { capturedBytes } from '../../test/support/captured.ts'
+import { capturedBytes } from '../../test/support/data/captured.ts'
 import { writeInt16, writeInt32, writeInt64 } from '../base/bytes.ts'
 import {
   addToSequence,
@@ -24,14 +24,14 @@ import {
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
-  checkBatchCrc,
-  checkBatchShape,
-  checkProducedBatch,
-  onlyOneBatch,
-  sealBatch,
+  isBatchCrcValid,
+  isSingleBatch,
   stampBatch,
   stampCreateTime,
   stampLogAppendTime,
+  validateBatchHeader,
+  validateProducedBatch,
+  writeBatchCrc,
 } from './record-batch.ts'
 import { type BatchInput, encodeBatch } from './records.ts'
 
@@ -45,20 +45,20 @@ function batchOf(input: Partial<BatchInput> = {}): Buffer {
   return encodeBatch({ records: RECORDS, ...input })
 }
 
-/** A produced batch with bytes changed and, unless told otherwise, sealed again. */
-function changed(change: (batch: Buffer) => void, sealed = true): Buffer {
+/** Builds a batch and applies `change` to it. Recomputes the CRC by default. */
+function modifiedBatch(change: (batch: Buffer) => void, updatesCrc = true): Buffer {
   const batch = batchOf()
   change(batch)
-  if (sealed) sealBatch(batch, 0)
+  if (updatesCrc) writeBatchCrc(batch, 0)
   return batch
 }
 
-function produced(batch: Buffer): string | null {
-  return checkProducedBatch(batch, 0, batch.length)
+function validate(batch: Buffer): string | null {
+  return validateProducedBatch(batch, 0, batch.length)
 }
 
-describe('accessors', () => {
-  it('read every field, wherever the batch lies', () => {
+describe('batch header accessors', () => {
+  it('read every field of a batch at a non-zero position', () => {
     const batch = batchOf({
       baseOffset: 2 ** 40 + 7,
       leaderEpoch: 12,
@@ -109,7 +109,7 @@ describe('accessors', () => {
     })
   })
 
-  it('G2: sequences wrap from 2^31-1 to 0, also inside a batch', () => {
+  it('G2: wrap sequences from 2^31-1 to 0, even within a batch', () => {
     expect(
       batchLastSequence(batchOf({ producerId: 1, producerEpoch: 0, baseSequence: 2 ** 31 - 2 }), 0),
     ).toBe(0)
@@ -120,27 +120,27 @@ describe('accessors', () => {
     expect(addToSequence(2 ** 31 - 1, 1)).toBe(0)
   })
 
-  it('name a codec that does not exist by its code', () => {
+  it('return the numeric code of an unknown codec', () => {
     expect(
       batchCompression(
-        changed((batch) => writeInt16(batch, 21, 6)),
+        modifiedBatch((batch) => writeInt16(batch, 21, 6)),
         0,
       ),
     ).toBe(6)
   })
 })
 
-describe('stamps', () => {
-  it('D2: base offset and leader epoch lie outside the CRC', () => {
+describe('batch header updates', () => {
+  it('D2: sets the base offset and leader epoch without changing the CRC', () => {
     const batch = batchOf()
     const crc = batchCrc(batch, 0)
     stampBatch(batch, 0, 2 ** 33 + 5, 9)
     expect([batchBaseOffset(batch, 0), batchLeaderEpoch(batch, 0)]).toEqual([2 ** 33 + 5, 9])
     expect(batchCrc(batch, 0)).toBe(crc)
-    expect(checkBatchCrc(batch, 0)).toBe(true)
+    expect(isBatchCrcValid(batch, 0)).toBe(true)
   })
 
-  it('D2, D8: log append time sets the bit, the max timestamp and the CRC', () => {
+  it('D2, D8: updates the timestamp type, max timestamp and CRC for LogAppendTime', () => {
     const batch = batchOf()
     const crc = batchCrc(batch, 0)
     stampLogAppendTime(batch, 0, 1_700_000_000_123)
@@ -148,14 +148,14 @@ describe('stamps', () => {
     expect(batchMaxTimestamp(batch, 0)).toBe(1_700_000_000_123)
     expect(batchBaseTimestamp(batch, 0)).toBe(1000)
     expect(batchCrc(batch, 0)).not.toBe(crc)
-    expect(checkBatchCrc(batch, 0)).toBe(true)
+    expect(isBatchCrcValid(batch, 0)).toBe(true)
   })
 
-  it('takes back the bit that a producer set, and leaves other batches alone', () => {
+  it('clears a LogAppendTime flag set by the producer and leaves other batches unchanged', () => {
     const plain = batchOf()
-    const claimed = batchOf({ timestampType: 'LogAppendTime' })
-    stampCreateTime(claimed, 0, batchMaxTimestamp(plain, 0))
-    expect(claimed.equals(plain)).toBe(true)
+    const withLogAppendTime = batchOf({ timestampType: 'LogAppendTime' })
+    stampCreateTime(withLogAppendTime, 0, batchMaxTimestamp(plain, 0))
+    expect(withLogAppendTime.equals(plain)).toBe(true)
     const sealed = Buffer.from(plain)
     sealed[17]! ^= 1
     const before = Buffer.from(sealed)
@@ -164,20 +164,20 @@ describe('stamps', () => {
   })
 
   it.each([-1, 0, 5, 1_700_000_000_777, 2 ** 53])(
-    'makes %d the max timestamp, under a CRC that holds',
+    'sets the max timestamp to %d and updates the CRC',
     (max) => {
       const batch = batchOf()
       stampCreateTime(batch, 0, max)
       expect(batchMaxTimestamp(batch, 0)).toBe(max)
-      expect(checkBatchCrc(batch, 0)).toBe(true)
+      expect(isBatchCrcValid(batch, 0)).toBe(true)
     },
   )
 
-  it('leaves a max timestamp alone that is right as far as a number can tell', () => {
+  it('keeps a max timestamp that differs only by floating-point rounding', () => {
     const batch = batchOf()
     const nanoseconds = Buffer.from('1796a8b1e5d2c301', 'hex')
     nanoseconds.copy(batch, 35)
-    sealBatch(batch, 0)
+    writeBatchCrc(batch, 0)
     stampCreateTime(batch, 0, batchMaxTimestamp(batch, 0) + 256)
     expect(batch.subarray(35, 43).equals(nanoseconds)).toBe(true)
     stampCreateTime(batch, 0, batchMaxTimestamp(batch, 0) + 1_000_000)
@@ -185,16 +185,16 @@ describe('stamps', () => {
   })
 })
 
-describe('checkBatchShape', () => {
-  it('passes batches of real producers, and those that compaction thinned or emptied', () => {
+describe('validateBatchHeader', () => {
+  it('accepts batches from real producers, and compacted or empty batches', () => {
     for (const batch of capturedBytes('batches').values()) {
-      expect(checkBatchShape(batch, 0, batch.length)).toBe(null)
-      expect(checkBatchCrc(batch, 0)).toBe(true)
+      expect(validateBatchHeader(batch, 0, batch.length)).toBe(null)
+      expect(isBatchCrcValid(batch, 0)).toBe(true)
     }
-    const thinned = changed((batch) => writeInt32(batch, 23, 90))
-    expect(checkBatchShape(thinned, 0, thinned.length)).toBe(null)
-    const emptied = changed((batch) => writeInt32(batch, 57, 0))
-    expect(checkBatchShape(emptied, 0, emptied.length)).toBe(null)
+    const compacted = modifiedBatch((batch) => writeInt32(batch, 23, 90))
+    expect(validateBatchHeader(compacted, 0, compacted.length)).toBe(null)
+    const emptied = modifiedBatch((batch) => writeInt32(batch, 57, 0))
+    expect(validateBatchHeader(emptied, 0, emptied.length)).toBe(null)
   })
 
   it.each<[string, (batch: Buffer) => void]>([
@@ -208,85 +208,85 @@ describe('checkBatchShape', () => {
     ['bad-count', (batch) => writeInt32(batch, 57, -1)],
     ['bad-count', (batch) => writeInt32(batch, 23, -1)],
     ['bad-compression', (batch) => writeInt16(batch, 21, 5)],
-  ])('says %s', (fault, change) => {
+  ])('reports %s', (error, change) => {
     const batch = batchOf()
     change(batch)
-    expect(checkBatchShape(batch, 0, batch.length)).toBe(fault)
+    expect(validateBatchHeader(batch, 0, batch.length)).toBe(error)
   })
 
-  it('says that every truncation is one', () => {
+  it('detects truncation at any byte', () => {
     const batch = batchOf()
-    for (let end = 0; end < batch.length; end++) expect(checkBatchShape(batch, 0, end)).toBe('truncated')
+    for (let end = 0; end < batch.length; end++) expect(validateBatchHeader(batch, 0, end)).toBe('truncated')
   })
 })
 
-describe('checkProducedBatch', () => {
-  it('passes batches of real producers', () => {
+describe('validateProducedBatch', () => {
+  it('accepts batches from real producers', () => {
     for (const batch of capturedBytes('batches').values()) {
       const asProduced = Buffer.from(batch)
       stampBatch(asProduced, 0, 0, -1)
-      expect(produced(asProduced)).toBe(null)
+      expect(validate(asProduced)).toBe(null)
     }
   })
 
   it.each<[string, Buffer]>([
     ['nothing', Buffer.alloc(0)],
-    ['a cut header', batchOf().subarray(0, 30)],
-    ['a cut batch', batchOf().subarray(0, -1)],
-    ['a batch and a byte', Buffer.concat([batchOf(), Buffer.alloc(1)])],
+    ['a truncated header', batchOf().subarray(0, 30)],
+    ['a truncated batch', batchOf().subarray(0, -1)],
+    ['a batch with a trailing byte', Buffer.concat([batchOf(), Buffer.alloc(1)])],
     ['two batches', Buffer.concat([batchOf(), batchOf()])],
-    ['magic 0', changed((batch) => batch.writeInt8(0, 16))],
-    ['magic 1', changed((batch) => batch.writeInt8(1, 16))],
-  ])('D1: %s is not one batch of format 2', (_name, bytes) => {
-    expect(produced(bytes)).toBe('invalid-record')
+    ['magic 0', modifiedBatch((batch) => batch.writeInt8(0, 16))],
+    ['magic 1', modifiedBatch((batch) => batch.writeInt8(1, 16))],
+  ])('D1: requires exactly one v2 batch, given %s', (_name, bytes) => {
+    expect(validate(bytes)).toBe('invalid-record')
   })
 
   it.each<[string, Buffer]>([
-    ['a flipped bit', changed((batch) => batch.writeUInt8(batch[80]! ^ 1, 80), false)],
-    ['a wrong CRC together with a wrong count', changed((batch) => writeInt32(batch, 57, 9), false)],
-    ['magic 3', changed((batch) => batch.writeInt8(3, 16))],
-    ['a length below the header', changed((batch) => writeInt32(batch, 8, 48), false)],
-    ['a negative length', changed((batch) => writeInt32(batch, 8, -100), false)],
-  ])('D3: %s is damage', (_name, bytes) => {
-    expect(produced(bytes)).toBe('corrupt')
+    ['a flipped bit', modifiedBatch((batch) => batch.writeUInt8(batch[80]! ^ 1, 80), false)],
+    ['a wrong CRC together with a wrong count', modifiedBatch((batch) => writeInt32(batch, 57, 9), false)],
+    ['magic 3', modifiedBatch((batch) => batch.writeInt8(3, 16))],
+    ['a length shorter than the header', modifiedBatch((batch) => writeInt32(batch, 8, 48), false)],
+    ['a negative length', modifiedBatch((batch) => writeInt32(batch, 8, -100), false)],
+  ])('D3: reports %s as corrupt', (_name, bytes) => {
+    expect(validate(bytes)).toBe('corrupt')
   })
 
   it.each<[string, (batch: Buffer) => void]>([
-    ['no record', (batch) => writeInt32(batch, 57, 0)],
+    ['no records', (batch) => writeInt32(batch, 57, 0)],
     ['a negative count', (batch) => writeInt32(batch, 57, -3)],
     ['a count that the last offset delta contradicts', (batch) => writeInt32(batch, 23, 7)],
     ['a negative last offset delta', (batch) => writeInt32(batch, 23, -1)],
-    ['a base offset', (batch) => writeInt64(batch, 0, 1)],
+    ['a non-zero base offset', (batch) => writeInt64(batch, 0, 1)],
     ['the control bit', (batch) => writeInt16(batch, 21, 0x20)],
     ['a producer id without a sequence', (batch) => writeInt64(batch, 43, 5)],
-  ])('D4: %s is refused', (_name, change) => {
-    expect(produced(changed(change))).toBe('invalid-record')
+  ])('D4: rejects a batch with %s', (_name, change) => {
+    expect(validate(modifiedBatch(change))).toBe('invalid-record')
   })
 
-  it('refuses codecs that do not exist, and lets attribute bits through that mean nothing yet', () => {
-    expect(produced(changed((batch) => writeInt16(batch, 21, 7)))).toBe('unsupported-compression')
-    const later = changed((batch) => writeInt16(batch, 21, 0x4080))
-    expect(produced(later)).toBe(null)
-    expect(batchAttributes(later, 0)).toBe(0x4080)
+  it('rejects unknown codecs but accepts unused attribute bits', () => {
+    expect(validate(modifiedBatch((batch) => writeInt16(batch, 21, 7)))).toBe('unsupported-compression')
+    const withUnknownBits = modifiedBatch((batch) => writeInt16(batch, 21, 0x4080))
+    expect(validate(withUnknownBits)).toBe(null)
+    expect(batchAttributes(withUnknownBits, 0)).toBe(0x4080)
   })
 
-  it('returns for every truncation, every flipped bit and every length', () => {
+  it('detects every truncation, and every bit flip outside the leader epoch', () => {
     const batch = batchOf()
     for (let end = 0; end < batch.length; end++)
-      expect(checkProducedBatch(batch, 0, end)).toBe('invalid-record')
+      expect(validateProducedBatch(batch, 0, end)).toBe('invalid-record')
     for (let bit = 0; bit < batch.length * 8; bit++) {
       const flipped = Buffer.from(batch)
       flipped[bit >> 3]! ^= 1 << (bit & 7)
       const isOutsideCrc = bit >> 3 >= 12 && bit >> 3 < 16
-      expect(produced(flipped) === null).toBe(isOutsideCrc)
+      expect(validate(flipped) === null).toBe(isOutsideCrc)
     }
   })
 
-  it('knows one batch by its length', () => {
+  it('uses the length field to check that there is exactly one batch', () => {
     const batch = batchOf()
-    expect(onlyOneBatch(batch, 0, batch.length)).toBe(true)
-    expect(onlyOneBatch(Buffer.concat([batch, batch]), batch.length, 2 * batch.length)).toBe(true)
-    expect(onlyOneBatch(Buffer.concat([batch, batch]), 0, 2 * batch.length)).toBe(false)
-    expect(onlyOneBatch(batch, 0, BATCH_HEADER_BYTES - 1)).toBe(false)
+    expect(isSingleBatch(batch, 0, batch.length)).toBe(true)
+    expect(isSingleBatch(Buffer.concat([batch, batch]), batch.length, 2 * batch.length)).toBe(true)
+    expect(isSingleBatch(Buffer.concat([batch, batch]), 0, 2 * batch.length)).toBe(false)
+    expect(isSingleBatch(batch, 0, BATCH_HEADER_BYTES - 1)).toBe(false)
   })
 })

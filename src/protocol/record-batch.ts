@@ -2,21 +2,21 @@ import { readInt16, readInt32, readInt64, writeInt16, writeInt32, writeInt64 } f
 import { crc32c } from './crc32c.ts'
 
 /**
- * A record batch of format 2 (KIP-98) where it lies: functions over (buffer, position of its first byte). The bytes
- * are borrowed, nothing is allocated, and no function reads beyond the 61-byte header unless it says so. Accessors
- * trust that the header is there: check the shape first.
+ * In-place access to Kafka record batches of format v2 (KIP-98). Functions take a buffer and the position of
+ * the batch's first byte. Accessors do not allocate or check bounds, so call `validateBatchHeader` first.
+ * Unless documented otherwise, a function reads only the 61-byte header.
  *
- *   0 baseOffset int64 · 8 length int32 (of what follows it) · 12 leaderEpoch int32 · 16 magic int8 · 17 crc uint32
- *   (of everything behind it) · 21 attributes int16 · 23 lastOffsetDelta int32 · 27 baseTimestamp int64 ·
- *   35 maxTimestamp int64 · 43 producerId int64 · 51 producerEpoch int16 · 53 baseSequence int32 · 57 count int32 ·
- *   61 the records, compressed as one block if at all
+ *   0 baseOffset int64 · 8 length int32 (of the rest) · 12 leaderEpoch int32 · 16 magic int8 ·
+ *   17 crc uint32 (of the rest) · 21 attributes int16 · 23 lastOffsetDelta int32 ·
+ *   27 baseTimestamp int64 · 35 maxTimestamp int64 · 43 producerId int64 · 51 producerEpoch int16 ·
+ *   53 baseSequence int32 · 57 count int32 · 61 records, optionally compressed as one block
  */
 
 export const BATCH_HEADER_BYTES = 61
-/** Bytes that the length field does not count: base offset and the field itself. */
+/** Size of the base offset and length fields, which the batch length excludes. */
 const LOG_OVERHEAD_BYTES = 12
 export const BATCH_MAGIC = 2
-/** Batch bytes up to and with the magic byte: as much as is needed to tell formats apart. */
+/** Bytes up to and including the magic byte: the minimum needed to identify the format. */
 const BATCH_MAGIC_END = 17
 
 const LENGTH_POSITION = 8
@@ -32,39 +32,48 @@ const PRODUCER_EPOCH_POSITION = 51
 const BASE_SEQUENCE_POSITION = 53
 const RECORD_COUNT_POSITION = 57
 
-/** Attribute bits of the codec. */
+/** The attribute bits that hold the compression type. */
 export const COMPRESSION_MASK = 0x07
 const LOG_APPEND_TIME_BIT = 0x08
 export const TRANSACTIONAL_BIT = 0x10
 const CONTROL_BIT = 0x20
-/** Attribute bit: the base timestamp is the time from which the batch's tombstones may go (KIP-534). */
+/**
+ * Attribute bit: the base timestamp is the time after which compaction may remove the batch's tombstones
+ * (KIP-534).
+ */
 export const DELETE_HORIZON_BIT = 0x40
 
 export const NO_PRODUCER_ID = -1
 /**
- * Smallest producer id of the broker's own machines: no client is given one, and partitions never forget one. Below 2^53,
- * so that it is exact as a number.
+ * The lowest producer ID reserved for the broker's internal state machines. Such IDs are never assigned to
+ * clients, and partitions never expire their state. Below 2^53, so that it is exact as a number.
  */
 export const MACHINE_PRODUCER_ID_MIN = 2 ** 52
 export const NO_PRODUCER_EPOCH = -1
 export const NO_SEQUENCE = -1
 export const NO_TIMESTAMP = -1
 
-/** Codecs in the order of their code in the attributes. */
+/** The compression types, indexed by their code in the batch attributes. */
 export const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type Compression = (typeof COMPRESSIONS)[number]
 
-/** Code of a codec in the attributes. */
+/** Returns the code of a compression type in the batch attributes. */
 export function compressionCode(compression: Compression): number {
   return COMPRESSIONS.indexOf(compression)
 }
 
-/** Offset that the batch's deltas count from. After compaction its first record may have a later one. */
+/**
+ * Returns the offset that the records' offset deltas are relative to. After compaction, the first record may
+ * have a higher offset.
+ */
 export function batchBaseOffset(buffer: Buffer, position: number): number {
   return readInt64(buffer, position)
 }
 
-/** Bytes of the whole batch by its length field; nonsense (down to −2^31 + 12) unless the shape was checked. */
+/**
+ * Returns the total batch size according to the length field. Unless the header was validated, the result may
+ * be arbitrary, even negative.
+ */
 export function batchBytes(buffer: Buffer, position: number): number {
   return readInt32(buffer, position + LENGTH_POSITION) + LOG_OVERHEAD_BYTES
 }
@@ -77,7 +86,7 @@ export function batchMagic(buffer: Buffer, position: number): number {
   return (buffer[position + MAGIC_POSITION]! << 24) >> 24
 }
 
-/** The stored CRC-32C, unsigned. */
+/** Returns the stored CRC-32C as an unsigned number. */
 export function batchCrc(buffer: Buffer, position: number): number {
   return readInt32(buffer, position + CRC_POSITION) >>> 0
 }
@@ -90,27 +99,36 @@ export function batchLastOffsetDelta(buffer: Buffer, position: number): number {
   return readInt32(buffer, position + LAST_OFFSET_DELTA_POSITION)
 }
 
-/** Offset of the last record (inclusive); compaction keeps it even where that record is gone. */
+/**
+ * Returns the batch's last offset (inclusive). Compaction preserves this value even if it removes that
+ * record.
+ */
 export function batchLastOffset(buffer: Buffer, position: number): number {
   return readInt64(buffer, position) + readInt32(buffer, position + LAST_OFFSET_DELTA_POSITION)
 }
 
-/** First offset behind the batch. */
+/** Returns the first offset after the batch. */
 export function batchNextOffset(buffer: Buffer, position: number): number {
   return batchLastOffset(buffer, position) + 1
 }
 
-/** Timestamp that the deltas count from, ms, or −1; under a delete horizon it is that horizon (KIP-534). */
+/**
+ * Returns the timestamp in ms that the records' deltas are relative to, or -1. If the delete horizon bit is
+ * set, the value is the delete horizon (KIP-534).
+ */
 export function batchBaseTimestamp(buffer: Buffer, position: number): number {
   return readInt64(buffer, position + BASE_TIMESTAMP_POSITION)
 }
 
-/** Largest timestamp in the batch, ms, or −1; with log append time it is every record's. */
+/**
+ * Returns the batch's largest timestamp in ms, or -1. With LogAppendTime, this is the timestamp of every
+ * record.
+ */
 export function batchMaxTimestamp(buffer: Buffer, position: number): number {
   return readInt64(buffer, position + MAX_TIMESTAMP_POSITION)
 }
 
-/** The producer id, −1 where the producer is not idempotent. */
+/** Returns the producer ID, or -1 if the producer is not idempotent. */
 export function batchProducerId(buffer: Buffer, position: number): number {
   return readInt64(buffer, position + PRODUCER_ID_POSITION)
 }
@@ -119,19 +137,22 @@ export function batchProducerEpoch(buffer: Buffer, position: number): number {
   return readInt16(buffer, position + PRODUCER_EPOCH_POSITION)
 }
 
-/** Sequence of the first record, or −1. */
+/** Returns the sequence number of the first record, or -1 if the batch has no sequence. */
 export function batchBaseSequence(buffer: Buffer, position: number): number {
   return readInt32(buffer, position + BASE_SEQUENCE_POSITION)
 }
 
-/** Sequence of the last record, wrapped from 2^31−1 to 0 (G2), or −1. */
+/**
+ * Returns the sequence number of the last record, or -1 if the batch has no sequence. Sequences wrap from
+ * 2^31-1 to 0 (G2).
+ */
 export function batchLastSequence(buffer: Buffer, position: number): number {
   const base = readInt32(buffer, position + BASE_SEQUENCE_POSITION)
   if (base < 0) return NO_SEQUENCE
   return addToSequence(base, readInt32(buffer, position + LAST_OFFSET_DELTA_POSITION))
 }
 
-/** The sequence `count` behind `sequence` in the ring [0, 2^31); both are at least 0. */
+/** Adds `count` to a producer sequence number, modulo 2^31. Both arguments must be non-negative. */
 export function addToSequence(sequence: number, count: number): number {
   return (sequence + count) & 0x7fffffff
 }
@@ -140,7 +161,7 @@ export function batchRecordCount(buffer: Buffer, position: number): number {
   return readInt32(buffer, position + RECORD_COUNT_POSITION)
 }
 
-/** Codec of the records, or the code (5..7) where it is none that exists. */
+/** Returns the compression type, or the raw code (5 to 7) if the type is unknown. */
 export function batchCompression(buffer: Buffer, position: number): Compression | number {
   const code = buffer[position + ATTRIBUTES_POSITION + 1]! & COMPRESSION_MASK
   return COMPRESSIONS[code] ?? code
@@ -158,18 +179,20 @@ export function batchIsControl(buffer: Buffer, position: number): boolean {
   return (buffer[position + ATTRIBUTES_POSITION + 1]! & CONTROL_BIT) !== 0
 }
 
-/** Whether the timestamps are the broker's (message.timestamp.type=LogAppendTime). */
+/** Returns whether the broker assigned the timestamps (`message.timestamp.type=LogAppendTime`). */
 export function batchHasLogAppendTime(buffer: Buffer, position: number): boolean {
   return (buffer[position + ATTRIBUTES_POSITION + 1]! & LOG_APPEND_TIME_BIT) !== 0
 }
 
-/** Whether the base timestamp is the time from which the batch's tombstones may go (compaction). */
+/**
+ * Returns whether the base timestamp holds the time after which compaction may remove the batch's tombstones.
+ */
 export function batchHasDeleteHorizon(buffer: Buffer, position: number): boolean {
   return (buffer[position + ATTRIBUTES_POSITION + 1]! & DELETE_HORIZON_BIT) !== 0
 }
 
-/** Attribute bits out of their parts. */
-export function batchAttributesOf(parts: {
+/** Builds the attributes field of a batch header. */
+export function encodeBatchAttributes(parts: {
   compression: Compression
   hasLogAppendTime: boolean
   isTransactional: boolean
@@ -184,17 +207,32 @@ export function batchAttributesOf(parts: {
 }
 
 /**
- * The faults in the frame of a batch, wherever it was found. truncated: the bytes end before the batch does. bad-length:
- * shorter than its own header. bad-magic: not format 2. bad-offset: a negative offset. bad-count: a record count that the
- * offsets leave no room for. bad-compression: a codec that does not exist.
+ * Why a batch header is invalid.
+ * - `truncated`: the data ends before the batch does.
+ * - `bad-length`: the batch is shorter than a header.
+ * - `bad-magic`: the format is not v2.
+ * - `bad-offset`: the base offset is negative.
+ * - `bad-count`: the record count does not fit the offset range.
+ * - `bad-compression`: the compression type is unknown.
  */
-type BatchFault = 'truncated' | 'bad-length' | 'bad-magic' | 'bad-offset' | 'bad-count' | 'bad-compression'
+type BatchHeaderErrorKind =
+  | 'truncated'
+  | 'bad-length'
+  | 'bad-magic'
+  | 'bad-offset'
+  | 'bad-count'
+  | 'bad-compression'
 
 /**
- * Checks the header of a stored or fetched batch in `buffer[position, end)`, so that the accessors and whoever cuts it
- * by its length may trust them. Batches that compaction thinned or emptied are in shape. Does not look at the CRC.
+ * Validates the header of a stored or fetched batch in `buffer[position, end)`, and returns the error or
+ * null. After success, the accessors and the batch length are safe to use. Accepts batches from which
+ * compaction removed some or all records. Does not verify the CRC.
  */
-export function checkBatchShape(buffer: Buffer, position: number, end: number): BatchFault | null {
+export function validateBatchHeader(
+  buffer: Buffer,
+  position: number,
+  end: number,
+): BatchHeaderErrorKind | null {
   const bytesLeft = end - position
   if (bytesLeft < BATCH_MAGIC_END) return 'truncated'
   const bytes = batchBytes(buffer, position)
@@ -209,52 +247,61 @@ export function checkBatchShape(buffer: Buffer, position: number, end: number): 
   return null
 }
 
-/** Whether the stored CRC is that of the bytes. The shape has been checked; reads the whole batch. */
-export function checkBatchCrc(buffer: Buffer, position: number): boolean {
+/**
+ * Returns whether the stored CRC matches the batch's content. Reads the entire batch, whose header must
+ * already be validated.
+ */
+export function isBatchCrcValid(buffer: Buffer, position: number): boolean {
   const end = position + batchBytes(buffer, position)
   return batchCrc(buffer, position) === crc32c(buffer, position + ATTRIBUTES_POSITION, end)
 }
 
-/** Writes the CRC of the bytes as they now are. */
-export function sealBatch(buffer: Buffer, position: number): void {
+/** Recomputes the CRC over the batch's current content and stores it in the header. */
+export function writeBatchCrc(buffer: Buffer, position: number): void {
   const end = position + batchBytes(buffer, position)
   writeInt32(buffer, position + CRC_POSITION, crc32c(buffer, position + ATTRIBUTES_POSITION, end))
 }
 
-/** Stamps what the leader decides, base offset and leader epoch; both fields lie outside the CRC (D2). */
+/**
+ * Writes the leader-assigned base offset and leader epoch into the header. The CRC covers neither field (D2).
+ */
 export function stampBatch(buffer: Buffer, position: number, baseOffset: number, leaderEpoch: number): void {
   writeInt64(buffer, position, baseOffset)
   writeInt32(buffer, position + LEADER_EPOCH_POSITION, leaderEpoch)
 }
 
-/** Stamps the broker's time as every record's (D8): attribute bit, max timestamp, and the CRC over them. */
+/**
+ * Applies LogAppendTime to a batch (D8): sets the attribute bit and the max timestamp, and recomputes the
+ * CRC.
+ */
 export function stampLogAppendTime(buffer: Buffer, position: number, timestampMs: number): void {
   const attributes = batchAttributes(buffer, position) | LOG_APPEND_TIME_BIT
   writeInt16(buffer, position + ATTRIBUTES_POSITION, attributes)
   writeInt64(buffer, position + MAX_TIMESTAMP_POSITION, timestampMs)
-  sealBatch(buffer, position)
+  writeBatchCrc(buffer, position)
 }
 
 /**
- * Makes the header of a produced batch tell of its records' own times (D8): the latest is `maxTimestamp`, whatever the
- * producer has written there, and a claim that they are the broker's is undone. The CRC is made anew where that changes
- * anything. Beyond 2^53 a maximum that is as close as a number can tell is left alone.
+ * Applies CreateTime to a produced batch (D8): overwrites the producer's max timestamp with the actual
+ * `maxTimestamp` and clears the LogAppendTime bit. Recomputes the CRC only if the header changes. Above 2^53,
+ * a declared value within rounding error is left unchanged.
  */
 export function stampCreateTime(buffer: Buffer, position: number, maxTimestamp: number): void {
-  const claimed = batchMaxTimestamp(buffer, position)
-  const isRight =
-    claimed === maxTimestamp ||
-    (maxTimestamp > Number.MAX_SAFE_INTEGER && Math.abs(claimed - maxTimestamp) <= maxTimestamp * INEXACT)
-  if (isRight && !batchHasLogAppendTime(buffer, position)) return
+  const declared = batchMaxTimestamp(buffer, position)
+  const isCorrect =
+    declared === maxTimestamp ||
+    (maxTimestamp > Number.MAX_SAFE_INTEGER &&
+      Math.abs(declared - maxTimestamp) <= maxTimestamp * ROUNDING_TOLERANCE)
+  if (isCorrect && !batchHasLogAppendTime(buffer, position)) return
   writeInt16(buffer, position + ATTRIBUTES_POSITION, batchAttributes(buffer, position) & ~LOG_APPEND_TIME_BIT)
-  if (!isRight) writeInt64(buffer, position + MAX_TIMESTAMP_POSITION, maxTimestamp)
-  sealBatch(buffer, position)
+  if (!isCorrect) writeInt64(buffer, position + MAX_TIMESTAMP_POSITION, maxTimestamp)
+  writeBatchCrc(buffer, position)
 }
 
-/** The relative error of a sum beyond 2^53. */
-const INEXACT = 2 ** -51
+/** Relative rounding error of a sum above 2^53. */
+const ROUNDING_TOLERANCE = 2 ** -51
 
-/** Fields of a header that is to be written. */
+/** The input fields of `writeBatchHeader`. */
 interface BatchHeader {
   readonly baseOffset: number
   readonly leaderEpoch: number
@@ -268,7 +315,10 @@ interface BatchHeader {
   readonly recordCount: number
 }
 
-/** Writes the header of the batch `buffer[position, end)`, whose records already stand there, and seals it. */
+/**
+ * Writes the header, including the CRC, of the batch in `buffer[position, end)`. The records must already be
+ * in the buffer.
+ */
 export function writeBatchHeader(buffer: Buffer, position: number, end: number, header: BatchHeader): void {
   writeInt64(buffer, position, header.baseOffset)
   writeInt32(buffer, position + LENGTH_POSITION, end - position - LOG_OVERHEAD_BYTES)
@@ -282,10 +332,13 @@ export function writeBatchHeader(buffer: Buffer, position: number, end: number, 
   writeInt16(buffer, position + PRODUCER_EPOCH_POSITION, header.producerEpoch)
   writeInt32(buffer, position + BASE_SEQUENCE_POSITION, header.baseSequence)
   writeInt32(buffer, position + RECORD_COUNT_POSITION, header.recordCount)
-  sealBatch(buffer, position)
+  writeBatchCrc(buffer, position)
 }
 
-/** A batch without records that covers the offsets from `baseOffset` to before `endOffset`, as compaction leaves them. */
+/**
+ * Creates a batch without records that covers the offsets [`baseOffset`, `endOffset`), like a batch emptied
+ * by compaction.
+ */
 export function emptyBatch(baseOffset: number, endOffset: number, leaderEpoch: number): Buffer {
   const batch = Buffer.allocUnsafe(BATCH_HEADER_BYTES)
   writeBatchHeader(batch, 0, batch.length, {
@@ -304,23 +357,28 @@ export function emptyBatch(baseOffset: number, endOffset: number, leaderEpoch: n
 }
 
 /**
- * Why a produced batch is refused. corrupt: damaged on the way, the client may send it again (CORRUPT_MESSAGE 2).
- * invalid-record: not what a client may produce (INVALID_RECORD 87). unsupported-compression: no such codec
- * (UNSUPPORTED_COMPRESSION_TYPE 76).
+ * Why a produced batch is rejected.
+ * - `corrupt`: damaged in transit; the client may retry (CORRUPT_MESSAGE, 2).
+ * - `invalid-record`: clients may not produce such a batch (INVALID_RECORD, 87).
+ * - `unsupported-compression`: unknown codec (UNSUPPORTED_COMPRESSION_TYPE, 76).
  */
-export type ProducedBatchFault = 'corrupt' | 'invalid-record' | 'unsupported-compression'
+export type ProducedBatchErrorKind = 'corrupt' | 'invalid-record' | 'unsupported-compression'
 
-/** Whether `buffer[position, end)` is one batch by its length field, neither less nor more (D1). */
-export function onlyOneBatch(buffer: Buffer, position: number, end: number): boolean {
+/** Returns whether `buffer[position, end)` holds exactly one batch, according to the length field (D1). */
+export function isSingleBatch(buffer: Buffer, position: number, end: number): boolean {
   return end - position >= BATCH_HEADER_BYTES && batchBytes(buffer, position) === end - position
 }
 
 /**
- * Checks what a client wants to have appended, `buffer[position, end)`, in Kafka's order: frame, CRC, contents of the
- * header (D1, D3, D4). Whatever the bytes are, it returns. Does not look into the records. Attribute bits that
- * have no meaning yet are let through, as they are by Kafka.
+ * Validates a produced batch in `buffer[position, end)` in Kafka's order: framing, CRC, then header fields
+ * (D1, D3, D4). Returns the error or null, and never throws. Does not parse the records. Like Kafka, ignores
+ * unassigned attribute bits.
  */
-export function checkProducedBatch(buffer: Buffer, position: number, end: number): ProducedBatchFault | null {
+export function validateProducedBatch(
+  buffer: Buffer,
+  position: number,
+  end: number,
+): ProducedBatchErrorKind | null {
   const bytesLeft = end - position
   if (bytesLeft < BATCH_MAGIC_END) return 'invalid-record'
   const magic = batchMagic(buffer, position)
@@ -328,11 +386,11 @@ export function checkProducedBatch(buffer: Buffer, position: number, end: number
   const bytes = batchBytes(buffer, position)
   if (bytes < BATCH_HEADER_BYTES) return 'corrupt'
   if (bytes !== bytesLeft) return 'invalid-record'
-  if (!checkBatchCrc(buffer, position)) return 'corrupt'
-  return checkProducedHeader(buffer, position)
+  if (!isBatchCrcValid(buffer, position)) return 'corrupt'
+  return validateProducedHeader(buffer, position)
 }
 
-function checkProducedHeader(buffer: Buffer, position: number): ProducedBatchFault | null {
+function validateProducedHeader(buffer: Buffer, position: number): ProducedBatchErrorKind | null {
   const count = batchRecordCount(buffer, position)
   if (count < 1 || batchLastOffsetDelta(buffer, position) !== count - 1) return 'invalid-record'
   if (batchBaseOffset(buffer, position) !== 0) return 'invalid-record'

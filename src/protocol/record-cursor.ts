@@ -19,12 +19,16 @@ import {
 } from './record-batch.ts'
 
 /**
- * The faults in the records of a batch. truncated: a field leads beyond its record. bad-varint: a number longer than its
- * type. bad-length: a record longer than the batch, or than its fields. bad-offset: not behind the record before it, or
- * outside the batch. bad-headers: more than there are bytes for, or one without a name. trailing-bytes: something behind
- * the last record. bad-compression: the block does not decompress within the limits.
+ * Why the records of a batch cannot be decoded.
+ * - `truncated`: a field extends past its record.
+ * - `bad-varint`: a varint is too long for its type.
+ * - `bad-length`: a record's length exceeds the batch or does not match its fields.
+ * - `bad-offset`: an offset does not increase or is outside the batch.
+ * - `bad-headers`: the header count is impossible, or a header name is null.
+ * - `trailing-bytes`: data follows the last record.
+ * - `bad-compression`: the records cannot be decompressed within the limits.
  */
-export type RecordFault =
+export type RecordFormatErrorKind =
   | 'truncated'
   | 'bad-varint'
   | 'bad-length'
@@ -33,52 +37,57 @@ export type RecordFault =
   | 'trailing-bytes'
   | 'bad-compression'
 
-/** Attributes, two deltas, key, value and header count, a byte each. */
+/** One byte each for the attributes, two deltas, key length, value length and header count. */
 const RECORD_BYTES_MIN = 6
-/** Two lengths. */
+/** One byte each for a header's name length and value length. */
 const HEADER_BYTES_MIN = 2
 const TWO_28 = 2 ** 28
 
 /**
- * A cursor over the records of a batch that makes no objects: `next()` moves on and fills the fields, which are positions
- * into `bytes` (the batch, or the block it was decompressed to) and lengths, −1 for null (D14). It never throws on what
- * the bytes are: `next()` is then false and `fault` says why. Reusable by `reset`.
+ * Iterates over the records of a batch without per-record allocations. `next()` sets the cursor's fields to
+ * positions in `bytes` (the batch or its decompressed records) and to lengths, with -1 for null (D14).
+ * Malformed data never throws: `next()` returns false and sets `error`. Call `reset` to reuse the cursor.
  *
  *   record: length varint · attributes int8 · timestamp delta varlong · offset delta varint · key · value ·
- *   header count varint · headers (name, value); a field is a length varint and its bytes
+ *   header count varint · headers (name, value); each key, name and value is a length varint and bytes
  */
 export class RecordCursor {
   bytes: Buffer
   offset = -1
-  /** ms since 1970 or −1; the broker's time in a batch with log append time. */
+  /**
+   * The record's timestamp in Unix milliseconds, or -1. With LogAppendTime, this is the broker's append time.
+   */
   timestamp = -1
   keyPosition = 0
   keyLength = -1
   valuePosition = 0
   valueLength = -1
   headerCount = 0
-  /** The record with its length field. */
+  /** Start position of the current record, including its length field. */
   recordPosition = 0
   recordEnd = 0
-  /** Of the last header, until `nextHeader` moves to the first. */
+  /**
+   * Position of the current header's name. After `next()`, the header fields describe the record's last
+   * header until `nextHeader` is called.
+   */
   headerKeyPosition = 0
   headerKeyLength = 0
   headerValuePosition = 0
   headerValueLength = -1
-  fault: RecordFault | null = null
-  /** The reason of a bad-compression fault. */
+  error: RecordFormatErrorKind | null = null
+  /** The underlying cause if `error` is `bad-compression`. */
   decompressionError: DecompressionError | null = null
 
   readonly #limits: DecompressionLimits
   #position = 0
-  /** The end of the block or of the record: nothing is read from here on. */
+  /** Exclusive bound for reads: the end of the current record, or of all records. */
   #limit = 0
   #end = 0
   #index = 0
   #count = 0
   #baseOffset = 0
   #baseTimestamp = 0
-  /** −1 where the records have their own. */
+  /** The batch's max timestamp, which applies to every record if the batch uses LogAppendTime. */
   #appendTimestamp = -1
   #hasAppendTime = false
   #lastOffsetDelta = 0
@@ -89,16 +98,18 @@ export class RecordCursor {
   #nextHeaderPosition = 0
   #headerIndex = 0
 
-  /** The shape of the batch at `position` has been checked. Decompresses it if need be. */
+  /**
+   * Decompresses the records if necessary. The header of the batch at `position` must already be validated.
+   */
   constructor(batch: Buffer, position = 0, limits: DecompressionLimits = DECOMPRESSION_LIMITS) {
     this.#limits = limits
     this.bytes = batch
     this.reset(batch, position)
   }
 
-  /** Starts over with another batch. */
+  /** Positions the cursor before the first record of another batch. */
   reset(batch: Buffer, position = 0): void {
-    this.fault = null
+    this.error = null
     this.decompressionError = null
     this.#index = 0
     this.#previousOffsetDelta = -1
@@ -125,26 +136,29 @@ export class RecordCursor {
     }
   }
 
-  /** The position in `bytes` at which the batch begins, or the block that it was decompressed to. */
+  /** Start position of the batch in `bytes`, or 0 if `bytes` holds decompressed records. */
   get origin(): number {
     return this.#origin
   }
 
-  /** Notes that the same batch lies elsewhere now. Positions of the record before are over. */
-  moved(batch: Buffer, position: number): void {
+  /**
+   * Points the cursor at a copy of the current batch, and keeps the iteration progress. Invalidates the
+   * positions of the current record.
+   */
+  relocate(batch: Buffer, position: number): void {
     if (!this.#isBorrowed) return
-    const by = position - this.#origin
+    const shift = position - this.#origin
     this.bytes = batch
     this.#origin = position
-    this.#position += by
-    this.#end += by
+    this.#position += shift
+    this.#end += shift
   }
 
-  /** Moves to the next record. False behind the last one, and for good once there is a fault. */
+  /** Advances to the next record. Returns false after the last record, and permanently after an error. */
   next(): boolean {
-    if (this.fault !== null) return false
+    if (this.error !== null) return false
     if (this.#index >= this.#count) {
-      if (this.#position !== this.#end) this.fault = 'trailing-bytes'
+      if (this.#position !== this.#end) this.error = 'trailing-bytes'
       return false
     }
     this.recordPosition = this.#position
@@ -156,15 +170,15 @@ export class RecordCursor {
     this.#position++
     const timestampDelta = this.#varlong()
     const offsetDelta = this.#varint()
-    this.keyLength = this.#field()
+    this.keyLength = this.#skipField()
     this.keyPosition = this.#position - Math.max(0, this.keyLength)
-    this.valueLength = this.#field()
+    this.valueLength = this.#skipField()
     this.valuePosition = this.#position - Math.max(0, this.valueLength)
     this.headerCount = this.#varint()
     this.#headersPosition = this.#position
     this.#headerIndex = 0
     if (this.headerCount !== 0) this.#skipHeaders()
-    if (this.fault !== null) return false
+    if (this.error !== null) return false
     if (this.#position !== end) return this.#fail('bad-length')
     if (offsetDelta <= this.#previousOffsetDelta || offsetDelta > this.#lastOffsetDelta)
       return this.#fail('bad-offset')
@@ -177,17 +191,17 @@ export class RecordCursor {
   }
 
   /**
-   * Moves to the next header of the record: its name and value are then at the header positions. False behind the last one; then it begins
-   * with the first again, since a record may be read twice.
+   * Advances to the current record's next header and updates the header fields. After the last header,
+   * returns false and rewinds, so that the headers can be read again.
    */
   nextHeader(): boolean {
-    if (this.fault !== null || this.#headerIndex >= this.headerCount) {
+    if (this.error !== null || this.#headerIndex >= this.headerCount) {
       this.#headerIndex = 0
       return false
     }
     const recordsPosition = this.#position
     this.#position = this.#headerIndex === 0 ? this.#headersPosition : this.#nextHeaderPosition
-    this.#header()
+    this.#readHeader()
     this.#nextHeaderPosition = this.#position
     this.#position = recordsPosition
     this.#headerIndex++
@@ -200,19 +214,22 @@ export class RecordCursor {
       this.#fail('bad-headers')
       return
     }
-    for (let index = 0; index < count && this.fault === null; index++) this.#header()
+    for (let index = 0; index < count && this.error === null; index++) this.#readHeader()
   }
 
-  #header(): void {
-    this.headerKeyLength = this.#field()
+  #readHeader(): void {
+    this.headerKeyLength = this.#skipField()
     this.headerKeyPosition = this.#position - this.headerKeyLength
     if (this.headerKeyLength < 0) this.#fail('bad-headers')
-    this.headerValueLength = this.#field()
+    this.headerValueLength = this.#skipField()
     this.headerValuePosition = this.#position - Math.max(0, this.headerValueLength)
   }
 
-  /** Skips a length and that many bytes; any negative length is null, as it is to Kafka. */
-  #field(): number {
+  /**
+   * Skips a length-prefixed field and returns its length, or -1 for null. As in Kafka, any negative length
+   * means null.
+   */
+  #skipField(): number {
     const length = this.#varint()
     if (length < 0) return -1
     if (length > this.#limit - this.#position) {
@@ -223,11 +240,13 @@ export class RecordCursor {
     return length
   }
 
-  /** Most numbers are of one byte: that path is small enough to be inlined. */
+  /**
+   * Reads a zigzag varint. Handles only the common one-byte case itself, to stay small enough for inlining.
+   */
   #varint(): number {
     const position = this.#position
     const byte = this.bytes[position]!
-    if (position >= this.#limit || byte >= 0x80) return this.#longVarint()
+    if (position >= this.#limit || byte >= 0x80) return this.#multiByteVarint()
     this.#position = position + 1
     return (byte >>> 1) ^ -(byte & 1)
   }
@@ -235,12 +254,12 @@ export class RecordCursor {
   #varlong(): number {
     const position = this.#position
     const byte = this.bytes[position]!
-    if (position >= this.#limit || byte >= 0x80) return this.#longVarlong()
+    if (position >= this.#limit || byte >= 0x80) return this.#multiByteVarlong()
     this.#position = position + 1
     return (byte >>> 1) ^ -(byte & 1)
   }
 
-  #longVarint(): number {
+  #multiByteVarint(): number {
     const bytes = this.bytes
     let value = 0
     for (let shift = 0; shift < 35; shift += 7) {
@@ -256,8 +275,8 @@ export class RecordCursor {
     return 0
   }
 
-  /** Exact where the result is; timestamps are within ±2^53. */
-  #longVarlong(): number {
+  /** Reads a zigzag varlong. The result is exact within ±2^53, which covers timestamps. */
+  #multiByteVarlong(): number {
     const bytes = this.bytes
     let low = 0
     let high = 0
@@ -282,9 +301,9 @@ export class RecordCursor {
     return 0
   }
 
-  /** Keeps the first fault. */
-  #fail(fault: RecordFault): false {
-    this.fault ??= fault
+  /** Records `error` unless an earlier error is already set. */
+  #fail(error: RecordFormatErrorKind): false {
+    this.error ??= error
     return false
   }
 
@@ -297,7 +316,7 @@ export class RecordCursor {
         this.decompressionError = error
       }
     }
-    this.fault = 'bad-compression'
+    this.error = 'bad-compression'
     return block
   }
 }

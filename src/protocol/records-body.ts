@@ -1,8 +1,8 @@
 import {
-  APART_BYTES_MIN,
+  ASYNC_GUNZIP_BYTES_MIN,
   type DecompressionError,
   type DecompressionLimits,
-  gunzipApart,
+  gunzipAsync,
   isDecompressionError,
 } from './compression.ts'
 import {
@@ -25,8 +25,11 @@ import {
   writeBatchHeader,
 } from './record-batch.ts'
 
-/** The batch with another body, which `codec` has made of the same records: bytes of its own. */
-export function withBody(batch: Buffer, position: number, body: Buffer, codec: Compression): Buffer {
+/**
+ * Returns a copy of the batch whose records section is `body`, which must hold the batch's records encoded
+ * with `codec`.
+ */
+export function replaceBatchBody(batch: Buffer, position: number, body: Buffer, codec: Compression): Buffer {
   const result = Buffer.allocUnsafeSlow(BATCH_HEADER_BYTES + body.length)
   body.copy(result, BATCH_HEADER_BYTES)
   writeBatchHeader(result, 0, result.length, {
@@ -44,23 +47,26 @@ export function withBody(batch: Buffer, position: number, body: Buffer, codec: C
   return result
 }
 
-/** Whether unpacking the batch would hold the event loop: gzip, which is ten times slower than the other codecs. */
-export function isUnpackedApart(batch: Buffer, position = 0): boolean {
-  return batchCompression(batch, position) === 'gzip' && batchBytes(batch, position) >= APART_BYTES_MIN
+/**
+ * Returns whether decompressing the batch would block the event loop for too long. True only for large gzip
+ * batches, because gzip is ten times slower than the other codecs.
+ */
+export function needsAsyncDecompression(batch: Buffer, position = 0): boolean {
+  return batchCompression(batch, position) === 'gzip' && batchBytes(batch, position) >= ASYNC_GUNZIP_BYTES_MIN
 }
 
 /**
- * Unpacks a batch, of which `isUnpackedApart` holds, in another thread. Resolves to the batch without compression, bytes
- * of its own, or to why it can't be unpacked within the limits. `batch` is borrowed until then.
+ * Decompresses a gzip batch on the thread pool (see `needsAsyncDecompression`). Resolves to an uncompressed
+ * copy of the batch, or to the error. `batch` must not change until the promise settles.
  */
-export async function unpackedApart(
+export async function decompressBatchAsync(
   batch: Buffer,
   position: number,
   limits: DecompressionLimits,
 ): Promise<Buffer | DecompressionError> {
   const block = batch.subarray(position + BATCH_HEADER_BYTES, position + batchBytes(batch, position))
   try {
-    return withBody(batch, position, await gunzipApart(block, limits), 'none')
+    return replaceBatchBody(batch, position, await gunzipAsync(block, limits), 'none')
   } catch (error) {
     if (isDecompressionError(error)) return error
     throw error

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from 'vitest'
-import { capturedBytes } from '../../test/support/captured.ts'
+import { capturedBytes } from '../../test/support/data/captured.ts'
 import { writeInt32, writeInt64 } from '../base/bytes.ts'
 import { DecompressionError, loadCompression } from './compression.ts'
 import { encodeEndTransactionMarker, readEndTransactionMarker } from './control-record.ts'
@@ -11,20 +11,20 @@ import {
   batchProducerEpoch,
   batchProducerId,
   COMPRESSIONS,
-  checkProducedBatch,
-  sealBatch,
   stampBatch,
   stampLogAppendTime,
+  validateProducedBatch,
+  writeBatchCrc,
 } from './record-batch.ts'
 import {
-  checkRecords,
   decodeRecords,
   encodeBatch,
+  findRecordFormatError,
   firstRecordAtOrAfter,
   MalformedRecordsError,
   maxTimestampRecord,
   RecordCursor,
-  type RecordFault,
+  type RecordFormatErrorKind,
   readRecord,
 } from './records.ts'
 
@@ -43,31 +43,34 @@ const RECORDS = [
   { timestamp: 1_700_000_000_005, key: null, value: Buffer.alloc(5_000, 'x'), headers: [] },
 ]
 
-/** A sealed batch of `count` records whose body is `body`. */
+/** Wraps raw record bytes in a batch with a valid CRC and a record count of `count`. */
 function rawBatch(body: readonly number[], count = 1): Buffer {
-  const whole = encodeBatch({ records: [{ timestamp: 5, key: null, value: null }] })
-  const batch = Buffer.concat([whole.subarray(0, BATCH_HEADER_BYTES), Buffer.from(body)])
+  const template = encodeBatch({ records: [{ timestamp: 5, key: null, value: null }] })
+  const batch = Buffer.concat([template.subarray(0, BATCH_HEADER_BYTES), Buffer.from(body)])
   writeInt32(batch, 8, batch.length - 12)
   writeInt32(batch, 23, count - 1)
   writeInt32(batch, 57, count)
-  sealBatch(batch, 0)
+  writeBatchCrc(batch, 0)
   return batch
 }
 
 beforeAll(loadCompression)
 
 describe('encodeBatch and decodeRecords', () => {
-  it.each(COMPRESSIONS)('D14: null, empty, repeated and non-ASCII survive a trip (%s)', (compression) => {
-    const batch = encodeBatch({ compression, records: RECORDS })
-    expect(checkProducedBatch(batch, 0, batch.length)).toBe(null)
-    stampBatch(batch, 0, 1000, 3)
-    const buffer = Buffer.concat([Buffer.alloc(7), batch, Buffer.alloc(7)])
-    expect(decodeRecords(buffer, 7)).toEqual(
-      RECORDS.map((record, index) => ({ ...record, offset: 1000 + index })),
-    )
-  })
+  it.each(COMPRESSIONS)(
+    'D14: round-trips null and empty fields, repeated headers and non-ASCII names (%s)',
+    (compression) => {
+      const batch = encodeBatch({ compression, records: RECORDS })
+      expect(validateProducedBatch(batch, 0, batch.length)).toBe(null)
+      stampBatch(batch, 0, 1000, 3)
+      const buffer = Buffer.concat([Buffer.alloc(7), batch, Buffer.alloc(7)])
+      expect(decodeRecords(buffer, 7)).toEqual(
+        RECORDS.map((record, index) => ({ ...record, offset: 1000 + index })),
+      )
+    },
+  )
 
-  it('keeps timestamps as far apart as JavaScript can count them, and none at all', () => {
+  it('preserves very large timestamp deltas and missing timestamps', () => {
     const timestamps = [0, 2 ** 52, 1, 2 ** 31, 2 ** 28, 2 ** 27, 2 ** 35, -1]
     const batch = encodeBatch({
       records: timestamps.map((timestamp) => ({ timestamp, key: null, value: null })),
@@ -76,13 +79,13 @@ describe('encodeBatch and decodeRecords', () => {
     expect(decodeRecords(encodeBatch({ records: [{ key: null, value: null }] }))[0]!.timestamp).toBe(-1)
   })
 
-  it('gives every record the broker’s time in a batch with log append time (D8)', () => {
+  it('gives every record the batch timestamp under LogAppendTime (D8)', () => {
     const batch = encodeBatch({ records: RECORDS })
     stampLogAppendTime(batch, 0, 42)
     expect(new Set(decodeRecords(batch).map((record) => record.timestamp))).toEqual(new Set([42]))
   })
 
-  it.each([...capturedBytes('batches')])('reads what %s wrote', (name, batch) => {
+  it.each([...capturedBytes('batches')])('decodes a batch captured from %s', (name, batch) => {
     const long = Buffer.from('ab'.repeat(35_000))
     const key = (text: string): Buffer => Buffer.from(text)
     const records = decodeRecords(batch)
@@ -94,23 +97,23 @@ describe('encodeBatch and decodeRecords', () => {
       { offset: 3, key: key('blank'), value: name.startsWith('kcat') ? null : Buffer.alloc(0) },
     ])
     const headers = records[3]!.headers.map((header) => `${header.key}=${header.value}`).sort()
-    const nothing = name.startsWith('java') || name.startsWith('kcat') ? ['nothing=null'] : []
-    expect(headers).toEqual(['empty=', 'name=first', 'name=second', ...nothing])
+    const nullHeaders = name.startsWith('java') || name.startsWith('kcat') ? ['nothing=null'] : []
+    expect(headers).toEqual(['empty=', 'name=first', 'name=second', ...nullHeaders])
     expect(records[0]!.timestamp).toBeGreaterThan(1_700_000_000_000)
   })
 
-  it('throws what is wrong by its name', () => {
+  it('throws distinct errors for malformed records and corrupt compression', () => {
     expect(() => decodeRecords(rawBatch([2, 0]))).toThrow(MalformedRecordsError)
-    const damaged = encodeBatch({ compression: 'gzip', records: RECORDS })
-    damaged[80]! ^= 0xff
-    expect(() => decodeRecords(damaged)).toThrow(DecompressionError)
-    expect(checkRecords(damaged)).toBe('bad-compression')
+    const corrupted = encodeBatch({ compression: 'gzip', records: RECORDS })
+    corrupted[80]! ^= 0xff
+    expect(() => decodeRecords(corrupted)).toThrow(DecompressionError)
+    expect(findRecordFormatError(corrupted)).toBe('bad-compression')
   })
 })
 
 describe('RecordCursor', () => {
   // length, attributes, timestamp delta, offset delta, key, value, header count
-  it.each<[RecordFault, readonly number[], number]>([
+  it.each<[RecordFormatErrorKind, readonly number[], number]>([
     ['bad-length', [2, 0], 1],
     ['bad-length', [0x80, 0x80, 0x04, 0, 0, 0, 1, 1, 0], 1],
     ['bad-length', [1, 0, 0, 0, 1, 1, 0], 1],
@@ -127,14 +130,14 @@ describe('RecordCursor', () => {
     ['bad-offset', [12, 0, 0, 1, 1, 1, 0], 1],
     ['bad-offset', [12, 0, 0, 0, 1, 1, 0, 12, 0, 0, 0, 1, 1, 0], 2],
     ['trailing-bytes', [12, 0, 0, 0, 1, 1, 0, 9], 1],
-  ])('says %s of %j', (fault, body, count) => {
-    expect(checkRecords(rawBatch(body, count))).toBe(fault)
+  ])('reports %s for %j', (error, body, count) => {
+    expect(findRecordFormatError(rawBatch(body, count))).toBe(error)
   })
 
-  it('passes the least record, and any negative length as null', () => {
-    expect(checkRecords(rawBatch([12, 0, 0, 0, 1, 1, 0]))).toBe(null)
+  it('accepts a minimal record and treats any negative length as null', () => {
+    expect(findRecordFormatError(rawBatch([12, 0, 0, 0, 1, 1, 0]))).toBe(null)
     const cursor = new RecordCursor(rawBatch([12, 0, 0, 0, 3, 5, 0]))
-    expect([cursor.next(), cursor.keyLength, cursor.valueLength, cursor.next(), cursor.fault]).toEqual([
+    expect([cursor.next(), cursor.keyLength, cursor.valueLength, cursor.next(), cursor.error]).toEqual([
       true,
       -1,
       -1,
@@ -143,7 +146,7 @@ describe('RecordCursor', () => {
     ])
   })
 
-  it('returns for every truncation and every flipped bit of the records', () => {
+  it('terminates without throwing after any bit flip or truncation', () => {
     const batch = encodeBatch({ records: RECORDS.slice(0, 3) })
     for (let bit = BATCH_HEADER_BYTES * 8; bit < batch.length * 8; bit++) {
       const flipped = Buffer.from(batch)
@@ -152,9 +155,9 @@ describe('RecordCursor', () => {
       while (cursor.next()) while (cursor.nextHeader());
     }
     for (let end = BATCH_HEADER_BYTES; end < batch.length; end++) {
-      const cut = Buffer.from(batch.subarray(0, end))
-      writeInt32(cut, 8, end - 12)
-      expect(checkRecords(cut)).not.toBe(null)
+      const truncated = Buffer.from(batch.subarray(0, end))
+      writeInt32(truncated, 8, end - 12)
+      expect(findRecordFormatError(truncated)).not.toBe(null)
     }
   })
 
@@ -177,7 +180,7 @@ describe('RecordCursor', () => {
     expect(cursor.bytes.subarray(cursor.recordPosition, cursor.recordEnd).length).toBe(7)
   })
 
-  it('shows a record with its headers as often as it is read', () => {
+  it('returns the same headers when a record is read twice', () => {
     const cursor = new RecordCursor(encodeBatch({ records: RECORDS }))
     cursor.next()
     const first = readRecord(cursor)
@@ -186,8 +189,8 @@ describe('RecordCursor', () => {
   })
 })
 
-describe('times', () => {
-  it.each(COMPRESSIONS)('E13: finds the first record at or after a time (%s)', (compression) => {
+describe('timestamp lookup within a batch', () => {
+  it.each(COMPRESSIONS)('E13: finds the first record at or after a timestamp (%s)', (compression) => {
     const batch = encodeBatch({ baseOffset: 10, compression, records: RECORDS })
     expect(firstRecordAtOrAfter(batch, 0, 0)).toEqual({ offset: 10, timestamp: 1_700_000_000_000 })
     expect(firstRecordAtOrAfter(batch, 0, 1_700_000_000_001)).toEqual({
@@ -199,7 +202,7 @@ describe('times', () => {
     expect(firstRecordAtOrAfter(rawBatch([2, 0]), 0, 0)).toBe(null)
   })
 
-  it('E13: finds the first record with the latest time', () => {
+  it('E13: finds the first record with the max timestamp', () => {
     const batch = encodeBatch({ baseOffset: 10, records: RECORDS })
     expect(maxTimestampRecord(batch, 0)).toEqual({ offset: 11, timestamp: 1_700_000_000_005 })
     stampLogAppendTime(batch, 0, 99)
@@ -208,8 +211,8 @@ describe('times', () => {
   })
 })
 
-describe('markers', () => {
-  it.each([true, false])('E12: ends a transaction as Kafka does (committed: %s)', (committed) => {
+describe('transaction markers', () => {
+  it.each([true, false])('E12: encodes a marker in the Kafka format (committed: %s)', (committed) => {
     const marker = encodeEndTransactionMarker({
       committed,
       coordinatorEpoch: 5,
@@ -228,16 +231,18 @@ describe('markers', () => {
     expect(readEndTransactionMarker(marker, 0)).toEqual({ committed, coordinatorEpoch: 5 })
   })
 
-  it('is nothing else', () => {
+  it('returns null for a batch that is not a valid marker', () => {
     const data = { timestamp: 1, key: Buffer.from([0, 0, 0, 1]), value: Buffer.alloc(6) }
     const read = (batch: Buffer): unknown => readEndTransactionMarker(batch, 0)
     expect(read(encodeBatch({ isTransactional: true, records: [data] }))).toBe(null)
     expect(read(encodeBatch({ isControl: true, records: [data] }))).toBe(null)
-    const both = { isControl: true, isTransactional: true }
-    expect(read(encodeBatch({ ...both, records: [{ ...data, key: Buffer.from([0, 0, 0, 2]) }] }))).toBe(null)
-    expect(read(encodeBatch({ ...both, records: [{ ...data, value: null }] }))).toBe(null)
-    const damaged = encodeBatch({ ...both, records: [data] })
-    writeInt64(damaged, 61, -1)
-    expect(read(damaged)).toBe(null)
+    const markerFlags = { isControl: true, isTransactional: true }
+    expect(
+      read(encodeBatch({ ...markerFlags, records: [{ ...data, key: Buffer.from([0, 0, 0, 2]) }] })),
+    ).toBe(null)
+    expect(read(encodeBatch({ ...markerFlags, records: [{ ...data, value: null }] }))).toBe(null)
+    const corrupted = encodeBatch({ ...markerFlags, records: [data] })
+    writeInt64(corrupted, 61, -1)
+    expect(read(corrupted)).toBe(null)
   })
 })

@@ -1,34 +1,34 @@
 import { assert } from '../base/assert.ts'
 import { unsignedVarintSize, zigzag32 } from '../base/bytes.ts'
-import { compress, LOOP_LIMITS } from './compression.ts'
+import { compress, EVENT_LOOP_LIMITS } from './compression.ts'
 import {
   BATCH_HEADER_BYTES,
-  batchAttributesOf,
   batchBaseOffset,
   batchHasLogAppendTime,
   batchMaxTimestamp,
   batchNextOffset,
   batchRecordCount,
   type Compression,
+  encodeBatchAttributes,
   NO_PRODUCER_EPOCH,
   NO_PRODUCER_ID,
   NO_SEQUENCE,
   NO_TIMESTAMP,
   writeBatchHeader,
 } from './record-batch.ts'
-import { RecordCursor, type RecordFault } from './record-cursor.ts'
+import { RecordCursor, type RecordFormatErrorKind } from './record-cursor.ts'
 
 export { DecompressionError } from './compression-error.ts'
-export { RecordCursor, type RecordFault } from './record-cursor.ts'
+export { RecordCursor, type RecordFormatErrorKind } from './record-cursor.ts'
 
-/** The error of records that are not what the header of their batch says, or not records at all. */
+/** Thrown if the records of a batch cannot be decoded or do not match the batch header. */
 export class MalformedRecordsError extends Error {
   override readonly name = 'MalformedRecordsError'
-  readonly fault: RecordFault
+  readonly kind: RecordFormatErrorKind
 
-  constructor(fault: RecordFault) {
-    super(`malformed records: ${fault}`)
-    this.fault = fault
+  constructor(kind: RecordFormatErrorKind) {
+    super(`malformed records: ${kind}`)
+    this.kind = kind
   }
 }
 
@@ -37,10 +37,10 @@ export interface RecordHeader {
   readonly value: Buffer | null
 }
 
-/** One record. null is not the empty buffer (D14). */
+/** A decoded Kafka record. A null key or value is distinct from an empty buffer (D14). */
 export interface DecodedRecord {
   readonly offset: number
-  /** ms since 1970, or −1. */
+  /** Unix milliseconds, or -1 if the record has no timestamp. */
   readonly timestamp: number
   readonly key: Buffer | null
   readonly value: Buffer | null
@@ -50,19 +50,20 @@ export interface DecodedRecord {
 const NO_HEADERS: readonly RecordHeader[] = []
 
 /**
- * The records of the batch at `position`, whose shape has been checked. Keys and values are slices of the batch, or of
- * the block that it was decompressed to. Throws MalformedRecordsError, and DecompressionError where the codec refuses.
+ * Decodes the records of the batch at `position`, whose header must already be validated. Keys and values are
+ * slices of the batch or of its decompressed records.
+ * @throws MalformedRecordsError or DecompressionError
  */
 export function decodeRecords(batch: Buffer, position = 0): DecodedRecord[] {
   const cursor = new RecordCursor(batch, position)
   const records: DecodedRecord[] = []
   while (cursor.next()) records.push(readRecord(cursor))
   if (cursor.decompressionError !== null) throw cursor.decompressionError
-  if (cursor.fault !== null) throw new MalformedRecordsError(cursor.fault)
+  if (cursor.error !== null) throw new MalformedRecordsError(cursor.error)
   return records
 }
 
-/** The record that the cursor is at; keys and values are slices of its bytes. */
+/** Returns the cursor's current record. Keys and values are slices of `cursor.bytes`. */
 export function readRecord(cursor: RecordCursor): DecodedRecord {
   return {
     offset: cursor.offset,
@@ -89,32 +90,32 @@ function sliceOf(bytes: Buffer, position: number, length: number): Buffer | null
   return length < 0 ? null : bytes.subarray(position, position + length)
 }
 
-/** The fault in the records of a batch, or null. Reads them all (and decompresses them if need be). */
-export function checkRecords(batch: Buffer, position = 0): RecordFault | null {
+/** Scans all records of a batch, decompressing them if necessary. Returns the first format error, or null. */
+export function findRecordFormatError(batch: Buffer, position = 0): RecordFormatErrorKind | null {
   const cursor = new RecordCursor(batch, position)
   while (cursor.next());
-  return cursor.fault
+  return cursor.error
 }
 
-/** The offset and timestamp of a record that was looked up by time. */
-export interface TimedOffset {
+/** The result of an offset lookup by timestamp. */
+export interface OffsetAndTimestamp {
   readonly offset: number
   readonly timestamp: number
 }
 
 /**
- * The first record of the batch that is not before `timestamp` nor before `offsetMin` (E13); null when there is none,
- * or when the records can't be read. Of a batch that is too large for one turn of the loop it is the batch's first
- * offset: early, but never late.
+ * Returns the batch's first record at or after both `timestamp` and `offsetMin` (E13), or null if there is
+ * none or the records are unreadable. If the batch is too large to scan on the event loop, returns its first
+ * eligible offset, which may be too early but never too late.
  */
 export function firstRecordAtOrAfter(
   batch: Buffer,
   position: number,
   timestamp: number,
   offsetMin = 0,
-): TimedOffset | null {
-  const cursor = new RecordCursor(batch, position, LOOP_LIMITS)
-  if (isTooLargeForLoop(cursor, batch, position))
+): OffsetAndTimestamp | null {
+  const cursor = new RecordCursor(batch, position, EVENT_LOOP_LIMITS)
+  if (exceedsEventLoopLimits(cursor, batch, position))
     return { offset: Math.max(offsetMin, batchBaseOffset(batch, position)), timestamp }
   while (cursor.next())
     if (cursor.timestamp >= timestamp && cursor.offset >= offsetMin)
@@ -123,12 +124,12 @@ export function firstRecordAtOrAfter(
 }
 
 /**
- * The first of the batch's records with the latest timestamp (E13); null when it holds none that can be read. Of a batch
- * that is too large for one turn of the loop it is the last.
+ * Returns the first record with the batch's largest timestamp (E13), or null if no record is readable. If the
+ * batch is too large to scan on the event loop, returns its last offset.
  */
-export function maxTimestampRecord(batch: Buffer, position: number): TimedOffset | null {
-  const cursor = new RecordCursor(batch, position, LOOP_LIMITS)
-  if (isTooLargeForLoop(cursor, batch, position))
+export function maxTimestampRecord(batch: Buffer, position: number): OffsetAndTimestamp | null {
+  const cursor = new RecordCursor(batch, position, EVENT_LOOP_LIMITS)
+  if (exceedsEventLoopLimits(cursor, batch, position))
     return { offset: batchNextOffset(batch, position) - 1, timestamp: batchMaxTimestamp(batch, position) }
   let offset = -1
   let timestamp = NO_TIMESTAMP
@@ -141,21 +142,21 @@ export function maxTimestampRecord(batch: Buffer, position: number): TimedOffset
   return offset < 0 ? null : { offset, timestamp }
 }
 
-function isTooLargeForLoop(cursor: RecordCursor, batch: Buffer, position: number): boolean {
+function exceedsEventLoopLimits(cursor: RecordCursor, batch: Buffer, position: number): boolean {
   if (cursor.decompressionError?.kind === 'too-large') return true
-  return batchRecordCount(batch, position) > LOOP_LIMITS.recordsMax
+  return batchRecordCount(batch, position) > EVENT_LOOP_LIMITS.recordsMax
 }
 
-/** A record to be written; its bytes are copied. */
+/** A record to encode. Its bytes are copied into the batch. */
 export interface RecordInput {
-  /** ms since 1970; −1 (none) when it is not given. */
+  /** Unix milliseconds. Default: -1 (no timestamp). */
   readonly timestamp?: number
   readonly key: Buffer | null
   readonly value: Buffer | null
   readonly headers?: readonly RecordHeader[]
 }
 
-/** A batch to be built; what is left out is none, 0 or -1 as the format has it. */
+/** The input of `encodeBatch`. Omitted fields get the format's neutral value: none, 0 or -1. */
 export interface BatchInput {
   readonly baseOffset?: number
   readonly leaderEpoch?: number
@@ -166,13 +167,13 @@ export interface BatchInput {
   readonly isControl?: boolean
   readonly timestampType?: 'CreateTime' | 'LogAppendTime'
   readonly compression?: Compression
-  /** The records, at least one. */
+  /** Must not be empty. */
   readonly records: readonly RecordInput[]
 }
 
 /**
- * One sealed batch of the records, in order. Base offset 0 and leader epoch −1 unless given, as a producer sends it.
- * zstd needs `loadCompression()` to have resolved once.
+ * Encodes the records as one batch with a valid CRC. The base offset defaults to 0 and the leader epoch to
+ * -1, as a producer sends them. zstd requires `loadCompression()` to have resolved.
  */
 export function encodeBatch(input: BatchInput): Buffer {
   const { records } = input
@@ -191,18 +192,18 @@ export function encodeBatch(input: BatchInput): Buffer {
     sizes.push(bytes)
   }
   const batch = Buffer.allocUnsafe(BATCH_HEADER_BYTES + bodyBytes)
-  let at = BATCH_HEADER_BYTES
+  let cursor = BATCH_HEADER_BYTES
   for (let index = 0; index < records.length; index++) {
     const record = records[index]!
-    at = writeVarint(batch, at, sizes[index]!)
-    at = writeRecord(batch, at, record, index, (record.timestamp ?? NO_TIMESTAMP) - baseTimestamp)
+    cursor = writeVarint(batch, cursor, sizes[index]!)
+    cursor = writeRecord(batch, cursor, record, index, (record.timestamp ?? NO_TIMESTAMP) - baseTimestamp)
   }
-  assert(at === batch.length, 'encoded records must match their computed size')
-  const sealed = compression === 'none' ? batch : compressedBatch(compression, batch)
-  writeBatchHeader(sealed, 0, sealed.length, {
+  assert(cursor === batch.length, 'encoded records must match their computed size')
+  const result = compression === 'none' ? batch : compressBody(compression, batch)
+  writeBatchHeader(result, 0, result.length, {
     baseOffset: input.baseOffset ?? 0,
     leaderEpoch: input.leaderEpoch ?? -1,
-    attributes: batchAttributesOf({
+    attributes: encodeBatchAttributes({
       compression,
       hasLogAppendTime: input.timestampType === 'LogAppendTime',
       isTransactional: input.isTransactional ?? false,
@@ -216,18 +217,18 @@ export function encodeBatch(input: BatchInput): Buffer {
     baseSequence: input.baseSequence ?? NO_SEQUENCE,
     recordCount: records.length,
   })
-  return sealed
+  return result
 }
 
-/** The batch with its body compressed; the header is still to be written. */
-function compressedBatch(compression: Exclude<Compression, 'none'>, plain: Buffer): Buffer {
-  const body = compress(compression, plain.subarray(BATCH_HEADER_BYTES))
+/** Returns a new batch buffer with the records compressed. The caller must write the header. */
+function compressBody(compression: Exclude<Compression, 'none'>, uncompressed: Buffer): Buffer {
+  const body = compress(compression, uncompressed.subarray(BATCH_HEADER_BYTES))
   const batch = Buffer.allocUnsafe(BATCH_HEADER_BYTES + body.length)
   batch.set(body, BATCH_HEADER_BYTES)
   return batch
 }
 
-/** Bytes of a record behind its length field. */
+/** Returns the encoded size of a record, excluding its length field. */
 function recordBytes(record: RecordInput, offsetDelta: number, timestampDelta: number): number {
   let bytes =
     1 +
@@ -248,7 +249,7 @@ function fieldBytes(field: Buffer | null): number {
   return field === null ? 1 : unsignedVarintSize(zigzag32(field.length)) + field.length
 }
 
-/** Writes a record behind its length field; returns where it ends. */
+/** Writes a record without its length field, and returns the end position. */
 function writeRecord(
   target: Buffer,
   position: number,
@@ -256,61 +257,61 @@ function writeRecord(
   offsetDelta: number,
   timestampDelta: number,
 ): number {
-  let at = position
-  target[at++] = 0
-  at = writeVarlong(target, at, timestampDelta)
-  at = writeVarint(target, at, offsetDelta)
-  at = writeField(target, at, record.key)
-  at = writeField(target, at, record.value)
+  let cursor = position
+  target[cursor++] = 0
+  cursor = writeVarlong(target, cursor, timestampDelta)
+  cursor = writeVarint(target, cursor, offsetDelta)
+  cursor = writeField(target, cursor, record.key)
+  cursor = writeField(target, cursor, record.value)
   const headers = record.headers ?? NO_HEADERS
-  at = writeVarint(target, at, headers.length)
+  cursor = writeVarint(target, cursor, headers.length)
   for (const header of headers) {
-    at = writeVarint(target, at, Buffer.byteLength(header.key))
-    at += target.write(header.key, at, 'utf8')
-    at = writeField(target, at, header.value)
+    cursor = writeVarint(target, cursor, Buffer.byteLength(header.key))
+    cursor += target.write(header.key, cursor, 'utf8')
+    cursor = writeField(target, cursor, header.value)
   }
-  return at
+  return cursor
 }
 
 function writeField(target: Buffer, position: number, field: Buffer | null): number {
   if (field === null) return writeVarint(target, position, -1)
-  const at = writeVarint(target, position, field.length)
-  target.set(field, at)
-  return at + field.length
+  const cursor = writeVarint(target, position, field.length)
+  target.set(field, cursor)
+  return cursor + field.length
 }
 
-/** Writes a zig-zag varint; returns where it ends. */
+/** Writes a zigzag varint and returns the end position. */
 export function writeVarint(target: Buffer, position: number, value: number): number {
   let rest = zigzag32(value)
-  let at = position
+  let cursor = position
   while (rest >= 0x80) {
-    target[at++] = (rest & 0x7f) | 0x80
+    target[cursor++] = (rest & 0x7f) | 0x80
     rest >>>= 7
   }
-  target[at++] = rest
-  return at
+  target[cursor++] = rest
+  return cursor
 }
 
-/** Zig-zags an integer within ±2^52, as far as two timestamps can be apart and stay exact. */
+/** Zigzag-encodes an integer within ±2^52, the range in which an encoded timestamp delta stays exact. */
 function zigzag53(value: number): number {
   return value >= 0 ? value * 2 : -value * 2 - 1
 }
 
-/** Bytes of the zig-zag varlong of an integer within ±2^52. */
+/** Returns the size of the zigzag varlong for an integer within ±2^52. */
 export function varlongBytes(value: number): number {
   let bytes = 1
   for (let rest = zigzag53(value); rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes++
   return bytes
 }
 
-/** Writes a zig-zag varlong, of an integer within ±2^52; returns where it ends. */
+/** Writes an integer within ±2^52 as a zigzag varlong, and returns the end position. */
 export function writeVarlong(target: Buffer, position: number, value: number): number {
   let rest = zigzag53(value)
-  let at = position
+  let cursor = position
   while (rest >= 0x80) {
-    target[at++] = (rest % 0x80) | 0x80
+    target[cursor++] = (rest % 0x80) | 0x80
     rest = Math.floor(rest / 0x80)
   }
-  target[at++] = rest
-  return at
+  target[cursor++] = rest
+  return cursor
 }

@@ -1,52 +1,61 @@
 import type { Uuid } from '../base/uuid.ts'
 
 /**
- * Kafka's messages as TypeScript data. The types of the messages are inferred from it (`Infer`), and
- * scripts/generate-codecs.ts writes the readers and writers from it (src/protocol/generated).
+ * A range of message versions, such as `3`, `0-2` or `4+`.
  *
- * What a field leaves out: `versions` = those of what holds it, `nullable` = never, `default` = zero of its type
- * (0, false, '', [], all-zero id, a struct of defaults), `tag` = an ordinary field, `ignorable` = a value other than
- * the default is refused where the version cannot carry it. Tagged fields are KIP-482, nullable structs KIP-893.
+ * This module declares Kafka message schemas as TypeScript data. `Infer` derives the message types, and
+ * scripts/generate-codecs.ts generates the codecs in src/protocol/generated. Omitted field options mean:
+ * - `versions`: all versions of the enclosing message or struct.
+ * - `nullable`: never null. Nullable structs follow KIP-893.
+ * - `default`: the type's zero value (0, false, '', [], the zero UUID, or a struct of defaults).
+ * - `tag`: not a tagged field (KIP-482).
+ * - `ignorable`: encoding a non-default value fails in a version without the field.
  */
 export type Versions = `${number}` | `${number}-${number}` | `${number}+`
 
-/** The bytes of records as they are written, which may lie anywhere: a Buffer or for instance a region of a file. */
+/** Record batches to send, from any source, such as a Buffer or a file region. */
 export interface RecordsSource {
   readonly byteLength: number
 }
 
-/** The default of "no limit yet" fields: Long.MAX as the nearest double, which the writer turns back into it. */
+/**
+ * Java's `Long.MAX_VALUE` as the nearest double, which `Writer` encodes as the exact value. The default of
+ * fields that mean "no limit".
+ */
 export const INT64_MAX = 2 ** 63
 
-interface Placement {
+interface FieldOptions {
   readonly versions?: Versions
   readonly tag?: number
   readonly ignorable?: boolean
 }
 
-interface NumberOptions extends Placement {
+interface NumberOptions extends FieldOptions {
   readonly default?: number
 }
 
-interface BooleanOptions extends Placement {
+interface BooleanOptions extends FieldOptions {
   readonly default?: boolean
 }
 
-interface NullableOptions extends Placement {
+interface NullableOptions extends FieldOptions {
   readonly nullable?: Versions | true
   readonly default?: null
 }
 
-interface StringOptions extends Placement {
+interface StringOptions extends FieldOptions {
   readonly nullable?: Versions | true
   readonly default?: string | null
-  /** false: an int16 length also in flexible versions (the client id of the request header). */
+  /**
+   * If false, the string has an int16 length even in flexible versions. Used for the client ID in the request
+   * header.
+   */
   readonly compact?: false
 }
 
 type NullOf<Options> = Options extends { readonly nullable: Versions | true } ? null : never
 
-/** The types whose value is one JS value. */
+/** Field types that decode to a single JavaScript value. */
 type ScalarType =
   | 'bool'
   | 'int8'
@@ -59,8 +68,8 @@ type ScalarType =
   | 'string'
   | 'bytes'
 
-/** A field as the generator sees it, whatever its type. */
-export interface AnyField extends Placement {
+/** A field definition of any type, as read by the codec generator. */
+export interface AnyField extends FieldOptions {
   readonly type: ScalarType | 'records' | 'array' | 'struct'
   readonly nullable?: Versions | true
   readonly default?: number | boolean | string | null
@@ -69,34 +78,34 @@ export interface AnyField extends Placement {
   readonly fields?: Fields
 }
 
-/** The fields of a message or struct, in the order of the wire. */
+/** The fields of a message or struct, in wire order. */
 export type Fields = { readonly [name: string]: AnyField }
 
-/** A field of a plain value. `value` never exists: it carries the type. */
+/** A scalar field. `value` is a phantom property that exists only for type inference. */
 interface ScalarField<Value> extends AnyField {
   readonly type: ScalarType
   readonly value?: Value
 }
 
-/** Record batches: borrowed bytes when read, any RecordsSource when written. */
+/** A field of record batches. Decodes to a slice of the frame, and encodes from any `RecordsSource`. */
 interface RecordsField<Null> extends AnyField {
   readonly type: 'records'
   readonly value?: Null
 }
 
-/** A field that repeats: `value` carries the types of its element and of null. */
+/** An array field. The phantom property `value` carries the element type and the nullability. */
 interface ArrayField<Element, Null> extends AnyField {
   readonly type: 'array'
   readonly value?: [Element, Null]
 }
 
-/** A field of fields. */
+/** A nested struct field. */
 interface StructField<Members, Null> extends AnyField {
   readonly type: 'struct'
   readonly value?: [Members, Null]
 }
 
-/** The field types that nobody imports, but that the types of all messages are made of. */
+/** Never imported directly, but exported because the inferred type of every message refers to them. */
 export type { ArrayField, RecordsField, ScalarField, StructField }
 
 type FieldValue<F, Records> = F extends {
@@ -118,8 +127,8 @@ type ElementValue<Element, Records> =
 type FieldValues<Members, Records> = { [Name in keyof Members]: FieldValue<Members[Name], Records> }
 
 /**
- * A message. `key` is the API's key of a request or response, and the int16 type in front of a coordinator record's
- * key and of its value's schema (KIP-915).
+ * The schema of a Kafka message. For requests and responses, `key` is the API key. For the key and value of a
+ * coordinator record, it is the int16 record type that prefixes the record's key (KIP-915).
  */
 export interface Message<Members extends Fields = Fields> {
   readonly kind: 'request' | 'response' | 'header' | 'data' | 'record-key' | 'record-value'
@@ -130,11 +139,11 @@ export interface Message<Members extends Fields = Fields> {
   readonly fields: Members
 }
 
-/** The value of a message: `Records` is what its record batches are. */
+/** The TypeScript type of a message with schema `M`. `Records` is the type of its record batch fields. */
 export type Infer<M, Records extends RecordsSource = RecordsSource> =
   M extends Message<infer Members> ? FieldValues<Members, Records> : never
 
-/** Declares a message; what it returns is the definition itself. */
+/** Declares a message schema. Returns `definition` unchanged, with its field types inferred. */
 export function message<const Members extends Fields>(definition: Message<Members>): Message<Members> {
   return definition
 }
@@ -159,7 +168,7 @@ export function int32(options: NumberOptions = {}): ScalarField<number> {
   return { type: 'int32', ...options }
 }
 
-/** Declares an int64: a JS number, exact within ±2^53 (see base/bytes.ts). */
+/** Declares an int64 field, represented as a number that is exact within ±2^53 (see base/bytes.ts). */
 export function int64(options: NumberOptions = {}): ScalarField<number> {
   return { type: 'int64', ...options }
 }
@@ -168,7 +177,7 @@ export function float64(options: NumberOptions = {}): ScalarField<number> {
   return { type: 'float64', ...options }
 }
 
-export function uuid(options: Placement = {}): ScalarField<Uuid> {
+export function uuid(options: FieldOptions = {}): ScalarField<Uuid> {
   return { type: 'uuid', ...options }
 }
 
@@ -176,7 +185,7 @@ export function string<const O extends StringOptions = object>(options?: O): Sca
   return { type: 'string', ...options }
 }
 
-/** Declares opaque bytes: a slice of the frame when read. */
+/** Declares an opaque bytes field, which decodes to a slice of the frame. */
 export function bytes<const O extends NullableOptions = object>(
   options?: O,
 ): ScalarField<Buffer | NullOf<O>> {
@@ -187,7 +196,10 @@ export function records<const O extends NullableOptions = object>(options?: O): 
   return { type: 'records', ...options }
 }
 
-/** Declares an array: `array().of(int32())` or `array({ versions: '4+' }).of({ … the fields of one element … })`. */
+/**
+ * Declares an array: `array().of(int32())` or `array({ versions: '4+' }).of({ … the fields of one element …
+ * })`.
+ */
 export function array<const O extends NullableOptions = object>(options?: O): ArrayBuilder<NullOf<O>> {
   return { of: (element) => ({ type: 'array', ...options, element: asField(element) }) }
 }

@@ -11,7 +11,7 @@ function hex(write: (writer: Writer) => void): string {
 }
 
 describe('Writer', () => {
-  test('integers are big-endian, and int64 saturates at its bounds', () => {
+  test('writes big-endian numbers and clamps int64 to its range', () => {
     expect(hex((writer) => writer.int16(-2))).toBe('fffe')
     expect(hex((writer) => writer.uint16(65534))).toBe('fffe')
     expect(hex((writer) => writer.int32(-2))).toBe('fffffffe')
@@ -23,7 +23,7 @@ describe('Writer', () => {
   })
 
   test.each([0, 1, 127, 128, 16383, 16384, 2 ** 21, 2 ** 28, 2 ** 32 - 1])(
-    'varint %d is read back',
+    'round-trips varint %d',
     (value) => {
       const bytes = Buffer.from(
         hex((writer) => writer.unsignedVarint(value)),
@@ -46,7 +46,7 @@ describe('Writer', () => {
     '😀',
     'x'.repeat(32767),
     `${'a'.repeat(30)}ß`,
-  ])('a string is read back in both forms (%#)', (text) => {
+  ])('round-trips compact and non-compact strings (%#)', (text) => {
     for (const flexible of [true, false]) {
       const writer = new Writer()
       writer.string(text, flexible)
@@ -57,12 +57,12 @@ describe('Writer', () => {
     }
   })
 
-  test('a string of more than 32767 bytes cannot be written', () => {
+  test('rejects a string of more than 32767 bytes', () => {
     expect(() => new Writer().string('x'.repeat(32768), true)).toThrow(UnwritableError)
     expect(() => new Writer().string('ü'.repeat(16384), false)).toThrow(UnwritableError)
   })
 
-  test('null lengths', () => {
+  test('encodes null as length -1, or 0 in compact form', () => {
     expect(hex((writer) => writer.string(null, false))).toBe('ffff')
     expect(hex((writer) => writer.string(null, true))).toBe('00')
     expect(hex((writer) => writer.records(null, false))).toBe('ffffffff')
@@ -71,13 +71,13 @@ describe('Writer', () => {
     expect(hex((writer) => writer.arrayCount(-1, true))).toBe('00')
   })
 
-  test('E6: empty records have length 0, not null', () => {
+  test('E6: encodes empty records with length 0, not as null', () => {
     expect(hex((writer) => writer.records(Buffer.alloc(0), false))).toBe('00000000')
     expect(hex((writer) => writer.records(Buffer.alloc(0), true))).toBe('01')
     expect(hex((writer) => writer.records({ byteLength: 0 }, true))).toBe('01')
   })
 
-  test('a source of records is a piece by itself, in its place, and counted', () => {
+  test('emits a record source as a separate piece and includes it in the frame size', () => {
     const source: RecordsSource = { byteLength: 1000 }
     const writer = new Writer()
     writer.beginFrame()
@@ -89,7 +89,7 @@ describe('Writer', () => {
     expect(frame.pieces[1]).toBe(source)
   })
 
-  test('a large Buffer is borrowed, a small one copied', () => {
+  test('references large buffers and copies small ones', () => {
     const large = Buffer.alloc(8 * 1024)
     const small = Buffer.from([1, 2, 3])
     const writer = new Writer()
@@ -102,7 +102,7 @@ describe('Writer', () => {
     expect(pieces[2]).toEqual(Buffer.from([4, 1, 2, 3]))
   })
 
-  test('in a contiguous writer and in a tagged field everything is one piece', () => {
+  test('emits a single piece in contiguous mode and inside tagged fields', () => {
     const large = Buffer.alloc(100_000, 5)
     const contiguous = new Writer(true)
     contiguous.bytes(large, false)
@@ -121,7 +121,7 @@ describe('Writer', () => {
     expect(reader.bytesLeft).toBe(0)
   })
 
-  test('nested tagged fields of any length carry their length in front', () => {
+  test('prefixes nested tagged fields with their length', () => {
     for (const length of [0, 1, 126, 127, 128, 16380, 16390]) {
       const text = 'y'.repeat(length)
       const writer = new Writer()
@@ -142,7 +142,7 @@ describe('Writer', () => {
     }
   })
 
-  test('small frames share a slab and never overlap, also when writers are interleaved', () => {
+  test('shares slabs among small frames without overlap, even with interleaved writers', () => {
     const frames: Buffer[] = []
     for (let round = 0; round < 2000; round++) {
       const outer = new Writer()
@@ -162,7 +162,7 @@ describe('Writer', () => {
     expect(new Set(frames.map((frame) => frame.buffer)).size).toBeLessThan(50)
   })
 
-  test('a frame that outgrows its slab is whole', () => {
+  test('keeps a frame intact when it outgrows its slab', () => {
     const writer = new Writer()
     writer.beginFrame()
     for (let index = 0; index < 100_000; index++) writer.int32(index)

@@ -3,24 +3,27 @@ import { unsignedVarintSize, writeInt16, writeInt32, writeInt64, zigzag32 } from
 import type { Uuid } from '../base/uuid.ts'
 import type { RecordsSource } from './schema.ts'
 
-/** The error of a value that the version it is written for cannot carry, or that no version can (a string over 32767 bytes). */
+/**
+ * Thrown if a value cannot be encoded in the requested protocol version, or in any version (a string over
+ * 32767 bytes).
+ */
 export class UnwritableError extends Error {
   override readonly name = 'UnwritableError'
 }
 
-/** The error that the generated writers throw for a field that has a value and no place. */
+/** Returns the error that generated encoders throw if a field is set but does not exist in `version`. */
 export function unwritable(message: string, field: string, version: number): UnwritableError {
   return new UnwritableError(`${message}.${field} is not supported in version ${version}`)
 }
 
 /**
- * The frame that a writer has made: bytes to send, in order. A piece that is not a Buffer is a source that was handed to
- * the writer; large Buffers too are the ones that were handed in: borrowed until they are sent.
+ * An encoded frame, as pieces to send in order. Large Buffers and other `RecordsSource` values are referenced
+ * rather than copied, and must stay valid until they are sent.
  */
-export interface WrittenFrame {
+export interface EncodedFrame {
   readonly pieces: readonly (Buffer | RecordsSource)[]
   readonly byteLength: number
-  /** The error codes in it that are not 0, as often as they are. */
+  /** The non-zero Kafka error codes in the frame, one entry per occurrence. */
   readonly errorCodes: readonly number[]
 }
 
@@ -28,35 +31,37 @@ const NO_ERROR_CODES: readonly number[] = []
 
 const SLAB_BYTES = 64 * 1024
 const SPARE_BYTES_MIN = 512
-const SPLICE_BYTES_MIN = 8 * 1024
+const ZERO_COPY_BYTES_MIN = 8 * 1024
 const ASCII_LOOP_MAX = 64
 const STRING_BYTES_MAX = 0x7fff
 
 const EMPTY: Buffer = Buffer.alloc(0)
 
-/** Tails of slabs that no frame uses. A writer takes one and hands back what it leaves. */
-const spares: Buffer[] = []
-const SPARES_MAX = 4
+/**
+ * Unused tails of slabs. A new writer takes a tail from this pool, and `finish` returns the unused remainder.
+ */
+const spareSlabs: Buffer[] = []
+const SPARE_SLABS_MAX = 4
 
 /**
- * A writer of Kafka's types. Small frames are cut one after the other from a shared slab of 64 KiB, which lives as long
- * as any frame in it: frames are to be sent and let go. Nothing is written after `finish`.
+ * Encodes Kafka protocol types. Small frames are slices of a shared 64 KiB slab, and any live frame keeps its
+ * slab allocated, so do not retain frames after sending. The writer must not be used after `finish`.
  */
 export class Writer {
-  readonly #contiguous: boolean
+  readonly #isContiguous: boolean
   readonly #pieces: (Buffer | RecordsSource)[] = []
   #sealedBytes = 0
   #buffer: Buffer
   /** The start of the piece that is being written. */
   #start = 0
   #position = 0
-  #openTags = 0
+  #openTagCount = 0
   #errorCodes: number[] | null = null
 
-  /** `contiguous`: everything is copied into one piece, records too, which must be Buffers then. */
-  constructor(contiguous = false) {
-    this.#contiguous = contiguous
-    this.#buffer = spares.pop() ?? EMPTY
+  /** If `isContiguous` is true, all output is copied into a single buffer, and records must be Buffers. */
+  constructor(isContiguous = false) {
+    this.#isContiguous = isContiguous
+    this.#buffer = spareSlabs.pop() ?? EMPTY
   }
 
   /** Bytes written so far, in all pieces. */
@@ -80,7 +85,7 @@ export class Writer {
     this.#position += 2
   }
 
-  /** An int16, and noted for the frame where it is an error. */
+  /** Writes an int16 error code. A non-zero code is also added to the frame's `errorCodes`. */
   errorCode(value: number): void {
     if (value !== 0) {
       this.#errorCodes ??= []
@@ -99,7 +104,7 @@ export class Writer {
     this.#position += 4
   }
 
-  /** Saturates at the bounds of int64. */
+  /** Writes an int64, clamping values outside the int64 range. */
   int64(value: number): void {
     this.#reserve(8)
     writeInt64(this.#buffer, this.#position, value)
@@ -118,29 +123,33 @@ export class Writer {
     this.#position += 16
   }
 
-  /** An unsigned 32-bit varint. */
+  /** Writes an unsigned 32-bit varint. */
   unsignedVarint(value: number): void {
     this.#reserve(5)
     this.#position = putUnsignedVarint(this.#buffer, this.#position, value)
   }
 
-  /** A zig-zagged int32. */
+  /** Writes a zigzag-encoded int32. */
   varint(value: number): void {
     this.unsignedVarint(zigzag32(value))
   }
 
-  /** null is for fields that are nullable in the version: the generated code has looked. */
+  /**
+   * Writes a string or null. The generated caller has already checked that the field is nullable in this
+   * version.
+   */
   string(value: string | null, flexible: boolean): void {
     if (value === null) {
       if (flexible) this.unsignedVarint(0)
       else this.int16(-1)
       return
     }
-    if (value.length > ASCII_LOOP_MAX || !this.#shortAscii(value, flexible)) this.#longString(value, flexible)
+    if (value.length > ASCII_LOOP_MAX || !this.#tryWriteShortAscii(value, flexible))
+      this.#writeUtf8(value, flexible)
   }
 
-  /** False, with nothing written, when the text is not plain ASCII. */
-  #shortAscii(value: string, flexible: boolean): boolean {
+  /** Writes a short ASCII string. Returns false without advancing if the string has other characters. */
+  #tryWriteShortAscii(value: string, flexible: boolean): boolean {
     const length = value.length
     this.#reserve(length + 2)
     const buffer = this.#buffer
@@ -160,7 +169,7 @@ export class Writer {
     return true
   }
 
-  #longString(value: string, flexible: boolean): void {
+  #writeUtf8(value: string, flexible: boolean): void {
     const size = Buffer.byteLength(value)
     if (size > STRING_BYTES_MAX)
       throw new UnwritableError(`a string of ${size} bytes is too long for the Kafka protocol`)
@@ -171,12 +180,18 @@ export class Writer {
     this.#position += size
   }
 
-  /** Copied below 8 KiB, else borrowed until the frame is sent. */
+  /**
+   * Writes a bytes field. A value below 8 KiB is copied; a larger value must stay valid until the frame is
+   * sent.
+   */
   bytes(value: Buffer | null, flexible: boolean): void {
     this.records(value, flexible)
   }
 
-  /** A Buffer below 8 KiB is copied; anything else becomes a piece of its own. */
+  /**
+   * Writes a records field. A Buffer below 8 KiB is copied; any other value is referenced as a separate piece
+   * of the frame.
+   */
   records(value: RecordsSource | null, flexible: boolean): void {
     if (value === null) {
       this.arrayCount(-1, flexible)
@@ -184,26 +199,26 @@ export class Writer {
     }
     const size = value.byteLength
     this.arrayCount(size, flexible)
-    const onePiece = this.#contiguous || this.#openTags > 0
-    if (value instanceof Uint8Array && (onePiece || size < SPLICE_BYTES_MIN)) {
+    const mustCopy = this.#isContiguous || this.#openTagCount > 0
+    if (value instanceof Uint8Array && (mustCopy || size < ZERO_COPY_BYTES_MIN)) {
       this.raw(value)
       return
     }
-    assert(!onePiece, 'streamed records cannot be written into a single contiguous buffer')
+    assert(!mustCopy, 'streamed records cannot be written into a single contiguous buffer')
     if (size === 0) return
-    this.#seal()
+    this.#sealPiece()
     this.#pieces.push(value as Buffer | RecordsSource)
     this.#sealedBytes += size
   }
 
-  /** Copies bytes as they are. */
+  /** Copies bytes to the output without a length prefix. */
   raw(value: Uint8Array): void {
     this.#reserve(value.length)
     this.#buffer.set(value, this.#position)
     this.#position += value.length
   }
 
-  /** The length in front of an array or of bytes; -1 is null. */
+  /** Writes the length prefix of an array or bytes field. Pass -1 for null. */
   arrayCount(count: number, flexible: boolean): void {
     if (flexible) this.unsignedVarint(count + 1)
     else this.int32(count)
@@ -233,12 +248,12 @@ export class Writer {
     for (const value of values) this.string(value, flexible)
   }
 
-  /** The byte in front of a struct that may be null. */
+  /** Writes the presence byte of a nullable struct. */
   present(value: boolean): void {
     this.int8(value ? 1 : -1)
   }
 
-  /** As `present`, of a tagged field. */
+  /** Writes the presence marker of a nullable struct in a tagged field. */
   taggedPresent(value: boolean): void {
     this.unsignedVarint(value ? 1 : 0)
   }
@@ -249,44 +264,44 @@ export class Writer {
     this.unsignedVarint(size)
   }
 
-  /** Begins a tagged field of unknown length; what it returns goes to endTag. */
+  /** Begins a tagged field of unknown size. Pass the returned position to `endTag`. */
   beginTag(tag: number): number {
     this.unsignedVarint(tag)
-    this.#openTags++
+    this.#openTagCount++
     return this.#position - this.#start
   }
 
-  /** Puts the length in front of what was written since beginTag. */
-  endTag(mark: number): void {
-    this.#openTags--
-    const size = this.#position - this.#start - mark
+  /** Ends a tagged field by inserting its size before the content written since `beginTag`. */
+  endTag(tagStart: number): void {
+    this.#openTagCount--
+    const size = this.#position - this.#start - tagStart
     const lengthBytes = unsignedVarintSize(size)
     this.#reserve(lengthBytes)
-    const begin = this.#start + mark
+    const begin = this.#start + tagStart
     this.#buffer.copyWithin(begin + lengthBytes, begin, begin + size)
     putUnsignedVarint(this.#buffer, begin, size)
     this.#position += lengthBytes
   }
 
-  /** Reserves the 4 bytes in which finishFrame puts the size. They must be the first. */
+  /** Reserves the 4-byte size prefix that `finishFrame` fills in. Must be the first write. */
   beginFrame(): void {
     assert(this.byteLength === 0, 'a Kafka frame must begin with its size')
     this.int32(0)
   }
 
-  /** Ends a frame: its size goes into the bytes that beginFrame reserved. */
-  finishFrame(): WrittenFrame {
+  /** Fills in the size prefix reserved by `beginFrame`, and returns the frame. */
+  finishFrame(): EncodedFrame {
     const frame = this.finish()
     writeInt32(frame.pieces[0] as Buffer, 0, frame.byteLength - 4)
     return frame
   }
 
-  /** Ends the writing and gives what was written. */
-  finish(): WrittenFrame {
-    this.#seal()
+  /** Finishes encoding and returns the output. */
+  finish(): EncodedFrame {
+    this.#sealPiece()
     const rest = this.#buffer.length - this.#position
-    if (rest >= SPARE_BYTES_MIN && spares.length < SPARES_MAX)
-      spares.push(this.#buffer.subarray(this.#position))
+    if (rest >= SPARE_BYTES_MIN && spareSlabs.length < SPARE_SLABS_MAX)
+      spareSlabs.push(this.#buffer.subarray(this.#position))
     this.#buffer = EMPTY
     this.#position = 0
     this.#start = 0
@@ -297,7 +312,7 @@ export class Writer {
     }
   }
 
-  #seal(): void {
+  #sealPiece(): void {
     const size = this.#position - this.#start
     if (size === 0) return
     this.#pieces.push(this.#buffer.subarray(this.#start, this.#position))

@@ -1,16 +1,19 @@
-import type { LogPosition } from '../base/log-position.ts'
-import type { Mark } from '../base/marks.ts'
-import type { ReplicaId } from '../base/replica-id.ts'
+import type { LogPosition } from './model/log-position.ts'
+import type { Mark } from './model/marks.ts'
+import type { ReplicaId } from './model/replica-id.ts'
 
-/** A mark on its way to a follower. */
+/**
+ * A term mark in an AppendEntries message: a log entry without records that starts a term or changes the
+ * voters.
+ */
 export interface MarkEntry {
   readonly type: 'mark'
   readonly mark: Mark
 }
 
 /**
- * Whole batches on their way to a follower, one behind the other. They cover the offsets from `from` to before `to`, also where
- * compaction has left none.
+ * Consecutive, complete record batches in an AppendEntries message. They cover the offsets [`from`, `to`),
+ * including gaps left by compaction.
  */
 export interface BatchesEntry {
   readonly type: 'batches'
@@ -19,30 +22,40 @@ export interface BatchesEntry {
   readonly bytes: Buffer
 }
 
-export type Entry = MarkEntry | BatchesEntry
+/** A log entry in an AppendEntries message. */
+export type RaftEntry = MarkEntry | BatchesEntry
 
 interface Envelope {
   readonly from: ReplicaId
   readonly to: ReplicaId
-  /** Of the sender; of a request for a pre-vote the term that it would stand for. */
+  /** The sender's term. In a pre-vote request, the term in which the sender would campaign. */
   readonly term: number
 }
 
 /**
- * RequestVote (Raft §5.2). A pre-vote asks whether it would be given, and changes nothing (Raft thesis §9.6).
- * `isComplete`: nothing was ever committed without the sender or one who has voted for it, so that its log has all that was. `isNeeded`:
- * nothing is committed without it behind the last mark of its log, if that mark is in the log of those who lead.
- * The first without the second says that others vouch for the sender (ADR 34).
+ * RequestVote (Raft §5.2). A pre-vote only checks whether the vote would be granted, and changes no state
+ * (Raft thesis §9.6).
+ *
+ * Two flags let a voter that has lost entries vote safely:
+ * - `hasAllCommitted`: every commit involved the sender or a replica that voted for it, so the sender has all
+ *   committed entries.
+ * - `isInEveryQuorum`: a leader that has the sender's last term mark cannot commit past that mark without the
+ *   sender.
+ *
+ * If only `hasAllCommitted` is set, the proof comes from other replicas' votes (ADR 34).
  */
 export interface VoteRequest extends Envelope {
   readonly type: 'vote-request'
   readonly isPreVote: boolean
-  readonly isComplete: boolean
-  readonly isNeeded: boolean
+  readonly hasAllCommitted: boolean
+  readonly isInEveryQuorum: boolean
   readonly position: LogPosition
 }
 
-/** The answer to it. `position` is what the voter compared with: where that is larger, its log is the longer one. */
+/**
+ * The response to RequestVote. `position` is the end of the voter's log, which shows the candidate whether
+ * the voter is more up to date.
+ */
 export interface VoteReply extends Envelope {
   readonly type: 'vote-reply'
   readonly isPreVote: boolean
@@ -50,75 +63,93 @@ export interface VoteReply extends Envelope {
   readonly position: LogPosition
 }
 
-/** AppendEntries (Raft §5.3): what lies behind `previous` in the leader's log, or nothing, to find out where both agree. */
-export interface Append extends Envelope {
+/**
+ * AppendEntries (Raft §5.3): the entries after `previous` in the leader's log. A message without entries
+ * probes for the position at which the logs match.
+ */
+export interface AppendEntries extends Envelope {
   readonly type: 'append'
   readonly previous: LogPosition
-  readonly entries: readonly Entry[]
+  readonly entries: readonly RaftEntry[]
   readonly commit: LogPosition
-  /** Where the leader's log starts: what lies before may go, as far as it is committed. */
+  /** The leader's log start offset. The follower may delete committed records before it. */
   readonly startOffset: number
   /**
-   * Present if `previous` is below `endOffset`, up to which compaction has purged tombstones or transaction markers from
-   * the leader's log. `count` changes with every purge. The owner of the Raft group sets and checks this field.
+   * Present if `previous` is below `endOffset`, up to which compaction has purged tombstones or transaction
+   * markers from the leader's log. `count` changes with every purge. The owner of the Raft group sets and
+   * checks this field.
    */
   readonly purged?: { readonly endOffset: number; readonly count: number }
 }
 
-/** A leader that has nothing to send says that it leads, and what is committed. */
-export interface Heartbeat extends Envelope {
+/** Asserts leadership and carries the commit position when the leader has no entries to send. */
+export interface RaftHeartbeat extends Envelope {
   readonly type: 'heartbeat'
   readonly commit: LogPosition
-  /** As of an append. */
+  /** The leader's log start offset. */
   readonly startOffset: number
 }
 
-/** The sender holds the leader's log up to `position` on stable storage. */
-export interface Held extends Envelope {
-  readonly type: 'held'
+/** A successful AppendEntries response: the sender has durably stored the leader's log up to `position`. */
+export interface AppendAck extends Envelope {
+  readonly type: 'append-ack'
   readonly position: LogPosition
-  /** The sender's durable log start offset. Default: 0. The owner of the Raft group sets and reads this field. */
+  /**
+   * The sender's durable log start offset. Default: 0. The owner of the Raft group sets and reads this field.
+   */
   readonly startOffset?: number
 }
 
-/** The sender has no such `previous`. Both may agree at `hint`, and do not behind it; null: it has no log at all. */
-export interface Mismatch extends Envelope {
-  readonly type: 'mismatch'
+/**
+ * A failed AppendEntries response: the sender's log does not contain `previous`. `hint` is the last position
+ * at which the logs may match, or null if there is none.
+ */
+export interface AppendReject extends Envelope {
+  readonly type: 'append-reject'
   readonly hint: LogPosition | null
 }
 
-/** The leader's log begins behind what the follower has (InstallSnapshot, Raft §7): it is to begin there, under `mark`. */
-export interface Reset extends Envelope {
+/**
+ * Instructs a follower that is behind the leader's log start to restart its log at `startOffset`, with `mark`
+ * as its first term mark. The counterpart of InstallSnapshot (Raft §7).
+ */
+export interface ResetLog extends Envelope {
   readonly type: 'reset'
   readonly mark: Mark
   readonly startOffset: number
 }
 
-/** The follower has said in this term that it holds `position`, and no longer does: it is damaged. */
-interface Reminder extends Envelope {
-  readonly type: 'reminder'
+/**
+ * Notifies a follower that it acknowledged `position` in this term but no longer has it, so its log is
+ * damaged.
+ */
+interface DataLossNotice extends Envelope {
+  readonly type: 'data-loss'
   readonly position: LogPosition
 }
 
-/** The receiver is to stand for the next term at once: the leader hands over, or has seen that its log is the longest. */
-interface StandNow extends Envelope {
-  readonly type: 'stand-now'
+/**
+ * TimeoutNow: the receiver must start an election immediately. Sent by a leader that transfers leadership, or
+ * by a pre-candidate to the voter with the most up-to-date log.
+ */
+interface TimeoutNow extends Envelope {
+  readonly type: 'timeout-now'
 }
 
-/** The receiver's term is over. */
-interface Outdated extends Envelope {
-  readonly type: 'outdated'
+/** Notifies a deposed leader of the sender's newer term. */
+interface StaleTerm extends Envelope {
+  readonly type: 'stale-term'
 }
 
-/** All that the replicas of one partition say to each other. */
-export type Message =
+/** Any Raft message between the replicas of one partition. */
+export type RaftMessage =
   | VoteRequest
   | VoteReply
-  | Append
-  | Heartbeat
-  | Held
-  | Mismatch
-  | Reset
-  | Reminder
-  | StandNow
-  | Outdated
+  | AppendEntries
+  | RaftHeartbeat
+  | AppendAck
+  | AppendReject
+  | ResetLog
+  | DataLossNotice
+  | TimeoutNow
+  | StaleTerm

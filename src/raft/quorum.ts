@@ -1,53 +1,66 @@
-import { comparePositions, type LogPosition } from '../base/log-position.ts'
-import type { ReplicaId } from '../base/replica-id.ts'
+import { comparePositions, type LogPosition } from './model/log-position.ts'
+import type { ReplicaId } from './model/replica-id.ts'
 
-/** The voters of a group: one set, or two while a change from `old` to `current` is under way (joint consensus, Raft §6). */
+/**
+ * The voters of a Raft group: one set, or two during a change from `old` to `current` (joint consensus, Raft
+ * §6).
+ */
 export interface Voters {
   readonly current: readonly ReplicaId[]
   readonly old: readonly ReplicaId[] | null
 }
 
-/** Both sets in one, each replica once. */
+/** Returns the union of the current and the old voters. */
 export function allVoters({ current, old }: Voters): readonly ReplicaId[] {
   return old === null ? current : [...new Set([...current, ...old])]
 }
 
 /**
- * The voters who elect a leader: of two of which one is gone for good the other alone, since it has whatever both had to agree to. Of more
- * a majority is always needed.
+ * Returns the voters that count in an election. If one of exactly two voters is permanently removed, the
+ * other counts alone, because it took part in every commit. Larger sets always need a majority.
  */
-export function electorsOf({ current, old }: Voters, isGone: (voter: ReplicaId) => boolean): Voters {
-  const left = (set: readonly ReplicaId[]): readonly ReplicaId[] => {
-    const there = set.length === 2 ? set.filter((voter) => !isGone(voter)) : set
-    return there.length === 0 ? set : there
+export function electionVotersOf(
+  { current, old }: Voters,
+  isPermanentlyRemoved: (voter: ReplicaId) => boolean,
+): Voters {
+  const withoutRemoved = (set: readonly ReplicaId[]): readonly ReplicaId[] => {
+    const remaining = set.length === 2 ? set.filter((voter) => !isPermanentlyRemoved(voter)) : set
+    return remaining.length === 0 ? set : remaining
   }
-  return { current: left(current), old: old === null ? null : left(old) }
+  return { current: withoutRemoved(current), old: old === null ? null : withoutRemoved(old) }
 }
 
 /**
- * Whether nothing is committed without `voter` from a mark with these voters on: of two both are needed, also for the first mark of a change.
- * Where that mark itself begins a change they are the new ones, who are needed until the next one begins.
+ * Returns whether every commit under this configuration needs `voter`, which is the case with one or two
+ * voters. That includes committing the start of the next membership change. For a joint configuration, pass
+ * the new voters, which are needed until the next change starts.
  */
-export function isNeeded(voters: readonly ReplicaId[], voter: ReplicaId): boolean {
+export function isInEveryQuorum(voters: readonly ReplicaId[], voter: ReplicaId): boolean {
   return voters.length <= 2 && voters.includes(voter)
 }
 
-/** Whether those for whom `agrees` holds are a majority of every set. An empty set never agrees. */
+/**
+ * Returns whether the voters that satisfy `agrees` are a majority of each voter set. An empty set has no
+ * majority.
+ */
 export function isQuorum(voters: Voters, agrees: (voter: ReplicaId) => boolean): boolean {
   return isMajority(voters.current, agrees) && (voters.old === null || isMajority(voters.old, agrees))
 }
 
 /**
- * Whether no set has a majority without one of those for whom `agrees` holds, so that one of them had a part in each commit. Of an even
- * number half suffice (Howard et al., Flexible Paxos, 2016).
+ * Returns whether every majority of each voter set includes a voter that satisfies `agrees`, so that one of
+ * them took part in each commit. Half of an even-sized set is enough (Howard et al., Flexible Paxos, 2016).
  */
-export function meetsEveryMajority({ current, old }: Voters, agrees: (voter: ReplicaId) => boolean): boolean {
-  const isOther = (voter: ReplicaId): boolean => !agrees(voter)
-  return !isMajority(current, isOther) && (old === null || !isMajority(old, isOther))
+export function intersectsEveryMajority(
+  { current, old }: Voters,
+  agrees: (voter: ReplicaId) => boolean,
+): boolean {
+  const disagrees = (voter: ReplicaId): boolean => !agrees(voter)
+  return !isMajority(current, disagrees) && (old === null || !isMajority(old, disagrees))
 }
 
-/** How many of a set of voters are more than half of it. */
-export function majorityOf(set: readonly ReplicaId[]): number {
+/** Returns the smallest number of voters that is a majority of `set`. */
+export function majoritySize(set: readonly ReplicaId[]): number {
   return Math.floor(set.length / 2) + 1
 }
 
@@ -58,8 +71,8 @@ function isMajority(set: readonly ReplicaId[], agrees: (voter: ReplicaId) => boo
 }
 
 /**
- * The largest position that a quorum holds durably, or null where a majority has reported nothing. Of a joint
- * configuration it is the smaller of the two sets' answers.
+ * Returns the highest position that is durable on a quorum, or null if too few voters have reported one. In a
+ * joint configuration, it is the lower of the two sets' positions.
  */
 export function quorumPosition(
   voters: Voters,
@@ -77,13 +90,13 @@ function majorityPosition(
   durableOf: (voter: ReplicaId) => LogPosition | undefined,
 ): LogPosition | null {
   if (set.length === 1) return durableOf(set[0]!) ?? null
-  const known: LogPosition[] = []
+  const positions: LogPosition[] = []
   for (const voter of set) {
     const position = durableOf(voter)
-    if (position !== undefined) known.push(position)
+    if (position !== undefined) positions.push(position)
   }
-  const needed = majorityOf(set)
-  if (known.length < needed) return null
-  known.sort((a, b) => comparePositions(b, a))
-  return known[needed - 1]!
+  const majority = majoritySize(set)
+  if (positions.length < majority) return null
+  positions.sort((a, b) => comparePositions(b, a))
+  return positions[majority - 1]!
 }

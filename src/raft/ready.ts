@@ -1,11 +1,14 @@
-import type { HardState } from './group-options.ts'
-import type { Message } from './messages.ts'
+import type { RaftMessage } from './messages.ts'
+import type { HardState } from './raft-group-options.ts'
 import type { LogChange } from './replicated-log.ts'
 
-/** The wishes of the core, to be done in this order. */
+/**
+ * The output of a `RaftGroup`, like etcd's Ready. The caller applies the log changes, writes the hard state
+ * and sends the messages, in that order.
+ */
 export interface Ready {
   readonly changes: readonly LogChange[]
-  /** To be written to the journal, behind what the changes wrote there; null: as it is. */
+  /** The term and vote to write to the Raft journal after the records of `changes`, or null if unchanged. */
   readonly hardState: HardState | null
-  readonly messages: readonly Message[]
+  readonly messages: readonly RaftMessage[]
 }

@@ -1,62 +1,77 @@
-import { comparePositions, type LogPosition } from '../base/log-position.ts'
-import type { Mark, Marks } from '../base/marks.ts'
-import type { ReplicaId } from '../base/replica-id.ts'
-import type { Entry } from './messages.ts'
+import type { RaftEntry } from './messages.ts'
+import { comparePositions, type LogPosition } from './model/log-position.ts'
+import type { Mark, Marks } from './model/marks.ts'
+import type { ReplicaId } from './model/replica-id.ts'
 
-/** The log of a replica as its Raft core sees it: as it is now, with what is queued for the disk. */
+/**
+ * The read-only view of a replica's log that `RaftGroup` uses. It includes writes that are not durable yet.
+ */
 export interface ReplicatedLog {
-  /** Never empty. A replica that was given no log yet has one blank mark. */
+  /**
+   * The term marks: the log entries that start a term or change the voters. Never empty; an uninitialized log
+   * has one placeholder mark.
+   */
   readonly marks: Marks
   readonly startOffset: number
   readonly endOffset: number
-  /** The position up to which batches and marks are on stable storage. */
-  held(): LogPosition
-  /** The position up to which this replica may have said that it holds the log; beyond its end where some of it was lost. */
+  /** Returns the position up to which batches and term marks are durable. */
+  durablePosition(): LogPosition
+  /**
+   * The durability claim: the highest position that this replica may have acknowledged. It is beyond the end
+   * of the log if entries were lost.
+   */
   readonly claim: LogPosition | null
-  /** Whether a cut or a reset is not on stable storage yet: until then nothing may be added. */
-  readonly isCutting: boolean
-  /** Whether no batches are taken for now: there is no room, or the disk does not answer. */
-  readonly isRefusing: boolean
-  /** Whether the log accepts marks while it rejects batches. */
+  /** Whether a truncation or reset is not durable yet. Nothing may be appended until it is. */
+  readonly isTruncating: boolean
+  /** Whether the log temporarily rejects batches because the disk is full or unresponsive. */
+  readonly isRejecting: boolean
+  /** Whether the log accepts term marks while it rejects batches. */
   readonly acceptsMarks?: boolean
-  /** Whether another replica is to lead: the disk here is not to be relied on. */
-  readonly isYielding: boolean
-  /** Whether some of what is not committed can't be read, so that nobody can be sent it: another replica is to lead, also one that lacks it. */
-  readonly isStuck: boolean
+  /** Whether another replica should lead because the local disk is unreliable. */
+  readonly isYieldingLeadership: boolean
+  /**
+   * Whether some uncommitted entries cannot be read and therefore cannot be replicated. Another replica must
+   * lead, even one without those entries.
+   */
+  readonly hasUnreadableEntries: boolean
 }
 
-/** A change that the core wants of the log. */
+/** A change that `RaftGroup` requires its caller to apply to the log. */
 export type LogChange =
-  /** A mark at the end. */
+  /** Appends a term mark. */
   | { readonly type: 'mark'; readonly mark: Mark }
-  /** Entries at the end, of which the first is new from the offset `from` on: what lies before it is there. */
-  | { readonly type: 'append'; readonly entries: readonly Entry[]; readonly from: number }
-  /** Everything behind `keep` conflicts with the leader's log: it goes, and `marks` stand there; one journal record. */
-  | { readonly type: 'cut'; readonly keep: LogPosition; readonly marks: readonly Mark[] }
-  /** Everything goes, and the log begins, empty, at `startOffset` under `mark`. A claim that is not met is kept. */
+  /** Appends entries, skipping the offsets before `from`, which the log already has. */
+  | { readonly type: 'append'; readonly entries: readonly RaftEntry[]; readonly from: number }
+  /** Truncates the conflicting entries after `keep` and appends `marks`, in one Raft journal record. */
+  | { readonly type: 'truncate'; readonly keep: LogPosition; readonly marks: readonly Mark[] }
+  /**
+   * Deletes all entries and restarts the log at `startOffset` with `mark`. An unmet durability claim is
+   * preserved.
+   */
   | { readonly type: 'reset'; readonly mark: Mark; readonly startOffset: number }
-  /** The replica owes what is before `position`: the claim is at least that. */
+  /** Raises the durability claim to at least `position`, which the replica has acknowledged before. */
   | { readonly type: 'claim'; readonly position: LogPosition }
 
-/** The position of the whole log. */
+/** Returns the position of the end of the log. */
 export function endPosition(log: ReplicatedLog): LogPosition {
   return log.marks.position(log.endOffset)
 }
 
-/** The position of where the log starts, which is always committed. */
+/** Returns the position of the start of the log, which is always committed. */
 export function startPosition(log: ReplicatedLog): LogPosition {
   const { term, minor } = log.marks.first()
   return { term, minor, offset: log.startOffset }
 }
 
-/** Whether `mark`, and with it all that lies before it, is committed where a log is up to `commit`. */
+/** Returns whether a term mark is at or before the commit position `commit`. */
 export function isMarkCommitted({ term, minor, startOffset }: Mark, commit: LogPosition): boolean {
   return comparePositions({ term, minor, offset: startOffset }, commit) <= 0
 }
 
 /**
- * Whether a replica votes, or did before marks that may not be committed: only it may have them, and then nobody else can be elected to
- * commit them (Raft thesis §4.2.2).
+ * Returns whether `replica` is a voter in the last committed configuration or in any later one. A replica
+ * whose removal is uncommitted must still be able to campaign, because it may be the only one that has those
+ * entries (Raft thesis §4.2.2).
  */
 export function mayBeVoter({ marks }: ReplicatedLog, commit: LogPosition, replica: ReplicaId): boolean {
   for (let index = marks.count - 1; index >= 0; index--) {
@@ -67,23 +82,27 @@ export function mayBeVoter({ marks }: ReplicatedLog, commit: LogPosition, replic
   return false
 }
 
-/** Whether a log lacks something that its replica has once said to hold. */
-export function isOwing(log: ReplicatedLog): boolean {
+/**
+ * Returns whether the log ends before its durability claim, that is, whether it has lost entries that the
+ * replica may have acknowledged.
+ */
+export function hasLostAckedEntries(log: ReplicatedLog): boolean {
   return log.claim !== null && comparePositions(endPosition(log), log.claim) < 0
 }
 
 /**
- * The position up to which a log is surely that of every leader to come, where it is committed up to `commit`: all of that but for marks
- * without batches of a lone voter at its end. When that voter begins anew its next mark takes the place of the last one, which those that
- * were fed by it have alone from then on. Terms without batches at the end are excluded too, because a later leader may have dropped
- * them (ADR 41).
+ * Returns the position up to which the log is guaranteed to match that of every future leader. This is
+ * `commit`, minus two kinds of trailing term marks that have no batches:
+ * - Marks of a single voter. When it restarts, it replaces its last mark, which then exists only on its
+ *   followers.
+ * - Empty terms, which a later leader may have dropped (ADR 41).
  */
-export function lastingPosition({ marks }: ReplicatedLog, commit: LogPosition): LogPosition {
-  let index = marks.floor(commit.term, commit.minor)
+export function guaranteedMatchPosition({ marks }: ReplicatedLog, commit: LogPosition): LogPosition {
+  let index = marks.floorIndex(commit.term, commit.minor)
   while (
     index > 0 &&
     marks.at(index).startOffset === commit.offset &&
-    (isLone(marks.at(index)) || marks.isReelection(index))
+    (hasSingleVoter(marks.at(index)) || marks.isReelection(index))
   )
     index--
   if (index < 0) return commit
@@ -91,16 +110,16 @@ export function lastingPosition({ marks }: ReplicatedLog, commit: LogPosition): 
   return term === commit.term && minor === commit.minor ? commit : { term, minor, offset: commit.offset }
 }
 
-/** Whether the first mark of a log is that of a lone voter. */
-export function beginsLone({ marks }: ReplicatedLog): boolean {
-  return isLone(marks.first())
+/** Returns whether the log's first term mark has exactly one voter. */
+export function startsWithSingleVoter({ marks }: ReplicatedLog): boolean {
+  return hasSingleVoter(marks.first())
 }
 
-function isLone({ voters, oldVoters }: Mark): boolean {
+function hasSingleVoter({ voters, oldVoters }: Mark): boolean {
   return voters.length === 1 && oldVoters === null
 }
 
-/** Whether `position` names a prefix of the log of which something is still there. */
-export function contains(log: ReplicatedLog, position: LogPosition): boolean {
+/** Returns whether `position` is in the log, with a matching term, and is not before the log start offset. */
+export function containsPosition(log: ReplicatedLog, position: LogPosition): boolean {
   return position.offset >= log.startOffset && log.marks.contains(position, log.endOffset)
 }

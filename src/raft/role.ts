@@ -1,40 +1,44 @@
-import type { Candidacy } from './candidacy.ts'
-import type { Following } from './following.ts'
-import type { Leadership } from './leadership.ts'
+import type { FollowerState } from './follower-state.ts'
+import type { LeaderState } from './leader-state.ts'
 import type { Voters } from './quorum.ts'
+import type { VoteTracker } from './vote-tracker.ts'
 
-export interface Follower {
+export interface FollowerRole {
   readonly name: 'follower'
-  readonly following: Following
+  readonly state: FollowerState
 }
 
-/** Asks whether it would be elected. */
-interface PreCandidate {
+/** A replica in the pre-vote phase, which checks whether it could win before it increments its term. */
+interface PreCandidateRole {
   readonly name: 'pre-candidate'
-  readonly candidacy: Candidacy
-  /** Heartbeats for which it has held back though it would be, because a longer log may be there. */
-  heldBack: number
+  readonly votes: VoteTracker
+  /**
+   * The heartbeat intervals for which it has deferred its election in favor of a voter with a more up-to-date
+   * log.
+   */
+  deferredTicks: number
 }
 
-interface Candidate {
+interface CandidateRole {
   readonly name: 'candidate'
-  readonly candidacy: Candidacy
+  readonly votes: VoteTracker
 }
 
 /**
- * A leader: `elected` until a mark of its own term is committed, since only then it knows what is committed of the terms before
- * (Raft §5.4.2); `resigning` while another one is made ready to take over.
+ * A leader. It is `elected` until it commits an entry of its own term, because only then does it know which
+ * earlier entries are committed (Raft §5.4.2). It is `resigning` during a leadership transfer.
  */
-interface Leader {
+interface LeaderRole {
   readonly name: 'elected' | 'leader' | 'resigning'
-  readonly leadership: Leadership
+  readonly leadership: LeaderState
 }
 
-export type Role = Follower | PreCandidate | Candidate | Leader
-export type RoleName = Role['name']
+/** A replica's Raft role, with the state that belongs to that role. */
+export type RaftRole = FollowerRole | PreCandidateRole | CandidateRole | LeaderRole
+export type RoleName = RaftRole['name']
 
-/** The roles that may come after each. Only who stood is elected, and only who was elected leads. */
-const SUCCESSORS: Readonly<Record<RoleName, readonly RoleName[]>> = {
+/** The valid role transitions. The only path to leadership is candidate -> elected -> leader. */
+const TRANSITIONS: Readonly<Record<RoleName, readonly RoleName[]>> = {
   follower: ['follower', 'pre-candidate', 'candidate'],
   'pre-candidate': ['follower', 'pre-candidate', 'candidate'],
   candidate: ['follower', 'pre-candidate', 'candidate', 'elected'],
@@ -43,11 +47,14 @@ const SUCCESSORS: Readonly<Record<RoleName, readonly RoleName[]>> = {
   resigning: ['follower', 'leader'],
 }
 
-export function mayFollow(role: RoleName, next: RoleName): boolean {
-  return SUCCESSORS[role].includes(next)
+export function isValidRoleTransition(role: RoleName, next: RoleName): boolean {
+  return TRANSITIONS[role].includes(next)
 }
 
-/** Whether it would be elected, and only waits for the next heartbeat: a second candidate would split the votes. */
-export function isAboutToStand(role: Role, voters: Voters): boolean {
-  return role.name === 'pre-candidate' && role.candidacy.longest === null && role.candidacy.isWonIn(voters)
+/**
+ * Returns whether the replica has won the pre-vote and only waits for the next tick to start its election. A
+ * second candidate would split the vote.
+ */
+export function isAboutToCampaign(role: RaftRole, voters: Voters): boolean {
+  return role.name === 'pre-candidate' && role.votes.betterCandidate === null && role.votes.hasQuorum(voters)
 }

@@ -1,58 +1,72 @@
-import { comparePositions, type LogPosition } from '../base/log-position.ts'
-import type { ReplicaId } from '../base/replica-id.ts'
 import type { VoteRequest } from './messages.ts'
-import { isNeeded } from './quorum.ts'
-import { endPosition, isMarkCommitted, isOwing, type ReplicatedLog } from './replicated-log.ts'
+import { comparePositions, type LogPosition } from './model/log-position.ts'
+import type { ReplicaId } from './model/replica-id.ts'
+import { isInEveryQuorum } from './quorum.ts'
+import { endPosition, hasLostAckedEntries, isMarkCommitted, type ReplicatedLog } from './replicated-log.ts'
 
-/** The facts that a candidate tells of its log: see VoteRequest. `isVouchedFor`: as Candidacy tells it. */
-export function claimsOf(
+/**
+ * Returns the `VoteRequest` flags with which a candidate asserts that it has all committed entries.
+ * `isProvenByVotes` comes from `VoteTracker.isLogProvenComplete`.
+ */
+export function logCompletenessFlags(
   { marks }: ReplicatedLog,
   commit: LogPosition,
   self: ReplicaId,
-  isVouchedFor: boolean,
-): Pick<VoteRequest, 'isComplete' | 'isNeeded'> {
+  isProvenByVotes: boolean,
+): Pick<VoteRequest, 'hasAllCommitted' | 'isInEveryQuorum'> {
   const last = marks.last()
-  const isVital = isNeeded(last.voters, self)
-  // A change that is under way has begun for all when its mark is committed. Before that others may lead without it.
-  const isForAll = last.oldVoters === null || isMarkCommitted(last, commit)
-  if (isVital && isForAll) return { isComplete: true, isNeeded: true }
-  return { isComplete: isVouchedFor, isNeeded: isVital && !isVouchedFor }
+  const isRequiredVoter = isInEveryQuorum(last.voters, self)
+  // A joint configuration binds all replicas only once it is committed. Until then, a leader may be elected
+  // without it.
+  const isConfigInEffect = last.oldVoters === null || isMarkCommitted(last, commit)
+  if (isRequiredVoter && isConfigInEffect) return { hasAllCommitted: true, isInEveryQuorum: true }
+  return { hasAllCommitted: isProvenByVotes, isInEveryQuorum: isRequiredVoter && !isProvenByVotes }
 }
 
 /**
- * Whether the owner of `log` may vote for a candidate. Who is damaged votes for nobody who lacks what it once held (Alagappan et al., FAST '18), and
- * who is whole for nobody who lacks what it holds, unless that was not committed: so it is with a candidate that has all that was. Where both logs
- * were of one leader to the end, who is needed since the last mark that it has of that one has all too.
+ * Returns whether the replica with `log` may vote for a candidate (Raft's election restriction). The
+ * candidate's log must be at least as up to date as the voter's, including acknowledged entries that the
+ * voter has lost (Alagappan et al., FAST '18).
+ *
+ * A voter with lost or unreadable entries makes an exception for a candidate known to have all committed
+ * entries. That includes a candidate whose log ends in the same term as the voter's and that has been in
+ * every quorum since its last term mark.
  */
-export function deservesVote(
+export function canGrantVote(
   request: VoteRequest,
   log: ReplicatedLog,
-  isGone: (voter: ReplicaId) => boolean,
+  isPermanentlyRemoved: (voter: ReplicaId) => boolean,
 ): boolean {
-  const { position, isComplete } = request
+  const { position, hasAllCommitted } = request
   const { claim } = log
-  const isDamaged = isOwing(log)
+  const isDamaged = hasLostAckedEntries(log)
   const { term } = isDamaged ? claim! : endPosition(log)
-  const hasAll = request.isNeeded
-    ? isComplete || term === position.term
-    : isComplete && (term <= position.term || !namesGone(log, position, isGone))
-  if ((isDamaged || log.isStuck) && hasAll && !isGone(request.from)) return true
+  const isCandidateComplete = request.isInEveryQuorum
+    ? hasAllCommitted || term === position.term
+    : hasAllCommitted && (term <= position.term || !hasRemovedVoterSince(log, position, isPermanentlyRemoved))
+  if ((isDamaged || log.hasUnreadableEntries) && isCandidateComplete && !isPermanentlyRemoved(request.from))
+    return true
   if (claim !== null && comparePositions(position, claim) < 0) return false
   return comparePositions(position, endPosition(log)) >= 0
 }
 
 /**
- * Whether a voter of the marks from `position` on is gone. It may have been one of two, of which the other has led alone since: where its
- * directory is started all the same it vouches for what it can't know.
+ * Returns whether any configuration from `position` on includes a permanently removed voter. If that was one
+ * of two voters, the other may have committed alone since. Should the removed voter be started anyway, its
+ * vote proves nothing about a candidate's log.
  */
-function namesGone(
+function hasRemovedVoterSince(
   { marks }: ReplicatedLog,
   position: LogPosition,
-  isGone: (voter: ReplicaId) => boolean,
+  isPermanentlyRemoved: (voter: ReplicaId) => boolean,
 ): boolean {
-  for (let index = Math.max(0, marks.floor(position.term, position.minor)); index < marks.count; index++) {
+  for (
+    let index = Math.max(0, marks.floorIndex(position.term, position.minor));
+    index < marks.count;
+    index++
+  ) {
     const { voters, oldVoters } = marks.at(index)
-    if (voters.some(isGone) || oldVoters?.some(isGone)) return true
+    if (voters.some(isPermanentlyRemoved) || oldVoters?.some(isPermanentlyRemoved)) return true
   }
   return false
 }

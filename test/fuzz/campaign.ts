@@ -2,9 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { loadCompression } from '../../src/protocol/compression.ts'
-import { nextTurn } from '../support/turns.ts'
-import { AnswersTarget } from './answers.ts'
-import { Chance } from './chance.ts'
+import { nextTurn } from '../support/runtime/wait.ts'
 import { counters, increments } from './counters.ts'
 import { decoders, splitter } from './decoders.ts'
 import { destinations } from './destinations.ts'
@@ -15,10 +13,12 @@ import { limits } from './limits.ts'
 import { LiveBroker, LiveTarget, ProduceTarget } from './live.ts'
 import { machineLogs } from './machine-logs.ts'
 import { peerCommands, peerFrames } from './peers.ts'
+import { Random } from './random.ts'
 import { RespTarget, respCommands } from './resp.ts'
 import { sessions } from './sessions/sessions.ts'
-import type { Target, Tried } from './target.ts'
+import type { FuzzInputs, FuzzTarget } from './target.ts'
 import { webhookLogs } from './webhook-logs.ts'
+import { WebhookResponsesTarget } from './webhook-responses.ts'
 import { webhookSettings } from './webhooks.ts'
 
 interface Finding {
@@ -30,7 +30,7 @@ interface Finding {
 
 interface Report {
   readonly executions: number
-  /** The outcomes of how many tries, by target and outcome. */
+  /** Execution counts by target and outcome. */
   readonly outcomes: ReadonlyMap<string, number>
   readonly findings: readonly Finding[]
   readonly delayMsMax: number
@@ -39,53 +39,58 @@ interface Report {
 
 interface CampaignOptions {
   readonly seed: number
-  /** Asked between iterations with how many there were. */
-  readonly isOver: (executions: number) => boolean
-  /** The directory where what broke something is kept, or null. */
-  readonly keep: string | null
+  /** Called between iterations with the number of executions so far. */
+  readonly isDone: (executions: number) => boolean
+  /** The directory for failing inputs, or null to discard them. */
+  readonly findingsDirectory: string | null
   readonly log: (line: string) => void
-  /** Whether slowness and memory are findings too: not where others share the machine or the process. */
+  /**
+   * Whether to report slowness and memory growth. Disable this on a shared machine or in a shared process.
+   */
   readonly isTimed: boolean
-  /** The only target to run, and of it only this iteration. */
+  /** Restricts the campaign to one target, and optionally to one iteration. */
   readonly only?: { readonly target: string; readonly iteration: number | null }
 }
 
-/** CPU time that one try may take in a target that never waits. */
+/** The CPU time limit for one execution of a synchronous target. */
 const CPU_MS_MAX = 250
 const LOOP_DELAY_MS_MAX = 1000
 const RESIDENT_BYTES_MAX = 1500 * 1024 * 1024
 const FINDINGS_MAX = 50
-/** The longest that anybody may wait for anything. */
+/** The timeout for one asynchronous execution or close. */
 const WAIT_MS_MAX = 20_000
 const SLICE_MS = 50
-/** Executions of a turn in an untimed campaign, where every target is to have its turn within few of them. */
+/** Executions per slice in an untimed campaign, so that a short campaign reaches every target. */
 const SLICE_EXECUTIONS = 50
 const REPORT_MS = 15_000
 
-/** Goes round the targets, each with its share of the time, until it is over or has found too much. */
+/**
+ * Runs the fuzz targets in weighted round-robin order until `isDone` returns true or there are too many
+ * findings.
+ */
 export async function runCampaign(options: CampaignOptions): Promise<Report> {
   await loadCompression()
   const campaign = new Campaign(options)
-  process.on('uncaughtException', campaign.escaped)
-  process.on('unhandledRejection', campaign.escaped)
+  process.on('uncaughtException', campaign.onUncaught)
+  process.on('unhandledRejection', campaign.onUncaught)
   try {
     await campaign.run()
   } finally {
-    process.off('uncaughtException', campaign.escaped)
-    process.off('unhandledRejection', campaign.escaped)
+    process.off('uncaughtException', campaign.onUncaught)
+    process.off('unhandledRejection', campaign.onUncaught)
   }
   return campaign.report()
 }
 
 class Campaign {
   readonly #options: CampaignOptions
-  readonly #targets: readonly Target[]
+  readonly #targets: readonly FuzzTarget[]
   readonly #iterations = new Map<string, number>()
   readonly #outcomes = new Map<string, number>()
   readonly #findings: Finding[] = []
   readonly #seen = new Set<string>()
   readonly #delay = monitorEventLoopDelay({ resolution: 10 })
-  #current: { target: Target; iteration: number; tried: Tried } | null = null
+  #current: { target: FuzzTarget; iteration: number; inputs: FuzzInputs } | null = null
   #executions = 0
   #delayMsMax = 0
   #residentBytesMax = 0
@@ -95,7 +100,7 @@ class Campaign {
   constructor(options: CampaignOptions) {
     this.#options = options
     const live = new LiveBroker()
-    const all: Target[] = [
+    const all: FuzzTarget[] = [
       decoders,
       splitter,
       batches,
@@ -117,29 +122,29 @@ class Campaign {
       new LiveTarget(live),
       new ProduceTarget(live),
       new RespTarget(),
-      new AnswersTarget(),
+      new WebhookResponsesTarget(),
     ]
     const only = options.only?.target
     this.#targets = only === undefined ? all : all.filter(({ name }) => name === only)
     if (this.#targets.length === 0)
-      throw new Error(`no target ${only}; there are ${all.map(({ name }) => name)}`)
+      throw new Error(`unknown target ${only}; available targets: ${all.map(({ name }) => name)}`)
   }
 
-  readonly escaped = (error: unknown): void => {
-    this.#found(error, 'escaped: ')
+  readonly onUncaught = (error: unknown): void => {
+    this.#recordFinding(error, 'escaped: ')
   }
 
   async run(): Promise<void> {
-    const { isOver, only } = this.#options
+    const { isDone, only } = this.#options
     this.#delay.enable()
     if (only?.iteration !== undefined && only.iteration !== null) {
-      await this.#try(this.#targets[0]!, only.iteration)
+      await this.#execute(this.#targets[0]!, only.iteration)
     } else {
-      while (!isOver(this.#executions) && this.#findings.length < FINDINGS_MAX)
+      while (!isDone(this.#executions) && this.#findings.length < FINDINGS_MAX)
         for (const target of this.#targets) await this.#slice(target)
     }
     for (const target of this.#targets) await this.#close(target)
-    this.#watch()
+    this.#checkResources()
     this.#delay.disable()
   }
 
@@ -153,47 +158,47 @@ class Campaign {
     }
   }
 
-  async #slice(target: Target): Promise<void> {
+  async #slice(target: FuzzTarget): Promise<void> {
     const endMs = performance.now() + SLICE_MS * target.weight
     const executionsMax = this.#options.isTimed ? Number.POSITIVE_INFINITY : SLICE_EXECUTIONS * target.weight
     for (let count = 0; count < executionsMax && performance.now() < endMs; count++) {
-      if (this.#options.isOver(this.#executions)) break
+      if (this.#options.isDone(this.#executions)) break
       const iteration = this.#iterations.get(target.name) ?? 0
       this.#iterations.set(target.name, iteration + 1)
-      await this.#try(target, iteration)
+      await this.#execute(target, iteration)
     }
-    // Timers and sockets of the live broker have their turn too.
+    // Let the live broker's timers and sockets run.
     await nextTurn()
-    this.#watch()
+    this.#checkResources()
   }
 
-  async #try(target: Target, iteration: number): Promise<void> {
-    const chance = Chance.of(this.#options.seed, target.name, iteration)
-    const tried: Tried = new Map()
-    this.#current = { target, iteration, tried }
+  async #execute(target: FuzzTarget, iteration: number): Promise<void> {
+    const random = Random.of(this.#options.seed, target.name, iteration)
+    const inputs: FuzzInputs = new Map()
+    this.#current = { target, iteration, inputs }
     this.#executions++
     const cpuStart = process.cpuUsage()
     try {
-      const result = target.run(chance, tried)
+      const result = target.run(random, inputs)
       if (typeof result === 'string') {
         this.#count(`${target.name}: ${result}`)
         const { user, system } = process.cpuUsage(cpuStart)
         if (this.#options.isTimed && (user + system) / 1000 > CPU_MS_MAX)
-          this.#found(new Error(`took ${(user + system) / 1000} ms`), 'slow: ')
+          this.#recordFinding(new Error(`took ${(user + system) / 1000} ms`), 'slow: ')
       } else {
-        this.#count(`${target.name}: ${await within(WAIT_MS_MAX, result)}`)
+        this.#count(`${target.name}: ${await withTimeout(WAIT_MS_MAX, result)}`)
       }
     } catch (error) {
-      this.#found(error, '')
+      this.#recordFinding(error, '')
       await this.#close(target)
     }
   }
 
-  async #close(target: Target): Promise<void> {
+  async #close(target: FuzzTarget): Promise<void> {
     try {
-      if (target.close !== undefined) await within(WAIT_MS_MAX, target.close())
+      if (target.close !== undefined) await withTimeout(WAIT_MS_MAX, target.close())
     } catch (error) {
-      this.#found(error, 'closing: ')
+      this.#recordFinding(error, 'closing: ')
     }
   }
 
@@ -201,39 +206,43 @@ class Campaign {
     this.#outcomes.set(outcome, (this.#outcomes.get(outcome) ?? 0) + 1)
   }
 
-  #found(error: unknown, prefix: string): void {
-    const { target, iteration, tried } = this.#current!
+  #recordFinding(error: unknown, prefix: string): void {
+    const { target, iteration, inputs } = this.#current!
     const text = `${prefix}${error instanceof Error ? (error.stack ?? error.message) : String(error)}`
-    const place = text
+    const signature = text
       .split('\n')
       .slice(0, 3)
       .join(' | ')
       .replaceAll(/\d+(\.\d+)? ms/g, 'ms')
     const finding = { target: target.name, seed: this.#options.seed, iteration, error: text }
-    this.#count(`${target.name}: FOUND ${place}`)
-    if (this.#seen.has(place)) return
-    this.#seen.add(place)
+    this.#count(`${target.name}: FOUND ${signature}`)
+    if (this.#seen.has(signature)) return
+    this.#seen.add(signature)
     this.#findings.push(finding)
     this.#options.log(`${target.name} ${iteration}: ${text}`)
-    if (this.#options.keep === null) return
-    mkdirSync(this.#options.keep, { recursive: true })
-    const inputs = Object.fromEntries([...tried].map(([name, bytes]) => [name, bytes.toString('hex')]))
-    const file = join(this.#options.keep, `${target.name}-${this.#options.seed}-${iteration}.json`)
-    writeFileSync(file, `${JSON.stringify({ ...finding, inputs }, null, 2)}\n`)
+    if (this.#options.findingsDirectory === null) return
+    mkdirSync(this.#options.findingsDirectory, { recursive: true })
+    const hexInputs = Object.fromEntries([...inputs].map(([name, bytes]) => [name, bytes.toString('hex')]))
+    const file = join(
+      this.#options.findingsDirectory,
+      `${target.name}-${this.#options.seed}-${iteration}.json`,
+    )
+    writeFileSync(file, `${JSON.stringify({ ...finding, inputs: hexInputs }, null, 2)}\n`)
   }
 
-  #watch(): void {
+  #checkResources(): void {
     const delayMs = this.#delay.max / 1e6
     this.#delay.reset()
     const residentBytes = process.memoryUsage.rss()
     if (delayMs > this.#delayMsMax) this.#delayMsMax = delayMs
     if (residentBytes > this.#residentBytesMax) this.#residentBytesMax = residentBytes
     if (this.#current !== null && this.#options.isTimed) {
-      // Only where this process was at work all the time: others may have had the processor.
+      // Report a delay only if this process was using the CPU. Otherwise another process may have caused it.
       const { user, system } = process.cpuUsage(this.#watchedCpu)
       if (delayMs > LOOP_DELAY_MS_MAX && (user + system) / 1000 > 0.8 * delayMs)
-        this.#found(new Error(`the loop stood still for ${delayMs} ms`), 'delay: ')
-      if (residentBytes > RESIDENT_BYTES_MAX) this.#found(new Error('memory grows'), 'memory: ')
+        this.#recordFinding(new Error(`the event loop was blocked for ${delayMs} ms`), 'delay: ')
+      if (residentBytes > RESIDENT_BYTES_MAX)
+        this.#recordFinding(new Error('resident memory exceeded the limit'), 'memory: ')
     }
     this.#watchedCpu = process.cpuUsage()
     if (performance.now() - this.#reportedMs < REPORT_MS) return
@@ -245,14 +254,14 @@ class Campaign {
   }
 }
 
-/** Rejects where the promise isn't settled in time. */
-async function within<Value>(waitMs: number, promise: Promise<Value>): Promise<Value> {
+/** Rejects if the promise does not settle within `waitMs`. */
+async function withTimeout<Value>(waitMs: number, promise: Promise<Value>): Promise<Value> {
   let timer: NodeJS.Timeout | undefined
-  const late = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error('it never ends')), waitMs)
+  const timeout = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => reject(new Error('timed out')), waitMs)
   })
   try {
-    return await Promise.race([promise, late])
+    return await Promise.race([promise, timeout])
   } finally {
     clearTimeout(timer)
   }

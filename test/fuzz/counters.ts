@@ -1,98 +1,108 @@
 import { isDeepStrictEqual } from 'node:util'
-import { int64Of } from '../../src/base/int64.ts'
-import { lengthMs } from '../../src/base/rate/definition.ts'
-import { markOf } from '../../src/base/sketch/element-mark.ts'
-import { classOf } from '../../src/base/sketch/quantile-sketch.ts'
-import { UniqueSketch } from '../../src/base/sketch/unique-sketch.ts'
-import { readAdditions } from '../../src/extensions/counters/additions.ts'
-import type { Change, Changed } from '../../src/extensions/counters/changes.ts'
-import type { CounterCommand, CounterReply } from '../../src/extensions/counters/counter-command.ts'
-import { type CounterEvent, counterCodec } from '../../src/extensions/counters/counter-event.ts'
-import { CounterMachine } from '../../src/extensions/counters/machine.ts'
-import type { Settings } from '../../src/extensions/counters/settings/settings.ts'
-import { notesOf } from '../../src/extensions/counters/sketches/record-notes.ts'
-import type { Note } from '../../src/extensions/counters/sketches/sketch-changes.ts'
-import { SKETCH_KINDS } from '../../src/extensions/counters/sketches/sketch-kind.ts'
-import { TopicDigest } from '../../src/extensions/counters/topic-digest.ts'
-import { visitBatch } from '../../src/machine/event-batches.ts'
-import type { SystemNow } from '../../src/machine/system/system-machine.ts'
-import { checkIncrements, incrementOf } from '../../src/protocol/increment.ts'
+import { parseInt64 } from '../../src/base/int64.ts'
+import { parseLimitDurationMs } from '../../src/base/rate/limit-definition.ts'
+import { elementHash } from '../../src/base/sketch/element-hash.ts'
+import { HyperLogLog } from '../../src/base/sketch/hyperloglog.ts'
+import { quantileBucketOf } from '../../src/base/sketch/quantile-sketch.ts'
+import { parseIncrements } from '../../src/extensions/counters/http/parse-increments.ts'
+import type {
+  CounterChange,
+  CounterChangeResult,
+} from '../../src/extensions/counters/state/counter-change-batch.ts'
+import type { CounterCommand, CounterReply } from '../../src/extensions/counters/state/counter-command.ts'
+import { type CounterEvent, counterCodec } from '../../src/extensions/counters/state/counter-event.ts'
+import { CounterMachine } from '../../src/extensions/counters/state/counter-machine.ts'
+import { IncrementDigest } from '../../src/extensions/counters/state/increment-digest.ts'
+import type { NamespaceSettings } from '../../src/extensions/counters/state/settings/namespace-settings.ts'
+import { recordSketchUpdates } from '../../src/extensions/counters/state/sketches/record-sketch-updates.ts'
+import type { SketchUpdate } from '../../src/extensions/counters/state/sketches/sketch-changes.ts'
+import { SKETCH_KINDS } from '../../src/extensions/counters/state/sketches/sketch-kind.ts'
+import { parseIncrement, validateIncrements } from '../../src/extensions/formats/counter-increment.ts'
 import { BATCH_HEADER_BYTES } from '../../src/protocol/record-batch.ts'
 import { decodeRecords, encodeBatch, RecordCursor, type RecordInput } from '../../src/protocol/records.ts'
-import { systemNow } from '../support/system-now.ts'
-import type { Chance } from './chance.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target } from './target.ts'
+import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import type { ServiceContext } from '../../src/state-machine/service/service-machine.ts'
+import { fakeServiceContext } from '../support/fakes/service-context.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzTarget, invariant } from './target.ts'
 
-/** Headers of records, of which the first few mean something to counters. */
+/** Record header names. The counter service ignores the last ones. */
 const HEADERS = ['counter.incr', 'counter.uniq', 'counter.topk', 'counter.value', 'counter.inc', 'other']
 const START_MS = 1_767_225_600_000
 const STEP_MS_MAX = 90_000
-const TURN_MAX = 5
-const SAID_MAX = 3
+const BATCH_REQUESTS_MAX = 5
+const CHECKPOINT_EVENTS_MAX = 3
 
 const NAMESPACES = ['web', '__proto__']
 const NAMES = ['a', 'b', 'constructor', '__proto__', '\u{1f600}/%2F', 'ü'.repeat(200)]
-const NO_NAMES = ['', '.', '..', 'a\nb', '\ud83d', '\ufffd', 'a'.repeat(201), 7, null, ['a'], {}]
-/** Amounts as texts: those that are ones, and others. */
+const INVALID_NAMES = ['', '.', '..', 'a\nb', '\ud83d', '\ufffd', 'a'.repeat(201), 7, null, ['a'], {}]
+/** Valid and invalid amounts as strings. */
 const AMOUNTS = [
   ...['1', '+1', '-4', '0', '-0', '007', '9007199254740991', '9007199254740993', '-9007199254740993'],
   ...['9223372036854775807', '-9223372036854775808', '9223372036854775808', '1e3', '0x10', ' 1', '', '+'],
   ...['1.5', '--1', '\u0663', '00000000000000000001', '1'.repeat(300)],
 ]
 const NUMBERS = [1, 2, -3, 0, -0, 1.5, 2 ** 53, Number.MAX_SAFE_INTEGER, Number.NaN, 1e300]
-const LEAST = -(2n ** 63n)
-const MOST = 2n ** 63n - 1n
+const INT64_MIN = -(2n ** 63n)
+const INT64_MAX = 2n ** 63n - 1n
 
 /**
- * The target of the counters' machine: it counts as a map of whole numbers does, whatever it is asked for; and one that reads its log, from
- * the beginning or from a checkpoint on, says the same.
+ * Compares the counter state machine with a map of integers under random requests. Replicas restored from the
+ * log or a checkpoint must agree with it.
  */
-export const counters: Target = {
+export const counters: FuzzTarget = {
   name: 'counters',
   weight: 1,
-  run(chance, tried) {
-    const life = new Life(chance)
-    const said: unknown[] = []
+  run(random, inputs) {
+    const model = new CounterModel(random)
+    const history: unknown[] = []
     const outcomes = new Set<string>()
-    for (let turn = 1 + chance.below(12); turn > 0; turn--) {
-      life.pass(chance.below(STEP_MS_MAX))
-      const asked = Array.from({ length: chance.below(TURN_MAX) }, () => changesOf(chance))
-      said.push(asked)
-      tried.set('said', Buffer.from(JSON.stringify(said)))
-      life.turn(asked.filter((changes) => typeof changes !== 'string'))
-      for (const changes of asked) outcomes.add(typeof changes === 'string' ? 'refused' : 'counted')
-      if (chance.is(0.3)) life.take(Array.from({ length: 1 + chance.below(8) }, () => someRecord(chance)))
-      if (chance.is(0.2)) life.keepTimes()
-      if (chance.is(0.2)) life.tellApart()
-      if (chance.is(0.2)) life.configure()
-      if (chance.is(0.2)) life.expire()
-      if (chance.is(0.5)) life.tellMoments()
+    for (let turn = 1 + random.below(12); turn > 0; turn--) {
+      model.advance(random.below(STEP_MS_MAX))
+      const requests = Array.from({ length: random.below(BATCH_REQUESTS_MAX) }, () => randomChanges(random))
+      history.push(requests)
+      inputs.set('said', Buffer.from(JSON.stringify(history)))
+      model.submitBatch(requests.filter((changes) => typeof changes !== 'string'))
+      for (const changes of requests) outcomes.add(typeof changes === 'string' ? 'refused' : 'counted')
+      if (random.chance(0.3))
+        model.consume(Array.from({ length: 1 + random.below(8) }, () => randomRecord(random)))
+      if (random.chance(0.2)) model.enableWindows()
+      if (random.chance(0.2)) model.enableClusterParts()
+      if (random.chance(0.2)) model.configure()
+      if (random.chance(0.2)) model.expire()
+      if (random.chance(0.5)) model.fireTimers()
     }
-    life.compare()
+    model.compare()
     return [...outcomes].sort().join(', ')
   },
 }
 
-/** The target of records of topics that count: whoever takes a batch refuses the records that the counters could not count. */
-export const increments: Target = {
+/**
+ * Fuzzes records of counter topics. Produce validation must reject exactly the records that cannot be
+ * counted.
+ */
+export const increments: FuzzTarget = {
   name: 'increments',
   weight: 1,
-  run(chance, tried) {
-    const records = Array.from({ length: 1 + chance.below(8) }, () => someRecord(chance))
+  run(random, inputs) {
+    const records = Array.from({ length: 1 + random.below(8) }, () => randomRecord(random))
     const batch = encodeBatch({ records })
-    tried.set('batch', batch)
+    inputs.set('batch', batch)
     const found: [number, string][] = []
-    checkIncrements(records.length, batch, BATCH_HEADER_BYTES, (...fault) => found.push(fault))
-    const all = decodeRecords(batch).map((record) => incrementOf(record))
+    validateIncrements(records.length, batch, BATCH_HEADER_BYTES, (...fault) => found.push(fault))
+    const all = decodeRecords(batch).map((record) => parseIncrement(record))
     const expected = all.flatMap((one, index) => (typeof one === 'string' ? [[index, one]] : []))
-    promised(isDeepStrictEqual(found, expected), 'a batch is refused for the records that cannot be counted')
+    invariant(
+      isDeepStrictEqual(found, expected),
+      'validation must reject exactly the records that cannot be counted',
+    )
     return [...new Set(all.map((one) => (typeof one === 'string' ? one : 'counted')))].sort().join(', ')
   },
 }
 
-/** Settings of namespaces; null: none. */
-const SETTINGS: readonly (Settings | null)[] = [
+/** Namespace settings. null selects the defaults. */
+const SETTINGS: readonly (NamespaceSettings | null)[] = [
   null,
   { windows: true },
   { windows: true, zone: 'Europe/Berlin', history_retention: '10s' },
@@ -100,19 +110,22 @@ const SETTINGS: readonly (Settings | null)[] = [
   { ttl: '5m', history_retention: '1m' },
 ]
 
-/** The sum of what was added to a counter since a time. */
+/** The additions to a counter since `sinceS`. */
 interface TimedSum {
   readonly sinceS: number
   sum: bigint
-  /** The sum of all amounts without their signs: above 64 bits a part of the time may have had no room for more. */
+  /** The sum of absolute amounts. If it exceeds 64 bits, a time bucket may have overflowed. */
   size: bigint
-  /** The marks of elements that were added since then, and when: whole seconds since 1970. */
+  /** The hash and the time, in Unix seconds, of each added element. */
   readonly elements: (readonly [mark: number, atS: number])[]
 }
 
-/** The digest of the records of a batch from `offset` to `endMax`, or to where it ends by itself. */
+/**
+ * Builds a digest (pre-aggregated summary) of the records from `offset` until `endMax` or until the digest is
+ * full.
+ */
 function digestOf(topic: string, batch: Buffer, offset: number, endMax: number, isFine: boolean) {
-  const digest = new TopicDigest(topic, () => 0, isFine)
+  const digest = new IncrementDigest(topic, () => 0, isFine)
   const cursor = new RecordCursor(batch)
   let endOffset = offset
   while (cursor.next())
@@ -123,224 +136,244 @@ function digestOf(topic: string, batch: Buffer, offset: number, endMax: number, 
   return { part: digest.partOf(0), endOffset }
 }
 
-/** A machine, the sums that it should have, its log, and another machine that has joined at some time. */
-class Life {
-  readonly #chance: Chance
-  /** The moments that its machine waits for. */
-  #agenda: { readonly dueMs: number; readonly id: number }[] = []
-  readonly #machine = new CounterMachine({ add: (dueMs, id) => void this.#agenda.push({ dueMs, id }) })
+/** Drives a counter state machine, and tracks its expected values, its log and a replica that joins later. */
+class CounterModel {
+  readonly #random: Random
+  /** The pending timers of the state machine. */
+  #timers: { readonly dueMs: number; readonly id: number }[] = []
+  readonly #machine = new CounterMachine({ add: (dueMs, id) => void this.#timers.push({ dueMs, id }) })
   readonly #sums = new Map<string, bigint>()
-  /** Of counters whose sums are kept by time. */
+  /** The sums of counters that have time windows. */
   readonly #timedSums = new Map<string, TimedSum>()
-  readonly #settings = new Map<string, Settings | null>()
+  readonly #settings = new Map<string, NamespaceSettings | null>()
   readonly #changedMs = new Map<string, number>()
-  /** Of counters that end by themselves. */
-  readonly #endsMs = new Map<string, number>()
+  /** The expiry times of counters that have a TTL. */
+  readonly #expiriesMs = new Map<string, number>()
   readonly #log: CounterEvent[] = []
-  #now: SystemNow = systemNow(START_MS)
-  /** It knows a checkpoint, and what was decided since that began. */
+  #context: ServiceContext = fakeServiceContext(START_MS)
+  /** A replica that applies a checkpoint, interleaved with the events since the checkpoint began. */
   #joined: { readonly machine: CounterMachine; readonly state: Iterator<CounterEvent, void> } | null = null
 
-  constructor(chance: Chance) {
-    this.#chance = chance
+  constructor(random: Random) {
+    this.#random = random
   }
 
-  pass(ms: number): void {
-    const { wallMs, monotonicMs } = this.#now
-    this.#now = { ...this.#now, wallMs: wallMs + ms, monotonicMs: monotonicMs + ms }
-    if (this.#joined === null && this.#chance.is(0.2))
+  advance(ms: number): void {
+    const { wallMs, monotonicMs } = this.#context
+    this.#context = { ...this.#context, wallMs: wallMs + ms, monotonicMs: monotonicMs + ms }
+    if (this.#joined === null && this.#random.chance(0.2))
       this.#joined = { machine: new CounterMachine(), state: this.#machine.checkpoint() }
   }
 
-  /** Tells the machine of the moments that have come. */
-  tellMoments(): void {
-    const isDue = ({ dueMs }: { readonly dueMs: number }): boolean => dueMs <= this.#now.wallMs
-    const due = this.#agenda.filter(isDue)
-    this.#agenda = this.#agenda.filter((moment) => !isDue(moment))
+  /** Fires the timers that are due. */
+  fireTimers(): void {
+    const isDue = ({ dueMs }: { readonly dueMs: number }): boolean => dueMs <= this.#context.wallMs
+    const due = this.#timers.filter(isDue)
+    this.#timers = this.#timers.filter((timer) => !isDue(timer))
     for (const { id } of due) {
-      const decision = this.#machine.due(id, this.#now)
-      this.#decided(decision)
+      const decision = this.#machine.due(id, this.#context)
+      this.#apply(decision)
       for (const event of decision.events) {
-        promised(event.kind === 'deleted', 'a moment deletes a counter, and does no more')
+        invariant(event.kind === 'deleted', 'a timer must only delete counters')
         const key = `${event.namespace}/${event.name}`
-        promised(this.#endsMs.get(key)! <= this.#now.wallMs, 'a counter is deleted at its time')
-        this.#forget(key)
+        invariant(
+          this.#expiriesMs.get(key)! <= this.#context.wallMs,
+          'a counter was deleted before its expiry',
+        )
+        this.#delete(key)
       }
     }
   }
 
-  #forget(key: string): void {
+  #delete(key: string): void {
     this.#sums.delete(key)
     this.#timedSums.delete(key)
-    this.#endsMs.delete(key)
+    this.#expiriesMs.delete(key)
   }
 
-  /** Has changes decided that are asked for in one turn, and compares what came of each. */
-  turn(asked: readonly (readonly Change[])[]): void {
-    const namespaces = asked.map(() => this.#chance.pick(NAMESPACES))
-    const answers = new Map<number, readonly Changed[]>()
-    const decide = (command: CounterCommand, ticket: number): void => {
-      for (const { ticket: answered, reply } of this.#decided(
-        this.#machine.decide(command, ticket, this.#now),
+  /** Submits requests as one batch, and compares each reply with the model. */
+  submitBatch(requests: readonly (readonly CounterChange[])[]): void {
+    const namespaces = requests.map(() => this.#random.pick(NAMESPACES))
+    const replies = new Map<number, readonly CounterChangeResult[]>()
+    const decide = (command: CounterCommand, requestId: number): void => {
+      for (const { requestId: repliedId, reply } of this.#apply(
+        this.#machine.decide(command, requestId, this.#context),
       ))
-        if ('changed' in reply) answers.set(answered, reply.changed)
+        if ('changed' in reply) replies.set(repliedId, reply.changed)
     }
-    for (const [ticket, changes] of asked.entries())
-      decide({ kind: 'change', namespace: namespaces[ticket]!, changes }, ticket)
-    decide({ kind: 'settle' }, -1)
-    for (const [ticket, changes] of asked.entries()) {
-      const expected = changes.map((change) => this.#counted(namespaces[ticket]!, change))
-      const found = answers.get(ticket)?.map((one, index) => {
-        if ('fault' in one) return one.fault
-        return changes[index]!.kind === 'note' ? 'noted' : String(one.value)
+    for (const [requestId, changes] of requests.entries())
+      decide({ kind: 'change', namespace: namespaces[requestId]!, changes }, requestId)
+    decide({ kind: 'flush' }, -1)
+    for (const [requestId, changes] of requests.entries()) {
+      const expected = changes.map((change) => this.#applyToModel(namespaces[requestId]!, change))
+      const found = replies.get(requestId)?.map((one, index) => {
+        if ('error' in one) return one.error
+        return changes[index]!.kind === 'sketch-update' ? 'noted' : String(one.value)
       })
-      promised(isDeepStrictEqual(found, expected), `${JSON.stringify(found)} is ${JSON.stringify(expected)}`)
+      invariant(
+        isDeepStrictEqual(found, expected),
+        `got ${JSON.stringify(found)}, expected ${JSON.stringify(expected)}`,
+      )
     }
   }
 
-  /** Has records of a topic taken, whose name is a namespace. */
-  take(records: readonly RecordInput[]): void {
+  /** Feeds the state machine records from the topic of the first namespace. */
+  consume(records: readonly RecordInput[]): void {
     const topic = NAMESPACES[0]!
     const batch = encodeBatch({ records })
     for (let offset = 0; offset < records.length; ) {
       const sums = digestOf(topic, batch, offset, records.length, false)
-      let events = this.#machine.takeDigest(sums.part, this.#now)
+      let events = this.#machine.consumeDigest(sums.part, this.#context)
       if (events === null) {
         const { part } = digestOf(topic, batch, offset, sums.endOffset, true)
-        events = this.#machine.takeDigest(part, this.#now)
-        promised(events !== null, 'a fine digest is taken')
+        events = this.#machine.consumeDigest(part, this.#context)
+        invariant(events !== null, 'a fine-grained digest must be accepted')
       }
-      this.#decided({ events: events! })
+      this.#apply({ events: events! })
       offset = sums.endOffset
     }
     for (const record of decodeRecords(batch)) {
-      const increment = incrementOf(record)
+      const increment = parseIncrement(record)
       if (typeof increment === 'string') continue
-      const atMs = Math.min(record.timestamp, this.#now.wallMs)
-      if (this.#counted(topic, { kind: 'add', ...increment }, atMs) === 'overflow') continue
-      for (const note of notesOf(increment, Math.floor(atMs / 1_000))) this.#counted(topic, note, atMs)
+      const atMs = Math.min(record.timestamp, this.#context.wallMs)
+      if (this.#applyToModel(topic, { kind: 'add', ...increment }, atMs) === 'overflow') continue
+      for (const note of recordSketchUpdates(increment, Math.floor(atMs / 1_000)))
+        this.#applyToModel(topic, note, atMs)
     }
   }
 
-  /** Has the sums of some counter kept by time. */
-  keepTimes(): void {
-    const [namespace, name] = [this.#chance.pick(NAMESPACES), this.#chance.pick(NAMES)]
-    this.#decided(this.#machine.decide({ kind: 'time', namespace, name }, 1, this.#now))
+  /** Enables time windows for a random counter. */
+  enableWindows(): void {
+    const [namespace, name] = [this.#random.pick(NAMESPACES), this.#random.pick(NAMES)]
+    this.#apply(this.#machine.decide({ kind: 'track-windows', namespace, name }, 1, this.#context))
     const key = `${namespace}/${name}`
     if (!this.#sums.has(key) || this.#timedSums.has(key)) return
-    this.#timeFrom(key, Math.floor(this.#now.wallMs / 1_000))
+    this.#timeFrom(key, Math.floor(this.#context.wallMs / 1_000))
   }
 
   #timeFrom(key: string, sinceS: number): void {
     this.#timedSums.set(key, { sinceS, sum: 0n, size: 0n, elements: [] })
   }
 
-  /** Has a counter told apart from those of other clusters. */
-  tellApart(): void {
-    const [namespace, name] = [this.#chance.pick(NAMESPACES), this.#chance.pick(NAMES)]
-    this.#decided(this.#machine.decide({ kind: 'parts', namespace, name }, 1, this.#now))
+  /** Enables per-cluster totals for a random counter. */
+  enableClusterParts(): void {
+    const [namespace, name] = [this.#random.pick(NAMESPACES), this.#random.pick(NAMES)]
+    this.#apply(this.#machine.decide({ kind: 'parts', namespace, name }, 1, this.#context))
   }
 
-  /** The history and the parts of a counter, as a machine tells them. */
-  #tracesIn(machine: CounterMachine, namespace: string, name: string) {
-    const accounts = machine.decide({ kind: 'account', namespace, names: [name] }, 1, this.#now).replies
-    const parts = machine.decide({ kind: 'parts', namespace, name }, 1, this.#now).replies
+  /** Queries the history and per-cluster totals of a counter. */
+  #historyAndParts(machine: CounterMachine, namespace: string, name: string) {
+    const accounts = machine.decide(
+      { kind: 'snapshot-counters', namespace, names: [name] },
+      1,
+      this.#context,
+    ).replies
+    const parts = machine.decide({ kind: 'parts', namespace, name }, 1, this.#context).replies
     return [accounts![0]!.reply, parts![0]!.reply] as [
-      Extract<CounterReply, { accounts: unknown }>,
+      Extract<CounterReply, { snapshots: unknown }>,
       Extract<CounterReply, { parts: unknown }>,
     ]
   }
 
-  /** Looks whether history and parts of a counter that only requests add to come to its value. */
-  #checkTraces(namespace: string, name: string): void {
-    const [{ accounts }, { parts }] = this.#tracesIn(this.#machine, namespace, name)
-    for (const { value, history } of accounts) {
+  /**
+   * Checks that the per-cluster totals add up to the counter's value. So must the history, unless a topic
+   * feeds the counter.
+   */
+  #checkHistoryAndParts(namespace: string, name: string): void {
+    const [{ snapshots }, { parts }] = this.#historyAndParts(this.#machine, namespace, name)
+    for (const { value, history } of snapshots) {
       const [{ up, down }, first] = [parts!.own!, history[0]]
-      promised(BigInt(up) - BigInt(down) === BigInt(value), `${up} and ${down} come to ${value}`)
+      invariant(BigInt(up) - BigInt(down) === BigInt(value), `${up} minus ${down} must equal ${value}`)
       if (first === undefined || namespace === NAMESPACES[0]) continue
-      const sum = history.reduce((all, { direct }) => all + BigInt(direct), BigInt(first.value))
-      promised(BigInt.asIntN(64, sum) === BigInt(value), `a counter of ${value} is counted again as ${sum}`)
+      const sum = history.reduce((all, { directSum }) => all + BigInt(directSum), BigInt(first.value))
+      invariant(
+        BigInt.asIntN(64, sum) === BigInt(value),
+        `the counter is ${value}, but its history adds up to ${sum}`,
+      )
     }
   }
 
-  /** Gives a namespace other settings. */
+  /** Applies random settings to a random namespace. */
   configure(): void {
-    const [namespace, given] = [this.#chance.pick(NAMESPACES), this.#chance.pick(SETTINGS)]
-    this.#decided(this.#machine.decide({ kind: 'configure', namespace, given }, 1, this.#now))
-    this.#settings.set(namespace, given)
+    const [namespace, settings] = [this.#random.pick(NAMESPACES), this.#random.pick(SETTINGS)]
+    this.#apply(this.#machine.decide({ kind: 'configure', namespace, config: settings }, 1, this.#context))
+    this.#settings.set(namespace, settings)
   }
 
-  /** Has the counters of a namespace deleted that were not changed for as long as it says. */
+  /** Expires the counters of a random namespace that have been idle for its TTL. */
   expire(): void {
-    const namespace = this.#chance.pick(NAMESPACES)
-    const decision = this.#machine.decide({ kind: 'expire', namespace }, -1, this.#now)
-    this.#decided(decision)
-    const ttlMs = lengthMs(this.#settings.get(namespace)?.ttl ?? '')
+    const namespace = this.#random.pick(NAMESPACES)
+    const decision = this.#machine.decide({ kind: 'expire', namespace }, -1, this.#context)
+    this.#apply(decision)
+    const ttlMs = parseLimitDurationMs(this.#settings.get(namespace)?.ttl ?? '')
     for (const event of decision.events) {
-      promised(event.kind === 'deleted', 'time deletes counters, and does no more')
+      invariant(event.kind === 'deleted', 'expiry must only delete counters')
       const key = `${namespace}/${event.name}`
-      const stillMs = this.#now.wallMs - this.#changedMs.get(key)!
-      promised(ttlMs !== null && stillMs >= ttlMs, `a counter is gone that was changed ${stillMs} ms ago`)
-      this.#forget(key)
+      const idleMs = this.#context.wallMs - this.#changedMs.get(key)!
+      invariant(
+        ttlMs !== null && idleMs >= ttlMs,
+        `a counter expired only ${idleMs} ms after its last change`,
+      )
+      this.#delete(key)
     }
   }
 
-  #decided({ events, replies = [] }: ReturnType<CounterMachine['decide']>) {
+  #apply({ events, replies = [] }: ReturnType<CounterMachine['decide']>) {
     for (const event of events) {
       this.#machine.apply(event)
       this.#joined?.machine.apply(event)
     }
     this.#log.push(...events)
-    for (let left = this.#chance.below(SAID_MAX); left > 0; left--) this.#hearCheckpoint()
+    for (let left = this.#random.below(CHECKPOINT_EVENTS_MAX); left > 0; left--) this.#applyCheckpointEvent()
     return replies
   }
 
-  /** False: it is over. */
-  #hearCheckpoint(): boolean {
+  /** Returns false if no checkpoint events remain. */
+  #applyCheckpointEvent(): boolean {
     const next = this.#joined?.state.next()
     if (next === undefined || next.done === true) return false
     this.#joined!.machine.apply(next.value)
     return true
   }
 
-  /** The outcome of a change, by sums that have no other way to go wrong. */
-  #counted(namespace: string, change: Change, atMs = this.#now.wallMs): string {
+  /** Applies a change to the reference model, and returns the expected result. */
+  #applyToModel(namespace: string, change: CounterChange, atMs = this.#context.wallMs): string {
     const key = `${namespace}/${change.name}`
-    if (this.#endsMs.get(key)! <= this.#now.wallMs) this.#forget(key)
+    if (this.#expiriesMs.get(key)! <= this.#context.wallMs) this.#delete(key)
     const sum = this.#sums.get(key)
-    if (change.kind === 'note') {
-      this.#changedMs.set(key, this.#now.wallMs)
-      if (sum === undefined) this.#counted(namespace, { kind: 'add', name: change.name, by: 0 }, atMs)
+    if (change.kind === 'sketch-update') {
+      this.#changedMs.set(key, this.#context.wallMs)
+      if (sum === undefined) this.#applyToModel(namespace, { kind: 'add', name: change.name, by: 0 }, atMs)
       if (change.sketch !== 'uniques') return 'noted'
       if (this.#settings.get(namespace)?.windows === true && !this.#timedSums.has(key))
-        this.#timeFrom(key, Math.floor(this.#now.wallMs / 1_000))
+        this.#timeFrom(key, Math.floor(this.#context.wallMs / 1_000))
       this.#timedSums.get(key)?.elements.push([change.key as number, Math.floor(atMs / 1_000)])
       return 'noted'
     }
     if (change.kind !== 'add') {
-      if (sum === undefined) return 'not-there'
-      const leftMs = (this.#endsMs.get(key) ?? Number.POSITIVE_INFINITY) - this.#now.wallMs
-      if (change.kind === 'get' && change.isOfLifetime === true)
+      if (sum === undefined) return 'not-found'
+      const leftMs = (this.#expiriesMs.get(key) ?? Number.POSITIVE_INFINITY) - this.#context.wallMs
+      if (change.kind === 'get' && change.returnsTtl === true)
         return leftMs === Number.POSITIVE_INFINITY ? '-1' : String(leftMs)
       if (change.kind === 'get') return String(sum)
-      if (change.kind === 'persist') return this.#endsMs.delete(key) ? '1' : 'not-there'
+      if (change.kind === 'persist') return this.#expiriesMs.delete(key) ? '1' : 'not-found'
       if (change.kind === 'expire') {
-        if (change.seconds > 0) this.#endsMs.set(key, this.#now.wallMs + change.seconds * 1_000)
-        else this.#forget(key)
+        if (change.seconds > 0) this.#expiriesMs.set(key, this.#context.wallMs + change.seconds * 1_000)
+        else this.#delete(key)
         return '1'
       }
-      this.#changedMs.set(key, this.#now.wallMs)
+      this.#changedMs.set(key, this.#context.wallMs)
       if (change.kind === 'reset') this.#sums.set(key, 0n)
-      else this.#forget(key)
+      else this.#delete(key)
       return String(sum)
     }
     const by = BigInt(change.by)
     const next = (sum ?? 0n) + by
-    if (next < LEAST || next > MOST) return 'overflow'
+    if (next < INT64_MIN || next > INT64_MAX) return 'overflow'
     this.#sums.set(key, next)
-    this.#changedMs.set(key, this.#now.wallMs)
+    this.#changedMs.set(key, this.#context.wallMs)
     if (this.#settings.get(namespace)?.windows === true && !this.#timedSums.has(key)) {
-      this.#timeFrom(key, sum === undefined ? 0 : Math.floor(this.#now.wallMs / 1_000))
+      this.#timeFrom(key, sum === undefined ? 0 : Math.floor(this.#context.wallMs / 1_000))
     }
     const timed = this.#timedSums.get(key)
     if (timed !== undefined && Math.floor(atMs / 1_000) >= timed.sinceS) {
@@ -350,109 +383,123 @@ class Life {
     return String(next)
   }
 
-  /** Compares the machine with the sums, and with others that know its log alone, in the form that it has there. */
+  /**
+   * Compares the state machine with the model and with the replicas restored from the encoded log and the
+   * checkpoint.
+   */
   compare(): void {
-    this.tellMoments()
+    this.fireTimers()
     const replayed = new CounterMachine()
-    while (this.#hearCheckpoint());
+    while (this.#applyCheckpointEvent());
     if (this.#log.length > 0) {
       const batch = encodeBatch({ records: this.#log.map((event) => counterCodec.encode(event)) })
       const event = (one: CounterEvent) => replayed.apply(one)
-      visitBatch(batch, counterCodec, { event, eventInTransaction: event, marker: () => {} })
+      visitEventBatch(batch, counterCodec, { event, eventInTransaction: event, marker: () => {} })
     }
     for (const namespace of NAMESPACES)
       for (const name of NAMES) {
-        this.#checkTraces(namespace, name)
-        const query = { namespace, name, source: null, lengthS: 3_600 }
-        const look = (machine: CounterMachine) => ({
-          ...machine.answer(query, this.#now),
-          account: machine.decide({ kind: 'account', namespace, names: [name] }, 1, this.#now).replies,
-          sketches: SKETCH_KINDS.map((sketch) => machine.answer({ ...query, sketch }, this.#now)),
-          traces: this.#tracesIn(machine, namespace, name),
+        this.#checkHistoryAndParts(namespace, name)
+        const query = { namespace, name, source: null, windowS: 3_600 }
+        const inspect = (machine: CounterMachine) => ({
+          ...machine.query(query, this.#context),
+          account: machine.decide({ kind: 'snapshot-counters', namespace, names: [name] }, 1, this.#context)
+            .replies,
+          sketches: SKETCH_KINDS.map((sketch) => machine.query({ ...query, sketch }, this.#context)),
+          traces: this.#historyAndParts(machine, namespace, name),
         })
-        const found = look(this.#machine)
+        const found = inspect(this.#machine)
         const sum = this.#sums.get(`${namespace}/${name}`)
-        promised(
+        invariant(
           String(found.value) === String(sum ?? null),
           `a counter is ${found.value}, and should be ${sum}`,
         )
         const timed = this.#timedSums.get(`${namespace}/${name}`)
-        promised(
+        invariant(
           (found.window === null) === (timed === undefined),
-          'sums are kept by time where somebody asked',
+          'a counter must have windows exactly if they were enabled',
         )
-        if (timed !== undefined && timed.size <= MOST)
-          promised(String(found.window!.sum) === String(timed.sum), `${timed.sum} were added since then`)
-        const { recent } = this.#machine.answer({ ...query, sketch: 'uniques' }, this.#now)
-        const elements = new UniqueSketch()
-        for (const [mark, atS] of timed?.elements ?? []) if (atS >= found.window!.sinceS) elements.add(mark)
-        promised(
-          timed === undefined || recent!.packed.equals(elements.packed()),
-          'the elements of a window are those that were added since then',
+        if (timed !== undefined && timed.size <= INT64_MAX)
+          invariant(String(found.window!.sum) === String(timed.sum), `the window sum must be ${timed.sum}`)
+        const { distinctWindow } = this.#machine.query({ ...query, sketch: 'uniques' }, this.#context)
+        const elements = new HyperLogLog()
+        for (const [hash, atS] of timed?.elements ?? []) if (atS >= found.window!.sinceS) elements.add(hash)
+        invariant(
+          timed === undefined || distinctWindow!.encoded.equals(elements.encode()),
+          'a window must contain exactly the elements added since its start',
         )
-        promised(isDeepStrictEqual(look(replayed), found), 'a machine that reads the log says the same')
-        const joined = this.#joined === null ? found : look(this.#joined.machine)
-        promised(isDeepStrictEqual(joined, found), 'a machine that begins with a checkpoint says the same')
+        invariant(
+          isDeepStrictEqual(inspect(replayed), found),
+          'replaying the log must restore the same state',
+        )
+        const joined = this.#joined === null ? found : inspect(this.#joined.machine)
+        invariant(isDeepStrictEqual(joined, found), 'loading a checkpoint must restore the same state')
       }
   }
 }
 
-/** Changes as a client may ask for them; a text: they are refused. */
-function changesOf(chance: Chance): readonly Change[] | string {
-  const name = chance.pick(NAMES)
-  if (chance.is(0.3)) return [{ kind: chance.pick(['reset', 'delete', 'get'] as const), name }]
-  if (chance.is(0.3)) return Array.from({ length: 1 + chance.below(20) }, () => someNote(chance, name))
-  if (chance.is(0.2)) return Array.from({ length: 1 + chance.below(3) }, () => someEnd(chance, name))
-  const isList = chance.is(0.5)
-  const list = Array.from({ length: isList ? chance.below(6) : 1 }, () => someAddition(chance))
-  const additions = readAdditions(isList ? list : list[0])
+/** Generates the changes of one request, or returns the validation error if the request is invalid. */
+function randomChanges(random: Random): readonly CounterChange[] | string {
+  const name = random.pick(NAMES)
+  if (random.chance(0.3)) return [{ kind: random.pick(['reset', 'delete', 'get'] as const), name }]
+  if (random.chance(0.3))
+    return Array.from({ length: 1 + random.below(20) }, () => randomSketchUpdate(random, name))
+  if (random.chance(0.2))
+    return Array.from({ length: 1 + random.below(3) }, () => randomTtlChange(random, name))
+  const isList = random.chance(0.5)
+  const list = Array.from({ length: isList ? random.below(6) : 1 }, () => randomAddition(random))
+  const additions = parseIncrements(isList ? list : list[0])
   if (typeof additions !== 'string') return additions.map(({ name, by }) => ({ kind: 'add', name, by }))
-  promised(additions.length > 10 && additions.length < 500, 'whoever is refused is told why, in a sentence')
+  invariant(
+    additions.length > 10 && additions.length < 500,
+    'a rejection must have an error message of reasonable length',
+  )
   return additions
 }
 
-function someAddition(chance: Chance): unknown {
-  if (chance.is(0.02)) return chance.pick([null, 7, 'a', [], [[]]])
-  const isRight = chance.is(0.9)
-  const amounts = isRight ? AMOUNTS.filter((text) => int64Of(text) !== null) : [...AMOUNTS, ...NUMBERS, null]
+function randomAddition(random: Random): unknown {
+  if (random.chance(0.02)) return random.pick([null, 7, 'a', [], [[]]])
+  const isValid = random.chance(0.9)
+  const amounts = isValid
+    ? AMOUNTS.filter((text) => parseInt64(text) !== null)
+    : [...AMOUNTS, ...NUMBERS, null]
   return {
-    name: isRight ? chance.pick(NAMES) : chance.pick<unknown>([...NAMES, ...NO_NAMES]),
-    ...(chance.is(0.8) ? { by: chance.pick<unknown>(amounts) } : {}),
-    ...(chance.is(0.3) ? { get: true } : {}),
-    ...(chance.is(0.02) ? { [chance.pick(['times', 'constructor', 'toString'])]: 1 } : {}),
+    name: isValid ? random.pick(NAMES) : random.pick<unknown>([...NAMES, ...INVALID_NAMES]),
+    ...(random.chance(0.8) ? { by: random.pick<unknown>(amounts) } : {}),
+    ...(random.chance(0.3) ? { get: true } : {}),
+    ...(random.chance(0.02) ? { [random.pick(['times', 'constructor', 'toString'])]: 1 } : {}),
   }
 }
 
-/** A change of the time at which a counter ends, or a look at it. */
-function someEnd(chance: Chance, name: string): Change {
-  if (chance.is(0.2)) return { kind: 'persist', name }
-  if (chance.is(0.2)) return { kind: 'get', name, isOfLifetime: true }
-  return { kind: 'expire', name, seconds: chance.pick([-1, 0, 1, 30, 60, 300]) }
+/** Generates an operation that sets, clears or reads a counter's TTL. */
+function randomTtlChange(random: Random, name: string): CounterChange {
+  if (random.chance(0.2)) return { kind: 'persist', name }
+  if (random.chance(0.2)) return { kind: 'get', name, returnsTtl: true }
+  return { kind: 'expire', name, seconds: random.pick([-1, 0, 1, 30, 60, 300]) }
 }
 
-/** An addition to a sketch, mostly of few elements. */
-function someNote(chance: Chance, name: string): Note {
-  const number = chance.below(chance.is(0.5) ? 5 : 1_000_000)
-  const sketch = chance.pick(SKETCH_KINDS)
+/** Generates a sketch update, often from a small set of elements. */
+function randomSketchUpdate(random: Random, name: string): SketchUpdate {
+  const number = random.below(random.chance(0.5) ? 5 : 1_000_000)
+  const sketch = random.pick(SKETCH_KINDS)
   const key = {
-    uniques: markOf(Buffer.from(`${number}`)),
+    uniques: elementHash(Buffer.from(`${number}`)),
     top: `item ${number}`,
-    quantiles: classOf(number),
+    quantiles: quantileBucketOf(number),
   }[sketch]
-  return { kind: 'note', name, sketch, key, by: 1 + chance.below(3) }
+  return { kind: 'sketch-update', name, sketch, key, by: 1 + random.below(3) }
 }
 
-/** A record of a topic that counts, or one that none should take. */
-function someRecord(chance: Chance): RecordInput {
+/** Generates a valid or invalid record for a counter topic. */
+function randomRecord(random: Random): RecordInput {
   const text = (texts: readonly unknown[]): Buffer | null => {
-    const bytes = Buffer.from(String(chance.pick(texts)))
-    if (chance.is(0.05)) return null
-    return chance.is(0.05) && bytes.length > 0 ? mutated(chance, bytes) : bytes
+    const bytes = Buffer.from(String(random.pick(texts)))
+    if (random.chance(0.05)) return null
+    return random.chance(0.05) && bytes.length > 0 ? mutated(random, bytes) : bytes
   }
-  const headers = HEADERS.filter(() => chance.is(0.2))
+  const headers = HEADERS.filter(() => random.chance(0.2))
   return {
-    timestamp: START_MS + chance.below(STEP_MS_MAX),
-    key: text(chance.is(0.9) ? NAMES : NO_NAMES),
+    timestamp: START_MS + random.below(STEP_MS_MAX),
+    key: text(random.chance(0.9) ? NAMES : INVALID_NAMES),
     value: text(AMOUNTS),
     headers: headers.map((key) => ({ key, value: text(AMOUNTS) })),
   }

@@ -1,6 +1,9 @@
 import { Session } from 'node:inspector/promises'
 
-/** Counts the blocks of src/ that run from now on. Returns what makes the lines of the report, one a folder. */
+/**
+ * Starts measuring block coverage of src/. The returned function stops it and returns one report line per
+ * folder.
+ */
 export async function startCoverage(): Promise<() => Promise<string[]>> {
   const session = new Session()
   session.connect()

@@ -5,10 +5,10 @@ import { MalformedError, Reader } from '../../src/protocol/reader.ts'
 import type { Message } from '../../src/protocol/schema.ts'
 import { UnwritableError, Writer } from '../../src/protocol/writer.ts'
 import { hostileBatch } from './batches.ts'
-import type { Chance } from './chance.ts'
 import { type Dictionary, randomFields, type Values } from './message-values.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target } from './target.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzTarget, invariant } from './target.ts'
 
 const MESSAGES: ReadonlyMap<string, Message> = new Map(
   Object.values(FAMILIES).flatMap((family) => Object.entries(family as Record<string, Message>)),
@@ -17,7 +17,7 @@ const MESSAGES: ReadonlyMap<string, Message> = new Map(
 /** The schema of a request or response. */
 export function messageOf(name: string): Message {
   const message = MESSAGES.get(name)
-  promised(message !== undefined, `${name} has a schema`)
+  invariant(message !== undefined, `${name} has no schema`)
   return message
 }
 
@@ -30,35 +30,38 @@ const DICTIONARY: Dictionary = {
 type Read = (reader: Reader, version: number) => Values
 type Write = (writer: Writer, version: number, value: Values) => void
 
-/** The target of codecs, of every API and version: what is read is what was written, or is refused by name. */
-export const decoders: Target = {
+/**
+ * Fuzzes the codecs of every Kafka API and version. Valid messages must round-trip, and mutated ones may
+ * throw only `MalformedError`.
+ */
+export const decoders: FuzzTarget = {
   name: 'decoders',
   weight: 3,
-  run(chance, tried) {
-    const api = API_TABLE[chance.pick(API_NAMES)]
-    const isRequest = chance.is(0.7)
-    const version = api.versionMin + chance.below(api.versionMax - api.versionMin + 1)
+  run(random, inputs) {
+    const api = API_TABLE[random.pick(API_NAMES)]
+    const isRequest = random.chance(0.7)
+    const version = api.versionMin + random.below(api.versionMax - api.versionMin + 1)
     const message = messageOf(`${api.name}${isRequest ? 'Request' : 'Response'}`)
     const read = (isRequest ? api.readRequest : api.readResponse) as unknown as Read
     const write = (isRequest ? api.writeRequest : api.writeResponse) as unknown as Write
-    const what = `${api.name} ${version} ${isRequest ? 'request' : 'response'}`
-    const bytes = written(write, version, randomFields(chance, message.fields, version, DICTIONARY))
-    if (bytes === null) return `${what} unwritable`
-    tried.set(what, bytes)
-    if (chance.is(0.1)) {
+    const label = `${api.name} ${version} ${isRequest ? 'request' : 'response'}`
+    const bytes = encode(write, version, randomFields(random, message.fields, version, DICTIONARY))
+    if (bytes === null) return `${label} unwritable`
+    inputs.set(label, bytes)
+    if (random.chance(0.1)) {
       const reader = new Reader(bytes)
-      const again = written(write, version, read(reader, version))
-      promised(reader.bytesLeft === 0, `${what} is read to its end`)
-      promised(again?.equals(bytes) === true, `${what} is written as it was read`)
-      return `${what} whole`
+      const reencoded = encode(write, version, read(reader, version))
+      invariant(reader.bytesLeft === 0, `${label} was not read completely`)
+      invariant(reencoded?.equals(bytes) === true, `${label} did not round-trip`)
+      return `${label} intact`
     }
-    const changed = mutated(chance, bytes)
-    tried.set(what, changed)
-    return `${what} ${outcome(() => read(new Reader(changed), version))}`
+    const changed = mutated(random, bytes)
+    inputs.set(label, changed)
+    return `${label} ${outcome(() => read(new Reader(changed), version))}`
   },
 }
 
-function written(write: Write, version: number, value: Values): Buffer | null {
+function encode(write: Write, version: number, value: Values): Buffer | null {
   const writer = new Writer()
   try {
     write(writer, version, value)
@@ -81,28 +84,31 @@ function outcome(read: () => unknown): string {
 
 const FRAME_BYTES_MAX = 3_000_000
 
-/** The target of framing: a stream cut anywhere, by all three ways into the splitter, gives the frames that were put in. */
-export const splitter: Target = {
+/**
+ * Fuzzes the frame splitter. It must return the original frames for any chunk boundaries and all three input
+ * methods.
+ */
+export const splitter: FuzzTarget = {
   name: 'splitter',
   weight: 1,
-  run(chance, tried) {
-    const frames = Array.from({ length: 1 + chance.below(5) }, () => randomFrame(chance))
+  run(random, inputs) {
+    const frames = Array.from({ length: 1 + random.below(5) }, () => randomFrame(random))
     const stream = Buffer.concat(frames.flatMap((frame) => [sizeOf(frame.length), frame]))
-    const isBroken = chance.is(0.2)
-    const sent = isBroken ? mutated(chance, stream) : stream
-    tried.set('stream', sent)
-    const { got, end } = split(chance, sent)
-    if (isBroken) return `broken stream ${end}`
-    promised(end === 'more', 'a whole stream is split to its end')
-    promised(got.length === frames.length, 'as many frames come out as were put in')
-    for (const [index, frame] of got.entries())
-      promised(frame.equals(frames[index]!), 'frames come out as they were')
-    return 'whole stream'
+    const isMutated = random.chance(0.2)
+    const sent = isMutated ? mutated(random, stream) : stream
+    inputs.set('stream', sent)
+    const { got: received, end } = split(random, sent)
+    if (isMutated) return `mutated stream ${end}`
+    invariant(end === 'more', 'a valid stream must be accepted')
+    invariant(received.length === frames.length, 'the frame count changed')
+    for (const [index, frame] of received.entries())
+      invariant(frame.equals(frames[index]!), 'the content of a frame changed')
+    return 'intact stream'
   },
 }
 
-function randomFrame(chance: Chance): Buffer {
-  return Buffer.alloc(chance.is(0.1) ? chance.below(200_000) : chance.length(3000), chance.below(256))
+function randomFrame(random: Random): Buffer {
+  return Buffer.alloc(random.chance(0.1) ? random.below(200_000) : random.length(3000), random.below(256))
 }
 
 function sizeOf(size: number): Buffer {
@@ -111,45 +117,45 @@ function sizeOf(size: number): Buffer {
   return bytes
 }
 
-function split(chance: Chance, stream: Buffer): { got: Buffer[]; end: string } {
+function split(random: Random, stream: Buffer): { got: Buffer[]; end: string } {
   const splitter = new FrameSplitter(FRAME_BYTES_MAX)
-  const got: Buffer[] = []
+  const received: Buffer[] = []
   let position = 0
   while (position < stream.length) {
-    const count = Math.min(stream.length - position, 1 + chance.length(100_000))
+    const count = Math.min(stream.length - position, 1 + random.length(100_000))
     const chunk = stream.subarray(position, position + count)
-    const target = chance.is(0.5) ? splitter.target() : null
-    const isLent = target === null && chance.is(0.5)
+    const target = random.chance(0.5) ? splitter.directReadTarget() : null
+    const isLent = target === null && random.chance(0.5)
     if (target !== null) {
       const filled = chunk.copy(target)
-      splitter.filled(filled)
+      splitter.commitDirectRead(filled)
       position += filled
     } else {
       position += count
-      // What is lent is overwritten afterwards.
+      // A lent buffer is overwritten afterwards, to detect retained references.
       const copy = Buffer.from(chunk)
-      if (isLent) splitter.lend(copy)
+      if (isLent) splitter.pushBorrowed(copy)
       else splitter.push(copy)
-      const end = drain(splitter, got)
+      const end = drain(splitter, received)
       if (isLent) {
-        splitter.keep()
+        splitter.copyBorrowed()
         copy.fill(0xaa)
       }
-      if (end === 'invalid') return { got, end }
+      if (end === 'invalid') return { got: received, end }
       continue
     }
-    drain(splitter, got)
+    drain(splitter, received)
   }
-  return { got, end: drain(splitter, got) }
+  return { got: received, end: drain(splitter, received) }
 }
 
-function drain(splitter: FrameSplitter, got: Buffer[]): 'more' | 'invalid' {
+function drain(splitter: FrameSplitter, received: Buffer[]): 'more' | 'invalid' {
   for (;;) {
     const step = splitter.next()
     if (step.kind === 'need-lease') {
       splitter.peekInt16()
       splitter.grant()
-    } else if (step.kind === 'frame') got.push(Buffer.from(step.frame))
+    } else if (step.kind === 'frame') received.push(Buffer.from(step.frame))
     else return step.kind
   }
 }

@@ -1,23 +1,23 @@
 import { IpNetwork } from '../../src/base/ip-network.ts'
-import { AddressRules } from '../../src/egress/address-rules.ts'
-import { destinationOf } from '../../src/egress/destination.ts'
-import type { Chance } from './chance.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target } from './target.ts'
+import { parseDestination } from '../../src/egress/destination.ts'
+import { EgressPolicy } from '../../src/egress/egress-policy.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzTarget, invariant } from './target.ts'
 
 const OWN_PORT = 9092
 const OWN_ADDRESSES = ['127.0.0.1', '::1', '10.0.0.5', '2a00:1450::5']
 const URL_MAX = 4_096
 
-/** Networks in which no public machine lives, as IANA lists them, and what clouds keep for themselves. */
-const CLOSED = [
+/** IANA special-purpose networks and addresses reserved by cloud providers. */
+const NON_PUBLIC = [
   ...['0.0.0.0/8', '10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '169.254.0.0/16', '172.16.0.0/12'],
   ...['192.0.0.0/24', '192.0.2.0/24', '192.88.99.0/24', '192.168.0.0/16', '198.18.0.0/15', '198.51.100.0/24'],
   ...['203.0.113.0/24', '224.0.0.0/3', '168.63.129.16/32'],
   ...['::/3', '4000::/2', '8000::/1', '2001::/23', '2001:db8::/32', '2002::/16', '3fff::/20'],
 ]
-/** The same that no setting opens. */
-const CLOSED_FOR_GOOD = [
+/** Networks that no setting can allow. */
+const ALWAYS_BLOCKED = [
   ...[
     '0.0.0.0/8',
     '169.254.0.0/16',
@@ -93,7 +93,7 @@ const PATHS = [
   '/@b',
   '//c.example/',
 ]
-const BEGINNINGS = [
+const SCHEMES = [
   'https://',
   'https://',
   'http://',
@@ -107,45 +107,54 @@ const BEGINNINGS = [
 ]
 const USERS = ['', '', '', '', '', 'a@', 'a:b@', ':@', '@']
 
-/** The target of URLs that users give: where a request goes is where a browser would go, and only to whom it may. */
-export const destinations: Target = {
+/**
+ * Fuzzes SSRF protection. URLs must be parsed as a browser parses them, and only allowed addresses may be
+ * reachable.
+ */
+export const destinations: FuzzTarget = {
   name: 'destinations',
   weight: 1,
-  run(chance, tried) {
-    const text = someUrl(chance)
-    tried.set('url', Buffer.from(text))
-    const destination = destinationOf(text)
+  run(random, inputs) {
+    const text = randomUrl(random)
+    inputs.set('url', Buffer.from(text))
+    const destination = parseDestination(text)
     const url = urlOf(text)
-    // As the platform writes it: nothing but an address has an @ before its path.
+    // In a normalized URL, an @ before the path always indicates credentials.
     const isUsable =
-      text.length <= URL_MAX && /^https?:\/\/[^/?#@]*(?:[/?][^#]*)?#?$/.test(url?.href ?? '') && hasName(url!)
-    promised(isUsable === (typeof destination !== 'string'), `${text} is usable: ${isUsable}`)
-    const address = chance.is(0.5) || typeof destination === 'string' ? someAddress(chance) : literalIn(url!)
+      text.length <= URL_MAX &&
+      /^https?:\/\/[^/?#@]*(?:[/?][^#]*)?#?$/.test(url?.href ?? '') &&
+      hasValidHost(url!)
+    invariant(isUsable === (typeof destination !== 'string'), `${text}: expected usable to be ${isUsable}`)
+    const address =
+      random.chance(0.5) || typeof destination === 'string' ? randomAddress(random) : literalIn(url!)
     const outcome = typeof destination === 'string' ? 'refused' : 'taken'
     if (typeof destination !== 'string') {
-      const again = new URL(destination.origin + destination.path)
-      const said = url!.href
+      const actualUrl = new URL(destination.origin + destination.path)
+      const expectedUrl = url!.href
         .replace(/#$/, '')
         .replace(/^([^?]*)\?$/, '$1')
         .replace(/^(https?:\/\/[^/:]*)\.(?=[:/])/, '$1')
-      promised(again.href === said, `${text} goes to ${again.href}`)
-      promised(
+      invariant(actualUrl.href === expectedUrl, `${text} was parsed as ${actualUrl.href}`)
+      invariant(
         destination.port === Number(url!.port || (destination.isTls ? 443 : 80)),
-        'the port is that of the URL',
+        'the port must match the URL',
       )
     }
     if (address === null) return outcome
-    const service = { isTls: chance.is(0.7), port: chance.pick([443, 443, 80, OWN_PORT]) }
-    const allowed = ALLOWED.filter(() => chance.is(0.15))
-    tried.set('reached', Buffer.from(JSON.stringify({ address, service, allowed })))
+    const service = { isTls: random.chance(0.7), port: random.pick([443, 443, 80, OWN_PORT]) }
+    const allowed = ALLOWED.filter(() => random.chance(0.15))
+    inputs.set('reached', Buffer.from(JSON.stringify({ address, service, allowed })))
     const own = { ports: () => [OWN_PORT], addresses: () => OWN_ADDRESSES }
-    const rules = new AddressRules(
-      allowed.map((network) => IpNetwork.of(network)!),
+    const rules = new EgressPolicy(
+      allowed.map((network) => IpNetwork.parse(network)!),
       own,
     )
-    const mayReach = rules.mayReach(service, [address])
-    const expected = isOpen(numberOf(address), service, allowed)
-    promised(mayReach === expected, `${address} may be reached: ${mayReach}, where ${allowed} are allowed`)
+    const mayReach = rules.isAllowed(service, [address])
+    const expected = isAllowed(numberOf(address), service, allowed)
+    invariant(
+      mayReach === expected,
+      `wrong result ${mayReach} for ${address} with allowed networks ${allowed}`,
+    )
     return `${outcome}, ${mayReach ? 'open' : 'closed'}`
   },
 }
@@ -158,38 +167,36 @@ function urlOf(text: string): URL | null {
   }
 }
 
-/** Whether a host is an address, or a name without empty parts: one may end with a dot. */
-function hasName({ hostname }: URL): boolean {
+/** Returns whether the host is an IP address or a name without empty labels. A trailing dot is allowed. */
+function hasValidHost({ hostname }: URL): boolean {
   return hostname
     .split('.')
     .slice(0, -1)
     .every((part) => part !== '')
 }
 
-function someUrl(chance: Chance): string {
-  const text = `${chance.pick(BEGINNINGS)}${chance.pick(USERS)}${chance.pick(HOSTS)}${chance.pick(PORTS)}${chance.pick(PATHS)}`
-  if (chance.is(0.01)) return text + 'x'.repeat(URL_MAX)
-  return chance.is(0.2) ? mutated(chance, Buffer.from(text)).toString() : text
+function randomUrl(random: Random): string {
+  const text = `${random.pick(SCHEMES)}${random.pick(USERS)}${random.pick(HOSTS)}${random.pick(PORTS)}${random.pick(PATHS)}`
+  if (random.chance(0.01)) return text + 'x'.repeat(URL_MAX)
+  return random.chance(0.2) ? mutated(random, Buffer.from(text)).toString() : text
 }
 
-/** The address that is the host of a URL; null: it has a name. */
+/** Returns the IP address in a URL, or null if the host is a name. */
 function literalIn({ hostname: host }: URL): string | null {
   if (host.startsWith('[')) return host.slice(1, -1)
   return /^\d+(?:\.\d+){3}$/.test(host) ? host : null
 }
 
-/** An address at an edge of some network, or right beside it. */
-function someAddress(chance: Chance): string {
+/** Generates an address at or near a network boundary. */
+function randomAddress(random: Random): string {
   const { first, last } = blockOf(
-    chance.pick([...CLOSED, ...CLOSED_FOR_GOOD, ...ALLOWED, '64:ff9b::a00:0/104']),
+    random.pick([...NON_PUBLIC, ...ALWAYS_BLOCKED, ...ALLOWED, '64:ff9b::a00:0/104']),
   )
-  const number = chance.pick([first, last, first - 1n, last + 1n, first + BigInt(chance.below(2 ** 32))])
+  const number = random.pick([first, last, first - 1n, last + 1n, first + BigInt(random.below(2 ** 32))])
   return textOf(((number % SPACE) + SPACE) % SPACE)
 }
 
-/*
- * Here an address is a number of 128 bits, and one of IPv4 that which it has in IPv6.
- */
+/* The model represents addresses as 128-bit integers, with IPv4 in its IPv6-mapped form. */
 const SPACE = 1n << 128n
 const IPV4_FIRST = 0xffff_0000_0000n
 const IPV4_LAST = 0xffff_ffff_ffffn
@@ -204,7 +211,7 @@ interface Block {
 function numberOf(address: string): bigint {
   if (!address.includes(':'))
     return address.split('.').reduce((sum, byte) => sum * 256n + BigInt(byte), 0n) + IPV4_FIRST
-  // The platform writes what it reads in groups.
+  // `URL` normalizes the address to hexadecimal groups.
   const { hostname } = new URL(`http://[${address}]`)
   const [head = [], tail] = hostname
     .slice(1, -1)
@@ -228,8 +235,8 @@ function blockOf(network: string): Block {
   return { first, last: first + (1n << bits) - 1n }
 }
 
-/** Whether an address lies in one of these networks. Those of IPv6 hold none of IPv4. */
-function isAmong(number: bigint, networks: readonly string[]): boolean {
+/** Returns whether an address is in one of the networks. IPv6 networks never match IPv4 addresses. */
+function isInNetworks(number: bigint, networks: readonly string[]): boolean {
   const isIpv4 = number >= IPV4_FIRST && number <= IPV4_LAST
   return networks.some((network) => {
     const { first, last } = blockOf(network)
@@ -237,20 +244,24 @@ function isAmong(number: bigint, networks: readonly string[]): boolean {
   })
 }
 
-function isOpen(
+function isAllowed(
   number: bigint,
   service: { readonly isTls: boolean; readonly port: number },
   allowed: readonly string[],
 ): boolean {
   if (number === 1n)
     return (
-      (service.port !== OWN_PORT && isAmong(LOOPBACK_IPV4, allowed)) ||
-      (service.port !== OWN_PORT && isAmong(1n, allowed))
+      (service.port !== OWN_PORT && isInNetworks(LOOPBACK_IPV4, allowed)) ||
+      (service.port !== OWN_PORT && isInNetworks(1n, allowed))
     )
-  if (number < 1n << 32n || isAmong(number, CLOSED_FOR_GOOD)) return false
+  if (number < 1n << 32n || isInNetworks(number, ALWAYS_BLOCKED)) return false
   if (number >= NAT64_FIRST && number < NAT64_FIRST + (1n << 32n))
-    return isAmong(number, allowed) && isOpen(number - NAT64_FIRST + IPV4_FIRST, service, allowed)
-  const isHere = isAmong(number, ['127.0.0.0/8']) || OWN_ADDRESSES.some((own) => numberOf(own) === number)
-  if (service.port === OWN_PORT && isHere) return false
-  return isAmong(number, allowed) || (service.isTls && service.port === 443 && !isAmong(number, CLOSED))
+    return isInNetworks(number, allowed) && isAllowed(number - NAT64_FIRST + IPV4_FIRST, service, allowed)
+  const isLocal =
+    isInNetworks(number, ['127.0.0.0/8']) || OWN_ADDRESSES.some((own) => numberOf(own) === number)
+  if (service.port === OWN_PORT && isLocal) return false
+  return (
+    isInNetworks(number, allowed) ||
+    (service.isTls && service.port === 443 && !isInNetworks(number, NON_PUBLIC))
+  )
 }

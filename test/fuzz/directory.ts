@@ -1,16 +1,16 @@
-import { checkBatchCrc } from '../../src/protocol/record-batch.ts'
+import { isBatchCrcValid } from '../../src/protocol/record-batch.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import type { DataDirectory } from '../../src/storage/directory/data-directory.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { StorageError } from '../../src/storage/files/storage-error.ts'
 import type { Log } from '../../src/storage/log/log.ts'
-import { baseOffsets, openDirectory, openLed, readBytes } from '../support/storage.ts'
-import type { Chance } from './chance.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target, type Tried } from './target.ts'
+import { baseOffsets, openAsLeader, openDirectory, readBytes } from '../support/fixtures/storage.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzInputs, type FuzzTarget, invariant } from './target.ts'
 
 const CONFIG = { segmentBytesMax: 700, indexIntervalBytes: 100 }
-/** Files that are made again from the log where they are missing or make no sense. */
+/** Files that are rebuilt from the log if they are missing or invalid. */
 const DERIVED = /\.(index|timeindex|snapshot|txnindex)$|leader-epoch-checkpoint$|-checkpoint$/
 
 interface Template {
@@ -19,19 +19,20 @@ interface Template {
   readonly endOffset: number
 }
 
-/** The target of changed files in a data directory: it opens, with what can be known of it, or says why not. */
-export class DirectoryTarget implements Target {
+/** Mutates or deletes one file of a data directory. The directory must open or fail with a `StorageError`. */
+export class DirectoryTarget implements FuzzTarget {
   readonly name = 'directory'
   readonly weight = 2
   readonly #templates: Template[] = []
 
-  async run(chance: Chance, tried: Tried): Promise<string> {
-    if (this.#templates.length === 0) this.#templates.push(await template('closed'), await template('killed'))
-    const { files, records, endOffset } = chance.pick(this.#templates)
-    const path = chance.pick([...files.keys()])
-    const isGone = chance.is(0.1)
-    const content = isGone ? null : mutated(chance, files.get(path)!)
-    tried.set(path, content ?? Buffer.from('removed'))
+  async run(random: Random, inputs: FuzzInputs): Promise<string> {
+    if (this.#templates.length === 0)
+      this.#templates.push(await createTemplate('closed'), await createTemplate('killed'))
+    const { files, records, endOffset } = random.pick(this.#templates)
+    const path = random.pick([...files.keys()])
+    const isDeleted = random.chance(0.1)
+    const content = isDeleted ? null : mutated(random, files.get(path)!)
+    inputs.set(path, content ?? Buffer.from('removed'))
     const fileSystem = new MemoryFileSystem()
     for (const [name, bytes] of files)
       if (name !== path) fileSystem.poke(name, 0, bytes)
@@ -41,23 +42,23 @@ export class DirectoryTarget implements Target {
     try {
       directory = await openDirectory(fileSystem, { config: CONFIG })
     } catch (error) {
-      if (error instanceof StorageError) return `${kind} refused ${error.fault}`
+      if (error instanceof StorageError) return `${kind} rejected ${error.fault}`
       throw error
     }
     try {
       const log = directory.get('t', 0)
       if (log === null || log === undefined) {
-        promised(!DERIVED.test(path), `a log is there although ${kind} is not what it was`)
+        invariant(!DERIVED.test(path), `a corrupt ${kind} caused the loss of the log`)
         return `${kind} no log`
       }
       const read = await readAll(log)
       if (typeof read === 'string') {
-        promised(!DERIVED.test(path), `a log is read although ${kind} is not what it was: ${read}`)
+        invariant(!DERIVED.test(path), `a corrupt ${kind} made the log unreadable: ${read}`)
         return `${kind} unreadable ${read}`
       }
       if (DERIVED.test(path)) {
-        promised(log.endOffset === endOffset, `a log has its records although ${kind} is not what it was`)
-        promised(read.equals(records), `a log has its bytes although ${kind} is not what it was`)
+        invariant(log.endOffset === endOffset, `a corrupt ${kind} changed the end offset`)
+        invariant(read.equals(records), `a corrupt ${kind} changed the log content`)
       }
       return `${kind} opened ${log.endOffset === endOffset ? 'whole' : 'shorter'}`
     } finally {
@@ -81,13 +82,13 @@ async function readAll(log: Log): Promise<Buffer | string> {
   }
 }
 
-/** A directory after a life of several segments, producers and a term or two. */
-async function template(end: 'closed' | 'killed'): Promise<Template> {
+/** Builds a data directory with several segments, several producers and two terms. */
+async function createTemplate(end: 'closed' | 'killed'): Promise<Template> {
   const fileSystem = new MemoryFileSystem()
   const directory = await openDirectory(fileSystem, { config: CONFIG })
-  const log = await openLed(directory)
+  const log = await openAsLeader(directory)
   for (let index = 0; index < 12; index++) {
-    if (index === 8) await openLed(directory)
+    if (index === 8) await openAsLeader(directory)
     const batch = encodeBatch({
       baseOffset: log.endOffset,
       leaderEpoch: log.marks.last().term,
@@ -100,7 +101,7 @@ async function template(end: 'closed' | 'killed'): Promise<Template> {
         value: Buffer.alloc(60, index),
       })),
     })
-    promised(checkBatchCrc(batch, 0), 'a template is whole')
+    invariant(isBatchCrcValid(batch, 0), 'a template batch must have a valid CRC')
     log.append(batch)
   }
   await log.flushAll()

@@ -1,25 +1,25 @@
 import {
   compress,
   DECOMPRESSION_LIMITS,
+  DecompressionScratch,
   decompress,
   isDecompressionError,
-  UnpackScratch,
 } from '../../src/protocol/compression.ts'
 import {
   batchCompression,
   batchHasLogAppendTime,
   batchRecordCount,
-  checkBatchCrc,
-  checkBatchShape,
-  checkProducedBatch,
+  isBatchCrcValid,
+  validateBatchHeader,
+  validateProducedBatch,
 } from '../../src/protocol/record-batch.ts'
 import {
-  checkRecords,
   type DecodedRecord,
+  findRecordFormatError,
   firstRecordAtOrAfter,
   maxTimestampRecord,
 } from '../../src/protocol/records.ts'
-import { judgeRecords, NO_DEMANDS } from '../../src/protocol/records-check.ts'
+import { NO_RECORD_CONSTRAINTS, validateRecords } from '../../src/protocol/records-validation.ts'
 import {
   formatLeaderEpochCheckpoint,
   formatMetaProperties,
@@ -30,78 +30,92 @@ import {
   parsePartitionMetadata,
 } from '../../src/storage/directory/checkpoint-files.ts'
 import { FormatError } from '../../src/storage/files/format-error.ts'
-import { decodeFrame } from '../../src/storage/journal/journal-record.ts'
-import { decodeSnapshot } from '../../src/storage/journal/journal-snapshot.ts'
-import { decodeAborted } from '../../src/storage/log/transaction-index.ts'
+import { decodeJournalFrame } from '../../src/storage/journal/journal-record.ts'
+import { decodeJournalSnapshot } from '../../src/storage/journal/journal-snapshot.ts'
+import { decodeAbortedTransactions } from '../../src/storage/log/transaction-index.ts'
 import { readProducerSnapshot } from '../../src/storage/producers/producer-snapshot.ts'
 import { hostileBatch, recordsOf } from './batches.ts'
-import type { Chance } from './chance.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target, type Tried } from './target.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzInputs, type FuzzTarget, invariant } from './target.ts'
 
-/** The target of record batches, whole and changed, with and without a checksum that vouches for them. */
-export const batches: Target = {
+/** Fuzzes record batch validation with valid and mutated batches, with and without a matching CRC. */
+export const batches: FuzzTarget = {
   name: 'batches',
   weight: 2,
-  run(chance, tried) {
-    const batch = hostileBatch(chance)
-    tried.set('batch', batch)
-    const shape = checkBatchShape(batch, 0, batch.length)
-    if (shape !== null) return `shape ${shape}`
-    const crc = checkBatchCrc(batch, 0) ? 'sealed' : 'unsealed'
-    const produced = checkProducedBatch(batch, 0, batch.length) ?? 'taken'
-    const fault = checkRecords(batch)
+  run(random, inputs) {
+    const batch = hostileBatch(random)
+    inputs.set('batch', batch)
+    const structureError = validateBatchHeader(batch, 0, batch.length)
+    if (structureError !== null) return `shape ${structureError}`
+    const crc = isBatchCrcValid(batch, 0) ? 'sealed' : 'unsealed'
+    const produced = validateProducedBatch(batch, 0, batch.length) ?? 'taken'
+    const fault = findRecordFormatError(batch)
     firstRecordAtOrAfter(batch, 0, 1_700_000_000_500)
     maxTimestampRecord(batch, 0)
     const decoded = recordsOf(batch)
-    promised((fault === null) === (decoded !== null), 'records are checked as they are decoded')
-    const verdict = produced === 'taken' ? judgedAsDecoded(batch, decoded) : 'not looked at'
-    return `batch ${crc} ${produced} ${fault ?? 'readable'} ${verdict}`
+    invariant((fault === null) === (decoded !== null), 'validation and decoding must agree')
+    const result = produced === 'taken' ? compareWithDecoder(batch, decoded) : 'not validated'
+    return `batch ${crc} ${produced} ${fault ?? 'readable'} ${result}`
   },
 }
 
-const scratch = new UnpackScratch(1 << 20)
+const scratch = new DecompressionScratch(1 << 20)
 
-/** Checks a verdict against a decoder of its own: that reads all that is acknowledged, and what it reads is not refused. */
-function judgedAsDecoded(batch: Buffer, decoded: readonly DecodedRecord[] | null): string {
-  const { fault, maxTimestamp, unpacking } = judgeRecords(batch, NO_DEMANDS, DECOMPRESSION_LIMITS, scratch)
-  if (fault !== null) {
-    // Frames of LZ4 that Kafka's clients do not read on are refused, although they can be read.
-    const isStrict = batchCompression(batch, 0) === 'lz4' && unpacking?.kind === 'corrupt'
-    promised(decoded === null || isStrict, 'what can be read is taken')
-    return `refused ${fault}`
+/** Checks that validation accepts exactly the batches that an independent decoder can read. */
+function compareWithDecoder(batch: Buffer, decoded: readonly DecodedRecord[] | null): string {
+  const { error, maxTimestamp, decompressionError } = validateRecords(
+    batch,
+    NO_RECORD_CONSTRAINTS,
+    DECOMPRESSION_LIMITS,
+    scratch,
+  )
+  if (error !== null) {
+    // LZ4 frames that Kafka clients cannot read are rejected, although this decoder can read them.
+    const isStrict = batchCompression(batch, 0) === 'lz4' && decompressionError?.kind === 'corrupt'
+    invariant(decoded === null || isStrict, 'a decodable batch must be accepted')
+    return `refused ${error}`
   }
-  promised(decoded !== null && decoded.length === batchRecordCount(batch, 0), 'what is taken can be read')
+  invariant(
+    decoded !== null && decoded.length === batchRecordCount(batch, 0),
+    'an accepted batch must be decodable',
+  )
   if (batchHasLogAppendTime(batch, 0)) return 'taken'
   const latest = decoded.reduce((max, { timestamp }) => Math.max(max, timestamp), -1)
-  promised(latest === maxTimestamp, 'the latest timestamp is that of the records')
+  invariant(latest === maxTimestamp, 'the maximum timestamp must match the records')
   return 'taken'
 }
 
 const CODECS = ['gzip', 'snappy', 'lz4', 'zstd'] as const
-const LIMITS = { bytesMax: 1 << 20, ratioMax: 1100, bytesFree: 1 << 16 }
+const LIMITS = { bytesMax: 1 << 20, ratioMax: 1100, ratioExemptBytes: 1 << 16 }
 
-/** The target of compressed blocks: what was packed is unpacked, what was changed is refused or within its limits. */
-export const compression: Target = {
+/**
+ * Fuzzes decompression. Valid blocks must round-trip, and mutated ones must be rejected or stay within the
+ * size limits.
+ */
+export const compression: FuzzTarget = {
   name: 'compression',
   weight: 2,
-  run(chance, tried) {
-    const codec = chance.pick(CODECS)
-    const data = randomText(chance)
+  run(random, inputs) {
+    const codec = random.pick(CODECS)
+    const data = randomText(random)
     const block = compress(codec, data)
-    tried.set(codec, block)
-    if (chance.is(0.2)) {
-      const isSmall = data.length <= LIMITS.bytesFree
-      if (isSmall) promised(decompress(codec, block, LIMITS).equals(data), `${codec} gives back what it took`)
-      return `${codec} whole`
+    inputs.set(codec, block)
+    if (random.chance(0.2)) {
+      const isSmall = data.length <= LIMITS.ratioExemptBytes
+      if (isSmall) invariant(decompress(codec, block, LIMITS).equals(data), `${codec} did not round-trip`)
+      return `${codec} intact`
     }
-    const changed = mutated(chance, block)
-    tried.set(codec, changed)
+    const changed = mutated(random, block)
+    inputs.set(codec, changed)
     try {
       const length = decompress(codec, changed, LIMITS).length
-      const bytesMax = Math.min(LIMITS.bytesMax, Math.max(LIMITS.bytesFree, changed.length * LIMITS.ratioMax))
-      promised(length <= bytesMax, `${codec} stays within its limits`)
-      return `${codec} unpacked`
+      const bytesMax = Math.min(
+        LIMITS.bytesMax,
+        Math.max(LIMITS.ratioExemptBytes, changed.length * LIMITS.ratioMax),
+      )
+      invariant(length <= bytesMax, `${codec} exceeded its output limit`)
+      return `${codec} decompressed`
     } catch (error) {
       if (isDecompressionError(error)) return `${codec} ${error.kind}`
       throw error
@@ -109,31 +123,34 @@ export const compression: Target = {
   },
 }
 
-function randomText(chance: Chance): Buffer {
+function randomText(random: Random): Buffer {
   const words = ['alpha ', 'beta', '\0\0\0\0', '"name":', 'x'.repeat(40)]
-  const parts: Buffer[] = Array.from({ length: chance.length(400) }, () => Buffer.from(chance.pick(words)))
-  if (chance.is(0.3)) parts.push(chance.bytes(chance.length(2000)))
-  if (chance.is(0.02)) parts.push(Buffer.alloc(chance.below(4 << 20), chance.below(256)))
+  const parts: Buffer[] = Array.from({ length: random.length(400) }, () => Buffer.from(random.pick(words)))
+  if (random.chance(0.3)) parts.push(random.bytes(random.length(2000)))
+  if (random.chance(0.02)) parts.push(Buffer.alloc(random.below(4 << 20), random.below(256)))
   return Buffer.concat(parts)
 }
 
 interface SmallFile {
   readonly name: string
-  sample(chance: Chance): Buffer
+  sample(random: Random): Buffer
   parse(bytes: Buffer): unknown
 }
 
-/** The small files and their readers; samples of those without a writer here come from a directory (see directory.ts). */
+/**
+ * Metadata file formats and their parsers. directory.ts covers realistic samples of those that use random
+ * bytes here.
+ */
 const SMALL_FILES: readonly SmallFile[] = [
   {
     name: 'offset checkpoint',
-    sample: (chance) =>
+    sample: (random) =>
       Buffer.from(
         formatOffsetCheckpoint(
-          Array.from({ length: chance.below(4) }, (_, partition) => ({
+          Array.from({ length: random.below(4) }, (_, partition) => ({
             topic: 'topic',
             partition,
-            offset: chance.below(1000),
+            offset: random.below(1000),
           })),
         ),
       ),
@@ -141,10 +158,10 @@ const SMALL_FILES: readonly SmallFile[] = [
   },
   {
     name: 'leader epoch checkpoint',
-    sample: (chance) =>
+    sample: (random) =>
       Buffer.from(
         formatLeaderEpochCheckpoint(
-          Array.from({ length: chance.below(4) }, (_, epoch) => ({ epoch, startOffset: epoch * 10 })),
+          Array.from({ length: random.below(4) }, (_, epoch) => ({ epoch, startOffset: epoch * 10 })),
         ),
       ),
     parse: (bytes) => parseLeaderEpochCheckpoint(bytes.toString()),
@@ -167,36 +184,40 @@ const SMALL_FILES: readonly SmallFile[] = [
   },
   {
     name: 'producer snapshot',
-    sample: (chance) => chance.bytes(chance.below(80)),
+    sample: (random) => random.bytes(random.below(80)),
     parse: (bytes) => readProducerSnapshot(bytes),
   },
   {
     name: 'aborted transactions',
-    sample: (chance) => chance.bytes(34 * chance.below(4)),
-    parse: (bytes) => decodeAborted(bytes, 0),
+    sample: (random) => random.bytes(34 * random.below(4)),
+    parse: (bytes) => decodeAbortedTransactions(bytes, 0),
   },
   {
     name: 'journal frame',
-    sample: (chance) => chance.bytes(chance.below(90)),
-    parse: (bytes) => decodeFrame(bytes, 0),
+    sample: (random) => random.bytes(random.below(90)),
+    parse: (bytes) => decodeJournalFrame(bytes, 0),
   },
-  { name: 'journal snapshot', sample: (chance) => chance.bytes(chance.below(90)), parse: decodeSnapshot },
+  {
+    name: 'journal snapshot',
+    sample: (random) => random.bytes(random.below(90)),
+    parse: decodeJournalSnapshot,
+  },
 ]
 
-/** The target of a data directory's small files, changed: read or refused by name. */
-export const smallFiles: Target = {
+/** Fuzzes the parsers of a data directory's metadata files, which may throw only `FormatError`. */
+export const smallFiles: FuzzTarget = {
   name: 'small files',
   weight: 1,
-  run(chance: Chance, tried: Tried) {
-    const file = chance.pick(SMALL_FILES)
-    const sample = file.sample(chance)
-    const bytes = chance.is(0.8) ? mutated(chance, sample) : sample
-    tried.set(file.name, bytes)
+  run(random: Random, inputs: FuzzInputs) {
+    const file = random.pick(SMALL_FILES)
+    const sample = file.sample(random)
+    const bytes = random.chance(0.8) ? mutated(random, sample) : sample
+    inputs.set(file.name, bytes)
     try {
       file.parse(bytes)
       return `${file.name} read`
     } catch (error) {
-      if (error instanceof FormatError) return `${file.name} ${error.fault}`
+      if (error instanceof FormatError) return `${file.name} ${error.code}`
       throw error
     }
   },

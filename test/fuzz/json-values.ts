@@ -1,7 +1,7 @@
 import { misparsesEscapedKeys } from '../../src/base/json-text.ts'
-import type { Chance } from './chance.ts'
+import type { Random } from './random.ts'
 
-/** Names of members: usual ones, and those that parsers and objects stumble over. */
+/** Common property names, and edge cases for parsers and JavaScript objects. */
 export const MEMBER_NAMES = [
   ...[
     'id',
@@ -36,29 +36,29 @@ export const MEMBER_NAMES = [
   ],
 ]
 
-const PLAIN = [
+const SCALARS = [
   ...['0', '-0', '1', '12345678901234567890', '1.50', '1e3', '1E+400', '-1.5e-3', 'true', 'false', 'null'],
   ...['""', '"a"', '"\\u0061\\n\\\\\\""', '"\\ud83d\\ude00"', '"}]\\",:"', '"invoice.paid"', '"7"'],
 ]
-const BLANKS = ['', '', '', ' ', '\n', '\t \r\n']
+const WHITESPACE = ['', '', '', ' ', '\n', '\t \r\n']
 
-/** The text of some JSON value, with blanks and escapes as few write them, and members that come twice. */
-export function someJson(chance: Chance, depth: number): string {
-  const blank = (): string => chance.pick(BLANKS)
-  if (depth === 0 || chance.is(0.3)) return chance.pick(PLAIN)
+/** Generates JSON text with unusual whitespace, escapes and duplicate keys. */
+export function randomJson(random: Random, depth: number): string {
+  const blank = (): string => random.pick(WHITESPACE)
+  if (depth === 0 || random.chance(0.3)) return random.pick(SCALARS)
   const parts = Array.from(
-    { length: chance.below(5) },
-    () => `${blank()}${someJson(chance, depth - 1)}${blank()}`,
+    { length: random.below(5) },
+    () => `${blank()}${randomJson(random, depth - 1)}${blank()}`,
   )
-  if (chance.is(0.4)) return `[${parts.length === 0 ? blank() : parts.join(',')}]`
+  if (random.chance(0.4)) return `[${parts.length === 0 ? blank() : parts.join(',')}]`
   const members = parts.map(
-    (part) => `${blank()}${nameText(chance, chance.pick(MEMBER_NAMES))}${blank()}:${part}`,
+    (part) => `${blank()}${nameText(random, random.pick(MEMBER_NAMES))}${blank()}:${part}`,
   )
   return `{${members.length === 0 ? blank() : members.join(',')}}`
 }
 
-function nameText(chance: Chance, name: string): string {
-  if (chance.is(0.7)) return JSON.stringify(name)
+function nameText(random: Random, name: string): string {
+  if (random.chance(0.7)) return JSON.stringify(name)
   return `"${[...name].map((one) => one.split('').map(escaped).join('')).join('')}"`
 }
 

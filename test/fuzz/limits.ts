@@ -1,30 +1,30 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { CheckResult } from '../../src/extensions/rate-limiter/check-limits.ts'
-import { readGubernatorRequest } from '../../src/extensions/rate-limiter/gubernator.ts'
-import { type LimitCheck, readCheck } from '../../src/extensions/rate-limiter/limit-check.ts'
+import type { CheckResult } from '../../src/extensions/rate-limiter/checks/evaluate-check.ts'
+import { type LimitCheck, parseLimitCheck } from '../../src/extensions/rate-limiter/checks/limit-check.ts'
+import { parseGubernatorRequest } from '../../src/extensions/rate-limiter/http/gubernator.ts'
+import { parseLimitRule } from '../../src/extensions/rate-limiter/rules/limit-rule.ts'
 import {
   type LimiterCommand,
   type LimiterEvent,
   LimiterMachine,
-} from '../../src/extensions/rate-limiter/machine.ts'
-import { readRule } from '../../src/extensions/rate-limiter/rule.ts'
-import { visitBatch } from '../../src/machine/event-batches.ts'
-import { packedEvents } from '../../src/machine/system/packed-events.ts'
-import type { SystemNow } from '../../src/machine/system/system-machine.ts'
+} from '../../src/extensions/rate-limiter/state/limiter-machine.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { systemNow } from '../support/system-now.ts'
-import type { Chance } from './chance.ts'
-import { promised, type Target } from './target.ts'
+import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import { messagePackCodec } from '../../src/state-machine/service/message-pack-codec.ts'
+import type { ServiceContext } from '../../src/state-machine/service/service-machine.ts'
+import { fakeServiceContext } from '../support/fakes/service-context.ts'
+import type { Random } from './random.ts'
+import { type FuzzTarget, invariant } from './target.ts'
 
 const DOMAIN = 'd'
 const NAMES = ['a', 'b', 'c']
 const CHECKS_MAX = 30
 const STEP_MS_MAX = 90_000
-/** More than a limiter's clock can be ahead of the wall clock by now, at the pace at which it is caught up with. */
+/** Long enough for the wall clock to catch up with the limiter's clock after any backward jumps. */
 const CLOCK_AHEAD_MS_MAX = 24 * 3_600_000
 const START_MS = 1_767_225_600_000
 
-/** Values that fields of limits and checks have, and some that none has. */
+/** Valid and invalid field values for limits and checks. */
 const WORDS = [
   ...NAMES,
   '',
@@ -59,7 +59,7 @@ const RULE_FIELDS = ['algorithm', 'limit', 'window', 'burst', 'zone', 'parts', '
 const MORE_RULE_FIELDS = ['match', 'shares', 'shadow', 'on_error', 'events', 'name']
 const CHECK_FIELDS = ['name', 'key', 'cost', 'action', 'for', 'lease', 'priority', 'descriptor', 'levels']
 const GUBERNATOR_FIELDS = ['name', 'unique_key', 'hits', 'behavior', 'limit']
-/** A limit that goes together, so that most are ones. */
+/** One valid limit for each algorithm, so that most generated limits are valid. */
 const ALGORITHMS = [
   { algorithm: 'token_bucket', limit: 10, window: '10s', burst: 20 },
   { algorithm: 'gcra', limit: 5, window: '1m', burst: 2 },
@@ -79,99 +79,98 @@ const ACTIONS = [
 ]
 
 /**
- * The target of the rate limiter: whatever a client says is refused with a sentence, or answered with numbers that are some; and another
- * machine that reads the log says the same as the one that wrote it.
+ * Fuzzes the rate limiter. Each request must get an error message or a result within range, and replaying the
+ * log must restore the same state.
  */
-export const limits: Target = {
+export const limits: FuzzTarget = {
   name: 'limits',
   weight: 1,
-  run(chance, tried) {
-    const life = new Life(chance)
-    const said: unknown[] = []
-    tried.set('said', Buffer.alloc(0))
+  run(random, inputs) {
+    const driver = new LimiterDriver(random)
+    const history: unknown[] = []
+    inputs.set('said', Buffer.alloc(0))
     const outcomes = new Set<string>()
-    for (const name of NAMES) life.hear({ ...chance.pick(ALGORITHMS), name }, true)
-    for (let step = 1 + chance.below(12); step > 0; step--) {
-      life.pass(chance.is(0.1) ? -chance.below(STEP_MS_MAX) : chance.below(STEP_MS_MAX))
-      const isRule = chance.is(0.3)
-      const body = isRule ? ruleBody(chance) : checkBody(chance)
-      said.push(body)
-      tried.set('said', Buffer.from(JSON.stringify(said)))
-      outcomes.add(life.hear(body, isRule))
+    for (const name of NAMES) driver.submit({ ...random.pick(ALGORITHMS), name }, true)
+    for (let step = 1 + random.below(12); step > 0; step--) {
+      driver.advance(random.chance(0.1) ? -random.below(STEP_MS_MAX) : random.below(STEP_MS_MAX))
+      const isRule = random.chance(0.3)
+      const body = isRule ? ruleBody(random) : checkBody(random)
+      history.push(body)
+      inputs.set('said', Buffer.from(JSON.stringify(history)))
+      outcomes.add(driver.submit(body, isRule))
     }
-    life.compareWithReplay()
+    driver.compareWithReplay()
     return [...outcomes].sort().join(', ')
   },
 }
 
-/** A machine, its log, and the time. */
-class Life {
-  readonly #chance: Chance
+/** A rate limiter state machine with its log and clock. */
+class LimiterDriver {
+  readonly #random: Random
   readonly #machine = new LimiterMachine()
   readonly #log: LimiterEvent[] = []
-  #now: SystemNow = systemNow(START_MS)
-  #wasPutBack = false
+  #context: ServiceContext = fakeServiceContext(START_MS)
+  #clockWentBack = false
 
-  constructor(chance: Chance) {
-    this.#chance = chance
+  constructor(random: Random) {
+    this.#random = random
   }
 
-  /** Lets time pass on the wall clock, where it may go back; the monotonic one goes on. */
-  pass(ms: number): void {
-    const { wallMs, monotonicMs } = this.#now
-    if (ms < 0) this.#wasPutBack = true
-    this.#now = { ...this.#now, wallMs: wallMs + ms, monotonicMs: monotonicMs + Math.max(ms, 0) }
+  /** Moves the wall clock, backwards if `ms` is negative. The monotonic clock only advances. */
+  advance(ms: number): void {
+    const { wallMs, monotonicMs } = this.#context
+    if (ms < 0) this.#clockWentBack = true
+    this.#context = { ...this.#context, wallMs: wallMs + ms, monotonicMs: monotonicMs + Math.max(ms, 0) }
   }
 
-  /** Has the machine decide what the body of a limit, or of a check, asks for. Returns what came of it. */
-  hear(body: unknown, isRule: boolean): string {
+  /** Parses and submits the body of a limit definition or a check. Returns an outcome label. */
+  submit(body: unknown, isRule: boolean): string {
     if (isRule) {
-      const rule = readRule(namedIn(body) ?? this.#chance.pick(NAMES), body)
-      if (typeof rule === 'string') return refused(rule)
+      const rule = parseLimitRule(namedIn(body) ?? this.#random.pick(NAMES), body)
+      if (typeof rule === 'string') return checkRejection(rule)
       this.#decide({ kind: 'set', domain: DOMAIN, rule })
       return `${rule.algorithm ?? 'bucket'} set`
     }
-    const check = this.#chance.is(0.2) ? readGubernatorRequest(body) : readCheck(body)
-    if (typeof check === 'string') return refused(check)
-    const checks: LimitCheck[] = Array.from({ length: 1 + this.#chance.below(CHECKS_MAX) }, () => check)
+    const check = this.#random.chance(0.2) ? parseGubernatorRequest(body) : parseLimitCheck(body)
+    if (typeof check === 'string') return checkRejection(check)
+    const checks: LimitCheck[] = Array.from({ length: 1 + this.#random.below(CHECKS_MAX) }, () => check)
     for (const reply of this.#decide({ kind: 'check', domain: DOMAIN, checks }))
-      if ('results' in reply) for (const result of reply.results) sensible(result)
+      if ('results' in reply) for (const result of reply.results) checkResult(result)
     return `${check.action.kind} done`
   }
 
   #decide(command: LimiterCommand) {
-    const { events, replies = [] } = this.#machine.decide(command, 1, this.#now)
+    const { events, replies = [] } = this.#machine.decide(command, 1, this.#context)
     for (const event of events) this.#machine.apply(event)
     this.#log.push(...events)
     return replies.map(({ reply }) => reply)
   }
 
-  /** Has another machine read what was written, in the form in which it is in the log, and compares what both say. */
+  /**
+   * Restores a replica from the encoded log or a checkpoint, and compares its replies with the original's.
+   */
   compareWithReplay(): void {
-    this.#decide({ kind: 'sync', domain: '' })
-    const codec = packedEvents<LimiterEvent>()
-    const events = this.#chance.is(0.5)
+    this.#decide({ kind: 'flush', domain: '' })
+    const codec = messagePackCodec<LimiterEvent>()
+    const events = this.#random.chance(0.5)
       ? this.#log
-      : [...this.#machine.checkpoint()].filter((said) => said !== null)
-    const again = new LimiterMachine()
+      : [...this.#machine.checkpoint()].filter((entry) => entry !== null)
+    const replica = new LimiterMachine()
     if (events.length === 0) return
     const batch = encodeBatch({ records: events.map((event) => codec.encode(event)) })
-    const event = (one: LimiterEvent) => again.apply(one)
-    visitBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
+    const event = (one: LimiterEvent) => replica.apply(one)
+    visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
     const checks = NAMES.map((name): LimitCheck => {
       const target = { kind: 'levels', levels: [{ name, key: 'ann' }] } as const
       return { target, cost: 0, priority: null, action: { kind: 'check' } }
     })
-    const look: LimiterCommand = { kind: 'check', domain: DOMAIN, checks }
-    // The one that was there before goes slower for a while, where its clock was put back.
-    if (this.#wasPutBack) this.pass(CLOCK_AHEAD_MS_MAX)
-    const [before, after] = [this.#machine, again].map(
-      (machine) => machine.decide(look, 1, this.#now).replies,
+    const query: LimiterCommand = { kind: 'check', domain: DOMAIN, checks }
+    // After a backward clock jump, the original's clock runs slowly until the wall clock catches up.
+    if (this.#clockWentBack) this.advance(CLOCK_AHEAD_MS_MAX)
+    const [before, after] = [this.#machine, replica].map(
+      (machine) => machine.decide(query, 1, this.#context).replies,
     )
-    promised(
-      isDeepStrictEqual(before, after),
-      'a machine that reads the log says what the one says that wrote it',
-    )
+    invariant(isDeepStrictEqual(before, after), 'replaying the log must restore the same state')
   }
 }
 
@@ -180,45 +179,50 @@ function namedIn(body: unknown): string | null {
   return typeof name === 'string' ? name : null
 }
 
-function refused(sentence: string): string {
-  promised(sentence.length > 10 && sentence.length < 500, 'whoever is refused is told why, in a sentence')
+function checkRejection(message: string): string {
+  invariant(
+    message.length > 10 && message.length < 500,
+    'a rejection must have an error message of reasonable length',
+  )
   return 'refused'
 }
 
-function sensible(result: CheckResult): void {
+function checkResult(result: CheckResult): void {
   if ('error' in result) return
   const { rule, remaining, resetMs, retryAfterMs, allowed } = result
   if (rule === null) return
-  const most = Math.max(rule.limit, rule.burst ?? 0)
-  promised(remaining >= 0 && remaining <= most, `what remains of ${most} is ${remaining}`)
-  promised(resetMs >= 0 && Number.isFinite(resetMs), `more is left in ${resetMs} ms`)
-  promised(
+  const capacity = Math.max(rule.limit, rule.burst ?? 0)
+  invariant(remaining >= 0 && remaining <= capacity, `remaining is ${remaining}, outside 0 to ${capacity}`)
+  invariant(resetMs >= 0 && Number.isFinite(resetMs), `invalid reset time: ${resetMs} ms`)
+  invariant(
     retryAfterMs >= 0 && allowed === (retryAfterMs === 0),
-    `allowed ${allowed}, again in ${retryAfterMs} ms`,
+    `allowed is ${allowed}, but the retry delay is ${retryAfterMs} ms`,
   )
 }
 
-function ruleBody(chance: Chance): unknown {
-  const fields = chance.is(0.8) ? [] : [...RULE_FIELDS, ...MORE_RULE_FIELDS]
-  return { ...chance.pick(ALGORITHMS), ...someOf(chance, fields) }
+function ruleBody(random: Random): unknown {
+  const fields = random.chance(0.8) ? [] : [...RULE_FIELDS, ...MORE_RULE_FIELDS]
+  return { ...random.pick(ALGORITHMS), ...randomFields(random, fields) }
 }
 
-function checkBody(chance: Chance): unknown {
-  const known = { name: chance.pick(NAMES), key: 'ann', cost: chance.pick(NUMBERS.slice(0, 6)) }
-  if (chance.is(0.2)) return { ...known, unique_key: 'ann', hits: chance.pick(NUMBERS) }
-  const acting = chance.is(0.4) ? { ...known, ...chance.pick(ACTIONS) } : known
-  return chance.is(0.8) ? acting : { ...known, ...someOf(chance, [...CHECK_FIELDS, ...GUBERNATOR_FIELDS]) }
+function checkBody(random: Random): unknown {
+  const known = { name: random.pick(NAMES), key: 'ann', cost: random.pick(NUMBERS.slice(0, 6)) }
+  if (random.chance(0.2)) return { ...known, unique_key: 'ann', hits: random.pick(NUMBERS) }
+  const acting = random.chance(0.4) ? { ...known, ...random.pick(ACTIONS) } : known
+  return random.chance(0.8)
+    ? acting
+    : { ...known, ...randomFields(random, [...CHECK_FIELDS, ...GUBERNATOR_FIELDS]) }
 }
 
-function someOf(chance: Chance, fields: readonly string[]): object {
-  const few = fields.filter(() => chance.is(0.2))
-  return Object.fromEntries(few.map((field) => [field, anyValue(chance, 2)]))
+function randomFields(random: Random, fields: readonly string[]): object {
+  const few = fields.filter(() => random.chance(0.2))
+  return Object.fromEntries(few.map((field) => [field, randomValue(random, 2)]))
 }
 
-function anyValue(chance: Chance, depth: number): unknown {
-  if (depth > 0 && chance.is(0.3)) {
-    const inner = Array.from({ length: chance.below(3) }, () => anyValue(chance, depth - 1))
-    return chance.is(0.5) ? inner : Object.fromEntries(inner.map((value) => [chance.pick(WORDS), value]))
+function randomValue(random: Random, depth: number): unknown {
+  if (depth > 0 && random.chance(0.3)) {
+    const inner = Array.from({ length: random.below(3) }, () => randomValue(random, depth - 1))
+    return random.chance(0.5) ? inner : Object.fromEntries(inner.map((value) => [random.pick(WORDS), value]))
   }
-  return chance.is(0.5) ? chance.pick(WORDS) : chance.pick([...NUMBERS, true, null])
+  return random.chance(0.5) ? random.pick(WORDS) : random.pick([...NUMBERS, true, null])
 }

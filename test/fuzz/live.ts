@@ -3,29 +3,29 @@ import { ZERO_UUID } from '../../src/base/uuid.ts'
 import { API_TABLE, type Api, encodeRequest } from '../../src/protocol/api.ts'
 import {
   batchRecordCount,
-  checkBatchCrc,
-  checkBatchShape,
-  onlyOneBatch,
+  isBatchCrcValid,
+  isSingleBatch,
+  validateBatchHeader,
 } from '../../src/protocol/record-batch.ts'
 import { UnwritableError } from '../../src/protocol/writer.ts'
-import { batchOf, offsetAt, produce } from '../support/data-requests.ts'
-import { MemoryBroker } from '../support/memory-broker.ts'
-import { nextTurn } from '../support/turns.ts'
-import type { WireClient } from '../support/wire-client.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { batchOf, offsetAt, produce } from '../support/clients/data-requests.ts'
+import type { WireClient } from '../support/clients/wire-client.ts'
+import { nextTurn } from '../support/runtime/wait.ts'
 import { hostileBatch, recordsOf } from './batches.ts'
-import type { Chance } from './chance.ts'
 import { messageOf } from './decoders.ts'
 import { type Dictionary, randomFields } from './message-values.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target, type Tried } from './target.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzInputs, type FuzzTarget, invariant } from './target.ts'
 
 const TOPIC = 'topic'
 const COMPACTED = 'compacted'
-/** Its batches are packed anew by the broker. */
-const PACKED = 'packed'
-/** A broker that has seen so much is closed, and a new one takes its place: what it did is bounded, and so is closing. */
-const LIFE_ITERATIONS = 1500
-/** How many turns of the loop an answer may take before the client goes away without it. */
+/** A topic whose batches the broker recompresses. */
+const COMPRESSED = 'packed'
+/** The broker is replaced after this many iterations, which bounds its state and shutdown time. */
+const RESTART_ITERATIONS = 1500
+/** The number of event loop iterations that a client waits for a response. */
 const TURNS_MAX = 40
 const SOFTWARE = { clientSoftwareName: 'neighbour', clientSoftwareVersion: '1' }
 
@@ -33,7 +33,7 @@ const DICTIONARY: Dictionary = {
   texts: [
     TOPIC,
     COMPACTED,
-    PACKED,
+    COMPRESSED,
     'group',
     'member',
     'range',
@@ -49,52 +49,58 @@ const DICTIONARY: Dictionary = {
   records: hostileBatch,
 }
 
-/** A broker on a port, its well-behaved neighbour, and what of it is served. */
-interface Life {
+/** A listening broker, a well-behaved client and the supported APIs. */
+interface BrokerInstance {
   readonly broker: MemoryBroker
-  readonly neighbour: WireClient
+  readonly healthyClient: WireClient
   readonly apis: readonly Api[]
   iterations: number
 }
 
-/** The broker that the live targets share: one at a time. */
+/** The broker that the live fuzz targets share. */
 export class LiveBroker {
-  #life: Life | null = null
+  #instance: BrokerInstance | null = null
 
-  async get(): Promise<Life> {
-    if (this.#life !== null && this.#life.iterations++ >= LIFE_ITERATIONS) await this.close()
-    this.#life ??= await begin()
-    return this.#life
+  async get(): Promise<BrokerInstance> {
+    if (this.#instance !== null && this.#instance.iterations++ >= RESTART_ITERATIONS) await this.close()
+    this.#instance ??= await startBroker()
+    return this.#instance
   }
 
   async close(): Promise<void> {
-    const life = this.#life
-    this.#life = null
-    await life?.broker.stop()
+    const instance = this.#instance
+    this.#instance = null
+    await instance?.broker.stop()
   }
 }
 
-async function begin(): Promise<Life> {
+async function startBroker(): Promise<BrokerInstance> {
   const settings = { 'max.broker.partitions': '200', 'auto.create.topics.enable': 'false' }
   const broker = await MemoryBroker.start(settings)
-  const neighbour = await broker.connect()
-  await prepare(broker, neighbour)
-  const { apiKeys } = await neighbour.call('ApiVersions', 3, SOFTWARE)
+  const healthyClient = await broker.connect()
+  await prepare(broker, healthyClient)
+  const { apiKeys } = await healthyClient.call('ApiVersions', 3, SOFTWARE)
   const keys = new Set(apiKeys.map(({ apiKey }) => apiKey))
   const apis = (Object.values(API_TABLE) as Api[]).filter(({ key }) => keys.has(key))
-  promised(apis.length > 0 && apis.length === apiKeys.length, 'what is served is known')
-  return { broker, neighbour, apis, iterations: 0 }
+  invariant(
+    apis.length > 0 && apis.length === apiKeys.length,
+    'every advertised API must be in the API table',
+  )
+  return { broker, healthyClient, apis, iterations: 0 }
 }
 
-async function prepare(broker: MemoryBroker, neighbour: WireClient): Promise<void> {
-  await broker.createTopic(neighbour, TOPIC, {}, 2)
-  await broker.createTopic(neighbour, COMPACTED, { 'cleanup.policy': 'compact' })
-  await broker.createTopic(neighbour, PACKED, { 'compression.type': 'gzip' })
-  promised((await produce(neighbour, TOPIC, batchOf(['first']))).errorCode === 0, 'a record is taken')
+async function prepare(broker: MemoryBroker, healthyClient: WireClient): Promise<void> {
+  await broker.createTopic(healthyClient, TOPIC, {}, 2)
+  await broker.createTopic(healthyClient, COMPACTED, { 'cleanup.policy': 'compact' })
+  await broker.createTopic(healthyClient, COMPRESSED, { 'compression.type': 'gzip' })
+  invariant(
+    (await produce(healthyClient, TOPIC, batchOf(['first']))).errorCode === 0,
+    'a valid record must be accepted',
+  )
 }
 
-/** The target of a live broker: good requests, bad ones, and no requests at all, on connections of their own. */
-export class LiveTarget implements Target {
+/** Sends valid requests, mutated requests and random bytes to a running broker, each on a new connection. */
+export class LiveTarget implements FuzzTarget {
   readonly name = 'live'
   readonly weight = 8
   readonly #live: LiveBroker
@@ -103,14 +109,14 @@ export class LiveTarget implements Target {
     this.#live = live
   }
 
-  async run(chance: Chance, tried: Tried): Promise<string> {
-    const life = await this.#live.get()
-    const { what, bytes } = hostileStream(chance, life.apis)
-    tried.set(what, bytes)
-    const end = await say(chance, life.broker.port, bytes)
-    const { errorCode } = await life.neighbour.call('ApiVersions', 3, SOFTWARE)
-    promised(errorCode === 0, 'another client is served')
-    return `${what} ${end}`
+  async run(random: Random, inputs: FuzzInputs): Promise<string> {
+    const instance = await this.#live.get()
+    const { label, bytes } = hostileStream(random, instance.apis)
+    inputs.set(label, bytes)
+    const end = await send(random, instance.broker.port, bytes)
+    const { errorCode } = await instance.healthyClient.call('ApiVersions', 3, SOFTWARE)
+    invariant(errorCode === 0, 'the broker must still serve other clients')
+    return `${label} ${end}`
   }
 
   close(): Promise<void> {
@@ -118,37 +124,37 @@ export class LiveTarget implements Target {
   }
 }
 
-function hostileStream(chance: Chance, apis: readonly Api[]): { what: string; bytes: Buffer } {
-  if (chance.is(0.03)) return { what: 'garbage', bytes: chance.bytes(1 + chance.length(400)) }
-  const { what, frame } = randomRequest(chance, apis)
-  if (chance.is(0.5)) return { what, bytes: frame }
-  if (chance.is(0.5)) {
-    const body = mutated(chance, frame.subarray(4))
+function hostileStream(random: Random, apis: readonly Api[]): { label: string; bytes: Buffer } {
+  if (random.chance(0.03)) return { label: 'garbage', bytes: random.bytes(1 + random.length(400)) }
+  const { label, frame } = randomRequest(random, apis)
+  if (random.chance(0.5)) return { label, bytes: frame }
+  if (random.chance(0.5)) {
+    const body = mutated(random, frame.subarray(4))
     const size = Buffer.alloc(4)
     size.writeInt32BE(body.length)
-    return { what: `${what} changed`, bytes: Buffer.concat([size, body]) }
+    return { label: `${label} mutated body`, bytes: Buffer.concat([size, body]) }
   }
-  if (chance.is(0.4)) return { what: `${what} torn`, bytes: mutated(chance, frame) }
-  const more = Array.from({ length: 1 + chance.below(4) }, () => randomRequest(chance, apis).frame)
-  return { what: `${what} in a row`, bytes: Buffer.concat([frame, ...more]) }
+  if (random.chance(0.4)) return { label: `${label} mutated frame`, bytes: mutated(random, frame) }
+  const more = Array.from({ length: 1 + random.below(4) }, () => randomRequest(random, apis).frame)
+  return { label: `${label} pipelined`, bytes: Buffer.concat([frame, ...more]) }
 }
 
-function randomRequest(chance: Chance, apis: readonly Api[]): { what: string; frame: Buffer } {
+function randomRequest(random: Random, apis: readonly Api[]): { label: string; frame: Buffer } {
   for (;;) {
-    const api = chance.pick(apis)
-    const version = api.versionMin + chance.below(api.versionMax - api.versionMin + 1)
-    const request = randomFields(chance, messageOf(`${api.name}Request`).fields, version, DICTIONARY)
+    const api = random.pick(apis)
+    const version = api.versionMin + random.below(api.versionMax - api.versionMin + 1)
+    const request = randomFields(random, messageOf(`${api.name}Request`).fields, version, DICTIONARY)
     try {
-      const { pieces } = encodeRequest(api, version, chance.below(1000), 'fuzz', request as never)
-      return { what: `${api.name} ${version}`, frame: Buffer.concat(pieces as Buffer[]) }
+      const { pieces } = encodeRequest(api, version, random.below(1000), 'fuzz', request as never)
+      return { label: `${api.name} ${version}`, frame: Buffer.concat(pieces as Buffer[]) }
     } catch (error) {
       if (!(error instanceof UnwritableError)) throw error
     }
   }
 }
 
-/** Sends the bytes in pieces and waits a while for what comes of it. */
-async function say(chance: Chance, port: number, bytes: Buffer): Promise<string> {
+/** Sends the bytes in random chunks, waits briefly for a response, and returns an outcome label. */
+async function send(random: Random, port: number, bytes: Buffer): Promise<string> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true })
   let received = 0
   let isClosed = false
@@ -160,26 +166,29 @@ async function say(chance: Chance, port: number, bytes: Buffer): Promise<string>
     received += chunk.length
   })
   for (let position = 0; position < bytes.length && !isClosed; ) {
-    const end = chance.is(0.7) ? bytes.length : position + 1 + chance.below(bytes.length - position)
+    const end = random.chance(0.7) ? bytes.length : position + 1 + random.below(bytes.length - position)
     socket.write(bytes.subarray(position, end))
     position = end
     if (position < bytes.length) await nextTurn()
   }
-  if (chance.is(0.1)) socket.end()
+  if (random.chance(0.1)) socket.end()
   for (let turns = 0; turns < TURNS_MAX && received === 0 && !isClosed; turns++) await nextTurn()
   const end = received > 0 ? 'answered' : isClosed ? 'closed' : 'waited'
-  await leave(chance, socket)
+  await disconnect(random, socket)
   return end
 }
 
-async function leave(chance: Chance, socket: Socket): Promise<void> {
-  if (chance.is(0.2)) socket.resetAndDestroy()
+async function disconnect(random: Random, socket: Socket): Promise<void> {
+  if (random.chance(0.2)) socket.resetAndDestroy()
   else socket.destroy()
   await nextTurn()
 }
 
-/** The target of Produce on a live broker. Every appended batch was whole; what is refused leaves no byte behind. */
-export class ProduceTarget implements Target {
+/**
+ * Fuzzes Produce on a running broker. Only valid batches may be accepted, and rejected ones must append
+ * nothing.
+ */
+export class ProduceTarget implements FuzzTarget {
   readonly name = 'produce'
   readonly weight = 3
   readonly #live: LiveBroker
@@ -188,38 +197,38 @@ export class ProduceTarget implements Target {
     this.#live = live
   }
 
-  async run(chance: Chance, tried: Tried): Promise<string> {
-    const { broker, neighbour } = await this.#live.get()
-    const topic = chance.pick([TOPIC, COMPACTED, PACKED])
-    const batch = hostileBatch(chance)
-    tried.set(topic, batch)
-    const before = await endOffset(neighbour, topic)
+  async run(random: Random, inputs: FuzzInputs): Promise<string> {
+    const { broker, healthyClient } = await this.#live.get()
+    const topic = random.pick([TOPIC, COMPACTED, COMPRESSED])
+    const batch = hostileBatch(random)
+    inputs.set(topic, batch)
+    const before = await endOffset(healthyClient, topic)
     if (before === null) {
-      // Another target has deleted it.
+      // Another target has deleted the topic.
       await this.#live.close()
-      return 'topic gone'
+      return 'topic deleted'
     }
-    const { errorCode } = await produce(neighbour, topic, batch, { version: 9 })
-    const after = await endOffset(neighbour, topic)
+    const { errorCode } = await produce(healthyClient, topic, batch, { version: 9 })
+    const after = await endOffset(healthyClient, topic)
     if (errorCode === 0) {
-      promised(
-        checkBatchShape(batch, 0, batch.length) === null &&
-          onlyOneBatch(batch, 0, batch.length) &&
-          checkBatchCrc(batch, 0),
-        'only a batch that is whole is taken',
+      invariant(
+        validateBatchHeader(batch, 0, batch.length) === null &&
+          isSingleBatch(batch, 0, batch.length) &&
+          isBatchCrcValid(batch, 0),
+        'an invalid batch was accepted',
       )
-      promised(
-        recordsOf(batch)?.length === batchRecordCount(batch, 0),
-        'only a batch that can be read to its end is taken',
-      )
-      promised(after! >= before, 'the end of a partition never moves back')
+      invariant(recordsOf(batch)?.length === batchRecordCount(batch, 0), 'an undecodable batch was accepted')
+      invariant(after! >= before, 'the end offset decreased')
     } else if (after !== before) {
-      // A request that the fuzzer did not wait for may have come in between. It does so once.
-      const again = await produce(neighbour, topic, batch, { version: 9 })
-      const end = await endOffset(neighbour, topic)
-      promised(again.errorCode === 0 || end === after, `a refused batch (error ${errorCode}) appends nothing`)
+      // An earlier request that the fuzzer did not await may have appended. Retry once to rule that out.
+      const retry = await produce(healthyClient, topic, batch, { version: 9 })
+      const end = await endOffset(healthyClient, topic)
+      invariant(
+        retry.errorCode === 0 || end === after,
+        `a rejected batch (error ${errorCode}) changed the end offset`,
+      )
     }
-    promised(broker.port > 0, 'the broker listens')
+    invariant(broker.port > 0, 'the broker must still be listening')
     return `${topic} error ${errorCode}`
   }
 

@@ -1,35 +1,42 @@
 import { AssertionError } from '../../src/base/assert.ts'
 import { silentLogger } from '../../src/base/logger.ts'
 import { uuidFromBytes } from '../../src/base/uuid.ts'
-import { visitBatch } from '../../src/machine/event-batches.ts'
-import { MachineShell } from '../../src/machine/system/machine-shell.ts'
-import { type OwnEvent, type ShellEvent, shellCodec } from '../../src/machine/system/own-event.ts'
-import { PoisonPills } from '../../src/machine/system/poison-pills.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { WordCount, type WordEvent, wordCodec } from '../support/word-count.ts'
-import type { Chance } from './chance.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target } from './target.ts'
+import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import { PoisonPills } from '../../src/state-machine/service/poison-pills.ts'
+import { ServiceShell } from '../../src/state-machine/service/service-shell.ts'
+import {
+  type InternalEvent,
+  type ShellEvent,
+  shellCodec,
+} from '../../src/state-machine/service/shell-event.ts'
+import { WordCount, type WordEvent, wordCodec } from '../support/fakes/word-count.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzTarget, invariant } from './target.ts'
 
 const BATCH_BYTES_MAX = 1_000_000
-/** More than any of these logs can say of a state. */
-const SAID_MAX = 1_000
+/** More events than a checkpoint of any generated log can contain. */
+const CHECKPOINT_EVENTS_MAX = 1_000
 
 const codec = shellCodec(wordCodec)
 
-/** The target of a machine's log, with changed records under a good checksum: applied, or refused without harm to the process. */
-export const machineLogs: Target = {
+/**
+ * Fuzzes state machine log replay with mutated records and a valid CRC. Replay may fail, but not with an
+ * assertion error.
+ */
+export const machineLogs: FuzzTarget = {
   name: 'machine logs',
   weight: 1,
-  run(chance, tried) {
-    const isChanged = chance.is(0.8)
-    const records = Array.from({ length: 1 + chance.below(8) }, () => {
-      const { key, value, headers = [] } = codec.encode(eventOf(chance))
-      return { key, value: isChanged && chance.is(0.5) ? mutated(chance, value!) : value, headers }
+  run(random, inputs) {
+    const isMutated = random.chance(0.8)
+    const records = Array.from({ length: 1 + random.below(8) }, () => {
+      const { key, value, headers = [] } = codec.encode(eventOf(random))
+      return { key, value: isMutated && random.chance(0.5) ? mutated(random, value!) : value, headers }
     })
     const batch = encodeBatch({ records })
-    tried.set('batch', batch)
-    const shell = new MachineShell(
+    inputs.set('batch', batch)
+    const shell = new ServiceShell(
       new WordCount({ add: () => {} }),
       () => 'no-topic',
       new PoisonPills(silentLogger, 0),
@@ -37,33 +44,42 @@ export const machineLogs: Target = {
     )
     const event = (one: ShellEvent<WordEvent>) => shell.apply(one)
     try {
-      visitBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
-      let said = 0
-      for (const _ of shell.checkpoint()) promised(++said < SAID_MAX, 'a checkpoint comes to an end')
-      return isChanged ? 'changed log applied' : 'log applied'
+      visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
+      let eventCount = 0
+      for (const _ of shell.checkpoint())
+        invariant(++eventCount < CHECKPOINT_EVENTS_MAX, 'a checkpoint must be finite')
+      return isMutated ? 'mutated log applied' : 'log applied'
     } catch (error) {
-      promised(isChanged, 'a log that is as it was written is applied')
+      invariant(isMutated, 'an unmodified log must be applied')
       if (error instanceof AssertionError) throw error
-      return `log refused: ${(error as Error).name}`
+      return `log rejected: ${(error as Error).name}`
     }
   },
 }
 
-function eventOf(chance: Chance): ShellEvent<WordEvent> {
-  if (chance.is(0.3)) return { own: null, event: { kind: 'count', word: `w${chance.below(3)}`, count: 1 } }
-  return { own: ownEventOf(chance), event: null }
+function eventOf(random: Random): ShellEvent<WordEvent> {
+  if (random.chance(0.3))
+    return { internal: null, event: { kind: 'count', word: `w${random.below(3)}`, count: 1 } }
+  return { internal: ownEventOf(random), event: null }
 }
 
-function ownEventOf(chance: Chance): OwnEvent {
-  const topicId = uuidFromBytes(Buffer.alloc(16, chance.below(2)), 0)
-  const target = { topicId, partition: chance.below(2) }
-  const sequence = chance.below(20)
-  const record = { key: chance.is(0.5) ? null : Buffer.from('k'), value: chance.bytes(chance.below(9)) }
-  return chance.pick<OwnEvent>([
+function ownEventOf(random: Random): InternalEvent {
+  const topicId = uuidFromBytes(Buffer.alloc(16, random.below(2)), 0)
+  const target = { topicId, partition: random.below(2) }
+  const sequence = random.below(20)
+  const record = { key: random.chance(0.5) ? null : Buffer.from('k'), value: random.bytes(random.below(9)) }
+  return random.pick<InternalEvent>([
     { kind: 'effects', target, firstSequence: sequence, timestamp: 1, records: [record, record] },
-    { kind: 'done', target, sequence },
-    { kind: 'target', target, epoch: 0, epochStart: 0, nextSequence: sequence + 1, doneSequence: sequence },
-    { kind: 'gone', topicId },
+    { kind: 'delivered', target, sequence },
+    {
+      kind: 'target',
+      target,
+      epoch: 0,
+      epochStart: 0,
+      nextSequence: sequence + 1,
+      deliveredSequence: sequence,
+    },
+    { kind: 'topic-deleted', topicId },
     { kind: 'producer', producerId: sequence },
     { kind: 'position', source: target, offset: sequence, missed: 0 },
   ])

@@ -1,21 +1,23 @@
 import type { AnyField, Fields, Versions } from '../../src/protocol/schema.ts'
-import type { Chance } from './chance.ts'
+import type { Random } from './random.ts'
 
 export type Values = { [name: string]: unknown }
 
-/** The strings, ids and records that messages are made of: things that exist, so that requests get beyond the first check. */
+/**
+ * Values for generated messages. They name existing resources, so that requests pass the initial validation.
+ */
 export interface Dictionary {
   readonly texts: readonly string[]
   readonly ids: readonly string[]
-  /** Bytes of a records field. */
-  records(chance: Chance): Buffer
+  /** Generates the content of a records field. */
+  records(random: Random): Buffer
 }
 
 const DEPTH_MAX = 4
 
-/** A value for a message, by its schema; fields that `version` does not have are at their default. */
+/** Generates a message from its schema. Fields that are absent in `version` get their defaults. */
 export function randomFields(
-  chance: Chance,
+  random: Random,
   fields: Fields,
   version: number,
   dictionary: Dictionary,
@@ -24,62 +26,62 @@ export function randomFields(
   const values: Values = {}
   for (const [name, field] of Object.entries(fields))
     values[name] = covers(field.versions, version)
-      ? randomValue(chance, field, version, dictionary, depth)
+      ? randomValue(random, field, version, dictionary, depth)
       : defaultOf(field)
   return values
 }
 
 function randomValue(
-  chance: Chance,
+  random: Random,
   field: AnyField,
   version: number,
   dictionary: Dictionary,
   depth: number,
 ): unknown {
-  if (field.nullable !== undefined && covers(field.nullable, version) && chance.is(0.2)) return null
-  if (field.default !== undefined && chance.is(0.3)) return field.default
+  if (field.nullable !== undefined && covers(field.nullable, version) && random.chance(0.2)) return null
+  if (field.default !== undefined && random.chance(0.3)) return field.default
   switch (field.type) {
     case 'struct':
-      return randomFields(chance, field.fields!, version, dictionary, depth + 1)
+      return randomFields(random, field.fields!, version, dictionary, depth + 1)
     case 'array':
-      return Array.from({ length: depth >= DEPTH_MAX ? 0 : arrayLength(chance, depth) }, () =>
+      return Array.from({ length: depth >= DEPTH_MAX ? 0 : arrayLength(random, depth) }, () =>
         field.element!.fields === undefined
-          ? randomValue(chance, field.element!, version, dictionary, depth + 1)
-          : randomFields(chance, field.element!.fields, version, dictionary, depth + 1),
+          ? randomValue(random, field.element!, version, dictionary, depth + 1)
+          : randomFields(random, field.element!.fields, version, dictionary, depth + 1),
       )
     case 'records':
-      return dictionary.records(chance)
+      return dictionary.records(random)
     case 'bytes':
-      return chance.bytes(chance.length(60))
+      return random.bytes(random.length(60))
     case 'string':
-      return chance.is(0.85)
-        ? chance.pick(dictionary.texts)
-        : chance.bytes(chance.length(80)).toString('latin1')
+      return random.chance(0.85)
+        ? random.pick(dictionary.texts)
+        : random.bytes(random.length(80)).toString('latin1')
     case 'uuid':
-      return chance.is(0.8) ? chance.pick(dictionary.ids) : chance.bytes(16).toString('latin1')
+      return random.chance(0.8) ? random.pick(dictionary.ids) : random.bytes(16).toString('latin1')
     case 'bool':
-      return chance.is(0.5)
+      return random.chance(0.5)
     case 'float64':
-      return chance.next() * 1e9
+      return random.next() * 1e9
     default:
-      return integer(chance, BITS[field.type])
+      return integer(random, BITS[field.type])
   }
 }
 
 const BITS = { int8: 8, int16: 16, uint16: 16, int32: 32, int64: 53 } as const
 
-function arrayLength(chance: Chance, depth: number): number {
-  return chance.is(0.02) ? chance.below(depth === 0 ? 200 : 20) : chance.below(4)
+function arrayLength(random: Random, depth: number): number {
+  return random.chance(0.02) ? random.below(depth === 0 ? 200 : 20) : random.below(4)
 }
 
-function integer(chance: Chance, bits: number): number {
+function integer(random: Random, bits: number): number {
   const half = 2 ** (bits - 1)
-  if (chance.is(0.6)) return chance.pick([0, 0, 1, 1, 2, 3, -1, -2, 5, 10])
-  if (chance.is(0.5)) return chance.pick([half - 1, -half, 1000, 100])
-  return Math.floor(chance.next() * half * 2) - half
+  if (random.chance(0.6)) return random.pick([0, 0, 1, 1, 2, 3, -1, -2, 5, 10])
+  if (random.chance(0.5)) return random.pick([half - 1, -half, 1000, 100])
+  return Math.floor(random.next() * half * 2) - half
 }
 
-/** Whether a field is there in a version. */
+/** Returns whether a version range includes `version`. */
 export function covers(versions: Versions | true | 'none' | undefined, version: number): boolean {
   if (versions === undefined || versions === true) return true
   if (versions === 'none') return false
@@ -87,7 +89,7 @@ export function covers(versions: Versions | true | 'none' | undefined, version: 
   return version >= first! && (versions.endsWith('+') || version <= (last ?? first!))
 }
 
-/** The value that a field has where it is not written. */
+/** Returns the value of a field that is absent from a message. */
 export function defaultOf(field: AnyField): unknown {
   if (field.default !== undefined) return field.default
   switch (field.type) {

@@ -1,78 +1,89 @@
 import type { Uuid } from '../../src/base/uuid.ts'
-import { isMetadataCommand } from '../../src/broker/cluster/metadata-command-shape.ts'
+import { isMetadataCommand } from '../../src/broker/cluster/metadata-command-schema.ts'
 import type { MetadataCommand } from '../../src/broker/metadata/metadata-command.ts'
 import { FrameError, packr } from '../../src/broker/peers/frame.ts'
 import { FrameReader } from '../../src/broker/peers/frame-reader.ts'
 import { FrameWriter } from '../../src/broker/peers/frame-writer.ts'
-import { encodeHello, helloControl, helloOf, NONCE_BYTES } from '../../src/broker/peers/hello.ts'
-import { decodeMessage, encodeMessage } from '../../src/broker/peers/raft-codec.ts'
-import { PeerRefusedError, refusalOf } from '../../src/broker/peers/refusal.ts'
+import { decodeHello, encodeHello, encodeHelloHeader, NONCE_BYTES } from '../../src/broker/peers/hello.ts'
+import { decodePeerRejection, PeerRejectedError } from '../../src/broker/peers/peer-rejected-error.ts'
+import { decodeRaftMessage, encodeRaftMessage } from '../../src/broker/peers/raft-codec.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { beatFields, readBeat, readReply, replyFields } from '../../src/raft/beats/beat-codec.ts'
-import type { Message } from '../../src/raft/messages.ts'
-import { directoryOf, MetadataCluster, replicaOn } from '../support/metadata-cluster.ts'
-import type { Chance } from './chance.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target } from './target.ts'
+import {
+  decodeHeartbeat,
+  decodeHeartbeatResponse,
+  encodeHeartbeat,
+  encodeHeartbeatResponse,
+} from '../../src/raft/heartbeats/heartbeat-codec.ts'
+import type { RaftMessage } from '../../src/raft/messages.ts'
+import { directoryOf, MetadataCluster, replicaOn } from '../support/fixtures/metadata-cluster.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzTarget, invariant } from './target.ts'
 
 const FRAME_BYTES_MAX = 64 * 1024
 const NO_TOPIC = directoryOf('no topic')
 
-/** The target of what brokers say to each other: frames, greetings, Raft messages and heartbeats are read, or refused by name. */
-export const peerFrames: Target = {
+/**
+ * Fuzzes the inter-broker protocol. Frames, handshakes, Raft messages and heartbeats must decode or fail with
+ * the expected error type.
+ */
+export const peerFrames: FuzzTarget = {
   name: 'peer frames',
   weight: 2,
-  run(chance, tried) {
-    const stream = mutated(chance, streamOf(chance))
-    tried.set('stream', stream)
+  run(random, inputs) {
+    const stream = mutated(random, streamOf(random))
+    inputs.set('stream', stream)
     const reader = new FrameReader(FRAME_BYTES_MAX)
     const read = { frames: 0, messages: 0 }
     try {
       for (let at = 0; at < stream.length; ) {
         const count = stream.subarray(at).copy(reader.target())
-        promised(count > 0, 'there is room for the next bytes')
+        invariant(count > 0, 'the reader must provide buffer space')
         reader.filled(count)
         at += count
         for (let frame = reader.next(); frame !== null; frame = reader.next()) {
           read.frames++
-          if (isUnderstood(frame.fields, frame.bytes)) read.messages++
+          if (isDecodable(frame.fields, frame.bytes)) read.messages++
         }
       }
     } catch (error) {
-      if (error instanceof FrameError) return 'no frame'
+      if (error instanceof FrameError) return 'invalid frame'
       throw error
     }
     return read.messages > 0 ? 'understood' : 'not understood'
   },
 }
 
-function isUnderstood(fields: readonly unknown[], bytes: Buffer): boolean {
-  refusalOf(fields)
-  if (readBeat(fields) !== null || readReply(fields) !== null) return true
-  const decoded = decodeMessage(fields, bytes)
+function isDecodable(fields: readonly unknown[], bytes: Buffer): boolean {
+  decodePeerRejection(fields)
+  if (decodeHeartbeat(fields) !== null || decodeHeartbeatResponse(fields) !== null) return true
+  const decoded = decodeRaftMessage(fields, bytes)
   if (decoded !== null) {
     const { group, message } = decoded
-    const again = encodeMessage(group, message)
-    promised(decodeMessage(again.fields, bytes) !== null, 'a message that was read can be sent on')
+    const reencoded = encodeRaftMessage(group, message)
+    invariant(
+      decodeRaftMessage(reencoded.fields, bytes) !== null,
+      'a decoded message must be encodable again',
+    )
     return true
   }
   try {
-    return helloOf(fields).hello.link >= 0
+    return decodeHello(fields).hello.pairId >= 0
   } catch (error) {
-    if (error instanceof PeerRefusedError) return false
+    if (error instanceof PeerRejectedError) return false
     throw error
   }
 }
 
-/** Some frames behind each other, as a broker sends them. */
-function streamOf(chance: Chance): Buffer {
+/** Generates a stream of valid inter-broker frames. */
+function streamOf(random: Random): Buffer {
   const writer = new FrameWriter()
-  for (let left = 1 + chance.below(4); left > 0; left--) {
-    const kind = chance.below(20)
-    if (chance.is(0.5)) {
-      const { fields, bytes } = encodeMessage({ topicId: NO_TOPIC, partition: 1 }, chance.pick(MESSAGES))
+  for (let left = 1 + random.below(4); left > 0; left--) {
+    const kind = random.below(20)
+    if (random.chance(0.5)) {
+      const { fields, bytes } = encodeRaftMessage({ topicId: NO_TOPIC, partition: 1 }, random.pick(MESSAGES))
       writer.add(kind, packr.pack(fields), bytes, null)
-    } else writer.add(kind, chance.pick(CONTROLS), [], null)
+    } else writer.add(kind, random.pick(CONTROLS), [], null)
   }
   return Buffer.concat(writer.take().pieces as Buffer[])
 }
@@ -82,17 +93,17 @@ const MARK = { term: 3, minor: 0, startOffset: 7, voters: [replicaOn(1), replica
 const ENVELOPE = { from: replicaOn(1), to: replicaOn(2), term: 3 }
 const BATCH = encodeBatch({ records: [{ timestamp: 1, key: null, value: Buffer.from('value') }] })
 
-const MESSAGES: readonly Message[] = [
+const MESSAGES: readonly RaftMessage[] = [
   {
     type: 'vote-request',
     ...ENVELOPE,
     isPreVote: true,
-    isComplete: false,
-    isNeeded: false,
+    hasAllCommitted: false,
+    isInEveryQuorum: false,
     position: POSITION,
   },
   { type: 'heartbeat', ...ENVELOPE, commit: POSITION, startOffset: 0 },
-  { type: 'mismatch', ...ENVELOPE, hint: POSITION },
+  { type: 'append-reject', ...ENVELOPE, hint: POSITION },
   { type: 'reset', ...ENVELOPE, mark: MARK, startOffset: 9 },
   {
     type: 'append',
@@ -114,34 +125,45 @@ const HELLO = {
   incarnation: directoryOf('run'),
   features: ['one'],
   channel: 'control' as const,
-  link: 1,
+  pairId: 1,
 }
-const GROUP = { number: 1, commit: POSITION, startOffset: 0 }
-const SAID = { ...GROUP, ...ENVELOPE, topicId: NO_TOPIC, partition: 0 }
-const BEAT = { sequence: 1, isFirst: true, count: 1, said: [SAID], moved: [GROUP], ended: [4] }
+const GROUP = { handle: 1, commit: POSITION, startOffset: 0 }
+const ANNOUNCED_GROUP = { ...GROUP, ...ENVELOPE, topicId: NO_TOPIC, partition: 0 }
+const HEARTBEAT = {
+  sequence: 1,
+  isReset: true,
+  groupCount: 1,
+  announced: [ANNOUNCED_GROUP],
+  updated: [GROUP],
+  ended: [4],
+}
 
 const CONTROLS: readonly Buffer[] = [
-  helloControl(encodeHello(HELLO, Buffer.alloc(NONCE_BYTES))),
+  encodeHelloHeader(encodeHello(HELLO, Buffer.alloc(NONCE_BYTES))),
   packr.pack(['wrong-cluster', 'it is in another one']),
-  packr.pack(beatFields(BEAT)),
-  packr.pack(replyFields({ sequence: 1, isLost: false, left: [2] })),
+  packr.pack(encodeHeartbeat(HEARTBEAT)),
+  packr.pack(encodeHeartbeatResponse({ sequence: 1, needsReset: false, notFollowing: [2] })),
 ]
 
-/** The target of commands from other brokers: what passes for one is decided, and what comes of it can be read from the log. */
-export const peerCommands: Target = {
+/**
+ * Fuzzes metadata commands from other brokers. A command that passes validation must be decided, and its
+ * events must be readable from the log.
+ */
+export const peerCommands: FuzzTarget = {
   name: 'peer commands',
   weight: 2,
-  run(chance, tried) {
+  run(random, inputs) {
     const cluster = MetadataCluster.of([null, null, null])
     const { id } = cluster.create('a', { partitionCount: 2 })
     const outcomes = new Set<string>()
     for (let left = 5; left > 0; left--) {
-      const command = changed(chance, chance.pick(commandsOn(id)))
-      tried.set(`command ${left}`, packr.pack(command))
+      const command = mutateValue(random, random.pick(commandsOn(id)))
+      inputs.set(`command ${left}`, packr.pack(command))
       const sent: unknown = packr.unpack(packr.pack(command))
-      const isTaken = isMetadataCommand(sent)
-      if (isTaken) promised(cluster.submit(sent).kind === sent.kind, 'a command is answered')
-      outcomes.add(isTaken ? 'taken' : 'refused')
+      const isAccepted = isMetadataCommand(sent)
+      if (isAccepted)
+        invariant(cluster.submit(sent).kind === sent.kind, 'a valid command must get a matching reply')
+      outcomes.add(isAccepted ? 'taken' : 'refused')
     }
     return [...outcomes].sort().join(' and ')
   },
@@ -181,7 +203,7 @@ function commandsOn(id: Uuid): readonly MetadataCommand[] {
     { kind: 'allocate-producer-ids', brokerId: 1 },
     { kind: 'register-broker', brokerId: 4, directoryId: directoryOf('disk 4'), endpoints, ...rest },
     { kind: 'fence-broker', brokerId: 2, brokerEpoch: 1 },
-    { kind: 'finalise-features', levels: [['millrace.version', 1]], validateOnly: false },
+    { kind: 'finalize-features', levels: [['millrace.version', 1]], validateOnly: false },
     { kind: 'unregister-broker', brokerId: 2 },
     {
       kind: 'report-partitions',
@@ -190,7 +212,7 @@ function commandsOn(id: Uuid): readonly MetadataCommand[] {
       partitions: [{ topicId: id, partition: 1, ...report }],
     },
     { kind: 'change-replicas', topicId: id, partition: 0, replicas: [2, 3] },
-    { kind: 'raise-replication' },
+    { kind: 'reconcile-replicas' },
     { kind: 'adopt-topics', brokerId: 1, topics: [{ name: 'd', id: NO_TOPIC, partitionCount: 2 }] },
   ]
 }
@@ -212,15 +234,15 @@ const HOSTILE: readonly unknown[] = [
   ],
 ]
 
-/** The same plain data but for one value somewhere in them, mostly. */
-function changed(chance: Chance, value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || chance.is(0.1)) return chance.pick(HOSTILE)
+/** Returns a copy of plain data, usually with one nested value replaced by an edge case. */
+function mutateValue(random: Random, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || random.chance(0.1)) return random.pick(HOSTILE)
   if (Array.isArray(value)) {
-    if (value.length === 0 || chance.is(0.1)) return [...value, chance.pick(HOSTILE)]
-    const at = chance.below(value.length)
-    return value.map((element, index) => (index === at ? changed(chance, element) : element))
+    if (value.length === 0 || random.chance(0.1)) return [...value, random.pick(HOSTILE)]
+    const at = random.below(value.length)
+    return value.map((element, index) => (index === at ? mutateValue(random, element) : element))
   }
-  const name = chance.pick(Object.keys(value))
+  const name = random.pick(Object.keys(value))
   const field = (value as Record<string, unknown>)[name]
-  return { ...value, [name]: name === 'kind' && chance.is(0.9) ? field : changed(chance, field) }
+  return { ...value, [name]: name === 'kind' && random.chance(0.9) ? field : mutateValue(random, field) }
 }

@@ -1,15 +1,17 @@
 import { expect, test } from 'vitest'
 import { ManualEnvironment } from '../../src/base/environment.ts'
-import { compress, decompress, LOOP_LIMITS } from '../../src/protocol/compression.ts'
-import { append, openDirectory, openTestLog, TOPIC_ID } from '../support/storage.ts'
+import { compress, decompress, EVENT_LOOP_LIMITS } from '../../src/protocol/compression.ts'
+import { append, openDirectory, openTestLog, TOPIC_ID } from '../support/fixtures/storage.ts'
 
-test('an empty compressed block is refused by its codec, whatever the limits', () => {
+test('rejects an empty compressed block with a codec error', () => {
   for (const codec of ['gzip', 'snappy', 'lz4'] as const)
-    expect(() => decompress(codec, Buffer.alloc(0), LOOP_LIMITS)).toThrow(/gzip|snappy|LZ4|lz4|frame|ends/)
-  expect(decompress('lz4', compress('lz4', Buffer.alloc(0)), LOOP_LIMITS).length).toBe(0)
+    expect(() => decompress(codec, Buffer.alloc(0), EVENT_LOOP_LIMITS)).toThrow(
+      /gzip|snappy|LZ4|lz4|frame|ends/,
+    )
+  expect(decompress('lz4', compress('lz4', Buffer.alloc(0)), EVENT_LOOP_LIMITS).length).toBe(0)
 })
 
-test('a closed log in whose file an offset goes back is damage, which is reported', async () => {
+test('reports a decreasing offset in a cleanly closed log as corruption', async () => {
   const { fileSystem, directory, log } = await openTestLog()
   // Large enough for an index.
   for (let count = 0; count < 3; count++) append(log, { records: 2, valueBytes: 5000 })
@@ -24,11 +26,11 @@ test('a closed log in whose file an offset goes back is damage, which is reporte
   fileSystem.poke(logPath, third, back)
   await fileSystem.unlink('/data/t-0/00000000000000000000.index')
   const reopened = await openDirectory(fileSystem)
-  expect(reopened.reports.map(({ outcome }) => outcome)).toContain('damaged')
+  expect(reopened.recoveryReports.map(({ outcome }) => outcome)).toContain('damaged')
   await reopened.close()
 })
 
-test('a directory that is closed has no timer left that keeps it in memory, whatever was deleted', async () => {
+test('closing a data directory cancels the timers of pending deletions', async () => {
   const environment = new ManualEnvironment()
   const config = { segmentBytesMax: 300, retentionBytes: 500, fileDeleteDelayMs: 60_000 }
   const { directory, log } = await openTestLog({ environment, config })

@@ -1,12 +1,12 @@
 import { connect } from 'node:net'
-import { counters } from '../../src/extensions/counters/system.ts'
-import { rateLimiter } from '../../src/extensions/rate-limiter/system.ts'
-import { CommandReader, FAULT, MORE } from '../../src/gateway/resp/command-reader.ts'
-import { MemoryBroker } from '../support/memory-broker.ts'
-import { nextTurn } from '../support/turns.ts'
-import type { Chance } from './chance.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target, type Tried } from './target.ts'
+import { counterService } from '../../src/extensions/counters/service.ts'
+import { rateLimiterService } from '../../src/extensions/rate-limiter/service.ts'
+import { CommandReader, READ_INCOMPLETE, READ_INVALID } from '../../src/gateway/resp/command-reader.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { nextTurn } from '../support/runtime/wait.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzInputs, type FuzzTarget, invariant } from './target.ts'
 
 const WORDS = [
   'CL.THROTTLE',
@@ -46,89 +46,93 @@ const WORDS = [
   'ä\u{1f600}',
   'x'.repeat(300),
 ]
-/** A broker that has seen so much is closed, and a new one takes its place. */
-const LIFE_ITERATIONS = 1_500
-/** The turns of the loop after which a client goes away, whether it was answered or not. */
+/** The broker is replaced after this many iterations. */
+const RESTART_ITERATIONS = 1_500
+/** The number of event loop iterations after which a client disconnects. */
 const TURNS_MAX = 40
 
-/** Commands as arrays and as lines, some of them changed, some torn. */
-function hostileCommands(chance: Chance): Buffer {
-  const commands = Array.from({ length: 1 + chance.below(6) }, () => {
-    const words = Array.from({ length: 1 + chance.below(6) }, () => chance.pick(WORDS))
-    if (chance.is(0.3)) return `${words.join(' ')}${chance.pick(['\r\n', '\n'])}`
+/** Generates RESP array and inline commands, some of them mutated or truncated. */
+function hostileCommands(random: Random): Buffer {
+  const commands = Array.from({ length: 1 + random.below(6) }, () => {
+    const words = Array.from({ length: 1 + random.below(6) }, () => random.pick(WORDS))
+    if (random.chance(0.3)) return `${words.join(' ')}${random.pick(['\r\n', '\n'])}`
     return `*${words.length}\r\n${words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`
   })
   const bytes = Buffer.from(commands.join(''))
-  if (chance.is(0.05)) return chance.bytes(1 + chance.length(400))
-  return chance.is(0.5) ? bytes : mutated(chance, bytes)
+  if (random.chance(0.05)) return random.bytes(1 + random.length(400))
+  return random.chance(0.5) ? bytes : mutated(random, bytes)
 }
 
-/** The target of the reader of RESP: a stream says the same, however it is cut. */
-export const respCommands: Target = {
+/** Fuzzes the RESP parser. Its result must not depend on chunk boundaries. */
+export const respCommands: FuzzTarget = {
   name: 'resp commands',
   weight: 1,
-  run(chance, tried) {
-    const stream = hostileCommands(chance)
-    tried.set('stream', stream)
-    const whole = read(stream, () => stream.length)
-    const cut = read(stream, (end) => end + 1 + chance.below(30))
-    promised(whole.said === cut.said, 'a stream of commands says the same, however it is cut')
-    return `${whole.count === 0 ? 'none' : 'some'} read, ${whole.end}`
+  run(random, inputs) {
+    const stream = hostileCommands(random)
+    inputs.set('stream', stream)
+    const unsplit = read(stream, () => stream.length)
+    const chunked = read(stream, (end) => end + 1 + random.below(30))
+    invariant(unsplit.parsed === chunked.parsed, 'parsing must not depend on chunk boundaries')
+    return `${unsplit.count === 0 ? 'none' : 'some'} read, ${unsplit.end}`
   },
 }
 
-/** Reads a stream of which more and more is there. */
-function read(stream: Buffer, more: (end: number) => number) {
+/** Parses a stream incrementally. `nextEnd` returns the end of the next chunk. */
+function read(stream: Buffer, nextEnd: (end: number) => number) {
   const reader = new CommandReader(() => {})
-  let said = ''
+  let parsed = ''
   let count = 0
   let position = 0
-  for (let end = Math.min(more(0), stream.length); ; ) {
+  for (let end = Math.min(nextEnd(0), stream.length); ; ) {
     const next = reader.read(stream, position, end)
-    if (next === FAULT) return { said: said + reader.fault, count, end: 'refused' }
-    if (next === MORE) {
-      if (end === stream.length) return { said, count, end: 'more is missing' }
-      end = Math.min(more(end), stream.length)
+    if (next === READ_INVALID) return { parsed: parsed + reader.errorMessage, count, end: 'refused' }
+    if (next === READ_INCOMPLETE) {
+      if (end === stream.length) return { parsed, count, end: 'incomplete' }
+      end = Math.min(nextEnd(end), stream.length)
       continue
     }
-    promised(next > position && next <= end, 'a command that is read lies in what is there')
+    invariant(next > position && next <= end, 'a parsed command must lie within the available bytes')
     position = next
-    if (reader.wordCount === 0) continue
+    if (reader.tokenCount === 0) continue
     count++
     const words = Array.from({ length: reader.count }, (_, index) => [
       reader.text(index),
       reader.integer(index),
     ])
-    said += JSON.stringify([reader.name, words])
+    parsed += JSON.stringify([reader.name, words])
   }
 }
 
-/** The target of a live listener for clients of Redis: whatever one sends, another is served. */
-export class RespTarget implements Target {
+/** Fuzzes the Redis listener of a running broker, which must keep serving other clients. */
+export class RespTarget implements FuzzTarget {
   readonly name = 'resp'
   readonly weight = 2
   #broker: MemoryBroker | null = null
   #iterations = 0
-  /** The additions of a well-behaved client to its counter. */
+  /** The expected value of the well-behaved client's counter. */
   #count = 0
 
-  async run(chance: Chance, tried: Tried): Promise<string> {
-    if (this.#iterations++ % LIFE_ITERATIONS === 0) await this.close()
+  async run(random: Random, inputs: FuzzInputs): Promise<string> {
+    if (this.#iterations++ % RESTART_ITERATIONS === 0) await this.close()
     this.#broker ??= await MemoryBroker.start(
       { 'resp.listener': '127.0.0.1:0' },
-      { systems: [rateLimiter.another(), counters.another()] },
+      { services: [rateLimiterService.clone(), counterService.clone()] },
     )
     const { port } = this.#broker.broker.resp!
-    const stream = hostileCommands(chance)
-    tried.set('stream', stream)
-    const cutAt = chance.is(0.5) ? stream.length : chance.below(stream.length)
-    const heard = await say(port, [stream.subarray(0, cutAt), stream.subarray(cutAt)], chance.is(0.5))
-    promised(/^(?:$|[-+:$*%_])/.test(heard), 'what a client hears is RESP')
-    const neighbour = await say(port, [Buffer.from('CL.THROTTLE me 0 1 1 0\r\n')], true, ':0\r\n')
-    promised(neighbour.startsWith('*5\r\n:'), 'another client is served')
-    const counted = await say(port, [Buffer.from('INCR fuzz:own\r\n')], true, '\r\n')
-    promised(counted === `:${++this.#count}\r\n`, `a counter is ${counted} after ${this.#count} additions`)
-    return heard === '' ? 'nothing said' : heard.includes('Protocol error') ? 'refused' : 'answered'
+    const stream = hostileCommands(random)
+    inputs.set('stream', stream)
+    const splitAt = random.chance(0.5) ? stream.length : random.below(stream.length)
+    const received = await send(
+      port,
+      [stream.subarray(0, splitAt), stream.subarray(splitAt)],
+      random.chance(0.5),
+    )
+    invariant(/^(?:$|[-+:$*%_])/.test(received), 'the response must be RESP')
+    const healthyResponse = await send(port, [Buffer.from('CL.THROTTLE me 0 1 1 0\r\n')], true, ':0\r\n')
+    invariant(healthyResponse.startsWith('*5\r\n:'), 'the broker must still serve other clients')
+    const counted = await send(port, [Buffer.from('INCR fuzz:own\r\n')], true, '\r\n')
+    invariant(counted === `:${++this.#count}\r\n`, `a counter is ${counted} after ${this.#count} additions`)
+    return received === '' ? 'no response' : received.includes('Protocol error') ? 'refused' : 'answered'
   }
 
   async close(): Promise<void> {
@@ -139,10 +143,18 @@ export class RespTarget implements Target {
   }
 }
 
-/** Sends the pieces, and resolves to what was heard until the end, until `ending`, or for a while. */
-async function say(port: number, pieces: readonly Buffer[], ends: boolean, ending?: string): Promise<string> {
+/**
+ * Sends the chunks and returns the response. Reads until the connection closes or `ending` arrives, or only
+ * briefly if there is no `ending`.
+ */
+async function send(
+  port: number,
+  pieces: readonly Buffer[],
+  halfCloses: boolean,
+  ending?: string,
+): Promise<string> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true, allowHalfOpen: true })
-  let heard = ''
+  let received = ''
   let isClosed = false
   socket.on('error', () => {})
   socket.on('end', () => socket.end())
@@ -150,15 +162,15 @@ async function say(port: number, pieces: readonly Buffer[], ends: boolean, endin
     isClosed = true
   })
   socket.on('data', (chunk) => {
-    heard += chunk.toString('latin1')
+    received += chunk.toString('latin1')
   })
   for (const piece of pieces) {
     socket.write(piece)
     await nextTurn()
   }
-  if (ends) socket.end()
-  const isOver = () => isClosed || (ending !== undefined && heard.endsWith(ending))
-  for (let turn = 0; !isOver() && (ending !== undefined || turn < TURNS_MAX); turn++) await nextTurn()
+  if (halfCloses) socket.end()
+  const isDone = () => isClosed || (ending !== undefined && received.endsWith(ending))
+  for (let turn = 0; !isDone() && (ending !== undefined || turn < TURNS_MAX); turn++) await nextTurn()
   socket.destroy()
-  return heard
+  return received
 }

@@ -1,26 +1,25 @@
-import type { Chance } from './chance.ts'
+import type { Random } from './random.ts'
 
-/** Something that takes bytes from outside. */
-export interface Target {
+/** Fuzzes one component that handles untrusted input. */
+export interface FuzzTarget {
   readonly name: string
-  /** Share of the time, beside the others'. */
+  /** The target's relative share of the campaign time. */
   readonly weight: number
   /**
-   * Runs one try. Returns what came of it, in few words: the coverage is counted by them. Throws where the target has
-   * done something that it must never do. What was tried goes to `tried`, to be kept if that happens.
+   * Runs one iteration and returns a short outcome label for the statistics. Throws if an invariant is
+   * violated. Data added to `inputs` is saved in that case.
    */
-  run(chance: Chance, tried: Tried): string | Promise<string>
+  run(random: Random, inputs: FuzzInputs): string | Promise<string>
   close?(): Promise<void>
 }
 
-/** The bytes of one iteration, by name. */
-export type Tried = Map<string, Buffer>
+/** The inputs of one iteration, by name. */
+export type FuzzInputs = Map<string, Buffer>
 
-/** A promise of the product that was found broken. */
-class BrokenPromise extends Error {
-  override readonly name = 'BrokenPromise'
+class InvariantViolation extends Error {
+  override readonly name = 'InvariantViolation'
 }
 
-export function promised(condition: boolean, what: string): asserts condition {
-  if (!condition) throw new BrokenPromise(what)
+export function invariant(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new InvariantViolation(message)
 }

@@ -1,20 +1,20 @@
 import { ManualEnvironment } from '../../src/base/environment.ts'
-import { Keyring } from '../../src/base/keyring.ts'
 import { silentLogger } from '../../src/base/logger.ts'
 import type { Uuid } from '../../src/base/uuid.ts'
-import { WebhookWorker } from '../../src/extensions/webhooks/delivery/worker.ts'
-import { WebhookMachine } from '../../src/extensions/webhooks/machine.ts'
-import type { Webhook, WebhookEvent } from '../../src/extensions/webhooks/webhook-command.ts'
-import { visitBatch } from '../../src/machine/event-batches.ts'
-import { packedEvents } from '../../src/machine/system/packed-events.ts'
-import { OPEN_ACCESS } from '../../src/machine/system/service-access.ts'
-import type { PartitionId, SourceRecord } from '../../src/machine/system/system-machine.ts'
+import type { Webhook, WebhookEvent } from '../../src/extensions/webhooks/state/commands.ts'
+import { WebhookMachine } from '../../src/extensions/webhooks/state/webhook-machine.ts'
+import { WebhookWorker } from '../../src/extensions/webhooks/worker/webhook-worker.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { systemNow } from '../support/system-now.ts'
-import { nextTurn } from '../support/turns.ts'
-import type { Chance } from './chance.ts'
-import { mutated } from './mutation.ts'
-import { promised, type Target } from './target.ts'
+import { Keyring } from '../../src/security/model/keyring.ts'
+import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import { messagePackCodec } from '../../src/state-machine/service/message-pack-codec.ts'
+import { UNRESTRICTED_ACCESS } from '../../src/state-machine/service/service-access.ts'
+import type { PartitionId, SourceRecord } from '../../src/state-machine/service/service-machine.ts'
+import { fakeServiceContext } from '../support/fakes/service-context.ts'
+import { nextTurn } from '../support/runtime/wait.ts'
+import { mutated } from './mutate-bytes.ts'
+import type { Random } from './random.ts'
+import { type FuzzTarget, invariant } from './target.ts'
 
 const TOPIC = 'orders'
 const SOURCE: PartitionId = { topicId: 'a topic of sixte' as Uuid, partition: 0 }
@@ -22,11 +22,11 @@ const RECORDS = 5
 const TURNS_MAX = 100
 const STEP_MS = 50
 
-/** Members that a later release may add: they are there for it alone. */
-const MORE = { retry: { later: 1 }, breaker: { later: 1 }, later: { a: 1 }, tls: { later: 'x' } }
+/** Fields that a newer release might add, and that this release must ignore. */
+const UNKNOWN_FIELDS = { retry: { later: 1 }, breaker: { later: 1 }, later: { a: 1 }, tls: { later: 'x' } }
 
-/** Words of a later release that this one does not know, and rules that it does not have. */
-const LATER = [
+/** Setting values and filter rules that only a newer release might support. */
+const UNSUPPORTED_SETTINGS = [
   { mode: 'later' },
   { body: 'later' },
   { ordering: 'later' },
@@ -42,44 +42,47 @@ const LATER = [
 ]
 
 /**
- * The target of the log of webhooks as another release may have written it: with events, members and words that this one does not know. Whatever a
- * webhook says, the broker lives, and another webhook is served. Changed bytes are applied or refused.
+ * Checks forward compatibility of the webhook log. Unknown events, fields and values must not crash the
+ * broker or affect other webhooks. Mutated records may be applied or rejected.
  */
-export const webhookLogs: Target = {
+export const webhookLogs: FuzzTarget = {
   name: 'webhook logs',
   weight: 1,
-  async run(chance, tried) {
-    const isChanged = chance.is(0.3)
-    const codec = packedEvents<WebhookEvent>()
-    const more = Object.fromEntries(Object.entries(MORE).filter(() => chance.is(0.3)))
-    const later = chance.is(0.5) ? null : chance.pick(LATER)
-    const events = eventsOf(chance, { ...more, ...later })
+  async run(random, inputs) {
+    const isMutated = random.chance(0.3)
+    const codec = messagePackCodec<WebhookEvent>()
+    const unknownFields = Object.fromEntries(Object.entries(UNKNOWN_FIELDS).filter(() => random.chance(0.3)))
+    const unsupported = random.chance(0.5) ? null : random.pick(UNSUPPORTED_SETTINGS)
+    const events = eventsOf(random, { ...unknownFields, ...unsupported })
     const records = events.map((event) => {
       const { key, value } = codec.encode(event)
-      return { key, value: isChanged && chance.is(0.5) ? mutated(chance, value!) : value }
+      return { key, value: isMutated && random.chance(0.5) ? mutated(random, value!) : value }
     })
     const batch = encodeBatch({ records })
-    tried.set('batch', batch)
-    tried.set('later', Buffer.from(JSON.stringify(later)))
+    inputs.set('batch', batch)
+    inputs.set('later', Buffer.from(JSON.stringify(unsupported)))
     const machine = new WebhookMachine()
     const event = (one: WebhookEvent): void => machine.apply(one)
     try {
-      visitBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
+      visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
     } catch (error) {
-      promised(isChanged, `what another release has written is applied: ${error}`)
+      invariant(isMutated, `a log from a newer release must be applied: ${error}`)
       return 'refused'
     }
-    if (isChanged) return 'applied'
-    promised([...allOf(machine.checkpoint())].length >= 2, 'a checkpoint has all')
-    machine.answer({ kind: 'list', page: { after: '', prefix: '', limit: 10 } }, systemNow())
+    if (isMutated) return 'applied'
+    invariant([...allOf(machine.checkpoint())].length >= 2, 'the checkpoint must contain both webhooks')
+    machine.query({ kind: 'list', page: { after: '', prefix: '', limit: 10 } }, fakeServiceContext())
     machine.neededFrom(SOURCE)
-    const sent = await served(machine)
-    promised(sent.get('https://plain.example/')?.size === RECORDS, 'another webhook is served')
-    promised(
-      sent.has('https://odd.example/') === (later === null),
-      'it is served as it is meant, or not at all',
+    const sent = await runWorker(machine)
+    invariant(
+      sent.get('https://plain.example/')?.size === RECORDS,
+      'the other webhook must receive every record',
     )
-    return later === null ? 'both are served' : 'the other one is served'
+    invariant(
+      sent.has('https://odd.example/') === (unsupported === null),
+      'a webhook must deliver exactly if all its settings are supported',
+    )
+    return unsupported === null ? 'both delivered' : 'only the supported webhook delivered'
   },
 }
 
@@ -87,52 +90,69 @@ function* allOf(events: Iterator<WebhookEvent, void>): Generator<WebhookEvent> {
   for (let one = events.next(); one.done !== true; one = events.next()) yield one.value
 }
 
-/** A webhook with these settings, and a plain one behind it, in an order that chance gives. */
-function eventsOf(chance: Chance, settings: object): readonly WebhookEvent[] {
+/** Generates events for one webhook with `settings` and one with defaults, in random order. */
+function eventsOf(random: Random, settings: object): readonly WebhookEvent[] {
   const webhooks = [webhookOf('odd', settings), webhookOf('plain', {})]
-  if (chance.is(0.5)) webhooks.reverse()
+  if (random.chance(0.5)) webhooks.reverse()
   const events = webhooks.flatMap((webhook): WebhookEvent[] => {
     const opened = Array.from(
-      { length: chance.below(3) },
-      (_, offset) => [offset, chance.below(2), 0] as const,
+      { length: random.below(3) },
+      (_, offset) => [offset, random.below(2), 0] as const,
     )
-    const place = { source: SOURCE, next: opened.length, until: null, isApart: true, closed: [], opened }
-    const move = { id: webhook.id, cursor: `${SOURCE.topicId}-0`, ...place }
+    const position = {
+      source: SOURCE,
+      nextOffset: opened.length,
+      endOffset: null,
+      isDetached: true,
+      finished: [],
+      upserted: opened,
+    }
+    const move = { id: webhook.id, cursor: `${SOURCE.topicId}-0`, ...position }
     return [
       { kind: 'webhook', webhook },
-      { kind: 'moved', move },
+      { kind: 'cursor-updated', update: move },
     ]
   })
   const unknown = { kind: 'later', id: 'odd', more: [1] } as unknown as WebhookEvent
-  if (chance.is(0.3)) events.splice(chance.below(events.length), 0, unknown)
+  if (random.chance(0.3)) events.splice(random.below(events.length), 0, unknown)
   return events
 }
 
 function webhookOf(id: string, settings: object): Webhook {
   const definition = { url: `https://${id}.example/`, topics: [TOPIC], ...settings }
-  return { id, version: 1, definition, secrets: [], halt: null, failingSinceMs: null }
+  return { id, version: 1, definition, secrets: [], pause: null, failingSinceMs: null }
 }
 
-/** Lets a worker serve for a while. The offsets that each URL was sent. */
-async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, ReadonlySet<number>>> {
+/** Runs a webhook worker briefly, and returns the offsets sent to each URL. */
+async function runWorker(machine: WebhookMachine): Promise<ReadonlyMap<string, ReadonlySet<number>>> {
   const environment = new ManualEnvironment()
   const sent = new Map<string, Set<number>>()
   const records = Array.from({ length: RECORDS }, (_, offset): SourceRecord => {
-    const place = { source: SOURCE, topic: TOPIC, offset }
-    return { ...place, timestamp: 0, key: Buffer.from('k'), value: Buffer.from(String(offset)), headers: [] }
+    const position = { source: SOURCE, topic: TOPIC, offset }
+    return {
+      ...position,
+      timestamp: 0,
+      key: Buffer.from('k'),
+      value: Buffer.from(String(offset)),
+      headers: [],
+    }
   })
-  const worker = new WebhookWorker(machine.book, {
+  const worker = new WebhookWorker(machine.store, {
     saturatedTopics: () => new Set(),
     isOutboxFull: () => false,
     submit: async (command) => {
-      const { events, replies = [] } = machine.decide(command, 1, systemNow(environment.wallMs(), SOURCE))
+      const { events, replies = [] } = machine.decide(
+        command,
+        1,
+        fakeServiceContext(environment.wallMs(), SOURCE),
+      )
       for (const event of events) machine.apply(event)
       return replies[0]!.reply
     },
-    access: OPEN_ACCESS,
+    access: UNRESTRICTED_ACCESS,
     sourceTopics: {
       find: (name) => (name === TOPIC ? { topicId: SOURCE.topicId, partitionCount: 1 } : null),
-      follow: async (_, offset) =>
+      longPoll: async (_, offset) =>
         offset < RECORDS
           ? { startOffset: 0, endOffset: RECORDS, records: records.slice(offset) }
           : new Promise(() => {}),
@@ -148,7 +168,7 @@ async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, Read
       }),
       configOf: () => null,
       passBarrier: async () => true,
-      makeTopic() {},
+      createTopic() {},
     },
     keyring: new Keyring(),
     sender: {
@@ -156,9 +176,9 @@ async function served(machine: WebhookMachine): Promise<ReadonlyMap<string, Read
         const id = headers['webhook-id'] ?? ''
         const offsets = sent.get(url) ?? new Set()
         sent.set(url, offsets.add(Number(id.split('_').at(-1))))
-        return offsets.size === 1 ? { fault: 'timeout' } : { status: 200, headers: {}, body: '' }
+        return offsets.size === 1 ? { error: 'timeout' } : { status: 200, headers: {}, body: '' }
       },
-      problemOf: async () => null,
+      validateUrl: async () => null,
       close: async () => {},
     },
     environment,

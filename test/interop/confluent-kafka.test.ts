@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/broker-process.ts'
-import { Child, runJson } from '../support/child.ts'
-import { clientProgram, findPythonWith } from '../support/clients.ts'
-import { uniqueName } from '../support/names.ts'
-import { createTopic } from '../support/topics.ts'
+import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
+import { createTopic } from '../support/clients/topics.ts'
+import { uniqueName } from '../support/data/names.ts'
+import { Child, runJson } from '../support/runtime/child.ts'
 
 const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
 
@@ -15,7 +15,7 @@ interface PythonRecord {
 }
 
 /** The output of confluent-member.py. */
-interface Told {
+interface MemberEvent {
   readonly assigned?: readonly number[]
   readonly revoked?: readonly number[]
   readonly held?: readonly number[]
@@ -55,11 +55,11 @@ describe.skipIf(python.missing)(python.title, () => {
     }
   })
 
-  it('administers topics, seeks by time, commits and tells the lag', async () => {
+  it('manages topics, seeks by timestamp, commits offsets and reports lag', async () => {
     const topic = uniqueName('confluent')
     const args = [clientProgram('confluent-admin.py'), broker.bootstrap, topic, uniqueName('group')]
-    const [facts] = await runJson<Record<string, unknown>>(program(), args)
-    expect(facts).toEqual({
+    const [results] = await runJson<Record<string, unknown>>(program(), args)
+    expect(results).toEqual({
       'created twice': 'TOPIC_ALREADY_EXISTS',
       retention: '123456789',
       partitions: [0, 1, 2],
@@ -73,14 +73,14 @@ describe.skipIf(python.missing)(python.title, () => {
     })
   })
 
-  const member = (topic: string, group: string, strategy: string, ...more: string[]): Child =>
+  const member = (topic: string, group: string, strategy: string, ...extraArgs: string[]): Child =>
     new Child(program(), [
       clientProgram('confluent-member.py'),
       broker.bootstrap,
       topic,
       group,
       strategy,
-      ...more,
+      ...extraArgs,
     ])
 
   const leave = async (child: Child): Promise<void> => {
@@ -88,7 +88,7 @@ describe.skipIf(python.missing)(python.title, () => {
     expect((await child.exited).code).toBe(0)
   }
 
-  it('rebalances cooperatively: only what moves is revoked', async () => {
+  it('rebalances cooperatively and revokes only the partitions that move', async () => {
     const topic = uniqueName('confluent')
     await createTopic(broker.bootstrap, topic, 4)
     const group = uniqueName('group')
@@ -96,18 +96,18 @@ describe.skipIf(python.missing)(python.title, () => {
     await first.waitFor('stdout', /"held": \[0, 1, 2, 3\]/)
     const second = member(topic, group, 'cooperative-sticky')
     await second.waitFor('stdout', /"held": \[\d, \d\]/)
-    const moved = told(first).find(({ revoked }) => revoked !== undefined)!
+    const moved = eventsOf(first).find(({ revoked }) => revoked !== undefined)!
     expect(moved.revoked!.length).toBe(2)
-    expect([...moved.held!, ...heldBy(second)].sort()).toEqual([0, 1, 2, 3])
+    expect([...moved.held!, ...assignmentOf(second)].sort()).toEqual([0, 1, 2, 3])
     await leave(second)
     await first.waitFor('stdout', /"revoked"[\s\S]*"held": \[0, 1, 2, 3\]/)
-    const regained = told(first).filter(({ assigned }) => assigned !== undefined && assigned.length > 0)
+    const regained = eventsOf(first).filter(({ assigned }) => assigned !== undefined && assigned.length > 0)
     expect(regained.at(-1)!.assigned).toEqual(moved.revoked)
-    expect(told(first).filter(({ revoked }) => revoked !== undefined).length).toBe(1)
+    expect(eventsOf(first).filter(({ revoked }) => revoked !== undefined).length).toBe(1)
     await leave(first)
   })
 
-  it('lets a static member come back to its partitions without a rebalance', async () => {
+  it('lets a static member rejoin with its partitions without a rebalance', async () => {
     const topic = uniqueName('confluent')
     await createTopic(broker.bootstrap, topic, 4)
     const group = uniqueName('group')
@@ -116,24 +116,24 @@ describe.skipIf(python.missing)(python.title, () => {
     const second = member(topic, group, 'range', 'two')
     await second.waitFor('stdout', /"held": \[\d, \d\]/)
     await first.waitFor('stdout', /"revoked"[\s\S]*"held": \[\d, \d\]/)
-    const before = [heldBy(first), heldBy(second)]
-    const eventsBefore = told(first).length
+    const before = [assignmentOf(first), assignmentOf(second)]
+    const eventsBefore = eventsOf(first).length
     await second.kill('SIGKILL')
-    const again = member(topic, group, 'range', 'two')
-    await again.waitFor('stdout', /"held": \[\d, \d\]/)
-    expect([heldBy(first), heldBy(again)]).toEqual(before)
-    expect(told(first).length).toBe(eventsBefore)
-    await Promise.all([leave(again), leave(first)])
+    const restarted = member(topic, group, 'range', 'two')
+    await restarted.waitFor('stdout', /"held": \[\d, \d\]/)
+    expect([assignmentOf(first), assignmentOf(restarted)]).toEqual(before)
+    expect(eventsOf(first).length).toBe(eventsBefore)
+    await Promise.all([leave(restarted), leave(first)])
   })
 })
 
-function told(member: Child): Told[] {
+function eventsOf(member: Child): MemberEvent[] {
   return member.stdout
     .split('\n')
     .filter((line) => line !== '')
-    .map((line) => JSON.parse(line) as Told)
+    .map((line) => JSON.parse(line) as MemberEvent)
 }
 
-function heldBy(member: Child): readonly number[] {
-  return told(member).findLast(({ held }) => held !== undefined)!.held!
+function assignmentOf(member: Child): readonly number[] {
+  return eventsOf(member).findLast(({ held }) => held !== undefined)!.held!
 }

@@ -1,13 +1,18 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, type TestContext } from 'vitest'
-import { run } from '../support/child.ts'
-import { fetchGoClient, fetchJavaClient, NotFetchedError, SHORT } from '../support/client-generator.ts'
-import { findGo, findJava, findKcat, findPythonWith } from '../support/clients.ts'
-import { MemoryBroker } from '../support/memory-broker.ts'
-import { packageRoot } from '../support/package-root.ts'
-import { sayTo } from '../support/say.ts'
-import { testDirectory } from '../support/test-directory.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import {
+  DownloadError,
+  fetchGoClient,
+  fetchJavaClient,
+  JVM_FAST_START_FLAGS,
+} from '../support/clients/client-generator.ts'
+import { findGo, findJava, findKcat, findPythonWith } from '../support/clients/external-clients.ts'
+import { runCli } from '../support/clients/run-cli.ts'
+import { run } from '../support/runtime/child.ts'
+import { packageRoot } from '../support/runtime/package-root.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const page = readFileSync(join(packageRoot, 'docs/guides/connect.md'), 'utf8')
 const [, expected] = /^```text\n(.*?)^```/ms.exec(page)!
@@ -23,7 +28,7 @@ const directory = testDirectory(join(packageRoot, 'dist'))
 let broker: MemoryBroker
 beforeEach(async () => {
   broker = await MemoryBroker.start({ 'group.initial.rebalance.delay.ms': '0' })
-  expect((await sayTo(broker.port, createTopic!)).exitCode).toBe(0)
+  expect((await runCli(broker.port, createTopic!)).exitCode).toBe(0)
 })
 afterEach(() => broker.stop())
 
@@ -40,7 +45,7 @@ async function orSkip<T>(fetching: Promise<T>, { skip }: TestContext): Promise<T
   try {
     return await fetching
   } catch (error) {
-    if (error instanceof NotFetchedError) skip(error.message)
+    if (error instanceof DownloadError) skip(error.message)
     throw error
   }
 }
@@ -58,7 +63,9 @@ it.skipIf(java.missing)(
   { timeout: COLD_MS },
   async (context) => {
     const classPath = await orSkip(fetchJavaClient(), context)
-    expect((await run('java', [...SHORT, '-cp', classPath, saveProgram('Hello.java')])).stdout).toBe(expected)
+    expect(
+      (await run('java', [...JVM_FAST_START_FLAGS, '-cp', classPath, saveProgram('Hello.java')])).stdout,
+    ).toBe(expected)
   },
 )
 

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/broker-process.ts'
-import { Child, runJson } from '../support/child.ts'
-import { clientProgram, findPythonWith } from '../support/clients.ts'
-import { uniqueName } from '../support/names.ts'
+import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
+import { uniqueName } from '../support/data/names.ts'
+import { Child, runJson } from '../support/runtime/child.ts'
 
 const python = findPythonWith('kafka', 'python3-kafka')
 
@@ -24,7 +24,7 @@ describe.skipIf(python.missing)(python.title, () => {
 
   const program = (): string => python.command ?? 'python3'
 
-  it('produces and consumes with every codec that it has', async () => {
+  it('produces and consumes with every available codec', async () => {
     const topic = uniqueName('kafka-python')
     const records = await runJson<PythonRecord>(program(), [
       clientProgram('kafka-python-records.py'),
@@ -50,11 +50,11 @@ describe.skipIf(python.missing)(python.title, () => {
     }
   })
 
-  it('administers topics and groups, seeks by time, commits with metadata, moves 1 MiB', async () => {
+  it('manages topics and groups, seeks by timestamp, commits with metadata, and round-trips 1 MiB', async () => {
     const topic = uniqueName('kafka-python')
     const args = [clientProgram('kafka-python-admin.py'), broker.bootstrap, topic, uniqueName('group')]
-    const [facts] = await runJson<Record<string, unknown>>(program(), args)
-    expect(facts).toEqual({
+    const [results] = await runJson<Record<string, unknown>>(program(), args)
+    expect(results).toEqual({
       'created twice': 'refused',
       'large offset': 0,
       partitions: [0, 1, 2],
@@ -73,7 +73,7 @@ describe.skipIf(python.missing)(python.title, () => {
     })
   })
 
-  it('shares partitions when a second member joins, and takes them back when it leaves', async () => {
+  it('rebalances when a second member joins and leaves', async () => {
     const topic = uniqueName('kafka-python')
     await runJson(program(), [clientProgram('kafka-python-records.py'), broker.bootstrap, topic])
     const args = [clientProgram('kafka-python-member.py'), broker.bootstrap, topic, uniqueName('group')]

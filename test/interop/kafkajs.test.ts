@@ -11,9 +11,9 @@ import {
   ResourcePatternTypes,
 } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/broker-process.ts'
-import { patternBytes, uniqueName } from '../support/names.ts'
-import { createTopic } from '../support/topics.ts'
+import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { createTopic } from '../support/clients/topics.ts'
+import { patternBytes, uniqueName } from '../support/data/names.ts'
 
 let broker: BrokerProcess
 let kafka: Kafka
@@ -41,7 +41,7 @@ function newConsumer(groupId: string): Consumer {
   return kafka.consumer({ groupId, heartbeatInterval: 100, sessionTimeout: 6000, maxWaitTimeInMs: 100 })
 }
 
-/** Reads from the start until `count` messages have come. */
+/** Consumes `count` messages from the beginning of the topic. */
 async function consume(topic: string, count: number): Promise<(KafkaMessage & { partition: number })[]> {
   const consumer = newConsumer(uniqueName('group'))
   await consumer.connect()
@@ -90,7 +90,7 @@ describe('kafkajs', () => {
     expect((headers['two'] as Buffer[]).map(String)).toEqual(['a', 'b'])
   })
 
-  it('moves messages of nearly 1 MiB unharmed', async () => {
+  it('round-trips messages of nearly 1 MiB', async () => {
     const topic = await newTopic(1)
     const producer = newProducer()
     await producer.connect()
@@ -103,7 +103,7 @@ describe('kafkajs', () => {
     for (const message of messages) expect(value.equals(message.value!)).toBe(true)
   })
 
-  it('numbers the records of an idempotent producer without a gap', async () => {
+  it('gets consecutive offsets with an idempotent producer', async () => {
     const topic = await newTopic(1)
     const producer = newProducer({ idempotent: true })
     await producer.connect()
@@ -119,7 +119,7 @@ describe('kafkajs', () => {
     expect(messages.at(-1)!.offset).toBe('99')
   })
 
-  it('seeks by time', async () => {
+  it('seeks by timestamp', async () => {
     const topic = await newTopic(1)
     const producer = newProducer()
     await producer.connect()
@@ -148,7 +148,7 @@ describe('kafkajs', () => {
     await consumer.disconnect()
   })
 
-  it('commits offsets with their metadata, and tells the lag', async () => {
+  it('commits offsets with metadata and reports lag', async () => {
     const topic = await newTopic(2)
     const groupId = uniqueName('group')
     const producer = newProducer()
@@ -164,7 +164,7 @@ describe('kafkajs', () => {
     const consumer = newConsumer(groupId)
     await consumer.connect()
     await consumer.subscribe({ topic, fromBeginning: true })
-    const joined = joinedAs(consumer)
+    const joined = waitForAssignment(consumer)
     await consumer.run({ autoCommit: false, eachMessage: async () => {} })
     await joined
     await consumer.commitOffsets([{ topic, partition: 0, offset: '1', metadata: 'half way' }])
@@ -188,7 +188,7 @@ describe('kafkajs', () => {
     await admin.disconnect()
   })
 
-  it('creates, lists, describes and deletes topics, and grows them', async () => {
+  it('creates, lists, describes and deletes topics, and adds partitions', async () => {
     const topic = await newTopic(3)
     const admin = kafka.admin()
     await admin.connect()
@@ -202,7 +202,7 @@ describe('kafkajs', () => {
     await admin.disconnect()
   })
 
-  it('tells an end behind every record that acks=1 acknowledged', async () => {
+  it('gets a latest offset that includes every record acknowledged with acks=1', async () => {
     const topic = await newTopic(1)
     const [admin, producer] = [kafka.admin(), newProducer()]
     await Promise.all([admin.connect(), producer.connect()])
@@ -213,21 +213,21 @@ describe('kafkajs', () => {
     await Promise.all([admin.disconnect(), producer.disconnect()])
   })
 
-  it('goes on where a feature is off', async () => {
+  it('keeps working after a SECURITY_DISABLED error', async () => {
     const admin = kafka.admin()
     await admin.connect()
-    const rules = {
+    const aclFilter = {
       resourceType: AclResourceTypes.ANY,
       resourcePatternType: ResourcePatternTypes.ANY,
       operation: AclOperationTypes.ANY,
       permissionType: AclPermissionTypes.ANY,
     }
-    await expect(admin.describeAcls(rules)).rejects.toMatchObject({ type: 'SECURITY_DISABLED' })
+    await expect(admin.describeAcls(aclFilter)).rejects.toMatchObject({ type: 'SECURITY_DISABLED' })
     expect(await admin.listTopics()).toEqual(expect.any(Array))
     await admin.disconnect()
   })
 
-  it('shares partitions when a second member joins, and takes them back when it leaves', async () => {
+  it('rebalances when a second member joins and leaves', async () => {
     const topic = await newTopic(4)
     const groupId = uniqueName('group')
     const first = newConsumer(groupId)
@@ -240,13 +240,13 @@ describe('kafkajs', () => {
     const eachMessage = async ({ message }: { message: KafkaMessage }): Promise<void> => {
       seen.add(String(message.value))
     }
-    const alone = joinedAs(first, 4)
+    const alone = waitForAssignment(first, 4)
     await first.run({ eachMessage })
     expect(await alone).toEqual([0, 1, 2, 3])
-    const shared = [joinedAs(first, 2), joinedAs(second, 2)]
+    const shared = [waitForAssignment(first, 2), waitForAssignment(second, 2)]
     await second.run({ eachMessage })
     expect((await Promise.all(shared)).flat().sort()).toEqual([0, 1, 2, 3])
-    const aloneAgain = joinedAs(first, 4)
+    const aloneAgain = waitForAssignment(first, 4)
     await second.disconnect()
     expect(await aloneAgain).toEqual([0, 1, 2, 3])
     await first.disconnect()
@@ -254,7 +254,7 @@ describe('kafkajs', () => {
 })
 
 /** Resolves to the partitions of the first generation in which the consumer has `count` of them. */
-async function joinedAs(consumer: Consumer, count?: number): Promise<number[]> {
+async function waitForAssignment(consumer: Consumer, count?: number): Promise<number[]> {
   return await new Promise((resolve) => {
     const remove = consumer.on('consumer.group_join', ({ payload }) => {
       const partitions = Object.values(payload.memberAssignment).flat()

@@ -2,11 +2,11 @@ import { rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/broker-process.ts'
-import { Child, run, runJson } from '../support/child.ts'
-import { findKcat } from '../support/clients.ts'
-import { patternBytes, uniqueName } from '../support/names.ts'
-import { until } from '../support/turns.ts'
+import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { findKcat } from '../support/clients/external-clients.ts'
+import { patternBytes, uniqueName } from '../support/data/names.ts'
+import { Child, run, runJson } from '../support/runtime/child.ts'
+import { until } from '../support/runtime/wait.ts'
 
 const kcat = findKcat()
 
@@ -68,7 +68,7 @@ describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
     ])
   })
 
-  it('moves messages of nearly 1 MiB unharmed', async () => {
+  it('round-trips messages of nearly 1 MiB', async () => {
     const topic = uniqueName('kcat')
     const file = join(tmpdir(), uniqueName('kcat'))
     const value = patternBytes(1_000_000 - 500)
@@ -87,11 +87,11 @@ describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
     expect((await consume(topic)).map(({ payload }) => payload)).toEqual(lines)
   })
 
-  it('asks for offsets by time, and starts from one', async () => {
+  it('queries offsets by timestamp and consumes from a timestamp', async () => {
     const topic = uniqueName('kcat')
     await produce(topic, 'early\n')
     const [early] = await consume(topic)
-    // The second record must bear a later millisecond than the first.
+    // The second record needs a later timestamp than the first.
     await until(() => Date.now() > early!.ts)
     await produce(topic, 'late\n')
     const [late] = await consume(topic, '-o', '1')
@@ -103,7 +103,7 @@ describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
     expect((await consume(topic, '-o', '-1')).map(({ offset }) => offset)).toEqual([1])
   })
 
-  it('lists what is there', async () => {
+  it('lists topic metadata', async () => {
     const topic = uniqueName('kcat')
     await produce(topic, 'x\n')
     const [listing] = await runJson<{ topics: { topic: string; partitions: { partition: number }[] }[] }>(
@@ -114,7 +114,7 @@ describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
     expect(listing!.topics[0]!.partitions.length).toBeGreaterThan(0)
   })
 
-  it('shares partitions when a second member joins, and takes them back when it leaves', async () => {
+  it('rebalances when a second member joins and leaves', async () => {
     const topic = uniqueName('kcat')
     const group = uniqueName('group')
     await produce(topic, 'x\n')
@@ -137,7 +137,7 @@ describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
   })
 })
 
-/** The partitions of every assignment that a group member of kcat has told of, in order. */
+/** The partitions of each assignment that a kcat group member has logged, in order. */
 function assignments(member: Child): string[][] {
   return [...member.stderr.matchAll(/assigned: (.*)\n/g)].map(([, list]) => list!.split(', ').sort())
 }

@@ -1,14 +1,14 @@
 import { Kafka, logLevel, type SASLOptions } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { run } from '../support/child.ts'
-import { findKcat } from '../support/clients.ts'
-import { MemoryBroker } from '../support/memory-broker.ts'
-import { sayTo } from '../support/say.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { findKcat } from '../support/clients/external-clients.ts'
+import { runCli } from '../support/clients/run-cli.ts'
+import { run } from '../support/runtime/child.ts'
 
 const kcat = findKcat()
 const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512']
 
-describe('a user that the command line has added', () => {
+describe('a user created with the CLI', () => {
   let broker: MemoryBroker
   let bootstrap: string
   beforeAll(async () => {
@@ -17,7 +17,7 @@ describe('a user that the command line has added', () => {
       'sasl.enabled.mechanisms': MECHANISMS.join(),
     })
     bootstrap = `127.0.0.1:${broker.broker.listeners[1]!.port}`
-    await sayTo(broker.port, 'user add al=i,ce', { input: ['secret'] })
+    await runCli(broker.port, 'user add al=i,ce', { input: ['secret'] })
   })
   afterAll(() => broker.stop())
 
@@ -33,20 +33,23 @@ describe('a user that the command line has added', () => {
     }
   }
 
-  it.each(MECHANISMS)('logs in with kafkajs by %s, and not with another password', async (mechanism) => {
-    await expect(logInByKafkajs(mechanism, 'secret')).resolves.toBeInstanceOf(Array)
-    await expect(logInByKafkajs(mechanism, 'other')).rejects.toThrow(/Authentication failed/)
-  })
+  it.each(MECHANISMS)(
+    'authenticates with kafkajs using %s, but not with a wrong password',
+    async (mechanism) => {
+      await expect(logInByKafkajs(mechanism, 'secret')).resolves.toBeInstanceOf(Array)
+      await expect(logInByKafkajs(mechanism, 'other')).rejects.toThrow(/Authentication failed/)
+    },
+  )
 
-  // Debian's kcat is of a librdkafka that says its nonce of SCRAM twice.
-  it.skipIf(kcat.missing).each(MECHANISMS)(`logs in with ${kcat.title} by %s`, async (mechanism) => {
+  // The librdkafka version in Debian's kcat sends its SCRAM nonce twice.
+  it.skipIf(kcat.missing).each(MECHANISMS)(`authenticates with ${kcat.title} using %s`, async (mechanism) => {
     const settings = {
       'security.protocol': 'SASL_PLAINTEXT',
       'sasl.mechanism': mechanism,
       'sasl.username': 'al=i,ce',
       'sasl.password': 'secret',
     }
-    const words = Object.entries(settings).flatMap(([name, value]) => ['-X', `${name}=${value}`])
-    await expect(run('kcat', ['-L', '-b', bootstrap, ...words])).resolves.toBeDefined()
+    const args = Object.entries(settings).flatMap(([name, value]) => ['-X', `${name}=${value}`])
+    await expect(run('kcat', ['-L', '-b', bootstrap, ...args])).resolves.toBeDefined()
   })
 })

@@ -1,14 +1,14 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/broker-process.ts'
-import { runJson } from '../support/child.ts'
-import { clientProgram, findPythonWith } from '../support/clients.ts'
-import { uniqueName } from '../support/names.ts'
-import { sayTo } from '../support/say.ts'
-import { createTopic } from '../support/topics.ts'
+import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
+import { runCli } from '../support/clients/run-cli.ts'
+import { createTopic } from '../support/clients/topics.ts'
+import { uniqueName } from '../support/data/names.ts'
+import { runJson } from '../support/runtime/child.ts'
 
 const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
 
-describe.skipIf(python.missing)(`quotas, for ${python.title}`, () => {
+describe.skipIf(python.missing)(`quotas with ${python.title}`, () => {
   let broker: BrokerProcess
   beforeAll(async () => {
     broker = await startBroker()
@@ -17,21 +17,21 @@ describe.skipIf(python.missing)(`quotas, for ${python.title}`, () => {
     await broker.stop()
   })
 
-  it('tell a producer how long to wait, and lose nothing of it', async () => {
+  it('throttle a producer without losing records', async () => {
     const [topic, clientId] = [uniqueName('quotas'), uniqueName('client')]
     await createTopic(broker.bootstrap, topic, 1)
     const port = Number(broker.bootstrap.split(':').at(-1))
-    // Eleven seconds' worth are free: a tenth of a second more is to be waited for, at least.
-    const set = await sayTo(port, `quota set producer_byte_rate=100000 --name client-id=${clientId}`)
+    // The burst allowance is eleven seconds of quota. The excess causes a throttle of at least 100 ms.
+    const set = await runCli(port, `quota set producer_byte_rate=100000 --name client-id=${clientId}`)
     expect(set.exitCode).toBe(0)
-    const produced = async (by: string) => {
-      const args = [clientProgram('confluent-throttled.py'), broker.bootstrap, topic, by, '1200000']
-      const [said] = await runJson<{ throttleMs: number; failures: string[] }>(python.command!, args)
-      return said!
+    const produceAs = async (id: string) => {
+      const args = [clientProgram('confluent-throttled.py'), broker.bootstrap, topic, id, '1200000']
+      const [result] = await runJson<{ throttleMs: number; failures: string[] }>(python.command!, args)
+      return result!
     }
-    const held = await produced(clientId)
-    expect(held.failures).toEqual([])
-    expect(held.throttleMs).toBeGreaterThan(100)
-    expect(await produced(uniqueName('other'))).toEqual({ throttleMs: 0, failures: [] })
+    const throttled = await produceAs(clientId)
+    expect(throttled.failures).toEqual([])
+    expect(throttled.throttleMs).toBeGreaterThan(100)
+    expect(await produceAs(uniqueName('other'))).toEqual({ throttleMs: 0, failures: [] })
   })
 })

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { counters } from '../../src/extensions/counters/system.ts'
-import { runJson } from '../support/child.ts'
-import { clientProgram, findPythonWith } from '../support/clients.ts'
-import { MemoryBroker } from '../support/memory-broker.ts'
+import { counterService } from '../../src/extensions/counters/service.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
+import { runJson } from '../support/runtime/child.ts'
 
 const python = findPythonWith('redis', 'python3-redis')
 
@@ -10,11 +10,11 @@ describe.skipIf(python.missing)(python.title, () => {
   let broker: MemoryBroker
   beforeAll(async () => {
     const settings = { 'resp.listener': '127.0.0.1:0' }
-    broker = await MemoryBroker.start(settings, { systems: [counters.another()] })
+    broker = await MemoryBroker.start(settings, { services: [counterService.clone()] })
   })
   afterAll(() => broker.stop())
 
-  it('counts, alone and in a pipeline', async () => {
+  it('updates counters with single and pipelined commands', async () => {
     const args = [clientProgram('redis-py-counters.py'), String(broker.broker.resp!.port)]
     expect(await runJson<unknown>(python.command ?? 'python3', args)).toEqual([
       1,

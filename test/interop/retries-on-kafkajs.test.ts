@@ -1,9 +1,9 @@
 import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { Consumer, fromKafkajs } from '../../src/consumer/consumer.ts'
 import { Broker } from '../../src/index.ts'
-import { jsonOf, sayTo } from '../support/say.ts'
-import { manual, nextTurn } from '../support/turns.ts'
+import { Consumer, fromKafkajs } from '../../src/sdk/consumer/consumer.ts'
+import { jsonOf, runCli } from '../support/clients/run-cli.ts'
+import { deferred, nextTurn } from '../support/runtime/wait.ts'
 
 let broker: Broker
 let kafka: Kafka
@@ -21,9 +21,9 @@ beforeAll(async () => {
 })
 afterAll(() => broker.close())
 
-it('a program with kafkajs has its records tried again, and those that always fail kept', async () => {
+it('a Consumer on kafkajs retries failed records and dead-letters those that keep failing', async () => {
   const handled: [value: string, attempt: number][] = []
-  const goesWell = manual<void>()
+  const succeeded = deferred<void>()
   const consumer = await Consumer.start({
     brokers: fromKafkajs(kafka),
     group: 'billing',
@@ -32,18 +32,18 @@ it('a program with kafkajs has its records tried again, and those that always fa
     handler: ({ value, headers }, { attempt }) => {
       handled.push([`${value} ${headers.map((header) => `${header.key}=${header.value}`)}`, attempt])
       if (attempt < 3 || String(value) === 'bad') throw new RangeError(`no ${value}`)
-      goesWell.resolve()
+      succeeded.resolve()
     },
   })
-  await sayTo(broker.port, 'produce orders --header colour=red', { input: ['bad\n', 'tea\n'] })
-  await goesWell.promise
-  const [letter] = jsonOf(await sayTo(broker.port, 'consume billing.dlq --count 1 --json'))
+  await runCli(broker.port, 'produce orders --header colour=red', { input: ['bad\n', 'tea\n'] })
+  await succeeded.promise
+  const [deadLetter] = jsonOf(await runCli(broker.port, 'consume billing.dlq --count 1 --json'))
   await consumer.close()
   for (const value of ['bad', 'tea'])
     expect(handled.filter(([text]) => text === `${value} colour=red`).map(([, attempt]) => attempt)).toEqual([
       1, 2, 3,
     ])
-  expect(letter).toMatchObject({
+  expect(deadLetter).toMatchObject({
     value: 'bad',
     headers: expect.arrayContaining([
       { key: 'colour', value: 'red' },
@@ -51,13 +51,13 @@ it('a program with kafkajs has its records tried again, and those that always fa
       { key: '__connect.errors.exception.message', value: 'no bad' },
     ]),
   })
-  const { lines } = await sayTo(broker.port, 'group describe billing --json')
+  const { lines } = await runCli(broker.port, 'group describe billing --json')
   expect(lines.join()).not.toMatch(/"lag":[1-9]/)
 })
 
-it('members of a group share its partitions, and nothing is lost when another one joins', async () => {
+it('group members share partitions and lose no records in a rebalance', async () => {
   const seen = new Set<string>()
-  const [some, all] = [manual<void>(), manual<void>()]
+  const [some, all] = [deferred<void>(), deferred<void>()]
   const start = () =>
     Consumer.start({
       brokers: fromKafkajs(kafka),
@@ -71,18 +71,18 @@ it('members of a group share its partitions, and nothing is lost when another on
     })
   const numbers = Array.from({ length: 60 }, (_, index) => `${index}\n`)
   const first = await start()
-  await sayTo(broker.port, 'produce payments', { input: numbers.slice(0, 30) })
+  await runCli(broker.port, 'produce payments', { input: numbers.slice(0, 30) })
   await some.promise
   const second = await start()
-  await sayTo(broker.port, 'produce payments', { input: numbers.slice(30) })
+  await runCli(broker.port, 'produce payments', { input: numbers.slice(30) })
   await all.promise
   await Promise.all([first.close(), second.close()])
-  const { lines } = await sayTo(broker.port, 'group describe auditing --json')
+  const { lines } = await runCli(broker.port, 'group describe auditing --json')
   expect(lines.join()).not.toMatch(/"lag":[1-9]/)
 })
 
-it('with the order of keys, a record that waits for its retry holds up no other partition', async () => {
-  const [failed, handled] = [manual<void>(), manual<void>()]
+it('with key ordering, a pending retry does not block other partitions', async () => {
+  const [failed, handled] = [deferred<void>(), deferred<void>()]
   const consumer = await Consumer.start({
     brokers: fromKafkajs(kafka),
     group: 'refunding',
@@ -95,20 +95,20 @@ it('with the order of keys, a record that waits for its retry holds up no other 
       throw new Error('not now')
     },
   })
-  await sayTo(broker.port, 'produce refunds --partition 0', { input: ['bad\n'] })
+  await runCli(broker.port, 'produce refunds --partition 0', { input: ['bad\n'] })
   await failed.promise
-  await sayTo(broker.port, 'produce refunds --partition 1', { input: ['tea\n'] })
+  await runCli(broker.port, 'produce refunds --partition 1', { input: ['tea\n'] })
   await handled.promise
   await consumer.close()
-  const [group] = jsonOf(await sayTo(broker.port, 'group describe refunding --json'))
+  const [group] = jsonOf(await runCli(broker.port, 'group describe refunding --json'))
   expect(group).toMatchObject({ progress: [{ partition: 1, lag: 0 }] })
 })
 
-it('with the order of keys, no record is handled before earlier ones of its key, also while members come and go', async () => {
+it('with key ordering, records of each key stay in order across retries and rebalances', async () => {
   const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
   const handled = new Set<number>()
   const tooEarly: number[] = []
-  const [some, more, all] = [manual<void>(), manual<void>(), manual<void>()]
+  const [some, more, all] = [deferred<void>(), deferred<void>(), deferred<void>()]
   const start = () =>
     Consumer.start({
       brokers: fromKafkajs(kafka),
@@ -132,15 +132,15 @@ it('with the order of keys, no record is handled before earlier ones of its key,
     (_, number) => `${JSON.stringify({ key: KEYS[number % KEYS.length], value: String(number) })}\n`,
   )
   const first = await start()
-  await sayTo(broker.port, 'produce transfers --from-json', { input: input.slice(0, 30) })
+  await runCli(broker.port, 'produce transfers --from-json', { input: input.slice(0, 30) })
   await some.promise
   const second = await start()
   await more.promise
-  await sayTo(broker.port, 'produce transfers --from-json', { input: input.slice(30) })
+  await runCli(broker.port, 'produce transfers --from-json', { input: input.slice(30) })
   await first.close()
   await all.promise
   await second.close()
   expect(tooEarly).toEqual([])
-  const { lines } = await sayTo(broker.port, 'group describe transferring --json')
+  const { lines } = await runCli(broker.port, 'group describe transferring --json')
   expect(lines.join()).not.toMatch(/"lag":[1-9]/)
 })

@@ -2,11 +2,11 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Kafka, type KafkaConfig, logLevel } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { run } from '../support/child.ts'
-import { findKcat } from '../support/clients.ts'
-import type { MemoryBroker } from '../support/memory-broker.ts'
-import { startSecureBroker } from '../support/secure-broker.ts'
-import { testDirectory } from '../support/test-directory.ts'
+import type { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { startSecureBroker } from '../support/brokers/secure-broker.ts'
+import { findKcat } from '../support/clients/external-clients.ts'
+import { run } from '../support/runtime/child.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const kcat = findKcat()
 const directory = testDirectory()
@@ -20,7 +20,7 @@ afterAll(() => broker.stop())
 
 describe.skipIf(kcat.missing)(kcat.title, () => {
   const config = ['-F', join(directory, 'kcat.conf')]
-  it.each(['PLAIN', 'SCRAM-SHA-512'])('logs in by %s over TLS', async (mechanism) => {
+  it.each(['PLAIN', 'SCRAM-SHA-512'])('authenticates with %s over TLS', async (mechanism) => {
     const args = [...config, '-b', bootstrap, '-X', `sasl.mechanism=${mechanism}`]
     await run('kcat', [...args, '-P', '-t', mechanism], { input: 'tea\n' })
     const { stdout } = await run('kcat', [...args, '-C', '-e', '-q', '-t', mechanism])
@@ -28,7 +28,7 @@ describe.skipIf(kcat.missing)(kcat.title, () => {
   })
 })
 
-it('kafkajs logs in over TLS', async () => {
+it('kafkajs authenticates over TLS', async () => {
   const file = pathToFileURL(join(directory, 'kafkajs.mjs')).href
   const { connection } = (await import(/* @vite-ignore */ file)) as { readonly connection: KafkaConfig }
   const kafka = new Kafka({ ...connection, brokers: [bootstrap], logLevel: logLevel.NOTHING })

@@ -1,19 +1,19 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { run as runProgram } from '../../bin/program.ts'
 import { systemEnvironment } from '../../src/base/environment.ts'
-import { counters } from '../../src/extensions/counters/system.ts'
-import { run } from '../support/child.ts'
-import { findCurl, findKcat, findPythonWith, findRedisCli } from '../support/clients.ts'
-import { FakeIo } from '../support/fake-io.ts'
-import type { MemoryBroker } from '../support/memory-broker.ts'
-import { packageRoot } from '../support/package-root.ts'
-import { startSecureBroker } from '../support/secure-broker.ts'
-import { testDirectory } from '../support/test-directory.ts'
+import { runCli as runProgram } from '../../src/cli/program.ts'
+import { counterService } from '../../src/extensions/counters/service.ts'
+import type { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { startSecureBroker } from '../support/brokers/secure-broker.ts'
+import { findCurl, findKcat, findPythonWith, findRedisCli } from '../support/clients/external-clients.ts'
+import { FakeIo } from '../support/fakes/fake-io.ts'
+import { run } from '../support/runtime/child.ts'
+import { packageRoot } from '../support/runtime/package-root.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const page = readFileSync(join(packageRoot, 'docs/operations/security.md'), 'utf8')
-const MORE = {
+const EXTRA_SETTINGS = {
   'http.listener': 'localhost:0',
   'resp.listener': 'localhost:0',
   'delegation.token.secret.key': 'a secret of the cluster',
@@ -21,36 +21,37 @@ const MORE = {
 const kafkaPython = findPythonWith('kafka', 'python3-kafka')
 const programs = [findKcat(), findCurl(), findRedisCli(), kafkaPython]
 const directory = join(testDirectory(), 'secured')
-const ofBilling = join(testDirectory(), 'billing')
+const billingDirectory = join(testDirectory(), 'billing')
 let broker: MemoryBroker | null = null
 
 afterAll(() => broker?.stop())
 
-/** A text of the page, or a file that a command has written, with the places of this test. */
-function here(text: string): string {
+/** Replaces the documented hosts, ports, paths and password placeholder with those of this test. */
+function localize(text: string): string {
   const ports = [
     [9092, broker?.port],
     [9644, broker?.broker.http?.port],
   ] as const
   return ports
     .reduce(
-      (all, [usual, port]) => (port === undefined ? all : all.replaceAll(`:${usual}`, `:${port}`)),
+      (all, [defaultPort, port]) =>
+        port === undefined ? all : all.replaceAll(`:${defaultPort}`, `:${port}`),
       text,
     )
     .replaceAll('broker.example', 'localhost')
-    .replaceAll('/etc/billing', ofBilling)
-    .replace(/(?<=--files |--command-config |cd )billing/g, ofBilling)
+    .replaceAll('/etc/billing', billingDirectory)
+    .replace(/(?<=--files |--command-config |cd )billing/g, billingDirectory)
     .replaceAll('millrace-security', directory)
-    .replaceAll('…', passwordOfBilling)
+    .replaceAll('…', billingPassword)
 }
 
-/** The password that is in the files which the page has made for the user. */
-function passwordOfBilling(): string {
-  return /password="(.*)"/.exec(readFileSync(join(ofBilling, 'client.properties'), 'utf8'))![1]!
+/** Reads the password from the client config that the documented commands created for the user `billing`. */
+function billingPassword(): string {
+  return /password="(.*)"/.exec(readFileSync(join(billingDirectory, 'client.properties'), 'utf8'))![1]!
 }
 
 async function start(): Promise<void> {
-  broker = await startSecureBroker(directory, MORE, [counters.another()])
+  broker = await startSecureBroker(directory, EXTRA_SETTINGS, [counterService.clone()])
   for (const name of readdirSync(directory)) {
     const file = join(directory, name)
     writeFileSync(file, readFileSync(file, 'utf8').replaceAll(':9092', `:${broker.port}`))
@@ -61,20 +62,20 @@ async function millrace(line: string): Promise<string> {
   const io = new FakeIo(systemEnvironment)
   io.variables['MILLRACE_COMMAND_CONFIG'] = join(directory, 'client.properties')
   io.variables['MILLRACE_HTTP'] = `https://localhost:${broker?.broker.http?.port}`
-  const words = Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word)
-  if (line.startsWith('security init')) words.push('--dir', directory)
-  expect(await runProgram(words, io), `${line}: ${io.notes.join('\n')}`).toBe(0)
+  const args = Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word)
+  if (line.startsWith('security init')) args.push('--dir', directory)
+  expect(await runProgram(args, io), `${line}: ${io.notes.join('\n')}`).toBe(0)
   return io.outText
 }
 
-async function answerTo(command: string): Promise<string> {
+async function runCommand(command: string): Promise<string> {
   if (command.startsWith('millrace start ')) await start()
-  else if (command.startsWith('millrace ')) return await millrace(here(command).slice('millrace '.length))
-  else await run('sh', ['-c', here(command)])
+  else if (command.startsWith('millrace ')) return await millrace(localize(command).slice('millrace '.length))
+  else await run('sh', ['-c', localize(command)])
   return ''
 }
 
-/** The kinds of lines in an answer: what is in them depends on the time and on chance. */
+/** Classifies output lines, because their exact content has timestamps and random values. */
 function kindsOf(lines: readonly string[]): Set<string> {
   const kindOf = (line: string): string =>
     /^20\S+Z {2}(?:allowed|denied ) {2}\S+@\S+ {2}\S/.test(line) ? 'event' : line.split(' ', 1)[0]!
@@ -82,22 +83,23 @@ function kindsOf(lines: readonly string[]): Set<string> {
 }
 
 it.skipIf(programs.some(({ missing }) => missing))(
-  `docs/operations/security.md shows what works, with ${programs.map(({ title }) => title).join(', ')}`,
+  `the examples in docs/operations/security.md work with ${programs.map(({ title }) => title).join(', ')}`,
   { timeout: 120_000 },
   async () => {
     const blocks = [...page.matchAll(/^```console\n(.*?)^```/gms)].map(([, lines]) => lines!)
     const commands = blocks.flatMap((lines) => lines.split(/^\$ /m).slice(1))
     expect(commands.length).toBeGreaterThan(8)
-    for (const shown of commands) {
-      const [command, ...answer] = shown.split('\n')
-      const told = await answerTo(command!)
-      if (answer.some((line) => line !== '')) expect(kindsOf(told.split('\n'))).toEqual(kindsOf(answer))
+    for (const example of commands) {
+      const [command, ...expectedLines] = example.split('\n')
+      const output = await runCommand(command!)
+      if (expectedLines.some((line) => line !== ''))
+        expect(kindsOf(output.split('\n'))).toEqual(kindsOf(expectedLines))
     }
 
     const [, clients] = /^## Configure clients\n(.*?)^## /ms.exec(page)!
     const [java, librdkafka, lines] = Array.from(
       clients!.matchAll(/^```(?:properties|sh)\n(.*?)^```/gms),
-      ([, block]) => here(block!),
+      ([, block]) => localize(block!),
     )
     for (const [name, settings] of Object.entries({ java, librdkafka })) {
       writeFileSync(join(directory, name), settings!)
@@ -108,18 +110,18 @@ it.skipIf(programs.some(({ missing }) => missing))(
     const [redisCli, curl] = lines!.trim().split('\n')
     const port = broker!.broker.resp!.port
     expect((await run('sh', ['-c', `${redisCli} -p ${port} PING`])).stdout).toBe('PONG\n')
-    const asked = curl!.replace('--user billing', `--user billing:${passwordOfBilling()}`)
-    expect((await run('sh', ['-c', `${asked} -s --fail`])).stdout).toContain('"records"')
-    expect((await run('sh', [join(ofBilling, 'redis-cli.sh'), '-p', String(port), 'PING'])).stdout).toBe(
-      'PONG\n',
-    )
+    const curlCommand = curl!.replace('--user billing', `--user billing:${billingPassword()}`)
+    expect((await run('sh', ['-c', `${curlCommand} -s --fail`])).stdout).toContain('"records"')
+    expect(
+      (await run('sh', [join(billingDirectory, 'redis-cli.sh'), '-p', String(port), 'PING'])).stdout,
+    ).toBe('PONG\n')
     const url = /https:.*/.exec(curl!)![0]
-    const byFile = await run('sh', ['-c', `cd ${ofBilling} && curl -K curl.conf -s --fail ${url}`])
+    const byFile = await run('sh', ['-c', `cd ${billingDirectory} && curl -K curl.conf -s --fail ${url}`])
     expect(byFile.stdout).toContain('"records"')
 
     const programOf = (language: string): string =>
       Array.from(clients!.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, 'gms')), ([, code]) =>
-        here(code!),
+        localize(code!),
       ).join('')
     const file = join(testDirectory(join(packageRoot, 'dist')), 'client.mjs')
     writeFileSync(
@@ -127,7 +129,7 @@ it.skipIf(programs.some(({ missing }) => missing))(
       `import { readFileSync } from 'node:fs'
 import { Redis } from 'ioredis'
 import { Kafka } from 'kafkajs'
-import { connection } from '${join(ofBilling, 'kafkajs.mjs')}'
+import { connection } from '${join(billingDirectory, 'kafkajs.mjs')}'
 ${programOf('js').replace("host: 'localhost'", `host: 'localhost', port: ${port}`)}
 const admin = kafka.admin()
 await admin.connect()
@@ -139,8 +141,8 @@ await byFile.disconnect()
 console.log(await redis.ping())
 redis.disconnect()`,
     )
-    const told = await run(process.execPath, [file], { environment: { PASSWORD: passwordOfBilling() } })
-    expect(told.stdout).toMatch(/orders[\s\S]*PONG/)
+    const output = await run(process.execPath, [file], { environment: { PASSWORD: billingPassword() } })
+    expect(output.stdout).toMatch(/orders[\s\S]*PONG/)
     const python = `${programOf('python')}print(consumer.topics())`
     expect((await run(kafkaPython.command ?? 'python3', ['-c', python])).stdout).toContain('orders')
   },

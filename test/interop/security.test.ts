@@ -2,42 +2,48 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { Redis } from 'ioredis'
 import { Kafka, type KafkaConfig, logLevel, type SASLOptions } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { outcomeOf, run, runJson } from '../support/child.ts'
-import { findCurl, findKcat, findRedisCli } from '../support/clients.ts'
-import { uniqueName } from '../support/names.ts'
-import { testDirectory } from '../support/test-directory.ts'
-import { GuardedBroker, passwordOf, type User, WAYS_IN, type WayIn } from '../support/ways-in.ts'
+import {
+  AUTH_METHODS,
+  type AuthMethod,
+  MultiAuthBroker,
+  passwordOf,
+  type User,
+} from '../support/brokers/multi-auth-broker.ts'
+import { findCurl, findKcat, findRedisCli } from '../support/clients/external-clients.ts'
+import { uniqueName } from '../support/data/names.ts'
+import { run, runJson, runUnchecked } from '../support/runtime/child.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const LOCALHOST = '127.0.0.1'
-const BY_PASSWORD = WAYS_IN.find(({ name }) => name === 'SASL_SSL PLAIN')!
+const PASSWORD_METHOD = AUTH_METHODS.find(({ name }) => name === 'SASL_SSL PLAIN')!
 
-let guarded: GuardedBroker
+let secured: MultiAuthBroker
 
 beforeAll(async () => {
-  guarded = await GuardedBroker.start(testDirectory())
-  await guarded.allowAlice()
+  secured = await MultiAuthBroker.start(testDirectory())
+  await secured.allowAlice()
 })
-afterAll(() => guarded.stop())
+afterAll(() => secured.stop())
 
 const kcat = findKcat()
 describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
   const program = (): string => kcat.command ?? 'kcat'
 
   /** Writes the settings of a user as a file for `kcat -F`. */
-  function fileFor(way: WayIn, user: User, password?: string): string {
-    const file = guarded.file(`${uniqueName('kcat')}.conf`)
-    const settings = Object.entries(guarded.librdkafka(way, user, password))
+  function writeConfig(method: AuthMethod, user: User, password?: string): string {
+    const file = secured.file(`${uniqueName('kcat')}.conf`)
+    const settings = Object.entries(secured.librdkafka(method, user, password))
     writeFileSync(file, settings.map(([name, value]) => `${name}=${value}\n`).join(''))
     return file
   }
 
-  // Nothing gives it a signed token.
-  const ways = WAYS_IN.filter(({ name }) => name !== 'SASL_SSL OAUTHBEARER')
-  it.each(ways)('writes and reads in a group by $name', async (way) => {
+  // kcat has no way to supply a signed token.
+  const methods = AUTH_METHODS.filter(({ name }) => name !== 'SASL_SSL OAUTHBEARER')
+  it.each(methods)('produces and consumes in a group with $name', async (method) => {
     const topic = uniqueName('alice')
-    const file = fileFor(way, 'alice')
+    const file = writeConfig(method, 'alice')
     await run(program(), ['-F', file, '-P', '-t', topic], { input: 'hello\n' })
-    const ofGroup = [
+    const consumerArgs = [
       '-F',
       file,
       '-X',
@@ -50,39 +56,44 @@ describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
       topic,
       topic,
     ]
-    expect(await runJson(program(), ofGroup)).toMatchObject([{ payload: 'hello' }])
+    expect(await runJson(program(), consumerArgs)).toMatchObject([{ payload: 'hello' }])
   })
 
-  it('tells why it may not', async () => {
-    const wrong = await outcomeOf(program(), ['-F', fileFor(BY_PASSWORD, 'alice', 'wrong'), '-L'])
+  it('reports authentication and authorization errors', async () => {
+    const wrong = await runUnchecked(program(), ['-F', writeConfig(PASSWORD_METHOD, 'alice', 'wrong'), '-L'])
     expect(wrong.stderr).toContain('Authentication failed: Invalid username or password')
     const topic = uniqueName('alice')
-    const denied = await outcomeOf(program(), ['-F', fileFor(BY_PASSWORD, 'bob'), '-P', '-t', topic], {
-      input: 'no\n',
-    })
+    const denied = await runUnchecked(
+      program(),
+      ['-F', writeConfig(PASSWORD_METHOD, 'bob'), '-P', '-t', topic],
+      {
+        input: 'no\n',
+      },
+    )
     expect(denied.stderr).toContain('Topic authorization failed')
   })
 })
 
 describe('kafkajs', { concurrent: true }, () => {
   async function settingsOf(
-    { protocol, mechanism }: WayIn,
+    { protocol, mechanism }: AuthMethod,
     user: User,
     password?: string,
   ): Promise<KafkaConfig> {
-    const read = (name: string): string => readFileSync(guarded.file(name), 'utf8')
-    const shown = mechanism === null ? { key: read(`${user}.key`), cert: read(`${user}.crt`) } : {}
-    const value = await guarded.token(user)
+    const read = (name: string): string => readFileSync(secured.file(name), 'utf8')
+    const clientCertificate =
+      mechanism === null ? { key: read(`${user}.key`), cert: read(`${user}.crt`) } : {}
+    const value = await secured.token(user)
     const login = { username: user, password: password ?? passwordOf(user) }
     const sasl =
       mechanism === 'OAUTHBEARER'
         ? { mechanism: 'oauthbearer', oauthBearerProvider: () => Promise.resolve({ value }) }
         : { mechanism: mechanism?.toLowerCase(), ...login }
     return {
-      brokers: [guarded.bootstrapOf(protocol)],
+      brokers: [secured.bootstrapOf(protocol)],
       logLevel: logLevel.NOTHING,
       retry: { retries: 0 },
-      ...(protocol === 'SASL_PLAINTEXT' ? {} : { ssl: { ca: read('ca.pem'), ...shown } }),
+      ...(protocol === 'SASL_PLAINTEXT' ? {} : { ssl: { ca: read('ca.pem'), ...clientCertificate } }),
       ...(mechanism === null ? {} : { sasl: sasl as SASLOptions }),
     }
   }
@@ -93,11 +104,11 @@ describe('kafkajs', { concurrent: true }, () => {
     await producer.send({ topic, messages: [{ value: 'hello' }] }).finally(() => producer.disconnect())
   }
 
-  // It makes no tokens without a signature.
-  const ways = WAYS_IN.filter(({ name }) => name !== 'SASL_PLAINTEXT OAUTHBEARER')
-  it.each(ways)('writes and reads in a group by $name', async (way) => {
+  // kafkajs does not create unsigned tokens.
+  const methods = AUTH_METHODS.filter(({ name }) => name !== 'SASL_PLAINTEXT OAUTHBEARER')
+  it.each(methods)('produces and consumes in a group with $name', async (method) => {
     const topic = uniqueName('alice')
-    const settings = await settingsOf(way, 'alice')
+    const settings = await settingsOf(method, 'alice')
     const admin = new Kafka(settings).admin()
     await admin.createTopics({ topics: [{ topic }] })
     await admin.disconnect()
@@ -113,26 +124,26 @@ describe('kafkajs', { concurrent: true }, () => {
     expect(value).toBe('hello')
   })
 
-  it('tells why it may not', async () => {
+  it('reports authentication and authorization errors', async () => {
     const topic = uniqueName('alice')
-    await expect(send(await settingsOf(BY_PASSWORD, 'alice', 'wrong'), topic)).rejects.toThrow(
+    await expect(send(await settingsOf(PASSWORD_METHOD, 'alice', 'wrong'), topic)).rejects.toThrow(
       'Authentication failed: Invalid username or password',
     )
-    await expect(send(await settingsOf(BY_PASSWORD, 'bob'), topic)).rejects.toThrow(
+    await expect(send(await settingsOf(PASSWORD_METHOD, 'bob'), topic)).rejects.toThrow(
       'Not authorized to access topics: [Topic authorization failed]',
     )
   })
 })
 
-describe('clients of Redis', () => {
+describe('Redis clients', () => {
   const redisCli = findRedisCli()
-  it.skipIf(redisCli.missing)(`${redisCli.title} says who it is`, async () => {
-    const { port } = guarded.broker.broker.resp!
-    const say = async (user: User, password: string): Promise<string> => {
+  it.skipIf(redisCli.missing)(`${redisCli.title} authenticates and is subject to ACLs`, async () => {
+    const { port } = secured.broker.broker.resp!
+    const incrementAs = async (user: User, password: string): Promise<string> => {
       const args = [
         '--tls',
         '--cacert',
-        guarded.file('ca.pem'),
+        secured.file('ca.pem'),
         '--user',
         user,
         '-h',
@@ -141,24 +152,24 @@ describe('clients of Redis', () => {
         `${port}`,
       ]
       const environment = { REDISCLI_AUTH: password }
-      const { stdout, stderr } = await outcomeOf(
+      const { stdout, stderr } = await runUnchecked(
         redisCli.command ?? 'redis-cli',
         [...args, 'INCR', uniqueName('visits')],
         { environment },
       )
       return `${stdout}${stderr}`
     }
-    expect(await say('admin', passwordOf('admin'))).toBe('1\n')
-    expect(await say('bob', passwordOf('bob'))).toContain('NOPERM')
-    expect(await say('admin', 'wrong')).toContain('WRONGPASS')
+    expect(await incrementAs('admin', passwordOf('admin'))).toBe('1\n')
+    expect(await incrementAs('bob', passwordOf('bob'))).toContain('NOPERM')
+    expect(await incrementAs('admin', 'wrong')).toContain('WRONGPASS')
   })
 
-  it('ioredis says who it is', async () => {
+  it('ioredis authenticates and is subject to ACLs', async () => {
     const connect = (username: User, password: string): Redis =>
       new Redis({
         host: LOCALHOST,
-        port: guarded.broker.broker.resp!.port,
-        tls: { ca: readFileSync(guarded.file('ca.pem')) },
+        port: secured.broker.broker.resp!.port,
+        tls: { ca: readFileSync(secured.file('ca.pem')) },
         username,
         password,
         lazyConnect: true,
@@ -178,21 +189,21 @@ describe('clients of Redis', () => {
 
 const curl = findCurl()
 describe.skipIf(curl.missing)(curl.title, () => {
-  it('writes and reads by a password and by a token', async () => {
+  it('accesses records with Basic and Bearer authentication', async () => {
     const topic = uniqueName('alice')
-    const url = `https://${LOCALHOST}:${guarded.broker.broker.http!.port}/v1/topics/${topic}/records`
-    const ask = async (...args: string[]): Promise<unknown> => {
-      const all = ['-s', '--cacert', guarded.file('ca.pem'), '-w', '\n{"status":%{http_code}}', ...args, url]
-      const said = await runJson<{ status?: number }>(curl.command ?? 'curl', all)
-      return said.at(-1)!.status
+    const url = `https://${LOCALHOST}:${secured.broker.broker.http!.port}/v1/topics/${topic}/records`
+    const curlStatus = async (...args: string[]): Promise<unknown> => {
+      const all = ['-s', '--cacert', secured.file('ca.pem'), '-w', '\n{"status":%{http_code}}', ...args, url]
+      const output = await runJson<{ status?: number }>(curl.command ?? 'curl', all)
+      return output.at(-1)!.status
     }
     const record = ['--json', '{"value": "hello"}']
     const byPassword = ['--user', `alice:${passwordOf('alice')}`]
-    expect(await ask(...byPassword, ...record)).toBe(200)
-    expect(await ask(...byPassword)).toBe(200)
-    expect(await ask('-H', `Authorization: Bearer ${await guarded.token('alice')}`)).toBe(200)
-    expect(await ask('--user', `bob:${passwordOf('bob')}`, ...record)).toBe(403)
-    expect(await ask('--user', 'alice:wrong', ...record)).toBe(401)
-    expect(await ask(...record)).toBe(401)
+    expect(await curlStatus(...byPassword, ...record)).toBe(200)
+    expect(await curlStatus(...byPassword)).toBe(200)
+    expect(await curlStatus('-H', `Authorization: Bearer ${await secured.token('alice')}`)).toBe(200)
+    expect(await curlStatus('--user', `bob:${passwordOf('bob')}`, ...record)).toBe(403)
+    expect(await curlStatus('--user', 'alice:wrong', ...record)).toBe(401)
+    expect(await curlStatus(...record)).toBe(401)
   })
 })

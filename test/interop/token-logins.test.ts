@@ -4,10 +4,10 @@ import { pathToFileURL } from 'node:url'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 import { Kafka, logLevel } from 'kafkajs'
 import { afterEach, describe, expect, it } from 'vitest'
-import { outcomeOf, run } from '../support/child.ts'
-import { findKcat } from '../support/clients.ts'
-import { MemoryBroker } from '../support/memory-broker.ts'
-import { testDirectory } from '../support/test-directory.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { findKcat } from '../support/clients/external-clients.ts'
+import { run, runUnchecked } from '../support/runtime/child.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const kcat = findKcat()
 const SETTINGS = {
@@ -21,7 +21,7 @@ afterEach(async () => {
   broker = undefined
 })
 
-it('kafkajs logs in by a signed token, and not by one for another service', async () => {
+it('kafkajs authenticates with a signed JWT, but not with one for another audience', async () => {
   const { publicKey, privateKey } = await generateKeyPair('RS256')
   const file = join(testDirectory(), 'keys.json')
   writeFileSync(file, JSON.stringify({ keys: [{ ...(await exportJWK(publicKey)), kid: 'one' }] }))
@@ -63,7 +63,7 @@ describe.skipIf(kcat.missing)(kcat.title, () => {
     'sasl.oauthbearer.config=principal=alice',
   ]
 
-  it('logs in by a token without a signature, where such are wanted', async () => {
+  it('authenticates with an unsigned JWT if the broker allows it', async () => {
     broker = await MemoryBroker.start({
       ...SETTINGS,
       'sasl.jaas.config': 'OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker";',
@@ -73,7 +73,7 @@ describe.skipIf(kcat.missing)(kcat.title, () => {
     expect((await run('kcat', [...args, '-C', '-e', '-q', '-t', 'tea'])).stdout).toBe('green\n')
   })
 
-  it('is told that its token is refused', async () => {
+  it('gets invalid_token for a rejected JWT', async () => {
     const file = join(testDirectory(), 'keys.json')
     writeFileSync(file, '{"keys":[]}')
     broker = await MemoryBroker.start({
@@ -81,7 +81,7 @@ describe.skipIf(kcat.missing)(kcat.title, () => {
       'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(file).href,
     })
     const args = ['-b', `127.0.0.1:${broker.port}`, ...config, ...unsigned, '-L', '-m', '3']
-    const { code, stderr } = await outcomeOf('kcat', args)
+    const { code, stderr } = await runUnchecked('kcat', args)
     expect(code).not.toBe(0)
     expect(stderr).toContain('{"status":"invalid_token"}')
   })

@@ -1,10 +1,10 @@
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/broker-process.ts'
-import { runJson } from '../support/child.ts'
-import { clientProgram, findPythonWith } from '../support/clients.ts'
-import { uniqueName } from '../support/names.ts'
-import { createTopic } from '../support/topics.ts'
+import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
+import { createTopic } from '../support/clients/topics.ts'
+import { uniqueName } from '../support/data/names.ts'
+import { runJson } from '../support/runtime/child.ts'
 
 let broker: BrokerProcess
 
@@ -18,8 +18,8 @@ afterAll(async () => {
 
 const confluent = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
 
-describe.skipIf(confluent.missing)(`transactions of ${confluent.title}`, () => {
-  it('G10, E11: what a transaction consumed and produced counts as a whole, once', async () => {
+describe.skipIf(confluent.missing)(`transactions with ${confluent.title}`, () => {
+  it('G10, E11: consume-transform-produce is atomic and exactly-once', async () => {
     const [source, target] = [uniqueName('source'), uniqueName('target')]
     for (const topic of [source, target]) await createTopic(broker.bootstrap, topic, 1)
     const args = [
@@ -29,8 +29,8 @@ describe.skipIf(confluent.missing)(`transactions of ${confluent.title}`, () => {
       target,
       uniqueName('copy'),
     ]
-    const [facts] = await runJson<Record<string, unknown>>(confluent.command ?? 'python3', args)
-    expect(facts).toEqual({
+    const [results] = await runJson<Record<string, unknown>>(confluent.command ?? 'python3', args)
+    expect(results).toEqual({
       fenced: [expect.stringMatching(/^_?FENCED$|INVALID_PRODUCER_EPOCH|PRODUCER_FENCED/), true],
       offset: 60,
       committed: Array.from({ length: 60 }, (_, index) => String(index)),
@@ -39,10 +39,10 @@ describe.skipIf(confluent.missing)(`transactions of ${confluent.title}`, () => {
   })
 })
 
-describe('transactions of kafkajs', () => {
+describe('transactions with kafkajs', () => {
   const kafka = (): Kafka => new Kafka({ brokers: [broker.bootstrap], logLevel: logLevel.NOTHING })
 
-  /** Values in the order in which a reader of committed records has them, until `count` have come. */
+  /** Consumes `count` values with read_committed isolation, in arrival order. */
   async function readCommitted(topic: string, count: number): Promise<string[]> {
     const consumer = kafka().consumer({
       groupId: uniqueName('group'),
@@ -67,7 +67,7 @@ describe('transactions of kafkajs', () => {
     return values
   }
 
-  it('commits and aborts over several partitions, and hides what was aborted', async () => {
+  it('commits and aborts across partitions, and hides aborted records', async () => {
     const topic = uniqueName('kafkajs')
     await createTopic(broker.bootstrap, topic, 3)
     const producer = kafka().producer({
@@ -77,11 +77,11 @@ describe('transactions of kafkajs', () => {
       idempotent: true,
     })
     await producer.connect()
-    for (let turn = 0; turn < 8; turn++) {
+    for (let round = 0; round < 8; round++) {
       const transaction = await producer.transaction()
-      const messages = [0, 1, 2].map((partition) => ({ value: `${turn}`, partition }))
+      const messages = [0, 1, 2].map((partition) => ({ value: `${round}`, partition }))
       await transaction.send({ topic, messages })
-      if (turn % 2 === 0) await transaction.commit()
+      if (round % 2 === 0) await transaction.commit()
       else await transaction.abort()
     }
     await producer.disconnect()
@@ -89,7 +89,7 @@ describe('transactions of kafkajs', () => {
     expect(values.sort()).toEqual(['0', '2', '4', '6'].flatMap((value) => [value, value, value]))
   })
 
-  it('sends offsets that count when the transaction commits, not when it aborts', async () => {
+  it('applies offsets on commit and discards them on abort', async () => {
     const topic = uniqueName('kafkajs')
     const groupId = uniqueName('group')
     await createTopic(broker.bootstrap, topic, 1)

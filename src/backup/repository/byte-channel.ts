@@ -1,42 +1,45 @@
-/** The most bytes that wait for their reader before a writer has to. */
-const WAITING_BYTES_MAX = 16 * 1024 * 1024
+/** `write` blocks while more than this many bytes are queued. */
+const QUEUED_BYTES_MAX = 16 * 1024 * 1024
 
-interface Piece {
+interface Chunk {
   readonly bytes: Buffer
   readonly release: () => void
 }
 
-/** Bytes on their way from who writes them to one who reads them at its own pace, and is done with each piece when it asks for the next. */
+/**
+ * A queue of buffers from one writer to one reader, with backpressure. The reader must be finished with a
+ * buffer before it requests the next.
+ */
 export class ByteChannel implements AsyncIterable<Buffer> {
-  readonly #waiting: Piece[] = []
-  #waitingBytes = 0
+  readonly #queue: Chunk[] = []
+  #queuedBytes = 0
   #hasEnded = false
   #failure: { readonly error: unknown } | null = null
   #wakeReader: (() => void) | null = null
   #wakeWriter: (() => void) | null = null
 
   /**
-   * Adds bytes, which must not change until `release` is called, or for good. Resolves when more are welcome; rejects where the reader has
-   * failed.
+   * Enqueues `bytes`, which must not be modified until `release` is called (never, if `release` is omitted).
+   * Resolves when the queue has capacity again, and rejects if the channel has failed.
    */
   async write(bytes: Buffer, release: () => void = () => {}): Promise<void> {
-    this.#waiting.push({ bytes, release })
-    this.#waitingBytes += bytes.length
+    this.#queue.push({ bytes, release })
+    this.#queuedBytes += bytes.length
     this.#wakeReader?.()
-    while (this.#failure === null && this.#waitingBytes > WAITING_BYTES_MAX)
+    while (this.#failure === null && this.#queuedBytes > QUEUED_BYTES_MAX)
       await new Promise<void>((resolve) => {
         this.#wakeWriter = resolve
       })
     if (this.#failure !== null) throw this.#failure.error
   }
 
-  /** Nothing more comes. */
+  /** Signals the end of the stream to the reader. */
   end(): void {
     this.#hasEnded = true
     this.#wakeReader?.()
   }
 
-  /** Both sides get the error, whoever has failed. */
+  /** Fails the channel. Both the reader and the writer receive the error. */
   fail(error: unknown): void {
     this.#failure ??= { error }
     this.#wakeReader?.()
@@ -46,12 +49,12 @@ export class ByteChannel implements AsyncIterable<Buffer> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Buffer> {
     for (;;) {
       if (this.#failure !== null) throw this.#failure.error
-      const piece = this.#waiting.shift()
-      if (piece !== undefined) {
-        this.#waitingBytes -= piece.bytes.length
+      const chunk = this.#queue.shift()
+      if (chunk !== undefined) {
+        this.#queuedBytes -= chunk.bytes.length
         this.#wakeWriter?.()
-        yield piece.bytes
-        piece.release()
+        yield chunk.bytes
+        chunk.release()
       } else if (this.#hasEnded) return
       else
         await new Promise<void>((resolve) => {

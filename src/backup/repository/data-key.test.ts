@@ -5,11 +5,11 @@ import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { DirectoryStore } from '../store/directory-store.ts'
 import type { ObjectStore } from '../store/object-store.ts'
 import { keyIdOf, listWrappedKeys, rotateKey } from './data-key.ts'
-import type { Backup } from './manifest.ts'
+import type { BackupManifest } from './manifest.ts'
 import { Repository } from './repository.ts'
 
 const [OLD, NEW, THIRD] = [randomBytes(32), randomBytes(32), randomBytes(32)]
-const BACKUP: Backup = {
+const BACKUP: BackupManifest = {
   ...{ sequence: 1, clusterId: 'cluster', takenAtMs: 1, sweptAtMs: 1, partitionCount: 0, byteLength: 0 },
   ...{ newBytes: 0, behindCount: 0, behind: [], partitions: [], packs: [] },
 }
@@ -23,7 +23,7 @@ async function withBackup(key: Buffer | null, fileSystem = new MemoryFileSystem(
   return store
 }
 
-/** The names of the keys with which the backup can be read. */
+/** Returns the names of the keys that can decrypt the backup. */
 async function workingKeys(store: ObjectStore): Promise<string[]> {
   const names: string[] = []
   for (const [name, key] of Object.entries({ OLD, NEW, THIRD })) {
@@ -33,7 +33,7 @@ async function workingKeys(store: ObjectStore): Promise<string[]> {
   return names
 }
 
-it('names both key IDs when the key is wrong, and asks for the key when there is none', async () => {
+it('reports both key IDs for a wrong key, and requires a key for an encrypted repository', async () => {
   const store = await withBackup(OLD)
   await expect(open(store, NEW, true)).rejects.toThrow(
     `the given key has ID ${keyIdOf(NEW)}, but the repository requires key ${keyIdOf(OLD)}`,

@@ -1,8 +1,11 @@
 import { createHash } from 'node:crypto'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
-import { damaged, type Extent, PACKS, type PackRef } from './pack.ts'
+import { corruptPackError, type Extent, PACKS_PREFIX, type PackRef } from './pack.ts'
 
-/** Bytes that are asked for at a time; the next are asked for meanwhile. */
+/**
+ * Size of each read from the object store. The next window is prefetched while the current window is
+ * consumed.
+ */
 const WINDOW_BYTES = 8 * 1024 * 1024
 
 interface Window {
@@ -10,7 +13,7 @@ interface Window {
   readonly bytes: Promise<Buffer>
 }
 
-/** A pack that is read from its beginning to its end; what is left out is not fetched, if that is much. */
+/** Reads a backup pack file sequentially, with read-ahead. Large skipped ranges are not fetched. */
 export class PackReader {
   readonly #store: ObjectStore
   readonly #pack: PackRef
@@ -24,27 +27,35 @@ export class PackReader {
     this.#windowBytes = windowBytes
   }
 
-  /** The bytes of an extent, which lies behind those that were asked for before. The last piece comes when all of them are known to be right. */
+  /**
+   * Yields the bytes of an extent. Extents must be requested in file order. The last chunk is yielded only
+   * after the extent's checksum is verified.
+   * @throws StoreError `corrupt`
+   */
   async *read(extent: Extent): AsyncGenerator<Buffer> {
     const hash = createHash('sha256')
     const end = extent.position + extent.byteLength
-    let held: Buffer | null = null
-    for (let at = extent.position; at < end; ) {
-      const window = await this.#windowAt(at)
-      const bytes = window.bytes.subarray(at - window.position, end - window.position)
+    let pending: Buffer | null = null
+    for (let position = extent.position; position < end; ) {
+      const window = await this.#windowAt(position)
+      const bytes = window.bytes.subarray(position - window.position, end - window.position)
       if (bytes.length === 0)
         throw new StoreError(
-          'damaged',
-          `backup file ${this.#store.url}/${PACKS}${this.#pack.name} is truncated`,
+          'corrupt',
+          `backup file ${this.#store.url}/${PACKS_PREFIX}${this.#pack.name} is truncated`,
         )
       hash.update(bytes)
-      at += bytes.length
-      if (held !== null) yield held
-      held = bytes
+      position += bytes.length
+      if (pending !== null) yield pending
+      pending = bytes
     }
     if (hash.digest('hex') !== extent.digest)
-      throw damaged(this.#store, this.#pack, `partition ${extent.partition} of topic ${extent.topicId}`)
-    if (held !== null) yield held
+      throw corruptPackError(
+        this.#store,
+        this.#pack,
+        `partition ${extent.partition} of topic ${extent.topicId}`,
+      )
+    if (pending !== null) yield pending
   }
 
   async #windowAt(position: number): Promise<{ readonly position: number; readonly bytes: Buffer }> {
@@ -52,19 +63,19 @@ export class PackReader {
     if (window === null || position >= window.position + this.#windowBytes) {
       const { position: nextPosition = Number.POSITIVE_INFINITY } = this.#next ?? {}
       const isNext = position >= nextPosition && position < nextPosition + this.#windowBytes
-      window = isNext ? this.#next! : this.#ask(position)
+      window = isNext ? this.#next! : this.#fetchWindow(position)
       this.#current = window
       this.#next = null
     }
-    const behind = window.position + this.#windowBytes
-    if (this.#next === null && behind < this.#pack.byteLength) this.#next = this.#ask(behind)
+    const windowEnd = window.position + this.#windowBytes
+    if (this.#next === null && windowEnd < this.#pack.byteLength) this.#next = this.#fetchWindow(windowEnd)
     return { position: window.position, bytes: await window.bytes }
   }
 
-  #ask(position: number): Window {
+  #fetchWindow(position: number): Window {
     const byteLength = Math.min(this.#windowBytes, this.#pack.byteLength - position)
-    const bytes = this.#store.get(`${PACKS}${this.#pack.name}`, position, byteLength)
-    // Whoever needs them hears of it.
+    const bytes = this.#store.get(`${PACKS_PREFIX}${this.#pack.name}`, position, byteLength)
+    // Avoid an unhandled rejection. The error surfaces when the window is awaited.
     bytes.catch(() => {})
     return { position, bytes }
   }

@@ -2,57 +2,66 @@ import { createHash } from 'node:crypto'
 import { gzipSync } from 'node:zlib'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
 import { ByteChannel } from './byte-channel.ts'
-import { DIGEST, OFFSET_MAX, PARTITION_MAX, TOPIC_ID, UntrustedJson } from './untrusted.ts'
+import {
+  BACKUP_OFFSET_MAX,
+  PARTITION_INDEX_MAX,
+  SHA256_HEX_PATTERN,
+  TOPIC_ID_PATTERN,
+  UntrustedJson,
+} from './untrusted-json.ts'
 
-/** The partition that bytes are of. */
+/** Identifies a partition by topic ID and partition number. */
 export interface PartitionRef {
-  /** In Kafka's printed form. */
+  /** The topic ID in Kafka's base64url form. */
   readonly topicId: string
   readonly partition: number
 }
 
-/** Batches of one partition that lie behind each other in a pack: those from offset `from` to before `to`, as the broker has them. */
+/**
+ * A contiguous range of a backup pack file that holds one partition's unmodified batches for the offsets
+ * [`from`, `to`).
+ */
 export interface Extent extends PartitionRef {
   readonly from: number
   readonly to: number
   readonly position: number
   readonly byteLength: number
-  /** SHA-256 in hexadecimal digits. */
+  /** Hex SHA-256 of the extent's bytes. */
   readonly digest: string
 }
 
-/** Whether a key is that of a pack, and not of a file that somebody else has put there. */
+/** Returns whether an object key names a pack file rather than an unrelated file. */
 export function isPackKey(key: string): boolean {
-  return key.startsWith(PACKS) && PACK_NAME.test(key.slice(PACKS.length))
+  return key.startsWith(PACKS_PREFIX) && PACK_NAME.test(key.slice(PACKS_PREFIX.length))
 }
 
-/** A pack as a backup names it. */
+/** A backup manifest's reference to a pack file. */
 export interface PackRef {
   readonly name: string
-  /** Of two packs with records of a partition, the one with the smaller number has the earlier ones. */
+  /** Sequence number of the pack. For any partition, a pack with a lower order holds earlier records. */
   readonly order: number
-  /** How often its records have been put together with others. */
+  /** Number of merges that the pack's records have been through. */
   readonly level: number
-  /** Bytes of records; the list of its extents lies behind them. */
+  /** Size of the record data. The index of extents starts at this position. */
   readonly byteLength: number
   readonly indexLength: number
-  /** SHA-256 of that list. */
+  /** Hex SHA-256 of the pack's index. */
   readonly indexDigest: string
 }
 
-/** Where packs are in a store. */
-export const PACKS = 'packs/'
+/** Key prefix of the pack files in an object store. */
+export const PACKS_PREFIX = 'packs/'
 const NAME_BYTES = 12
 /** Pack names are random, so they reveal nothing about the content. */
 export const PACK_NAME = new RegExp(`^[0-9a-f]{${2 * NAME_BYTES}}$`)
 
-/** The order of partitions in a pack. */
-export function comparePartitions(one: PartitionRef, other: PartitionRef): number {
-  if (one.topicId !== other.topicId) return one.topicId < other.topicId ? -1 : 1
-  return one.partition - other.partition
+/** Orders partitions as they are laid out in a pack file: by topic ID, then by partition number. */
+export function comparePartitionRefs(a: PartitionRef, b: PartitionRef): number {
+  if (a.topicId !== b.topicId) return a.topicId < b.topicId ? -1 : 1
+  return a.partition - b.partition
 }
 
-type Row = readonly [
+type IndexRow = readonly [
   topicId: string,
   partition: number,
   from: number,
@@ -63,18 +72,18 @@ type Row = readonly [
 ]
 
 /**
- * A pack that is being written: the records of many partitions, one partition behind the other in their order, then the list of them (JSON,
- * gzip). It is in the store once `finish` has resolved.
+ * Streams a backup pack file to an object store. A pack holds the batches of many partitions, sorted by
+ * partition, followed by a gzipped JSON index. The object exists once `finish` has resolved.
  */
 export class PackWriter {
   readonly #name: string
   readonly #channel = new ByteChannel()
-  readonly #stored: Promise<void>
-  readonly #rows: Row[] = []
+  readonly #upload: Promise<void>
+  readonly #rows: IndexRow[] = []
   readonly #order: number
   readonly #level: number
   #byteLength = 0
-  #open: {
+  #openExtent: {
     readonly ref: PartitionRef
     from: number
     position: number
@@ -85,62 +94,68 @@ export class PackWriter {
     this.#name = randomBytes(NAME_BYTES).toString('hex')
     this.#order = order
     this.#level = level
-    this.#stored = store.put(`${PACKS}${this.#name}`, this.#channel)
-    // Whoever writes or finishes hears of it.
-    this.#stored.catch((error: unknown) => this.#channel.fail(error))
+    this.#upload = store.put(`${PACKS_PREFIX}${this.#name}`, this.#channel)
+    // An upload error surfaces in `write` or `finish`.
+    this.#upload.catch((error: unknown) => this.#channel.fail(error))
   }
 
   get byteLength(): number {
     return this.#byteLength
   }
 
-  /** Begins an extent, which goes on until `end`. */
-  begin(ref: PartitionRef, from: number): void {
-    this.#open = { ref, from, position: this.#byteLength, hash: createHash('sha256') }
+  /** Starts an extent for the partition's records from offset `from`. Close it with `endExtent`. */
+  beginExtent(ref: PartitionRef, from: number): void {
+    this.#openExtent = { ref, from, position: this.#byteLength, hash: createHash('sha256') }
   }
 
-  /** Adds bytes to the extent, which must not change until `release` is called. Resolves when more are welcome. */
+  /**
+   * Appends `bytes` to the open extent. The buffer must not be modified until `release` is called. Resolves
+   * when the upload can accept more.
+   */
   async write(bytes: Buffer, release?: () => void): Promise<void> {
-    this.#open!.hash.update(bytes)
+    this.#openExtent!.hash.update(bytes)
     this.#byteLength += bytes.length
     await this.#channel.write(bytes, release)
   }
 
-  /** Ends the extent before the offset `to`. */
-  end(to: number): void {
-    const { ref, from, position, hash } = this.#open!
+  /** Closes the open extent. `to` is its exclusive end offset. */
+  endExtent(to: number): void {
+    const { ref, from, position, hash } = this.#openExtent!
     const byteLength = this.#byteLength - position
     this.#rows.push([ref.topicId, ref.partition, from, to, position, byteLength, hash.digest('hex')])
-    this.#open = null
+    this.#openExtent = null
   }
 
   async finish(): Promise<PackRef> {
     const index = gzipSync(JSON.stringify(this.#rows))
     await this.#channel.write(index)
     this.#channel.end()
-    await this.#stored
+    await this.#upload
     return {
       name: this.#name,
       order: this.#order,
       level: this.#level,
       byteLength: this.#byteLength,
       indexLength: index.length,
-      indexDigest: digestOf(index),
+      indexDigest: sha256Hex(index),
     }
   }
 
-  /** Gives the pack up: nothing of it is to stay. */
-  async abandon(): Promise<void> {
+  /** Aborts the upload, so that no object is stored. */
+  async abort(): Promise<void> {
     this.#channel.fail(new StoreError('unavailable', 'the backup was aborted'))
-    await this.#stored.catch(() => {})
+    await this.#upload.catch(() => {})
   }
 }
 
-/** The extents of a pack, in their order. @throws StoreError `damaged` where they are not what was written */
+/**
+ * Reads a pack file's index and returns its extents in file order.
+ * @throws StoreError `corrupt` if the index is invalid or fails its checksum
+ */
 export async function readExtents(store: ObjectStore, pack: PackRef): Promise<Extent[]> {
-  const index = await store.get(`${PACKS}${pack.name}`, pack.byteLength, pack.indexLength)
-  if (digestOf(index) !== pack.indexDigest) throw damaged(store, pack, 'its index')
-  const json = new UntrustedJson(`${store.url}/${PACKS}${pack.name}`)
+  const index = await store.get(`${PACKS_PREFIX}${pack.name}`, pack.byteLength, pack.indexLength)
+  if (sha256Hex(index) !== pack.indexDigest) throw corruptPackError(store, pack, 'its index')
+  const json = new UntrustedJson(`${store.url}/${PACKS_PREFIX}${pack.name}`)
   let end = 0
   return json.array(json.parse(index), 'index').map((row) => {
     const [topicId, partition, from, to, position, byteLength, digest] = json.array(row, 'extent')
@@ -148,25 +163,25 @@ export async function readExtents(store: ObjectStore, pack: PackRef): Promise<Ex
     const start = json.integer(position, 'extent position', end, pack.byteLength)
     end = start + json.integer(byteLength, 'extent size', 0, pack.byteLength - start)
     return {
-      topicId: json.string(topicId, 'topic ID', TOPIC_ID),
-      partition: json.integer(partition, 'partition number', 0, PARTITION_MAX),
-      from: json.integer(from, 'offset', 0, OFFSET_MAX),
-      to: json.integer(to, 'offset', 0, OFFSET_MAX),
+      topicId: json.string(topicId, 'topic ID', TOPIC_ID_PATTERN),
+      partition: json.integer(partition, 'partition number', 0, PARTITION_INDEX_MAX),
+      from: json.integer(from, 'offset', 0, BACKUP_OFFSET_MAX),
+      to: json.integer(to, 'offset', 0, BACKUP_OFFSET_MAX),
       position: start,
       byteLength: end - start,
-      digest: json.string(digest, 'extent checksum', DIGEST),
+      digest: json.string(digest, 'extent checksum', SHA256_HEX_PATTERN),
     }
   })
 }
 
-/** The error for a part of a pack that is not what was written. */
-export function damaged(store: ObjectStore, pack: PackRef, what: string): StoreError {
+/** Returns the error for a checksum mismatch in `part` of a pack file. */
+export function corruptPackError(store: ObjectStore, pack: PackRef, part: string): StoreError {
   return new StoreError(
-    'damaged',
-    `${store.url}/${PACKS}${pack.name} is corrupt: checksum mismatch in ${what}`,
+    'corrupt',
+    `${store.url}/${PACKS_PREFIX}${pack.name} is corrupt: checksum mismatch in ${part}`,
   )
 }
 
-export function digestOf(bytes: Buffer): string {
+export function sha256Hex(bytes: Buffer): string {
   return createHash('sha256').update(bytes).digest('hex')
 }

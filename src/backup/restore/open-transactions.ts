@@ -3,14 +3,14 @@ import type {
   TransactionEvent,
   TransactionRecord,
 } from '../../broker/coordinator/transactions/transaction-types.ts'
-import { fenced } from '../../broker/coordinator/transactions/transitions.ts'
-import { EventBatches, visitBatch } from '../../machine/event-batches.ts'
+import { fenceAndAbort } from '../../broker/coordinator/transactions/transitions.ts'
+import { EventBatcher, visitEventBatch } from '../../state-machine/event-batcher.ts'
 
 const BATCH_BYTES_MAX = 1024 * 1024
 
 /**
- * The undecided transactions in one partition of __transaction_state. Their producers belong to the old cluster and may
- * have written more than the backup holds, so a restored cluster must never commit them.
+ * The undecided transactions in one partition of __transaction_state. Their producers belong to the old
+ * cluster and may have written more than the backup holds, so a restored cluster must never commit them.
  */
 export class OpenTransactions {
   readonly #ongoing = new Map<string, TransactionRecord>()
@@ -21,17 +21,18 @@ export class OpenTransactions {
       if (record?.state === 'Ongoing') this.#ongoing.set(transactionalId, record)
       else this.#ongoing.delete(transactionalId)
     }
-    visitBatch(batch, transactionCodec, { event, eventInTransaction: () => {}, marker: () => {} })
+    visitEventBatch(batch, transactionCodec, { event, eventInTransaction: () => {}, marker: () => {} })
   }
 
   /**
-   * The batches that abort each transaction and fence its producer. When the broker starts, the coordinator writes the
-   * abort markers to every partition of the transaction, which also discards its pending consumer offsets.
+   * Returns the batches that abort each open transaction and fence its producer. When the broker starts, the
+   * coordinator writes the abort markers to every partition of the transaction, which also discards its
+   * pending consumer offsets.
    */
-  aborts(wallMs: number): readonly Buffer[] {
-    const batches = new EventBatches(transactionCodec, BATCH_BYTES_MAX)
+  encodeAborts(wallMs: number): readonly Buffer[] {
+    const batches = new EventBatcher(transactionCodec, BATCH_BYTES_MAX)
     for (const [transactionalId, record] of this.#ongoing)
-      batches.add([{ transactionalId, record: fenced(record, { wallMs }) }], wallMs)
-    return batches.take()
+      batches.add([{ transactionalId, record: fenceAndAbort(record, { wallMs }) }], wallMs)
+    return batches.drain()
   }
 }

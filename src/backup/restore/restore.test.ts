@@ -1,13 +1,19 @@
 import { describe, expect, it } from 'vitest'
-import { batchOf, createTopics, fetchOne, offsetAt, produce } from '../../../test/support/data-requests.ts'
-import { DirectorySource } from '../../../test/support/directory-source.ts'
-import { MemoryBackups } from '../../../test/support/memory-backups.ts'
-import { MemoryBroker } from '../../../test/support/memory-broker.ts'
-import { openDirectory } from '../../../test/support/storage.ts'
-import { TransactionalClient } from '../../../test/support/transactional-client.ts'
+import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import {
+  batchOf,
+  createTopics,
+  fetchOne,
+  offsetAt,
+  produce,
+} from '../../../test/support/clients/data-requests.ts'
+import { TransactionalClient } from '../../../test/support/clients/transactional-client.ts'
+import { DirectorySource } from '../../../test/support/fakes/directory-source.ts'
+import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
+import { openDirectory } from '../../../test/support/fixtures/storage.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 
-/** Backs up what a broker had when it stopped. */
+/** Stops a broker and backs up its data directory. */
 async function backUp(broker: MemoryBroker, backups = new MemoryBackups()): Promise<MemoryBackups> {
   await broker.stop()
   const source = await DirectorySource.open(broker.fileSystem)
@@ -16,8 +22,8 @@ async function backUp(broker: MemoryBroker, backups = new MemoryBackups()): Prom
   return backups
 }
 
-describe('a restored cluster', () => {
-  it('has the topics and records of the one that was backed up, under another id', async () => {
+describe('restore', () => {
+  it('restores topics and records under a new cluster ID', async () => {
     const broker = await MemoryBroker.start()
     const client = await broker.connect()
     await broker.createTopic(client, 'orders', { 'retention.ms': '1234567890' }, 2)
@@ -27,26 +33,27 @@ describe('a restored cluster', () => {
     const before = await fetchOne(client, 'orders', { fetchOffset: 0 })
     const backups = await backUp(broker)
 
-    const copy = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
-    const reader = await copy.connect()
+    const restored = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
+    const reader = await restored.connect()
     const after = await fetchOne(reader, 'orders', { fetchOffset: 0 })
     expect(after.records).toEqual(before.records)
     expect(after.highWatermark).toBe(10)
-    expect(copy.broker.clusterId).not.toBe(broker.broker.clusterId)
+    expect(restored.broker.clusterId).not.toBe(broker.broker.clusterId)
     const { topics } = await reader.call('Metadata', 12, {
       topics: null,
       allowAutoTopicCreation: false,
       includeClusterAuthorizedOperations: false,
       includeTopicAuthorizedOperations: false,
     })
-    // Never outranked by a copy of the cluster that was backed up.
+    // The leader epochs jump ahead, so that replicas of the original cluster cannot supersede the restored
+    // ones.
     expect(topics[0]!.partitions.map(({ leaderEpoch }) => leaderEpoch > 1000)).toEqual([true, true])
-    const answer = await produce(reader, 'orders', batchOf(['new']))
-    expect(answer).toMatchObject({ errorCode: 0, baseOffset: 10 })
+    const response = await produce(reader, 'orders', batchOf(['new']))
+    expect(response).toMatchObject({ errorCode: 0, baseOffset: 10 })
     expect(await createTopics(reader, ['orders', 'more'])).not.toBe(0)
-    await copy.restart()
-    expect((await fetchOne(await copy.connect(), 'orders', { fetchOffset: 10 })).highWatermark).toBe(11)
-    await copy.stop()
+    await restored.restart()
+    expect((await fetchOne(await restored.connect(), 'orders', { fetchOffset: 10 })).highWatermark).toBe(11)
+    await restored.stop()
   })
 
   it('keeps producers and aborted transactions, and aborts open ones', async () => {
@@ -66,18 +73,18 @@ describe('a restored cluster', () => {
     await write(writer.producerEpoch === 0 ? 1 : 0, 'open')
     const backups = await backUp(broker)
 
-    const copy = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
-    const reader = await copy.connect()
+    const restored = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
+    const reader = await restored.connect()
     const next = new TransactionalClient(reader, 'writer')
     await next.settled()
     const committed = await fetchOne(reader, 'orders', { fetchOffset: 0 }, { isolationLevel: 1 })
     expect(committed.abortedTransactions).toHaveLength(2)
     expect(committed).toMatchObject({ lastStableOffset: 4, highWatermark: 4 })
     expect(await next.init()).toMatchObject({ error: 'NONE', producerId: writer.producerId })
-    await copy.stop()
+    await restored.stop()
   })
 
-  it('begins where records were deleted, be it in the middle of a batch', async () => {
+  it('preserves the log start offset, even in the middle of a batch', async () => {
     const broker = await MemoryBroker.start()
     const client = await broker.connect()
     await broker.createTopic(client, 'orders', {}, 2)
@@ -88,17 +95,17 @@ describe('a restored cluster', () => {
     ]
     await client.call('DeleteRecords', 2, { topics: [{ name: 'orders', partitions }], timeoutMs: 10_000 })
     const backups = await backUp(broker)
-    const copy = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
-    const reader = await copy.connect()
+    const restored = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
+    const reader = await restored.connect()
     expect((await offsetAt(reader, 'orders', -2)).offset).toBe(2)
     expect((await fetchOne(reader, 'orders', { fetchOffset: 2 })).records!.length).toBeGreaterThan(0)
     expect(await produce(reader, 'orders', batchOf(['d']), { index: 1 })).toMatchObject({ baseOffset: 3 })
-    await copy.restart()
-    expect((await offsetAt(await copy.connect(), 'orders', -2)).offset).toBe(2)
-    await copy.stop()
+    await restored.restart()
+    expect((await offsetAt(await restored.connect(), 'orders', -2)).offset).toBe(2)
+    await restored.stop()
   })
 
-  it('is not made where there is something, and a broker refuses one that was broken off', async () => {
+  it('rejects a non-empty directory, and blocks broker startup if interrupted', async () => {
     const broker = await MemoryBroker.start()
     const backups = await backUp(broker)
     await expect(backups.restore(undefined, broker.fileSystem)).rejects.toThrow(/the directory is not empty/)
@@ -112,7 +119,7 @@ describe('a restored cluster', () => {
     )
   })
 
-  it('says that the disk is too small, at once or when others have filled it meanwhile', async () => {
+  it('reports insufficient disk space before or during the restore', async () => {
     const broker = await MemoryBroker.start()
     const client = await broker.connect()
     await broker.createTopic(client, 'orders', {}, 2)
@@ -131,7 +138,7 @@ describe('a restored cluster', () => {
     }
   })
 
-  it('says so too wherever in its work the disk becomes full, and no broker takes what is left', async () => {
+  it('reports a full disk at any write, and leaves no usable partial directory', async () => {
     const broker = await MemoryBroker.start()
     const client = await broker.connect()
     await broker.createTopic(client, 'orders', {}, 2)
@@ -140,12 +147,12 @@ describe('a restored cluster', () => {
     await client.call('DeleteRecords', 2, { topics: [{ name: 'orders', partitions }], timeoutMs: 10_000 })
     const backups = await backUp(broker)
     const { operationCount } = await backups.restore()
-    let refusedCount = 0
+    let failureCount = 0
     for (let fullFrom = 0; fullFrom < operationCount; fullFrom++) {
       const disk = new MemoryFileSystem()
       disk.onOperation = ({ kind, index }) => (kind === 'write' && index >= fullFrom ? 'no-space' : null)
       const outcome = await backups.restore(undefined, disk).catch((error: unknown) => error)
-      // Nothing was left to be written.
+      // The restore finished its writes before the disk became full.
       if (outcome === disk) continue
       expect(outcome).toMatchObject({
         fault: 'no-space',
@@ -154,8 +161,8 @@ describe('a restored cluster', () => {
       disk.onOperation = null
       if ((await disk.stat('/data/meta.properties')) !== null)
         await expect(openDirectory(disk)).rejects.toThrow(/a restore into this directory was interrupted/)
-      refusedCount++
+      failureCount++
     }
-    expect(refusedCount).toBeGreaterThan(operationCount / 2)
+    expect(failureCount).toBeGreaterThan(operationCount / 2)
   })
 })

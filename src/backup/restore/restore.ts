@@ -1,9 +1,8 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { uuidFromString } from '../../base/uuid.ts'
-import { effectiveOverrides } from '../../broker/metadata/internal-configs.ts'
+import { effectiveOverrides } from '../../broker/metadata/internal-topic-configs.ts'
 import {
   METADATA_TOPIC,
   METADATA_TOPIC_ID,
@@ -13,44 +12,45 @@ import { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { topicConfigOf } from '../../broker/options/topic-config.ts'
 import { logConfigOf } from '../../broker/partition/log-config-of.ts'
-import { producerHooks } from '../../broker/partition/producer-hooks.ts'
+import { createProducerHooks } from '../../broker/partition/producer-hooks.ts'
 import { stampBatch } from '../../protocol/record-batch.ts'
+import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
-import { beginRestore, endRestore } from '../../storage/directory/unfinished-restore.ts'
+import { createRestoreMarker, removeRestoreMarker } from '../../storage/directory/restore-marker.ts'
 import { partitionName } from '../../storage/files/file-names.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
-import { inParallel } from '../../storage/files/in-parallel.ts'
+import { forEachConcurrently } from '../../storage/files/for-each-concurrently.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { LogConfig } from '../../storage/log/log-config.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
-import type { BackedPartition, Backup } from '../repository/manifest.ts'
+import type { BackupManifest, ManifestPartition } from '../repository/manifest.ts'
 import { readExtents } from '../repository/pack.ts'
+import { LiveExtents, partitionRefKey } from '../repository/pack-maintenance.ts'
 import { PackReader } from '../repository/pack-reader.ts'
-import { keyOf, LiveExtents } from '../repository/pack-upkeep.ts'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
-import { impatientDisk, isForLackOfRoom } from './impatient-disk.ts'
+import { failOnDiskFull, isCausedByDiskFull } from './fail-on-disk-full.ts'
 import { OpenTransactions } from './open-transactions.ts'
 import { RestoredLog } from './restored-log.ts'
-import { applyBatch, checkMetadata, newMetadata } from './restored-metadata.ts'
-import { wholeBatches } from './whole-batches.ts'
+import { applyMetadataBatch, encodeRestoredMetadata, validateRestoredMetadata } from './restored-metadata.ts'
+import { splitBatches } from './split-batches.ts'
 
 const TAIL_CACHE_BYTES = 1024 * 1024
-/** Bytes that were appended and may not be written yet. */
-const UNWRITTEN_BYTES_MAX = 64 * 1024 * 1024
+/** Maximum number of bytes appended to the logs but not yet flushed. */
+const UNFLUSHED_BYTES_MAX = 64 * 1024 * 1024
 
-/** The room for what is beside the records: the journal, indexes, snapshots. */
-const SPARE_BYTES = 16 * 1024 * 1024
-/** How often a disk that hangs is looked at. */
-const STALL_LOOK_MS = 100
+/** Disk space needed in addition to the records, for the Raft journal, indexes and snapshots. */
+const DISK_HEADROOM_BYTES = 16 * 1024 * 1024
+/** Interval at which the restore checks whether a stalled disk has recovered. */
+const STALL_POLL_INTERVAL_MS = 100
 
-/** The surroundings of a restore. */
-interface RestoreSettings {
+/** Dependencies and options of `restoreBackup`. */
+interface RestoreOptions {
   readonly store: ObjectStore
-  readonly backup: Backup
-  /** Of the data directory that is made: there is nothing in it yet, or it is not there. */
+  readonly backup: BackupManifest
+  /** Path of the data directory to create. The directory must be empty or absent. */
   readonly path: string
-  /** The number of the broker that is to have it. */
+  /** The `node.id` of the broker that will use the data directory. */
   readonly nodeId: number
   readonly fileSystem: FileSystem
   readonly environment: Environment
@@ -58,10 +58,13 @@ interface RestoreSettings {
   readonly onProgress?: (doneBytes: number) => void
 }
 
-/** The data directory that was made. */
-interface Restored {
+/** Summary of a restored data directory. */
+interface RestoreResult {
   readonly clusterId: string
-  /** Whether the backup has users or ACLs. Only a broker that is started with its security settings enforces them. */
+  /**
+   * Whether the backup has users or ACLs. Only a broker that is started with its security settings enforces
+   * them.
+   */
   readonly isSecured: boolean
   readonly topicCount: number
   readonly partitionCount: number
@@ -69,27 +72,29 @@ interface Restored {
 }
 
 /**
- * Makes the data directory of a new cluster with one broker, which is as the other was when the backup was taken. A broker refuses what is left
- * of a restore that was broken off. @throws StoreError, StorageError
+ * Restores a backup into the data directory of a new single-broker cluster. If the restore is interrupted, a
+ * broker will not start on the incomplete directory.
+ * @throws StoreError if the backup cannot be read
+ * @throws StorageError if the directory cannot be written
  */
-export async function restoreBackup(settings: RestoreSettings): Promise<Restored> {
+export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
   try {
-    return await restoreTo({ ...settings, fileSystem: impatientDisk(settings.fileSystem) })
+    return await restoreDataDirectory({ ...options, fileSystem: failOnDiskFull(options.fileSystem) })
   } catch (error) {
-    throw isForLackOfRoom(error) ? tooSmall(settings.path, settings.backup.byteLength) : error
+    throw isCausedByDiskFull(error) ? insufficientSpaceError(options.path, options.backup.byteLength) : error
   }
 }
 
-async function restoreTo(settings: RestoreSettings): Promise<Restored> {
-  const { fileSystem, path, environment, logger, nodeId } = settings
-  await beginRestore(fileSystem, path)
-  const { state, byteLength } = await metadataOf(settings)
-  if ((await fileSystem.freeBytes(path)) < byteLength + SPARE_BYTES) {
-    // Nothing is in it yet: it is as it was.
-    await endRestore(fileSystem, path)
-    throw tooSmall(path, byteLength)
+async function restoreDataDirectory(options: RestoreOptions): Promise<RestoreResult> {
+  const { fileSystem, path, environment, logger, nodeId } = options
+  await createRestoreMarker(fileSystem, path)
+  const { state, byteLength } = await loadMetadata(options)
+  if ((await fileSystem.freeBytes(path)) < byteLength + DISK_HEADROOM_BYTES) {
+    // No data has been written yet, so leave the directory empty again.
+    await removeRestoreMarker(fileSystem, path)
+    throw insufficientSpaceError(path, byteLength)
   }
-  const configs = logConfigs(state)
+  const configs = createLogConfigLookup(state)
   const hooks = new Map<string, LogHooks>()
   const directory = await DataDirectory.open({
     ...{ path, fileSystem, environment, logger, nodeId },
@@ -98,16 +103,16 @@ async function restoreTo(settings: RestoreSettings): Promise<Restored> {
     tailCache: new TailCache(TAIL_CACHE_BYTES),
     configOf: (topic) => configs(topic),
     hooksOf(topic, partition) {
-      const made = producerHooks().hooks
-      hooks.set(partitionName(topic, partition), made)
-      return made
+      const logHooks = createProducerHooks().hooks
+      hooks.set(partitionName(topic, partition), logHooks)
+      return logHooks
     },
   })
-  const restore = new Restore(settings, state, directory, hooks)
+  const restore = new RestoreRun(options, state, directory, hooks)
   try {
     const restored = await restore.run()
     await directory.close()
-    await endRestore(fileSystem, path)
+    await removeRestoreMarker(fileSystem, path)
     return restored
   } catch (error) {
     await directory.close().catch(() => {})
@@ -115,61 +120,64 @@ async function restoreTo(settings: RestoreSettings): Promise<Restored> {
   }
 }
 
-function tooSmall(path: string, byteLength: number): StorageError {
-  const needed = Math.ceil((byteLength + SPARE_BYTES) / 1e6)
+function insufficientSpaceError(path: string, byteLength: number): StorageError {
+  const requiredMb = Math.ceil((byteLength + DISK_HEADROOM_BYTES) / 1e6)
   return new StorageError(
     'no-space',
     path,
-    `not enough disk space: restoring this backup requires ${needed} MB`,
+    `not enough disk space: restoring this backup requires ${requiredMb} MB`,
   )
 }
 
-/** The metadata of the cluster, as they were at the cut, and how many bytes of records there are. */
-async function metadataOf({
+/**
+ * Replays the backed-up metadata log. Returns the cluster metadata at the time of the backup, and the total
+ * size of the records to restore.
+ */
+async function loadMetadata({
   store,
   backup,
   nodeId,
-}: RestoreSettings): Promise<{ readonly state: MetadataState; readonly byteLength: number }> {
+}: RestoreOptions): Promise<{ readonly state: MetadataState; readonly byteLength: number }> {
   const metadata = backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)
   if (metadata?.partition !== 0 || uuidFromString(metadata.topicId) !== METADATA_TOPIC_ID)
     throw new StoreError(
-      'damaged',
+      'corrupt',
       'the backup cannot be restored because it does not contain the cluster metadata log',
     )
   const state = new MetadataState(backup.clusterId, nodeId)
-  const live = new LiveExtents([metadata])
-  const all = new LiveExtents(backup.partitions)
+  const metadataExtents = new LiveExtents([metadata])
+  const allExtents = new LiveExtents(backup.partitions)
   let byteLength = 0
   for (const pack of backup.packs) {
     const reader = new PackReader(store, pack)
     for (const extent of await readExtents(store, pack)) {
-      if (all.ownerOf(pack, extent) !== null) byteLength += extent.byteLength
-      if (live.ownerOf(pack, extent) === null) continue
-      for await (const batch of wholeBatches(reader.read(extent), `${METADATA_TOPIC} [0]`))
-        applyBatch(state, batch, metadata.startOffset)
+      if (allExtents.ownerOf(pack, extent) !== null) byteLength += extent.byteLength
+      if (metadataExtents.ownerOf(pack, extent) === null) continue
+      for await (const batch of splitBatches(reader.read(extent), `${METADATA_TOPIC} [0]`))
+        applyMetadataBatch(state, batch, metadata.startOffset)
     }
   }
-  checkMetadata(state, backup.partitions)
+  validateRestoredMetadata(state, backup.partitions)
   return { state, byteLength }
 }
 
-/** The configs of logs by topic, as a broker without options of its own has them. */
-function logConfigs(state: MetadataState): (topic: string) => LogConfig {
+/** Returns a caching function that resolves a topic's log configuration, assuming default broker options. */
+function createLogConfigLookup(state: MetadataState): (topic: string) => LogConfig {
   const options = BrokerOptions.from({})
   const configs = new Map<string, LogConfig>()
   return (topic) => {
-    const known = configs.get(topic)
-    if (known !== undefined) return known
+    const cached = configs.get(topic)
+    if (cached !== undefined) return cached
     const overrides = effectiveOverrides(topic, state.topics.get(topic)?.configs ?? new Map(), options)
     const config = logConfigOf(topicConfigOf(overrides, options, state.dynamicConfigs))
-    // Nobody waits for single writes: all of them are synced before the end.
-    configs.set(topic, { ...config, durability: 'cached', preallocates: false })
+    // Individual writes need not be durable: everything is synced before the restore ends.
+    configs.set(topic, { ...config, durability: 'cached', shouldPreallocate: false })
     return configs.get(topic)!
   }
 }
 
-class Restore {
-  readonly #settings: RestoreSettings
+class RestoreRun {
+  readonly #options: RestoreOptions
   readonly #state: MetadataState
   readonly #directory: DataDirectory
   readonly #hooks: ReadonlyMap<string, LogHooks>
@@ -177,33 +185,37 @@ class Restore {
   readonly #logs = new Map<string, RestoredLog>()
   readonly #transactions = new Map<RestoredLog, OpenTransactions>()
   #byteLength = 0
-  /** Logs with bytes that may not be written yet, and how many. */
-  #unwritten = new Set<RestoredLog>()
-  #unwrittenBytes = 0
-  #writing: Promise<unknown> = Promise.resolve()
+  /** Logs that have been appended to since the last flush started. */
+  #unflushed = new Set<RestoredLog>()
+  #unflushedBytes = 0
+  #pendingFlush: Promise<unknown> = Promise.resolve()
 
   constructor(
-    settings: RestoreSettings,
+    options: RestoreOptions,
     state: MetadataState,
     directory: DataDirectory,
     hooks: ReadonlyMap<string, LogHooks>,
   ) {
-    this.#settings = settings
+    this.#options = options
     this.#state = state
     this.#directory = directory
     this.#hooks = hooks
-    this.#self = replicaIdOf(settings.nodeId, directory.directoryId, FIRST_GENERATION)
+    this.#self = replicaIdOf(options.nodeId, directory.directoryId, FIRST_GENERATION)
   }
 
-  async run(): Promise<Restored> {
-    const { backup, environment } = this.#settings
-    const turn = new Turn(environment)
-    const wanted = backup.partitions.filter((partition) => this.#isWanted(partition))
-    await inParallel(wanted, turn, async (partition) => void (await this.#make(partition)))
-    await this.#fill(new LiveExtents(wanted))
-    await inParallel([...this.#logs.values()], turn, (restored) => restored.end())
-    for (const [{ log }, open] of this.#transactions)
-      await this.#appendNew(log, open.aborts(environment.wallMs()))
+  async run(): Promise<RestoreResult> {
+    const { backup, environment } = this.#options
+    const timeSlice = new TimeSlice(environment)
+    const partitions = backup.partitions.filter((partition) => this.#existsInMetadata(partition))
+    await forEachConcurrently(
+      partitions,
+      timeSlice,
+      async (partition) => void (await this.#createLog(partition)),
+    )
+    await this.#copyRecords(new LiveExtents(partitions))
+    await forEachConcurrently([...this.#logs.values()], timeSlice, (restored) => restored.finish())
+    for (const [{ log }, transactions] of this.#transactions)
+      await this.#appendNew(log, transactions.encodeAborts(environment.wallMs()))
     await this.#writeMetadata(backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)!)
     return {
       clusterId: this.#directory.clusterId,
@@ -214,68 +226,74 @@ class Restore {
     }
   }
 
-  /** Whether the topic was there at the cut: of one that was being deleted there may be logs still. */
-  #isWanted({ topicId, partition }: BackedPartition): boolean {
+  /**
+   * Returns whether the partition exists in the backed-up metadata. A backup can still contain logs of a
+   * topic that was being deleted.
+   */
+  #existsInMetadata({ topicId, partition }: ManifestPartition): boolean {
     const topic = this.#state.topicsById.get(uuidFromString(topicId)!)
     return topic !== undefined && partition < topic.partitions.length
   }
 
-  async #make(backed: BackedPartition): Promise<RestoredLog> {
-    const { topic, partition } = backed
+  async #createLog(entry: ManifestPartition): Promise<RestoredLog> {
+    const { topic, partition } = entry
     const log = await this.#directory.createPartition({
       ...{ topic, partition, replicaId: this.#self, voters: [this.#self] },
-      topicId: uuidFromString(backed.topicId)!,
+      topicId: uuidFromString(entry.topicId)!,
     })
     const restored = new RestoredLog(
       log,
       this.#hooks.get(partitionName(topic, partition))!,
-      backed,
+      entry,
       this.#self,
     )
-    this.#logs.set(keyOf(backed), restored)
+    this.#logs.set(partitionRefKey(entry), restored)
     if (topic === TRANSACTION_TOPIC) this.#transactions.set(restored, new OpenTransactions())
     return restored
   }
 
-  /** Goes through all packs once: of each partition the earlier records come first. */
-  async #fill(live: LiveExtents): Promise<void> {
-    const { store, backup, onProgress } = this.#settings
+  /**
+   * Copies the records from the pack files to the logs in one pass. Pack order guarantees that each
+   * partition's records arrive in offset order.
+   */
+  async #copyRecords(live: LiveExtents): Promise<void> {
+    const { store, backup, onProgress } = this.#options
     for (const pack of backup.packs) {
       const reader = new PackReader(store, pack)
       for (const extent of await readExtents(store, pack)) {
         const owner = live.ownerOf(pack, extent)
         if (owner === null) continue
-        const restored = this.#logs.get(keyOf(extent))!
-        for await (const batch of wholeBatches(reader.read(extent), `${owner.topic} [${owner.partition}]`)) {
-          await this.#taking(restored.log)
+        const restored = this.#logs.get(partitionRefKey(extent))!
+        for await (const batch of splitBatches(reader.read(extent), `${owner.topic} [${owner.partition}]`)) {
+          await this.#waitUntilWritable(restored.log)
           if (await restored.append(batch)) this.#transactions.get(restored)?.apply(batch)
           this.#byteLength += batch.length
-          this.#unwrittenBytes += batch.length
-          this.#unwritten.add(restored)
-          if (this.#unwrittenBytes >= UNWRITTEN_BYTES_MAX / 2) await this.#written()
+          this.#unflushedBytes += batch.length
+          this.#unflushed.add(restored)
+          if (this.#unflushedBytes >= UNFLUSHED_BYTES_MAX / 2) await this.#startNextFlush()
         }
         onProgress?.(this.#byteLength)
       }
     }
-    await this.#written()
-    await this.#writing
+    await this.#startNextFlush()
+    await this.#pendingFlush
   }
 
-  /** Waits for what was appended before the last call, and begins to wait for what came since. */
-  async #written(): Promise<void> {
-    const before = this.#writing
-    this.#writing = Promise.all([...this.#unwritten].map(({ log }) => this.#flushed(log)))
-    // Whoever waits next hears of it.
-    this.#writing.catch(() => {})
-    this.#unwritten = new Set()
-    this.#unwrittenBytes = 0
-    await before
+  /** Starts flushing the appends since the previous call, and waits for the previous call's flush. */
+  async #startNextFlush(): Promise<void> {
+    const previousFlush = this.#pendingFlush
+    this.#pendingFlush = Promise.all([...this.#unflushed].map(({ log }) => this.#flush(log)))
+    // Avoid an unhandled rejection. The error surfaces when the flush is awaited.
+    this.#pendingFlush.catch(() => {})
+    this.#unflushed = new Set()
+    this.#unflushedBytes = 0
+    await previousFlush
   }
 
-  async #writeMetadata(backed: BackedPartition): Promise<void> {
-    const restored = await this.#make({ ...backed, startOffset: backed.endOffset })
-    await restored.end()
-    const batches = newMetadata(this.#state, this.#self, this.#settings.environment.wallMs())
+  async #writeMetadata(entry: ManifestPartition): Promise<void> {
+    const restored = await this.#createLog({ ...entry, startOffset: entry.endOffset })
+    await restored.finish()
+    const batches = encodeRestoredMetadata(this.#state, this.#self, this.#options.environment.wallMs())
     await this.#appendNew(restored.log, batches)
   }
 
@@ -283,33 +301,38 @@ class Restore {
   async #appendNew(log: Log, batches: readonly Buffer[]): Promise<void> {
     const { term } = log.marks.last()
     for (const batch of batches) {
-      await this.#taking(log)
+      await this.#waitUntilWritable(log)
       stampBatch(batch, 0, log.endOffset, term)
       log.append(batch)
     }
-    await this.#flushed(log)
+    await this.#flush(log)
   }
 
-  /** Resolves when a log takes a batch: a disk that hangs is waited for. @throws StorageError for one without room, which a broker would wait for */
-  async #taking(log: Log): Promise<void> {
-    for (let refusal = log.refusal(); refusal !== null; refusal = log.refusal()) {
-      if (refusal !== 'stalled') throw this.#lackOf(log)
-      await new Promise<void>((resolve) => this.#settings.environment.setTimer(STALL_LOOK_MS, resolve))
+  /**
+   * Resolves when the log accepts appends, waiting out a stalled disk.
+   * @throws StorageError if disk space or file descriptors are exhausted (a broker would wait instead)
+   */
+  async #waitUntilWritable(log: Log): Promise<void> {
+    for (let rejection = log.appendRejection(); rejection !== null; rejection = log.appendRejection()) {
+      if (rejection !== 'stalled') throw this.#exhaustionError(log)
+      await new Promise<void>((resolve) =>
+        this.#options.environment.setTimer(STALL_POLL_INTERVAL_MS, resolve),
+      )
     }
   }
 
-  async #flushed(log: Log): Promise<void> {
-    if (!(await log.flushedUnlessFull())) throw this.#lackOf(log)
+  async #flush(log: Log): Promise<void> {
+    if (!(await log.flushUnlessFull())) throw this.#exhaustionError(log)
   }
 
-  #lackOf(log: Log): StorageError {
-    const { path, backup } = this.#settings
-    if (log.refusal() === 'no-descriptors')
+  #exhaustionError(log: Log): StorageError {
+    const { path, backup } = this.#options
+    if (log.appendRejection() === 'no-descriptors')
       return new StorageError(
         'no-descriptors',
         path,
         'too many open files; raise the limit with ulimit -n and restore again',
       )
-    return tooSmall(path, backup.byteLength)
+    return insufficientSpaceError(path, backup.byteLength)
   }
 }

@@ -1,12 +1,12 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { batchOf, createTopics, fetchOne, produce } from '../../../test/support/data-requests.ts'
-import { DirectorySource } from '../../../test/support/directory-source.ts'
-import { MemoryBackups } from '../../../test/support/memory-backups.ts'
-import { MemoryBroker } from '../../../test/support/memory-broker.ts'
-import { MemoryCluster } from '../../../test/support/memory-cluster.ts'
-import { sayTo } from '../../../test/support/say.ts'
-import type { WireClient } from '../../../test/support/wire-client.ts'
-import { locks } from '../../extensions/locks/system.ts'
+import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { MemoryCluster } from '../../../test/support/brokers/memory-cluster.ts'
+import { batchOf, createTopics, fetchOne, produce } from '../../../test/support/clients/data-requests.ts'
+import { runCli } from '../../../test/support/clients/run-cli.ts'
+import type { WireClient } from '../../../test/support/clients/wire-client.ts'
+import { DirectorySource } from '../../../test/support/fakes/directory-source.ts'
+import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
+import { lockService } from '../../extensions/locks/service.ts'
 import { defaultInitProducerIdRequest } from '../../protocol/generated/index.ts'
 
 async function restoredFrom(broker: MemoryBroker, hasLocks = false): Promise<MemoryBroker> {
@@ -15,22 +15,22 @@ async function restoredFrom(broker: MemoryBroker, hasLocks = false): Promise<Mem
   const source = await DirectorySource.open(broker.fileSystem)
   await backups.take(source)
   await source.close()
-  const copy = await MemoryBroker.start(hasLocks ? { 'http.listener': '127.0.0.1:0' } : {}, {
+  const restored = await MemoryBroker.start(hasLocks ? { 'http.listener': '127.0.0.1:0' } : {}, {
     fileSystem: await backups.restore(),
-    systems: hasLocks ? [locks.another()] : [],
+    services: hasLocks ? [lockService.clone()] : [],
   })
-  onTestFinished(() => copy.stop())
-  return copy
+  onTestFinished(() => restored.stop())
+  return restored
 }
 
-it('a restored cluster has the levels that were finalised', async () => {
+it('a restored cluster keeps the finalized feature levels', async () => {
   const broker = await MemoryBroker.start()
-  const before = await sayTo(broker.port, 'cluster features --json')
-  const copy = await restoredFrom(broker)
-  expect((await sayTo(copy.port, 'cluster features --json')).lines).toEqual(before.lines)
+  const before = await runCli(broker.port, 'cluster features --json')
+  const restored = await restoredFrom(broker)
+  expect((await runCli(restored.port, 'cluster features --json')).lines).toEqual(before.lines)
 })
 
-it('a restored cluster gives no producer id that the old one gave after the backup', async () => {
+it('a restored cluster does not reuse producer IDs issued after the backup', async () => {
   const newProducer = async (client: WireClient) => {
     const request = { ...defaultInitProducerIdRequest(), transactionalId: null }
     const { producerId, producerEpoch } = await client.call('InitProducerId', 4, request)
@@ -38,11 +38,11 @@ it('a restored cluster gives no producer id that the old one gave after the back
   }
   const broker = await MemoryBroker.start()
   await broker.createTopic(await broker.connect(), 'orders')
-  const copy = await restoredFrom(broker)
+  const restored = await restoredFrom(broker)
   await broker.restart()
   const survivor = await newProducer(await broker.connect())
   await broker.stop()
-  const client = await copy.connect()
+  const client = await restored.connect()
   const fresh = await newProducer(client)
   expect(await produce(client, 'orders', batchOf(['of the survivor'], survivor))).toMatchObject({
     errorCode: 0,
@@ -52,36 +52,36 @@ it('a restored cluster gives no producer id that the old one gave after the back
   expect(records!.includes('of the new one')).toBe(true)
 })
 
-it('a restored broker has no duty of the old one of its number', async () => {
+it('a restored broker does not inherit the maintenance state', async () => {
   const cluster = await MemoryCluster.start()
   const { broker } = cluster.members[0]!
   await cluster.createTopic('t')
-  const said = await cluster.done(sayTo(broker.port, 'broker maintenance 1'))
-  expect(said).toMatchObject({ exitCode: 0 })
+  const result = await cluster.done(runCli(broker.port, 'broker maintenance 1'))
+  expect(result).toMatchObject({ exitCode: 0 })
   await cluster.stop()
-  const copy = await restoredFrom(broker)
-  expect(await createTopics(await copy.connect(), ['more'])).toBe(0)
-  expect((await sayTo(copy.port, 'broker list --json')).lines.join()).not.toContain('maintenance')
+  const restored = await restoredFrom(broker)
+  expect(await createTopics(await restored.connect(), ['more'])).toBe(0)
+  expect((await runCli(restored.port, 'broker list --json')).lines.join()).not.toContain('maintenance')
 })
 
-it('a lock of a restored cluster has a token that is larger than any that it had', async () => {
-  const tokenAt = async ({ httpUrl }: MemoryBroker) => {
+it('a restored cluster issues higher fencing tokens than the original cluster', async () => {
+  const nextFencingToken = async ({ httpUrl }: MemoryBroker) => {
     const url = `${httpUrl}/v1/locks/report`
     const headers = { 'content-type': 'application/json' }
-    const answer = await fetch(url, { method: 'PUT', headers, body: '{"owner":"ann"}' })
-    const { token } = (await answer.json()) as { token: number }
+    const response = await fetch(url, { method: 'PUT', headers, body: '{"owner":"ann"}' })
+    const { token } = (await response.json()) as { token: number }
     await fetch(`${url}?token=${token}`, { method: 'DELETE' })
     return token
   }
-  const broker = await MemoryBroker.hosting(locks.another())
-  await tokenAt(broker)
-  const copy = await restoredFrom(broker, true)
+  const broker = await MemoryBroker.withServices(lockService.clone())
+  await nextFencingToken(broker)
+  const restored = await restoredFrom(broker, true)
   const old = await MemoryBroker.start(
     { 'http.listener': '127.0.0.1:0' },
-    { fileSystem: broker.fileSystem, systems: [locks.another()] },
+    { fileSystem: broker.fileSystem, services: [lockService.clone()] },
   )
-  await tokenAt(old)
-  const last = await tokenAt(old)
+  await nextFencingToken(old)
+  const last = await nextFencingToken(old)
   await old.stop()
-  expect(await tokenAt(copy)).toBeGreaterThan(last)
+  expect(await nextFencingToken(restored)).toBeGreaterThan(last)
 })

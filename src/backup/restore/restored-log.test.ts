@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { baseOffsets, openDirectory, readAll, TOPIC_ID } from '../../../test/support/storage.ts'
+import { baseOffsets, openDirectory, readAll, TOPIC_ID } from '../../../test/support/fixtures/storage.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { readEndTransactionMarker } from '../../protocol/control-record.ts'
 import { encodeBatch } from '../../protocol/records.ts'
@@ -13,7 +13,7 @@ function batch(baseOffset: number, leaderEpoch: number, count = 1): Buffer {
   return encodeBatch({ baseOffset, leaderEpoch, records: new Array(count).fill(record) })
 }
 
-async function restored(
+async function restoreLog(
   startOffset: number,
   endOffset: number,
   batches: readonly Buffer[],
@@ -28,58 +28,58 @@ async function restored(
     replicaId: '1',
     voters: ['1'],
   })
-  const backed = {
+  const manifestEntry = {
     ...identity,
     topicId: uuidToString(TOPIC_ID),
     leaderEpoch: 4,
     startOffset,
     endOffset,
-    since: 1,
+    packOrderMin: 1,
     lastEpoch: 1,
     isBehind,
   }
-  const copy = new RestoredLog(log, NO_HOOKS, backed, '1')
-  for (const one of batches) await copy.append(one)
-  await copy.end()
+  const writer = new RestoredLog(log, NO_HOOKS, manifestEntry, '1')
+  for (const one of batches) await writer.append(one)
+  await writer.finish()
   await directory.close()
-  const again = await openDirectory(fileSystem)
-  expect(again.reports).toMatchObject([{ fault: null }])
-  return again.get('t', 0)!
+  const reopened = await openDirectory(fileSystem)
+  expect(reopened.recoveryReports).toMatchObject([{ error: null }])
+  return reopened.get('t', 0)!
 }
 
-it('a log comes back with the gaps that compaction has left, in the middle and at its end', async () => {
-  const log = await restored(0, 20, [batch(0, 1, 2), batch(5, 1), batch(9, 3)])
+it('preserves compaction gaps in the middle and at the end of a log', async () => {
+  const log = await restoreLog(0, 20, [batch(0, 1, 2), batch(5, 1), batch(9, 3)])
   expect({ start: log.startOffset, end: log.endOffset }).toEqual({ start: 0, end: 20 })
   expect(baseOffsets(await readAll(log)).filter((offset) => [0, 5, 9].includes(offset))).toEqual([0, 5, 9])
   expect([log.marks.termAt(0), log.marks.termAt(9), log.marks.last().term]).toEqual([1, 3, 1004])
 })
 
-it('a log comes back that began later, whose first batch is cut by its start, or that is empty', async () => {
-  const cut = await restored(12, 14, [batch(10, 2, 3), batch(13, 2)])
-  expect([cut.startOffset, cut.endOffset, cut.marks.termAt(12)]).toEqual([12, 14, 2])
-  const empty = await restored(7, 7, [])
+it('restores a non-zero start offset inside a batch or in an empty log', async () => {
+  const midBatch = await restoreLog(12, 14, [batch(10, 2, 3), batch(13, 2)])
+  expect([midBatch.startOffset, midBatch.endOffset, midBatch.marks.termAt(12)]).toEqual([12, 14, 2])
+  const empty = await restoreLog(7, 7, [])
   expect([empty.startOffset, empty.endOffset, empty.marks.last().term]).toEqual([7, 7, 1004])
 })
 
-it('a log that may have had more goes on far behind it, and with nothing of transactions that are open', async () => {
+it('aborts open transactions and skips offsets far ahead if the backup is incomplete', async () => {
   const records = [{ timestamp: 1, key: null, value: Buffer.from('v') }]
   const producer = { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true }
   const open = encodeBatch({ baseOffset: 2, leaderEpoch: 1, records, ...producer })
-  const log = await restored(0, 3, [batch(0, 1, 2), open], true)
+  const log = await restoreLog(0, 3, [batch(0, 1, 2), open], true)
   expect(log.endOffset).toBeGreaterThan(1_000_000_000)
   const all = await readAll(log)
   expect(baseOffsets(all).slice(0, 3)).toEqual([0, 2, 3])
   expect(readEndTransactionMarker(all, open.length + batch(0, 1, 2).length)).toMatchObject({
     committed: false,
   })
-  const nothing = await restored(0, 0, [], true)
-  expect(nothing.endOffset).toBe(1_000_000_000)
+  const empty = await restoreLog(0, 0, [], true)
+  expect(empty.endOffset).toBe(1_000_000_000)
 })
 
-it('what can be no part of the log is refused', async () => {
-  await expect(restored(0, 2, [batch(0, 2), batch(1, 1)])).rejects.toThrow(/out of order/)
-  await expect(restored(0, 1, [batch(0, 2, 3)])).rejects.toThrow(/ends at offset 3 instead of 1/)
+it('rejects out-of-order, out-of-range and corrupt batches', async () => {
+  await expect(restoreLog(0, 2, [batch(0, 2), batch(1, 1)])).rejects.toThrow(/out of order/)
+  await expect(restoreLog(0, 1, [batch(0, 2, 3)])).rejects.toThrow(/ends at offset 3 instead of 1/)
   const broken = batch(0, 1)
   broken[broken.length - 1]! ^= 1
-  await expect(restored(0, 1, [broken])).rejects.toThrow(/a record batch is invalid/)
+  await expect(restoreLog(0, 1, [broken])).rejects.toThrow(/a record batch is invalid/)
 })

@@ -1,22 +1,22 @@
 import { expect, it } from 'vitest'
-import { replicaIdOf } from '../../base/replica-id.ts'
 import { uuidFromRandom } from '../../base/uuid.ts'
 import type { MetadataEvent } from '../../broker/metadata/metadata-event.ts'
 import { MetadataState } from '../../broker/metadata/metadata-image.ts'
-import { applyBatch, newMetadata } from './restored-metadata.ts'
+import { replicaIdOf } from '../../raft/model/replica-id.ts'
+import { applyMetadataBatch, encodeRestoredMetadata } from './restored-metadata.ts'
 
 const OLD = uuidFromRandom(Buffer.alloc(16, 1))
 const REPLICA = replicaIdOf(1, OLD, 0)
 
-function renewed(events: readonly MetadataEvent[]): MetadataState {
+function restoreMetadata(events: readonly MetadataEvent[]): MetadataState {
   const before = new MetadataState('old', 1)
   for (const event of events) before.apply(event)
   const after = new MetadataState('new', 1)
-  for (const batch of newMetadata(before, REPLICA, 0)) applyBatch(after, batch, 0)
+  for (const batch of encodeRestoredMetadata(before, REPLICA, 0)) applyMetadataBatch(after, batch, 0)
   return after
 }
 
-it('keeps what is not about brokers, and has topics get their replicas again unless one was chosen', () => {
+it('drops broker metadata, and resets topics to default replication unless a factor of 1 was explicit', () => {
   const broker = {
     ...{
       id: 2,
@@ -45,7 +45,7 @@ it('keeps what is not about brokers, and has topics get their replicas again unl
     ...{ kind: 'configs-changed', resource, name },
     changes: [['a', 'b']],
   })
-  const state = renewed([
+  const state = restoreMetadata([
     { kind: 'broker-registered', broker },
     topic('chosen-two', 2, 2, false),
     topic('chosen-one', 3, 1, false),
@@ -64,5 +64,5 @@ it('keeps what is not about brokers, and has topics get their replicas again unl
   expect([...state.configuredBrokers.keys()]).toEqual([''])
   expect([...state.access.keys(), ...state.configuredGroups.keys()]).toEqual(['user:alice', 'readers'])
   expect(state.nextProducerId).toBe(3000)
-  expect(state.given.brokerId).toBe(2)
+  expect(state.lastIssued.brokerId).toBe(2)
 })

@@ -1,21 +1,26 @@
 import { gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
-import { MemoryBackups } from '../../../test/support/memory-backups.ts'
-import { openDirectory, TOPIC_ID } from '../../../test/support/storage.ts'
+import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
+import { openDirectory, TOPIC_ID } from '../../../test/support/fixtures/storage.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../broker/metadata/internal-topics.ts'
 import { metadataEventCodec } from '../../broker/metadata/metadata-event.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
-import { type BackedPartition, type Backup, backupKey, encodeBackup } from '../repository/manifest.ts'
-import { digestOf, type PackRef, PackWriter, readExtents } from '../repository/pack.ts'
-import { DOCUMENT_BYTES_MAX } from '../repository/untrusted.ts'
-import { wholeBatches } from './whole-batches.ts'
+import {
+  type BackupManifest,
+  encodeManifest,
+  type ManifestPartition,
+  manifestKey,
+} from '../repository/manifest.ts'
+import { type PackRef, PackWriter, readExtents, sha256Hex } from '../repository/pack.ts'
+import { DOCUMENT_BYTES_MAX } from '../repository/untrusted-json.ts'
+import { splitBatches } from './split-batches.ts'
 
 /** The parts of a backup that an attacker replaces. All checksums are recomputed. */
 interface Forgery {
-  readonly head?: Partial<Record<keyof Backup, unknown>>
-  readonly partition?: Partial<Record<keyof BackedPartition, unknown>>
+  readonly head?: Partial<Record<keyof BackupManifest, unknown>>
+  readonly partition?: Partial<Record<keyof ManifestPartition, unknown>>
   readonly pack?: Partial<Record<keyof PackRef, unknown>>
   readonly topic?: { readonly name?: string; readonly configs?: [string, string][] }
   readonly metadata?: Buffer
@@ -28,7 +33,7 @@ function batchWith(value: Buffer | null, baseOffset = 0, leaderEpoch = 1): Buffe
 
 async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
   const backups = new MemoryBackups()
-  const range = { partition: 0, leaderEpoch: 1, startOffset: 0, endOffset: 1, since: 1, lastEpoch: 1 }
+  const range = { partition: 0, leaderEpoch: 1, startOffset: 0, endOffset: 1, packOrderMin: 1, lastEpoch: 1 }
   const metadata = { topic: METADATA_TOPIC, topicId: uuidToString(METADATA_TOPIC_ID), ...range }
   const orders = { topic: 'orders', topicId: uuidToString(TOPIC_ID), ...range }
   const created = metadataEventCodec.encode({
@@ -40,9 +45,9 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
     [metadata, forgery.metadata ?? batchWith(created.value)],
     [orders, forgery.records ?? batchWith(null)],
   ] as const) {
-    writer.begin(partition, 0)
+    writer.beginExtent(partition, 0)
     await writer.write(bytes)
-    writer.end(1)
+    writer.endExtent(1)
   }
   const backup = {
     ...{ sequence: 1, clusterId: 'cluster', takenAtMs: 1, sweptAtMs: 1, partitionCount: 2, byteLength: 0 },
@@ -51,7 +56,7 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
     packs: [{ ...(await writer.finish()), ...forgery.pack }],
     ...forgery.head,
   }
-  await backups.store.put(backupKey(1), encodeBackup(backup as unknown as Backup))
+  await backups.store.put(manifestKey(1), encodeManifest(backup as unknown as BackupManifest))
   return backups.restore()
 }
 
@@ -90,14 +95,14 @@ it.each<[string, Forgery]>([
   ['invalid leader epoch', { records: batchWith(null, 0, 2 ** 31 - 1) }],
 ])('rejects a forged backup (%#): %s', async (reason, forgery) => {
   await expect(restoreForged(forgery)).rejects.toMatchObject({
-    fault: 'damaged',
+    kind: 'corrupt',
     message: expect.stringContaining(reason),
   })
 })
 
 const extent = (position: number, byteLength: number) => [
   ...[uuidToString(TOPIC_ID), 0, 0, 1],
-  ...[position, byteLength, digestOf(Buffer.alloc(0))],
+  ...[position, byteLength, sha256Hex(Buffer.alloc(0))],
 ]
 
 it.each<[string, () => Buffer]>([
@@ -109,7 +114,7 @@ it.each<[string, () => Buffer]>([
   const index = indexOf()
   await store.put('packs/a', Buffer.concat([Buffer.alloc(10), index]))
   const pack = { name: 'a', order: 1, level: 0, byteLength: 10, indexLength: index.length }
-  await expect(readExtents(store, { ...pack, indexDigest: digestOf(index) })).rejects.toThrow(
+  await expect(readExtents(store, { ...pack, indexDigest: sha256Hex(index) })).rejects.toThrow(
     `invalid ${field}`,
   )
 })
@@ -122,7 +127,7 @@ it('reassembles batches from pieces of any size', async () => {
       for (let at = 0; at < all.length; at += size) yield all.subarray(at, at + size)
     }
     const found: string[] = []
-    for await (const batch of wholeBatches(pieces(), 'orders')) found.push(batch.toString('hex'))
+    for await (const batch of splitBatches(pieces(), 'orders')) found.push(batch.toString('hex'))
     expect(found).toEqual(batches.map((batch) => batch.toString('hex')))
   }
 })

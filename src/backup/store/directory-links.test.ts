@@ -1,10 +1,10 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { testDirectory } from '../../../test/support/test-directory.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import type { ObjectStore } from './object-store.ts'
-import { openStore } from './open-store.ts'
+import { openObjectStore } from './open-store.ts'
 
 const lock = async (store: ObjectStore) => (await store.lock('test', 0, () => {})).release()
 
@@ -12,7 +12,7 @@ async function repository() {
   const [path, outside] = [testDirectory(), testDirectory()]
   mkdirSync(`${path}/backups`)
   writeFileSync(`${outside}/file`, 'untouched')
-  return { path, outside, store: await openStore(path, {}, systemEnvironment) }
+  return { path, outside, store: await openObjectStore(path, {}, systemEnvironment) }
 }
 
 it.each<[string, string, (store: ObjectStore) => Promise<unknown>]>([
@@ -35,13 +35,13 @@ it.each<[string, string, (store: ObjectStore) => Promise<unknown>]>([
 it('does not wait for a FIFO', async () => {
   const { path, store } = await repository()
   execFileSync('mkfifo', [`${path}/backups/1`])
-  await expect(store.get('backups/1', 0, 1)).rejects.toMatchObject({ fault: 'damaged' })
+  await expect(store.get('backups/1', 0, 1)).rejects.toMatchObject({ kind: 'corrupt' })
 })
 
 it('accepts a repository path that is itself a symbolic link', async () => {
   const { path, outside } = await repository()
   symlinkSync(path, `${outside}/link`)
-  const store = await openStore(`${outside}/link`, {}, systemEnvironment)
+  const store = await openObjectStore(`${outside}/link`, {}, systemEnvironment)
   await lock(store)
   await store.put('packs/a', Buffer.from('new'))
   expect(readFileSync(`${path}/packs/a`, 'utf8')).toBe('new')

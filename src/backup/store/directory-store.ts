@@ -1,20 +1,32 @@
 import type { Environment } from '../../base/environment.ts'
-import { parentOf } from '../../storage/files/file-names.ts'
-import { type FileSystem, type OpenFile, replaceFile, writeFully } from '../../storage/files/file-system.ts'
+import { parentDirectory } from '../../storage/files/file-names.ts'
+import {
+  type FileSystem,
+  type OpenFile,
+  replaceFileAtomically,
+  writeFully,
+} from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import { type ObjectStore, printable, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
+import {
+  type ObjectStore,
+  type StoredObject,
+  StoreError,
+  type StoreLock,
+  sanitizeForTerminal,
+} from './object-store.ts'
 
 const LOCK_NAME = 'lock'
-const LOCK_AGAIN_MS = 250
-const UNFINISHED = '.tmp'
-/** The folders of objects: all else in the directory is somebody else's. */
-const OWN_FOLDERS = ['backups', 'packs', 'keys']
-/** The steps in which a large file is synced: brokers whose disk it is too wait for one of them at the most. */
-const SYNCED_BYTES = 16 * 1024 * 1024
+const LOCK_RETRY_MS = 250
+const TEMP_SUFFIX = '.tmp'
+/** The folders that hold repository objects. Other content of the directory is left untouched. */
+const OBJECT_FOLDERS = ['backups', 'packs', 'keys']
+/** Large files are fsynced in steps of this size, which bounds the delay for brokers that share the disk. */
+const SYNC_INTERVAL_BYTES = 16 * 1024 * 1024
 
 /**
- * Backups in a directory, which may lie on another machine (NFS): a file for each object, for its owner alone. A file is written beside its
- * place, synced and then renamed. The lock is one of the file system, which ends with its process.
+ * Stores backups in a local or NFS directory, with one owner-only file per object. Each file is written under
+ * a temporary name, fsynced and renamed. The store's lock is a file lock, which is released when its process
+ * exits.
  */
 export class DirectoryStore implements ObjectStore {
   readonly url: string
@@ -33,14 +45,14 @@ export class DirectoryStore implements ObjectStore {
 
   async put(key: string, content: AsyncIterable<Buffer> | Buffer): Promise<void> {
     const path = this.#pathOf(key)
-    const directory = parentOf(path)
-    await this.#trying(path, async () => {
+    const directory = parentDirectory(path)
+    await this.#translateErrors(path, async () => {
       if ((await this.#fileSystem.stat(path)) !== null)
         throw new StoreError('exists', `${path} already exists`)
       await this.#fileSystem.makeDirectory(directory)
-      await this.#fileSystem.syncDirectory(parentOf(directory))
+      await this.#fileSystem.syncDirectory(parentDirectory(directory))
       const name = path.slice(directory.length + 1)
-      await replaceFile(
+      await replaceFileAtomically(
         this.#fileSystem,
         directory,
         name,
@@ -51,7 +63,7 @@ export class DirectoryStore implements ObjectStore {
 
   async get(key: string, position: number, byteLength: number): Promise<Buffer> {
     const path = this.#pathOf(key)
-    return this.#trying(path, async () => {
+    return this.#translateErrors(path, async () => {
       const file = await this.#fileSystem.open(path, 'read')
       try {
         const bytes = Buffer.allocUnsafeSlow(byteLength)
@@ -64,32 +76,32 @@ export class DirectoryStore implements ObjectStore {
 
   async list(prefix: string): Promise<StoredObject[]> {
     const directory = this.#pathOf(prefix.slice(0, -1))
-    return this.#trying(directory, async () => {
+    return this.#translateErrors(directory, async () => {
       if ((await this.#fileSystem.stat(directory)) === null) return []
-      const found: StoredObject[] = []
+      const objects: StoredObject[] = []
       for (const name of await this.#fileSystem.list(directory)) {
-        const stat = name.endsWith(UNFINISHED) ? null : await this.#fileSystem.stat(`${directory}/${name}`)
-        if (stat !== null) found.push({ key: `${prefix}${name}`, byteLength: stat.byteLength })
+        const stat = name.endsWith(TEMP_SUFFIX) ? null : await this.#fileSystem.stat(`${directory}/${name}`)
+        if (stat !== null) objects.push({ key: `${prefix}${name}`, byteLength: stat.byteLength })
       }
-      return found
+      return objects
     })
   }
 
   async delete(key: string): Promise<void> {
     const path = this.#pathOf(key)
-    await this.#trying(path, () => this.#fileSystem.unlink(path)).catch((error: unknown) => {
-      if (!(error instanceof StoreError && error.fault === 'missing')) throw error
+    await this.#translateErrors(path, () => this.#fileSystem.unlink(path)).catch((error: unknown) => {
+      if (!(error instanceof StoreError && error.kind === 'missing')) throw error
     })
   }
 
-  async lock(holder: string, patienceMs: number, waits: (other: string) => void): Promise<StoreLock> {
+  async lock(holder: string, timeoutMs: number, onWait: (b: string) => void): Promise<StoreLock> {
     const path = this.#pathOf(LOCK_NAME)
-    const endMs = this.#environment.monotonicMs() + patienceMs
-    await this.#trying(path, () => this.#fileSystem.makeDirectory(this.url))
+    const deadlineMs = this.#environment.monotonicMs() + timeoutMs
+    await this.#translateErrors(path, () => this.#fileSystem.makeDirectory(this.url))
     for (;;) {
       try {
-        const lock = await this.#trying(path, () => this.#fileSystem.lock(path, `${holder}\n`))
-        await this.#removeUnfinished()
+        const lock = await this.#translateErrors(path, () => this.#fileSystem.lock(path, `${holder}\n`))
+        await this.#removeTempFiles()
         let isHeld = true
         return {
           get isHeld() {
@@ -101,33 +113,36 @@ export class DirectoryStore implements ObjectStore {
           },
         }
       } catch (error) {
-        const isLocked = error instanceof StoreError && error.fault === 'locked'
-        if (!isLocked || this.#environment.monotonicMs() >= endMs) throw error
-        waits(error.message)
-        await new Promise<void>((resolve) => this.#environment.setTimer(LOCK_AGAIN_MS, resolve))
+        const isLocked = error instanceof StoreError && error.kind === 'locked'
+        if (!isLocked || this.#environment.monotonicMs() >= deadlineMs) throw error
+        onWait(error.message)
+        await new Promise<void>((resolve) => this.#environment.setTimer(LOCK_RETRY_MS, resolve))
       }
     }
   }
 
-  /** Removes files whose process ended while it wrote them. Nobody writes now. */
-  async #removeUnfinished(): Promise<void> {
-    for (const name of OWN_FOLDERS) {
+  /**
+   * Removes temporary files left by interrupted writers. The caller holds the lock, so no write is in
+   * progress.
+   */
+  async #removeTempFiles(): Promise<void> {
+    for (const name of OBJECT_FOLDERS) {
       const directory = this.#pathOf(name)
       if ((await this.#fileSystem.stat(directory))?.isDirectory !== true) continue
       for (const file of await this.#fileSystem.list(directory))
-        if (file.endsWith(UNFINISHED)) await this.#fileSystem.unlink(`${directory}/${file}`)
+        if (file.endsWith(TEMP_SUFFIX)) await this.#fileSystem.unlink(`${directory}/${file}`)
     }
   }
 
-  async #trying<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
+  async #translateErrors<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
     try {
       return await work()
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      const { fault } = error
-      if (fault === 'corrupt') throw new StoreError('damaged', error.message, { cause: error })
-      const isItself = fault === 'missing' || fault === 'exists' || fault === 'locked'
-      throw new StoreError(isItself ? fault : 'unavailable', printable(error.message || path), {
+      const { fault: kind } = error
+      if (kind === 'corrupt') throw new StoreError('corrupt', error.message, { cause: error })
+      const hasSameKind = kind === 'missing' || kind === 'exists' || kind === 'locked'
+      throw new StoreError(hasSameKind ? kind : 'unavailable', sanitizeForTerminal(error.message || path), {
         cause: error,
       })
     }
@@ -141,7 +156,7 @@ async function writeAll(file: OpenFile, content: AsyncIterable<Buffer>): Promise
     await writeFully(file, [bytes], position)
     position += bytes.length
     unsyncedBytes += bytes.length
-    if (unsyncedBytes < SYNCED_BYTES) continue
+    if (unsyncedBytes < SYNC_INTERVAL_BYTES) continue
     await file.sync()
     unsyncedBytes = 0
   }

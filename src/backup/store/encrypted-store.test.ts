@@ -14,7 +14,7 @@ function stores() {
 }
 
 /** Reuses one buffer for all pieces, as a backup does. */
-async function* lent(bytes: Buffer): AsyncGenerator<Buffer> {
+async function* piecesInSharedBuffer(bytes: Buffer): AsyncGenerator<Buffer> {
   const piece = Buffer.alloc(50_000)
   for (let at = 0; at < bytes.length; at += piece.length) yield piece.subarray(0, bytes.copy(piece, 0, at))
 }
@@ -25,7 +25,7 @@ it.each([0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES])(
     const { store } = stores()
     const bytes = randomBytes(byteLength)
     await store.put('packs/a', bytes)
-    await store.put('packs/b', lent(bytes))
+    await store.put('packs/b', piecesInSharedBuffer(bytes))
     expect((await store.list('packs/')).map((object) => object.byteLength)).toEqual([byteLength, byteLength])
     for (const name of ['packs/a', 'packs/b'])
       for (const position of [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, byteLength].filter(
@@ -56,7 +56,7 @@ const chunk = (stored: Buffer, index: number) =>
 
 it.each<[string, (stored: Buffer, other: Buffer) => Buffer]>([
   ['a flipped bit', (stored) => stored.fill(stored[100_000]! ^ 1, 100_000, 100_001)],
-  ['another object in its place', (_, other) => other],
+  ['the content of another object', (_, other) => other],
   ['swapped chunks', (stored) => Buffer.concat([1, 0, 2].map((index) => chunk(stored, index)))],
   ['a missing chunk', (stored) => Buffer.concat([0, 2].map((index) => chunk(stored, index)))],
   ['truncation between chunks', (stored) => stored.subarray(0, 2 * STORED_CHUNK_BYTES)],
@@ -69,5 +69,5 @@ it.each<[string, (stored: Buffer, other: Buffer) => Buffer]>([
   const tampered = tamper(await raw.get('packs/a', 0, ALL), await raw.get('packs/b', 0, ALL))
   await raw.delete('packs/a')
   await raw.put('packs/a', tampered)
-  await expect(store.get('packs/a', 0, ALL)).rejects.toMatchObject({ fault: 'damaged' })
+  await expect(store.get('packs/a', 0, ALL)).rejects.toMatchObject({ kind: 'corrupt' })
 })

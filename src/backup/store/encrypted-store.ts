@@ -2,7 +2,7 @@ import { createCipheriv, createDecipheriv, hkdfSync } from 'node:crypto'
 import { type ObjectStore, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
 
 /** The length of every key: AES-256. */
-export const KEY_BYTES = 32
+export const BACKUP_KEY_BYTES = 32
 /** The plaintext in each chunk except the last. A read decrypts whole chunks. */
 export const CHUNK_BYTES = 64 * 1024
 const CIPHER = 'aes-256-gcm'
@@ -12,14 +12,18 @@ const OVERHEAD_BYTES = NONCE_BYTES + TAG_BYTES
 const STORED_CHUNK_BYTES = CHUNK_BYTES + OVERHEAD_BYTES
 
 /**
- * Encrypts and authenticates the objects of another store with AES-256-GCM. Positions and lengths refer to the plaintext.
+ * Encrypts and authenticates the objects of another store with AES-256-GCM. Positions and lengths refer to
+ * the plaintext.
  *
- *     object   chunk 0, chunk 1, ...; only the last has less than CHUNK_BYTES of plaintext, and it may have none
- *     chunk    nonce (12 random bytes), ciphertext, tag (16 bytes); the associated data is its index in decimal
+ *     object   chunk 0, chunk 1, ...; only the last has less than CHUNK_BYTES of plaintext, and it may have
+ *     none
+ *     chunk    nonce (12 random bytes), ciphertext, tag (16 bytes); the associated data is its index in
+ *     decimal
  *     key      HKDF-SHA-256 of the store's key, with the object's name as context
  *
- * A renamed object or a moved chunk fails authentication, and a truncated object lacks its short last chunk. Nonces are
- * random because a name can be written again after a crash. Each object has its own key, so they do not collide.
+ * A renamed object or a moved chunk fails authentication, and a truncated object lacks its short last chunk.
+ * Nonces are random because a name can be written again after a crash. Each object has its own key, so they
+ * do not collide.
  */
 export class EncryptedStore implements ObjectStore {
   readonly url: string
@@ -39,7 +43,7 @@ export class EncryptedStore implements ObjectStore {
     // A Buffer stays a Buffer: S3 writes only those conditionally.
     if (Buffer.isBuffer(content))
       return this.#store.put(name, Buffer.concat([...writer.write(content), writer.end()]))
-    return this.#store.put(name, encrypted(content, writer))
+    return this.#store.put(name, encryptStream(content, writer))
   }
 
   async get(name: string, position: number, byteLength: number): Promise<Buffer> {
@@ -54,7 +58,7 @@ export class EncryptedStore implements ObjectStore {
       const plaintext = decrypt(key, first + index, chunk)
       if (plaintext === null)
         throw new StoreError(
-          'damaged',
+          'corrupt',
           `${this.url}/${name} failed authentication: it is corrupt, or was modified or replaced without the encryption key`,
         )
       chunks.push(plaintext)
@@ -75,8 +79,8 @@ export class EncryptedStore implements ObjectStore {
     return this.#store.delete(name)
   }
 
-  lock(holder: string, patienceMs: number, waits: (other: string) => void): Promise<StoreLock> {
-    return this.#store.lock(holder, patienceMs, waits)
+  lock(holder: string, timeoutMs: number, onWait: (b: string) => void): Promise<StoreLock> {
+    return this.#store.lock(holder, timeoutMs, onWait)
   }
 
   #keyOf(name: string): Buffer {
@@ -86,7 +90,7 @@ export class EncryptedStore implements ObjectStore {
 
 /** Derives an independent key for one purpose (HKDF-SHA-256, RFC 5869). */
 export function deriveKey(key: Buffer, purpose: string): Buffer {
-  return Buffer.from(hkdfSync('sha256', key, '', `millrace backup 1 ${purpose}`, KEY_BYTES))
+  return Buffer.from(hkdfSync('sha256', key, '', `millrace backup 1 ${purpose}`, BACKUP_KEY_BYTES))
 }
 
 /** Encrypts one object incrementally. It retains none of its input. */
@@ -105,9 +109,9 @@ class ChunkWriter {
   /** Returns the parts of the chunks that `bytes` completes. */
   write(bytes: Buffer): Buffer[] {
     const parts: Buffer[] = []
-    for (let at = 0; at < bytes.length; ) {
-      const count = bytes.copy(this.#pending, this.#pendingBytes, at)
-      at += count
+    for (let position = 0; position < bytes.length; ) {
+      const count = bytes.copy(this.#pending, this.#pendingBytes, position)
+      position += count
       this.#pendingBytes += count
       if (this.#pendingBytes === CHUNK_BYTES) parts.push(...this.#seal())
     }
@@ -130,7 +134,7 @@ class ChunkWriter {
   }
 }
 
-async function* encrypted(content: AsyncIterable<Buffer>, writer: ChunkWriter): AsyncGenerator<Buffer> {
+async function* encryptStream(content: AsyncIterable<Buffer>, writer: ChunkWriter): AsyncGenerator<Buffer> {
   for await (const bytes of content) {
     const parts = writer.write(bytes)
     if (parts.length > 0) yield Buffer.concat(parts)

@@ -1,56 +1,66 @@
-/** An object as a store lists it. */
+/** An entry in an object store listing. */
 export interface StoredObject {
   readonly key: string
   readonly byteLength: number
 }
 
-/** The lock of a store: one process at a time writes to it. */
+/** The exclusive write lock of a backup object store. */
 export interface StoreLock {
-  /** Whether it is held for certain: what is written or deleted is only right while it is. */
+  /**
+   * Whether the lock is guaranteed to be still held. Writes and deletions are safe only while this is true.
+   */
   readonly isHeld: boolean
   release(): Promise<void>
 }
 
 /**
- * The place where backups are kept, as a port: objects by name, which never change. Names have parts with slashes between them. An object is
- * there as a whole and durable, or not at all. Every operation throws a StoreError.
+ * Storage backend for backups: immutable objects with slash-separated keys. Writes are atomic and durable.
+ * Every method throws StoreError on failure.
  */
 export interface ObjectStore {
-  /** The place as its user has named it. */
+  /** The store's directory path or S3 URL, for use in messages. */
   readonly url: string
-  /** Writes an object. Each piece of it is lent until the next one is asked for. `exists`: there is one of this name, which is left as it is. */
+  /**
+   * Writes an object. Each chunk of `content` is valid only until the next chunk is requested.
+   * @throws StoreError `exists` if the key is in use; the existing object is unchanged
+   */
   put(key: string, content: AsyncIterable<Buffer> | Buffer): Promise<void>
-  /** The bytes from `position` on: `byteLength` of them, fewer where the object ends. */
+  /** Reads `byteLength` bytes at `position`, or fewer if the object ends first. */
   get(key: string, position: number, byteLength: number): Promise<Buffer>
-  /** The objects whose names begin with `prefix`, which ends in a slash, in the order of their names. */
+  /** Lists the objects whose keys start with `prefix`, sorted by key. `prefix` must end with a slash. */
   list(prefix: string): Promise<StoredObject[]>
-  /** Fine where there is none. */
+  /** Deletes an object. Succeeds if the object does not exist. */
   delete(key: string): Promise<void>
   /**
-   * Takes the lock, which `holder` is the name of whoever has it. Waits while another process has it, `waits` being told of whom, for at most
-   * `patienceMs`; `locked` then.
+   * Acquires the write lock. `holder` identifies this process to other processes. While the lock is busy,
+   * calls `onWait` with a message that names the current holder.
+   * @throws StoreError `locked` after `timeoutMs`
    */
-  lock(holder: string, patienceMs: number, waits: (other: string) => void): Promise<StoreLock>
+  lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock>
 }
 
 /**
- * The faults of a store. missing, exists: of an object. locked: another process writes. refused: it will not do that however often it is asked,
- * as with wrong credentials. unavailable: it may another time. damaged: what is there is not what was written.
+ * Why a backup store operation failed.
+ * - `missing`, `exists`: the object does not exist, or already exists.
+ * - `locked`: another process holds the write lock.
+ * - `rejected`: a permanent failure, such as wrong credentials.
+ * - `unavailable`: a transient failure; a retry may succeed.
+ * - `corrupt`: the stored data differs from what was written.
  */
-type StoreFault = 'missing' | 'exists' | 'locked' | 'refused' | 'unavailable' | 'damaged'
+type StoreErrorKind = 'missing' | 'exists' | 'locked' | 'rejected' | 'unavailable' | 'corrupt'
 
-/** The error of a store; its message names the place. */
+/** A failure of a backup store or repository. The message includes the location. */
 export class StoreError extends Error {
   override readonly name = 'StoreError'
-  readonly fault: StoreFault
+  readonly kind: StoreErrorKind
 
-  constructor(fault: StoreFault, message: string, options: { cause?: unknown } = {}) {
+  constructor(kind: StoreErrorKind, message: string, options: { cause?: unknown } = {}) {
     super(message, options)
-    this.fault = fault
+    this.kind = kind
   }
 }
 
 /** Replaces control characters, so that text from a repository cannot send escape sequences to a terminal. */
-export function printable(text: string): string {
+export function sanitizeForTerminal(text: string): string {
   return text.replace(/\p{Cc}/gu, '?')
 }

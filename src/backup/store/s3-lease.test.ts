@@ -1,60 +1,81 @@
 import { expect, it } from 'vitest'
-import { nextTurn } from '../../../test/support/turns.ts'
+import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { StoreError } from './object-store.ts'
 import { S3Lease } from './s3-lease.ts'
 
-/** An object with conditional writes. */
+/** An in-memory S3 object that supports conditional writes. */
 class MemoryObject {
   readonly url = 's3://place'
   content: { holder: string; version: string } | null = null
-  isReached = true
+  isReachable = true
   #count = 0
 
-  #reached(): void {
-    if (!this.isReached) throw new StoreError('unavailable', 'no answer')
+  #assertReachable(): void {
+    if (!this.isReachable) throw new StoreError('unavailable', 'no answer')
   }
 
   async read(): Promise<{ holder: string; version: string }> {
-    this.#reached()
+    this.#assertReachable()
     if (this.content === null) throw new StoreError('missing', 'none')
     return this.content
   }
 
   async write(holder: string, version: string | null): Promise<string> {
-    this.#reached()
+    this.#assertReachable()
     if ((this.content?.version ?? null) !== version) throw new StoreError('exists', 'another')
     this.content = { holder, version: String(this.#count++) }
     return this.content.version
   }
 
-  async delete(): Promise<void> {
+  async delete(version?: string): Promise<void> {
+    if (version !== undefined && this.content?.version !== version) throw new StoreError('exists', 'another')
     this.content = null
   }
 }
 
-async function pass(environment: ManualEnvironment, seconds: number): Promise<void> {
+async function advanceSeconds(environment: ManualEnvironment, seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     environment.advance(1_000)
     for (let turn = 0; turn < 5; turn++) await nextTurn()
   }
 }
 
-it('stays with who renews it, and goes on when that one is gone for a while', async () => {
+it("keeps a successor's lock if the deletion arrives late", async () => {
+  const object = new MemoryObject()
+  const lease = await S3Lease.acquire(object, new ManualEnvironment(), 'first', 0, () => {})
+  object.delete = async (version) => {
+    await object.write('second', object.content!.version)
+    await MemoryObject.prototype.delete.call(object, version)
+  }
+  await lease.release()
+  expect(object.content?.holder).toBe('second')
+})
+
+it('deletes the lock if it is released during a renewal', async () => {
   const environment = new ManualEnvironment()
   const object = new MemoryObject()
-  const first = await S3Lease.take(object, environment, 'first', 0, () => {})
+  const lease = await S3Lease.acquire(object, environment, 'first', 0, () => {})
+  environment.advance(5_000)
+  await lease.release()
+  expect(object.content).toBeNull()
+})
+
+it('keeps a lease while its holder renews it, and hands it over after it expires', async () => {
+  const environment = new ManualEnvironment()
+  const object = new MemoryObject()
+  const first = await S3Lease.acquire(object, environment, 'first', 0, () => {})
   let second: S3Lease | null = null
   const waited: string[] = []
-  void S3Lease.take(object, environment, 'second', 600_000, (message) => waited.push(message)).then(
+  void S3Lease.acquire(object, environment, 'second', 600_000, (message) => waited.push(message)).then(
     (lease) => {
       second = lease
     },
   )
-  await pass(environment, 120)
+  await advanceSeconds(environment, 120)
   expect({ isHeld: first.isHeld, second }).toEqual({ isHeld: true, second: null })
   expect(waited[0]).toContain('in use by first')
-  // The first is cut off: it knows that it has lost the lock before anybody else has it.
+  // Isolate the first holder. It must detect the loss before the second one acquires the lease.
   const { write } = object
   object.write = async (holder, version) => {
     if (holder.startsWith('first')) throw new StoreError('unavailable', 'no answer')
@@ -62,7 +83,7 @@ it('stays with who renews it, and goes on when that one is gone for a while', as
   }
   let bothHeld = false
   for (let tick = 0; tick < 60; tick++) {
-    await pass(environment, 1)
+    await advanceSeconds(environment, 1)
     bothHeld ||= first.isHeld && second !== null
   }
   expect({ bothHeld, isHeld: first.isHeld }).toEqual({ bothHeld: false, isHeld: false })

@@ -1,121 +1,142 @@
 import type { Environment, Timer } from '../../base/environment.ts'
 import { StoreError, type StoreLock } from './object-store.ts'
 
-/** An object that is only written where it is as its writer knows it. */
+/** The S3 object that backs a lease. Writes are conditional on the object's version (compare-and-swap). */
 interface LeaseObject {
-  /** Names the place in messages. */
+  /** The repository URL, for use in messages. */
   readonly url: string
-  /** @throws StoreError `missing` */
+  /**
+   * Returns the current holder and the object's version.
+   * @throws StoreError `missing`
+   */
   read(): Promise<{ readonly holder: string; readonly version: string }>
-  /** `version` null: there is none yet. Returns the new version. @throws StoreError `exists`, `missing` where it is another one */
+  /**
+   * Writes the object if its version equals `version`, or creates it if `version` is null. Returns the new
+   * version.
+   * @throws StoreError `exists` or `missing` if the condition fails
+   */
   write(text: string, version: string | null): Promise<string>
-  delete(): Promise<void>
+  /** Deletes the object if its version equals `version`. */
+  delete(version: string): Promise<void>
 }
 
-const RENEWED_MS = 5_000
-/** From the beginning of the last renewal on, it is held for certain so long … */
-const HELD_MS = 20_000
-/** … and one that nobody has renewed for so long is nobody's. */
-const LEFT_MS = 40_000
-const LOOK_MS = 1_000
+const RENEW_INTERVAL_MS = 5_000
+/** How long the holder may rely on the lease, measured from the start of the last successful renewal. */
+const LEASE_VALIDITY_MS = 20_000
+/** Another process may take over a lease that has not been renewed for this long. */
+const TAKEOVER_AFTER_MS = 40_000
+const POLL_INTERVAL_MS = 1_000
 
 /**
- * A lock by an object that its holder writes again and again. Others watch it by their own monotonic clocks: no two machines need to agree on the
- * time. What is sent and arrives later than the difference of both bounds is the one case in which two write; backups bear that, since each
- * has a number that only one can take.
+ * A lock backed by an S3 object that the holder rewrites periodically. Waiting processes time the renewals
+ * with their own monotonic clocks, so hosts need no clock synchronization.
+ *
+ * Two processes can write concurrently only if a request is delayed by more than `TAKEOVER_AFTER_MS` minus
+ * `LEASE_VALIDITY_MS`. Backups tolerate this, because only one process can commit a given sequence number.
  */
 export class S3Lease implements StoreLock {
   readonly #object: LeaseObject
   readonly #environment: Environment
   readonly #holder: string
   #version: string
-  #renewedMs: number
-  #count = 0
+  #renewedAtMs: number
+  #renewalCount = 0
   #timer: Timer | null = null
+  #renewal: Promise<void> = Promise.resolve()
   #isReleased = false
 
   private constructor(
     object: LeaseObject,
     environment: Environment,
-    taken: { readonly holder: string; readonly version: string; readonly sinceMs: number },
+    acquired: { readonly holder: string; readonly version: string; readonly sinceMs: number },
   ) {
     this.#object = object
     this.#environment = environment
-    this.#holder = taken.holder
-    this.#version = taken.version
-    this.#renewedMs = taken.sinceMs
-    this.#renewLater()
+    this.#holder = acquired.holder
+    this.#version = acquired.version
+    this.#renewedAtMs = acquired.sinceMs
+    this.#scheduleRenewal()
   }
 
-  /** See ObjectStore.lock. */
-  static async take(
+  /** Acquires the lease, waiting up to `timeoutMs`. See `ObjectStore.lock`. */
+  static async acquire(
     object: LeaseObject,
     environment: Environment,
     holder: string,
-    patienceMs: number,
-    waits: (other: string) => void,
+    timeoutMs: number,
+    onWait: (message: string) => void,
   ): Promise<S3Lease> {
-    const endMs = environment.monotonicMs() + patienceMs
-    /** The version that was there when it was last looked at, and since when. */
+    const deadlineMs = environment.monotonicMs() + timeoutMs
+    /** The most recently observed version of the lock object, and when that version was first seen. */
     let seen = { version: '', sinceMs: Number.POSITIVE_INFINITY }
     for (;;) {
       const sinceMs = environment.monotonicMs()
-      const left = sinceMs - seen.sinceMs >= LEFT_MS ? seen.version : null
-      const version = await unlessOther(() => object.write(holder, left))
+      const expiredVersion = sinceMs - seen.sinceMs >= TAKEOVER_AFTER_MS ? seen.version : null
+      const version = await nullOnConflict(() => object.write(holder, expiredVersion))
       if (version !== null) return new S3Lease(object, environment, { holder, version, sinceMs })
-      const present = await unlessOther(() => object.read())
-      if (present === null) continue
-      if (seen.version !== present.version)
-        seen = { version: present.version, sinceMs: environment.monotonicMs() }
-      const message = `${object.url}: in use by ${present.holder}`
-      if (environment.monotonicMs() >= endMs) throw new StoreError('locked', message)
-      waits(message)
-      await new Promise<void>((resolve) => environment.setTimer(LOOK_MS, resolve))
+      const current = await nullOnConflict(() => object.read())
+      if (current === null) continue
+      if (seen.version !== current.version)
+        seen = { version: current.version, sinceMs: environment.monotonicMs() }
+      const message = `${object.url}: in use by ${current.holder}`
+      if (environment.monotonicMs() >= deadlineMs) throw new StoreError('locked', message)
+      onWait(message)
+      await new Promise<void>((resolve) => environment.setTimer(POLL_INTERVAL_MS, resolve))
     }
   }
 
   get isHeld(): boolean {
-    return !this.#isReleased && this.#environment.monotonicMs() - this.#renewedMs < HELD_MS
+    return !this.#isReleased && this.#isUnexpired
   }
 
-  #renewLater(): void {
-    this.#timer = this.#environment.setTimer(RENEWED_MS, () => void this.#renew())
+  get #isUnexpired(): boolean {
+    return this.#environment.monotonicMs() - this.#renewedAtMs < LEASE_VALIDITY_MS
+  }
+
+  #scheduleRenewal(): void {
+    this.#timer = this.#environment.setTimer(RENEW_INTERVAL_MS, () => {
+      this.#renewal = this.#renew()
+    })
   }
 
   async #renew(): Promise<void> {
     const sinceMs = this.#environment.monotonicMs()
-    this.#count++
+    this.#renewalCount++
     try {
-      // Another text each time: the version of an object may be the digest of its bytes.
-      const version = await unlessOther(() =>
-        this.#object.write(`${this.#holder}, renewed ${this.#count} times`, this.#version),
+      // The content must change with each renewal, because the version (ETag) may be a hash of the content.
+      const version = await nullOnConflict(() =>
+        this.#object.write(`${this.#holder}, renewed ${this.#renewalCount} times`, this.#version),
       )
-      if (version === null) this.#renewedMs = Number.NEGATIVE_INFINITY
+      if (version === null) this.#renewedAtMs = Number.NEGATIVE_INFINITY
       else {
         this.#version = version
-        this.#renewedMs = sinceMs
+        this.#renewedAtMs = sinceMs
       }
     } catch {
-      // It is tried again for as long as it may be held.
+      // The renewal is retried while the lease is still valid.
     }
-    if (this.isHeld) this.#renewLater()
+    if (this.isHeld) this.#scheduleRenewal()
   }
 
   async release(): Promise<void> {
     this.#timer?.cancel()
     const wasHeld = this.isHeld
     this.#isReleased = true
-    // What others have taken by now is theirs. One that stays is left after a while.
-    if (wasHeld) await this.#object.delete().catch(() => {})
+    if (!wasHeld) return
+    // A pending renewal changes the version.
+    await this.#renewal
+    // An expired lease may belong to another process by now. If the deletion fails, the lease expires by
+    // itself.
+    if (this.#isUnexpired) await this.#object.delete(this.#version).catch(() => {})
   }
 }
 
-/** null where the object is another one than was thought. */
-async function unlessOther<Result>(work: () => Promise<Result>): Promise<Result | null> {
+/** Runs `work`, and returns null if another process has created, changed or deleted the lock object. */
+async function nullOnConflict<Result>(work: () => Promise<Result>): Promise<Result | null> {
   try {
     return await work()
   } catch (error) {
-    if (error instanceof StoreError && (error.fault === 'exists' || error.fault === 'missing')) return null
+    if (error instanceof StoreError && (error.kind === 'exists' || error.kind === 'missing')) return null
     throw error
   }
 }

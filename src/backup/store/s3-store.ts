@@ -9,153 +9,181 @@ import {
 } from '@aws-sdk/client-s3'
 import { Upload } from '@aws-sdk/lib-storage'
 import type { Environment } from '../../base/environment.ts'
-import { type ObjectStore, printable, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
+import {
+  type ObjectStore,
+  type StoredObject,
+  StoreError,
+  type StoreLock,
+  sanitizeForTerminal,
+} from './object-store.ts'
 import { S3Lease } from './s3-lease.ts'
 
-/** An S3 bucket and how it is reached. What is not said is found as that library does: in the variables and files of AWS's tools. */
-export interface S3Place {
+/**
+ * An S3 bucket and its connection settings. The AWS SDK resolves unset values from the standard AWS
+ * environment variables and config files.
+ */
+export interface S3Location {
   readonly bucket: string
-  /** Before all keys; '' or ending in a slash. */
+  /** Prefix of all object keys. Either empty or ends with a slash. */
   readonly prefix: string
-  /** Of a store that is not Amazon's; buckets are a part of the path there. */
+  /**
+   * URL of an S3-compatible service, or undefined for AWS. A custom endpoint uses path-style bucket
+   * addressing.
+   */
   readonly endpoint: string | undefined
   readonly region: string | undefined
 }
 
 const PART_BYTES = 16 * 1024 * 1024
-const PARTS_MAX = 4
-/** Taken where nothing names a region: stores of others than Amazon's need none, and the library does. */
-const REGION_OF_OTHERS = 'us-east-1'
-const FOUND_OTHERWISE = 412
+const CONCURRENT_PARTS_MAX = 4
+/**
+ * Default region for a custom endpoint. S3-compatible services need no region, but the AWS SDK requires one.
+ */
+const CUSTOM_ENDPOINT_REGION = 'us-east-1'
+const PRECONDITION_FAILED = 412
 const CONFLICT = 409
-const MISSING = 404
-const BEYOND_THE_END = 416
+const NOT_FOUND = 404
+const RANGE_NOT_SATISFIABLE = 416
 /** The part of the lock object that is read. It names the holder. */
 const HOLDER_RANGE = 'bytes=0-511'
 
 /**
- * Backups in a bucket of S3, or of a store that speaks its protocol. Needs conditional writes (If-None-Match, If-Match), by which one process at a
- * time writes; Amazon, MinIO and Ceph have them.
+ * Stores backups in an S3 or S3-compatible bucket. The write lock requires conditional writes (If-None-Match,
+ * If-Match), which AWS, MinIO and Ceph support.
  */
 export class S3Store implements ObjectStore {
   readonly url: string
   readonly #client: S3Client
-  readonly #place: S3Place
+  readonly #location: S3Location
   readonly #environment: Environment
 
-  constructor(place: S3Place, environment: Environment) {
-    const { endpoint, region } = place
-    this.url = `s3://${place.bucket}/${place.prefix}`.replace(/\/$/, '')
-    this.#place = place
+  constructor(location: S3Location, environment: Environment) {
+    const { endpoint, region } = location
+    this.url = `s3://${location.bucket}/${location.prefix}`.replace(/\/$/, '')
+    this.#location = location
     this.#environment = environment
-    const isOthers = endpoint !== undefined
+    const hasCustomEndpoint = endpoint !== undefined
     this.#client = new S3Client({
-      ...(isOthers ? { endpoint, forcePathStyle: true } : {}),
-      // Backups have digests of their own, and some stores know none of the newer ones.
-      ...(isOthers
+      ...(hasCustomEndpoint ? { endpoint, forcePathStyle: true } : {}),
+      // Backups have their own checksums, and some S3-compatible services do not support the newer checksum
+      // algorithms.
+      ...(hasCustomEndpoint
         ? { requestChecksumCalculation: 'WHEN_REQUIRED', responseChecksumValidation: 'WHEN_REQUIRED' }
         : {}),
-      ...(region !== undefined || isOthers ? { region: region ?? REGION_OF_OTHERS } : {}),
+      ...(region !== undefined || hasCustomEndpoint ? { region: region ?? CUSTOM_ENDPOINT_REGION } : {}),
     })
   }
 
-  #object(key: string): { readonly Bucket: string; readonly Key: string } {
-    return { Bucket: this.#place.bucket, Key: `${this.#place.prefix}${key}` }
+  #objectParams(key: string): { readonly Bucket: string; readonly Key: string } {
+    return { Bucket: this.#location.bucket, Key: `${this.#location.prefix}${key}` }
   }
 
   async put(key: string, content: AsyncIterable<Buffer> | Buffer): Promise<void> {
     if (Buffer.isBuffer(content)) {
-      const command = new PutObjectCommand({ ...this.#object(key), Body: content, IfNoneMatch: '*' })
-      await this.#trying(key, () => this.#client.send(command))
+      const command = new PutObjectCommand({ ...this.#objectParams(key), Body: content, IfNoneMatch: '*' })
+      await this.#translateErrors(key, () => this.#client.send(command))
       return
     }
     const upload = new Upload({
       client: this.#client,
-      params: { ...this.#object(key), Body: Readable.from(copied(content), { objectMode: false }) },
+      params: { ...this.#objectParams(key), Body: Readable.from(copyChunks(content), { objectMode: false }) },
       partSize: PART_BYTES,
-      queueSize: PARTS_MAX,
+      queueSize: CONCURRENT_PARTS_MAX,
     })
-    await this.#trying(key, () => upload.done())
+    await this.#translateErrors(key, () => upload.done())
   }
 
   async get(key: string, position: number, byteLength: number): Promise<Buffer> {
     if (byteLength === 0) return Buffer.alloc(0)
     const Range = `bytes=${position}-${position + byteLength - 1}`
-    return this.#trying(key, async () => {
-      const { Body } = await this.#client.send(new GetObjectCommand({ ...this.#object(key), Range }))
+    return this.#translateErrors(key, async () => {
+      const { Body } = await this.#client.send(new GetObjectCommand({ ...this.#objectParams(key), Range }))
       return Buffer.from(await Body!.transformToByteArray())
     })
   }
 
   async list(prefix: string): Promise<StoredObject[]> {
-    const { Bucket, Key: Prefix } = this.#object(prefix)
-    const found: StoredObject[] = []
+    const { Bucket, Key: Prefix } = this.#objectParams(prefix)
+    const objects: StoredObject[] = []
     for (let ContinuationToken: string | undefined; ; ) {
       const command = new ListObjectsV2Command({ Bucket, Prefix, ContinuationToken })
-      const page = await this.#trying(prefix, () => this.#client.send(command))
+      const page = await this.#translateErrors(prefix, () => this.#client.send(command))
       for (const { Key = '', Size = 0 } of page.Contents ?? [])
-        found.push({ key: Key.slice(this.#place.prefix.length), byteLength: Size })
+        objects.push({ key: Key.slice(this.#location.prefix.length), byteLength: Size })
       ContinuationToken = page.NextContinuationToken
-      if (ContinuationToken === undefined) return found
+      if (ContinuationToken === undefined) return objects
     }
   }
 
   async delete(key: string): Promise<void> {
-    await this.#trying(key, () => this.#client.send(new DeleteObjectCommand(this.#object(key))))
+    await this.#translateErrors(key, () =>
+      this.#client.send(new DeleteObjectCommand(this.#objectParams(key))),
+    )
   }
 
-  lock(holder: string, patienceMs: number, waits: (other: string) => void): Promise<StoreLock> {
+  lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
     const key = 'lock'
-    const port = {
+    const leaseObject = {
       url: this.url,
       read: () =>
-        this.#trying(key, async () => {
-          const command = new GetObjectCommand({ ...this.#object(key), Range: HOLDER_RANGE })
+        this.#translateErrors(key, async () => {
+          const command = new GetObjectCommand({ ...this.#objectParams(key), Range: HOLDER_RANGE })
           const { Body, ETag = '' } = await this.#client.send(command)
-          return { holder: printable(await Body!.transformToString()), version: ETag }
+          return { holder: sanitizeForTerminal(await Body!.transformToString()), version: ETag }
         }),
       write: (text: string, version: string | null) =>
-        this.#trying(key, async () => {
+        this.#translateErrors(key, async () => {
           const condition = version === null ? { IfNoneMatch: '*' } : { IfMatch: version }
-          const command = new PutObjectCommand({ ...this.#object(key), Body: text, ...condition })
+          const command = new PutObjectCommand({ ...this.#objectParams(key), Body: text, ...condition })
           return (await this.#client.send(command)).ETag ?? ''
         }),
-      delete: () => this.delete(key),
+      delete: async (version: string) => {
+        try {
+          await this.#client.send(new DeleteObjectCommand({ ...this.#objectParams(key), IfMatch: version }))
+        } catch (error) {
+          // An S3-compatible server may support conditional writes but not conditional deletes.
+          if (!(error instanceof Error) || error.name !== 'NotImplemented') throw error
+          await this.delete(key)
+        }
+      },
     }
-    return S3Lease.take(port, this.#environment, holder, patienceMs, waits)
+    return S3Lease.acquire(leaseObject, this.#environment, holder, timeoutMs, onWait)
   }
 
-  async #trying<Result>(key: string, work: () => Promise<Result>): Promise<Result> {
+  async #translateErrors<Result>(key: string, work: () => Promise<Result>): Promise<Result> {
     try {
       return await work()
     } catch (error) {
       if (error instanceof StoreError || !(error instanceof Error)) throw error
-      throw storeErrorOf(error, `${this.url}/${key}`)
+      throw toStoreError(error, `${this.url}/${key}`)
     }
   }
 }
 
-/** The same bytes in memory of their own, which the library keeps until they are sent. */
-async function* copied(content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+/**
+ * Copies each chunk, because the AWS SDK retains chunks until they are sent while the caller reuses its
+ * buffers.
+ */
+async function* copyChunks(content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   for await (const bytes of content) yield Buffer.from(bytes)
 }
 
-/** The errors of the library that come of what is configured here. */
-const OF_SETTINGS = new Set(['CredentialsProviderError', 'NoSuchBucket'])
+/** Names of AWS SDK errors that indicate a configuration mistake. */
+const CONFIG_ERROR_NAMES = new Set(['CredentialsProviderError', 'NoSuchBucket'])
 
-function storeErrorOf(error: Error, place: string): StoreError {
+function toStoreError(error: Error, location: string): StoreError {
   const status = error instanceof S3ServiceException ? (error.$metadata.httpStatusCode ?? 0) : 0
   const details = { cause: error }
-  const isOfSettings = OF_SETTINGS.has(error.name) || error.message === 'Region is missing'
-  if (status === MISSING && !isOfSettings)
-    return new StoreError('missing', `${place} does not exist`, details)
-  if (status === BEYOND_THE_END) return new StoreError('damaged', `${place} is truncated`, details)
-  if (status === FOUND_OTHERWISE || status === CONFLICT)
-    return new StoreError('exists', `${place} already exists`, details)
-  const isRefused = isOfSettings || (status >= 400 && status < 500 && status !== 408 && status !== 429)
+  const isConfigError = CONFIG_ERROR_NAMES.has(error.name) || error.message === 'Region is missing'
+  if (status === NOT_FOUND && !isConfigError)
+    return new StoreError('missing', `${location} does not exist`, details)
+  if (status === RANGE_NOT_SATISFIABLE) return new StoreError('corrupt', `${location} is truncated`, details)
+  if (status === PRECONDITION_FAILED || status === CONFLICT)
+    return new StoreError('exists', `${location} already exists`, details)
+  const isPermanent = isConfigError || (status >= 400 && status < 500 && status !== 408 && status !== 429)
   return new StoreError(
-    isRefused ? 'refused' : 'unavailable',
-    `${place}: ${error.name}: ${error.message}`,
+    isPermanent ? 'rejected' : 'unavailable',
+    `${location}: ${error.name}: ${error.message}`,
     details,
   )
 }

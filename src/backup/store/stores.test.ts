@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { findMinio, MINIO_LOGIN, Minio } from '../../../test/support/minio.ts'
-import { testDirectory } from '../../../test/support/test-directory.ts'
+import { findMinio, MINIO_LOGIN, Minio } from '../../../test/support/runtime/minio.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { DirectoryStore } from './directory-store.ts'
 import type { ObjectStore } from './object-store.ts'
-import { openStore } from './open-store.ts'
+import { openObjectStore } from './open-store.ts'
 
 const command = findMinio()
 let minio: Minio | null = null
@@ -23,8 +23,9 @@ afterAll(async () => {
 
 let count = 0
 const stores: Readonly<Record<string, () => Promise<ObjectStore>>> = {
-  'a directory': () => openStore(`${testDirectory()}/new/place`, {}, systemEnvironment),
-  S3: () => openStore(`s3://backups/place-${count++}`, { endpoint: minio!.endpoint }, systemEnvironment),
+  'a directory': () => openObjectStore(`${testDirectory()}/new/place`, {}, systemEnvironment),
+  S3: () =>
+    openObjectStore(`s3://backups/place-${count++}`, { endpoint: minio!.endpoint }, systemEnvironment),
 }
 
 async function* pieces(): AsyncGenerator<Buffer> {
@@ -33,9 +34,9 @@ async function* pieces(): AsyncGenerator<Buffer> {
 
 for (const [name, open] of Object.entries(stores)) {
   const isMissing = name === 'S3' && command === null
-  const title = isMissing ? `${name} (MinIO is not installed: name it by MILLRACE_MINIO)` : name
-  describe.skipIf(isMissing)(`a store in ${title}`, () => {
-    it('has objects as they were written, or none', async () => {
+  const title = isMissing ? `${name} (MinIO not found: set MILLRACE_MINIO to its path)` : name
+  describe.skipIf(isMissing)(`object store in ${title}`, () => {
+    it('writes, lists, reads and deletes objects', async () => {
       const store = await open()
       expect(await store.list('packs/')).toEqual([])
       await store.put('packs/b', pieces())
@@ -50,17 +51,17 @@ for (const [name, open] of Object.entries(stores)) {
       expect([...(await store.get('packs/b', 24_999_999, 2))]).toEqual([24, 25])
       await store.delete('packs/a')
       await store.delete('packs/a')
-      await expect(store.get('packs/a', 0, 1)).rejects.toMatchObject({ fault: 'missing' })
+      await expect(store.get('packs/a', 0, 1)).rejects.toMatchObject({ kind: 'missing' })
     })
 
-    it('leaves an object that is there as it is', async () => {
+    it('does not overwrite an existing object', async () => {
       const store = await open()
       await store.put('backups/1', Buffer.from('first'))
-      await expect(store.put('backups/1', Buffer.from('second'))).rejects.toMatchObject({ fault: 'exists' })
+      await expect(store.put('backups/1', Buffer.from('second'))).rejects.toMatchObject({ kind: 'exists' })
       expect((await store.get('backups/1', 0, 9)).toString()).toBe('first')
     })
 
-    it('has nothing of an object whose writer fails', async () => {
+    it('leaves no partial object if the source fails', async () => {
       const store = await open()
       async function* failing(): AsyncGenerator<Buffer> {
         yield Buffer.alloc(20_000_000)
@@ -70,12 +71,12 @@ for (const [name, open] of Object.entries(stores)) {
       expect(await store.list('packs/')).toEqual([])
     })
 
-    it('is written to by one at a time', async () => {
+    it('grants the lock to one writer at a time', async () => {
       const store = await open()
       const lock = await store.lock('the first', 0, () => {})
       expect(lock.isHeld).toBe(true)
       await expect(store.lock('the second', 0, () => {})).rejects.toMatchObject({
-        fault: 'locked',
+        kind: 'locked',
         message: expect.stringContaining('in use by the first'),
       })
       const second = store.lock('the second', 30_000, () => void lock.release())
@@ -86,14 +87,14 @@ for (const [name, open] of Object.entries(stores)) {
   })
 }
 
-it('a directory syncs a large object in steps, so that nobody waits for all of it at once', async () => {
+it('a directory store fsyncs a large object incrementally to avoid long disk stalls', async () => {
   const fileSystem = new MemoryFileSystem()
   let unsynced = 0
-  let most = 0
+  let unsyncedMax = 0
   fileSystem.delay = async ({ kind }) => {
     unsynced = kind === 'write' ? unsynced + 1 : kind === 'sync' ? 0 : unsynced
-    most = Math.max(most, unsynced)
+    unsyncedMax = Math.max(unsyncedMax, unsynced)
   }
   await new DirectoryStore('/place', fileSystem, systemEnvironment).put('packs/a', pieces())
-  expect(most).toBeLessThanOrEqual(17)
+  expect(unsyncedMax).toBeLessThanOrEqual(17)
 })

@@ -2,25 +2,31 @@ import { TimeZone } from '../time-zone.ts'
 
 const DAY_S = 86_400
 
-/** The days of a time zone. A day has the number that its date has in UTC: whole days since 1970. */
+/**
+ * Converts between timestamps and the calendar days of a time zone. A day number counts the days from
+ * 1970-01-01 to the local date.
+ */
 export interface CalendarDays {
-  /** The day of a moment, seconds since 1970. */
-  numberOf(atS: number): number
-  /** The first second of a day. */
-  beginS(day: number): number
+  /** Returns the number of the local day that contains the epoch second `atS`. */
+  dayAt(atS: number): number
+  /** Returns the epoch second at which a local day starts. */
+  startOfDayS(day: number): number
 }
 
 const UTC_DAYS: CalendarDays = {
-  numberOf: (atS) => Math.floor(atS / DAY_S),
-  beginS: (day) => day * DAY_S,
+  dayAt: (atS) => Math.floor(atS / DAY_S),
+  startOfDayS: (day) => day * DAY_S,
 }
 
-/** The days of a time zone by its IANA name; null: of UTC. To be kept: it costs some time to make, and has a memory. */
+/**
+ * Returns the calendar days of an IANA time zone, or of UTC if `zone` is null. Reuse the result, which is
+ * slow to create and has a cache.
+ */
 export function calendarDays(zone: string | null): CalendarDays {
   if (zone === null) return UTC_DAYS
-  const clocks = new TimeZone(zone)
+  const timeZone = new TimeZone(zone)
   return {
-    numberOf: (atS) => Math.floor(clocks.wallAt(atS) / DAY_S),
-    beginS: (day) => clocks.firstAt(day * DAY_S),
+    dayAt: (atS) => Math.floor(timeZone.toLocal(atS) / DAY_S),
+    startOfDayS: (day) => timeZone.toEarliestUtc(day * DAY_S),
   }
 }

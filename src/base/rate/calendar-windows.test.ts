@@ -5,7 +5,7 @@ function endAt(unit: CalendarUnit, zone: string, now: string): string {
   return new Date(calendarWindows(unit, zone)(Date.parse(now))).toISOString()
 }
 
-describe('a window of the calendar', () => {
+describe('calendar window', () => {
   it.each<[CalendarUnit, string, string, string]>([
     ['day', 'UTC', '2026-12-23T16:00:00Z', '2026-12-24T00:00:00.000Z'],
     ['week', 'UTC', '2026-12-27T23:59:59Z', '2026-12-28T00:00:00.000Z'],
@@ -18,20 +18,20 @@ describe('a window of the calendar', () => {
     expect(endAt(unit, zone, now)).toBe(end)
   })
 
-  it('has the length that its day has there when clocks change', () => {
+  it('is shorter or longer across a DST transition', () => {
     // New York: 23 hours on 8 March 2026, 25 on 1 November.
     expect(endAt('day', 'America/New_York', '2026-03-08T05:00:00Z')).toBe('2026-03-09T04:00:00.000Z')
     expect(endAt('day', 'America/New_York', '2026-11-01T04:00:00Z')).toBe('2026-11-02T05:00:00.000Z')
     expect(endAt('month', 'Europe/Berlin', '2026-03-15T00:00:00Z')).toBe('2026-03-31T22:00:00.000Z')
   })
 
-  it('begins with the day where the clocks go forward at midnight', () => {
-    // Cairo, 24 April 2026: 00:00 is 01:00.
+  it('starts with the local day if DST skips midnight', () => {
+    // Cairo, 24 April 2026: clocks jump from 00:00 to 01:00.
     expect(endAt('day', 'Africa/Cairo', '2026-04-23T12:00:00Z')).toBe('2026-04-23T22:00:00.000Z')
     expect(endAt('day', 'Africa/Cairo', '2026-04-23T22:00:00Z')).toBe('2026-04-24T21:00:00.000Z')
   })
 
-  it('goes on from one to the next, and back', () => {
+  it('follows time both forward and backward', () => {
     const endOf = calendarWindows('day', 'Europe/Berlin')
     const firstEndMs = endOf(Date.parse('2026-10-24T12:00:00Z'))
     const secondEndMs = endOf(firstEndMs)

@@ -1,18 +1,18 @@
-/** The key of a keyed hash. */
+/** The secret key of `keyHash`. */
 export interface HashSecret {
   readonly low: number
   readonly high: number
 }
 
-/** A secret made of a number in [0, 1) that nobody else knows. */
+/** Derives a hash key from a secret random number in [0, 1). */
 export function hashSecret(random: number): HashSecret {
   const scaled = random * 2 ** 32
   return { low: scaled | 0, high: ((scaled % 1) * 2 ** 21) | 0 }
 }
 
 /**
- * A hash of 32 bits that nobody can find collisions for who does not know the secret: HalfSipHash-1-3 (Aumasson and Bernstein, 2012)
- * over the text's UTF-16 units, two in a word.
+ * Returns a keyed 32-bit hash, for which an attacker cannot find collisions without the secret. Uses
+ * HalfSipHash-1-3 (Aumasson and Bernstein, 2012) over UTF-16 code units, two per word.
  */
 export function keyHash(text: string, { low, high }: HashSecret): number {
   let a = low
@@ -22,11 +22,11 @@ export function keyHash(text: string, { low, high }: HashSecret): number {
   const { length } = text
   const wordCount = (length >> 1) + 1
   for (let index = 0; index < wordCount + 3; index++) {
-    const place = index * 2
+    const position = index * 2
     const isText = index < wordCount
     let word = 0
-    if (index === wordCount - 1) word = (length << 16) | (place < length ? text.charCodeAt(place) : 0)
-    else if (isText) word = text.charCodeAt(place) | (text.charCodeAt(place + 1) << 16)
+    if (index === wordCount - 1) word = (length << 16) | (position < length ? text.charCodeAt(position) : 0)
+    else if (isText) word = text.charCodeAt(position) | (text.charCodeAt(position + 1) << 16)
     else if (index === wordCount) c ^= 0xff
     d ^= word
     a = (a + b) | 0

@@ -1,66 +1,75 @@
 import { type ByteAccount, textBytes } from '../byte-account.ts'
 import { type HashSecret, keyHash } from './key-hash.ts'
-import type { Row } from './meter.ts'
+import type { MeterRow } from './meter.ts'
 
-/** The bounds of a table, and the secret that keeps strangers from choosing keys of one hash. */
-export interface KeyRoom {
+/** The size limits of a `KeyTable`, and the hash secret that prevents hash flooding. */
+export interface KeyTableOptions {
   readonly keysMax: number
   readonly secret: HashSecret
-  /** The memory that the table shares with others. Where that is taken, it grows no more. */
+  /** The memory account shared with other tables. The table stops growing when the account is full. */
   readonly account: ByteAccount
 }
 
-/** The row of a key in a table; its place is good until another key is opened. */
-interface KeyRow extends Row {
-  /** Has the key handed over by `takeChanged`. */
-  changed(): void
+/** A key's row in a `KeyTable`. It is valid only until the next key is inserted. */
+interface KeyRow extends MeterRow {
+  /** Flags the row as changed, so that `takeChanged` reports it. */
+  markChanged(): void
 }
 
-/** A key of a table that is being emptied. `isChanged`: `takeChanged` has not returned its latest change. */
+/**
+ * A key of a table that is being drained. `isChanged` is true if `takeChanged` has not reported its latest
+ * change.
+ */
 export interface DrainedKey {
   readonly key: string
   readonly isChanged: boolean
 }
 
-/** Copying and sorting anew so many keys takes less than a millisecond. */
+/** Copying and rehashing a shard of this size takes less than a millisecond. */
 const SHARD_KEYS_MAX = 8_192
-/** Standard deviations of the number of keys that fall to a shard: one in 30,000 has more. */
-const SPREAD = 4
+/**
+ * A shard's extra capacity, in standard deviations of its key count. About one shard in 30,000 exceeds it.
+ */
+const HEADROOM_DEVIATIONS = 4
 const CAPACITY_MIN = 8
-/** The most numbers that lie in one array, since an array that grows is copied. */
+/** The maximum number of cells per array. It bounds the cost of copying when an array grows. */
 const BLOCK_CELLS_MAX = 32_768
 const BYTES_PER_KEY = 31
 const BYTES_PER_CELL = 8
-/** The objects of a shard, without its rows. */
+/** The estimated memory overhead of a shard, excluding its rows. */
 const SHARD_BYTES = 1_000
 /** The memory for key texts that a shard starts with. */
 const TEXT_BYTES_MIN = 256
 
-/** Marks of a key: the lowest bits of the number that says which slot follows. */
-const IS_WARM = 1
+/** Per-key flags, stored in the low bits of the link to the next slot. */
+const IS_REFERENCED = 1
 const IS_CHANGED = 2
-const MARK_BITS = 2
-const MARKS = IS_WARM | IS_CHANGED
+const FLAG_BITS = 2
+const FLAGS_MASK = IS_REFERENCED | IS_CHANGED
 
 /**
- * A row of numbers for each of many keys, in arrays: beside its numbers and its text a key takes 21 to 35 bytes. Where there is no room
- * for a new key, the coldest makes some. What grows at a time is a small part of the whole, so that nobody waits for it.
+ * A compact hash table from string keys to fixed-width rows of numbers, stored in typed arrays. The overhead
+ * is 21 to 35 bytes per key. A full table evicts a key that was not used recently. The table is sharded, so
+ * that growing causes no long pause.
  */
 export class KeyTable {
   readonly #width: number
-  readonly #room: KeyRoom
+  readonly #options: KeyTableOptions
   readonly #shards: (Shard | undefined)[]
-  /** For a shard that there was no memory to create: the index of the shard that holds its keys. */
+  /**
+   * Maps each shard that could not be created within the memory limit to the shard that holds its keys
+   * instead.
+   */
   #redirects: Map<number, number> | null = null
   readonly #counts: Counts = { keys: 0, evictions: 0, changes: 0 }
 
-  constructor(width: number, room: KeyRoom) {
-    const shardCount = Math.ceil(room.keysMax / SHARD_KEYS_MAX)
-    const share = room.keysMax / shardCount
-    // Chance gives some more keys than others: none is to make room while the whole has some.
-    const spread = shardCount === 1 ? 0 : SPREAD * Math.sqrt(share)
+  constructor(width: number, options: KeyTableOptions) {
+    const shardCount = Math.ceil(options.keysMax / SHARD_KEYS_MAX)
+    const share = options.keysMax / shardCount
+    // Keys spread unevenly. The headroom keeps a shard from evicting before the table is full.
+    const headroom = shardCount === 1 ? 0 : HEADROOM_DEVIATIONS * Math.sqrt(share)
     this.#width = width
-    this.#room = { ...room, keysMax: Math.ceil(share + spread) }
+    this.#options = { ...options, keysMax: Math.ceil(share + headroom) }
     this.#shards = Array.from({ length: shardCount }, () => undefined)
   }
 
@@ -68,46 +77,55 @@ export class KeyTable {
     return this.#counts.keys
   }
 
-  /** The number of keys that have made room for others. */
+  /** The number of keys evicted so far. */
   get evictionCount(): number {
     return this.#counts.evictions
   }
 
-  /** The row of a key, which is warm from now on; null: there is none. */
+  /** Returns a key's row and marks the key as recently used. Returns null if the key is absent. */
   find(key: string): KeyRow | null {
-    return this.#find(key, IS_WARM)
+    return this.#find(key, IS_REFERENCED)
   }
 
-  /** The same for whoever has just found or opened it: that counts once. */
-  findAgain(key: string): KeyRow | null {
+  /**
+   * Returns a key's row, or null, without marking the key as recently used. A repeated lookup thus counts as
+   * one use.
+   */
+  peek(key: string): KeyRow | null {
     return this.#find(key, 0)
   }
 
-  /** The row of a key, to be changed: one of zeros where it is new. */
-  open(key: string): Row {
-    return this.#open(key, IS_CHANGED)
+  /** Returns a key's row for writing and flags it as changed. A new key gets a row of zeros. */
+  getOrCreate(key: string): MeterRow {
+    return this.#getOrCreate(key, IS_CHANGED)
   }
 
-  /** Sets the whole row of a key, as `takeChanged` returned it. */
+  /** Overwrites a key's row with cells from `takeChanged`, without flagging it as changed. */
   restore(key: string, cells: ArrayLike<number>): void {
-    const row = this.#open(key, 0)
+    const row = this.#getOrCreate(key, 0)
     row.cells.set(cells, row.at)
   }
 
-  /** Hands over the keys that were opened or changed since they were last taken, until `take` says that it is enough. Returns whether that was all. */
-  takeChanged(take: (key: string, row: Row) => 'more' | 'enough'): boolean {
+  /**
+   * Passes each changed key to `visit` and clears its changed flag, until `visit` returns 'enough'. Returns
+   * whether all changed keys were visited.
+   */
+  takeChanged(visit: (key: string, row: MeterRow) => 'more' | 'enough'): boolean {
     for (const shard of this.#shards) {
       if (this.#counts.changes === 0) break
       if (shard === undefined) continue
       for (let slot = 0; shard.changedCount > 0; slot++) {
-        if (!shard.takeChange(slot)) continue
-        if (take(shard.keys[slot]!, shard.rowOf(slot)) === 'enough') return false
+        if (!shard.clearChanged(slot)) continue
+        if (visit(shard.keys[slot]!, shard.rowOf(slot)) === 'enough') return false
       }
     }
     return true
   }
 
-  /** Iterates over the keys that exist now, also if the table is drained meanwhile. May include later keys. */
+  /**
+   * Iterates over the current keys, even if the table is drained meanwhile. May include keys that are added
+   * later.
+   */
   keys(): Iterable<string> {
     const lists = this.#shards.map((shard) => shard?.keys ?? [])
     return (function* () {
@@ -122,51 +140,54 @@ export class KeyTable {
     for (const [index, shard] of this.#shards.entries()) {
       if (shard === undefined) continue
       for (const [slot, key] of shard.keys.entries())
-        if (key !== undefined) yield { key, isChanged: shard.takeChange(slot) }
+        if (key !== undefined) yield { key, isChanged: shard.clearChanged(slot) }
       this.#shards[index] = undefined
       shard.close()
     }
   }
 
-  #find(key: string, marks: number): KeyRow | null {
-    const hash = keyHash(key, this.#room.secret)
+  #find(key: string, flags: number): KeyRow | null {
+    const hash = keyHash(key, this.#options.secret)
     const shard = this.#shards[this.#indexOf(hash)]
     const slot = shard?.find(key, hash) ?? -1
     if (slot < 0) return null
-    shard!.mark(slot, marks)
+    shard!.setFlags(slot, flags)
     return shard!.rowOf(slot)
   }
 
-  #open(key: string, marks: number): Row {
-    const hash = keyHash(key, this.#room.secret)
+  #getOrCreate(key: string, flags: number): MeterRow {
+    const hash = keyHash(key, this.#options.secret)
     const index = this.#indexOf(hash)
     const shard = this.#shards[index] ?? this.#addShard(index)
     const found = shard.find(key, hash)
     const slot = found < 0 ? shard.add(key, hash) : found
     if (slot < 0) return { cells: new Float64Array(this.#width), at: 0 }
-    shard.mark(slot, marks)
+    shard.setFlags(slot, flags)
     return shard.rowOf(slot)
   }
 
-  /** Only the first shard is created if the account is full. */
+  /**
+   * Creates the shard at `index`. If the memory account is full and another shard exists, redirects to that
+   * shard instead.
+   */
   #addShard(index: number): Shard {
     const bytes = SHARD_BYTES + TEXT_BYTES_MIN + CAPACITY_MIN * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
-    const existing = this.#room.account.fits(bytes)
+    const existing = this.#options.account.fits(bytes)
       ? -1
       : this.#shards.findIndex((shard) => shard !== undefined)
-    if (existing < 0) this.#shards[index] = new Shard(this.#width, this.#room, this.#counts)
+    if (existing < 0) this.#shards[index] = new Shard(this.#width, this.#options, this.#counts)
     else this.#redirects = (this.#redirects ?? new Map<number, number>()).set(index, existing)
     return this.#shards[existing < 0 ? index : existing]!
   }
 
-  /** By the upper bits of a hash; the lower ones choose the chain in a shard. */
+  /** Selects a shard by the high bits of a hash. The low bits select the chain within the shard. */
   #indexOf(hash: number): number {
     const index = Math.floor(((hash >>> 0) / 2 ** 32) * this.#shards.length)
     return this.#redirects?.get(index) ?? index
   }
 }
 
-/** The sums of all shards of a table: there may be a thousand of them. */
+/** Running totals over all shards of a table, which can have a thousand shards. */
 interface Counts {
   keys: number
   evictions: number
@@ -175,34 +196,39 @@ interface Counts {
 
 const NO_CELLS = new Float64Array(0)
 
-/** A part of a table: chains of slots by hash, and the numbers of each slot. */
+/** One shard of a `KeyTable`: a chained hash table with one row per slot. */
 class Shard {
   count = 0
   changedCount = 0
-  /** A slot is undefined if its key was evicted to free memory for a longer key in another slot. */
+  /**
+   * The key of each slot. Undefined if the key was evicted to free memory for a longer key in another slot.
+   */
   readonly keys: (string | undefined)[] = []
   #textBytes = 0
-  /** The most that the keys' texts have taken so far. The account is charged for this. */
+  /** The peak memory of the key strings. The account is charged for this amount. */
   #textBytesMax = TEXT_BYTES_MIN
-  /** The numbers of the slots, `2 ** #blockBits` of them in each array; the last may have fewer. */
+  /** The rows, in arrays of `2 ** #blockBits` slots each. The last array may be shorter. */
   readonly #blocks: Float64Array[] = []
   readonly #blockBits: number
-  /** Two numbers a slot, side by side in memory: its hash; and the slot that follows in its chain, plus 1 (0: none), above its marks. */
+  /**
+   * Two adjacent integers per slot: the key's hash, and `(next slot + 1) << FLAG_BITS | flags`. A link of 0
+   * ends the chain.
+   */
   #links = new Int32Array(0)
-  /** The slot that begins a chain, plus 1; 0: none. */
-  #first = new Int32Array(CAPACITY_MIN)
+  /** The first slot of each hash chain plus 1, or 0 if the chain is empty. */
+  #chainHeads = new Int32Array(CAPACITY_MIN)
   readonly #width: number
-  readonly #room: KeyRoom
+  readonly #options: KeyTableOptions
   readonly #counts: Counts
-  /** Goes round in search of a cold key. */
-  #hand = 0
+  /** The next slot that CLOCK (second-chance) eviction examines. */
+  #clockHand = 0
 
-  constructor(width: number, room: KeyRoom, counts: Counts) {
+  constructor(width: number, options: KeyTableOptions, counts: Counts) {
     this.#counts = counts
     this.#width = width
     this.#blockBits = Math.max(0, Math.floor(Math.log2(BLOCK_CELLS_MAX / width)))
-    this.#room = room
-    room.account.add(SHARD_BYTES + TEXT_BYTES_MIN)
+    this.#options = options
+    options.account.add(SHARD_BYTES + TEXT_BYTES_MIN)
   }
 
   rowOf(slot: number): KeyRow {
@@ -213,30 +239,30 @@ class Shard {
   /** Returns the shard's memory to the account. */
   close(): void {
     const slotBytes = (this.#links.length / 2) * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
-    this.#room.account.add(-SHARD_BYTES - slotBytes - this.#textBytesMax)
+    this.#options.account.add(-SHARD_BYTES - slotBytes - this.#textBytesMax)
     this.#counts.keys -= this.keys.filter((key) => key !== undefined).length
   }
 
-  /** -1: the key is not there. */
+  /** Returns the key's slot, or -1 if the key is absent. */
   find(key: string, hash: number): number {
     const links = this.#links
-    let slot = this.#first[hash & (this.#first.length - 1)]! - 1
+    let slot = this.#chainHeads[hash & (this.#chainHeads.length - 1)]! - 1
     while (slot >= 0 && (links[slot * 2] !== hash || this.keys[slot] !== key))
-      slot = (links[slot * 2 + 1]! >> MARK_BITS) - 1
+      slot = (links[slot * 2 + 1]! >> FLAG_BITS) - 1
     return slot
   }
 
-  mark(slot: number, marks: number): void {
-    const before = this.#links[slot * 2 + 1]!
-    if ((before & marks) === marks) return
-    this.#links[slot * 2 + 1] = before | marks
-    if ((marks & ~before & IS_CHANGED) === 0) return
+  setFlags(slot: number, flags: number): void {
+    const previous = this.#links[slot * 2 + 1]!
+    if ((previous & flags) === flags) return
+    this.#links[slot * 2 + 1] = previous | flags
+    if ((flags & ~previous & IS_CHANGED) === 0) return
     this.changedCount++
     this.#counts.changes++
   }
 
-  /** Whether a key was changed since this was last asked. */
-  takeChange(slot: number): boolean {
+  /** Clears a slot's changed flag, and returns whether it was set. */
+  clearChanged(slot: number): boolean {
     if ((this.#links[slot * 2 + 1]! & IS_CHANGED) === 0) return false
     this.#links[slot * 2 + 1]! &= ~IS_CHANGED
     this.changedCount--
@@ -245,24 +271,27 @@ class Shard {
   }
 
   #nextOf(slot: number): number {
-    return this.#links[slot * 2 + 1]! >> MARK_BITS
+    return this.#links[slot * 2 + 1]! >> FLAG_BITS
   }
 
-  #follow(slot: number, next: number): void {
-    this.#links[slot * 2 + 1] = (next << MARK_BITS) | (this.#links[slot * 2 + 1]! & MARKS)
+  #setNext(slot: number, next: number): void {
+    this.#links[slot * 2 + 1] = (next << FLAG_BITS) | (this.#links[slot * 2 + 1]! & FLAGS_MASK)
   }
 
-  /** Returns the key's slot, or -1 if the account is full and the key is longer than all keys of the shard together. */
+  /**
+   * Returns the key's slot, or -1 if the account is full and the key is longer than all keys of the shard
+   * together.
+   */
   add(key: string, hash: number): number {
-    const { account, keysMax } = this.#room
+    const { account, keysMax } = this.#options
     const bytes = textBytes(key)
     const missingBytes = this.#textBytes + bytes - this.#textBytesMax
-    const hasText = missingBytes <= 0 || this.#counts.keys === 0 || account.fits(missingBytes)
-    if (!hasText && bytes > this.#textBytesMax) return -1
+    const canFitText = missingBytes <= 0 || this.#counts.keys === 0 || account.fits(missingBytes)
+    if (!canFitText && bytes > this.#textBytesMax) return -1
     const isFull =
-      !hasText || this.count === keysMax || (this.count * 2 === this.#links.length && !this.#grow())
+      !canFitText || this.count === keysMax || (this.count * 2 === this.#links.length && !this.#grow())
     const slot = isFull ? this.#evict() : this.count++
-    while (!hasText && this.#textBytes + bytes > this.#textBytesMax) this.#evict()
+    while (!canFitText && this.#textBytes + bytes > this.#textBytesMax) this.#evict()
     this.#counts.keys++
     this.keys[slot] = key
     this.#textBytes += bytes
@@ -271,49 +300,55 @@ class Shard {
       this.#textBytesMax = this.#textBytes
     }
     this.#links[slot * 2] = hash
-    this.#chain(slot)
+    this.#link(slot)
     return slot
   }
 
-  #chain(slot: number): void {
-    const chain = this.#links[slot * 2]! & (this.#first.length - 1)
-    this.#follow(slot, this.#first[chain]!)
-    this.#first[chain] = slot + 1
+  #link(slot: number): void {
+    const chain = this.#links[slot * 2]! & (this.#chainHeads.length - 1)
+    this.#setNext(slot, this.#chainHeads[chain]!)
+    this.#chainHeads[chain] = slot + 1
   }
 
-  /** False: there is no memory for it. A few keys always have some. */
+  /**
+   * Grows the shard by 25 %. Returns false if the memory account is full. The initial capacity is always
+   * granted.
+   */
   #grow(): boolean {
-    const { keysMax, account } = this.#room
+    const { keysMax, account } = this.#options
     const capacity = Math.min(keysMax, Math.max(CAPACITY_MIN, Math.ceil(this.count * 1.25)))
     const bytes = (capacity - this.count) * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
     if (this.count > 0 && !account.fits(bytes)) return false
     account.add(bytes)
-    this.#links = grown(this.#links, new Int32Array(capacity * 2))
+    this.#links = copyInto(this.#links, new Int32Array(capacity * 2))
     const blockSlots = 2 ** this.#blockBits
     for (let block = this.count >> this.#blockBits; block * blockSlots < capacity; block++) {
       const slots = Math.min(blockSlots, capacity - block * blockSlots)
       const cells = new Float64Array(slots * this.#width)
-      this.#blocks[block] = grown(this.#blocks[block] ?? NO_CELLS, cells)
+      this.#blocks[block] = copyInto(this.#blocks[block] ?? NO_CELLS, cells)
     }
-    if (capacity > this.#first.length) {
-      this.#first = new Int32Array(this.#first.length * 2)
-      for (let slot = 0; slot < this.count; slot++) if (this.keys[slot] !== undefined) this.#chain(slot)
+    if (capacity > this.#chainHeads.length) {
+      this.#chainHeads = new Int32Array(this.#chainHeads.length * 2)
+      for (let slot = 0; slot < this.count; slot++) if (this.keys[slot] !== undefined) this.#link(slot)
     }
     return true
   }
 
-  /** Makes room by second chance: a key that was found since the hand last came by is passed over once. */
+  /**
+   * Frees and returns a slot with the second-chance algorithm: a key used since the clock hand last passed is
+   * skipped once.
+   */
   #evict(): number {
-    while ((this.#links[this.#hand * 2 + 1]! & IS_WARM) !== 0) {
-      this.#links[this.#hand * 2 + 1]! &= ~IS_WARM
-      this.#hand = (this.#hand + 1) % this.count
+    while ((this.#links[this.#clockHand * 2 + 1]! & IS_REFERENCED) !== 0) {
+      this.#links[this.#clockHand * 2 + 1]! &= ~IS_REFERENCED
+      this.#clockHand = (this.#clockHand + 1) % this.count
     }
-    const slot = this.#hand
-    this.#hand = (slot + 1) % this.count
+    const slot = this.#clockHand
+    this.#clockHand = (slot + 1) % this.count
     const key = this.keys[slot]
     if (key === undefined) return slot
-    this.#unchain(slot)
-    this.takeChange(slot)
+    this.#unlink(slot)
+    this.clearChanged(slot)
     this.keys[slot] = undefined
     this.#textBytes -= textBytes(key)
     this.#counts.keys--
@@ -323,16 +358,16 @@ class Shard {
     return slot
   }
 
-  #unchain(slot: number): void {
-    const chain = this.#links[slot * 2]! & (this.#first.length - 1)
+  #unlink(slot: number): void {
+    const chain = this.#links[slot * 2]! & (this.#chainHeads.length - 1)
     const next = this.#nextOf(slot)
-    let before = this.#first[chain]! - 1
-    if (before === slot) {
-      this.#first[chain] = next
+    let previous = this.#chainHeads[chain]! - 1
+    if (previous === slot) {
+      this.#chainHeads[chain] = next
       return
     }
-    while (this.#nextOf(before) !== slot + 1) before = this.#nextOf(before) - 1
-    this.#follow(before, next)
+    while (this.#nextOf(previous) !== slot + 1) previous = this.#nextOf(previous) - 1
+    this.#setNext(previous, next)
   }
 }
 
@@ -349,12 +384,12 @@ class SlotRow implements KeyRow {
     this.at = at
   }
 
-  changed(): void {
-    this.#shard.mark(this.#slot, IS_CHANGED)
+  markChanged(): void {
+    this.#shard.setFlags(this.#slot, IS_CHANGED)
   }
 }
 
-function grown<Numbers extends Int32Array | Float64Array>(old: Numbers, larger: Numbers): Numbers {
+function copyInto<Numbers extends Int32Array | Float64Array>(old: Numbers, larger: Numbers): Numbers {
   larger.set(old)
   return larger
 }

@@ -1,19 +1,19 @@
 import { expect, it } from 'vitest'
-import fc from '../../../test/support/property.ts'
+import fc from '../../../test/support/data/property.ts'
 import { ByteAccount } from '../byte-account.ts'
-import { type LimitDefinition, meterOf } from './definition.ts'
 import { hashSecret } from './key-hash.ts'
 import { KeyedLimit } from './keyed-limit.ts'
+import { createMeter, type LimitDefinition } from './limit-definition.ts'
 
 const NOW_MS = 1_766_000_000_000
 
-function limitOf(definition: LimitDefinition) {
-  const room = { keysMax: 100, secret: hashSecret(0.5), account: new ByteAccount(1e6) }
-  return new KeyedLimit(meterOf(definition), room)
+function createLimit(definition: LimitDefinition) {
+  const capacity = { keysMax: 100, secret: hashSecret(0.5), account: new ByteAccount(1e6) }
+  return new KeyedLimit(createMeter(definition), capacity)
 }
 
-it('a check is told what is left, when there is more, and when to come back', () => {
-  const limit = limitOf({ limit: 5, window: '10s' })
+it('returns the remaining quota, the reset time and the retry delay', () => {
+  const limit = createLimit({ limit: 5, window: '10s' })
   expect(limit.check('ann', 4, NOW_MS)).toEqual({
     allowed: true,
     remaining: 1,
@@ -31,8 +31,8 @@ it('a check is told what is left, when there is more, and when to come back', ()
   expect(limit.keyCount).toBe(1)
 })
 
-it('a blocked key waits until its block ends, also where the clock has gone back, or it is reset', () => {
-  const limit = limitOf({ limit: 5, window: '10s' })
+it('denies a blocked key until the block expires or is reset, even if the clock jumps back', () => {
+  const limit = createLimit({ limit: 5, window: '10s' })
   limit.block('ann', 60_000, NOW_MS)
   expect(limit.check('ann', 1, NOW_MS + 59_999)).toMatchObject({
     allowed: false,
@@ -46,16 +46,16 @@ it('a blocked key waits until its block ends, also where the clock has gone back
   expect(limit.check('ann', 0, NOW_MS)).toMatchObject({ allowed: true, remaining: 5 })
 })
 
-it('a penalty is a debt', () => {
-  const limit = limitOf({ limit: 5, window: '10s' })
+it('treats a penalty above the limit as debt', () => {
+  const limit = createLimit({ limit: 5, window: '10s' })
   limit.charge('ann', 7, NOW_MS)
   expect(limit.check('ann', 1, NOW_MS)).toMatchObject({ allowed: false, remaining: 0, retryAfterMs: 6000 })
 })
 
-it('a place that is given back twice is given back once', () => {
-  const limit = limitOf({ algorithm: 'concurrency', limit: 2, lease: '10s' })
+it('ignores a second release of a concurrency lease', () => {
+  const limit = createLimit({ algorithm: 'concurrency', limit: 2, lease: '10s' })
   expect(limit.check('job', 1, NOW_MS).allowed).toBe(true)
-  const lease = limit.leaseOf('job')!
+  const lease = limit.latestLease('job')!
   expect(limit.check('job', 1, NOW_MS).allowed).toBe(true)
   expect(limit.check('job', 1, NOW_MS)).toMatchObject({ allowed: false, retryAfterMs: 10_000 })
   expect(limit.release('job', lease, NOW_MS)).toBe(true)
@@ -65,32 +65,32 @@ it('a place that is given back twice is given back once', () => {
   expect(limit.check('job', 1, NOW_MS + 10_002).allowed).toBe(true)
 })
 
-it('a place can be given back by its lease, however many others are taken meanwhile', () => {
-  const limit = limitOf({ algorithm: 'concurrency', limit: 2, lease: '1s' })
-  const take = (nowMs: number) => {
+it('releases a concurrency lease however many others have been acquired', () => {
+  const limit = createLimit({ algorithm: 'concurrency', limit: 2, lease: '1s' })
+  const acquire = (nowMs: number) => {
     expect(limit.check('job', 1, nowMs).allowed).toBe(true)
-    return limit.leaseOf('job')!
+    return limit.latestLease('job')!
   }
-  let kept = take(NOW_MS)
+  let previousLease = acquire(NOW_MS)
   for (let count = 0; count < 40_000; count++) {
     const nowMs = NOW_MS + Math.floor(count / 10)
-    const lease = take(nowMs)
-    expect(limit.release('job', kept, nowMs), `${count} were taken before`).toBe(true)
-    kept = lease
+    const lease = acquire(nowMs)
+    expect(limit.release('job', previousLease, nowMs), `after ${count} leases`).toBe(true)
+    previousLease = lease
   }
 })
 
-it('what was used goes on where it was kept', () => {
-  const limit = limitOf({ algorithm: 'fixed_window', limit: 5, window: '1d' })
+it('restores usage and blocks from saved rows', () => {
+  const limit = createLimit({ algorithm: 'fixed_window', limit: 5, window: '1d' })
   limit.check('ann', 3, NOW_MS)
   limit.check('bob', 1, NOW_MS)
   limit.reset('bob')
   limit.block('carl', 1000, NOW_MS)
-  const other = limitOf({ algorithm: 'fixed_window', limit: 4, window: '1d' })
-  for (const row of limit.rows(() => NOW_MS)) if (row !== null) other.restore(row)
-  expect(other.keyCount).toBe(1)
-  expect(other.check('ann', 0, NOW_MS).remaining).toBe(1)
-  expect(other.check('carl', 1, NOW_MS).allowed).toBe(false)
+  const restored = createLimit({ algorithm: 'fixed_window', limit: 4, window: '1d' })
+  for (const row of limit.rows(() => NOW_MS)) if (row !== null) restored.restore(row)
+  expect(restored.keyCount).toBe(1)
+  expect(restored.check('ann', 0, NOW_MS).remaining).toBe(1)
+  expect(restored.check('carl', 1, NOW_MS).allowed).toBe(false)
 })
 
 it.each([
@@ -98,32 +98,34 @@ it.each([
   { algorithm: 'sliding_log', limit: 5, window: '100ms' },
   { algorithm: 'sliding_counter', limit: 300, window: '100ms' },
   { algorithm: 'token_bucket', limit: 5, window: '100ms' },
-] as const)('a key that was kept decides as it did, at whatever moment it was kept: %j', (definition) => {
+] as const)('gives the same decisions after a key is saved and restored at any time: %j', (definition) => {
   const use = fc.record({ cost: fc.integer({ min: -2, max: 6 }), afterMs: fc.integer({ min: 0, max: 60 }) })
   fc.assert(
     fc.property(fc.array(use, { maxLength: 12 }), fc.array(use, { maxLength: 12 }), (before, after) => {
-      const limit = limitOf(definition)
+      const limit = createLimit(definition)
       let nowMs = NOW_MS
       for (const { cost, afterMs } of before) {
         limit.charge('ann', cost, nowMs)
         nowMs += afterMs
       }
-      const other = limitOf(definition)
-      for (const row of limit.rowsOf('ann', nowMs)) other.restore(row)
+      const restored = createLimit(definition)
+      for (const row of limit.rowsOf('ann', nowMs)) restored.restore(row)
       for (const { cost, afterMs } of after) {
-        expect(other.check('ann', Math.abs(cost), nowMs)).toEqual(limit.check('ann', Math.abs(cost), nowMs))
-        expect(other.leaseOf('ann')).toBe(limit.leaseOf('ann'))
+        expect(restored.check('ann', Math.abs(cost), nowMs)).toEqual(
+          limit.check('ann', Math.abs(cost), nowMs),
+        )
+        expect(restored.latestLease('ann')).toBe(limit.latestLease('ann'))
         nowMs += afterMs
       }
     }),
   )
 })
 
-it('many places of which few are taken are few numbers', () => {
-  const limit = limitOf({ algorithm: 'concurrency', limit: 1_000, lease: '10s' })
+it('saves a large concurrency limit compactly if few slots are in use', () => {
+  const limit = createLimit({ algorithm: 'concurrency', limit: 1_000, lease: '10s' })
   for (let count = 0; count < 2; count++) limit.check('job', 1, NOW_MS)
   expect(limit.rowsOf('job', NOW_MS)).toEqual([
-    { kept: 'use', key: 'job', cells: [NOW_MS + 10_000 + 1 / 128, 0, 1 / 128] },
+    { kind: 'use', key: 'job', cells: [NOW_MS + 10_000 + 1 / 128, 0, 1 / 128] },
   ])
   expect(limit.rowsOf('job', NOW_MS + 20_000)).toMatchObject([{ cells: [NOW_MS + 10_000 + 1 / 128] }])
 })

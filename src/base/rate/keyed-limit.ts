@@ -1,20 +1,30 @@
-import { type DrainedKey, type KeyRoom, KeyTable } from './key-table.ts'
-import { convertRow, type Meter, newRow, type Row, type Verdict, verdictOf } from './meter.ts'
+import { type DrainedKey, KeyTable, type KeyTableOptions } from './key-table.ts'
+import {
+  buildLimitResult,
+  convertRow,
+  createEmptyRow,
+  type LimitResult,
+  type Meter,
+  type MeterRow,
+} from './meter.ts'
 
-/** The kinds of numbers that a limit keeps of a key: what it has used, and until when it is blocked. */
-type Kept = 'use' | 'block'
+/** The kind of per-key state in a row: the key's usage, or a temporary block of the key. */
+type RowKind = 'use' | 'block'
 
-/** The numbers of one key, to be kept elsewhere and given to `restore`. */
-export interface KeptRow {
-  readonly kept: Kept
+/** The rate limit state of one key, in a form that can be persisted and passed to `restore`. */
+export interface StoredRow {
+  readonly kind: RowKind
   readonly key: string
   readonly cells: readonly number[]
 }
 
-/** The moment at which a block ends, and how long it was to last. */
+/** A block row has two cells: the end time of the block and its original duration. */
 const BLOCK_WIDTH = 2
 
-/** A table that was filled under an earlier definition, and the change that ended that definition. */
+/**
+ * A usage table from an earlier definition of the limit, with the meters and the time needed to convert its
+ * rows.
+ */
 interface RetiredTable {
   readonly table: KeyTable
   readonly drain: Iterator<DrainedKey, void>
@@ -23,58 +33,60 @@ interface RetiredTable {
   readonly atMs: number
 }
 
-/** The work of converting one key, in addition to its cells. */
+/** The fixed cost of converting one key, in work units. Each cell adds one unit. */
 const KEY_WORK = 40
-/** The work of one call to `convertSome`: one or two milliseconds. */
+/** The work units per call to `convertBatch`, which take one or two milliseconds. */
 const CONVERT_WORK_MAX = 40_000
-/** The most changes whose conversion may be pending, since a lookup can pass through all of them. */
+/** The maximum number of pending conversions. Bounded because a lookup may pass through all of them. */
 const RETIRED_MAX = 4
 
 /**
- * One limit for each of many keys. What it keeps of a key are a few numbers; where there is no room for more keys, whoever was not asked
- * about for a long time begins anew.
+ * Applies one rate limit separately to each of many keys, storing a few numbers per key. If the table is
+ * full, a key that was not checked recently is evicted, which resets its usage.
  */
 export class KeyedLimit {
-  #room: KeyRoom
+  #tableOptions: KeyTableOptions
   #meter: Meter
-  #unused: Row
-  #use: KeyTable
-  /** Oldest first. The newest table that has a key holds its usage. */
+  #emptyRow: MeterRow
+  #usage: KeyTable
+  /** The tables that await conversion, oldest first. The newest table that has a key holds its usage. */
   readonly #retired: RetiredTable[] = []
-  /** The evictions from earlier tables. */
+  /** The number of evictions from retired tables. */
   #evictionCount = 0
-  /** null: nobody was blocked yet. */
+  /** The blocked keys, or null if no key has been blocked yet. */
   #blocks: KeyTable | null = null
 
-  constructor(meter: Meter, room: KeyRoom) {
-    this.#room = room
+  constructor(meter: Meter, tableOptions: KeyTableOptions) {
+    this.#tableOptions = tableOptions
     this.#meter = meter
-    this.#unused = newRow(meter)
-    this.#use = new KeyTable(meter.width, room)
+    this.#emptyRow = createEmptyRow(meter)
+    this.#usage = new KeyTable(meter.width, tableOptions)
   }
 
-  /** Approximate during a conversion. */
+  /** The number of tracked keys. Approximate while rows are converted to a new definition. */
   get keyCount(): number {
-    return this.#retired.reduce((count, { table }) => Math.max(count, table.keyCount), this.#use.keyCount)
+    return this.#retired.reduce((count, { table }) => Math.max(count, table.keyCount), this.#usage.keyCount)
   }
 
   get evictionCount(): number {
-    return this.#evictionCount + this.#use.evictionCount
+    return this.#evictionCount + this.#usage.evictionCount
   }
 
-  /** The numbers that are kept of the use of one key. */
+  /** The number of cells in a key's usage row. */
   get width(): number {
     return this.#meter.width
   }
 
-  /** The most that one key can have used. */
+  /** The maximum number of units that one key can have in use. */
   get limit(): number {
     return this.#meter.limit
   }
 
-  /** The end of the window that a moment lies in; Infinity where windows slide. */
-  endOf(nowMs: number): number {
-    return this.#meter.endOf?.(nowMs) ?? Number.POSITIVE_INFINITY
+  /**
+   * Returns the end of the fixed window that contains `nowMs`, or Infinity if the limit has no fixed windows.
+   */
+  windowEndMs(nowMs: number): number {
+    return this.#meter.windowEndMs?.(nowMs) ?? Number.POSITIVE_INFINITY
   }
 
   get meter(): Meter {
@@ -88,26 +100,26 @@ export class KeyedLimit {
 
   /** Runs `work` under another meter with the same row layout, for callers that bring their own limit. */
   withMeter<Result>(meter: Meter, work: (keyed: this) => Result): Result {
-    const own = this.#meter
+    const previous = this.#meter
     this.#meter = meter
     const result = work(this)
-    this.#meter = own
+    this.#meter = previous
     return result
   }
 
   /**
-   * Switches to any other meter and key cap, and keeps the units that each key has used at `nowMs`. There can be
-   * millions of keys, so each is converted on its next use or by `convertSome`, with the same result.
+   * Switches to another algorithm and key cap, preserving the units that each key has used at `nowMs`. There
+   * can be millions of keys, so each is converted on its next use or by `convertBatch`, with the same result.
    */
   convertTo(meter: Meter, keysMax: number, nowMs: number): void {
-    const table = this.#use
+    const table = this.#usage
     this.#retired.push({ table, drain: table.drain(), from: this.#meter, to: meter, atMs: nowMs })
     this.#evictionCount += table.evictionCount
-    this.#room = { ...this.#room, keysMax }
+    this.#tableOptions = { ...this.#tableOptions, keysMax }
     this.#meter = meter
-    this.#unused = newRow(meter)
-    this.#use = new KeyTable(meter.width, this.#room)
-    this.convertSome(nowMs)
+    this.#emptyRow = createEmptyRow(meter)
+    this.#usage = new KeyTable(meter.width, this.#tableOptions)
+    this.convertBatch(nowMs)
   }
 
   get isConverting(): boolean {
@@ -119,14 +131,16 @@ export class KeyedLimit {
     return this.#retired.length < RETIRED_MAX
   }
 
-  /** Continues pending conversions for a few milliseconds at most. Drops keys that have no usage at `nowMs`. */
-  convertSome(nowMs: number): void {
+  /**
+   * Continues pending conversions for a few milliseconds at most. Drops keys that have no usage at `nowMs`.
+   */
+  convertBatch(nowMs: number): void {
     const keyWork = this.#retired.reduce((work, { from, to }) => work + KEY_WORK + from.width + to.width, 0)
     for (let work = 0; work < CONVERT_WORK_MAX && this.isConverting; work += keyWork) {
       const { done, value } = this.#retired[0]!.drain.next()
       if (done === true) this.#retired.shift()
-      else if (this.#use.findAgain(value.key) === null) {
-        const row = this.#converted(value.key)!
+      else if (this.#usage.peek(value.key) === null) {
+        const row = this.#convertedRow(value.key)!
         // An empty row is kept if it still has to be persisted, as after a reset.
         if (value.isChanged || this.#isUsed(row, nowMs)) this.#store(value.key, row)
       }
@@ -134,167 +148,183 @@ export class KeyedLimit {
   }
 
   /** A copy of a key's row in the retired tables, converted to the current meter; null if there is none. */
-  #converted(key: string): Row | null {
-    let row: Row | null = null
+  #convertedRow(key: string): MeterRow | null {
+    let row: MeterRow | null = null
     for (const { table, from, to, atMs } of this.#retired) {
-      row = table.findAgain(key) ?? row
+      row = table.peek(key) ?? row
       if (row !== null) row = convertRow(from, row, to, atMs)
     }
     return row
   }
 
-  #store(key: string, { cells }: Row): void {
-    const row = this.#use.open(key)
+  #store(key: string, { cells }: MeterRow): void {
+    const row = this.#usage.getOrCreate(key)
     row.cells.set(cells, row.at)
   }
 
-  #isUsed(row: Row, nowMs: number): boolean {
-    this.#meter.settle(row, nowMs)
-    return this.#meter.free(row, nowMs) < this.#meter.limit
+  #isUsed(row: MeterRow, nowMs: number): boolean {
+    this.#meter.advance(row, nowMs)
+    return this.#meter.available(row, nowMs) < this.#meter.limit
   }
 
   /** Returns the table of usage, after moving the key into it if its conversion was pending. */
-  #tableWith(key: string): KeyTable {
-    if (this.#retired.length === 0 || this.#use.findAgain(key) !== null) return this.#use
-    const row = this.#converted(key)
+  #usageTableFor(key: string): KeyTable {
+    if (this.#retired.length === 0 || this.#usage.peek(key) !== null) return this.#usage
+    const row = this.#convertedRow(key)
     if (row !== null) this.#store(key, row)
-    return this.#use
+    return this.#usage
   }
 
-  /** Uses `cost` where that is left. A cost of 0 only looks. */
-  check(key: string, cost: number, nowMs: number): Verdict {
-    const found = this.#tableWith(key).find(key)
-    let row: Row = found ?? this.#unused
-    this.#meter.settle(row, nowMs)
+  /**
+   * Checks the limit for a key, and consumes `cost` units if they are available. A cost of 0 only reads the
+   * state.
+   */
+  check(key: string, cost: number, nowMs: number): LimitResult {
+    const found = this.#usageTableFor(key).find(key)
+    let row: MeterRow = found ?? this.#emptyRow
+    this.#meter.advance(row, nowMs)
     const waitMs = Math.max(this.#meter.waitMs(row, cost, nowMs), this.#blockedMs(key, nowMs))
     if (waitMs === 0 && cost > 0) {
       if (found === null) {
-        row = this.#use.open(key)
-        this.#meter.settle(row, nowMs)
-      } else found.changed()
+        row = this.#usage.getOrCreate(key)
+        this.#meter.advance(row, nowMs)
+      } else found.markChanged()
       this.#meter.charge(row, cost, nowMs)
     }
-    return this.#verdictOf(key, row, waitMs, 0, nowMs)
+    return this.#resultOf(key, row, waitMs, 0, nowMs)
   }
 
-  /** ms until `cost` is left beside what is `reserved` for others: 0 where it is, Infinity where it never will be. */
+  /**
+   * Returns the ms until `cost` units are available in addition to `reserved` units: 0 if they are now, or
+   * Infinity if they never will be.
+   */
   waitMs(key: string, cost: number, reserved: number, nowMs: number): number {
-    const row = this.#tableWith(key).find(key) ?? this.#unused
-    this.#meter.settle(row, nowMs)
+    const row = this.#usageTableFor(key).find(key) ?? this.#emptyRow
+    this.#meter.advance(row, nowMs)
     const waitMs = this.#meter.waitMs(row, cost === 0 ? 0 : cost + reserved, nowMs)
     return Math.max(waitMs, this.#blockedMs(key, nowMs))
   }
 
-  /** How a key stands, where a cost had to wait for `waitMs`. */
-  verdict(key: string, waitMs: number, reserved: number, nowMs: number): Verdict {
-    const row = this.#tableWith(key).findAgain(key) ?? this.#unused
-    this.#meter.settle(row, nowMs)
-    return this.#verdictOf(key, row, waitMs, reserved, nowMs)
+  /** Builds the check result for a key from an already computed `waitMs`. Consumes nothing. */
+  result(key: string, waitMs: number, reserved: number, nowMs: number): LimitResult {
+    const row = this.#usageTableFor(key).peek(key) ?? this.#emptyRow
+    this.#meter.advance(row, nowMs)
+    return this.#resultOf(key, row, waitMs, reserved, nowMs)
   }
 
-  #verdictOf(key: string, row: Row, waitMs: number, reserved: number, nowMs: number): Verdict {
-    const verdict = verdictOf(this.#meter, row, waitMs, reserved, nowMs)
+  #resultOf(key: string, row: MeterRow, waitMs: number, reserved: number, nowMs: number): LimitResult {
+    const result = buildLimitResult(this.#meter, row, waitMs, reserved, nowMs)
     const blockedMs = this.#blockedMs(key, nowMs)
-    if (blockedMs === 0) return verdict
-    return { ...verdict, remaining: 0, resetMs: Math.max(verdict.resetMs, blockedMs) }
+    if (blockedMs === 0) return result
+    return { ...result, remaining: 0, resetMs: Math.max(result.resetMs, blockedMs) }
   }
 
-  /** Uses `cost`, whether it is left or not; a negative one gives back. */
+  /** Consumes `cost` units, even beyond the limit. A negative cost is a refund. */
   charge(key: string, cost: number, nowMs: number): void {
     if (cost === 0) return
-    const row = this.#tableWith(key).open(key)
-    this.#meter.settle(row, nowMs)
+    const row = this.#usageTableFor(key).getOrCreate(key)
+    this.#meter.advance(row, nowMs)
     this.#meter.charge(row, cost, nowMs)
   }
 
-  /** The lease that a key was given last; null where a use is over at once. */
-  leaseOf(key: string): number | null {
-    return this.#meter.leaseOf?.(this.#use.find(key) ?? this.#unused) ?? null
-  }
-
-  /** Ends a lease. False: it had ended, or uses of this limit have none. */
-  release(key: string, lease: number, nowMs: number): boolean {
-    if (this.#tableWith(key).find(key) === null) return false
-    return this.#meter.release?.(this.#use.open(key), lease, nowMs) ?? false
-  }
-
-  /** Lets nothing of a key pass for so long. */
-  block(key: string, forMs: number, nowMs: number): void {
-    const { cells, at } = this.#blocked().open(key)
-    cells[at] = nowMs + forMs
-    cells[at + 1] = forMs
-  }
-
-  /** The key begins anew: nothing is used, and it is not blocked. */
-  reset(key: string): void {
-    for (const table of [this.#tableWith(key), this.#blocks]) {
-      if (table === null || table.find(key) === null) continue
-      const { cells, at } = table.open(key)
-      cells.fill(0, at, at + (table === this.#use ? this.#meter.width : BLOCK_WIDTH))
-    }
-  }
-
-  /** Hands over what has changed since it was last taken, until `take` says that it is enough. Returns whether that was all. */
-  takeChanged(take: (row: KeptRow) => 'more' | 'enough', nowMs: number): boolean {
-    const taking = (kept: Kept) => (key: string, row: Row) => take(this.#keptRow(kept, key, row, nowMs))
-    return this.#use.takeChanged(taking('use')) && (this.#blocks?.takeChanged(taking('block')) ?? true)
+  /** Returns the ID of the key's most recent lease, or null if this is not a concurrency limit. */
+  latestLease(key: string): number | null {
+    return this.#meter.latestLease?.(this.#usage.find(key) ?? this.#emptyRow) ?? null
   }
 
   /**
-   * All keys that are used or blocked, each as it is when it is asked for; see KeyTable.keys. null: a key of which nothing is used. `now`
-   * tells the time of that, since to settle a row at an earlier one would take away what was used since.
+   * Releases a concurrency lease. Returns false if it had already ended, or if this is not a concurrency
+   * limit.
    */
-  *rows(now: () => number): Generator<KeptRow | null, void, undefined> {
-    const lists = [...this.#retired.map(({ table }) => table.keys()), this.#use.keys()]
-    for (const keys of lists)
-      for (const key of keys) {
-        const nowMs = now()
-        const row = this.#use.findAgain(key) ?? this.#converted(key)
-        yield row !== null && this.#isUsed(row, nowMs) ? this.#keptRow('use', key, row, nowMs) : null
-      }
-    for (const key of this.#blocks?.keys() ?? []) {
-      const nowMs = now()
-      const row = this.#blocks!.findAgain(key)
-      yield row !== null && row.cells[row.at]! > nowMs ? this.#keptRow('block', key, row, nowMs) : null
+  release(key: string, lease: number, nowMs: number): boolean {
+    if (this.#usageTableFor(key).find(key) === null) return false
+    return this.#meter.release?.(this.#usage.getOrCreate(key), lease, nowMs) ?? false
+  }
+
+  /** Rejects all checks of a key for `durationMs`. */
+  block(key: string, durationMs: number, nowMs: number): void {
+    const { cells, at } = this.#blockTable().getOrCreate(key)
+    cells[at] = nowMs + durationMs
+    cells[at + 1] = durationMs
+  }
+
+  /** Clears a key's usage and unblocks the key. */
+  reset(key: string): void {
+    for (const table of [this.#usageTableFor(key), this.#blocks]) {
+      if (table === null || table.find(key) === null) continue
+      const { cells, at } = table.getOrCreate(key)
+      cells.fill(0, at, at + (table === this.#usage ? this.#meter.width : BLOCK_WIDTH))
     }
   }
 
-  /** The numbers of one key, whether anything of it is used or not. */
-  rowsOf(key: string, nowMs: number): readonly KeptRow[] {
-    const rows = [this.#keptRow('use', key, this.#tableWith(key).find(key) ?? this.#unused, nowMs)]
+  /**
+   * Passes each row that changed since it was last reported to `visit`, until `visit` returns 'enough'.
+   * Returns whether all changed rows were visited.
+   */
+  takeChanged(visit: (row: StoredRow) => 'more' | 'enough', nowMs: number): boolean {
+    const visitorFor = (kind: RowKind) => (key: string, row: MeterRow) =>
+      visit(this.#toStoredRow(kind, key, row, nowMs))
+    return (
+      this.#usage.takeChanged(visitorFor('use')) && (this.#blocks?.takeChanged(visitorFor('block')) ?? true)
+    )
+  }
+
+  /**
+   * Lazily yields the current row of each used or blocked key, and null for each idle key. See
+   * `KeyTable.keys`. `now` is called for every row, because advancing a row to a stale time would discard
+   * later usage.
+   */
+  *rows(now: () => number): Generator<StoredRow | null, void, undefined> {
+    const lists = [...this.#retired.map(({ table }) => table.keys()), this.#usage.keys()]
+    for (const keys of lists)
+      for (const key of keys) {
+        const nowMs = now()
+        const row = this.#usage.peek(key) ?? this.#convertedRow(key)
+        yield row !== null && this.#isUsed(row, nowMs) ? this.#toStoredRow('use', key, row, nowMs) : null
+      }
+    for (const key of this.#blocks?.keys() ?? []) {
+      const nowMs = now()
+      const row = this.#blocks!.peek(key)
+      yield row !== null && row.cells[row.at]! > nowMs ? this.#toStoredRow('block', key, row, nowMs) : null
+    }
+  }
+
+  /** Returns a key's usage row, even if it is empty, and its block row if there is one. */
+  rowsOf(key: string, nowMs: number): readonly StoredRow[] {
+    const rows = [this.#toStoredRow('use', key, this.#usageTableFor(key).find(key) ?? this.#emptyRow, nowMs)]
     const block = this.#blocks?.find(key) ?? null
-    if (block !== null) rows.push(this.#keptRow('block', key, block, nowMs))
+    if (block !== null) rows.push(this.#toStoredRow('block', key, block, nowMs))
     return rows
   }
 
-  /** Sets the numbers of a key. Those of another kind of limit are left out. */
-  restore({ kept, key, cells }: KeptRow): void {
+  /** Restores a persisted row. Ignores a row whose size does not fit the current algorithm. */
+  restore({ kind, key, cells }: StoredRow): void {
     const meter = this.#meter
-    if (kept === 'block') this.#blocked().restore(key, cells)
-    else if (meter.unpack !== undefined && cells.length <= meter.width) {
-      const row = newRow(meter)
-      meter.unpack(row, cells)
-      this.#use.restore(key, row.cells)
-    } else if (cells.length === meter.width) this.#use.restore(key, cells)
+    if (kind === 'block') this.#blockTable().restore(key, cells)
+    else if (meter.decode !== undefined && cells.length <= meter.width) {
+      const row = createEmptyRow(meter)
+      meter.decode(row, cells)
+      this.#usage.restore(key, row.cells)
+    } else if (cells.length === meter.width) this.#usage.restore(key, cells)
   }
 
-  #blocked(): KeyTable {
-    this.#blocks ??= new KeyTable(BLOCK_WIDTH, this.#room)
+  #blockTable(): KeyTable {
+    this.#blocks ??= new KeyTable(BLOCK_WIDTH, this.#tableOptions)
     return this.#blocks
   }
 
-  #keptRow(kept: Kept, key: string, row: Row, nowMs: number): KeptRow {
-    const packed = kept === 'use' ? this.#meter.packed?.(row, nowMs) : undefined
-    if (packed !== undefined) return { kept, key, cells: packed }
+  #toStoredRow(kind: RowKind, key: string, row: MeterRow, nowMs: number): StoredRow {
+    const encoded = kind === 'use' ? this.#meter.encode?.(row, nowMs) : undefined
+    if (encoded !== undefined) return { kind, key, cells: encoded }
     const { cells, at } = row
-    const width = kept === 'use' ? this.#meter.width : BLOCK_WIDTH
-    return { kept, key, cells: [...cells.subarray(at, at + width)] }
+    const width = kind === 'use' ? this.#meter.width : BLOCK_WIDTH
+    return { kind, key, cells: [...cells.subarray(at, at + width)] }
   }
 
   #blockedMs(key: string, nowMs: number): number {
     const row = this.#blocks?.find(key) ?? null
     if (row === null) return 0
-    // Where the clock has gone back, a block lasts no longer than it was to.
+    // If the clock jumped back, cap the remaining time at the block's original duration.
     return Math.max(0, Math.min(row.cells[row.at]! - nowMs, row.cells[row.at + 1]!))
   }
 }

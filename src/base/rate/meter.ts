@@ -1,47 +1,66 @@
-/** The numbers that a meter keeps of one key: its `width` cells from `at` on. All 0: nothing of the limit is used. */
-export interface Row {
+/**
+ * The rate limit state of one key: `Meter.width` numbers in `cells`, starting at index `at`. All zeros means
+ * no usage.
+ */
+export interface MeterRow {
   readonly cells: Float64Array
   readonly at: number
 }
 
-/** Units that a key has used, and when. */
-export type Use = readonly [atMs: number, amount: number]
+/** A number of rate limit units that a key consumed, with the time of use. */
+export type UsageEntry = readonly [atMs: number, amount: number]
 
 /**
- * The arithmetic of one limit. It has no state but rows that others keep, and no clock: `nowMs` is in ms since 1970 and may step back,
- * after which a row is right again within the time that its limit looks back. Costs are whole numbers.
+ * A rate-limiting algorithm with its parameters. It is stateless: callers store one row per key and pass the
+ * time as `nowMs`, in epoch ms. If the time jumps back, a row is accurate again within one window. Costs are
+ * integers.
  */
 export interface Meter {
-  /** How used units come back: continuously, all at the end of a window, one window after their use, or on release. */
+  /**
+   * When used units become available again: continuously, at the end of the window, one window after their
+   * use, or on release.
+   */
   readonly kind: 'bucket' | 'fixed' | 'sliding' | 'lease'
-  /** The number of cells in a row. */
+  /** The number of cells in each key's row. */
   readonly width: number
-  /** The most that can be used at once. */
+  /** The maximum number of units that can be in use at once. */
   readonly limit: number
-  /** Brings a row to `nowMs`. To be called before anything else is asked at that time. */
-  settle(row: Row, nowMs: number): void
-  /** The part of the limit that is left, rounded down; below 0 in debt. */
-  free(row: Row, nowMs: number): number
-  /** ms until `cost` is left, if nobody uses anything meanwhile: 0 where it is, Infinity where it never will be. */
-  waitMs(row: Row, cost: number, nowMs: number): number
-  /** Uses `cost`, whether it is left or not. A negative one gives back what was used last. */
-  charge(row: Row, cost: number, nowMs: number): void
-  /** The uses that still count in a settled row, oldest first. Absent if the meter does not know more than `free` returns. */
-  uses?(row: Row, nowMs: number): readonly Use[]
-  /** The end of the window that a moment lies in, where what was used in it counts no more; left out where windows slide. */
-  endOf?(nowMs: number): number
-  /** The numbers of a row in a shorter form, to be kept elsewhere, where there is one. What is over by `nowMs` is left out. */
-  packed?(row: Row, nowMs: number): readonly number[]
-  /** Sets a row of zeros by its shorter form. */
-  unpack?(row: Row, packed: readonly number[]): void
-  /** The lease that was charged last, where a use lasts until it is released. */
-  leaseOf?(row: Row): number
-  /** Ends a lease. False: it had ended. */
-  release?(row: Row, lease: number, nowMs: number): boolean
+  /** Updates a row to the time `nowMs`. Call it before any other method with that time. */
+  advance(row: MeterRow, nowMs: number): void
+  /** Returns the number of available units, rounded down. Negative if the limit is overdrawn. */
+  available(row: MeterRow, nowMs: number): number
+  /**
+   * Returns the ms until `cost` units are available, assuming no further use: 0 if they are now, or Infinity
+   * if they never will be.
+   */
+  waitMs(row: MeterRow, cost: number, nowMs: number): number
+  /** Consumes `cost` units, even beyond the limit. A negative cost refunds the most recent usage. */
+  charge(row: MeterRow, cost: number, nowMs: number): void
+  /**
+   * Returns the unexpired usage of a row, oldest first. Call `advance` first. Absent if the algorithm tracks
+   * only a total.
+   */
+  uses?(row: MeterRow, nowMs: number): readonly UsageEntry[]
+  /**
+   * Returns the end of the fixed window that contains `nowMs`, when usage resets. Absent for other
+   * algorithms.
+   */
+  windowEndMs?(nowMs: number): number
+  /**
+   * Encodes a row compactly for storage, omitting usage that has expired by `nowMs`. Absent if there is no
+   * compact form.
+   */
+  encode?(row: MeterRow, nowMs: number): readonly number[]
+  /** Fills a zeroed row from the output of `encode`. */
+  decode?(row: MeterRow, encoded: readonly number[]): void
+  /** Returns the ID of the most recently granted lease. Only concurrency limits have this method. */
+  latestLease?(row: MeterRow): number
+  /** Releases a concurrency lease. Returns false if the lease had already ended. */
+  release?(row: MeterRow, lease: number, nowMs: number): boolean
 }
 
 /** The result of a rate limit check. */
-export interface Verdict {
+export interface LimitResult {
   readonly allowed: boolean
   /** The units remaining after this check. */
   readonly remaining: number
@@ -51,40 +70,51 @@ export interface Verdict {
   readonly retryAfterMs: number
 }
 
-/** The state of a settled row as a verdict. `reserved` is left to others; `waitMs` is what was found for the cost. */
-export function verdictOf(meter: Meter, row: Row, waitMs: number, reserved: number, nowMs: number): Verdict {
-  const free = meter.free(row, nowMs) - reserved
-  const remaining = Math.max(0, free)
-  const isUnused = free >= meter.limit - reserved
-  const more = Math.min(meter.limit, remaining + reserved + 1)
+/**
+ * Builds a check result from a row that was advanced to `nowMs`. `reserved` units count as unavailable.
+ * `waitMs` is the wait already computed for the requested cost.
+ */
+export function buildLimitResult(
+  meter: Meter,
+  row: MeterRow,
+  waitMs: number,
+  reserved: number,
+  nowMs: number,
+): LimitResult {
+  const available = meter.available(row, nowMs) - reserved
+  const remaining = Math.max(0, available)
+  const isUnused = available >= meter.limit - reserved
+  const nextAvailable = Math.min(meter.limit, remaining + reserved + 1)
   return {
     allowed: waitMs === 0,
     remaining,
-    resetMs: isUnused ? 0 : Math.ceil(meter.waitMs(row, more, nowMs)),
+    resetMs: isUnused ? 0 : Math.ceil(meter.waitMs(row, nextAvailable, nowMs)),
     retryAfterMs: Math.ceil(waitMs),
   }
 }
 
 /**
- * Converts a row to another meter, so that the same number of units counts as used at `nowMs`. Between sliding
- * windows, each use keeps its time. Leases convert only to leases. Settles `row`.
+ * Converts a row to another algorithm, so that the same number of units counts as used at `nowMs`. Between
+ * sliding windows, each use keeps its time. Leases convert only to leases. Advances `row` to `nowMs`.
  */
-export function convertRow(from: Meter, row: Row, to: Meter, nowMs: number): Row {
-  const converted = newRow(to)
-  from.settle(row, nowMs)
+export function convertRow(from: Meter, row: MeterRow, to: Meter, nowMs: number): MeterRow {
+  const converted = createEmptyRow(to)
+  from.advance(row, nowMs)
   if (from.kind === 'lease' || to.kind === 'lease') {
-    if (from.kind === to.kind) to.unpack!(converted, from.packed!(row, nowMs))
+    if (from.kind === to.kind) to.decode!(converted, from.encode!(row, nowMs))
     return converted
   }
-  for (const [usedMs, amount] of from.uses?.(row, nowMs) ?? [[nowMs, from.limit - from.free(row, nowMs)]]) {
+  for (const [usedMs, amount] of from.uses?.(row, nowMs) ?? [
+    [nowMs, from.limit - from.available(row, nowMs)],
+  ]) {
     const atMs = to.kind === 'sliding' ? usedMs : nowMs
-    to.settle(converted, atMs)
+    to.advance(converted, atMs)
     to.charge(converted, to.kind === 'bucket' ? amount : Math.ceil(amount), atMs)
   }
   return converted
 }
 
-/** A row of which nothing is used, by itself. */
-export function newRow(meter: Meter): Row {
+/** Allocates a standalone row with no usage. */
+export function createEmptyRow(meter: Meter): MeterRow {
   return { cells: new Float64Array(meter.width), at: 0 }
 }

@@ -1,23 +1,24 @@
-/** A wall clock that was put back by more is followed at once. */
+/** A backward jump of the wall clock by more than this is followed immediately, without slewing. */
 const AHEAD_MS_MAX = 3_600_000
-/** The share by which this clock goes slower while it is ahead of the wall clock. */
-const SLOWER = 0.1
+/** The fraction by which this clock runs slow while it is ahead of the wall clock. */
+const SLEW_RATE = 0.1
 
 /**
- * The time for limits: ms since 1970 that go on evenly. Where the wall clock is put forward, so is this one; where it is put back, this
- * one goes a tenth slower until both show the same, so that nobody's limit waits for time that has been already.
+ * The clock for rate limits, in epoch ms. It follows forward jumps of the wall clock immediately. After a
+ * backward jump it runs 10 % slow until both agree, so that clients do not wait through the same period
+ * twice.
  */
 export class SteadyClock {
   #nowMs = 0
   #monotonicMs = 0
 
-  /** The time at these readings of both clocks of an Environment, a whole number. */
+  /** Returns the time in integer epoch ms, given the current wall and monotonic clock readings. */
   read(wallMs: number, monotonicMs: number): number {
-    const passedMs = monotonicMs - this.#monotonicMs
+    const elapsedMs = monotonicMs - this.#monotonicMs
     this.#monotonicMs = monotonicMs
-    const aheadMs = this.#nowMs + passedMs - wallMs
+    const aheadMs = this.#nowMs + elapsedMs - wallMs
     if (aheadMs <= 0 || aheadMs > AHEAD_MS_MAX) this.#nowMs = wallMs
-    else this.#nowMs += passedMs - Math.min(aheadMs, passedMs * SLOWER)
+    else this.#nowMs += elapsedMs - Math.min(aheadMs, elapsedMs * SLEW_RATE)
     return Math.floor(this.#nowMs)
   }
 }

@@ -1,91 +1,91 @@
 import type { Sketch } from './sketch.ts'
 
-/** A value is told to within so large a part of it. */
-const ACCURACY = 0.01
-const GROWTH = (1 + ACCURACY) / (1 - ACCURACY)
-const LN_GROWTH = Math.log(GROWTH)
-/** A value between this and 0 counts as 0. */
+/** The maximum relative error of a reported quantile. */
+const RELATIVE_ACCURACY = 0.01
+const GAMMA = (1 + RELATIVE_ACCURACY) / (1 - RELATIVE_ACCURACY)
+const LN_GAMMA = Math.log(GAMMA)
+/** Values of a smaller magnitude count as 0. */
 const VALUE_MIN = 1e-9
-/** A value may not be further from 0 than this. */
-export const VALUE_MAX = 1e15
-/** Memory of a class. */
-const CLASS_BYTES = 40
+/** The largest magnitude of a value in a quantile sketch. */
+export const QUANTILE_VALUE_MAX = 1e15
+/** The estimated memory per bucket. */
+const BUCKET_BYTES = 40
 
 /**
- * The class of a value: above 0 the first ends at 1e-9 × 1.02, each other one 2 % higher than the one before; those below 0 are their
- * mirror image, and 0 is a class of its own. Classes are in the order of their values.
+ * Returns the DDSketch bucket index of a value. Bucket 1 ends at 1e-9 × 1.02, and each further bucket ends 2
+ * % higher. Negative values have mirrored indexes and zero has bucket 0, so indexes sort like values.
  */
-export function classOf(value: number): number {
-  const number = Math.max(0, Math.ceil(Math.log(Math.abs(value) / VALUE_MIN) / LN_GROWTH))
-  return value < 0 ? 0 - number : number
+export function quantileBucketOf(value: number): number {
+  const bucket = Math.max(0, Math.ceil(Math.log(Math.abs(value) / VALUE_MIN) / LN_GAMMA))
+  return value < 0 ? 0 - bucket : bucket
 }
 
-/** The value that is at most 1 % off all of a class. */
-function valueIn(number: number): number {
-  if (number === 0) return 0
-  return (Math.sign(number) * VALUE_MIN * 2 * GROWTH ** Math.abs(number)) / (GROWTH + 1)
+/** Returns a representative value that is within 1 % of every value in the bucket. */
+function bucketValue(bucket: number): number {
+  if (bucket === 0) return 0
+  return (Math.sign(bucket) * VALUE_MIN * 2 * GAMMA ** Math.abs(bucket)) / (GAMMA + 1)
 }
 
 /**
- * A sketch of the values that were added, which tells the value that a part of them does not exceed, 1 % too high or too low at most: DDSketch
- * (Masson, Rim and Lee, 2019). It is the same in whatever order they come, and takes some 220 KB at most.
+ * Estimates quantiles with a relative error of at most 1 %, using DDSketch (Masson, Rim and Lee, 2019). The
+ * state is independent of insertion order and takes at most about 220 KB.
  */
 export class QuantileSketch implements Sketch<number> {
-  /** The number of values by class. */
+  /** The number of values per bucket index. */
   readonly #counts = new Map<number, number>()
   #count = 0
-  /** The classes in order; null: there have come others. */
-  #classes: Int32Array | null = null
+  /** The cached, sorted bucket indexes, or null if a bucket has been added since. */
+  #sortedBuckets: Int32Array | null = null
 
-  /** Reads what `packed` has written; of no bytes an empty one. */
-  static unpacked(bytes: Buffer): QuantileSketch {
+  /** Decodes the output of `encode`. An empty buffer gives an empty sketch. */
+  static decode(bytes: Buffer): QuantileSketch {
     const sketch = new QuantileSketch()
     const fields = bytes.length === 0 ? [] : (JSON.parse(bytes.toString()) as number[])
-    for (let at = 0; at < fields.length; at += 2) sketch.add(fields[at]!, fields[at + 1]!)
+    for (let index = 0; index < fields.length; index += 2) sketch.add(fields[index]!, fields[index + 1]!)
     return sketch
   }
 
   get byteLength(): number {
-    return this.#counts.size * CLASS_BYTES
+    return this.#counts.size * BUCKET_BYTES
   }
 
-  /** The number of values. */
+  /** The number of values added. */
   get count(): number {
     return this.#count
   }
 
-  growthOf(number: number): number {
-    return this.#counts.has(number) ? 0 : CLASS_BYTES
+  growthBytes(bucket: number): number {
+    return this.#counts.has(bucket) ? 0 : BUCKET_BYTES
   }
 
-  /** Adds so many values of a class. */
-  add(number: number, by: number): void {
-    const known = this.#counts.get(number)
-    if (known === undefined) this.#classes = null
-    this.#counts.set(number, (known ?? 0) + by)
-    this.#count += by
+  /** Adds `count` values to a bucket, whose index comes from `quantileBucketOf`. */
+  add(bucket: number, count: number): void {
+    const existing = this.#counts.get(bucket)
+    if (existing === undefined) this.#sortedBuckets = null
+    this.#counts.set(bucket, (existing ?? 0) + count)
+    this.#count += count
   }
 
-  /** The value that such a share of all (0 to 1) does not exceed; null: there are none. */
-  quantile(share: number): number | null {
-    let left = share * (this.#count - 1)
-    for (const number of this.#inOrder()) {
-      const count = this.#counts.get(number)!
-      if (left < count) return valueIn(number)
-      left -= count
+  /** Returns the estimated quantile for a fraction from 0 to 1, or null if the sketch is empty. */
+  quantile(fraction: number): number | null {
+    let rank = fraction * (this.#count - 1)
+    for (const bucket of this.#bucketsInOrder()) {
+      const count = this.#counts.get(bucket)!
+      if (rank < count) return bucketValue(bucket)
+      rank -= count
     }
     return null
   }
 
-  /** JSON: class and number of values in turns. */
-  packed(): Buffer {
+  /** Encodes the sketch as a JSON array of alternating bucket indexes and counts. */
+  encode(): Buffer {
     const fields: number[] = []
-    for (const number of this.#inOrder()) fields.push(number, this.#counts.get(number)!)
+    for (const bucket of this.#bucketsInOrder()) fields.push(bucket, this.#counts.get(bucket)!)
     return Buffer.from(JSON.stringify(fields))
   }
 
-  #inOrder(): Int32Array {
-    this.#classes ??= Int32Array.from(this.#counts.keys()).sort()
-    return this.#classes
+  #bucketsInOrder(): Int32Array {
+    this.#sortedBuckets ??= Int32Array.from(this.#counts.keys()).sort()
+    return this.#sortedBuckets
   }
 }

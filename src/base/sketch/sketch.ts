@@ -1,11 +1,17 @@
-/** A summary of all that was added, in little memory and by rules that know no chance: what it looks like follows from what was added. */
+/**
+ * A compact, approximate summary of a stream of keys. It is deterministic: its state depends only on what was
+ * added.
+ */
 export interface Sketch<Key extends number | string> {
-  /** The memory that it takes, about. */
+  /** The approximate memory usage, in bytes. */
   readonly byteLength: number
-  /** The bytes by which an addition has it grow at most; null: it would stay as it is. */
-  growthOf(key: Key, by: number): number | null
-  /** Adds a key, so many times where that counts. */
-  add(key: Key, by: number): void
-  /** All of it, as its kind reads it again. */
-  packed(): Buffer
+  /**
+   * Returns the maximum number of bytes by which `add` would grow the sketch, or null if `add` would change
+   * nothing.
+   */
+  growthBytes(key: Key, count: number): number | null
+  /** Adds a key `count` times. Sketches that count distinct keys ignore `count`. */
+  add(key: Key, count: number): void
+  /** Serializes the sketch for the static `decode` method of its class. */
+  encode(): Buffer
 }

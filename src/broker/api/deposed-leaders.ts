@@ -1,11 +1,13 @@
 import type { Partition } from '../partition/partition.ts'
 
 /**
- * Confirms with a quorum that this broker still leads each partition that it believes to lead (Raft's read barrier, §8), and
- * resolves to those for which the confirmation failed. A handler that responds from leader state calls this first, because a
- * deposed leader may lack what its successor has acknowledged. All partitions share one round of heartbeats.
+ * Confirms with a quorum that this broker is still the leader of each partition that it leads locally (Raft's
+ * read barrier, §8). Resolves to the partitions whose confirmation failed.
+ *
+ * A handler that responds from leader state calls this first, because a deposed leader may be missing records
+ * that its successor has acknowledged. All partitions share one round of heartbeats.
  */
-export async function deposedOf(
+export async function findDeposedLeaders(
   partitions: Iterable<Partition | undefined>,
 ): Promise<ReadonlySet<Partition>> {
   const deposed = new Set<Partition>()

@@ -2,17 +2,24 @@ import type { Environment } from '../../base/environment.ts'
 import type { ApiName } from '../../protocol/api.ts'
 import { CLOSE_CONNECTION, type ConnectionInfo, type Handler, type RequestContext } from '../net/handler.ts'
 
-/** How long a connection may poll an isolated broker. One-off requests, such as an operator's, are always served. */
+/**
+ * How long a connection may poll an isolated broker. One-off requests, such as an operator's, are always
+ * served.
+ */
 const POLLING_MS_MAX = 5_000
-/** How long the client is then rejected. This outlasts librdkafka's retries on a new connection to the same broker. */
+/**
+ * How long a client is rejected after exceeding `POLLING_MS_MAX`. This outlasts librdkafka's retries on a new
+ * connection to the same broker.
+ */
 const REJECTION_MS = 3_000
 
 /**
  * Makes clients leave a broker that is isolated from its cluster.
  *
- * Such a broker cannot learn which brokers replaced it as leader or coordinator. librdkafka and kafkajs keep polling the
- * broker that they last used, and try another one only after the connection closes. The rejection is temporary, because
- * the other brokers may be down, and partitions with a single replica are then still available here.
+ * Such a broker cannot learn which brokers replaced it as leader or coordinator. librdkafka and kafkajs keep
+ * polling the broker that they last used, and try another one only after the connection closes. The rejection
+ * is temporary, because the other brokers may be down, and partitions with a single replica are then still
+ * available here.
  */
 export class StrandedClients {
   readonly #environment: Environment
@@ -26,7 +33,9 @@ export class StrandedClients {
     this.#isIsolated = isIsolated
   }
 
-  /** Wraps the handler of an API that clients poll to find a broker, so that it disconnects stranded clients. */
+  /**
+   * Wraps the handler of an API that clients poll to find a broker, so that it disconnects stranded clients.
+   */
   wrap<A extends ApiName>(handler: Handler<A>): Handler<A> {
     return (request, context) => (this.#isStranded(context) ? CLOSE_CONNECTION : handler(request, context))
   }

@@ -4,8 +4,8 @@ import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { AddressBook } from './address-book.ts'
 
 const FILE = '/data/peer-addresses.json'
-const ONE = { id: 1, host: 'a.example', port: 9192 }
-const TWO = { id: 2, host: 'b.example', port: 9192 }
+const BROKER_1 = { id: 1, host: 'a.example', port: 9192 }
+const BROKER_2 = { id: 2, host: 'b.example', port: 9192 }
 
 async function emptyDisk(): Promise<MemoryFileSystem> {
   const fileSystem = new MemoryFileSystem()
@@ -13,24 +13,24 @@ async function emptyDisk(): Promise<MemoryFileSystem> {
   return fileSystem
 }
 
-it('the addresses of other brokers are there after a power cut', async () => {
+it('persists peer addresses across a power failure', async () => {
   const fileSystem = await emptyDisk()
   const book = await AddressBook.open(fileSystem, '/data', silentLogger)
   expect(book.members).toEqual([])
-  for (const member of [ONE, TWO, { ...ONE, port: 9193 }]) book.note(member)
-  book.forget(2)
-  await book.saved()
+  for (const member of [BROKER_1, BROKER_2, { ...BROKER_1, port: 9193 }]) book.set(member)
+  book.delete(2)
+  await book.flush()
   await fileSystem.syncDirectory('/')
   const writes = fileSystem.operationCount
-  book.note({ ...ONE, port: 9193 })
-  await book.saved()
+  book.set({ ...BROKER_1, port: 9193 })
+  await book.flush()
   expect(fileSystem.operationCount).toBe(writes)
-  const later = await AddressBook.open(fileSystem.crash(), '/data', silentLogger)
-  expect(later.members).toEqual([{ ...ONE, port: 9193 }])
+  const reopened = await AddressBook.open(fileSystem.crash(), '/data', silentLogger)
+  expect(reopened.members).toEqual([{ ...BROKER_1, port: 9193 }])
 })
 
 it.each(['', '{}', '[{"id":1,"host":"a.example","port":0}]', '[{"id":'])(
-  'a file of addresses that is none (%s) names nobody',
+  'loads no peers from a malformed address file (%s)',
   async (content) => {
     const fileSystem = await emptyDisk()
     fileSystem.poke(FILE, 0, Buffer.from(content))
@@ -38,11 +38,11 @@ it.each(['', '{}', '[{"id":1,"host":"a.example","port":0}]', '[{"id":'])(
   },
 )
 
-it('a disk that is full keeps no addresses, and nothing else ends', async () => {
+it('keeps addresses in memory without failing if the disk is full', async () => {
   const fileSystem = await emptyDisk()
   const book = await AddressBook.open(fileSystem, '/data', silentLogger)
   fileSystem.onOperation = ({ kind }) => (kind === 'write' ? 'no-space' : null)
-  book.note(ONE)
-  await book.saved()
-  expect(book.members).toEqual([ONE])
+  book.set(BROKER_1)
+  await book.flush()
+  expect(book.members).toEqual([BROKER_1])
 })

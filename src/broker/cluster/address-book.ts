@@ -1,71 +1,80 @@
 import type { Logger } from '../../base/logger.ts'
 import { ADDRESS_BOOK_NAME } from '../../storage/files/file-names.ts'
-import { type FileSystem, readWhole, replaceFile } from '../../storage/files/file-system.ts'
+import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import { listOf, objectOf } from '../peers/shapes.ts'
-import type { Member } from './joining.ts'
-import { ADDRESS_FIELDS, node } from './metadata-command-shape.ts'
+import { listOf, objectOf } from '../peers/schemas.ts'
+import type { PeerBroker } from './cluster-join.ts'
+import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
 
 const MEMBERS_MAX = 10_000
 
-const areMembers = listOf(objectOf<Member>({ id: node, ...ADDRESS_FIELDS }), MEMBERS_MAX)
+const isMemberList = listOf(objectOf<PeerBroker>({ id: isNodeId, ...ADDRESS_FIELDS }), MEMBERS_MAX)
 
 /**
- * The addresses at which other brokers were last, in a file of the data directory. Whoever starts looks for them there: the copy of the
- * metadata log may name nobody, where a power cut came while it was begun anew.
+ * The last known peer addresses of the other brokers, persisted in a file in the data directory. A starting
+ * broker needs this file to find its peers, because the local metadata log can list no brokers after a power
+ * failure during a log reset.
  */
 export class AddressBook {
   readonly #fileSystem: FileSystem
   readonly #directory: string
   readonly #logger: Logger
-  readonly #members: Map<number, Member>
-  #isChanged = false
+  readonly #members: Map<number, PeerBroker>
+  #isDirty = false
   #writing: Promise<void> | null = null
 
-  private constructor(fileSystem: FileSystem, directory: string, logger: Logger, members: readonly Member[]) {
+  private constructor(
+    fileSystem: FileSystem,
+    directory: string,
+    logger: Logger,
+    members: readonly PeerBroker[],
+  ) {
     this.#fileSystem = fileSystem
     this.#directory = directory
     this.#logger = logger
     this.#members = new Map(members.map((member) => [member.id, member]))
   }
 
-  /** Reads the file. One that is missing or damaged names nobody: the metadata know more. */
+  /**
+   * Loads the address book. A missing or corrupt file yields an empty address book, since the cluster
+   * metadata is authoritative.
+   */
   static async open(fileSystem: FileSystem, directory: string, logger: Logger): Promise<AddressBook> {
-    const bytes = await readWhole(fileSystem, `${directory}/${ADDRESS_BOOK_NAME}`)
-    return new AddressBook(fileSystem, directory, logger, bytes === null ? [] : membersIn(bytes))
+    const bytes = await readFileIfExists(fileSystem, `${directory}/${ADDRESS_BOOK_NAME}`)
+    return new AddressBook(fileSystem, directory, logger, bytes === null ? [] : parseMembers(bytes))
   }
 
-  get members(): readonly Member[] {
+  get members(): readonly PeerBroker[] {
     return [...this.#members.values()]
   }
 
-  note({ id, host, port }: Member): void {
-    const known = this.#members.get(id)
-    if (known?.host === host && known.port === port) return
+  set({ id, host, port }: PeerBroker): void {
+    const existing = this.#members.get(id)
+    if (existing?.host === host && existing.port === port) return
     this.#members.set(id, { id, host, port })
-    this.#change()
+    this.#markDirty()
   }
 
-  forget(id: number): void {
-    if (this.#members.delete(id)) this.#change()
+  delete(id: number): void {
+    if (this.#members.delete(id)) this.#markDirty()
   }
 
-  /** Resolves when the file has what was noted, or could not be written. */
-  async saved(): Promise<void> {
+  /** Resolves when all changes have been written to the file, or the write has failed. */
+  async flush(): Promise<void> {
     await this.#writing
   }
 
-  #change(): void {
-    this.#isChanged = true
+  #markDirty(): void {
+    this.#isDirty = true
     this.#writing ??= this.#write()
   }
 
   async #write(): Promise<void> {
-    while (this.#isChanged) {
-      this.#isChanged = false
+    while (this.#isDirty) {
+      this.#isDirty = false
       const content = Buffer.from(`${JSON.stringify(this.members, null, 2)}\n`)
       try {
-        await replaceFile(this.#fileSystem, this.#directory, ADDRESS_BOOK_NAME, content)
+        await replaceFileAtomically(this.#fileSystem, this.#directory, ADDRESS_BOOK_NAME, content)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         this.#logger.warn('failed to save the addresses of other brokers to disk', { reason: error.message })
@@ -75,10 +84,10 @@ export class AddressBook {
   }
 }
 
-function membersIn(bytes: Buffer): readonly Member[] {
+function parseMembers(bytes: Buffer): readonly PeerBroker[] {
   try {
     const members: unknown = JSON.parse(bytes.toString('utf8'))
-    return areMembers(members) ? members : []
+    return isMemberList(members) ? members : []
   } catch {
     return []
   }

@@ -1,23 +1,27 @@
 /**
- * Keeps a broker that lost its disk from creating a second cluster (ADR 42). An empty data directory holds no trace of
- * the old cluster, so the other brokers supply it: they send a claim to the address of every disconnected member.
+ * Keeps a broker that lost its disk from creating a second cluster (ADR 42). An empty data directory holds no
+ * trace of the old cluster, so the other brokers send an address claim to the peer address of every
+ * disconnected member.
  */
 
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { type FileSystem, readWhole, replaceFile } from '../../storage/files/file-system.ts'
+import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import { formatHostAndPort } from '../options/host-and-port.ts'
-import { requestAsGuest } from '../peers/guest.ts'
+import { requestAsNonMember } from '../peers/non-member-connection.ts'
+import type { PeerContext } from '../peers/peer-context.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
-import type { PeerSetting } from '../peers/peer-setting.ts'
-import { objectOf, text } from '../peers/shapes.ts'
-import { ADDRESS_FIELDS, node } from './metadata-command-shape.ts'
+import { boundedString, objectOf } from '../peers/schemas.ts'
+import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
 
 const REQUEST = 'address-claim'
 const SEND_INTERVAL_MS = 250
 const SEND_TIMEOUT_MS = 600
-/** How long a broker listens for claims before it creates a cluster. Longer than one failed attempt plus the interval. */
+/**
+ * How long a broker listens for claims before it creates a cluster. Longer than one failed attempt plus the
+ * interval.
+ */
 const LISTEN_MS = 1000
 /** On a peer port without authentication, only a cluster younger than this is stopped by a claim. */
 const UNAUTHENTICATED_STOP_MS = 60_000
@@ -35,15 +39,17 @@ interface AddressClaim {
   readonly port: number
 }
 
-const isClaim = objectOf<AddressClaim>({ clusterId: text(100), nodeId: node, ...ADDRESS_FIELDS })
+const isClaim = objectOf<AddressClaim>({ clusterId: boundedString(100), nodeId: isNodeId, ...ADDRESS_FIELDS })
 
-/** The broker must not serve a new cluster, because its peer address belongs to a member of an existing one. */
+/**
+ * The broker must not serve a new cluster, because its peer address belongs to a member of an existing one.
+ */
 export class AddressConflictError extends Error {
   override readonly name = 'AddressConflictError'
 }
 
-/** Describes a conflict and both ways to resolve it. */
-export function describeConflict(claim: AddressClaim): string {
+/** Returns an operator message that describes a peer address conflict and both ways to resolve it. */
+export function describeAddressConflict(claim: AddressClaim): string {
   const { clusterId, nodeId } = claim
   return (
     `this broker's peer address belongs to broker ${nodeId} of cluster ${clusterId}. ` +
@@ -52,23 +58,30 @@ export function describeConflict(claim: AddressClaim): string {
   )
 }
 
-/** Listens on a port that belongs to no cluster yet. @throws AddressConflictError if a claim arrives */
+/**
+ * Listens briefly for address claims from an existing cluster before this broker creates a new one.
+ * @throws AddressConflictError if a claim arrives
+ */
 export async function rejectIfClaimed(peers: PeerNetwork, environment: Environment): Promise<void> {
   const claim = await new Promise<AddressClaim | null>((resolve) => {
     const timer = environment.setTimer(LISTEN_MS, () => resolve(null))
-    peers.serveGuests(REQUEST, isClaim, async (received) => {
+    peers.serveNonMembers(REQUEST, isClaim, async (received) => {
       timer.cancel()
       resolve(received)
     })
   })
   if (claim !== null)
-    throw new AddressConflictError(`cannot create a new cluster: ${describeConflict(claim)}`)
+    throw new AddressConflictError(`cannot create a new cluster: ${describeAddressConflict(claim)}`)
 }
 
-/** Keeps a supervisor from restarting a broker that a claim has stopped. @throws AddressConflictError */
+/**
+ * Checks for the address conflict marker file, which keeps a supervisor from restarting a broker that an
+ * address claim stopped.
+ * @throws AddressConflictError if the file exists
+ */
 export async function rejectIfMarked(fileSystem: FileSystem, dataDirectory: string): Promise<void> {
   if ((await fileSystem.stat(`${dataDirectory}/${MARKER_NAME}`)) === null) return
-  const reason = await readWhole(fileSystem, `${dataDirectory}/${MARKER_NAME}`)
+  const reason = await readFileIfExists(fileSystem, `${dataDirectory}/${MARKER_NAME}`)
   throw stoppedError(String(reason).trim(), dataDirectory)
 }
 
@@ -80,14 +93,17 @@ function stoppedError(reason: string, dataDirectory: string): AddressConflictErr
 
 type Member = PeerAddress & { readonly id: number }
 
-interface SenderOptions extends PeerSetting {
+interface SenderOptions extends PeerContext {
   /** The other brokers of the cluster that are not connected. */
   readonly disconnected: () => readonly Member[]
   readonly ownAddress: () => PeerAddress
 }
 
-/** Sends claims to the addresses of disconnected members, whichever side opens the regular connection. */
-export class ClaimSender {
+/**
+ * Periodically sends an address claim to each disconnected member, regardless of which side opens the regular
+ * peer connection.
+ */
+export class AddressClaimSender {
   readonly #options: SenderOptions
   readonly #inFlight = new Set<number>()
   #timer: Timer
@@ -110,13 +126,23 @@ export class ClaimSender {
   async #send({ id, host, port }: Member): Promise<void> {
     const { network, environment, secret, identity, ownAddress } = this.#options
     const body: AddressClaim = { clusterId: identity.clusterId!, nodeId: id, ...ownAddress() }
-    // The handshake rejects a different cluster ID before authentication, so the ID travels in the body instead.
-    const guest = { network, environment, secret, identity: { ...identity, clusterId: null, nodeId: null } }
+    // The handshake rejects a different cluster ID before authentication, so the ID travels in the body
+    // instead.
+    const nonMemberContext = {
+      network,
+      environment,
+      secret,
+      identity: { ...identity, clusterId: null, nodeId: null },
+    }
     this.#inFlight.add(id)
     // Failure is the normal case: the broker is down.
-    await requestAsGuest(guest, { host, port, name: REQUEST, body, timeoutMs: SEND_TIMEOUT_MS }).catch(
-      () => {},
-    )
+    await requestAsNonMember(nonMemberContext, {
+      host,
+      port,
+      name: REQUEST,
+      body,
+      timeoutMs: SEND_TIMEOUT_MS,
+    }).catch(() => {})
     this.#inFlight.delete(id)
   }
 }
@@ -135,10 +161,11 @@ interface ReceiverOptions {
 }
 
 /**
- * Handles claims that reach a running broker. A claim stops only a single broker that has just created its cluster.
- * Any other broker reports the conflict and keeps serving, so that a stranger cannot stop it.
+ * Handles address claims that reach a running broker. A claim stops only a single broker that has just
+ * created its cluster. Any other broker reports the conflict and keeps serving, so that an untrusted peer
+ * cannot stop it.
  */
-export class ClaimReceiver {
+export class AddressClaimReceiver {
   /** Resolves when the broker must stop. */
   readonly stopped: Promise<AddressConflictError>
   readonly #options: ReceiverOptions
@@ -153,7 +180,7 @@ export class ClaimReceiver {
     this.stopped = new Promise((resolve) => {
       this.#stop = resolve
     })
-    options.peers.serveGuests(REQUEST, isClaim, (claim) => this.#receive(claim))
+    options.peers.serveNonMembers(REQUEST, isClaim, (claim) => this.#receive(claim))
   }
 
   /** The claim of another cluster that is currently unresolved, if any. */
@@ -170,10 +197,12 @@ export class ClaimReceiver {
     this.#last = { claim, receivedMs: nowMs }
     if (nowMs - this.#loggedMs >= LOG_INTERVAL_MS) {
       this.#loggedMs = nowMs
-      logger.error("another cluster claimed this broker's peer address", { reason: describeConflict(claim) })
+      logger.error("another cluster claimed this broker's peer address", {
+        reason: describeAddressConflict(claim),
+      })
     }
     const isTrusted = isAuthenticated || nowMs - this.#startedMs < UNAUTHENTICATED_STOP_MS
-    if (isTrusted && isNewAndAlone()) await this.#markAndStop(describeConflict(claim))
+    if (isTrusted && isNewAndAlone()) await this.#markAndStop(describeAddressConflict(claim))
   }
 
   async #markAndStop(reason: string): Promise<void> {
@@ -182,7 +211,7 @@ export class ClaimReceiver {
     if (stop === null) return
     this.#stop = null
     try {
-      await replaceFile(fileSystem, dataDirectory, MARKER_NAME, Buffer.from(`${reason}\n`))
+      await replaceFileAtomically(fileSystem, dataDirectory, MARKER_NAME, Buffer.from(`${reason}\n`))
     } finally {
       stop(stoppedError(reason, dataDirectory))
     }

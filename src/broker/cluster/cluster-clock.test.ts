@@ -1,32 +1,32 @@
 import { expect, it } from 'vitest'
-import { keptLog } from '../../../test/support/kept-log.ts'
-import { SkewedEnvironment } from '../../../test/support/skewed-environment.ts'
-import { promisesSettled } from '../../../test/support/turns.ts'
+import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
+import { SkewedEnvironment } from '../../../test/support/fakes/skewed-environment.ts'
+import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { expiryMs, latestWallMs, ManualEnvironment } from '../../base/environment.ts'
-import { PeerRequestError, unreachable } from '../peers/peer-requests.ts'
+import { PeerRequestError, peerUnreachableError } from '../peers/peer-requests.ts'
 import { ClusterClock } from './cluster-clock.ts'
 
 const DAY_MS = 86_400_000
 const PAUSED = 'paused'
 
 /** Brokers whose system clocks are wrong by the given number of days. null: registered, but not running. */
-async function cluster(...skewDays: readonly (number | null)[]) {
+async function startCluster(...skewDays: readonly (number | null)[]) {
   const time = new ManualEnvironment()
   const handlers = new Map<number, () => Promise<unknown>>()
   const brokers: { clock: ClusterClock; system: SkewedEnvironment; lines: readonly string[] }[] = []
   const start = async (node: number, days: number) => {
-    const { logger, lines } = keptLog('info')
+    const { logger, lines } = recordingLogger('info')
     const system = new SkewedEnvironment(time, days * DAY_MS)
     const clock = new ClusterClock(system, logger)
     brokers[node]?.clock.close()
     brokers[node] = { clock, system, lines }
     clock.serve({
       serve: (_name, _shape, handler) => void handlers.set(node, handler as () => Promise<unknown>),
-      request: (other, name) => handlers.get(other)?.() ?? Promise.reject(unreachable(name)),
+      request: (other, name) => handlers.get(other)?.() ?? Promise.reject(peerUnreachableError(name)),
     })
     const others = [...skewDays.keys()].filter((other) => other !== node)
     for (const other of others) void clock.sample(other)
-    await clock.follow(
+    await clock.trackBrokers(
       () => others,
       (other) => skewDays[other] === null,
     )
@@ -38,7 +38,7 @@ async function cluster(...skewDays: readonly (number | null)[]) {
   for (const [node, days] of skewDays.entries()) if (days !== null) await start(node, days)
   await poll()
   const inDays = (ms: number) => (ms - time.wallMs()) / DAY_MS
-  const each = <Value>(read: (clock: ClusterClock) => Value) => brokers.map(({ clock }) => read(clock))
+  const mapClocks = <Value>(read: (clock: ClusterClock) => Value) => brokers.map(({ clock }) => read(clock))
   return {
     brokers,
     start,
@@ -55,23 +55,23 @@ async function cluster(...skewDays: readonly (number | null)[]) {
     set: (node: number, days: number) => {
       brokers[node]!.system.skewMs = days * DAY_MS
     },
-    times: () => each(({ environment }) => inDays(environment.wallMs())),
-    stamps: () => each(({ environment }) => inDays(latestWallMs(environment))),
+    times: () => mapClocks(({ environment }) => inDays(environment.wallMs())),
+    stamps: () => mapClocks(({ environment }) => inDays(latestWallMs(environment))),
     expiries: () =>
-      each(({ environment }) => (expiryMs(environment) ? inDays(expiryMs(environment)) : PAUSED)),
-    problems: () => each(({ problem }) => problem),
+      mapClocks(({ environment }) => (expiryMs(environment) ? inDays(expiryMs(environment)) : PAUSED)),
+    problems: () => mapClocks(({ problem }) => problem),
   }
 }
 
 it('uses the system clock of a single broker, also after a step', async () => {
-  const { set, times, expiries, problems } = await cluster(30)
+  const { set, times, expiries, problems } = await startCluster(30)
   expect([times(), expiries()]).toEqual([[30], [30]])
   set(0, -2)
   expect([times(), expiries(), problems()]).toEqual([[-2], [-2], [null]])
 })
 
 it('corrects and reports a clock that is ahead from the start, until it is fixed', async () => {
-  const { brokers, set, poll, times, expiries, problems } = await cluster(0, 0, 30)
+  const { brokers, set, poll, times, expiries, problems } = await startCluster(0, 0, 30)
   expect(times()).toEqual([0, 0, 0])
   expect(expiries()).toEqual([0, 0, PAUSED])
   expect(problems()).toEqual([null, null, expect.stringContaining('2592000 s ahead of the cluster time')])
@@ -89,7 +89,7 @@ it('corrects and reports a clock that is ahead from the start, until it is fixed
 })
 
 it('ignores a step at once, without waiting for a poll', async () => {
-  const { set, times, stamps, expiries } = await cluster(0, 0, 0)
+  const { set, times, stamps, expiries } = await startCluster(0, 0, 0)
   set(0, 30)
   set(1, -30)
   expect([times(), stamps(), expiries()]).toEqual([
@@ -100,7 +100,7 @@ it('ignores a step at once, without waiting for a poll', async () => {
 })
 
 it('follows a step of all clocks without reporting it', async () => {
-  const { brokers, set, poll, times } = await cluster(0, 0, 0)
+  const { brokers, set, poll, times } = await startCluster(0, 0, 0)
   for (const node of [0, 1, 2]) set(node, 1)
   await poll()
   expect(times()).toEqual([1, 1, 1])
@@ -108,7 +108,7 @@ it('follows a step of all clocks without reporting it', async () => {
 })
 
 it('expires nothing early if the majority is ahead, until the correct clock has been gone for an hour', async () => {
-  const { poll, disconnect, expiries } = await cluster(30, 30, 0)
+  const { poll, disconnect, expiries } = await startCluster(30, 30, 0)
   expect(expiries()).toEqual([0, 0, PAUSED])
   disconnect(2)
   await poll(3_500_000)
@@ -118,7 +118,7 @@ it('expires nothing early if the majority is ahead, until the correct clock has 
 })
 
 it('takes the cluster time from the other of two brokers after a restart with a wrong clock', async () => {
-  const { start, poll, times, expiries } = await cluster(0, 0)
+  const { start, poll, times, expiries } = await startCluster(0, 0)
   await start(1, 30)
   expect(times()).toEqual([0, 0])
   await poll()
@@ -126,7 +126,7 @@ it('takes the cluster time from the other of two brokers after a restart with a 
 })
 
 it('expires by the earlier and stamps by the later clock if two brokers never agreed', async () => {
-  const { times, stamps, expiries, problems } = await cluster(0, 30)
+  const { times, stamps, expiries, problems } = await startCluster(0, 30)
   expect([times(), stamps(), expiries()]).toEqual([
     [0, 0],
     [30, 30],
@@ -136,7 +136,7 @@ it('expires by the earlier and stamps by the later clock if two brokers never ag
 })
 
 it('expires nothing before a majority has confirmed the clock', async () => {
-  const { start, poll, expiries, problems } = await cluster(30, 30, null, null, null)
+  const { start, poll, expiries, problems } = await startCluster(30, 30, null, null, null)
   expect([expiries(), problems()]).toEqual([
     [PAUSED, PAUSED],
     [null, null],
@@ -149,7 +149,7 @@ it('expires nothing before a majority has confirmed the clock', async () => {
 })
 
 it('does not start on a wrong clock because the first samples timed out', async () => {
-  const { start, stall, times } = await cluster(0, 0, 0)
+  const { start, stall, times } = await startCluster(0, 0, 0)
   stall(0)
   stall(1)
   await start(2, 30)
@@ -159,7 +159,7 @@ it('does not start on a wrong clock because the first samples timed out', async 
 it.each([[[0, null]], [[0, 0, null, null, null]]])(
   'resumes expiry an hour after a start without the fenced brokers: %j',
   async (skewDays) => {
-    const { poll, set, times, expiries, problems } = await cluster(...skewDays)
+    const { poll, set, times, expiries, problems } = await startCluster(...skewDays)
     await poll(3_500_000)
     expect(expiries()[0]).toBe(PAUSED)
     await poll(200_000)
@@ -171,14 +171,14 @@ it.each([[[0, null]], [[0, 0, null, null, null]]])(
 )
 
 it('never trusts one of two running brokers whose clocks disagree', async () => {
-  const { poll, expiries } = await cluster(0, 30, null)
+  const { poll, expiries } = await startCluster(0, 30, null)
   await poll(3_700_000)
   await poll()
   expect(expiries()).toEqual([PAUSED, PAUSED])
 })
 
 it('delays all expiry for an hour after the clock of a single broker steps forward', async () => {
-  const { brokers, poll } = await cluster(0)
+  const { brokers, poll } = await startCluster(0)
   const { clock, system } = brokers[0]!
   const beforeMs = system.wallMs()
   system.skewMs = 30 * DAY_MS

@@ -1,57 +1,60 @@
-import { DoubtedClock } from '../../base/doubted-clock.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
+import { JumpGuardedClock } from '../../base/jump-guarded-clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRequestError } from '../peers/peer-requests.ts'
-import { anything, nullOr, objectOf, whole } from '../peers/shapes.ts'
+import { anyValue, integerInRange, nullOr, objectOf } from '../peers/schemas.ts'
 
 const CLOCK_REQUEST = 'clock'
 /** Two clocks agree if they differ by at most this much. */
 const SKEW_MS_MAX = 10_000
-/** Smaller changes are measurement noise or NTP slewing. */
+/** The smallest change that counts as a clock step. Smaller changes are measurement noise or NTP slewing. */
 const STEP_MS_MIN = 1_000
 const POLL_MS = 2_000
-/** The error of a sample is at most half of its round-trip time. */
+/**
+ * Clock samples with a longer round trip are discarded. The error of a sample is at most half of its
+ * round-trip time.
+ */
 const ROUND_TRIP_MS_MAX = 2_000
 /** How long the clock of an unreachable broker still counts. */
 const SAMPLE_AGE_MS_MAX = 3_600_000
-/** How often a starting broker samples the other clocks before it goes on without the cluster time. */
+/** How many times a starting broker samples the other clocks before it continues without the cluster time. */
 const START_ROUNDS_MAX = 5
 /** How long the cluster time may be unknown before that is reported. It is normal during startup. */
 const UNKNOWN_MS_MAX = 60_000
-const REPORT_AGAIN_MS = 600_000
+const REPORT_INTERVAL_MS = 600_000
 
 interface ClockResponse {
   /** The system clock, without any correction. */
   readonly systemMs: number
-  /** null: the broker does not know the cluster time. */
+  /** The cluster time in epoch milliseconds, or null if the responder does not know it. */
   readonly clusterMs: number | null
 }
 
 const isClockResponse = objectOf<ClockResponse>({
-  systemMs: whole(Number.MIN_SAFE_INTEGER),
-  clusterMs: nullOr(whole(Number.MIN_SAFE_INTEGER)),
+  systemMs: integerInRange(Number.MIN_SAFE_INTEGER),
+  clusterMs: nullOr(integerInRange(Number.MIN_SAFE_INTEGER)),
 })
 
 /**
- * The clocks of another broker. Each is stored as its origin: the time that it shows when this process's monotonic
- * clock is 0. An origin stays valid as time passes, and when the local system clock is set.
+ * The clocks of another broker. Each is stored as its origin: the time that it shows when this process's
+ * monotonic clock is 0. An origin stays valid as time passes, and when the local system clock is set.
  */
 interface Sample {
   readonly systemOriginMs: number
   readonly clusterOriginMs: number | null
-  /** Monotonic. */
-  readonly takenMs: number
+  /** When the sample was taken, on the monotonic clock. */
+  readonly sampledMs: number
 }
 
 type ClockPeers = Pick<PeerNetwork, 'request' | 'serve'>
 
 /**
- * The wall clock of a broker, checked against the clocks of the other brokers (ADR 38). All of the broker reads the
- * time from `environment`, so one wrong system clock cannot expire, fire or stamp anything.
+ * The wall clock of a broker, checked against the clocks of the other brokers (ADR 38). All of the broker
+ * reads the time from `environment`, so one wrong system clock cannot expire, fire or stamp anything.
  *
- * The cluster time is the time on which a majority of the registered brokers agree. Without a majority, the last
- * cluster time continues on the monotonic clock. A broker that is alone is its own majority.
+ * The cluster time is the time on which a majority of the registered brokers agree. Without a majority, the
+ * last cluster time continues on the monotonic clock. A broker that is alone is its own majority.
  */
 export class ClusterClock {
   /** The system's environment, with the cluster time as its wall clock. */
@@ -61,22 +64,31 @@ export class ClusterClock {
   readonly #samples = new Map<number, Sample>()
   readonly #requests = new Map<number, Promise<void>>()
   #peers: ClockPeers | null = null
-  /** Lists the other registered brokers. null: the metadata is not loaded yet. */
-  #others: (() => readonly number[]) | null = null
+  /** Lists the other registered brokers. Null until the metadata is loaded. */
+  #otherBrokers: (() => readonly number[]) | null = null
   #isFenced: (node: number) => boolean = () => false
   #systemOriginMs = Number.NaN
-  /** null: neither this broker nor a peer has seen a majority since it started. */
+  /**
+   * The cluster time at monotonic time 0, or null if neither this broker nor a peer has seen a majority agree
+   * since startup.
+   */
   #clusterOriginMs: number | null = null
   /** Whether the system clock agrees with the cluster time. */
-  #isSystemRight = false
-  /** How far the earliest and the latest of the clocks that disagree with the system clock are from it; 0 if none. */
+  #isSystemClockInSync = false
+  /**
+   * How far the earliest and the latest of the clocks that disagree with the system clock are from it; 0 if
+   * none.
+   */
   #earliestSkewMs = 0
   #latestSkewMs = 0
-  #followedMs = 0
+  #trackingSinceMs = 0
   #reportedMs: number | null = null
   #timer: Timer | null = null
-  /** Delays a forward step of the cluster time. Null until `follow` has determined that time. */
-  #doubted: DoubtedClock | null = null
+  /**
+   * Delays the effect of a forward clock step on expiry. Null until `trackBrokers` has determined the cluster
+   * time.
+   */
+  #stepGuard: JumpGuardedClock | null = null
 
   constructor(system: Environment, logger: Logger) {
     this.#system = system
@@ -87,7 +99,7 @@ export class ClusterClock {
       expiryMs: () => this.#expiryMs(),
       monotonicMs: () => system.monotonicMs(),
       setTimer: (delayMs, callback) => system.setTimer(delayMs, callback),
-      afterTurn: (callback) => system.afterTurn(callback),
+      defer: (callback) => system.defer(callback),
       randomBytes: (count) => system.randomBytes(count),
       random: () => system.random(),
     }
@@ -96,29 +108,32 @@ export class ClusterClock {
   /** Responds to the clock requests of other brokers, and polls their clocks until `close`. */
   serve(peers: ClockPeers): void {
     this.#peers = peers
-    peers.serve(CLOCK_REQUEST, anything, async (): Promise<ClockResponse> => {
+    peers.serve(CLOCK_REQUEST, anyValue, async (): Promise<ClockResponse> => {
       const clusterMs = this.environment.wallMs()
       return { systemMs: this.#system.wallMs(), clusterMs: this.#clusterOriginMs === null ? null : clusterMs }
     })
-    this.#pollLater()
+    this.#schedulePoll()
   }
 
   /**
    * Sets the source of the other registered brokers. If the cluster time is not known yet, samples their
    * clocks, so that coordinators and services do not start on an unchecked clock.
    */
-  async follow(others: () => readonly number[], isFenced: (node: number) => boolean): Promise<void> {
-    this.#others = others
+  async trackBrokers(
+    otherBrokers: () => readonly number[],
+    isFenced: (node: number) => boolean,
+  ): Promise<void> {
+    this.#otherBrokers = otherBrokers
     this.#isFenced = isFenced
-    this.#followedMs = this.#system.monotonicMs()
+    this.#trackingSinceMs = this.#system.monotonicMs()
     this.#evaluate()
     // A sample can time out while a broker is busy, which is common during startup.
     for (let round = 0; round < START_ROUNDS_MAX && this.#clusterOriginMs === null; round++) {
-      for (const node of others()) void this.sample(node)
+      for (const node of otherBrokers()) void this.sample(node)
       while (this.#clusterOriginMs === null && this.#requests.size > 0)
         await Promise.race(this.#requests.values())
     }
-    this.#doubted = new DoubtedClock(this.environment, (aheadMs) =>
+    this.#stepGuard = new JumpGuardedClock(this.environment, (aheadMs) =>
       this.#logger.warn(
         'the system clock jumped forward; retention and expiry will wait one hour before using the new time',
         { aheadMs },
@@ -138,86 +153,102 @@ export class ClusterClock {
     this.#timer = null
   }
 
-  /** How far the system clock is ahead of the cluster time. 0 if they agree, or if the cluster time is unknown. */
+  /**
+   * How far the system clock is ahead of the cluster time. 0 if they agree, or if the cluster time is
+   * unknown.
+   */
   get skewMs(): number {
-    return this.#isSystemRight || this.#clusterOriginMs === null
+    return this.#isSystemClockInSync || this.#clusterOriginMs === null
       ? 0
       : this.#systemOriginMs - this.#clusterOriginMs
   }
 
   /** Whether the system clock agrees with the cluster time. If not, this broker deletes nothing by age. */
   get isTrusted(): boolean {
-    return this.#isSystemRight
+    return this.#isSystemClockInSync
   }
 
   /** A message for the operator if the system clock is wrong or cannot be checked; otherwise null. */
   get problem(): string | null {
-    if (this.#isSystemRight || this.#others === null) return null
+    if (this.#isSystemClockInSync || this.#otherBrokers === null) return null
     const paused = 'this broker deletes nothing by age'
     if (this.#clusterOriginMs !== null)
-      return `the system clock is ${skewText(this.skewMs)} the cluster time, so ${paused}; synchronize the clocks of all brokers`
+      return `the system clock is ${formatSkew(this.skewMs)} the cluster time, so ${paused}; synchronize the clocks of all brokers`
     const skewMs = this.#earliestSkewMs || this.#latestSkewMs
     if (skewMs !== 0)
-      return `the system clock is ${skewText(-skewMs)} another broker's and no majority agrees, so ${paused}; synchronize the clocks of all brokers`
-    if (this.#system.monotonicMs() - this.#followedMs < UNKNOWN_MS_MAX) return null
+      return `the system clock is ${formatSkew(-skewMs)} another broker's and no majority agrees, so ${paused}; synchronize the clocks of all brokers`
+    if (this.#system.monotonicMs() - this.#trackingSinceMs < UNKNOWN_MS_MAX) return null
     return `the system clock cannot be compared with a majority of the brokers, so ${paused}; start or unregister the offline brokers`
   }
 
-  /** The cluster time. While that is unknown, the earliest or the latest of all clocks, whichever is safe for the caller. */
+  /**
+   * Returns the cluster time. While that is unknown, returns the earliest or the latest broker clock,
+   * whichever is safe for the caller.
+   */
   #timeMs(ifUnknown: 'earliest' | 'latest'): number {
-    const systemMs = this.#readSystem()
-    if (this.#isSystemRight) return systemMs
+    const systemMs = this.#readSystemClock()
+    if (this.#isSystemClockInSync) return systemMs
     if (this.#clusterOriginMs !== null) return Math.floor(this.#clusterOriginMs + this.#system.monotonicMs())
     return systemMs + (ifUnknown === 'earliest' ? this.#earliestSkewMs : this.#latestSkewMs)
   }
 
-  /** The earliest of all clocks, so that one correct clock protects the data even from a wrong majority. */
+  /**
+   * Returns the time used for retention and expiry, or 0 if the system clock is not trusted. Uses the
+   * earliest broker clock, so that one correct clock protects the data even from a wrong majority.
+   */
   #expiryMs(): number {
-    const systemMs = this.#readSystem()
-    const doubtedMs = this.#doubted?.read() ?? systemMs
-    return this.#isSystemRight ? Math.min(doubtedMs, systemMs + this.#earliestSkewMs) : 0
+    const systemMs = this.#readSystemClock()
+    const guardedMs = this.#stepGuard?.read() ?? systemMs
+    return this.#isSystemClockInSync ? Math.min(guardedMs, systemMs + this.#earliestSkewMs) : 0
   }
 
   /** Reads the system clock. A step takes effect here, before any caller sees the new time. */
-  #readSystem(): number {
+  #readSystemClock(): number {
     const systemMs = this.#system.wallMs()
     const originMs = systemMs - this.#system.monotonicMs()
     if (!(Math.abs(originMs - this.#systemOriginMs) < STEP_MS_MIN)) this.#evaluate(originMs)
     return systemMs
   }
 
-  #evaluate(ownMs = this.#system.wallMs() - this.#system.monotonicMs()): void {
-    const others = this.#others?.()
+  #evaluate(localOriginMs = this.#system.wallMs() - this.#system.monotonicMs()): void {
+    const otherBrokers = this.#otherBrokers?.()
     const oldestMs = this.#system.monotonicMs() - SAMPLE_AGE_MS_MAX
     const samples = [...this.#samples]
-      .filter(([node, { takenMs }]) => takenMs >= oldestMs && others?.includes(node) !== false)
+      .filter(([node, { sampledMs }]) => sampledMs >= oldestMs && otherBrokers?.includes(node) !== false)
       .map(([, sample]) => sample)
-    const origins = [ownMs, ...samples.map(({ systemOriginMs }) => systemOriginMs)]
+    const origins = [localOriginMs, ...samples.map(({ systemOriginMs }) => systemOriginMs)]
     const knownMs = this.#clusterOriginMs
-    // The margin is halved on the way back, so that a clock at the limit does not switch back and forth.
-    const marginMs = this.#isSystemRight || knownMs === null ? SKEW_MS_MAX : SKEW_MS_MAX / 2
+    // Hysteresis: an out-of-sync clock must return to within half the margin, so that a clock at the limit
+    // does not flap.
+    const marginMs = this.#isSystemClockInSync || knownMs === null ? SKEW_MS_MAX : SKEW_MS_MAX / 2
     const agreedMs =
-      others === undefined ? null : majorityOrigin(origins, this.#countedBrokers(others, oldestMs), marginMs)
+      otherBrokers === undefined
+        ? null
+        : majorityOrigin(origins, this.#countedBrokers(otherBrokers, oldestMs), marginMs)
     const reportedMs = samples.find(({ clusterOriginMs }) => clusterOriginMs !== null)?.clusterOriginMs
     const clusterMs = agreedMs ?? knownMs ?? reportedMs ?? null
     const isNoise = knownMs !== null && clusterMs !== null && Math.abs(clusterMs - knownMs) < STEP_MS_MIN
     if (!isNoise) this.#clusterOriginMs = clusterMs
-    this.#systemOriginMs = ownMs
-    this.#isSystemRight = clusterMs !== null && Math.abs(ownMs - clusterMs) <= marginMs
-    const skews = origins.map((ms) => Math.round(ms - ownMs)).filter((ms) => Math.abs(ms) > SKEW_MS_MAX)
+    this.#systemOriginMs = localOriginMs
+    this.#isSystemClockInSync = clusterMs !== null && Math.abs(localOriginMs - clusterMs) <= marginMs
+    const skews = origins
+      .map((ms) => Math.round(ms - localOriginMs))
+      .filter((ms) => Math.abs(ms) > SKEW_MS_MAX)
     this.#earliestSkewMs = Math.min(0, ...skews)
     this.#latestSkewMs = Math.max(0, ...skews)
   }
 
   /**
-   * The number of brokers of which a majority must agree. A broker that has had no cluster time for an hour leaves out
-   * the fenced brokers that it has not reached in that hour. Otherwise they would stop retention until they return.
+   * The number of brokers of which a majority must agree. A broker that has had no cluster time for an hour
+   * leaves out the fenced brokers that it has not reached in that hour. Otherwise they would stop retention
+   * until they return.
    */
-  #countedBrokers(others: readonly number[], oldestMs: number): number {
-    if (this.#clusterOriginMs !== null) return others.length + 1
-    const isGone = (node: number): boolean =>
-      this.#isFenced(node) && Math.max(this.#followedMs, this.#samples.get(node)?.takenMs ?? 0) < oldestMs
-    return others.filter((node) => !isGone(node)).length + 1
+  #countedBrokers(otherBrokers: readonly number[], oldestMs: number): number {
+    if (this.#clusterOriginMs !== null) return otherBrokers.length + 1
+    const isLongOffline = (node: number): boolean =>
+      this.#isFenced(node) &&
+      Math.max(this.#trackingSinceMs, this.#samples.get(node)?.sampledMs ?? 0) < oldestMs
+    return otherBrokers.filter((node) => !isLongOffline(node)).length + 1
   }
 
   async #request(node: number): Promise<void> {
@@ -227,35 +258,38 @@ export class ClusterClock {
         if (!(error instanceof PeerRequestError)) throw error
       },
     )
-    const takenMs = this.#system.monotonicMs()
-    if (!isClockResponse(response) || takenMs - sentMs > ROUND_TRIP_MS_MAX) return
-    const middleMs = (sentMs + takenMs) / 2
+    const sampledMs = this.#system.monotonicMs()
+    if (!isClockResponse(response) || sampledMs - sentMs > ROUND_TRIP_MS_MAX) return
+    const middleMs = (sentMs + sampledMs) / 2
     this.#samples.set(node, {
       systemOriginMs: response.systemMs - middleMs,
       clusterOriginMs: response.clusterMs === null ? null : response.clusterMs - middleMs,
-      takenMs,
+      sampledMs,
     })
     this.#evaluate()
   }
 
-  #pollLater(): void {
+  #schedulePoll(): void {
     this.#timer = this.#system.setTimer(POLL_MS, async () => {
-      await Promise.all((this.#others?.() ?? []).map((node) => this.sample(node)))
+      await Promise.all((this.#otherBrokers?.() ?? []).map((node) => this.sample(node)))
       if (this.#timer === null) return
       this.#evaluate()
       this.#report()
-      this.#pollLater()
+      this.#schedulePoll()
     })
   }
 
-  /** Runs only after a poll, so that a step of all clocks at once is not reported as an error. */
+  /**
+   * Logs clock problems. Runs only after a poll, so that a simultaneous step of all clocks is not reported as
+   * an error.
+   */
   #report(): void {
     const nowMs = this.#system.monotonicMs()
     const { problem } = this
     if (problem === null && this.#earliestSkewMs === 0) {
       if (this.#reportedMs !== null) this.#logger.info('the system clock agrees with the other brokers again')
       this.#reportedMs = null
-    } else if (this.#reportedMs === null || nowMs - this.#reportedMs >= REPORT_AGAIN_MS) {
+    } else if (this.#reportedMs === null || nowMs - this.#reportedMs >= REPORT_INTERVAL_MS) {
       this.#reportedMs = nowMs
       if (problem !== null) this.#logger.error('detected a clock problem', { problem })
       else
@@ -268,17 +302,21 @@ export class ClusterClock {
 }
 
 /**
- * Returns the origin of a clock that a majority of `brokerCount` brokers agree with, or null. The local clock comes
- * first in `origins`, must be within `ownMarginMs` of that majority, and is preferred.
+ * Returns the origin of a clock that a majority of `brokerCount` brokers agree with, or null. The local clock
+ * comes first in `origins`, must be within `localMarginMs` of that majority, and is preferred.
  */
-function majorityOrigin(origins: readonly number[], brokerCount: number, ownMarginMs: number): number | null {
+function majorityOrigin(
+  origins: readonly number[],
+  brokerCount: number,
+  localMarginMs: number,
+): number | null {
   const hasMajority = (originMs: number, index: number): boolean => {
-    const marginMs = index === 0 ? ownMarginMs : SKEW_MS_MAX
+    const marginMs = index === 0 ? localMarginMs : SKEW_MS_MAX
     return origins.filter((ms) => Math.abs(ms - originMs) <= marginMs).length > brokerCount / 2
   }
   return origins.find(hasMajority) ?? null
 }
 
-function skewText(aheadMs: number): string {
+function formatSkew(aheadMs: number): string {
   return `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`
 }

@@ -2,123 +2,129 @@ import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
 import { type Uuid, uuidFromRandom } from '../../base/uuid.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
-import { dutiesOf } from '../metadata/broker-duty.ts'
 import type { BrokerImage, PeerAddress } from '../metadata/broker-image.ts'
-import { featuresFault, OWN_FEATURES } from '../metadata/features.ts'
+import { brokerStatesOf } from '../metadata/broker-states.ts'
+import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataChange } from '../metadata/metadata-image.ts'
 import type { BrokerAddresses, MetadataNode } from '../metadata/metadata-node.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import { hostAndPortOf } from '../options/host-and-port.ts'
-import type { CopyRules } from '../partition/copy-pace.ts'
-import type { ReplicaSource } from '../partition/healer.ts'
-import { MachinePartition } from '../partition/machine-partition.ts'
+import { parseHostAndPort } from '../options/host-and-port.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/registry.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { ReplicationThrottleRules } from '../partition/replication-throttle.ts'
+import type { ReplicaSource } from '../partition/segment-repairer.ts'
+import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { RELAY_FEATURE } from '../peers/relays.ts'
 import type { AddressBook } from './address-book.ts'
-import { ClaimSender } from './address-claims.ts'
+import { AddressClaimSender } from './address-claims.ts'
 import { AddressDiscovery } from './address-discovery.ts'
+import { logForeignInitialBrokers, serveBootstrapStatus } from './cluster-bootstrap.ts'
 import type { ClusterClock } from './cluster-clock.ts'
-import { tellCommits } from './commit-news.ts'
-import { ControllerLog } from './controller-log.ts'
-import type { HeldCommits } from './cut-part.ts'
-import { DiskDuties } from './disk-duties.ts'
-import { serveStanding, tellStrangers } from './founding.ts'
-import { handOver, LeavingBrokers } from './handing-over.ts'
-import { type Member, serveJoining } from './joining.ts'
-import { LeaderBalance } from './leader-balance.ts'
-import { LeaderElections } from './leader-elections.ts'
+import { type PeerBroker, serveJoinRequests } from './cluster-join.ts'
+import type { CommitGate } from './cluster-snapshot-participant.ts'
+import { broadcastCommits } from './commit-broadcast.ts'
+import { ControllerLogReader } from './controller-log-reader.ts'
+import { DiskHealthReconciler } from './disk-health-reconciler.ts'
+import { startDiskSpaceReporter } from './disk-space-reporter.ts'
+import { LeaderBalancer } from './leader-balancer.ts'
+import { LeadershipDrainer } from './leadership-drainer.ts'
+import { handOverLeaderships, StoppingBrokers } from './leadership-handover.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
-import { LeavingVoters } from './leaving-voters.ts'
-import { Membership, serveMembership } from './membership.ts'
-import { MetadataDuties } from './metadata-duties.ts'
+import { MembershipMonitor, serveMembership } from './membership-monitor.ts'
 import { MetadataFollower } from './metadata-follower.ts'
-import { MetadataQuorum } from './metadata-quorum.ts'
-import { PartitionDuties } from './partition-duties.ts'
-import { RangeReads } from './range-reads.ts'
-import { RelievedLeader } from './relieved-leader.ts'
-import { RemoteMetadata } from './remote-metadata.ts'
-import type { Replication } from './replication.ts'
-import { tellRoom } from './room-news.ts'
+import { MetadataQuorumMonitor } from './metadata-quorum-monitor.ts'
+import { MetadataReconciler } from './metadata-reconciler.ts'
+import { MetadataVoterHandover } from './metadata-voter-handover.ts'
+import { PartitionReconciler } from './partition-reconciler.ts'
+import { PeerControllerClient } from './peer-controller-client.ts'
+import { PreferredLeaderElections } from './preferred-leader-elections.ts'
+import { ReplicaRangeReader } from './replica-range-reader.ts'
+import type { ReplicationTransport } from './replication-transport.ts'
 
-const HAND_OVER_MS = 5000
-/** The same for one partition, whose log here is damaged. */
-const LEAD_ELSEWHERE_MS = 1000
-const LEAVE_MS = 500
+const HANDOVER_TIMEOUT_MS = 5000
+/**
+ * The timeout for handing over the leadership of a single partition, for example because its local log is
+ * corrupt.
+ */
+const PARTITION_HANDOVER_TIMEOUT_MS = 1000
+const DISCONNECT_DELAY_MS = 500
 
-interface MemberSetting {
+interface ClusterMemberContext {
   readonly options: BrokerOptions
   readonly environment: Environment
   readonly logger: Logger
   readonly network: Network
-  readonly replication: Replication
+  readonly replication: ReplicationTransport
   readonly clusterId: string
   readonly directoryId: Uuid
-  /** The host by which other brokers find this one, where `peer.advertised.listener` does not say it. */
+  /** The host name advertised to other brokers if `peer.advertised.listener` is not set. */
   readonly host: string
   readonly addresses: AddressBook
   readonly clock: ClusterClock
 }
 
-/** This broker as a member of a cluster that may have others: what it says to them, and what it owes them. */
+/**
+ * Connects this broker to its cluster. Owns the peer network, and starts and stops the inter-broker request
+ * handlers and reconcilers.
+ */
 export class ClusterMember {
   readonly peers: PeerNetwork
-  readonly #setting: MemberSetting
-  readonly #leaving: LeavingBrokers
-  readonly #closing: (() => void)[] = []
+  readonly #context: ClusterMemberContext
+  readonly #stoppingBrokers: StoppingBrokers
+  readonly #closeCallbacks: (() => void)[] = []
   #metadata: MetadataNode | null = null
-  #quorum: MetadataQuorum | null = null
-  #membership: Membership | null = null
-  #voters: LeavingVoters | null = null
-  #ranges: RangeReads | null = null
-  #diskDuties: DiskDuties | null = null
-  #ended: Promise<void> | null = null
+  #quorum: MetadataQuorumMonitor | null = null
+  #membership: MembershipMonitor | null = null
+  #voterHandover: MetadataVoterHandover | null = null
+  #rangeReader: ReplicaRangeReader | null = null
+  #diskReconciler: DiskHealthReconciler | null = null
+  #closePromise: Promise<void> | null = null
 
-  private constructor(setting: MemberSetting, peers: PeerNetwork, leaving: LeavingBrokers) {
-    this.#setting = setting
+  private constructor(context: ClusterMemberContext, peers: PeerNetwork, stoppingBrokers: StoppingBrokers) {
+    this.#context = context
     this.peers = peers
-    this.#leaving = leaving
-    leaving.serve(peers)
-    setting.clock.serve(peers)
-    this.#closing.push(() => setting.clock.close())
+    this.#stoppingBrokers = stoppingBrokers
+    stoppingBrokers.serve(peers)
+    context.clock.serve(peers)
+    this.#closeCallbacks.push(() => context.clock.close())
   }
 
-  /** Listens for other brokers. Rejects where the address of peer.listener cannot be had. */
-  static async open(setting: MemberSetting): Promise<ClusterMember> {
-    const { options, environment, logger, network, replication, clusterId, directoryId } = setting
+  /** Opens the peer listener. Rejects if the `peer.listener` address cannot be bound. */
+  static async open(context: ClusterMemberContext): Promise<ClusterMember> {
+    const { options, environment, logger, network, replication, clusterId, directoryId } = context
     const incarnation = uuidFromRandom(environment.randomBytes(16))
-    const leaving = new LeavingBrokers()
+    const stoppingBrokers = new StoppingBrokers()
     const throttle = new LogThrottle(logger, environment)
     let member: ClusterMember | null = null
     const peers = await PeerNetwork.open({
       ...{ network, environment, logger, secret: options.get('peer.secret') },
-      featuresFault: (features) => member?.releaseFault(features) ?? null,
+      validateFeatures: (features) => member?.validatePeerFeatures(features) ?? null,
       ...options.peerListener!,
       identity: {
         clusterId,
         nodeId: options.nodeId,
         directoryId,
         incarnation,
-        features: [...OWN_FEATURES, RELAY_FEATURE],
+        features: [...HANDSHAKE_FEATURES, RELAY_FEATURE],
       },
-      rawBytesMax: options.get('socket.request.max.bytes'),
+      payloadBytesMax: options.get('socket.request.max.bytes'),
       listener: {
-        connected: (node) => {
-          leaving.returned(node)
-          replication.connected(node)
-          void setting.clock.sample(node)
+        onConnected: (node) => {
+          stoppingBrokers.markReconnected(node)
+          replication.onPeerConnected(node)
+          void context.clock.sample(node)
         },
-        lost: (node) => replication.lost(node),
-        drained: (node) => replication.drained(node),
-        isLeaving: (node) => leaving.has(node),
-        releaseRefused: () => member?.doubt(),
-        frame: (node, frame) => {
-          if (!replication.take(node, frame))
+        onDisconnected: (node) => replication.onPeerDisconnected(node),
+        onDrained: (node) => replication.onPeerDrained(node),
+        isShuttingDown: (node) => stoppingBrokers.has(node),
+        onReleaseRejected: () => member?.checkReleaseCompatibility(),
+        onFrame: (node, frame) => {
+          if (!replication.handleFrame(node, frame))
             throttle.log('error', 'received a message of an unknown type from another broker', {
               node,
               kind: frame.kind,
@@ -127,64 +133,73 @@ export class ClusterMember {
       },
     })
     replication.start(peers)
-    member = new ClusterMember(setting, peers, leaving)
+    member = new ClusterMember(context, peers, stoppingBrokers)
     return member
   }
 
-  /** Connects to the other brokers at their last known addresses, and searches for those that have moved. `named` are those in the local metadata log. */
-  look(named: readonly Member[]): void {
-    const { addresses, options, environment } = this.#setting
-    const own = { id: options.nodeId, ...this.address }
-    for (const member of named) if (member.id !== own.id) addresses.note(member)
-    for (const { id, host, port } of addresses.members) if (id !== own.id) this.peers.meet(id, host, port)
+  /**
+   * Connects to the other brokers at their last known addresses, and searches for brokers that have moved.
+   * `storedMembers` are the brokers listed in the local metadata log.
+   */
+  discoverPeers(storedMembers: readonly PeerBroker[]): void {
+    const { addresses, options, environment } = this.#context
+    const self = { id: options.nodeId, ...this.address }
+    for (const member of storedMembers) if (member.id !== self.id) addresses.set(member)
+    for (const { id, host, port } of addresses.members) if (id !== self.id) this.peers.addPeer(id, host, port)
     const configured = [...(options.get('peer.initial.brokers') ?? []), ...(options.get('peer.join') ?? [])]
     // Another broker may have taken over this broker's previous address.
-    const seeds = [...configured.map(hostAndPortOf), ...named.filter(({ id }) => id === own.id)]
+    const seeds = [...configured.map(parseHostAndPort), ...storedMembers.filter(({ id }) => id === self.id)]
     const registered = () => this.#metadata?.image.brokers ?? new Map()
     const discovery = new AddressDiscovery({
-      own,
+      self,
       seeds,
       registered,
       peers: this.peers,
       addresses,
       environment,
     })
-    this.#closing.push(() => discovery.close())
+    this.#closeCallbacks.push(() => discovery.close())
   }
 
-  /** The commits of the leaders here, to be held back for a cut. */
-  get commits(): HeldCommits {
-    return this.#setting.replication
+  /** The gate that pauses commits on this broker's partition leaders during a cluster snapshot. */
+  get commits(): CommitGate {
+    return this.#context.replication
   }
 
-  /** Where other brokers reach this one. */
+  /** The peer address that this broker advertises to other brokers. */
   get address(): PeerAddress {
-    const { options, host } = this.#setting
+    const { options, host } = this.#context
     const advertised = options.get('peer.advertised.listener')
-    return advertised === null ? { host, port: this.peers.port } : hostAndPortOf(advertised)
+    return advertised === null ? { host, port: this.peers.port } : parseHostAndPort(advertised)
   }
 
-  /** The way to the metadata's leader, as the replica of their log here knows it. */
-  metadataElsewhere(partition: Partition): RemoteMetadata {
-    return new RemoteMetadata(this.peers, this.#setting.environment, partition.replica.consensus)
+  /**
+   * Creates a client that forwards metadata commands to the controller. `partition` is the local replica of
+   * the metadata log, which knows the current controller.
+   */
+  createControllerClient(partition: Partition): PeerControllerClient {
+    return new PeerControllerClient(this.peers, this.#context.environment, partition.replica.consensus)
   }
 
-  /** Has the metadata follow the log, or decide where it is led here, and meets every broker that they name. */
-  follow(
+  /**
+   * Drives `metadata` from the metadata log: as the controller while this broker leads the log, otherwise as
+   * a follower. Also connects to every registered broker.
+   */
+  attachMetadata(
     partition: Partition,
     metadata: MetadataNode,
-    remote: RemoteMetadata,
+    controllerClient: PeerControllerClient,
     registry: PartitionRegistry,
   ): void {
-    const { environment, logger, options } = this.#setting
+    const { environment, logger, options } = this.#context
     this.#metadata = metadata
-    this.#setting.replication.follow(metadata)
-    const controllerLog = new ControllerLog(partition, this.peers)
+    this.#context.replication.attachMetadata(metadata)
+    const controllerLog = new ControllerLogReader(partition, this.peers)
     const follower = new MetadataFollower(partition, metadata, environment, logger, controllerLog)
-    const changed = (isLed: boolean): void => {
+    const onLeadershipChange = (isLed: boolean): void => {
       if (isLed) {
         follower.pause()
-        metadata.lead(new MachinePartition(partition)).catch((error: unknown) => {
+        metadata.becomeController(new StateMachinePartition(partition)).catch((error: unknown) => {
           logger.error('failed to load cluster metadata', { reason: String(error) })
         })
       } else {
@@ -192,174 +207,224 @@ export class ClusterMember {
         follower.resume()
       }
     }
-    if (partition.replica.isLed) follower.pause()
-    else changed(false)
-    const unsubscribe = registry.onLeadership((other, isLed) => {
-      if (other === partition) changed(isLed)
+    if (partition.replica.isActiveLeader) follower.pause()
+    else onLeadershipChange(false)
+    const unsubscribe = registry.onLeadership((changedPartition, isLed) => {
+      if (changedPartition === partition) onLeadershipChange(isLed)
     })
-    remote.serve(metadata)
-    serveJoining(this.peers, metadata, environment, this.address)
+    controllerClient.serve(metadata)
+    serveJoinRequests(this.peers, metadata, environment, this.address)
     serveMembership(this.peers, metadata)
-    const { nodeId } = options
-    const { addresses, directoryId } = this.#setting
-    const isLed = (): boolean => partition.replica.consensus.leader !== null
-    const own = { nodeId, directoryId, addresses, isLed }
-    const membership = new Membership({ ...own, peers: this.peers, environment })
-    this.#membership = membership
-    this.#closing.push(() => membership.close())
-    const quorum = new MetadataQuorum(partition, this.peers, environment)
-    this.#quorum = quorum
-    this.#closing.push(() => quorum.close())
-    const founders = options.get('peer.initial.brokers') ?? []
-    serveStanding(this.peers, this.#setting.clusterId, founders)
-    void tellStrangers(this.peers, founders, logger)
+    this.#startMonitors(partition)
+    const initialBrokers = options.get('peer.initial.brokers') ?? []
+    serveBootstrapStatus(this.peers, this.#context.clusterId, initialBrokers)
+    void logForeignInitialBrokers(this.peers, initialBrokers, logger)
     const sessionMs = options.get('broker.session.timeout.ms')
     const { peers } = this
     const { consensus } = partition.replica
-    const voters = new LeavingVoters({
+    const voterHandover = new MetadataVoterHandover({
       metadata,
       options,
       consensus,
       peers,
-      leaving: this.#leaving,
+      stoppingBrokers: this.#stoppingBrokers,
       environment,
       logger,
     })
-    this.#voters = voters
-    const duties = new MetadataDuties({ partition, metadata, voters, peers, environment, logger, sessionMs })
-    this.#closing.push(
+    this.#voterHandover = voterHandover
+    const reconciler = new MetadataReconciler({
+      partition,
+      metadata,
+      voterHandover,
+      peers,
+      environment,
+      logger,
+      sessionMs,
+    })
+    this.#closeCallbacks.push(
       unsubscribe,
-      tellCommits(partition, this.#setting.replication),
+      broadcastCommits(partition, this.#context.replication),
       () => follower.close(),
-      () => duties.close(),
-      metadata.subscribe((change) => this.#changed(change)),
+      () => reconciler.close(),
+      metadata.subscribe((change) => this.#onMetadataChange(change)),
     )
-    for (const broker of metadata.image.brokers.values()) this.#meet(broker)
-    this.peers.judgeAgain()
+    for (const broker of metadata.image.brokers.values()) this.#addPeer(broker)
+    this.peers.revalidatePeers()
     this.#claimAddresses(metadata)
   }
 
+  #startMonitors(partition: Partition): void {
+    const { addresses, directoryId, environment, options } = this.#context
+    const { nodeId } = options
+    const isLed = (): boolean => partition.replica.consensus.leader !== null
+    const self = { nodeId, directoryId, addresses, hasController: isLed }
+    const membership = new MembershipMonitor({ ...self, peers: this.peers, environment })
+    this.#membership = membership
+    this.#closeCallbacks.push(() => membership.close())
+    const quorum = new MetadataQuorumMonitor(partition, this.peers, environment)
+    this.#quorum = quorum
+    this.#closeCallbacks.push(() => quorum.close())
+  }
+
   #claimAddresses(metadata: MetadataNode): void {
-    const { addresses, options } = this.#setting
-    const isMissing = ({ id }: Member): boolean => {
+    const { addresses, options } = this.#context
+    const isMissing = ({ id }: PeerBroker): boolean => {
       const { brokers } = metadata.image
       // Until the metadata is loaded, the address book is the only list of members.
       const isRegistered = brokers.has(id) || !brokers.has(options.nodeId)
       return id !== options.nodeId && isRegistered && !this.peers.isConnected(id)
     }
-    const sender = new ClaimSender({
-      ...this.peers.setting,
+    const sender = new AddressClaimSender({
+      ...this.peers.context,
       disconnected: () => addresses.members.filter(isMissing),
       ownAddress: () => this.address,
     })
-    this.#closing.push(() => sender.close())
+    this.#closeCallbacks.push(() => sender.close())
   }
 
-  #changed(change: MetadataChange): void {
-    if (change.kind === 'broker-registered') this.#meet(change.broker)
-    else if (change.kind === 'features-finalised') this.peers.judgeAgain()
-    else if (change.kind === 'broker-unregistered') this.#forget(change.broker.id)
+  #onMetadataChange(change: MetadataChange): void {
+    if (change.kind === 'broker-registered') this.#addPeer(change.broker)
+    else if (change.kind === 'features-finalized') this.peers.revalidatePeers()
+    else if (change.kind === 'broker-unregistered') this.#removePeer(change.broker.id)
   }
 
-  /** Forgets the brokers that were unregistered while this one was offline. Call it after registration, when the image is current. */
-  forgetUnregistered(): void {
+  /**
+   * Removes the peers that were unregistered while this broker was offline. Call it after registration, when
+   * the metadata image is current.
+   */
+  removeUnregisteredPeers(): void {
     const { brokers } = this.#metadata!.image
-    for (const { id } of this.#setting.addresses.members) if (!brokers.has(id)) this.#forget(id)
+    for (const { id } of this.#context.addresses.members) if (!brokers.has(id)) this.#removePeer(id)
   }
 
-  #forget(id: number): void {
-    this.peers.forget(id)
-    this.#setting.addresses.forget(id)
+  #removePeer(id: number): void {
+    this.peers.removePeer(id)
+    this.#context.addresses.delete(id)
   }
 
-  #meet({ id, peerAddress }: BrokerImage): void {
-    if (id === this.#setting.options.nodeId || peerAddress === null) return
-    this.peers.meet(id, peerAddress.host, peerAddress.port)
-    this.#setting.addresses.note({ id, ...peerAddress })
+  #addPeer({ id, peerAddress }: BrokerImage): void {
+    if (id === this.#context.options.nodeId || peerAddress === null) return
+    this.peers.addPeer(id, peerAddress.host, peerAddress.port)
+    this.#context.addresses.set({ id, ...peerAddress })
   }
 
-  /** The partitions are open: from now on those that are led here get the replicas that are wanted. */
-  serve(registry: PartitionRegistry, health: DirectoryHealth, copyRules: CopyRules): void {
-    const { environment, logger, options, replication } = this.#setting
-    replication.pace.rules = copyRules
+  /**
+   * Starts the reconcilers that manage the replicas and leadership of local partitions. Call it once the
+   * partitions are open.
+   */
+  attachPartitions(
+    registry: PartitionRegistry,
+    health: DirectoryHealth,
+    throttleRules: ReplicationThrottleRules,
+  ): void {
+    const { environment, logger, options, replication } = this.#context
+    replication.throttle.rules = throttleRules
     const lagMsMax = options.get('replica.lag.time.max.ms')
-    const duties = new PartitionDuties({ registry, metadata: this.#metadata!, environment, lagMsMax })
-    const mayLead = this.#mayLead
-    const relieved = new RelievedLeader({
-      ...{ registry, metadata: this.#metadata!, environment, logger, mayLead },
+    const reconciler = new PartitionReconciler({ registry, metadata: this.#metadata!, environment, lagMsMax })
+    const canLead = this.#canLead
+    const drainer = new LeadershipDrainer({
+      ...{ registry, metadata: this.#metadata!, environment, logger, canLead },
     })
-    this.#diskDuties = new DiskDuties({ health, registry, peers: this.peers, environment, logger })
-    this.#closing.push(
-      () => duties.close(),
-      () => relieved.close(),
-      () => this.#diskDuties?.close(),
-      tellRoom(health, this.#metadata!, environment),
+    this.#diskReconciler = new DiskHealthReconciler({
+      health,
+      registry,
+      peers: this.peers,
+      environment,
+      logger,
+    })
+    this.#closeCallbacks.push(
+      () => reconciler.close(),
+      () => drainer.close(),
+      () => this.#diskReconciler?.close(),
+      startDiskSpaceReporter(health, this.#metadata!, environment),
     )
-    this.#ranges = new RangeReads(this.peers, registry)
+    this.#rangeReader = new ReplicaRangeReader(this.peers, registry)
   }
 
-  /** The copies of a partition that other brokers have, to be read from where the one here is damaged. */
-  copiesOf(partition: Partition, isCommitted = true): readonly ReplicaSource[] {
-    return this.#ranges?.sourcesOf(partition, isCommitted) ?? []
+  /** Returns the replicas on other brokers from which a corrupt local replica can be repaired. */
+  repairSourcesOf(partition: Partition, isCommitted = true): readonly ReplicaSource[] {
+    return this.#rangeReader?.sourcesOf(partition, isCommitted) ?? []
   }
 
-  readonly #mayLead = (node: number): boolean => this.peers.isConnected(node) && !this.#leaving.has(node)
+  readonly #canLead = (node: number): boolean =>
+    this.peers.isConnected(node) && !this.#stoppingBrokers.has(node)
 
   /** Transfers the leadership of a partition to the broker `successor`, if that broker can take it. */
-  async leadElsewhere(partition: Partition, successor: number): Promise<void> {
-    const mayLead = (node: number): boolean => node === successor && this.#mayLead(node)
-    await handOver([partition], this.#setting.environment, LEAD_ELSEWHERE_MS, mayLead)
+  async transferLeadership(partition: Partition, successor: number): Promise<void> {
+    const canLead = (node: number): boolean => node === successor && this.#canLead(node)
+    await handOverLeaderships([partition], this.#context.environment, PARTITION_HANDOVER_TIMEOUT_MS, canLead)
   }
 
-  /** Rejects when the cluster has removed this broker. To be asked once the metadata are followed. */
+  /** Rejects when the cluster has removed this broker. Available only after `attachMetadata`. */
   get membershipEnded(): Promise<never> {
     return this.#membership!.ended
   }
 
-  /** Why a broker whose release says these features is not to be connected; null: it may be, as far as is known here. */
-  releaseFault(features: readonly string[]): string | null {
-    return this.#metadata === null ? null : featuresFault(this.#metadata.image.levels, features)
+  /**
+   * Returns an error message if a peer with these feature ranges must not connect, or null if it supports all
+   * locally known feature levels.
+   */
+  validatePeerFeatures(features: readonly string[]): string | null {
+    return this.#metadata === null ? null : validateHandshakeFeatures(this.#metadata.image.levels, features)
   }
 
-  /** Somebody says that a release is too old, which may be this one. */
-  doubt(): void {
-    this.#membership?.doubt()
+  /**
+   * Checks whether this broker's release is too old for the cluster. Called when a peer handshake fails
+   * because of an outdated release.
+   */
+  checkReleaseCompatibility(): void {
+    this.#membership?.checkReleaseCompatibility()
   }
 
   /** The replicas that the metadata quorum should consist of. Meaningful only on the controller. */
-  get wantedMetadataVoters(): readonly ReplicaId[] | null {
-    return this.#voters?.wanted() ?? null
+  get desiredMetadataVoters(): readonly ReplicaId[] | null {
+    return this.#voterHandover?.desiredVoters() ?? null
   }
 
-  /** The copies of the metadata log; null before it is followed. */
-  get quorum(): MetadataQuorum | null {
+  /** The monitor of the metadata quorum, or null before `attachMetadata`. */
+  get quorum(): MetadataQuorumMonitor | null {
     return this.#quorum
   }
 
-  /** The elections of leaders in the cluster. Others may ask for those of this broker from now on. */
-  electionsOf(registry: PartitionRegistry): LeaderElections {
-    const { environment, logger, options } = this.#setting
+  /**
+   * Starts serving leadership transfer requests and, if enabled, automatic leader rebalancing. Returns the
+   * entry point for preferred leader elections.
+   */
+  startLeaderElections(registry: PartitionRegistry): PreferredLeaderElections {
+    const { environment, logger, options } = this.#context
     const metadata = this.#metadata!
     const transfers = new LeadershipTransfers(this.peers, registry, environment)
     if (options.get('auto.leader.rebalance.enable')) {
       const partitions = () => registry.partitions()
       const intervalMs = options.get('leader.imbalance.check.interval.seconds') * 1000
-      const wellAmong = async (nodes: ReadonlySet<number>) => this.#diskDuties?.wellAmong(nodes) ?? nodes
-      const given = { partitions, transfers, metadata, environment, logger, intervalMs, wellAmong }
-      const balance = new LeaderBalance(given)
-      this.#closing.push(() => balance.close())
+      const filterHealthyBrokers = async (nodes: ReadonlySet<number>) =>
+        this.#diskReconciler?.filterHealthyBrokers(nodes) ?? nodes
+      const balancerOptions = {
+        partitions,
+        transfers,
+        metadata,
+        environment,
+        logger,
+        intervalMs,
+        filterHealthyBrokers,
+      }
+      const balancer = new LeaderBalancer(balancerOptions)
+      this.#closeCallbacks.push(() => balancer.close())
     }
-    return new LeaderElections(transfers, metadata, environment)
+    return new PreferredLeaderElections(transfers, metadata, environment)
   }
 
-  /** Tells the others where this broker is reached; while there are none, when one has come. */
-  async announce(endpoints: BrokerAddresses['endpoints']): Promise<void> {
+  /**
+   * Registers this broker's client and peer addresses in the metadata. A single broker defers this until a
+   * second broker registers.
+   */
+  async registerAddresses(endpoints: BrokerAddresses['endpoints']): Promise<void> {
     const metadata = this.#metadata!
-    const { logger } = this.#setting
+    const { logger } = this.#context
     const addresses = { endpoints, peerAddress: this.address }
     if (metadata.image.brokers.size > 1) {
       await metadata.register(addresses)
-      this.#tellPredecessors(metadata)
+      this.#warnAboutPreviousBrokers(metadata)
       return
     }
     const unsubscribe = metadata.subscribe(({ kind }) => {
@@ -369,16 +434,19 @@ export class ClusterMember {
         logger.error("failed to register this broker's address with the cluster", { reason: String(error) })
       })
     })
-    this.#closing.push(unsubscribe)
+    this.#closeCallbacks.push(unsubscribe)
   }
 
-  /** Says which brokers were at this address before: one that began anew on an empty disk has left its old number, and all replicas of it. */
-  #tellPredecessors({ image }: MetadataNode): void {
-    const { logger, options } = this.#setting
+  /**
+   * Warns about other brokers that are still registered at this broker's peer address. A broker that restarts
+   * on an empty disk leaves its old broker id and that id's replicas behind.
+   */
+  #warnAboutPreviousBrokers({ image }: MetadataNode): void {
+    const { logger, options } = this.#context
     const { host, port } = this.address
     for (const { id, peerAddress } of image.brokers.values()) {
-      const isHere = peerAddress !== null && peerAddress.host === host && peerAddress.port === port
-      if (id === options.nodeId || !isHere || this.peers.isConnected(id)) continue
+      const hasSameAddress = peerAddress !== null && peerAddress.host === host && peerAddress.port === port
+      if (id === options.nodeId || !hasSameAddress || this.peers.isConnected(id)) continue
       logger.warn(
         "a previous broker at this broker's address is still registered; reassign its replicas to this broker, then unregister it",
         {
@@ -389,52 +457,58 @@ export class ClusterMember {
     }
   }
 
-  /** This broker is about to stop: others lead from now on, where they can. */
-  async handOver(registry: PartitionRegistry): Promise<void> {
-    const { environment, options } = this.#setting
+  /** Performs a controlled shutdown: hands this broker's leaderships to other brokers if possible. */
+  async prepareShutdown(registry: PartitionRegistry): Promise<void> {
+    const { environment, options } = this.#context
     const brokers = [...(this.#metadata?.image.brokers.keys() ?? [])]
     const others = brokers.filter((id) => id !== options.nodeId)
-    await this.#leaving.announce(this.peers, options.nodeId, others)
-    await this.#voters?.release()
+    await this.#stoppingBrokers.announce(this.peers, options.nodeId, others)
+    await this.#voterHandover?.waitUntilSafeToStop()
     await this.#handOverMetadata(registry)
-    // Rather those who are to lead than those who would only pass it on.
-    const duties = this.#metadata === null ? new Map() : dutiesOf(this.#metadata.image)
-    const isFit = (node: number): boolean => !duties.has(node) && this.#mayLead(node)
-    await handOver(registry.partitions(), environment, HAND_OVER_MS, isFit)
+    // Skip brokers that are draining, leaving or in maintenance. They would only hand the leadership on.
+    const brokerStates = this.#metadata === null ? new Map() : brokerStatesOf(this.#metadata.image)
+    const isEligible = (node: number): boolean => !brokerStates.has(node) && this.#canLead(node)
+    await handOverLeaderships(registry.partitions(), environment, HANDOVER_TIMEOUT_MS, isEligible)
   }
 
-  /** First of all, so that whoever leads partitions next can say so at once: until then clients look for them here. */
+  /**
+   * Hands over the controller role. This comes first, so that new partition leaders can report to the
+   * controller at once. Until they do, clients are still directed to this broker.
+   */
   async #handOverMetadata(registry: PartitionRegistry): Promise<void> {
-    const { environment, options } = this.#setting
-    const log = registry.ownPartition(METADATA_TOPIC)
+    const { environment, options } = this.#context
+    const log = registry.privatePartition(METADATA_TOPIC)
     const metadata = this.#metadata
-    if (log?.replica.isLed !== true || metadata === null) return
-    await handOver([log], environment, LEAD_ELSEWHERE_MS, this.#mayLead)
-    // It changes nothing, and is answered when the next leader decides.
+    if (log?.replica.isActiveLeader !== true || metadata === null) return
+    await handOverLeaderships([log], environment, PARTITION_HANDOVER_TIMEOUT_MS, this.#canLead)
+    // This command is a no-op. Its response shows that the next controller is active.
     const { brokerEpoch } = metadata
-    const isDecided = metadata.submit({ kind: 'unfence-broker', brokerId: options.nodeId, brokerEpoch })
+    const controllerReady = metadata.submit({ kind: 'unfence-broker', brokerId: options.nodeId, brokerEpoch })
     await new Promise<void>((resolve) => {
-      const timer = environment.setTimer(LEAD_ELSEWHERE_MS, resolve)
-      void isDecided.then(() => {
+      const timer = environment.setTimer(PARTITION_HANDOVER_TIMEOUT_MS, resolve)
+      void controllerReady.then(() => {
         timer.cancel()
         resolve()
       })
     })
   }
 
-  /** The data directory has failed: to the others this broker is gone, once they have heard that it leads nothing any more. */
-  leave(): void {
-    this.#setting.environment.setTimer(LEAVE_MS, () => void this.close())
+  /**
+   * Disconnects from the cluster after the data directory has failed. A short delay lets the peers learn that
+   * this broker has resigned its leaderships.
+   */
+  scheduleDisconnect(): void {
+    this.#context.environment.setTimer(DISCONNECT_DELAY_MS, () => void this.close())
   }
 
   close(): Promise<void> {
-    this.#ended ??= this.#close()
-    return this.#ended
+    this.#closePromise ??= this.#close()
+    return this.#closePromise
   }
 
   async #close(): Promise<void> {
-    for (const close of this.#closing) close()
-    this.#setting.replication.close()
-    await Promise.all([this.peers.close(), this.#setting.addresses.saved()])
+    for (const close of this.#closeCallbacks) close()
+    this.#context.replication.close()
+    await Promise.all([this.peers.close(), this.#context.addresses.flush()])
   }
 }

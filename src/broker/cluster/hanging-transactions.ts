@@ -1,19 +1,19 @@
 import { TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/registry.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRequestError } from '../peers/peer-requests.ts'
-import { listOf, whole } from '../peers/shapes.ts'
+import { integerInRange, listOf } from '../peers/schemas.ts'
 
 const REQUEST = 'tracked-transactions'
 const REQUEST_MS_MAX = 2000
-/** The most partitions that one check covers. Keeps the request within one frame. */
+/** The maximum number of partitions that one check covers. Keeps the request within one frame. */
 const CANDIDATES_MAX = 5000
 
 /** The transaction coordinator of this broker. */
 export interface TransactionTracker {
-  readonly host: { refusals(): Iterable<unknown> }
+  readonly host: { rejections(): Iterable<unknown> }
   records(): Iterable<{
     readonly producerId: number
     readonly partitions: readonly { readonly topic: string; readonly partitions: readonly number[] }[]
@@ -28,7 +28,7 @@ interface OpenTransaction {
 }
 
 /** The unfinished transactions of some producers on one broker's coordinator. */
-interface Tracked {
+interface TrackedTransactions {
   /** The number of partitions of __transaction_state that the broker serves. */
   readonly servedCount: number
   /** The result of `keyOf` for each partition of each unfinished transaction. */
@@ -43,23 +43,28 @@ interface Options {
   readonly peers: PeerNetwork | null
 }
 
-/** Finds transactions that block `read_committed` consumers and that no coordinator will ever end (KIP-664). */
+/**
+ * Finds transactions that block `read_committed` consumers and that no coordinator will ever end (KIP-664).
+ */
 export class HangingTransactions {
   readonly #options: Options
 
   constructor(options: Options) {
     this.#options = options
-    options.peers?.serve(REQUEST, listOf(whole(0), CANDIDATES_MAX), async (ids) => this.#trackedHere(ids))
+    options.peers?.serve(REQUEST, listOf(integerInRange(0), CANDIDATES_MAX), async (ids) =>
+      this.#trackedLocally(ids),
+    )
   }
 
   /**
-   * Checks the oldest open transaction of each partition led here. A coordinator tracks a partition from before the
-   * first write until after the marker, so a transaction hangs if it is open both before and after all coordinators
-   * deny it. Returns none if a coordinator is unavailable, which is a health problem of its own.
+   * Returns the hanging transactions, checking the oldest open transaction of each partition that this broker
+   * leads. A coordinator tracks a partition from before the first write until after the marker. A transaction
+   * therefore hangs if no coordinator tracks it, and it is open both before and after the coordinators are
+   * queried. Returns an empty list if a coordinator is unavailable, which is a separate health problem.
    */
   async find(): Promise<readonly OpenTransaction[]> {
     const { registry, metadata } = this.#options
-    const candidates = [...registry.partitions()].flatMap(oldestOpen).slice(0, CANDIDATES_MAX)
+    const candidates = [...registry.partitions()].flatMap(oldestOpenTransaction).slice(0, CANDIDATES_MAX)
     if (candidates.length === 0) return []
     const producerIds = candidates.map(({ producerId }) => producerId)
     const brokers = [...metadata.image.brokers.keys()]
@@ -70,36 +75,37 @@ export class HangingTransactions {
     return candidates.filter(
       ({ partition, producerId, firstOffset }) =>
         !tracked.has(keyOf(producerId, partition.topic, partition.index)) &&
-        oldestOpen(partition)[0]?.firstOffset === firstOffset,
+        oldestOpenTransaction(partition)[0]?.firstOffset === firstOffset,
     )
   }
 
-  async #trackedOn(node: number, producerIds: readonly number[]): Promise<Tracked> {
+  async #trackedOn(node: number, producerIds: readonly number[]): Promise<TrackedTransactions> {
     const { peers, registry } = this.#options
-    if (node === registry.nodeId) return this.#trackedHere(producerIds)
+    if (node === registry.nodeId) return this.#trackedLocally(producerIds)
     try {
-      if (peers !== null) return (await peers.request(node, REQUEST, producerIds, REQUEST_MS_MAX)) as Tracked
+      if (peers !== null)
+        return (await peers.request(node, REQUEST, producerIds, REQUEST_MS_MAX)) as TrackedTransactions
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error
     }
     return { servedCount: 0, keys: [] }
   }
 
-  #trackedHere(producerIds: readonly number[]): Tracked {
+  #trackedLocally(producerIds: readonly number[]): TrackedTransactions {
     const { transactions } = this.#options
-    const wanted = new Set(producerIds)
+    const requestedIds = new Set(producerIds)
     const keys: string[] = []
     for (const { producerId, partitions: topics } of transactions.records())
-      if (wanted.has(producerId))
+      if (requestedIds.has(producerId))
         for (const { topic, partitions } of topics)
           for (const index of partitions) keys.push(keyOf(producerId, topic, index))
-    const served = [...transactions.host.refusals()].filter((refusal) => refusal === null)
+    const served = [...transactions.host.rejections()].filter((rejection) => rejection === null)
     return { servedCount: served.length, keys }
   }
 }
 
-function oldestOpen(partition: Partition): OpenTransaction[] {
-  const open = partition.replica.isLed ? partition.producers.oldestOpenTransaction() : null
+function oldestOpenTransaction(partition: Partition): OpenTransaction[] {
+  const open = partition.replica.isActiveLeader ? partition.producers.oldestOpenTransaction() : null
   return open === null
     ? []
     : [{ partition, producerId: open.producerId, firstOffset: open.transactionFirstOffset }]

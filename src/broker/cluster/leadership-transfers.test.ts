@@ -1,34 +1,38 @@
 import { describe, expect, it } from 'vitest'
-import { ReplicaGroup } from '../../../test/support/replica-group.ts'
-import { TOPIC_ID } from '../../../test/support/storage.ts'
-import { promisesSettled } from '../../../test/support/turns.ts'
+import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
+import { TOPIC_ID } from '../../../test/support/fixtures/storage.ts'
+import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { type RequestHandler, type ServedRequest, servedRequest } from '../peers/peer-requests.ts'
-import type { Shape } from '../peers/shapes.ts'
-import { LeaderBalance } from './leader-balance.ts'
+import { createPeerRoute, type PeerRequestHandler, type PeerRoute } from '../peers/peer-requests.ts'
+import type { PeerSchema } from '../peers/schemas.ts'
+import { LeaderBalancer } from './leader-balancer.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
 
-/** The partition t-0 on brokers 1 to 3, led by 1, which hands over; `unheard` brokers are not connected. */
-async function ledByFirst(...unheard: number[]) {
+/**
+ * Sets up partition t-0 on brokers 1 to 3. Broker 1 is the leader and cannot reach the `disconnected`
+ * brokers.
+ */
+async function createFixture(...disconnected: number[]) {
   const group = await ReplicaGroup.open(['1', '2', '3'])
   const [first, second] = group.replicas
   await group.elect(first!)
   const environment = new ManualEnvironment()
-  const handlers = new Map<string, ServedRequest>()
+  const handlers = new Map<string, PeerRoute>()
   const peers = {
-    serve: <Body>(name: string, shape: Shape<Body>, handler: RequestHandler<Body>) =>
-      void handlers.set(name, servedRequest(shape, handler)),
+    serve: <Body>(name: string, shape: PeerSchema<Body>, handler: PeerRequestHandler<Body>) =>
+      void handlers.set(name, createPeerRoute(shape, handler)),
     request: async () => [],
-    isConnected: (node: number) => !unheard.includes(node),
+    isConnected: (node: number) => !disconnected.includes(node),
   }
   const getById = () => first!.partition!
   const transfers = new LeadershipTransfers(peers, { nodeId: 1, getById }, environment)
-  const pass = (successor: string) => transfers.pass([{ topicId: TOPIC_ID, index: 0, successor }], 5000)
+  const pass = (successor: string) =>
+    transfers.transferLocal([{ topicId: TOPIC_ID, index: 0, successor }], 5000)
   return { group, leader: first!, successor: second!, environment, transfers, pass, handlers }
 }
 
-/** Goes on until `outcome` is known. */
+/** Delivers messages and advances the clock so that `outcome` settles. */
 async function whenSettled<Outcome>(
   group: ReplicaGroup,
   environment: ManualEnvironment,
@@ -40,81 +44,81 @@ async function whenSettled<Outcome>(
   return outcome
 }
 
-describe('a leadership is transferred', () => {
-  it('to a replica that is in sync', async () => {
-    const { group, successor, environment, pass } = await ledByFirst()
-    expect(await whenSettled(group, environment, pass('2'))).toEqual(['passed'])
-    expect(successor.partition!.replica.isLed).toBe(true)
-    expect(await pass('3')).toEqual(['later'])
+describe('leadership transfer', () => {
+  it('moves leadership to an in-sync replica', async () => {
+    const { group, successor, environment, pass } = await createFixture()
+    expect(await whenSettled(group, environment, pass('2'))).toEqual(['transferred'])
+    expect(successor.partition!.replica.isActiveLeader).toBe(true)
+    expect(await pass('3')).toEqual(['retry'])
   })
 
-  it('to none that is not heard, is no replica, or lacks what is committed', async () => {
-    const { group, leader, pass } = await ledByFirst(3)
-    expect(await pass('3')).toEqual(['unfit'])
-    expect(await pass('4')).toEqual(['unfit'])
+  it('rejects a successor that is disconnected, is not a replica or is missing committed records', async () => {
+    const { group, leader, pass } = await createFixture(3)
+    expect(await pass('3')).toEqual(['ineligible'])
+    expect(await pass('4')).toEqual(['ineligible'])
     group.produce(leader, 'a record')
     await group.pass()
     for (const message of group.messages.splice(0)) if (message.to !== '2') group.deliver(message)
     await group.settle()
     expect(leader.partition!.replica.highWatermark).toBe(1)
-    expect(await pass('2')).toEqual(['unfit'])
-    expect(leader.partition!.replica.isLed).toBe(true)
+    expect(await pass('2')).toEqual(['ineligible'])
+    expect(leader.partition!.replica.isActiveLeader).toBe(true)
   })
 
-  it('and stays where it was when the successor does not get the last records', async () => {
-    const { group, leader, environment, pass } = await ledByFirst()
+  it('keeps the current leader if the successor does not catch up', async () => {
+    const { group, leader, environment, pass } = await createFixture()
     group.produce(leader, 'a record')
-    const passing = pass('2')
+    const pendingTransfer = pass('2')
     expect(() => group.produce(leader, 'another')).toThrow('NOT_LEADER_OR_FOLLOWER')
     for (let turn = 0; turn < 250; turn++) {
       environment.advance(5)
       await promisesSettled()
     }
-    expect(await passing).toEqual(['later'])
+    expect(await pendingTransfer).toEqual(['retry'])
     expect(group.produce(leader, 'another')).toBe(1)
   })
 
-  it('as another broker asks for it, in a request that is one', async () => {
-    const { group, environment, handlers } = await ledByFirst()
-    const { shape, handler } = handlers.get('transfer-leaderships')!
+  it('validates and executes a transfer request from another broker', async () => {
+    const { group, environment, handlers } = await createFixture()
+    const { schema, handler } = handlers.get('transfer-leaderships')!
     const transfer = { topicId: TOPIC_ID, index: 0, successor: '2' }
     const malformed = [null, {}, { transfers: [null], timeoutMs: 1 }, { transfers: [transfer] }]
-    for (const body of malformed) expect(shape(body)).toBe(false)
+    for (const body of malformed) expect(schema(body)).toBe(false)
     const request = { transfers: [transfer], timeoutMs: 1000 }
-    expect(shape(request)).toBe(true)
-    const asked = handler(request, 2, { onClose: () => () => {} })
-    expect(await whenSettled(group, environment, asked)).toEqual(['passed'])
+    expect(schema(request)).toBe(true)
+    const response = handler(request, 2, { onClose: () => () => {} })
+    expect(await whenSettled(group, environment, response)).toEqual(['transferred'])
   })
 
-  it('to the preferred replica by and by, where its broker is heard and not relieved', async () => {
-    const { group, leader, successor, environment, transfers } = await ledByFirst()
+  it('returns leadership to the preferred replica once its broker is unfenced and out of maintenance', async () => {
+    const { group, leader, successor, environment, transfers } = await createFixture()
     const broker = { isFenced: true }
     const topic = { partitions: [{ replicaIds: ['2', '1', '3'] }] }
     const brokers = new Map([1, 2, 3].map((id) => [id, broker]))
     let configs = new Map([['maintenance.brokers', '2']])
     const image = { brokers, topicsById: new Map([[TOPIC_ID, topic]]), brokerConfigs: () => configs }
-    const balance = new LeaderBalance({
+    const balancer = new LeaderBalancer({
       partitions: () => [leader.partition!],
       transfers,
       metadata: { image: image as never },
       environment,
       logger: silentLogger,
       intervalMs: 1000,
-      wellAmong: async (nodes) => nodes,
+      filterHealthyBrokers: async (nodes) => nodes,
     })
-    const look = async () => {
+    const runBalancer = async () => {
       environment.advance(1000)
       await group.settle()
       environment.advance(10)
       await group.settle()
-      return successor.partition!.replica.isLed
+      return successor.partition!.replica.isActiveLeader
     }
-    expect(await look()).toBe(false)
+    expect(await runBalancer()).toBe(false)
     broker.isFenced = false
-    expect(await look()).toBe(false)
+    expect(await runBalancer()).toBe(false)
     configs = new Map()
-    expect(await look()).toBe(true)
-    balance.close()
+    expect(await runBalancer()).toBe(true)
+    balancer.close()
     expect(environment.pendingTimers).toBe(0)
   })
 })

@@ -1,53 +1,63 @@
 import type { Environment } from '../../base/environment.ts'
-import { nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/registry.ts'
-import { isUuid } from '../peers/fields.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { isUuid } from '../peers/field-validation.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRequestError } from '../peers/peer-requests.ts'
-import { listOf, objectOf, whole } from '../peers/shapes.ts'
-import { isReplicaName } from './metadata-command-shape.ts'
+import { integerInRange, listOf, objectOf } from '../peers/schemas.ts'
+import { isReplicaIdValue } from './metadata-command-schema.ts'
 
 const REQUEST = 'transfer-leaderships'
-/** Partitions of one request to another broker. */
-const ASKED_AT_ONCE = 1000
-/** Partitions that one broker hands over together: each takes no records meanwhile. */
-const TRANSFERS_AT_ONCE = 50
-/** Time in which a successor has to catch up; after that the leader goes on. */
+const TRANSFERS_PER_REQUEST_MAX = 1000
+/**
+ * The maximum number of leaderships that a broker transfers at once. A partition accepts no writes during its
+ * transfer.
+ */
+const CONCURRENT_TRANSFERS_MAX = 50
+/**
+ * The time for a successor to catch up. After that, the leader cancels the transfer and accepts writes again.
+ */
 const TRANSFER_MS_MAX = 1000
-const LOOK_MS = 5
+const POLL_INTERVAL_MS = 5
 
-/** A partition, and the replica that is to lead it. */
-export interface Transfer {
+/** A partition and the replica that should become its leader. */
+export interface LeadershipTransfer {
   readonly topicId: Uuid
   readonly index: number
   readonly successor: ReplicaId
 }
 
 interface TransferRequest {
-  readonly transfers: readonly Transfer[]
+  readonly transfers: readonly LeadershipTransfer[]
   readonly timeoutMs: number
 }
 
 const isRequest = objectOf<TransferRequest>({
   transfers: listOf(
-    objectOf<Transfer>({ topicId: isUuid, index: whole(0), successor: isReplicaName }),
-    ASKED_AT_ONCE,
+    objectOf<LeadershipTransfer>({ topicId: isUuid, index: integerInRange(0), successor: isReplicaIdValue }),
+    TRANSFERS_PER_REQUEST_MAX,
   ),
-  timeoutMs: whole(0),
+  timeoutMs: integerInRange(0),
 })
 
 /**
- * The outcome of a transfer: the leader has told the successor to stand; the successor leads already; the leader cannot just now, and may
- * later; or the successor is not there, or does not have what was committed.
+ * The outcome of a leadership transfer.
+ * - `transferred`: the leader has sent `timeout-now` to the successor.
+ * - `already-leader`: the successor is the current leader.
+ * - `retry`: the transfer is not possible now, but may be later.
+ * - `ineligible`: the successor is disconnected or is missing committed records.
  */
-type TransferOutcome = 'passed' | 'leads' | 'later' | 'unfit'
+type TransferOutcome = 'transferred' | 'already-leader' | 'retry' | 'ineligible'
 
 type Peers = Pick<PeerNetwork, 'serve' | 'request' | 'isConnected'>
 type Partitions = Pick<PartitionRegistry, 'nodeId' | 'getById'>
 
-/** Has leaders hand over to another replica of theirs, here and at other brokers. */
+/**
+ * Transfers partition leadership to a chosen replica, whether this broker or another one is the current
+ * leader.
+ */
 export class LeadershipTransfers {
   readonly #peers: Peers
   readonly #registry: Partitions
@@ -57,65 +67,91 @@ export class LeadershipTransfers {
     this.#peers = peers
     this.#registry = registry
     this.#environment = environment
-    peers.serve(REQUEST, isRequest, ({ transfers, timeoutMs }) => this.pass(transfers, timeoutMs))
+    peers.serve(REQUEST, isRequest, ({ transfers, timeoutMs }) => this.transferLocal(transfers, timeoutMs))
   }
 
-  /** Has `node`, which leads these partitions, hand them over. Resolves to the outcome of each. */
-  async ask(node: number, transfers: readonly Transfer[], timeoutMs: number): Promise<TransferOutcome[]> {
-    if (node === this.#registry.nodeId) return this.pass(transfers, timeoutMs)
-    const endMs = this.#environment.monotonicMs() + timeoutMs
+  /**
+   * Requests the transfers from broker `node`, the current leader of the partitions. Resolves to one outcome
+   * per transfer.
+   */
+  async request(
+    node: number,
+    transfers: readonly LeadershipTransfer[],
+    timeoutMs: number,
+  ): Promise<TransferOutcome[]> {
+    if (node === this.#registry.nodeId) return this.transferLocal(transfers, timeoutMs)
+    const deadlineMs = this.#environment.monotonicMs() + timeoutMs
     const outcomes: TransferOutcome[] = []
-    for (let from = 0; from < transfers.length; from += ASKED_AT_ONCE) {
-      const leftMs = Math.max(1, Math.ceil(endMs - this.#environment.monotonicMs()))
-      outcomes.push(...(await this.#askFor(node, transfers.slice(from, from + ASKED_AT_ONCE), leftMs)))
+    for (let from = 0; from < transfers.length; from += TRANSFERS_PER_REQUEST_MAX) {
+      const remainingMs = Math.max(1, Math.ceil(deadlineMs - this.#environment.monotonicMs()))
+      outcomes.push(
+        ...(await this.#requestBatch(
+          node,
+          transfers.slice(from, from + TRANSFERS_PER_REQUEST_MAX),
+          remainingMs,
+        )),
+      )
     }
     return outcomes
   }
 
-  async #askFor(node: number, transfers: readonly Transfer[], timeoutMs: number): Promise<TransferOutcome[]> {
+  async #requestBatch(
+    node: number,
+    transfers: readonly LeadershipTransfer[],
+    timeoutMs: number,
+  ): Promise<TransferOutcome[]> {
     const request: TransferRequest = { transfers, timeoutMs }
     try {
       return (await this.#peers.request(node, REQUEST, request, timeoutMs)) as TransferOutcome[]
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error
-      return transfers.map(() => 'later')
+      return transfers.map(() => 'retry')
     }
   }
 
-  /** Hands over partitions that are led here, some at a time, and begins with none after `timeoutMs`. */
-  async pass(transfers: readonly Transfer[], timeoutMs: number): Promise<TransferOutcome[]> {
-    const endMs = this.#environment.monotonicMs() + timeoutMs
+  /**
+   * Transfers the leadership of partitions that this broker leads, in batches. Starts no new batch after
+   * `timeoutMs`.
+   */
+  async transferLocal(
+    transfers: readonly LeadershipTransfer[],
+    timeoutMs: number,
+  ): Promise<TransferOutcome[]> {
+    const deadlineMs = this.#environment.monotonicMs() + timeoutMs
     const outcomes: TransferOutcome[] = []
-    for (let from = 0; from < transfers.length; from += TRANSFERS_AT_ONCE) {
-      const isOver = this.#environment.monotonicMs() >= endMs
-      const passing = transfers
-        .slice(from, from + TRANSFERS_AT_ONCE)
-        .map((transfer) => (isOver ? 'later' : this.#pass(transfer)))
-      outcomes.push(...(await Promise.all(passing)))
+    for (let from = 0; from < transfers.length; from += CONCURRENT_TRANSFERS_MAX) {
+      const isTimedOut = this.#environment.monotonicMs() >= deadlineMs
+      const batch = transfers
+        .slice(from, from + CONCURRENT_TRANSFERS_MAX)
+        .map((transfer) => (isTimedOut ? 'retry' : this.#transfer(transfer)))
+      outcomes.push(...(await Promise.all(batch)))
     }
     return outcomes
   }
 
-  async #pass({ topicId, index, successor }: Transfer): Promise<TransferOutcome> {
+  async #transfer({ topicId, index, successor }: LeadershipTransfer): Promise<TransferOutcome> {
     const partition = this.#registry.getById(topicId, index)
-    if (partition === undefined || !partition.replica.consensus.isLeading) return 'later'
-    if (successor === partition.replica.consensus.self) return 'leads'
-    if (!this.#isFit(partition, successor)) return 'unfit'
+    if (partition === undefined || !partition.replica.consensus.isLeading) return 'retry'
+    if (successor === partition.replica.consensus.self) return 'already-leader'
+    if (!this.#isEligible(partition, successor)) return 'ineligible'
     const { consensus } = partition.replica
-    if (consensus.transferTo(successor) !== null) return 'later'
-    const endMs = this.#environment.monotonicMs() + TRANSFER_MS_MAX
+    if (consensus.transferTo(successor) !== null) return 'retry'
+    const deadlineMs = this.#environment.monotonicMs() + TRANSFER_MS_MAX
     while (consensus.role === 'resigning') {
-      if (this.#environment.monotonicMs() >= endMs) {
+      if (this.#environment.monotonicMs() >= deadlineMs) {
         consensus.cancelTransfer()
-        return 'later'
+        return 'retry'
       }
-      await new Promise<void>((resolve) => this.#environment.setTimer(LOOK_MS, resolve))
+      await new Promise<void>((resolve) => this.#environment.setTimer(POLL_INTERVAL_MS, resolve))
     }
-    return 'passed'
+    return 'transferred'
   }
 
-  /** Whether a replica is in sync, heard, and has what is committed: then it has the rest in a moment. */
-  #isFit({ replica }: Partition, successor: ReplicaId): boolean {
+  /**
+   * Whether the successor is in sync, is connected and has all committed records, so that it can catch up
+   * quickly.
+   */
+  #isEligible({ replica }: Partition, successor: ReplicaId): boolean {
     const match = replica.consensus.matchOf(successor)
     return (
       replica.inSync.includes(successor) &&

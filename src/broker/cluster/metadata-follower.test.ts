@@ -1,37 +1,37 @@
 import { describe, expect, it } from 'vitest'
-import { directoryOf } from '../../../test/support/metadata-cluster.ts'
-import { CLUSTER_ID, create, topic } from '../../../test/support/metadata-rig.ts'
-import { ReplicaGroup, type TestReplica } from '../../../test/support/replica-group.ts'
-import { nextTurn } from '../../../test/support/turns.ts'
+import { directoryOf } from '../../../test/support/fixtures/metadata-cluster.ts'
+import { CLUSTER_ID, create, topic } from '../../../test/support/fixtures/metadata-fixture.ts'
+import { ReplicaGroup, type TestReplica } from '../../../test/support/fixtures/replica-group.ts'
+import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { MetadataCommand } from '../metadata/metadata-command.ts'
-import { type MetadataLeader, MetadataNode } from '../metadata/metadata-node.ts'
+import { type ControllerClient, MetadataNode } from '../metadata/metadata-node.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
-import { MachinePartition } from '../partition/machine-partition.ts'
+import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import { MetadataFollower } from './metadata-follower.ts'
 
-/** The way to the leader, whom a test names. */
-class Elsewhere implements MetadataLeader {
+/** Forwards commands to the broker that the test assigns to `leader`. */
+class FakeControllerClient implements ControllerClient {
   readonly voters = []
   leader: TestBroker | null = null
 
-  async shownBy() {}
+  async waitUntilAppliedBy() {}
 
   async submit(command: MetadataCommand) {
-    return (await this.leader?.node.decideHere(command)) ?? { refused: 'unavailable' as const }
+    return (await this.leader?.node.submitLocal(command)) ?? { rejected: 'unavailable' as const }
   }
 }
 
-/** One broker's metadata on its replica of their log. */
+/** The metadata node and follower of one broker, on its replica of the metadata log. */
 class TestBroker {
   readonly environment = new ManualEnvironment()
   readonly replica: TestReplica
   readonly node: MetadataNode
   readonly follower: MetadataFollower
-  readonly told: string[] = []
+  readonly changes: string[] = []
 
-  constructor(replica: TestReplica, elsewhere: MetadataLeader | null = null) {
+  constructor(replica: TestReplica, controller: ControllerClient | null = null) {
     const { environment } = this
     this.replica = replica
     this.node = new MetadataNode({
@@ -40,10 +40,10 @@ class TestBroker {
       options: BrokerOptions.from({ 'node.id': replica.id }),
       environment,
       logger: silentLogger,
-      elsewhere,
+      controllerClient: controller,
     })
     this.node.subscribe((change) => {
-      if ('topic' in change) this.told.push(`${change.kind} ${change.topic.name}`)
+      if ('topic' in change) this.changes.push(`${change.kind} ${change.topic.name}`)
     })
     this.follower = new MetadataFollower(replica.partition!, this.node, environment, silentLogger)
     this.follower.resume()
@@ -55,7 +55,7 @@ class TestBroker {
 
   async lead(): Promise<void> {
     this.follower.pause()
-    await this.node.lead(new MachinePartition(this.replica.partition!))
+    await this.node.becomeController(new StateMachinePartition(this.replica.partition!))
   }
 
   resign(): void {
@@ -64,21 +64,21 @@ class TestBroker {
   }
 }
 
-/** Three brokers, of which the first leads the metadata and is registered. */
-async function cluster() {
+/** Starts three brokers. The first is the controller and is registered. */
+async function startCluster() {
   const group = await ReplicaGroup.open(['1', '2', '3'])
   await group.elect(group.replicas[0]!)
-  const elsewhere = new Elsewhere()
-  const brokers = group.replicas.map((replica) => new TestBroker(replica, elsewhere))
-  elsewhere.leader = brokers[0]!
+  const controller = new FakeControllerClient()
+  const brokers = group.replicas.map((replica) => new TestBroker(replica, controller))
+  controller.leader = brokers[0]!
   await brokers[0]!.lead()
   const isDone = brokers[0]!.node.register()
   await settle(group)
   await isDone
-  return { group, elsewhere, brokers: brokers as [TestBroker, TestBroker, TestBroker] }
+  return { group, elsewhere: controller, brokers: brokers as [TestBroker, TestBroker, TestBroker] }
 }
 
-/** Lets everything happen that a leader has begun. Its followers hear of the last commit too. */
+/** Delivers all pending messages, then sends heartbeats so that the followers learn the latest commit. */
 async function settle(group: ReplicaGroup): Promise<void> {
   await group.settle()
   for (const { partition } of group.replicas) {
@@ -92,8 +92,8 @@ async function settle(group: ReplicaGroup): Promise<void> {
   await group.settle()
 }
 
-/** Creates and deletes topics until the log begins anew. */
-async function outgrow(group: ReplicaGroup, { node, replica }: TestBroker): Promise<void> {
+/** Creates and deletes topics until a checkpoint advances the log start offset. */
+async function advanceLogStart(group: ReplicaGroup, { node, replica }: TestBroker): Promise<void> {
   const { log } = replica.partition!
   const startOffset = log.startOffset
   for (let round = 0; log.startOffset === startOffset; round++) {
@@ -106,86 +106,86 @@ async function outgrow(group: ReplicaGroup, { node, replica }: TestBroker): Prom
   }
 }
 
-/** Has one of these brokers lead: the first, unless the other's log is longer. */
-async function successor(group: ReplicaGroup, brokers: readonly TestBroker[]): Promise<TestBroker> {
+/** Elects one of two brokers as controller: the first, unless the second has a longer log. */
+async function electSuccessor(group: ReplicaGroup, brokers: readonly TestBroker[]): Promise<TestBroker> {
   for (let tries = 0; tries < 10; tries++) {
     await group.elect(brokers[tries % 2]!.replica)
-    for (const { replica } of brokers) replica.partition!.replica.consensus.beat()
+    for (const { replica } of brokers) replica.partition!.replica.consensus.tick()
     await group.settle()
-    const next = brokers.find(({ replica }) => replica.partition!.replica.isLed)
+    const next = brokers.find(({ replica }) => replica.partition!.replica.isActiveLeader)
     if (next !== undefined) {
       await next.lead()
       return next
     }
   }
-  throw new Error('nobody leads')
+  throw new Error('no leader was elected')
 }
 
-async function created(group: ReplicaGroup, { node }: TestBroker, ...names: string[]): Promise<void> {
+async function createTopics(group: ReplicaGroup, { node }: TestBroker, ...names: string[]): Promise<void> {
   const done = create(node, ...names.map((name) => topic(name)))
   await settle(group)
   await done
 }
 
-describe('a broker that follows the metadata', () => {
-  it('shows what is committed', async () => {
-    const { group, brokers } = await cluster()
-    await created(group, brokers[0], 'a', 'b')
+describe('MetadataFollower', () => {
+  it('applies committed changes to the metadata image', async () => {
+    const { group, brokers } = await startCluster()
+    await createTopics(group, brokers[0], 'a', 'b')
     for (const broker of brokers) expect(broker.topics).toEqual(['a', 'b'])
-    expect(brokers[1].told).toEqual(['topic-created a', 'topic-created b'])
+    expect(brokers[1].changes).toEqual(['topic-created a', 'topic-created b'])
   })
 
-  it('that has led while a read of the log took its time is told nothing twice', async () => {
-    const { group, brokers } = await cluster()
+  it('emits no change twice if the broker was controller during a slow log read', async () => {
+    const { group, brokers } = await startCluster()
     const [first, second] = brokers
     const partition = second.replica.partition!
     const read = partition.read.bind(partition)
-    let end = (): void => {}
-    const mayEnd = new Promise<void>((resolve) => {
-      end = resolve
+    let finishRead = (): void => {}
+    const readGate = new Promise<void>((resolve) => {
+      finishRead = resolve
     })
-    partition.read = async (...asked) => {
-      const found = await read(...asked)
-      await mayEnd
+    partition.read = async (...args) => {
+      const found = await read(...args)
+      await readGate
       return found
     }
-    await created(group, first, 'a')
+    await createTopics(group, first, 'a')
     expect(second.topics).toEqual([])
     partition.read = read
     first.resign()
-    expect(await successor(group, [second, second])).toBe(second)
+    expect(await electSuccessor(group, [second, second])).toBe(second)
     await settle(group)
     expect(second.topics).toEqual(['a'])
     second.resign()
-    end()
+    finishRead()
     await settle(group)
-    await created(group, await successor(group, [first, first]), 'b')
-    expect(second.told).toEqual(['topic-created a', 'topic-created b'])
+    await createTopics(group, await electSuccessor(group, [first, first]), 'b')
+    expect(second.changes).toEqual(['topic-created a', 'topic-created b'])
   })
 
-  it('that was away for longer than the log is kept is told the difference', async () => {
-    const { group, brokers } = await cluster()
+  it('emits the difference if the log start passed it while it was paused', async () => {
+    const { group, brokers } = await startCluster()
     const [first, second, third] = brokers
-    await created(group, first, 'kept', 'deleted')
+    await createTopics(group, first, 'kept', 'deleted')
     third.follower.pause()
     const done = first.node.submit({ kind: 'delete-topics', topics: [{ name: 'deleted' }] })
     await settle(group)
     await done
-    await outgrow(group, first)
-    await created(group, first, 'new')
+    await advanceLogStart(group, first)
+    await createTopics(group, first, 'new')
     expect(third.topics).toEqual(['deleted', 'kept'])
-    third.told.length = 0
+    third.changes.length = 0
     third.follower.resume()
     await settle(group)
     expect(third.topics).toEqual(['kept', 'new'])
-    expect(third.told).toEqual(['topic-deleted deleted', 'topic-created new'])
+    expect(third.changes).toEqual(['topic-deleted deleted', 'topic-created new'])
     expect(second.topics).toEqual(['kept', 'new'])
   })
 
-  it('and that was cut off for so long is told the difference, and never that all is gone', async () => {
-    const { group, brokers } = await cluster()
+  it('emits only the difference, not an empty image, if the log start passed it during a network partition', async () => {
+    const { group, brokers } = await startCluster()
     const [first, , third] = brokers
-    await created(group, first, 'kept', 'deleted')
+    await createTopics(group, first, 'kept', 'deleted')
     const deliver = group.deliver.bind(group)
     group.deliver = (message) => {
       if (message.to !== third.replica.id) deliver(message)
@@ -193,38 +193,38 @@ describe('a broker that follows the metadata', () => {
     const done = first.node.submit({ kind: 'delete-topics', topics: [{ name: 'deleted' }] })
     await settle(group)
     await done
-    await outgrow(group, first)
-    third.told.length = 0
+    await advanceLogStart(group, first)
+    third.changes.length = 0
     group.deliver = deliver
-    first.replica.partition!.replica.consensus.unanswered(third.replica.id)
+    first.replica.partition!.replica.consensus.reportUnreachable(third.replica.id)
     await settle(group)
     expect(third.topics).toEqual(['kept'])
-    expect(third.told).toEqual(['topic-deleted deleted'])
+    expect(third.changes).toEqual(['topic-deleted deleted'])
   })
 
-  it('and comes to lead them when it has missed a piece of the log is told the difference', async () => {
-    const { group, brokers } = await cluster()
+  it('emits the difference if the broker becomes controller after missing part of the log', async () => {
+    const { group, brokers } = await startCluster()
     const [first, , third] = brokers
-    await created(group, first, 'kept', 'deleted')
+    await createTopics(group, first, 'kept', 'deleted')
     third.follower.pause()
     const done = first.node.submit({ kind: 'delete-topics', topics: [{ name: 'deleted' }] })
     await settle(group)
     await done
-    await outgrow(group, first)
-    await created(group, first, 'new')
-    third.told.length = 0
+    await advanceLogStart(group, first)
+    await createTopics(group, first, 'new')
+    third.changes.length = 0
     first.resign()
     await group.elect(third.replica)
     await third.lead()
     expect(third.topics).toEqual(['kept', 'new'])
-    expect(third.told).toEqual(['topic-deleted deleted', 'topic-created new'])
-    await created(group, third, 'newer')
+    expect(third.changes).toEqual(['topic-deleted deleted', 'topic-created new'])
+    await createTopics(group, third, 'newer')
     expect(first.topics).toEqual(['kept', 'new', 'newer'])
   })
-  it('is registered once in whichever moment of that their leader is killed', async () => {
+  it('registers a broker exactly once if the controller crashes at any point of the registration', async () => {
     let registeredByFirst = 0
     for (let turns = 0; turns < 12; turns++) {
-      const { group, elsewhere, brokers } = await cluster()
+      const { group, elsewhere: controller, brokers } = await startCluster()
       const [first, second, third] = brokers
       let isDone = false
       const registering = third.node.register().then(() => {
@@ -235,11 +235,11 @@ describe('a broker that follows the metadata', () => {
         await nextTurn()
       }
       group.stop(first.replica, true)
-      elsewhere.leader = null
+      controller.leader = null
       first.node.resign()
       group.messages = group.messages.filter(({ from }) => from !== first.replica.id)
-      const next = await successor(group, [second, third])
-      elsewhere.leader = next
+      const next = await electSuccessor(group, [second, third])
+      controller.leader = next
       if (next.node.image.brokers.has(3)) registeredByFirst++
       while (!isDone) {
         await settle(group)
@@ -256,14 +256,15 @@ describe('a broker that follows the metadata', () => {
     expect(registeredByFirst).toBeLessThan(12)
   })
 
-  it('shows them once their leader has committed something, also where nothing new comes', async () => {
-    const { group, brokers } = await cluster()
-    await created(group, brokers[0], 'a')
+  it('publishes the image once the controller has committed in its own term, even without new records', async () => {
+    const { group, brokers } = await startCluster()
+    await createTopics(group, brokers[0], 'a')
     const { partition } = group.replicas[2]!
     const { consensus } = partition!.replica
     const { term, commit } = consensus
-    // It has heard nothing for long, and then of a leader that does not know yet what the one before had committed.
-    consensus.stand()
+    // The election timeout expires. Then a heartbeat arrives from a new leader that has not committed in its
+    // own term yet.
+    consensus.campaign()
     group.messages = []
     const restarted = new TestBroker(group.replicas[2]!)
     await group.pass()

@@ -1,54 +1,64 @@
 import { AssertionError } from '../../base/assert.ts'
-import { bytesOf } from '../../base/byte-source.ts'
+import { readByteSource } from '../../base/byte-source.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { visitBatch } from '../../machine/event-batches.ts'
 import { errorName } from '../../protocol/error-codes.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
+import { visitEventBatch } from '../../state-machine/event-batcher.ts'
 import { type MetadataEvent, metadataEventCodec } from '../metadata/metadata-event.ts'
 import { MetadataState } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { TopicDeletions } from '../metadata/topic-deletions.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { ControllerLog } from './controller-log.ts'
+import type { ControllerLogReader } from './controller-log-reader.ts'
 
 const READ_BYTES = 256 * 1024
-/** The pause until it looks again where the log could not be read, or its leader has not said yet how far it is. */
-const LOOK_AGAIN_MS = 100
+/**
+ * The retry delay if the metadata log could not be read, or the controller has not yet sent its commit
+ * offset.
+ */
+const RETRY_MS = 100
 /** How often an idle follower checks whether its disk has filled up, which no commit would announce. */
 const DISK_CHECK_MS = 1000
 
-/** An image that is made from the start of the log, and not shown before it is complete. */
-interface NewImage {
+/**
+ * A metadata image that is being rebuilt from the start of the log. It is published only once it is complete.
+ */
+interface PendingImage {
   readonly state: MetadataState
   readonly deletions: TopicDeletions
   endOffset: number
 }
 
-/** Has the image of the metadata follow what is committed in the log's replica here, while another broker decides. */
+/**
+ * Applies committed events from the local metadata log to the metadata image while another broker is the
+ * controller.
+ */
 export class MetadataFollower {
   readonly #partition: Partition
   readonly #metadata: MetadataNode
   readonly #environment: Environment
   readonly #logger: Logger
-  readonly #controllerLog: ControllerLog | null
+  readonly #controllerLog: ControllerLogReader | null
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
-  /** The fault that was told last; '' since something was read. */
-  #fault = ''
+  /** The last error message that was logged, or an empty string after a successful read. */
+  #lastLoggedError = ''
   #isPaused = false
-  /** Counts the pauses: what was being read at one is not of this time, though all may go on by now. */
+  /**
+   * Counts the pauses, so that a read that spans a pause is discarded even if the follower has resumed since.
+   */
   #pauseCount = 0
   #isReading = false
   #hasMore = false
-  #newImage: NewImage | null = null
+  #pendingImage: PendingImage | null = null
 
   constructor(
     partition: Partition,
     metadata: MetadataNode,
     environment: Environment,
     logger: Logger,
-    controllerLog: ControllerLog | null = null,
+    controllerLog: ControllerLogReader | null = null,
   ) {
     this.#controllerLog = controllerLog
     this.#partition = partition
@@ -63,7 +73,10 @@ export class MetadataFollower {
     this.#unsubscribe()
   }
 
-  /** The image is told of what is committed by whoever decides here. */
+  /**
+   * Stops following the log. While this broker is the controller, its state machine publishes the committed
+   * events instead.
+   */
   pause(): void {
     this.#isPaused = true
     this.#pauseCount++
@@ -73,7 +86,7 @@ export class MetadataFollower {
 
   resume(): void {
     this.#isPaused = false
-    this.#newImage = null
+    this.#pendingImage = null
     this.#wake()
   }
 
@@ -87,52 +100,54 @@ export class MetadataFollower {
     try {
       while (this.#hasMore && !this.#isPaused) {
         this.#hasMore = false
-        while (!this.#isPaused && (await this.#readNext())) this.#fault = ''
-        if (!this.#isPaused && this.#lacksDiskSpace) await this.#readFromController()
+        while (!this.#isPaused && (await this.#readNext())) this.#lastLoggedError = ''
+        if (!this.#isPaused && this.#isOutOfDiskSpace) await this.#readFromController()
       }
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      this.#failed(String(error))
+      this.#logFailure(String(error))
     }
     this.#isReading = false
     const isBehind =
-      this.#newImage !== null || this.#metadata.shownEnd < this.#partition.replica.highWatermark
-    if (!this.#isPaused) this.#lookAgain(isBehind || this.#lacksDiskSpace ? LOOK_AGAIN_MS : DISK_CHECK_MS)
+      this.#pendingImage !== null || this.#metadata.appliedEndOffset < this.#partition.replica.highWatermark
+    if (!this.#isPaused) this.#scheduleRead(isBehind || this.#isOutOfDiskSpace ? RETRY_MS : DISK_CHECK_MS)
   }
 
-  get #lacksDiskSpace(): boolean {
+  get #isOutOfDiskSpace(): boolean {
     const { log } = this.#partition
-    return log.isShort || log.refusal() === 'full'
+    return log.isLowOnSpace || log.appendRejection() === 'full'
   }
 
   /**
-   * Applies the committed events that the local replica could not store. A broker with a full disk must still see
-   * deleted topics and new retention settings, and pass read barriers, because that is how it frees disk space.
+   * Applies the committed events that the local replica could not store. A broker with a full disk must still
+   * see deleted topics and new retention settings, and pass read barriers, because that is how it frees disk
+   * space.
    */
   async #readFromController(): Promise<void> {
     const pauseCount = this.#pauseCount
-    let image: NewImage | null = null
+    let image: PendingImage | null = null
     for (;;) {
-      const { shownEnd } = this.#metadata
-      const from: number = image?.endOffset ?? (Number.isFinite(shownEnd) ? shownEnd : -1)
-      const slice = (await this.#controllerLog?.read(from)) ?? null
+      const { appliedEndOffset } = this.#metadata
+      const fromOffset: number =
+        image?.endOffset ?? (Number.isFinite(appliedEndOffset) ? appliedEndOffset : -1)
+      const slice = (await this.#controllerLog?.read(fromOffset)) ?? null
       if (slice === null || this.#pauseCount !== pauseCount) return
-      if (slice.fromOffset !== from) image = this.#emptyImage(slice.fromOffset)
+      if (slice.fromOffset !== fromOffset) image = this.#emptyImage(slice.fromOffset)
       if (slice.bytes.length === 0) break
-      const events = eventsIn(slice.bytes, slice.fromOffset)
-      if (image === null) this.#metadata.follow(events, slice.endOffset)
-      else addTo(image, events, slice.endOffset)
+      const events = decodeEvents(slice.bytes, slice.fromOffset)
+      if (image === null) this.#metadata.applyCommitted(events, slice.endOffset)
+      else applyEvents(image, events, slice.endOffset)
     }
-    if (image !== null) this.#metadata.show(image.state, image.deletions, image.endOffset)
+    if (image !== null) this.#metadata.loadSnapshot(image.state, image.deletions, image.endOffset)
   }
 
-  #failed(reason: string): void {
-    if (reason !== this.#fault)
+  #logFailure(reason: string): void {
+    if (reason !== this.#lastLoggedError)
       this.#logger.error('failed to replicate the metadata log from the controller', { reason })
-    this.#fault = reason
+    this.#lastLoggedError = reason
   }
 
-  #lookAgain(delayMs: number): void {
+  #scheduleRead(delayMs: number): void {
     this.#timer?.cancel()
     this.#timer = this.#environment.setTimer(delayMs, () => {
       this.#timer = null
@@ -140,40 +155,40 @@ export class MetadataFollower {
     })
   }
 
-  /** Takes what comes next of the log. Returns whether there may be more. */
+  /** Reads and applies the next committed batches. Returns whether more may be available. */
   async #readNext(): Promise<boolean> {
     const { log, replica } = this.#partition
-    const { shownEnd } = this.#metadata
-    const isShown = Number.isFinite(shownEnd) && shownEnd >= log.startOffset
-    if (isShown) this.#newImage = null
-    else this.#beginAnew(log.startOffset)
-    const from = this.#newImage?.endOffset ?? shownEnd
-    if (from >= replica.highWatermark) {
-      this.#showNew()
+    const { appliedEndOffset } = this.#metadata
+    const isIncremental = Number.isFinite(appliedEndOffset) && appliedEndOffset >= log.startOffset
+    if (isIncremental) this.#pendingImage = null
+    else this.#startRebuild(log.startOffset)
+    const fromOffset = this.#pendingImage?.endOffset ?? appliedEndOffset
+    if (fromOffset >= replica.highWatermark) {
+      this.#publishIfComplete()
       return false
     }
     const pauseCount = this.#pauseCount
-    const read = await this.#partition.read(from, READ_BYTES, 'uncommitted', true)
-    const bytes = await bytesOf(read.source)
+    const read = await this.#partition.read(fromOffset, READ_BYTES, 'uncommitted', true)
+    const bytes = await readByteSource(read.source)
     if (this.#pauseCount !== pauseCount) return !this.#isPaused
     if (read.errorCode !== 0) {
-      // Where the log begins later by now, that is looked at next.
-      if (from >= log.startOffset) this.#failed(errorName(read.errorCode))
+      // If the log start offset has moved past the read position, the next read rebuilds the image.
+      if (fromOffset >= log.startOffset) this.#logFailure(errorName(read.errorCode))
       return false
     }
     if (bytes.length === 0) return false
-    const events = eventsIn(bytes, from)
-    if (isShown) this.#metadata.follow(events, read.endOffset)
-    else addTo(this.#newImage!, events, read.endOffset)
+    const events = decodeEvents(bytes, fromOffset)
+    if (isIncremental) this.#metadata.applyCommitted(events, read.endOffset)
+    else applyEvents(this.#pendingImage!, events, read.endOffset)
     return true
   }
 
-  #beginAnew(startOffset: number): void {
-    if (this.#newImage !== null && this.#newImage.endOffset >= startOffset) return
-    this.#newImage = this.#emptyImage(startOffset)
+  #startRebuild(startOffset: number): void {
+    if (this.#pendingImage !== null && this.#pendingImage.endOffset >= startOffset) return
+    this.#pendingImage = this.#emptyImage(startOffset)
   }
 
-  #emptyImage(startOffset: number): NewImage {
+  #emptyImage(startOffset: number): PendingImage {
     const { clusterId, nodeId } = this.#metadata.image
     return {
       state: new MetadataState(clusterId, nodeId),
@@ -183,21 +198,21 @@ export class MetadataFollower {
   }
 
   /**
-   * Shows the new image if it is complete. A log begins with a checkpoint, of which all was committed when its leader let go of what
-   * lay before; that is here when the log is as far as its leader had come in a term of its own. What this replica took for committed
-   * before may end within the checkpoint.
+   * Publishes the rebuilt image once it covers the entire checkpoint at the start of the log. The leader
+   * deletes older records only after that checkpoint is committed, so any commit offset from the leader's
+   * current term lies beyond it. An earlier commit offset of this replica may lie inside the checkpoint.
    */
-  #showNew(): void {
-    const image = this.#newImage
+  #publishIfComplete(): void {
+    const image = this.#pendingImage
     const { leader, leaderCommit, term } = this.#partition.replica.consensus
     if (image === null || leader === null || leaderCommit?.term !== term) return
     if (image.endOffset < leaderCommit.offset) return
-    this.#newImage = null
-    this.#metadata.show(image.state, image.deletions, image.endOffset)
+    this.#pendingImage = null
+    this.#metadata.loadSnapshot(image.state, image.deletions, image.endOffset)
   }
 }
 
-function addTo(image: NewImage, events: readonly MetadataEvent[], endOffset: number): void {
+function applyEvents(image: PendingImage, events: readonly MetadataEvent[], endOffset: number): void {
   for (const event of events) {
     image.deletions.apply(event, image.state)
     image.state.apply(event)
@@ -205,14 +220,19 @@ function addTo(image: NewImage, events: readonly MetadataEvent[], endOffset: num
   image.endOffset = endOffset
 }
 
-function eventsIn(bytes: Buffer, from: number): MetadataEvent[] {
+function decodeEvents(bytes: Buffer, fromOffset: number): MetadataEvent[] {
   const events: MetadataEvent[] = []
   const visitor = {
     event: (event: MetadataEvent) => events.push(event),
     eventInTransaction: () => {},
     marker: () => {},
   }
-  for (let at = 0; at < bytes.length; at += batchBytes(bytes, at))
-    visitBatch(bytes.subarray(at, at + batchBytes(bytes, at)), metadataEventCodec, visitor, from)
+  for (let position = 0; position < bytes.length; position += batchBytes(bytes, position))
+    visitEventBatch(
+      bytes.subarray(position, position + batchBytes(bytes, position)),
+      metadataEventCodec,
+      visitor,
+      fromOffset,
+    )
   return events
 }

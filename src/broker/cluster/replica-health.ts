@@ -1,12 +1,12 @@
 import type { Environment } from '../../base/environment.ts'
-import { nodeOfReplica } from '../../base/replica-id.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { allVoters } from '../../raft/quorum.ts'
-import { isOwing } from '../../raft/replicated-log.ts'
+import { hasLostAckedEntries } from '../../raft/replicated-log.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/registry.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 /** How long replicas may take to get the records that were committed when a check began. */
 const CATCH_UP_MS = 1000
@@ -14,34 +14,34 @@ const POLL_MS = 20
 
 /** Whether the log is known to have lost or corrupt records, including while it is being repaired. */
 export function isCorrupt({ log }: Partition): boolean {
-  return log.damage !== null || log.corruptions.count > 0 || isOwing(log.replica)
+  return log.damage !== null || log.corruptRanges.count > 0 || hasLostAckedEntries(log.replica)
 }
 
 /**
- * Returns the local replicas of partitions in which a voter lacks committed records. A leader checks all voters, and a
- * follower checks itself. The in-sync list cannot answer this, because it keeps a lagging replica for 30 s and starts
- * every leadership with all voters in it.
+ * Returns the local replicas of partitions in which a voter is missing committed records. A leader checks all
+ * voters, and a follower checks itself. The ISR cannot be used for this, because it keeps a lagging replica
+ * for 30 s and contains all voters after every election.
  */
 export async function laggingReplicas(
   registry: PartitionRegistry,
   environment: Environment,
 ): Promise<readonly Partition[]> {
-  const turn = new Turn(environment)
-  const endMs = environment.monotonicMs() + CATCH_UP_MS
+  const timeSlice = new TimeSlice(environment)
+  const deadlineMs = environment.monotonicMs() + CATCH_UP_MS
   // The target is fixed, so that a partition under constant load can reach it.
   const pending = new Map<Partition, number>()
   for (const partition of [...registry.partitions()]) {
     const { highWatermark, consensus } = partition.replica
     pending.set(partition, Math.max(highWatermark, consensus.leaderCommit?.offset ?? 0))
-    if (turn.isOver) await turn.next()
+    if (timeSlice.isExpired) await timeSlice.next()
   }
   for (;;) {
     for (const [partition, offset] of pending) {
       const isOpen = registry.replicaOf(partition.topicId, partition.index) !== undefined
       if (!isOpen || hasReached(partition, offset)) pending.delete(partition)
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
     }
-    if (pending.size === 0 || environment.monotonicMs() >= endMs) return [...pending.keys()]
+    if (pending.size === 0 || environment.monotonicMs() >= deadlineMs) return [...pending.keys()]
     await new Promise<void>((resolve) => environment.setTimer(POLL_MS, resolve))
   }
 }
@@ -50,36 +50,37 @@ function hasReached({ topic, replica, log }: Partition, offset: number): boolean
   const { consensus } = replica
   const { self, term, leader, leaderCommit } = consensus
   const voters = [...allVoters(consensus.voters)]
-  if (replica.isSettled)
+  if (replica.isHighWatermarkCurrent)
     return voters.every((voter) => {
       if (voter === self) return true
       const match = consensus.matchOf(voter)
-      return match?.term === term && match.offset >= offset && consensus.isReached(voter)
+      return match?.term === term && match.offset >= offset && consensus.isReachable(voter)
     })
-  // A replica that is still being added does not count yet. Every broker needs the metadata, with or without a vote.
+  // A replica that is still being added does not count yet. Every broker needs the metadata, with or without
+  // a vote.
   if (topic !== METADATA_TOPIC && !voters.includes(self)) return true
   return leader !== null && leaderCommit?.term === term && log.endOffset >= offset
 }
 
-/** The partitions, as `topic [index]`, for which this broker is a voter but has no open log. */
+/** Returns the partitions, as `topic [index]`, for which this broker is a voter but has no open log. */
 export function missingReplicas(registry: PartitionRegistry, image: MetadataImage): string[] {
   const missing: string[] = []
   for (const { id, name, partitions } of image.topics.values())
     for (const { index, voters } of partitions)
       if (
         registry.getById(id, index) === undefined &&
-        voters.some((one) => nodeOfReplica(one) === image.nodeId)
+        voters.some((voter) => nodeOfReplica(voter) === image.nodeId)
       )
         missing.push(`${name} [${index}]`)
   return missing
 }
 
 /**
- * Counts the replicas that this broker should have and that cannot stand in for another broker's yet. The count starts
- * from the metadata, because a broker on a new disk has no replicas at first.
+ * Counts the replicas assigned to this broker that are not yet ready to cover the failure of another broker.
+ * The count is based on the metadata, because a broker on a new disk has no local replicas at first.
  */
 export function countUnreadyReplicas(registry: PartitionRegistry, image: MetadataImage): number {
-  let count = isReady(registry.ownPartition(METADATA_TOPIC)!, false) ? 0 : 1
+  let count = isReady(registry.privatePartition(METADATA_TOPIC)!, false) ? 0 : 1
   for (const { id, partitions } of image.topics.values())
     for (const { index, replicas } of partitions) {
       // Restarting another broker does not affect a partition that has no other replica.
@@ -90,7 +91,10 @@ export function countUnreadyReplicas(registry: PartitionRegistry, image: Metadat
   return count
 }
 
-/** A replica that need not vote still waits while the quorum counts on this broker's previous disk. */
+/**
+ * Whether a replica is caught up, intact and, if required, a voter. Even without `mustVote`, a replica is not
+ * ready while the quorum still includes the replica on this broker's previous disk.
+ */
 function isReady(partition: Partition, mustVote: boolean): boolean {
   const { isCaughtUp, consensus } = partition.replica
   const { self, committedMark } = consensus

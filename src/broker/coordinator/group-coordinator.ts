@@ -1,12 +1,12 @@
 import { assert } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { type Uuid, ZERO_UUID } from '../../base/uuid.ts'
-import type { Refused } from '../../machine/answers.ts'
-import { MachineHost } from '../../machine/host.ts'
-import type { InternalTopic } from '../../machine/internal-topic.ts'
-import type { Caller } from '../../machine/runtime.ts'
+import type { InternalTopic } from '../../state-machine/internal-topic.ts'
+import { MachineHost } from '../../state-machine/machine-host.ts'
+import type { Caller } from '../../state-machine/machine-runtime.ts'
+import type { Rejected } from '../../state-machine/pending-requests.ts'
 import { findUnknownTopics } from './groups/deleted-topics.ts'
 import type { Group } from './groups/group.ts'
 import { groupCodec } from './groups/group-codec.ts'
@@ -36,28 +36,34 @@ interface GroupCoordinatorOptions {
   readonly config: GroupConfig
   readonly environment: Environment
   readonly logger: Logger
-  /** Largest batch of the offsets topic. */
+  /** The maximum size of a record batch in `__consumer_offsets`. */
   readonly batchBytesMax: number
   /** offsets.commit.timeout.ms */
   readonly commitTimeoutMs?: number
 }
 
 /**
- * Groups of one partition that are described, or deleted, by one command: between two others are served. A group may have
- * tens of thousands of offsets, each of which is an event when it is deleted.
+ * The number of groups that one command describes or deletes. Other requests are served between commands. A
+ * group can have tens of thousands of offsets, and deleting the group writes one event for each.
  */
-const DESCRIBED_AT_ONCE = 50
-const DELETED_AT_ONCE = 1
+const DESCRIBE_BATCH_SIZE = 50
+const DELETE_BATCH_SIZE = 1
 const DELETION_RETRY_MS = 1_000
-/** Longer than one attempt of the read barrier, so that requests keep failing fast until an attempt succeeds. */
+/**
+ * How long requests fail immediately after a metadata read barrier has failed. Longer than one barrier
+ * attempt, so that requests keep failing fast until an attempt succeeds.
+ */
 const FAIL_FAST_MS = 2_500
 
-/** The group coordinator, for the partitions of __consumer_offsets that this broker leads: one machine each. */
+/**
+ * The consumer group coordinator. Runs one state machine for each `__consumer_offsets` partition that this
+ * broker leads.
+ */
 export class GroupCoordinator {
   readonly #environment: Environment
   readonly #topics: KnownTopics
   readonly host: MachineHost<GroupCommand, GroupEvent, GroupReply, never, GroupMachine>
-  /** The memory account of all groups, whichever partition they are in. */
+  /** Tracks the memory used by all consumer groups on this broker. */
   readonly memory: GroupMemory
   #failFastUntilMs = 0
 
@@ -65,12 +71,12 @@ export class GroupCoordinator {
     const { config, topics, ...common } = options
     this.#topics = topics
     this.#environment = options.environment
-    this.memory = GroupMemory.of(config.memoryBytesMax)
+    this.memory = GroupMemory.create(config.memoryBytesMax)
     this.host = new MachineHost({
       ...common,
       name: 'group coordinator',
       codec: groupCodec,
-      begin: (_epoch, _runtime, partition) => {
+      createMachine: (_epoch, _runtime, partition) => {
         const machine = new GroupMachine(config, this.memory)
         machine.mayHoldNewerTopics = true
         let isClosed = false
@@ -78,45 +84,53 @@ export class GroupCoordinator {
           isClosed = true
           machine.close()
         }
-        return { machine, serves: () => void this.#deleteOrphans(partition, machine, () => isClosed), close }
+        return {
+          machine,
+          onLoaded: () => void this.#deleteOrphanedOffsets(partition, machine, () => isClosed),
+          close,
+        }
       },
     })
   }
 
-  /** Every group of the partitions led here, as it is now: to be looked at within the turn. */
+  /** Yields every group that this broker coordinates. The groups are live state: read them synchronously. */
   *groups(): Iterable<Group> {
     for (const machine of this.host.machines()) yield* machine.groups.values()
   }
 
-  /** Decides a command for one group. A member that is kept waiting is given up when its connection is gone. */
+  /**
+   * Submits a command to the state machine of its group. If `connection` closes while the request is pending,
+   * the state machine is notified so that it can expire the member.
+   */
   submit<Kind extends keyof GroupRequests>(
     command: GroupRequests[Kind]['command'],
     connection: Pick<Caller<GroupCommand>, 'onClose'> | null = null,
-  ): Promise<GroupRequests[Kind]['reply'] | Refused> {
-    const caller = connection === null ? null : callerOf(connection, command.groupId, memberIdOf(command))
+  ): Promise<GroupRequests[Kind]['reply'] | Rejected> {
+    const caller = connection === null ? null : createCaller(connection, command.groupId, memberIdOf(command))
     return this.host.submit(command.groupId, command, caller) as Promise<
-      GroupRequests[Kind]['reply'] | Refused
+      GroupRequests[Kind]['reply'] | Rejected
     >
   }
 
   /**
-   * Commits offsets whose topic IDs come from this broker's metadata image. If the image is stale, an offset is stored for
-   * a topic's predecessor and deleted with it. So the commit is acknowledged only after a read barrier has confirmed the
-   * IDs. The barrier runs while the commit is replicated.
+   * Commits offsets whose topic IDs come from this broker's metadata image. If the image is stale, an offset
+   * is stored for a topic's predecessor and deleted with it. So the commit is acknowledged only after a read
+   * barrier has confirmed the IDs. The barrier runs while the commit is replicated.
    */
-  async commitByName(command: CommitCommand | TransactionalCommitCommand): Promise<CommitReply | Refused> {
+  async commitByName(command: CommitCommand | TransactionalCommitCommand): Promise<CommitReply | Rejected> {
     const committed = this.submit<'commit' | 'transactional-commit'>(command)
-    const isCurrent = this.host.leads(command.groupId) && this.#passBarrier()
+    const isCurrent = this.host.isLeaderFor(command.groupId) && this.#passBarrier()
     const reply = await committed
-    if ('refused' in reply || reply.error !== 'NONE') return reply
+    if ('rejected' in reply || reply.error !== 'NONE') return reply
     const isConfirmed =
       (await isCurrent) && command.offsets.every(({ topic, topicId }) => this.#topics.idOf(topic) === topicId)
-    return isConfirmed ? reply : { refused: 'unavailable' }
+    return isConfirmed ? reply : { rejected: 'unavailable' }
   }
 
   /**
-   * Passes the read barrier for a client's request. Fails at once while the barrier keeps failing: waiting requests would
-   * delay the heartbeats behind them on the connection, and the members' sessions would expire.
+   * Passes the read barrier for a client's request. Fails at once while the barrier keeps failing: waiting
+   * requests would delay the heartbeats behind them on the connection, and the members' sessions would
+   * expire.
    */
   #passBarrier(): Promise<boolean> | false {
     const environment = this.#environment
@@ -129,10 +143,11 @@ export class GroupCoordinator {
   }
 
   /**
-   * Returns a group's committed offsets, without those of deleted topics. A consumer that resumed from the offset of a
-   * topic's predecessor would skip records, so a request that finds a stored offset waits for a read barrier.
+   * Returns a group's committed offsets, without those of deleted topics. A consumer that resumed from the
+   * offset of a topic's predecessor would skip records, so a request that finds a stored offset waits for a
+   * read barrier.
    */
-  async fetchOffsets(command: FetchOffsetsCommand): Promise<FetchOffsetsReply | Refused> {
+  async fetchOffsets(command: FetchOffsetsCommand): Promise<FetchOffsetsReply | Rejected> {
     const { idOf } = this.#topics
     const usedIds = new Map<string, Uuid | null>()
     const topicIdOf = (topic: string): Uuid | null => {
@@ -140,121 +155,137 @@ export class GroupCoordinator {
       usedIds.set(topic, id)
       return id
     }
-    // The machine decides synchronously, so `usedIds` is complete after this call.
+    // The state machine decides synchronously, so `usedIds` is complete after this call.
     const fetched = this.submit<'fetch-offsets'>({ ...command, topicIdOf })
     if (usedIds.size === 0) return fetched
-    if (!(await this.#passBarrier())) return { refused: 'loading' }
+    if (!(await this.#passBarrier())) return { rejected: 'loading' }
     if ([...usedIds].every(([topic, id]) => idOf(topic) === id)) return fetched
     return this.submit<'fetch-offsets'>({ ...command, topicIdOf: idOf })
   }
 
-  /** Every group of the partitions led here; refused where one of them can't say. */
-  async listGroups(): Promise<ListGroupsReply | Refused> {
+  /**
+   * Lists all groups that this broker coordinates. Returns a rejection if any partition that it leads cannot
+   * respond.
+   */
+  async listGroups(): Promise<ListGroupsReply | Rejected> {
     const replies = await this.host.submitToAll({ kind: 'list-groups' })
-    if ('refused' in replies) return replies
+    if ('rejected' in replies) return replies
     const groups: ListGroupsReply['groups'][number][] = []
     for (const reply of replies)
       if (reply.kind === 'list-groups') for (const group of reply.groups) groups.push(group)
     return { kind: 'list-groups', groups }
   }
 
-  /** Describes groups, each by its partition, or says why it can't. */
+  /**
+   * Returns a description of each group by group ID, or a rejection if the group's partition cannot respond.
+   */
   describeGroups(
     groupIds: readonly string[],
-  ): Promise<ReadonlyMap<string, DescribeGroupsReply['groups'][number] | Refused>> {
-    return this.#forEachGroup(groupIds, DESCRIBED_AT_ONCE, async (partition, ids) => {
-      const reply = await this.host.submitTo(partition, { kind: 'describe-groups', groupIds: ids })
-      return 'refused' in reply || reply.kind !== 'describe-groups' ? (reply as Refused) : reply.groups
+  ): Promise<ReadonlyMap<string, DescribeGroupsReply['groups'][number] | Rejected>> {
+    return this.#forEachGroup(groupIds, DESCRIBE_BATCH_SIZE, async (partition, ids) => {
+      const reply = await this.host.submitToPartition(partition, { kind: 'describe-groups', groupIds: ids })
+      return 'rejected' in reply || reply.kind !== 'describe-groups' ? (reply as Rejected) : reply.groups
     })
   }
 
-  /** Deletes groups; what became of each, or why that is not known. */
+  /**
+   * Deletes groups. Returns the result for each group by group ID, or a rejection if the outcome is unknown.
+   */
   deleteGroups(
     groupIds: readonly string[],
-  ): Promise<ReadonlyMap<string, DeleteGroupsReply['groups'][number] | Refused>> {
-    return this.#forEachGroup(groupIds, DELETED_AT_ONCE, async (partition, ids) => {
-      const reply = await this.host.submitTo(partition, { kind: 'delete-groups', groupIds: ids })
-      return 'refused' in reply || reply.kind !== 'delete-groups' ? (reply as Refused) : reply.groups
+  ): Promise<ReadonlyMap<string, DeleteGroupsReply['groups'][number] | Rejected>> {
+    return this.#forEachGroup(groupIds, DELETE_BATCH_SIZE, async (partition, ids) => {
+      const reply = await this.host.submitToPartition(partition, { kind: 'delete-groups', groupIds: ids })
+      return 'rejected' in reply || reply.kind !== 'delete-groups' ? (reply as Rejected) : reply.groups
     })
   }
 
-  /** Deletes the offsets of a deleted topic in every partition led here, as soon as the partition accepts commands. */
-  topicDeleted(name: string, id: Uuid): void {
+  /**
+   * Deletes the committed offsets of a deleted topic from every `__consumer_offsets` partition that this
+   * broker leads, as soon as the partition accepts commands.
+   */
+  onTopicDeleted(name: string, id: Uuid): void {
     const topics = new Map([[name, new Set([id, ZERO_UUID])]])
     for (const partition of this.host.partitions) this.#deleteOffsets(partition, topics)
   }
 
   /** Deletes the offsets of topics whose deletion the partition's previous coordinator did not process. */
-  async #deleteOrphans(partition: number, machine: GroupMachine, isClosed: () => boolean): Promise<void> {
+  async #deleteOrphanedOffsets(
+    partition: number,
+    machine: GroupMachine,
+    isClosed: () => boolean,
+  ): Promise<void> {
     const { idOf, passBarrier } = this.#topics
-    const unknown = new Map<string, Set<Uuid>>()
-    const turn = new Turn(this.#environment)
+    const unknownTopics = new Map<string, Set<Uuid>>()
+    const timeSlice = new TimeSlice(this.#environment)
     for (const group of machine.groups.values()) {
-      findUnknownTopics(group, idOf, unknown)
-      if (turn.isOver) await turn.next()
+      findUnknownTopics(group, idOf, unknownTopics)
+      if (timeSlice.isExpired) await timeSlice.next()
       if (isClosed()) return
     }
-    while (unknown.size > 0 && !(await passBarrier()) && !isClosed())
+    while (unknownTopics.size > 0 && !(await passBarrier()) && !isClosed())
       await new Promise<void>((resolve) => this.#environment.setTimer(DELETION_RETRY_MS, resolve))
     machine.mayHoldNewerTopics = false
-    if (isClosed() || unknown.size === 0) return
-    for (const [topic, ids] of unknown) {
+    if (isClosed() || unknownTopics.size === 0) return
+    for (const [topic, ids] of unknownTopics) {
       const currentId = idOf(topic)
       if (currentId !== null) for (const id of [currentId, ZERO_UUID]) ids.delete(id)
     }
-    this.#deleteOffsets(partition, unknown)
+    this.#deleteOffsets(partition, unknownTopics)
   }
 
   /**
-   * Asks whoever leads the partition by then again, until it is done: a machine may have been dropped with the answer. There may be
-   * other topics with the names by then, whose offsets stay.
+   * Deletes the offsets of deleted topics, and retries until that is done or this broker stops leading the
+   * partition. A reply can be lost when the state machine is reloaded. Offsets of topics that were re-created
+   * meanwhile are kept.
    */
   #deleteOffsets(partition: number, topics: DeletedTopics, untilMs = Number.POSITIVE_INFINITY): void {
     const environment = this.#environment
-    const askedMs = Math.min(untilMs, environment.wallMs())
-    void this.host.submitTo(partition, { kind: 'topics-deleted', topics, untilMs }).then((reply) => {
-      const isRefused = 'refused' in reply
-      if (isRefused ? reply.refused === 'not-leader' : reply.kind === 'topics-deleted' && reply.isDone) return
-      const delayMs = isRefused ? DELETION_RETRY_MS : 0
-      environment.setTimer(delayMs, () => this.#deleteOffsets(partition, topics, askedMs))
+    const firstAttemptMs = Math.min(untilMs, environment.wallMs())
+    void this.host.submitToPartition(partition, { kind: 'topics-deleted', topics, untilMs }).then((reply) => {
+      const isRejected = 'rejected' in reply
+      if (isRejected ? reply.rejected === 'not-leader' : reply.kind === 'topics-deleted' && reply.isDone)
+        return
+      const delayMs = isRejected ? DELETION_RETRY_MS : 0
+      environment.setTimer(delayMs, () => this.#deleteOffsets(partition, topics, firstAttemptMs))
     })
   }
 
   async #forEachGroup<Result extends { readonly groupId: string }>(
     groupIds: readonly string[],
-    atOnce: number,
-    ask: (partition: number | null, groupIds: readonly string[]) => Promise<readonly Result[] | Refused>,
-  ): Promise<ReadonlyMap<string, Result | Refused>> {
-    const turn = new Turn(this.#environment)
-    // What is not answered yet is there, so that the answers have the order of the questions.
-    const results = new Map<string, Result | Refused | null>()
-    const parts = new Map<number | null, string[]>()
-    const asked: Promise<void>[] = []
-    const askFor = async (partition: number | null, ids: readonly string[]): Promise<void> => {
-      const answer = await ask(partition, ids)
-      if ('refused' in answer) for (const groupId of ids) results.set(groupId, answer)
-      else for (const result of answer) results.set(result.groupId, result)
+    batchSize: number,
+    submit: (partition: number | null, groupIds: readonly string[]) => Promise<readonly Result[] | Rejected>,
+  ): Promise<ReadonlyMap<string, Result | Rejected>> {
+    const timeSlice = new TimeSlice(this.#environment)
+    // Null placeholders keep the results in request order.
+    const results = new Map<string, Result | Rejected | null>()
+    const idsByPartition = new Map<number | null, string[]>()
+    const requests: Promise<void>[] = []
+    const submitBatch = async (partition: number | null, ids: readonly string[]): Promise<void> => {
+      const reply = await submit(partition, ids)
+      if ('rejected' in reply) for (const groupId of ids) results.set(groupId, reply)
+      else for (const result of reply) results.set(result.groupId, result)
     }
     for (const groupId of groupIds) {
       if (results.has(groupId)) continue
       results.set(groupId, null)
       const partition = this.host.partitionOf(groupId)
-      const ids = parts.get(partition) ?? []
-      if (ids.push(groupId) === 1) parts.set(partition, ids)
-      if (ids.length === atOnce) {
-        parts.delete(partition)
-        asked.push(askFor(partition, ids))
+      const ids = idsByPartition.get(partition) ?? []
+      if (ids.push(groupId) === 1) idsByPartition.set(partition, ids)
+      if (ids.length === batchSize) {
+        idsByPartition.delete(partition)
+        requests.push(submitBatch(partition, ids))
       }
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
     }
-    for (const [partition, ids] of parts) {
-      asked.push(askFor(partition, ids))
-      if (turn.isOver) await turn.next()
+    for (const [partition, ids] of idsByPartition) {
+      requests.push(submitBatch(partition, ids))
+      if (timeSlice.isExpired) await timeSlice.next()
     }
-    await Promise.all(asked)
+    await Promise.all(requests)
     for (const result of results.values())
       assert(result !== null, 'every consumer group in a request must have a result')
-    return results as ReadonlyMap<string, Result | Refused>
+    return results as ReadonlyMap<string, Result | Rejected>
   }
 }
 
@@ -262,8 +293,11 @@ function memberIdOf(command: GroupRequests[keyof GroupRequests]['command']): str
   return 'memberId' in command ? command.memberId : ''
 }
 
-/** Keeps nothing of the command but the names in it. */
-function callerOf(
+/**
+ * Creates the caller that reports a disconnect to the state machine. Takes only the IDs, so that the closures
+ * do not retain the whole command.
+ */
+function createCaller(
   connection: Pick<Caller<GroupCommand>, 'onClose'>,
   groupId: string,
   memberId: string,
@@ -271,6 +305,6 @@ function callerOf(
   return {
     client: connection,
     onClose: (callback) => connection.onClose(callback),
-    gone: (ticket) => ({ kind: 'deserted', groupId, memberId, ticket }),
+    disconnectCommand: (requestId) => ({ kind: 'disconnected', groupId, memberId, requestId }),
   }
 }

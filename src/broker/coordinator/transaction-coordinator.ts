@@ -2,17 +2,16 @@ import { ByteAccount } from '../../base/byte-account.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { Refused } from '../../machine/answers.ts'
-import { MachineHost } from '../../machine/host.ts'
-import type { InternalTopic } from '../../machine/internal-topic.ts'
-import type { Refusal } from '../../machine/machine.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
+import type { InternalTopic } from '../../state-machine/internal-topic.ts'
+import { MachineHost } from '../../state-machine/machine-host.ts'
+import type { Rejected } from '../../state-machine/pending-requests.ts'
+import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { KnownTopics } from './known-topics.ts'
-import { Completions, type MarkerTargets } from './transactions/completions.ts'
 import { transactionCodec } from './transactions/transaction-codec.ts'
 import type { TransactionConfig } from './transactions/transaction-config.ts'
-import type { AdmittedWrite, TransactionGate, TransactionWrite } from './transactions/transaction-gate.ts'
 import { TransactionMachine } from './transactions/transaction-machine.ts'
+import { type MarkerTargets, TransactionMarkerSender } from './transactions/transaction-marker-sender.ts'
 import type {
   CompletionEffect,
   EndCommand,
@@ -27,6 +26,11 @@ import type {
   TransactionReply,
   TransactionRequests,
 } from './transactions/transaction-types.ts'
+import type {
+  TransactionAdmissionRequest,
+  TransactionAdmissionResult,
+  TransactionVerifier,
+} from './transactions/transaction-verifier.ts'
 
 interface TransactionCoordinatorOptions {
   readonly topic: InternalTopic
@@ -35,18 +39,24 @@ interface TransactionCoordinatorOptions {
   readonly config: TransactionConfig
   readonly environment: Environment
   readonly logger: Logger
-  /** transaction.partition.verification.enable: older clients' writes are checked against their transaction. */
-  readonly verifies: () => boolean
-  /** Largest batch of the transaction topic. */
+  /**
+   * Returns `transaction.partition.verification.enable`: whether writes from older clients are verified
+   * against their transaction.
+   */
+  readonly isVerificationEnabled: () => boolean
+  /** The maximum size of a record batch in `__transaction_state`. */
   readonly batchBytesMax: number
-  /** A producer id that nobody has, or null where there is none now. */
+  /** Allocates an unused producer ID. Resolves to null if none is available now. */
   readonly nextProducerId: () => Promise<number | null>
 }
 
-/** The transaction version of clients whose writes add their partition (KIP-890): they have an epoch for each transaction. */
-const VERSION_OF_ADDING_CLIENTS = 2
+/**
+ * The transaction version in which a write implicitly adds its partition and every transaction bumps the
+ * epoch (KIP-890).
+ */
+const TRANSACTION_VERSION_2 = 2
 
-const REFUSAL_ERRORS: { readonly [Reason in Refusal]: ErrorName } = {
+const REJECTION_ERRORS: { readonly [Reason in Rejection]: ErrorName } = {
   loading: 'COORDINATOR_LOAD_IN_PROGRESS',
   'not-leader': 'NOT_COORDINATOR',
   unavailable: 'COORDINATOR_NOT_AVAILABLE',
@@ -54,8 +64,11 @@ const REFUSAL_ERRORS: { readonly [Reason in Refusal]: ErrorName } = {
   truncated: 'COORDINATOR_NOT_AVAILABLE',
 }
 
-/** The transaction coordinator, for the partitions of __transaction_state that this broker leads: one machine each. */
-export class TransactionCoordinator implements TransactionGate {
+/**
+ * The transaction coordinator. Runs one state machine for each `__transaction_state` partition that this
+ * broker leads.
+ */
+export class TransactionCoordinator implements TransactionVerifier {
   readonly #options: TransactionCoordinatorOptions
   readonly host: MachineHost<
     TransactionCommand,
@@ -64,7 +77,7 @@ export class TransactionCoordinator implements TransactionGate {
     CompletionEffect,
     TransactionMachine
   >
-  /** The memory account of all transactional ids, whichever partition they are in. */
+  /** Tracks the memory used by all transactional IDs on this broker. */
   readonly memory: ByteAccount
 
   constructor(options: TransactionCoordinatorOptions) {
@@ -78,94 +91,106 @@ export class TransactionCoordinator implements TransactionGate {
       environment,
       logger,
       batchBytesMax,
-      begin: (coordinatorEpoch, { submit }) => {
+      createMachine: (coordinatorEpoch, { submit }) => {
         const machine = new TransactionMachine(config, this.memory, topics.hasId)
-        const finished = (effect: CompletionEffect) => tellFinished(effect, submit)
-        const completions = new Completions({
+        const onMarkersWritten = (effect: CompletionEffect) => reportMarkersWritten(effect, submit)
+        const markerSender = new TransactionMarkerSender({
           targets,
           topics,
           environment,
           logger,
           coordinatorEpoch,
-          finished,
+          onMarkersWritten,
         })
         const close = (): void => {
-          completions.close()
+          markerSender.close()
           machine.close()
         }
         const onEffect = (effect: CompletionEffect) =>
-          completions.begin(effect, machine.needsBarrier(effect.transactionalId))
+          markerSender.send(effect, machine.needsBarrier(effect.transactionalId))
         return { machine, onEffect, close }
       },
     })
   }
 
-  /** The records of all transactional ids of the partitions led here: to be looked at within the turn. */
+  /**
+   * Yields the state of every transactional ID that this broker coordinates. Iterate synchronously: the state
+   * is live.
+   */
   *records(): Iterable<TransactionRecord> {
     for (const machine of this.host.machines()) yield* machine.records.values()
   }
 
-  /** Decides a command for one id. */
+  /** Submits a command to the state machine that owns the command's transactional ID. */
   async submit<Kind extends keyof TransactionRequests>(
     command: TransactionRequests[Kind]['command'],
-  ): Promise<TransactionRequests[Kind]['reply'] | Refused> {
+  ): Promise<TransactionRequests[Kind]['reply'] | Rejected> {
     const reply = await this.host.submit(command.transactionalId, command)
-    return reply as TransactionRequests[Kind]['reply'] | Refused
+    return reply as TransactionRequests[Kind]['reply'] | Rejected
   }
 
-  /** InitProducerId, with a new producer id where the epochs of the old one are used up. */
-  async init(command: Omit<InitCommand, 'freshProducerId'>): Promise<InitReply | Refused> {
+  /**
+   * Handles InitProducerId. Allocates a producer ID if the transactional ID is new or its epochs are
+   * exhausted.
+   */
+  async init(command: Omit<InitCommand, 'freshProducerId'>): Promise<InitReply | Rejected> {
     const reply = await this.submit<'init'>({ ...command, freshProducerId: null })
-    if ('refused' in reply || reply.kind === 'init') return reply
+    if ('rejected' in reply || reply.kind === 'init') return reply
     const freshProducerId = await this.#options.nextProducerId()
-    if (freshProducerId === null) return { refused: 'unavailable' }
-    const second = await this.submit<'init'>({ ...command, freshProducerId })
-    return 'refused' in second || second.kind === 'init' ? second : { refused: 'unavailable' }
+    if (freshProducerId === null) return { rejected: 'unavailable' }
+    const retryReply = await this.submit<'init'>({ ...command, freshProducerId })
+    return 'rejected' in retryReply || retryReply.kind === 'init' ? retryReply : { rejected: 'unavailable' }
   }
 
-  /** EndTxn, as `init`. */
-  async end(command: Omit<EndCommand, 'freshProducerId'>): Promise<EndReply | Refused> {
+  /** Handles EndTxn. Allocates a new producer ID if the epochs of the current one are exhausted. */
+  async end(command: Omit<EndCommand, 'freshProducerId'>): Promise<EndReply | Rejected> {
     const reply = await this.submit<'end'>({ ...command, freshProducerId: null })
-    if ('refused' in reply || reply.kind === 'end') return reply
+    if ('rejected' in reply || reply.kind === 'end') return reply
     const freshProducerId = await this.#options.nextProducerId()
-    if (freshProducerId === null) return { refused: 'unavailable' }
-    const second = await this.submit<'end'>({ ...command, freshProducerId })
-    return 'refused' in second || second.kind === 'end' ? second : { refused: 'unavailable' }
+    if (freshProducerId === null) return { rejected: 'unavailable' }
+    const retryReply = await this.submit<'end'>({ ...command, freshProducerId })
+    return 'rejected' in retryReply || retryReply.kind === 'end' ? retryReply : { rejected: 'unavailable' }
   }
 
-  async admit(write: TransactionWrite): Promise<AdmittedWrite> {
+  async admit(write: TransactionAdmissionRequest): Promise<TransactionAdmissionResult> {
     const { transactionalId, producerId, producerEpoch, partitions, topicIds } = write
     if (transactionalId === '') return { error: 'INVALID_REQUEST', missing: [] }
     const command = { transactionalId, producerId, producerEpoch, partitions, topicIds }
-    if (write.adds) {
+    if (write.addsPartitions) {
       const reply = await this.submit<'add-partitions'>({
         kind: 'add-partitions',
-        clientVersion: VERSION_OF_ADDING_CLIENTS,
+        clientVersion: TRANSACTION_VERSION_2,
         ...command,
       })
-      return { error: 'refused' in reply ? REFUSAL_ERRORS[reply.refused] : reply.error, missing: [] }
+      return { error: 'rejected' in reply ? REJECTION_ERRORS[reply.rejected] : reply.error, missing: [] }
     }
-    if (!this.#options.verifies()) return { error: 'NONE', missing: [] }
+    if (!this.#options.isVerificationEnabled()) return { error: 'NONE', missing: [] }
     const reply = await this.submit<'verify-partitions'>({ kind: 'verify-partitions', ...command })
-    return 'refused' in reply ? { error: REFUSAL_ERRORS[reply.refused], missing: [] } : reply
+    return 'rejected' in reply ? { error: REJECTION_ERRORS[reply.rejected], missing: [] } : reply
   }
 
-  /** The ids of every partition led here, in turns of the event loop; refused where one of them can't say. */
-  async list(filter: Omit<ListCommand, 'kind'>): Promise<readonly ListedTransaction[] | Refused> {
+  /**
+   * Lists the matching transactions of all partitions that this broker leads, yielding to the event loop as
+   * it goes. Returns a rejection if any partition cannot respond.
+   */
+  async list(filter: Omit<ListCommand, 'kind'>): Promise<readonly ListedTransaction[] | Rejected> {
     const replies = await this.host.submitToAll({ kind: 'list', ...filter })
-    if ('refused' in replies) return replies
+    if ('rejected' in replies) return replies
     const transactions: ListedTransaction[] = []
     for (const reply of replies)
-      if (reply.kind === 'list') for (const one of reply.transactions) transactions.push(one)
+      if (reply.kind === 'list') for (const transaction of reply.transactions) transactions.push(transaction)
     return transactions
   }
 }
 
-/** Resolves to whether nothing is left to be said: the machine knows, or is not asked any more. */
-async function tellFinished(
+/**
+ * Notifies the state machine that all markers of a transaction are written. Resolves to false if the call
+ * must be retried, and to true if it succeeded or this broker is no longer the coordinator.
+ */
+async function reportMarkersWritten(
   { transactionalId, producerId, producerEpoch }: CompletionEffect,
-  submit: (command: TransactionCommand) => Promise<TransactionReply | Refused>,
+  submit: (command: TransactionCommand) => Promise<TransactionReply | Rejected>,
 ): Promise<boolean> {
   const reply = await submit({ kind: 'markers-written', transactionalId, producerId, producerEpoch })
-  return !('refused' in reply) || reply.refused === 'not-leader'
+  return !('rejected' in reply) || reply.rejected === 'not-leader'
 }

@@ -1,61 +1,76 @@
-import { isReplicaIn, nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { isReplicaInDirectory, nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { FeatureRange } from './features.ts'
 
-/** Where a broker is reached on one of its listeners. */
-export interface Endpoint {
+/** The advertised address of one of a broker's client listeners. */
+export interface BrokerEndpoint {
   readonly listener: string
   readonly host: string
   readonly port: number
 }
 
-/** Where other brokers reach a broker. */
+/** The address of a broker's inter-broker listener. */
 export interface PeerAddress {
   readonly host: string
   readonly port: number
 }
 
-/** A broker that has registered. Never changed: a change is a new object. */
+/** A registered broker in the metadata image. Immutable. */
 export interface BrokerImage {
   readonly id: number
-  /** Of this run of its process. */
+  /** Identifies one run of the broker process. */
   readonly incarnation: Uuid
-  /** It grows with every registration in the cluster. */
+  /** The broker epoch. Increases with every registration in the cluster. */
   readonly epoch: number
   readonly rack: string | null
-  readonly endpoints: readonly Endpoint[]
-  /** The id of its data directory; null: it has not registered since there are clusters. */
+  readonly endpoints: readonly BrokerEndpoint[]
+  /** The id of the broker's data directory, or null if the registration predates cluster support. */
   readonly directoryId: Uuid | null
-  /** The first directory that it had under this number: in it lie the replicas whose names say no directory. */
+  /**
+   * The first data directory registered under this broker id. Replica ids without a directory refer to this
+   * one.
+   */
   readonly firstDirectoryId: Uuid | null
-  /** null: it has no listener for other brokers. */
+  /** Null if the broker has no peer listener. */
   readonly peerAddress: PeerAddress | null
-  /** The metadata's leader does not hear it (KIP-631): it gets no replicas, and clients are not sent to it. */
+  /**
+   * Whether the controller has lost contact with the broker (KIP-631). Replica placement avoids a fenced
+   * broker, and clients are not directed to it.
+   */
   readonly isFenced: boolean
-  /** The levels that its release has; none: a release of before there were levels. */
+  /** The feature levels that the broker supports. Empty if its release predates feature levels. */
   readonly features: readonly FeatureRange[]
-  /** There is little room on its disk: others get new replicas, as long as there are enough of them. */
+  /**
+   * Whether the broker is low on disk space. If so, new replicas go to other brokers as long as there are
+   * enough.
+   */
   readonly isDiskLow?: boolean | undefined
 }
 
-/** False for a replica that was in another directory than the one that its broker has now: its log is gone. */
-export function hasReplica({ directoryId, firstDirectoryId }: BrokerImage, id: ReplicaId): boolean {
+/**
+ * Whether a replica belongs to the broker's current data directory. If not, its log was lost with an earlier
+ * directory.
+ */
+export function isInCurrentDirectory({ directoryId, firstDirectoryId }: BrokerImage, id: ReplicaId): boolean {
   if (directoryId === null) return true
-  return isReplicaIn(id, directoryId) ?? firstDirectoryId === directoryId
+  return isReplicaInDirectory(id, directoryId) ?? firstDirectoryId === directoryId
 }
 
-/** True where a partition's leader has last told of a replica on this broker that was in another directory: it votes and leads no more. */
-export function hasLostVote(broker: BrokerImage, voters: readonly ReplicaId[]): boolean {
+/**
+ * Whether `voters` includes this broker only through a replica in an earlier data directory. Such a replica
+ * can no longer vote or lead.
+ */
+export function hasLostVoter(broker: BrokerImage, voters: readonly ReplicaId[]): boolean {
   let isLost = false
   for (const id of voters) {
     if (nodeOfReplica(id) !== broker.id) continue
-    if (hasReplica(broker, id)) return false
+    if (isInCurrentDirectory(broker, id)) return false
     isLost = true
   }
   return isLost
 }
 
-/** The brokers that the metadata's leader hears. */
-export function heardBrokers(brokers: ReadonlyMap<number, BrokerImage>): BrokerImage[] {
+/** Returns the brokers that are in contact with the controller. */
+export function unfencedBrokers(brokers: ReadonlyMap<number, BrokerImage>): BrokerImage[] {
   return [...brokers.values()].filter(({ isFenced }) => !isFenced)
 }

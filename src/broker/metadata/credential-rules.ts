@@ -1,30 +1,39 @@
-import type { StoredCredential } from '../../base/access.ts'
+import type { StoredCredential } from '../../security/model/access-control.ts'
 import type { ConfigAlteration } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 
-/** The access entries by `TABLE:NAME`. */
+/** The entries of the user, ACL and token tables, keyed by `TABLE:NAME`. */
 type AccessEntries = ReadonlyMap<string, ReadonlyMap<string, string>>
 
-const USER = 'user:'
+const USER_PREFIX = 'user:'
 const DERIVED_TABLES = ['api-key:', 'delegation-token:']
-/** The fields of an API key or delegation token that name a user on whom it depends. */
+/**
+ * The fields of an API key or delegation token that refer to a user. Deleting that user also deletes the key
+ * or token.
+ */
 const USER_FIELDS = ['owner', 'requester']
 
-/** Whether every credential that an alteration depends on is unchanged. The submitting broker may have stale metadata. */
+/**
+ * Whether every credential that an alteration depends on is unchanged. The submitting broker may have stale
+ * metadata.
+ */
 export function arePreconditionsMet(
   { preconditions = [] }: ConfigAlteration,
   access: AccessEntries,
 ): boolean {
   return preconditions.every(
-    ({ user, mechanism, keys }: StoredCredential) => access.get(USER + user)?.get(mechanism) === keys,
+    ({ user, mechanism, keys }: StoredCredential) => access.get(USER_PREFIX + user)?.get(mechanism) === keys,
   )
 }
 
 /**
- * The events that remove the API keys and delegation tokens of the users that `events` delete. They belong in the same
- * batch, so that no state has a key without its user.
+ * Returns the events that remove the API keys and delegation tokens of the users that `events` delete. They
+ * belong in the same batch, so that a key never exists without its user.
  */
-export function orphanRemovals(events: readonly MetadataEvent[], access: AccessEntries): MetadataEvent[] {
+export function planOrphanedCredentialRemovals(
+  events: readonly MetadataEvent[],
+  access: AccessEntries,
+): MetadataEvent[] {
   const changed = new Set<string>()
   const deletedUsers = new Set<string | undefined>()
   for (const event of events) {
@@ -33,7 +42,7 @@ export function orphanRemovals(events: readonly MetadataEvent[], access: AccessE
     changed.add(name)
     const isDeleted =
       changes.length === access.get(name)?.size && changes.every(([, value]) => value === null)
-    if (isDeleted && name.startsWith(USER)) deletedUsers.add(name.slice(USER.length))
+    if (isDeleted && name.startsWith(USER_PREFIX)) deletedUsers.add(name.slice(USER_PREFIX.length))
   }
   const removals: MetadataEvent[] = []
   if (deletedUsers.size === 0) return removals

@@ -1,13 +1,13 @@
 import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
-import { directoryOf, MetadataCluster } from '../../../test/support/metadata-cluster.ts'
+import { directoryOf, MetadataCluster } from '../../../test/support/fixtures/metadata-cluster.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { isAtLevel, OWN_RANGES } from './features.ts'
+import { isAtLevel, SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { metadataEventCodec } from './metadata-event.ts'
 import { ReleaseTooOldError } from './release-too-old-error.ts'
 
-/** A cluster of three brokers as a release without levels has left it. */
-function clusterOfBefore(): MetadataCluster {
+/** Creates three brokers that were registered by a release without feature levels. */
+function legacyCluster(): MetadataCluster {
   const cluster = new MetadataCluster()
   for (const id of [1, 2, 3]) {
     const directoryId = directoryOf(`disk ${id}`)
@@ -25,78 +25,78 @@ function clusterOfBefore(): MetadataCluster {
   return cluster
 }
 
-const finalise = (cluster: MetadataCluster, level: number, name = 'millrace.version', validateOnly = false) =>
-  cluster.submit({ kind: 'finalise-features', levels: [[name, level]], validateOnly })
+const finalize = (cluster: MetadataCluster, level: number, name = 'millrace.version', validateOnly = false) =>
+  cluster.submit({ kind: 'finalize-features', levels: [[name, level]], validateOnly })
 
-describe('a level', () => {
-  it('is in force from the start where a cluster is new', () => {
+describe('a feature level', () => {
+  it('is finalized from the start in a new cluster', () => {
     const cluster = MetadataCluster.of([null])
-    expect(cluster.events.map(({ kind }) => kind)).toEqual(['features-finalised', 'broker-registered'])
+    expect(cluster.events.map(({ kind }) => kind)).toEqual(['features-finalized', 'broker-registered'])
     expect(isAtLevel(cluster.state, 1)).toBe(true)
   })
 
-  it('is finalised when every broker has it, also one that is away, and no sooner', () => {
-    const cluster = clusterOfBefore()
+  it('can be finalized only when all brokers support it, including fenced ones', () => {
+    const cluster = legacyCluster()
     expect(isAtLevel(cluster.state, 1)).toBe(false)
     for (const id of [1, 2]) cluster.register(id)
     cluster.fence(3)
-    expect(finalise(cluster, 1)).toMatchObject({
+    expect(finalize(cluster, 1)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
       message: expect.stringMatching(
         /broker 3 last ran a release that supports this feature only up to level 0/,
       ),
     })
     cluster.register(3)
-    expect(finalise(cluster, 1, 'millrace.version', true).errorCode).toBe(0)
+    expect(finalize(cluster, 1, 'millrace.version', true).errorCode).toBe(0)
     expect(isAtLevel(cluster.state, 1)).toBe(false)
-    expect(finalise(cluster, 1).errorCode).toBe(0)
+    expect(finalize(cluster, 1).errorCode).toBe(0)
     expect(isAtLevel(cluster.state, 1)).toBe(true)
-    expect(cluster.events.at(-1)).toMatchObject({ kind: 'features-finalised', epoch: 1 })
+    expect(cluster.events.at(-1)).toMatchObject({ kind: 'features-finalized', epoch: 1 })
   })
 
-  it('may be left again until it is finalised, and never afterwards', () => {
-    const cluster = clusterOfBefore()
+  it('allows a rollback to an older release only until it is finalized', () => {
+    const cluster = legacyCluster()
     for (const id of [1, 2, 3]) cluster.register(id)
     const older = { incarnation: directoryOf('old again'), features: undefined }
     expect(cluster.register(3, older).errorCode).toBe(0)
-    expect(finalise(cluster, 1).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
+    expect(finalize(cluster, 1).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
     cluster.register(3)
-    expect(finalise(cluster, 1).errorCode).toBe(0)
+    expect(finalize(cluster, 1).errorCode).toBe(0)
     expect(cluster.register(3, older)).toMatchObject({
       errorCode: ERROR_CODES.UNSUPPORTED_VERSION,
       message: expect.stringMatching(
         /millrace.version at level 1, but this release supports only levels 0 to 0: run/,
       ),
     })
-    expect(finalise(cluster, 0)).toMatchObject({
+    expect(finalize(cluster, 0)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
       message: expect.stringMatching(/finalized at level 1 and cannot be downgraded/),
     })
   })
 
-  it('is refused where nobody has it', () => {
+  it('is rejected if no broker supports it', () => {
     const cluster = MetadataCluster.of([null])
     for (const [level, name] of [
       [99, 'millrace.version'],
       [1, 'bogus'],
     ] as const)
-      expect(finalise(cluster, level, name).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
+      expect(finalize(cluster, level, name).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
     const { length } = cluster.events
-    expect(finalise(cluster, 1).errorCode).toBe(0)
+    expect(finalize(cluster, 1).errorCode).toBe(0)
     expect(cluster.events).toHaveLength(length)
   })
 
-  it('is said first when the metadata are said again', () => {
+  it('is the first event of a metadata checkpoint', () => {
     const cluster = MetadataCluster.of([null, null])
-    expect(cluster.machine.checkpoint().next().value).toMatchObject({ kind: 'features-finalised' })
-    const before = clusterOfBefore()
-    expect([...before.machine.checkpoint()].map(({ kind }) => kind)).not.toContain('features-finalised')
+    expect(cluster.machine.checkpoint().next().value).toMatchObject({ kind: 'features-finalized' })
+    const before = legacyCluster()
+    expect([...before.machine.checkpoint()].map(({ kind }) => kind)).not.toContain('features-finalized')
   })
 
-  it('that a release does not have ends its reading of the metadata by name', () => {
+  it('fails metadata decoding with ReleaseTooOldError if this release does not support it', () => {
     const value = new Packr({ useRecords: false }).pack([
-      1,
-      'features-finalised',
+      2,
+      'features-finalized',
       9,
       [['millrace.version', 9]],
     ])
@@ -108,11 +108,11 @@ describe('a level', () => {
   })
 })
 
-it('a broker that says its levels only now is registered anew', () => {
-  const cluster = clusterOfBefore()
+it('registers a broker with a new epoch when it first reports its feature levels', () => {
+  const cluster = legacyCluster()
   const incarnation = directoryOf('run')
   const { epoch } = cluster.register(1, { incarnation, features: undefined })
   expect(cluster.register(1, { incarnation, features: undefined }).epoch).toBe(epoch)
   expect(cluster.register(1, { incarnation }).epoch).toBe(epoch + 1)
-  expect(cluster.state.brokers.get(1)!.features).toEqual(OWN_RANGES)
+  expect(cluster.state.brokers.get(1)!.features).toEqual(SUPPORTED_FEATURE_RANGES)
 })

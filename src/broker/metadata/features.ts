@@ -1,125 +1,153 @@
-/** The levels of one feature that a release has, both ends included. */
+/** The inclusive range of levels that a release supports for one feature. */
 export type FeatureRange = readonly [name: string, min: number, max: number]
 
-/** The level that each feature was finalised at, by name. One that is not there is as it was before there were levels. */
-export type FinalisedLevels = ReadonlyMap<string, number>
+/** The finalized level of each feature, by name. A feature without an entry is at its default level. */
+export type FinalizedLevels = ReadonlyMap<string, number>
 
-/** A thing that all brokers of a cluster must have before any of them uses it (KIP-584), with its levels. */
+/** A versioned feature (KIP-584). All brokers must support a level before any broker uses it. */
 interface Feature {
   readonly name: string
   readonly min: number
   readonly max: number
-  /** The level of clusters that say none, and the highest of a release that says none. */
-  readonly before: number
-  /** The meaning of each level from 1 on, for those who read the table or ask a broker. */
-  readonly brings: Readonly<Record<number, string>>
+  /**
+   * The level of a cluster that has not finalized this feature, and the highest level assumed for a release
+   * that does not advertise it.
+   */
+  readonly defaultLevel: number
+  /** A human-readable description of each level from 1 up. */
+  readonly descriptions: Readonly<Record<number, string>>
 }
 
-/** The feature that formats and messages of our own go by. */
+/** The feature that versions Millrace's own storage formats and peer messages. */
 export const RELEASE_FEATURE = 'millrace.version'
 const RELEASE_LEVEL_MAX = 1
 
 /**
- * The fixed level of Kafka's `metadata.version`, 4.0-IV3. It selects nothing in Millrace, but consoles derive the
- * Kafka version from it. A later level would be unknown to older consoles.
+ * The fixed level of Kafka's `metadata.version`, 4.0-IV3. It selects nothing in Millrace, but consoles derive
+ * the Kafka version from it. A later level would be unknown to older consoles.
  */
 const KAFKA_METADATA_LEVEL = 25
 
 /**
- * All that this release supports. A change of a format, or of what brokers say to each other, that the release before can't read is one
- * more level of `millrace.version`: see "Change a format" in CONTRIBUTING.md.
+ * The features that this release supports. A change to a storage format or peer message that the previous
+ * release cannot read needs a new level of `millrace.version`: see "Change a format" in CONTRIBUTING.md.
  */
 export const FEATURES: readonly Feature[] = [
   {
     name: 'metadata.version',
     min: KAFKA_METADATA_LEVEL,
     max: KAFKA_METADATA_LEVEL,
-    before: KAFKA_METADATA_LEVEL,
-    brings: { [KAFKA_METADATA_LEVEL]: 'Kafka tools treat the cluster as Kafka 4.0' },
+    defaultLevel: KAFKA_METADATA_LEVEL,
+    descriptions: { [KAFKA_METADATA_LEVEL]: 'Kafka tools treat the cluster as Kafka 4.0' },
   },
   {
     name: RELEASE_FEATURE,
     min: 0,
     max: RELEASE_LEVEL_MAX,
-    before: 0,
-    brings: { 1: 'feature levels are stored in the cluster metadata' },
+    defaultLevel: 0,
+    descriptions: { 1: 'feature levels are stored in the cluster metadata' },
   },
   {
     name: 'transaction.version',
     min: 0,
     max: 2,
-    before: 2,
-    brings: {
+    defaultLevel: 2,
+    descriptions: {
       1: 'offset and transaction records support tagged fields (KIP-915)',
       2: 'each transaction gets a new producer epoch, and partitions are added to it on first write (KIP-890)',
     },
   },
 ]
 
-/** The levels that this release has, as a broker registers them. */
-export const OWN_RANGES: readonly FeatureRange[] = FEATURES.map(({ name, min, max }) => [name, min, max])
+/** The feature levels that this release supports, as sent in a broker registration. */
+export const SUPPORTED_FEATURE_RANGES: readonly FeatureRange[] = FEATURES.map(({ name, min, max }) => [
+  name,
+  min,
+  max,
+])
 
-/** The same as brokers say it to each other before anything else. */
-export const OWN_FEATURES: readonly string[] = OWN_RANGES.map((range) => range.join(' '))
+/** The supported feature levels as `name min max` strings, as sent in the peer handshake. */
+export const HANDSHAKE_FEATURES: readonly string[] = SUPPORTED_FEATURE_RANGES.map((range) => range.join(' '))
 
-/** Why a process that says these features is not to take part in a cluster; null: it has all levels. */
-export function featuresFault(levels: FinalisedLevels, features: readonly string[]): string | null {
-  const ranges = features.map((said): FeatureRange => {
-    const [name = '', min, max] = said.split(' ')
+/**
+ * Returns an error message if the feature ranges from a peer's handshake do not cover the finalized levels,
+ * otherwise null.
+ */
+export function validateHandshakeFeatures(
+  levels: FinalizedLevels,
+  features: readonly string[],
+): string | null {
+  const ranges = features.map((encoded): FeatureRange => {
+    const [name = '', min, max] = encoded.split(' ')
     return [name, Number(min), Number(max)]
   })
-  return releaseFault(levels, ranges)
+  return validateFeatureRanges(levels, ranges)
 }
 
 /**
- * Whether the whole cluster has come to a level of `millrace.version`, for good: only then anything of that level may be written, or said to
- * another broker. All code that does so asks here.
+ * Whether the cluster has finalized `millrace.version` at `level` or higher, which is irreversible. Code must
+ * check this before it writes a format or sends a peer message of that level.
  */
-export function isAtLevel({ levels }: { readonly levels: FinalisedLevels }, level: number): boolean {
-  return levelOf(levels, RELEASE_FEATURE) >= level
+export function isAtLevel({ levels }: { readonly levels: FinalizedLevels }, level: number): boolean {
+  return featureLevelOf(levels, RELEASE_FEATURE) >= level
 }
 
-/** The level that a feature is at. */
-export function levelOf(levels: FinalisedLevels, name: string): number {
-  return levels.get(name) ?? before(name)
+/** Returns the finalized level of a feature, or its default level if none is finalized. */
+export function featureLevelOf(levels: FinalizedLevels, name: string): number {
+  return levels.get(name) ?? defaultLevelOf(name)
 }
 
-/** The levels that a cluster begins with: the highest, since there is no older broker. */
-export function firstLevels(): FinalisedLevels {
+/**
+ * Returns the feature levels of a new cluster. They are the highest supported levels, since no older broker
+ * exists.
+ */
+export function initialFeatureLevels(): FinalizedLevels {
   return new Map(
-    FEATURES.filter((feature) => feature.max > feature.before).map(({ name, max }) => [name, max]),
+    FEATURES.filter((feature) => feature.max > feature.defaultLevel).map(({ name, max }) => [name, max]),
   )
 }
 
-/** The level that each feature can be raised to now that these brokers are there; without those that are there already. */
-export function levelsInReach(
-  levels: FinalisedLevels,
+/**
+ * Returns the highest level of each feature that all given brokers support. Omits features that are already
+ * at that level.
+ */
+export function upgradableLevels(
+  levels: FinalizedLevels,
   brokers: Iterable<{ readonly features: readonly FeatureRange[] }>,
-): FinalisedLevels {
+): FinalizedLevels {
   const releases = [...brokers].map(({ features }) => features)
-  const reach = new Map<string, number>()
+  const upgrades = new Map<string, number>()
   for (const { name, max } of FEATURES) {
-    const common = Math.min(max, ...releases.map((ranges) => rangeIn(ranges, name)[2]))
-    if (common > levelOf(levels, name)) reach.set(name, common)
+    const common = Math.min(max, ...releases.map((ranges) => featureRangeOf(ranges, name)[2]))
+    if (common > featureLevelOf(levels, name)) upgrades.set(name, common)
   }
-  return reach
+  return upgrades
 }
 
-/** Why a release is not to take part in a cluster; null: it has all levels. The sentence does not depend on who reads it. */
-export function releaseFault(levels: FinalisedLevels, ranges: readonly FeatureRange[]): string | null {
+/**
+ * Returns an error message if a release's feature ranges do not cover the finalized levels, otherwise null.
+ * The message is worded to suit both the rejected and the rejecting broker.
+ */
+export function validateFeatureRanges(
+  levels: FinalizedLevels,
+  ranges: readonly FeatureRange[],
+): string | null {
   for (const [name, level] of levels) {
-    const [, min, max] = rangeIn(ranges, name)
+    const [, min, max] = featureRangeOf(ranges, name)
     if (!(min <= level && level <= max))
       return `the cluster has finalized ${name} at level ${level}, but this release supports only levels ${min} to ${max}: run the release that last used this data directory, or a newer one`
   }
   return null
 }
 
-/** The range of one feature among those that a release says. */
-export function rangeIn(ranges: readonly FeatureRange[], name: string): FeatureRange {
-  return ranges.find(([known]) => known === name) ?? [name, 0, before(name)]
+/**
+ * Returns a feature's range from a release's advertised ranges, or 0 to the default level if the feature is
+ * not listed.
+ */
+export function featureRangeOf(ranges: readonly FeatureRange[], name: string): FeatureRange {
+  return ranges.find(([featureName]) => featureName === name) ?? [name, 0, defaultLevelOf(name)]
 }
 
-function before(name: string): number {
-  return FEATURES.find((feature) => feature.name === name)?.before ?? 0
+function defaultLevelOf(name: string): number {
+  return FEATURES.find((feature) => feature.name === name)?.defaultLevel ?? 0
 }

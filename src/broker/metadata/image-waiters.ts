@@ -14,7 +14,10 @@ export class ImageWaiters {
     this.#environment = environment
   }
 
-  /** Resolves to true when `reached` reports `endOffset` or more, and to false after the timeout or `abandon`. */
+  /**
+   * Resolves to true when `advanceTo` reports `endOffset` or more, and to false after the timeout or
+   * `cancelAll`.
+   */
   wait(endOffset: number, timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const settle = (isReached: boolean): void => {
@@ -28,11 +31,11 @@ export class ImageWaiters {
     })
   }
 
-  reached(endOffset: number): void {
+  advanceTo(endOffset: number): void {
     for (const waiter of this.#waiters) if (waiter.endOffset <= endOffset) waiter.settle(true)
   }
 
-  abandon(): void {
+  cancelAll(): void {
     for (const waiter of this.#waiters) waiter.settle(false)
   }
 }

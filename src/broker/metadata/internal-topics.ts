@@ -1,16 +1,26 @@
 import type { Uuid } from '../../base/uuid.ts'
-import { AUDIT_TOPIC } from '../../protocol/audit-topic.ts'
-import { HISTORY_TOPICS, isProtectedTopic, STATE_TOPIC_PREFIX } from '../../protocol/protected-topics.ts'
+import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
+import {
+  HISTORY_TOPICS,
+  isProtectedTopic,
+  STATE_TOPIC_PREFIX,
+} from '../../security/model/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { BROKER_DEFAULT } from './metadata-command.ts'
 
-/** The topic of the log that this folder's machine lives in. It is not a topic of the image. */
+/** The topic name of the metadata log. The metadata image does not list this topic. */
 export const METADATA_TOPIC = '__millrace_metadata'
 
-/** The id of the metadata log's topic: the same in every cluster; in ASCII, so that a dump tells what it is. */
+/**
+ * The topic id of the metadata log. It is the same in every cluster, and is ASCII so that it is recognizable
+ * in a hex dump.
+ */
 export const METADATA_TOPIC_ID = 'millrace-metadat' as Uuid
 
-/** The name of Kafka's own metadata log: in a directory copied from Kafka it is left as it is, and its name is never given. */
+/**
+ * The topic name of Kafka's own metadata log. The name is reserved, and such a log in a directory copied from
+ * Kafka is left untouched.
+ */
 export const KAFKA_METADATA_TOPIC = '__cluster_metadata'
 
 export const OFFSETS_TOPIC = '__consumer_offsets'
@@ -23,9 +33,9 @@ const KAFKA_INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   '__share_group_state',
 ])
 
-/** The topic of a system on the log. */
-export function systemTopic(system: string): string {
-  return STATE_TOPIC_PREFIX + system.replaceAll('-', '_')
+/** Returns the name of the internal topic that stores a built-in service's state. */
+export function serviceTopic(service: string): string {
+  return STATE_TOPIC_PREFIX + service.replaceAll('-', '_')
 }
 
 /** True for a topic that belongs to the broker: clients cannot create, write to or delete it. */
@@ -38,16 +48,19 @@ export function isReservedTopic(name: string): boolean {
   return name === METADATA_TOPIC || name === KAFKA_METADATA_TOPIC || isInternalTopic(name)
 }
 
-/** How an internal topic is created. */
-export interface InternalTopicShape {
+/** The settings with which an internal topic is created. */
+export interface InternalTopicSpec {
   readonly name: string
   readonly partitionCount: number
-  /** Or BROKER_DEFAULT. */
+  /** The number of replicas, or `BROKER_DEFAULT`. */
   readonly replicationFactor: number
   readonly configs: ReadonlyMap<string, string>
 }
 
-/** The number of replicas that an internal topic has where there are as many brokers. */
+/**
+ * Returns the configured replication factor of an internal topic, before it is capped at the number of
+ * brokers.
+ */
 export function internalReplicationFactor(name: string, options: BrokerOptions): number {
   switch (name) {
     case OFFSETS_TOPIC:
@@ -59,16 +72,19 @@ export function internalReplicationFactor(name: string, options: BrokerOptions):
   }
 }
 
-/** The shape of an internal topic that this release serves, else null. Never more replicas than brokers. */
-export function internalTopicShape(
+/**
+ * Returns the creation settings of an internal topic, or null if this release defines none for the name. The
+ * replication factor never exceeds `brokerCount`.
+ */
+export function internalTopicSpec(
   name: string,
   options: BrokerOptions,
   brokerCount: number,
-): InternalTopicShape | null {
-  if (name === TRANSACTION_TOPIC) return transactionTopicShape(options, brokerCount)
-  if (name === AUDIT_TOPIC) return auditTopicShape(options)
-  // One partition keeps a history in order.
-  if (HISTORY_TOPICS.has(name)) return systemTopicShape(name, 1)
+): InternalTopicSpec | null {
+  if (name === TRANSACTION_TOPIC) return transactionTopicSpec(options, brokerCount)
+  if (name === AUDIT_TOPIC) return auditTopicSpec(options)
+  // A single partition keeps the history totally ordered.
+  if (HISTORY_TOPICS.has(name)) return serviceTopicSpec(name, 1)
   if (name !== OFFSETS_TOPIC) return null
   return {
     name,
@@ -82,25 +98,34 @@ export function internalTopicShape(
   }
 }
 
-/** Largest batch of a system's topic: whatever comes of one command lies in one batch. */
-export const SYSTEM_BATCH_BYTES_MAX = 8 * 1024 * 1024
+/** The maximum batch size in a service's topic. All events of one command must fit in one batch. */
+export const SERVICE_BATCH_BYTES_MAX = 8 * 1024 * 1024
 
-/** The shape of a service's state or history topic. Its configs follow from its name: see `effectiveOverrides`. */
-export function systemTopicShape(name: string, partitionCount: number): InternalTopicShape {
+/**
+ * Returns the creation settings of a service's state or history topic. Its configs follow from its name: see
+ * `effectiveOverrides`.
+ */
+export function serviceTopicSpec(name: string, partitionCount: number): InternalTopicSpec {
   return { name, partitionCount, replicationFactor: BROKER_DEFAULT, configs: new Map() }
 }
 
-/** The retention is stored with the topic, so that it is the same on brokers whose own configs differ. */
-function auditTopicShape(options: BrokerOptions): InternalTopicShape {
+/**
+ * Returns the creation settings of the audit topic. Retention is stored with the topic, so that it is the
+ * same on brokers whose static configs differ.
+ */
+function auditTopicSpec(options: BrokerOptions): InternalTopicSpec {
   const configs = new Map([
     ['retention.ms', String(options.get('audit.retention.ms'))],
     ['retention.bytes', String(options.get('audit.retention.bytes'))],
   ])
-  return { ...systemTopicShape(AUDIT_TOPIC, 1), configs }
+  return { ...serviceTopicSpec(AUDIT_TOPIC, 1), configs }
 }
 
-/** The shape of __transaction_state, which never asks for more replicas in sync than there are. */
-function transactionTopicShape(options: BrokerOptions, brokerCount: number): InternalTopicShape {
+/**
+ * Returns the creation settings of `__transaction_state`. `min.insync.replicas` is capped at the replication
+ * factor.
+ */
+function transactionTopicSpec(options: BrokerOptions, brokerCount: number): InternalTopicSpec {
   const replicationFactor = Math.min(internalReplicationFactor(TRANSACTION_TOPIC, options), brokerCount)
   return {
     name: TRANSACTION_TOPIC,

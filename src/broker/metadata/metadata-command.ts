@@ -1,47 +1,50 @@
-import type { StoredCredential } from '../../base/access.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { Endpoint, PeerAddress } from './broker-image.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import type { StoredCredential } from '../../security/model/access-control.ts'
+import type { BrokerEndpoint, PeerAddress } from './broker-image.ts'
 import type { FeatureRange } from './features.ts'
 import type { ConfigResource } from './metadata-event.ts'
 import type { TopicImage } from './metadata-image.ts'
 import type { PartitionReport } from './partition-image.ts'
 
-/** The brokers that have the replicas of each partition, the preferred leader first. */
-export type Assignment = readonly (readonly number[])[]
+/** The broker ids of each partition's replicas, the preferred leader first. */
+export type BrokerAssignment = readonly (readonly number[])[]
 
-/** The partition count and replication factor that mean "as the broker's options say". */
+/** The partition count or replication factor that selects the broker's configured default. */
 export const BROKER_DEFAULT = -1
 
-/** A topic that somebody wants. */
+/** A request to create one topic. */
 export interface TopicCreation {
   readonly name: string
-  /** BROKER_DEFAULT, and with `assignment` always so. */
+  /** The number of partitions, or `BROKER_DEFAULT`. Must be `BROKER_DEFAULT` if `assignment` is given. */
   readonly partitionCount: number
   readonly replicationFactor: number
-  /** The replicas of each partition; null: the broker chooses. */
+  /** The manual replica assignment, or null to let the controller place the replicas. */
   readonly assignment: readonly PartitionAssignment[] | null
   readonly configs: readonly (readonly [name: string, value: string | null])[]
-  /** The client as an `Owner`, in JSON. It is stored with configs that start a service. */
+  /**
+   * The requesting client as a JSON-encoded `Owner`. Stored with topic configs that enable a built-in
+   * service.
+   */
   readonly owner?: string | undefined
 }
 
-/** The replicas that somebody chose for one partition, the preferred leader first. */
+/** The manually assigned replicas of one partition, the preferred leader first. */
 export interface PartitionAssignment {
   readonly index: number
   readonly replicas: readonly number[]
 }
 
-/** A topic named by its name or by its id. */
+/** Identifies a topic by name or by id. */
 export type TopicReference = { readonly name: string } | { readonly id: Uuid }
 
-/** More partitions for a topic. */
+/** A request to add partitions to one topic. */
 export interface PartitionsAddition {
   readonly name: string
-  /** Partitions that the topic shall have. */
+  /** The total number of partitions after the change. */
   readonly count: number
-  /** The replicas of each new partition; null: the broker chooses. */
-  readonly assignment: Assignment | null
+  /** The replicas of each new partition, or null to let the controller place them. */
+  readonly assignment: BrokerAssignment | null
 }
 
 export type ConfigOperation = 'set' | 'delete' | 'append' | 'subtract'
@@ -50,9 +53,12 @@ export type ConfigOperation = 'set' | 'delete' | 'append' | 'subtract'
 export interface ConfigAlteration {
   readonly resource: ConfigResource
   readonly name: string
-  /** Drops every config that is not named. */
+  /** Whether to delete every config that `changes` does not list. */
   readonly replace: boolean
-  /** The client as an `Owner`, in JSON. It is stored with configs that start a service. */
+  /**
+   * The requesting client as a JSON-encoded `Owner`. Stored with topic configs that enable a built-in
+   * service.
+   */
   readonly owner?: string | undefined
   readonly changes: readonly {
     readonly name: string
@@ -63,28 +69,31 @@ export interface ConfigAlteration {
   readonly preconditions?: readonly StoredCredential[] | undefined
 }
 
-/** The report of the leader of one partition. */
+/** The state of one partition as its leader reports it to the controller. */
 export interface ReportedPartition extends Omit<PartitionReport, 'index' | 'learners'> {
   readonly topicId: Uuid
   readonly partition: number
-  /** Absent: they stay as they are. Only a broker that leads can say that it will make no voter of one. */
+  /**
+   * If absent, the stored learners are unchanged. Only a current leader can guarantee that it will not
+   * promote a learner.
+   */
   readonly learners?: readonly ReplicaId[] | undefined
 }
 
-/** A topic that is on disk. */
-export interface FoundTopic {
+/** A topic that was found in the data directory. */
+export interface DiscoveredTopic {
   readonly name: string
   readonly id: Uuid
   readonly partitionCount: number
 }
 
-/** Every command of the metadata machine. */
+/** A command for the metadata state machine. */
 export type MetadataCommand =
   | {
       readonly kind: 'create-topics'
       readonly topics: readonly TopicCreation[]
       readonly validateOnly: boolean
-      /** Whether the broker itself asks: names that are kept from clients are allowed. */
+      /** Whether the broker itself creates the topics, which allows reserved names. */
       readonly internal: boolean
     }
   | { readonly kind: 'delete-topics'; readonly topics: readonly TopicReference[] }
@@ -101,36 +110,45 @@ export type MetadataCommand =
   | { readonly kind: 'allocate-producer-ids'; readonly brokerId: number }
   | {
       readonly kind: 'register-broker'
-      /** null: the number that this directory has, or a new one. */
+      /** If null, the broker gets the id already registered for its directory, or a new id. */
       readonly brokerId: number | null
       readonly directoryId: Uuid
       readonly incarnation: Uuid
       readonly rack: string | null
-      readonly endpoints: readonly Endpoint[]
-      /** null: it has no listener for other brokers. */
+      readonly endpoints: readonly BrokerEndpoint[]
+      /** Null if the broker has no peer listener. */
       readonly peerAddress: PeerAddress | null
-      /** It asks for its number, and does not run yet: what is known of a broker stays, and a new one is fenced until it registers itself. */
+      /**
+       * Whether the broker only requests its id and is not running yet. An existing registration is kept, and
+       * a new broker stays fenced until it registers itself.
+       */
       readonly isJoining?: boolean | undefined
-      /** See BrokerImage. Not said by releases of before there were levels. */
+      /** The feature levels that the broker supports. Absent in releases that predate feature levels. */
       readonly features?: readonly FeatureRange[] | undefined
       readonly isDiskLow?: boolean | undefined
     }
-  /** The metadata's leader does not hear the broker, or hears it again. */
+  /** Fences a broker that the controller cannot reach. `unfence-broker` reverses this. */
   | { readonly kind: 'fence-broker'; readonly brokerId: number; readonly brokerEpoch: number }
   | { readonly kind: 'unfence-broker'; readonly brokerId: number; readonly brokerEpoch: number }
   | { readonly kind: 'unregister-broker'; readonly brokerId: number }
-  /** Raises features to these levels, for good. */
+  /** Irreversibly raises features to the given levels. */
   | {
-      readonly kind: 'finalise-features'
+      readonly kind: 'finalize-features'
       readonly levels: readonly (readonly [feature: string, level: number])[]
       readonly validateOnly: boolean
     }
-  /** The broker leads these partitions. At most 10,000 at a time, since their event must fit in a batch; 1,000 take some 10 ms. */
+  /**
+   * Reports the state of partitions that the broker leads. The limit is 10,000 partitions, because the event
+   * must fit in one batch. Processing 1,000 takes about 10 ms.
+   */
   | {
       readonly kind: 'report-partitions'
       readonly brokerId: number
       readonly brokerEpoch: number
-      /** That of the last change of replicas that the broker knew of. Absent, or not the last one: it lets go of no learner. */
+      /**
+       * The generation of the latest reassignment that the broker has seen. If it is absent or stale, the
+       * report removes no learners.
+       */
       readonly generation?: number | undefined
       readonly partitions: readonly ReportedPartition[]
     }
@@ -138,42 +156,51 @@ export type MetadataCommand =
       readonly kind: 'change-replicas'
       readonly topicId: Uuid
       readonly partition: number
-      /** The brokers that are to have a replica, the preferred leader first. */
+      /** The ids of the target brokers, the preferred leader first. */
       readonly replicas: readonly number[]
-      /** It goes back to where it is: nobody chooses its number of replicas by that. */
-      readonly isCalledOff?: boolean | undefined
+      /**
+       * Whether this cancels a reassignment in progress. A cancellation does not count as an explicit choice
+       * of replication factor.
+       */
+      readonly isCancellation?: boolean | undefined
     }
-  /** Brokers have come: partitions that have fewer replicas than their default, or have lost some, are to get them. */
-  | { readonly kind: 'raise-replication' }
-  | { readonly kind: 'adopt-topics'; readonly brokerId: number; readonly topics: readonly FoundTopic[] }
+  /**
+   * Adds replicas to partitions below their default replication factor and replaces lost replicas, for
+   * example after brokers have joined.
+   */
+  | { readonly kind: 'reconcile-replicas' }
+  | { readonly kind: 'adopt-topics'; readonly brokerId: number; readonly topics: readonly DiscoveredTopic[] }
 
-/** A refusal for a client, or what was made. `message` is null where `errorCode` says it all. */
+/** The result of a command for one topic. `message` is null if `errorCode` needs no explanation. */
 export interface TopicOutcome {
   readonly errorCode: number
   readonly message: string | null
-  /** The topic as created, deleted or grown (also with validateOnly); null on an error. */
+  /** The topic that was created, deleted or extended, also with `validateOnly`. Null on an error. */
   readonly topic: TopicImage | null
 }
 
-/** NONE, or a refusal for a client. `message` is null where `errorCode` says it all. */
+/**
+ * The result of one item in a command. `errorCode` is NONE on success, and `message` is null if the code
+ * needs no explanation.
+ */
 export interface ItemOutcome {
   readonly errorCode: number
   readonly message: string | null
 }
 
-/** The commands that are about one thing. */
-export type ItemCommand =
+/** The kinds of metadata commands whose result is a single `ItemOutcome`. */
+export type SingleItemCommandKind =
   | 'fence-broker'
   | 'unfence-broker'
   | 'unregister-broker'
-  | 'finalise-features'
+  | 'finalize-features'
   | 'report-partitions'
   | 'change-replicas'
 
-/** Why an item of a command is refused: an outcome, but for NONE. */
-export type Refused = ItemOutcome
+/** The result of a rejected command item: an `ItemOutcome` whose error code is not NONE. */
+export type ItemRejection = ItemOutcome
 
-/** The outcomes of a command, item by item in its order. */
+/** The result of a metadata command. Per-item results are in the order of the command's items. */
 export type MetadataOutcome =
   | { readonly kind: 'create-topics'; readonly topics: readonly TopicOutcome[] }
   | { readonly kind: 'delete-topics'; readonly topics: readonly TopicOutcome[] }
@@ -183,36 +210,42 @@ export type MetadataOutcome =
       readonly kind: 'allocate-producer-ids'
       readonly block: { readonly first: number; readonly count: number }
     }
-  /** brokerId and epoch: -1 on an error. */
+  /** `brokerId` and `epoch` are -1 on an error. */
   | ({
       readonly kind: 'register-broker'
       readonly brokerId: number
       readonly epoch: number
     } & ItemOutcome)
-  | { readonly [Kind in ItemCommand]: { readonly kind: Kind } & ItemOutcome }[ItemCommand]
+  | { readonly [Kind in SingleItemCommandKind]: { readonly kind: Kind } & ItemOutcome }[SingleItemCommandKind]
   | {
-      readonly kind: 'raise-replication'
-      /** Partitions that are to have other replicas now. */
+      readonly kind: 'reconcile-replicas'
+      /** The number of partitions whose replica assignment changed. */
       readonly changedCount: number
-      /** There was more to do than one command does. */
+      /** Whether the per-command limit was reached, so that the command must be submitted again. */
       readonly hasMore: boolean
     }
   | {
       readonly kind: 'adopt-topics'
-      /** known: was there; adopted: is there now; conflict: the name or the id belongs to another topic. */
+      /**
+       * The result per topic: `known` if it already existed, `adopted` if it was added, or `conflict` if its
+       * name or id belongs to another topic.
+       */
       readonly topics: readonly ('known' | 'adopted' | 'conflict')[]
     }
 
 export type OutcomeOf<Kind extends MetadataCommand['kind']> = Extract<MetadataOutcome, { kind: Kind }>
 export type CommandOf<Kind extends MetadataCommand['kind']> = Extract<MetadataCommand, { kind: Kind }>
 
-/** The machine's reply: the outcome, and what it took for those who hold a committed image. */
+/** The metadata state machine's reply to a command. */
 export interface MetadataReply {
   readonly outcome: MetadataOutcome
 }
 
-/** A command that changes nothing. As any other it is answered only when the image shows all that was decided before it. */
-export const NO_CHANGE: CommandOf<'alter-configs'> = {
+/**
+ * A command that changes nothing and serves as a read barrier. Like any command, it completes only after the
+ * local image has applied all earlier commits.
+ */
+export const NO_OP_COMMAND: CommandOf<'alter-configs'> = {
   kind: 'alter-configs',
   alterations: [],
   validateOnly: false,

@@ -1,27 +1,27 @@
 import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/property.ts'
-import { FIRST_GENERATION, nodeOfReplica, replicaIdOf } from '../../base/replica-id.ts'
+import fc from '../../../test/support/data/property.ts'
 import { type Uuid, uuidFromBytes, uuidFromString } from '../../base/uuid.ts'
+import { FIRST_GENERATION, nodeOfReplica, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
-import { BATCH_BYTES_MAX } from './metadata-node.ts'
-import { changedPartition, createdPartition, reportedPartition } from './partition-image.ts'
-import { MetadataRecordError } from './record-fields.ts'
+import { MetadataRecordError } from './metadata-field-reader.ts'
+import { METADATA_BATCH_BYTES_MAX } from './metadata-node.ts'
+import { applyPartitionReport, applyReassignment, createPartitionImage } from './partition-image.ts'
 
 const id = fc
   .uint8Array({ minLength: 16, maxLength: 16 })
   .map((bytes): Uuid => uuidFromBytes(Buffer.from(bytes), 0))
-const whole = fc.nat({ max: Number.MAX_SAFE_INTEGER })
+const safeNat = fc.nat({ max: Number.MAX_SAFE_INTEGER })
 const node = fc.nat({ max: 2 ** 31 - 1 })
 const replicaId = fc.oneof(
   node.map((broker) => replicaIdOf(broker, null, FIRST_GENERATION)),
   fc
-    .tuple(node, id, whole)
+    .tuple(node, id, safeNat)
     .map(([broker, directory, generation]) => replicaIdOf(broker, directory, generation)),
 )
 const replicas = fc.array(replicaId, { minLength: 1, maxLength: 3 })
 const replicaIds = fc.array(replicas, { maxLength: 9 })
-const topicFacts = {
+const topicArbitraries = {
   name: fc.string(),
   id,
   internal: fc.boolean(),
@@ -36,42 +36,42 @@ const report = fc.record({
   learners: fc.oneof(fc.constant([]), replicas),
   isr: fc.array(node),
 })
-/** Partitions as they were created, or as reports and changes have left them. */
+/** Partitions in their initial state, or after a leader report and an optional reassignment. */
 const partitions = fc
   .array(fc.tuple(replicas, fc.option(report), fc.option(replicas), node), { maxLength: 9 })
   .map((all) =>
     all.map(([created, reported, changed, leader], index) => {
-      const partition = createdPartition(index, created)
+      const partition = createPartitionImage(index, created)
       if (reported === null) return partition
-      const led = reportedPartition(partition, leader, reported, reported.voters)
-      return changed === null ? led : changedPartition(led, changed)
+      const led = applyPartitionReport(partition, leader, reported, reported.voters)
+      return changed === null ? led : applyReassignment(led, changed)
     }),
   )
 const listOf = <Change>(change: fc.Arbitrary<Change>) =>
   fc.array(fc.record({ id, partitions: fc.array(change, { maxLength: 5 }) }), { maxLength: 5 })
 
 const events: fc.Arbitrary<MetadataEvent> = fc.oneof(
-  fc.record({ kind: fc.constant('topic-created' as const), ...topicFacts, replicaIds }),
-  fc.record({ kind: fc.constant('topic-known' as const), ...topicFacts, partitions }),
+  fc.record({ kind: fc.constant('topic-created' as const), ...topicArbitraries, replicaIds }),
+  fc.record({ kind: fc.constant('topic-checkpoint' as const), ...topicArbitraries, partitions }),
   fc.record({
     kind: fc.constant('replicas-changed' as const),
-    generation: whole,
-    isFactorChosen: fc.boolean(),
+    generation: safeNat,
+    isFactorExplicit: fc.boolean(),
     topics: listOf(fc.record({ index: fc.nat(), replicaIds: replicas })),
   }),
   fc.record({ kind: fc.constant('partitions-reported' as const), leader: node, topics: listOf(report) }),
   fc.record({ kind: fc.constant('fencing-changed' as const), brokerId: node, isFenced: fc.boolean() }),
   fc.record({ kind: fc.constant('broker-unregistered' as const), brokerId: node }),
   fc.record({
-    kind: fc.constant('numbers-known' as const),
-    brokerId: whole,
+    kind: fc.constant('ids-checkpoint' as const),
+    brokerId: safeNat,
     brokerEpoch: fc.integer({ min: -1 }),
-    generation: whole,
+    generation: safeNat,
   }),
   fc.record({ kind: fc.constant('topic-deleted' as const), id, name: fc.option(fc.string()) }),
-  fc.record({ kind: fc.constant('deletion-known' as const), id, name: fc.string() }),
+  fc.record({ kind: fc.constant('deletion-checkpoint' as const), id, name: fc.string() }),
   fc.record({
-    kind: fc.constant('configs-known' as const),
+    kind: fc.constant('configs-checkpoint' as const),
     resource: fc.constantFrom(
       'broker' as const,
       'group' as const,
@@ -81,20 +81,20 @@ const events: fc.Arbitrary<MetadataEvent> = fc.oneof(
     name: fc.string(),
     configs: fc.array(fc.tuple(fc.string(), fc.string())),
   }),
-  fc.record({ kind: fc.constant('partitions-added' as const), id, from: whole, replicaIds }),
+  fc.record({ kind: fc.constant('partitions-added' as const), id, from: safeNat, replicaIds }),
   fc.record({
     kind: fc.constant('configs-changed' as const),
     resource: fc.constantFrom('topic' as const, 'broker' as const, 'group' as const),
     name: fc.string(),
     changes: fc.array(fc.tuple(fc.string(), fc.option(fc.string()))),
   }),
-  fc.record({ kind: fc.constant('producer-ids-allocated' as const), brokerId: whole, end: whole }),
+  fc.record({ kind: fc.constant('producer-ids-allocated' as const), brokerId: safeNat, end: safeNat }),
   fc.record({
     kind: fc.constant('broker-registered' as const),
     broker: fc.record({
       id: node,
       incarnation: id,
-      epoch: whole,
+      epoch: safeNat,
       rack: fc.option(fc.string()),
       endpoints: fc.array(
         fc.record({ listener: fc.string(), host: fc.string(), port: fc.nat({ max: 65535 }) }),
@@ -103,21 +103,21 @@ const events: fc.Arbitrary<MetadataEvent> = fc.oneof(
       firstDirectoryId: fc.option(id),
       peerAddress: fc.option(fc.record({ host: fc.string(), port: fc.nat({ max: 65535 }) })),
       isFenced: fc.boolean(),
-      features: fc.array(fc.tuple(fc.string(), whole, whole)),
+      features: fc.array(fc.tuple(fc.string(), safeNat, safeNat)),
       isDiskLow: fc.constantFrom(true, undefined),
     }),
   }),
   fc.record({
-    kind: fc.constant('features-finalised' as const),
-    epoch: whole,
+    kind: fc.constant('features-finalized' as const),
+    epoch: safeNat,
     levels: fc.constantFrom([], [['millrace.version', 1] as const]),
   }),
 )
 
 const packr = new Packr({ useRecords: false })
 
-describe('metadata records', () => {
-  it('hold every event as it was', () => {
+describe('metadata event codec', () => {
+  it('round-trips every event', () => {
     fc.assert(
       fc.property(events, (event) => {
         const { key, value } = metadataEventCodec.encode(event)
@@ -126,33 +126,33 @@ describe('metadata records', () => {
     )
   })
 
-  it('begin with their version', () => {
+  it('writes the version as the first field', () => {
     const { value } = metadataEventCodec.encode({ kind: 'producer-ids-allocated', brokerId: 1, end: 1000 })
-    expect(packr.unpack(value!)).toEqual([1, 'producer-ids-allocated', 1, 1000])
+    expect(packr.unpack(value!)).toEqual([2, 'producer-ids-allocated', 1, 1000])
   })
 
-  it('of before there were clusters have brokers with one directory, and replicas that are named for them', () => {
-    const printed = 'WDaQ5WweSme_JX9wox9y8g'
-    const topicId = uuidFromString(printed)
-    const decoded = (...fields: unknown[]) => metadataEventCodec.decode(null, packr.pack([1, ...fields]))
+  it('decodes legacy records without directory IDs and derives replica IDs from broker IDs', () => {
+    const idText = 'WDaQ5WweSme_JX9wox9y8g'
+    const topicId = uuidFromString(idText)
+    const decode = (...fields: unknown[]) => metadataEventCodec.decode(null, packr.pack([2, ...fields]))
     const assignment = [[1], [2, 1]]
     const replicaIds = [['1'], ['2', '1']]
-    const facts = { name: 'a', id: topicId, internal: false, configs: [['retention.ms', '5']] }
-    const topicFields = ['a', printed, false, assignment, facts.configs]
-    expect(decoded('topic-created', ...topicFields)).toEqual({
+    const expectedTopic = { name: 'a', id: topicId, internal: false, configs: [['retention.ms', '5']] }
+    const topicFields = ['a', idText, false, assignment, expectedTopic.configs]
+    expect(decode('topic-created', ...topicFields)).toEqual({
       kind: 'topic-created',
-      ...facts,
+      ...expectedTopic,
       replicaIds,
       hasDefaultReplication: true,
     })
-    expect(decoded('topic-known', ...topicFields)).toEqual({
-      kind: 'topic-known',
-      ...facts,
-      partitions: replicaIds.map((ids, index) => createdPartition(index, ids)),
+    expect(decode('topic-checkpoint', ...topicFields)).toEqual({
+      kind: 'topic-checkpoint',
+      ...expectedTopic,
+      partitions: replicaIds.map((ids, index) => createPartitionImage(index, ids)),
       hasDefaultReplication: true,
     })
-    expect(decoded('partitions-added', printed, 1, assignment)).toMatchObject({ from: 1, replicaIds })
-    expect(decoded('broker-registered', 1, printed, 4, null, [['PLAINTEXT', 'h', 9092]])).toEqual({
+    expect(decode('partitions-added', idText, 1, assignment)).toMatchObject({ from: 1, replicaIds })
+    expect(decode('broker-registered', 1, idText, 4, null, [['PLAINTEXT', 'h', 9092]])).toEqual({
       kind: 'broker-registered',
       broker: {
         id: 1,
@@ -169,13 +169,13 @@ describe('metadata records', () => {
     })
   })
 
-  it('of 10,000 partitions fit in a batch, also where each has a topic of its own', () => {
+  it('fits 10,000 partitions in one batch, even with one topic per partition', () => {
     const directory = uuidFromString('WDaQ5WweSme_JX9wox9y8g')
-    const voters = [2_000_000_001, 2_000_000_002, 2_000_000_003].map((one) =>
-      replicaIdOf(one, directory, 999_999),
+    const voters = [2_000_000_001, 2_000_000_002, 2_000_000_003].map((brokerId) =>
+      replicaIdOf(brokerId, directory, 999_999),
     )
-    const learners = [2_000_000_004, 2_000_000_005, 2_000_000_006].map((one) =>
-      replicaIdOf(one, directory, 999_999),
+    const learners = [2_000_000_004, 2_000_000_005, 2_000_000_006].map((brokerId) =>
+      replicaIdOf(brokerId, directory, 999_999),
     )
     const isr = voters.map(nodeOfReplica)
     const all = Array.from({ length: 10_000 }, (_, index) => index)
@@ -185,28 +185,38 @@ describe('metadata records', () => {
       partitions: [reportAt(0)],
     }))
     const reported = all.map((index) =>
-      reportedPartition(createdPartition(index, [...voters].reverse()), isr[0]!, reportAt(index), voters),
+      applyPartitionReport(
+        createPartitionImage(index, [...voters].reverse()),
+        isr[0]!,
+        reportAt(index),
+        voters,
+      ),
     )
     const topic = { name: 'a', id: topics[0]!.id, internal: false, configs: [], hasDefaultReplication: true }
     const largest: MetadataEvent[] = [
       { kind: 'partitions-reported', leader: 1, topics },
-      { kind: 'topic-known', ...topic, partitions: reported },
+      { kind: 'topic-checkpoint', ...topic, partitions: reported },
       { kind: 'topic-created', ...topic, replicaIds: all.map(() => voters) },
     ]
     for (const event of largest)
-      expect(metadataEventCodec.encode(event).value!.length).toBeLessThan(BATCH_BYTES_MAX)
+      expect(metadataEventCodec.encode(event).value!.length).toBeLessThan(METADATA_BATCH_BYTES_MAX)
   })
 
-  it('are not skipped when a newer release wrote them', () => {
-    for (const record of [[2, 'topic-deleted'], [1, 'topic-renamed', 'a'], []])
+  it('rejects records of format version 1', () => {
+    const value = packr.pack([1, 'producer-ids-allocated', 1, 1000])
+    expect(() => metadataEventCodec.decode(null, value)).toThrow('the metadata log has format version 1')
+  })
+
+  it('throws on records from a newer release instead of skipping them', () => {
+    for (const record of [[3, 'topic-deleted'], [2, 'topic-renamed', 'a'], []])
       expect(() => metadataEventCodec.decode(null, packr.pack(record))).toThrow(MetadataRecordError)
   })
 
-  it('are read or refused by name, whatever their bytes are', () => {
+  it('throws only MetadataRecordError on corrupt bytes', () => {
     fc.assert(
-      fc.property(events, fc.nat(), fc.integer({ min: 1, max: 255 }), (event, place, flip) => {
+      fc.property(events, fc.nat(), fc.integer({ min: 1, max: 255 }), (event, position, flip) => {
         const value = Buffer.from(metadataEventCodec.encode(event).value!)
-        value[place % value.length]! ^= flip
+        value[position % value.length]! ^= flip
         try {
           metadataEventCodec.decode(null, value)
         } catch (error) {

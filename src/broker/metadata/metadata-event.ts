@@ -1,53 +1,54 @@
 import { Packr } from 'msgpackr'
-import { FIRST_GENERATION, nodeOfReplica, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
+import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import type { EventCodec } from '../../machine/machine.ts'
+import { FIRST_GENERATION, nodeOfReplica, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import type { EventCodec } from '../../state-machine/state-machine.ts'
 import type { BrokerImage } from './broker-image.ts'
-import { OWN_RANGES, releaseFault } from './features.ts'
+import { SUPPORTED_FEATURE_RANGES, validateFeatureRanges } from './features.ts'
 import {
-  createdPartition,
+  asArray,
+  asInteger,
+  asIntegers,
+  asText,
+  asUuid,
+  MetadataFieldReader,
+  MetadataRecordError,
+  ReplicaTable,
+} from './metadata-field-reader.ts'
+import {
+  createPartitionImage,
   NO_LEARNERS,
   type PartitionImage,
   type PartitionReport,
   type ReplicaAssignment,
 } from './partition-image.ts'
-import {
-  asArray,
-  asText,
-  asUuid,
-  asWhole,
-  asWholes,
-  Fields,
-  MetadataRecordError,
-  ReplicaTable,
-} from './record-fields.ts'
 import { ReleaseTooOldError } from './release-too-old-error.ts'
 
 /**
- * The kinds of resources that have configs: 'client-metrics' is a subscription to the metrics of clients (KIP-714),
- * 'client-quota' are clients that have quotas (KIP-546), 'access' is an entry of the tables of users, rules and tokens.
+ * The resource types that have configs. `client-metrics` is a client metrics subscription (KIP-714),
+ * `client-quota` is a quota entity (KIP-546), and `access` is an entry in the user, ACL and token tables.
  */
 const CONFIG_RESOURCES = ['topic', 'broker', 'group', 'client-metrics', 'client-quota', 'access'] as const
 export type ConfigResource = (typeof CONFIG_RESOURCES)[number]
 
-/** The change of one config: a new value, or null to have none. */
+/** A change to one config: the new value, or null to delete the config. */
 export type ConfigChange = readonly [name: string, value: string | null]
 
 type Configs = readonly (readonly [name: string, value: string])[]
 
-/** New names for the replicas of one partition. */
+/** The new replica ids of one partition. */
 export interface ReplicaChange {
   readonly index: number
   readonly replicaIds: readonly ReplicaId[]
 }
 
-/** Changes of some partitions of one topic. */
+/** Changes to some partitions of one topic. */
 interface TopicChange<Change> {
   readonly id: Uuid
   readonly partitions: readonly Change[]
 }
 
-/** The facts that the cluster's metadata is made of. */
+/** A record in the metadata log. Applying the events in order yields the metadata image. */
 export type MetadataEvent =
   | {
       readonly kind: 'topic-created'
@@ -56,10 +57,13 @@ export type MetadataEvent =
       readonly internal: boolean
       readonly replicaIds: ReplicaAssignment
       readonly configs: Configs
-      /** See TopicImage. */
+      /**
+       * Whether the replication factor was left to the default, so that the topic gains replicas as brokers
+       * join.
+       */
       readonly hasDefaultReplication: boolean
     }
-  /** name: null in records of 0.1.0. */
+  /** `name` is null in records written by release 0.1.0. */
   | { readonly kind: 'topic-deleted'; readonly id: Uuid; readonly name: string | null }
   | {
       readonly kind: 'partitions-added'
@@ -67,16 +71,19 @@ export type MetadataEvent =
       readonly from: number
       readonly replicaIds: ReplicaAssignment
     }
-  /** The replicas that partitions are to have from now on. */
+  /** Sets the target replicas of partitions. */
   | {
       readonly kind: 'replicas-changed'
-      /** The one of the names that are new. */
+      /** The generation in the replica ids that this reassignment creates. */
       readonly generation: number
-      /** Whether somebody has chosen how many there are: from then on the topics do not get more with the brokers. */
-      readonly isFactorChosen: boolean
+      /**
+       * Whether a client explicitly changed the replication factor. If so, the topics no longer gain replicas
+       * as brokers join.
+       */
+      readonly isFactorExplicit: boolean
       readonly topics: readonly TopicChange<ReplicaChange>[]
     }
-  /** A broker's reports of the partitions that it leads. */
+  /** A broker's reports on the partitions that it leads. */
   | {
       readonly kind: 'partitions-reported'
       readonly leader: number
@@ -85,7 +92,10 @@ export type MetadataEvent =
   | {
       readonly kind: 'configs-changed'
       readonly resource: ConfigResource
-      /** The name of a topic, group or subscription; of a broker its number, or '' for every broker; of clients their entity as a text. */
+      /**
+       * The resource name: a topic, group or subscription name, a broker id, an encoded quota entity, or ''
+       * for the cluster-wide broker default.
+       */
       readonly name: string
       readonly changes: readonly ConfigChange[]
     }
@@ -93,16 +103,19 @@ export type MetadataEvent =
   | { readonly kind: 'broker-registered'; readonly broker: BrokerImage }
   | { readonly kind: 'fencing-changed'; readonly brokerId: number; readonly isFenced: boolean }
   | { readonly kind: 'broker-unregistered'; readonly brokerId: number }
-  /** All levels that are in force from now on. */
+  /** Replaces the complete set of finalized feature levels. */
   | {
-      readonly kind: 'features-finalised'
-      /** Counts how often they were changed. */
+      readonly kind: 'features-finalized'
+      /** Increases with each change to the finalized levels. */
       readonly epoch: number
       readonly levels: readonly (readonly [feature: string, level: number])[]
     }
-  /** The next four say again what is known (MetadataMachine.checkpoint), as a registration does for a broker: a topic, as it is */
+  /**
+   * Checkpoint record with the complete state of one topic (see `MetadataMachine.checkpoint`). Brokers are
+   * checkpointed as `broker-registered` events.
+   */
   | {
-      readonly kind: 'topic-known'
+      readonly kind: 'topic-checkpoint'
       readonly name: string
       readonly id: Uuid
       readonly internal: boolean
@@ -110,77 +123,86 @@ export type MetadataEvent =
       readonly configs: Configs
       readonly hasDefaultReplication: boolean
     }
-  /** all configs of something else than a topic */
+  /** Checkpoint record with all configs of one resource other than a topic. */
   | {
-      readonly kind: 'configs-known'
+      readonly kind: 'configs-checkpoint'
       readonly resource: ConfigResource
       readonly name: string
       readonly configs: Configs
     }
-  /** a topic that was there once */
-  | { readonly kind: 'deletion-known'; readonly id: Uuid; readonly name: string }
-  /** and the greatest numbers that were given, which never come again. */
-  | ({ readonly kind: 'numbers-known' } & GivenNumbers)
+  /** Checkpoint record for a deleted topic. */
+  | { readonly kind: 'deletion-checkpoint'; readonly id: Uuid; readonly name: string }
+  /** Checkpoint record with the highest issued ids, so that they are never reused. */
+  | ({ readonly kind: 'ids-checkpoint' } & IssuedIds)
 
-/** The greatest number of each kind that was ever given. */
-export interface GivenNumbers {
+/** The highest broker id, broker epoch and replica generation that the controller has ever issued. */
+export interface IssuedIds {
   readonly brokerId: number
   readonly brokerEpoch: number
-  /** Of the names of replicas. */
+  /** The highest generation in any replica id. Increases with each reassignment. */
   readonly generation: number
 }
-
-const VERSION = 1
 
 const packr = new Packr({ useRecords: false })
 
 /**
- * The format of the metadata log: one record an event, no key; the value is a MessagePack array: the version (1), the
- * kind, then the kind's fields in the order below. Ids are in their printed form. Nothing may be skipped here: a kind or
- * version that is not known is an error, since going on without it would lose a topic. Fields that came later stand behind
- * the others, and may be absent.
+ * Encodes each metadata event as one record without a key. The value is a MessagePack array of the version
+ * (2), the kind and the kind's fields. UUIDs are stored as strings. Fields added in later releases come last
+ * and may be absent.
+ *
+ * An unknown kind or version is an error, because skipping a record could lose a topic.
  */
 export const metadataEventCodec: EventCodec<MetadataEvent> = {
-  encode: (event) => ({ key: null, value: packr.pack([VERSION, event.kind, ...fieldsOf(event)]) }),
+  encode: (event) => ({ key: null, value: packr.pack([FORMAT_VERSION, event.kind, ...encodeEvent(event)]) }),
   decode(_key, value) {
     if (value === null) throw new MetadataRecordError('the metadata record has no value')
-    const fields = unpacked(value)
-    if (fields[0] !== VERSION) throw unknown(`of version ${String(fields[0])}`)
-    return eventOf(String(fields[1]), new Fields(fields.slice(2)))
+    const fields = decodeMessagePack(value)
+    if (fields[0] === 1)
+      throw new MetadataRecordError(unsupportedFormatMessage('the metadata log', 1, 'run that version'))
+    if (fields[0] !== FORMAT_VERSION) throw unsupportedRecordError(`of version ${String(fields[0])}`)
+    return decodeEvent(String(fields[1]), new MetadataFieldReader(fields.slice(2)))
   },
 }
 
-function fieldsOf(event: MetadataEvent): unknown[] {
+function encodeEvent(event: MetadataEvent): unknown[] {
   const table = new ReplicaTable()
   switch (event.kind) {
     case 'topic-created': {
       const { name, id, internal, replicaIds, configs, hasDefaultReplication } = event
-      const places = replicaIds.map((ids) => table.placesOf(ids))
+      const tableIndexes = replicaIds.map((ids) => table.indexesOf(ids))
       const nodes = nodesOf(replicaIds)
-      return [name, uuidToString(id), internal, nodes, configs, hasDefaultReplication, table.names, places]
+      return [
+        name,
+        uuidToString(id),
+        internal,
+        nodes,
+        configs,
+        hasDefaultReplication,
+        table.ids,
+        tableIndexes,
+      ]
     }
-    case 'topic-known': {
+    case 'topic-checkpoint': {
       const { name, id, internal, partitions, configs, hasDefaultReplication } = event
-      const states = partitions.map((partition) => stateFieldsOf(partition, table))
+      const states = partitions.map((partition) => encodePartition(partition, table))
       const nodes = partitions.map(({ replicas }) => replicas)
-      return [name, uuidToString(id), internal, nodes, configs, hasDefaultReplication, table.names, states]
+      return [name, uuidToString(id), internal, nodes, configs, hasDefaultReplication, table.ids, states]
     }
-    case 'configs-known':
+    case 'configs-checkpoint':
       return [event.resource, event.name, event.configs]
-    case 'deletion-known':
-      return [uuidToString(event.id), event.name]
+    case 'deletion-checkpoint':
     case 'topic-deleted':
       return [uuidToString(event.id), event.name]
     case 'partitions-added': {
-      const places = event.replicaIds.map((ids) => table.placesOf(ids))
-      return [uuidToString(event.id), event.from, nodesOf(event.replicaIds), table.names, places]
+      const tableIndexes = event.replicaIds.map((ids) => table.indexesOf(ids))
+      return [uuidToString(event.id), event.from, nodesOf(event.replicaIds), table.ids, tableIndexes]
     }
     case 'replicas-changed': {
       const topics = event.topics.map(({ id, partitions }) => [
         uuidToString(id),
-        partitions.map(({ index, replicaIds }) => [index, table.placesOf(replicaIds)]),
+        partitions.map(({ index, replicaIds }) => [index, table.indexesOf(replicaIds)]),
       ])
-      return [event.generation, event.isFactorChosen, table.names, topics]
+      return [event.generation, event.isFactorExplicit, table.ids, topics]
     }
     case 'partitions-reported': {
       const topics = event.topics.map(({ id, partitions }) => [
@@ -190,63 +212,66 @@ function fieldsOf(event: MetadataEvent): unknown[] {
           leaderEpoch,
           minor,
           isr,
-          table.placesOf(voters),
-          ...learnerFieldsOf(learners, table),
+          table.indexesOf(voters),
+          ...encodeLearners(learners, table),
         ]),
       ])
-      return [event.leader, table.names, topics]
+      return [event.leader, table.ids, topics]
     }
     case 'configs-changed':
       return [event.resource, event.name, event.changes]
     case 'producer-ids-allocated':
       return [event.brokerId, event.end]
     case 'broker-registered':
-      return brokerFieldsOf(event.broker)
+      return encodeBroker(event.broker)
     case 'fencing-changed':
       return [event.brokerId, event.isFenced]
     case 'broker-unregistered':
       return [event.brokerId]
-    case 'features-finalised':
+    case 'features-finalized':
       return [event.epoch, event.levels]
-    case 'numbers-known':
+    case 'ids-checkpoint':
       return [event.brokerId, event.brokerEpoch, event.generation]
   }
 }
 
-function eventOf(kind: string, fields: Fields): MetadataEvent {
+function decodeEvent(kind: string, fields: MetadataFieldReader): MetadataEvent {
   switch (kind) {
     case 'topic-created':
-    case 'topic-known':
-      return topicEventOf(kind, fields)
-    case 'configs-known':
+    case 'topic-checkpoint':
+      return decodeTopicEvent(kind, fields)
+    case 'configs-checkpoint':
       return { kind, resource: asResource(fields.text()), name: fields.text(), configs: fields.configs() }
-    case 'deletion-known':
+    case 'deletion-checkpoint':
       return { kind, id: fields.uuid(), name: fields.text() }
     case 'topic-deleted':
       return { kind, id: fields.uuid(), name: fields.textOrNull() }
     case 'partitions-added': {
       const id = fields.uuid()
-      const from = fields.whole()
-      return { kind, id, from, replicaIds: assignmentOf(fields, fields.nodes()) }
+      const from = fields.integer()
+      return { kind, id, from, replicaIds: decodeAssignment(fields, fields.nodes()) }
     }
     case 'replicas-changed': {
-      const generation = fields.whole()
+      const generation = fields.integer()
       const isFactorChosen = fields.flag()
-      fields.replicaTable()
+      fields.readReplicaTable()
       const topics = fields.list(([id, partitions]) => ({
         id: asUuid(id),
         partitions: asArray(partitions)
           .map(asArray)
-          .map(([index, places]) => ({ index: asWhole(index), replicaIds: fields.replicaIds(places) })),
+          .map(([index, tableIndexes]) => ({
+            index: asInteger(index),
+            replicaIds: fields.replicaIds(tableIndexes),
+          })),
       }))
-      return { kind, generation, isFactorChosen, topics }
+      return { kind, generation, isFactorExplicit: isFactorChosen, topics }
     }
     case 'partitions-reported': {
-      const leader = fields.whole()
-      fields.replicaTable()
+      const leader = fields.integer()
+      fields.readReplicaTable()
       const topics = fields.list(([id, partitions]) => ({
         id: asUuid(id),
-        partitions: asArray(partitions).map((partition) => reportOf(asArray(partition), fields)),
+        partitions: asArray(partitions).map((partition) => decodeReport(asArray(partition), fields)),
       }))
       return { kind, leader, topics }
     }
@@ -260,50 +285,58 @@ function eventOf(kind: string, fields: Fields): MetadataEvent {
         ),
       }
     case 'producer-ids-allocated':
-      return { kind, brokerId: fields.whole(), end: fields.whole() }
+      return { kind, brokerId: fields.integer(), end: fields.integer() }
     case 'broker-registered':
-      return { kind, broker: brokerOf(fields) }
+      return { kind, broker: decodeBroker(fields) }
     case 'fencing-changed':
-      return { kind, brokerId: fields.whole(), isFenced: fields.flag() }
+      return { kind, brokerId: fields.integer(), isFenced: fields.flag() }
     case 'broker-unregistered':
-      return { kind, brokerId: fields.whole() }
-    case 'features-finalised':
-      return finalisationOf(fields)
-    case 'numbers-known':
-      return { kind, brokerId: fields.whole(), brokerEpoch: fields.whole(), generation: fields.whole() }
+      return { kind, brokerId: fields.integer() }
+    case 'features-finalized':
+      return decodeFinalizedFeatures(fields)
+    case 'ids-checkpoint':
+      return { kind, brokerId: fields.integer(), brokerEpoch: fields.integer(), generation: fields.integer() }
     default:
-      throw unknown(`of type ${kind}`)
+      throw unsupportedRecordError(`of type ${kind}`)
   }
 }
 
-function unknown(what: string): ReleaseTooOldError {
+function unsupportedRecordError(description: string): ReleaseTooOldError {
   return new ReleaseTooOldError(
-    `the metadata log contains a record ${what}, which this release does not support: run the release that last used this data directory, or a newer one`,
+    `the metadata log contains a record ${description}, which this release does not support: run the release that last used this data directory, or a newer one`,
   )
 }
 
-/** Throws a ReleaseTooOldError where this release cannot read what may follow. */
-function finalisationOf(fields: Fields): MetadataEvent {
-  const epoch = fields.whole()
-  const levels = fields.list(([name, level]) => [asText(name), asWhole(level)] as const)
-  const fault = releaseFault(new Map(levels), OWN_RANGES)
-  if (fault !== null) throw new ReleaseTooOldError(fault)
-  return { kind: 'features-finalised', epoch, levels }
+/**
+ * Decodes the finalized feature levels.
+ * @throws ReleaseTooOldError if this release does not support them, and so may be unable to read later
+ * records
+ */
+function decodeFinalizedFeatures(fields: MetadataFieldReader): MetadataEvent {
+  const epoch = fields.integer()
+  const levels = fields.list(([name, level]) => [asText(name), asInteger(level)] as const)
+  const error = validateFeatureRanges(new Map(levels), SUPPORTED_FEATURE_RANGES)
+  if (error !== null) throw new ReleaseTooOldError(error)
+  return { kind: 'features-finalized', epoch, levels }
 }
 
-function topicEventOf(kind: 'topic-created' | 'topic-known', fields: Fields): MetadataEvent {
+function decodeTopicEvent(
+  kind: 'topic-created' | 'topic-checkpoint',
+  fields: MetadataFieldReader,
+): MetadataEvent {
   const topic = { name: fields.text(), id: fields.uuid(), internal: fields.flag() }
   const nodes = fields.nodes()
   const configs = fields.configs()
-  // Of before clusters: no creator could have more than one replica, so that none has chosen it.
+  // Records that predate cluster support omit this flag. Only one replica was possible then, so the factor
+  // was never an explicit choice.
   const hasDefaultReplication = fields.isAtEnd || fields.flag()
   if (kind === 'topic-created') {
-    const replicaIds = assignmentOf(fields, nodes)
+    const replicaIds = decodeAssignment(fields, nodes)
     return { kind, ...topic, replicaIds, configs, hasDefaultReplication }
   }
   const partitions = fields.isAtEnd
-    ? assignmentOf(fields, nodes).map((replicaIds, index) => createdPartition(index, replicaIds))
-    : partitionsOf(fields)
+    ? decodeAssignment(fields, nodes).map((replicaIds, index) => createPartitionImage(index, replicaIds))
+    : decodePartitions(fields)
   return { kind, ...topic, partitions, configs, hasDefaultReplication }
 }
 
@@ -311,59 +344,78 @@ function nodesOf(replicaIds: ReplicaAssignment): number[][] {
   return replicaIds.map((ids) => ids.map(nodeOfReplica))
 }
 
-/** The names of replicas, which a record of before clusters does not have: there they follow from the brokers. */
-function assignmentOf(fields: Fields, nodes: readonly (readonly number[])[]): ReplicaAssignment {
-  if (fields.isAtEnd) return nodes.map((node) => node.map((id) => replicaIdOf(id, null, FIRST_GENERATION)))
-  fields.replicaTable()
-  return fields.rows().map((places) => fields.replicaIds(places))
+/**
+ * Decodes the replica ids of each partition. Records that predate cluster support have none, so the ids are
+ * derived from the broker ids.
+ */
+function decodeAssignment(
+  fields: MetadataFieldReader,
+  nodes: readonly (readonly number[])[],
+): ReplicaAssignment {
+  if (fields.isAtEnd)
+    return nodes.map((brokerIds) => brokerIds.map((id) => replicaIdOf(id, null, FIRST_GENERATION)))
+  fields.readReplicaTable()
+  return fields.rows().map((tableIndexes) => fields.replicaIds(tableIndexes))
 }
 
-/** A partition in a checkpoint: the places of its replicas' names, and unless it is as created what has become of it. */
-function stateFieldsOf(partition: PartitionImage, table: ReplicaTable): unknown[] {
-  const { replicas, replicaIds, isOriginal, isr, leader, leaderEpoch, minor, voters, learners } = partition
-  const places = table.placesOf(replicaIds)
-  if (isOriginal && minor === -1) return [places]
-  const others = [isr === replicas ? null : isr, voters === replicaIds ? null : table.placesOf(voters)]
-  return [places, isOriginal, leader, leaderEpoch, minor, ...others, ...learnerFieldsOf(learners, table)]
+/**
+ * Encodes a partition for a checkpoint: the replica table indexes of its replicas, followed by its state if
+ * that has changed since creation.
+ */
+function encodePartition(partition: PartitionImage, table: ReplicaTable): unknown[] {
+  const { replicas, replicaIds, hasInitialReplicas, isr, leader, leaderEpoch, minor, voters, learners } =
+    partition
+  const tableIndexes = table.indexesOf(replicaIds)
+  if (hasInitialReplicas && minor === -1) return [tableIndexes]
+  const replicaSets = [isr === replicas ? null : isr, voters === replicaIds ? null : table.indexesOf(voters)]
+  return [
+    tableIndexes,
+    hasInitialReplicas,
+    leader,
+    leaderEpoch,
+    minor,
+    ...replicaSets,
+    ...encodeLearners(learners, table),
+  ]
 }
 
-/** The last field of a partition, which is left out where it is empty. */
-function learnerFieldsOf(learners: readonly ReplicaId[], table: ReplicaTable): unknown[] {
-  return learners.length === 0 ? [] : [table.placesOf(learners)]
+/** Encodes the learners as a partition's last field, which is omitted if there are none. */
+function encodeLearners(learners: readonly ReplicaId[], table: ReplicaTable): unknown[] {
+  return learners.length === 0 ? [] : [table.indexesOf(learners)]
 }
 
-function partitionsOf(fields: Fields): PartitionImage[] {
-  fields.replicaTable()
+function decodePartitions(fields: MetadataFieldReader): PartitionImage[] {
+  fields.readReplicaTable()
   return fields.rows().map((row, index): PartitionImage => {
-    const [places, isOriginal, leader, leaderEpoch, minor, isr, voters, learners] = row
-    const created = createdPartition(index, fields.replicaIds(places))
+    const [tableIndexes, isOriginal, leader, leaderEpoch, minor, isr, voters, learners] = row
+    const created = createPartitionImage(index, fields.replicaIds(tableIndexes))
     if (isOriginal === undefined) return created
     return {
       ...created,
-      isOriginal: isOriginal === true,
-      leader: asWhole(leader),
-      leaderEpoch: asWhole(leaderEpoch),
-      minor: asWhole(minor),
-      isr: isr === null ? created.replicas : asWholes(isr),
+      hasInitialReplicas: isOriginal === true,
+      leader: asInteger(leader),
+      leaderEpoch: asInteger(leaderEpoch),
+      minor: asInteger(minor),
+      isr: isr === null ? created.replicas : asIntegers(isr),
       voters: voters === null ? created.replicaIds : fields.replicaIds(voters),
       learners: learners === undefined ? NO_LEARNERS : fields.replicaIds(learners),
     }
   })
 }
 
-function reportOf(row: unknown[], fields: Fields): PartitionReport {
+function decodeReport(row: unknown[], fields: MetadataFieldReader): PartitionReport {
   const [index, leaderEpoch, minor, isr, voters, learners] = row
   return {
-    index: asWhole(index),
-    leaderEpoch: asWhole(leaderEpoch),
-    minor: asWhole(minor),
-    isr: asWholes(isr),
+    index: asInteger(index),
+    leaderEpoch: asInteger(leaderEpoch),
+    minor: asInteger(minor),
+    isr: asIntegers(isr),
     voters: fields.replicaIds(voters),
     learners: learners === undefined ? NO_LEARNERS : fields.replicaIds(learners),
   }
 }
 
-function brokerFieldsOf(broker: BrokerImage): unknown[] {
+function encodeBroker(broker: BrokerImage): unknown[] {
   const { id, incarnation, epoch, rack, endpoints, directoryId, firstDirectoryId, peerAddress } = broker
   return [
     id,
@@ -380,29 +432,29 @@ function brokerFieldsOf(broker: BrokerImage): unknown[] {
   ]
 }
 
-function brokerOf(fields: Fields): BrokerImage {
+function decodeBroker(fields: MetadataFieldReader): BrokerImage {
   return {
-    id: fields.whole(),
+    id: fields.integer(),
     incarnation: fields.uuid(),
-    epoch: fields.whole(),
+    epoch: fields.integer(),
     rack: fields.textOrNull(),
     endpoints: fields.list(([listener, host, port]) => ({
       listener: asText(listener),
       host: asText(host),
-      port: asWhole(port),
+      port: asInteger(port),
     })),
     directoryId: fields.uuidOrNull(),
     firstDirectoryId: fields.uuidOrNull(),
-    peerAddress: fields.optional(([host, port]) => ({ host: asText(host), port: asWhole(port) })),
+    peerAddress: fields.optional(([host, port]) => ({ host: asText(host), port: asInteger(port) })),
     isFenced: !fields.isAtEnd && fields.flag(),
     features: fields.isAtEnd
       ? []
-      : fields.list(([name, min, max]) => [asText(name), asWhole(min), asWhole(max)] as const),
+      : fields.list(([name, min, max]) => [asText(name), asInteger(min), asInteger(max)] as const),
     isDiskLow: (!fields.isAtEnd && fields.flag()) || undefined,
   }
 }
 
-function unpacked(value: Buffer): unknown[] {
+function decodeMessagePack(value: Buffer): unknown[] {
   try {
     return asArray(packr.unpack(value))
   } catch (error) {

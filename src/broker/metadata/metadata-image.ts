@@ -1,119 +1,130 @@
 import { assert } from '../../base/assert.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { DynamicBrokerConfigs } from '../options/explained-option.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import type { DynamicBrokerConfigs } from '../options/resolved-option.ts'
 import type { BrokerImage } from './broker-image.ts'
-import type { FinalisedLevels } from './features.ts'
-import type { ConfigChange, ConfigResource, GivenNumbers, MetadataEvent } from './metadata-event.ts'
+import type { FinalizedLevels } from './features.ts'
+import type { ConfigChange, ConfigResource, IssuedIds, MetadataEvent } from './metadata-event.ts'
 import {
-  changedPartition,
-  createdPartition,
+  applyPartitionReport,
+  applyReassignment,
+  createPartitionImage,
   type PartitionImage,
   type ReplicaAssignment,
-  reportedPartition,
 } from './partition-image.ts'
 import { collisionKey } from './topic-name.ts'
 
-/** A topic as the metadata knows it. Never changed: a change is a new object. */
+/** A topic in the metadata image. Immutable. */
 export interface TopicImage {
   readonly name: string
   readonly id: Uuid
   readonly partitions: readonly PartitionImage[]
-  /** Overrides, checked. */
+  /** The topic's validated config overrides. */
   readonly configs: ReadonlyMap<string, string>
   readonly internal: boolean
-  /** Nobody has chosen the number of its replicas: it gets more of them when there are more brokers. */
+  /**
+   * Whether the replication factor was left to the default, so that the topic gains replicas as brokers join.
+   */
   readonly hasDefaultReplication: boolean
 }
 
-/** A topic, and those of its partitions that have changed. */
-interface TouchedTopic {
+/** A topic and the indexes of its changed partitions. */
+interface ChangedTopic {
   readonly topic: TopicImage
   readonly partitions: readonly number[]
 }
 
-/** A change of the metadata image, which already shows it. */
+/** A notification to subscribers about a change that the metadata image has already applied. */
 export type MetadataChange =
   | { readonly kind: 'topic-created'; readonly topic: TopicImage }
   | { readonly kind: 'topic-deleted'; readonly topic: TopicImage }
   | { readonly kind: 'partitions-added'; readonly topic: TopicImage; readonly from: number }
   | { readonly kind: 'topic-configs-changed'; readonly topic: TopicImage }
-  /** '' is every broker. */
+  /** `broker` is a broker id, or '' for the cluster-wide default. */
   | { readonly kind: 'broker-configs-changed'; readonly broker: string }
   | { readonly kind: 'group-configs-changed'; readonly group: string }
   | { readonly kind: 'client-metrics-changed'; readonly subscription: string }
-  /** `entity`: the clients that have other quotas now. */
+  /** `entity` is the encoded quota entity whose quotas changed. */
   | { readonly kind: 'client-quotas-changed'; readonly entity: string }
   | { readonly kind: 'access-changed'; readonly entry: string }
-  /** They are to have other replicas. */
-  | { readonly kind: 'replicas-changed'; readonly topics: readonly TouchedTopic[] }
-  /** Their leaders have reported who leads, votes or is in sync. */
-  | { readonly kind: 'partitions-reported'; readonly topics: readonly TouchedTopic[] }
-  /** It is new, or has begun anew. */
+  /** The partitions have new target replicas. */
+  | { readonly kind: 'replicas-changed'; readonly topics: readonly ChangedTopic[] }
+  /** The partitions' leaders reported a change of leader, voters or ISR. */
+  | { readonly kind: 'partitions-reported'; readonly topics: readonly ChangedTopic[] }
+  /** A broker registered for the first time, or with a new broker epoch. */
   | { readonly kind: 'broker-registered'; readonly broker: BrokerImage }
   | { readonly kind: 'fencing-changed'; readonly broker: BrokerImage }
   | { readonly kind: 'broker-unregistered'; readonly broker: BrokerImage }
-  | { readonly kind: 'features-finalised' }
+  | { readonly kind: 'features-finalized' }
   | { readonly kind: 'producer-ids-allocated' }
   /** The image skipped part of the log. Changes that were undone within that part are not reported. */
   | { readonly kind: 'snapshot-loaded' }
 
-/** The cluster's metadata for readers: what is committed, to be looked at synchronously. */
+/** A synchronous, read-only view of the committed cluster metadata. */
 export interface MetadataImage {
-  /** The greatest numbers that were given to brokers, registrations and names of replicas. */
-  readonly given: GivenNumbers
+  /** The highest broker id, broker epoch and replica generation issued so far. */
+  readonly lastIssued: IssuedIds
   readonly clusterId: string
   readonly nodeId: number
   readonly topics: ReadonlyMap<string, TopicImage>
   readonly topicsById: ReadonlyMap<Uuid, TopicImage>
   readonly brokers: ReadonlyMap<number, BrokerImage>
   readonly partitionCount: number
-  /** The levels that are in force (`isAtLevel`), and how often they were changed. */
-  readonly levels: FinalisedLevels
+  /** The finalized feature levels (see `isAtLevel`). `levelsEpoch` increases with each change to them. */
+  readonly levels: FinalizedLevels
   readonly levelsEpoch: number
-  /** Dynamic configs of a broker's number; of '' those of every broker. */
+  /** Returns the dynamic configs of a broker id, or the cluster-wide defaults for ''. */
   brokerConfigs(broker: string): ReadonlyMap<string, string>
-  /** The layers of dynamic configs that apply to this node. */
+  /** The per-broker and cluster-wide dynamic configs that apply to this broker. */
   readonly dynamicConfigs: DynamicBrokerConfigs
   groupConfigs(group: string): ReadonlyMap<string, string>
-  /** Characters of the configs of all resources, and of the names of those but topics that have some. */
+  /**
+   * The total characters in the configs of all resources, plus the names of the non-topic resources that have
+   * configs.
+   */
   readonly configsLength: number
-  /** The groups that have configs, with what they have. */
+  /** The configs of each group that has any, by group id. */
   readonly configuredGroups: ReadonlyMap<string, ReadonlyMap<string, string>>
-  /** The subscriptions to the metrics of clients, with what they have. */
+  /** The configs of each client metrics subscription, by name. */
   readonly clientMetrics: ReadonlyMap<string, ReadonlyMap<string, string>>
-  /** The entities of clients that have quotas, with what they have. Always the same map. */
+  /** The quotas of each quota entity. The map is updated in place, so callers can keep a reference. */
   readonly clientQuotas: ReadonlyMap<string, ReadonlyMap<string, string>>
-  /** The entries of the tables of users, rules and tokens, with their texts. Always the same map. */
+  /**
+   * The entries of the user, ACL and token tables, with their values. The map is updated in place, so callers
+   * can keep a reference.
+   */
   readonly access: ReadonlyMap<string, ReadonlyMap<string, string>>
 }
 
 const NO_CONFIGS: ReadonlyMap<string, string> = new Map()
 
-/** Names of replicas that are held once. More are held again, one for each event that tells them. */
-const SHARED_NAMES_MAX = 10_000
+/** The maximum number of interned replica id strings. The intern table is cleared when it is full. */
+const INTERNED_IDS_MAX = 10_000
 
-/** Metadata as a fold of events: the machine keeps one that is ahead, the node one that holds what is committed. */
+/**
+ * The mutable cluster metadata, built by applying events. The instance in `MetadataMachine` includes
+ * uncommitted events, and the instance in `MetadataNode` only committed ones.
+ */
 export class MetadataState implements MetadataImage {
   readonly clusterId: string
   readonly nodeId: number
   readonly topics = new Map<string, TopicImage>()
   readonly topicsById = new Map<Uuid, TopicImage>()
   readonly brokers = new Map<number, BrokerImage>()
-  /** The first producer id that nobody was given. */
+  /** The lowest producer id that has not been allocated. */
   nextProducerId = 0
   partitionCount = 0
   configsLength = 0
-  levels: FinalisedLevels = new Map()
+  levels: FinalizedLevels = new Map()
   levelsEpoch = 0
-  readonly #configsOfBrokers = new Map<string, ReadonlyMap<string, string>>()
-  readonly #configsOfGroups = new Map<string, ReadonlyMap<string, string>>()
+  readonly #brokerConfigs = new Map<string, ReadonlyMap<string, string>>()
+  readonly #groupConfigs = new Map<string, ReadonlyMap<string, string>>()
   readonly clientMetrics = new Map<string, ReadonlyMap<string, string>>()
   readonly clientQuotas = new Map<string, ReadonlyMap<string, string>>()
   readonly access = new Map<string, ReadonlyMap<string, string>>()
   readonly #namesByCollisionKey = new Map<string, Set<string>>()
-  readonly #replicaIds = new Map<ReplicaId, ReplicaId>()
-  given: GivenNumbers = { brokerId: 0, brokerEpoch: -1, generation: 0 }
+  readonly #internedIds = new Map<ReplicaId, ReplicaId>()
+  lastIssued: IssuedIds = { brokerId: 0, brokerEpoch: -1, generation: 0 }
 
   constructor(clusterId: string, nodeId: number) {
     this.clusterId = clusterId
@@ -121,7 +132,7 @@ export class MetadataState implements MetadataImage {
   }
 
   brokerConfigs(broker: string): ReadonlyMap<string, string> {
-    return this.#configsOfBrokers.get(broker) ?? NO_CONFIGS
+    return this.#brokerConfigs.get(broker) ?? NO_CONFIGS
   }
 
   get dynamicConfigs(): DynamicBrokerConfigs {
@@ -129,19 +140,21 @@ export class MetadataState implements MetadataImage {
   }
 
   groupConfigs(group: string): ReadonlyMap<string, string> {
-    return this.#configsOfGroups.get(group) ?? NO_CONFIGS
+    return this.#groupConfigs.get(group) ?? NO_CONFIGS
   }
 
   get configuredGroups(): ReadonlyMap<string, ReadonlyMap<string, string>> {
-    return this.#configsOfGroups
+    return this.#groupConfigs
   }
 
-  /** The brokers that have configs, with what they have; '' is every broker. */
+  /** The dynamic configs by broker id. The key '' holds the cluster-wide defaults. */
   get configuredBrokers(): ReadonlyMap<string, ReadonlyMap<string, string>> {
-    return this.#configsOfBrokers
+    return this.#brokerConfigs
   }
 
-  /** A topic whose name differs from this one only in '.' and '_', or null. */
+  /**
+   * Returns an existing topic whose name differs from `name` only in '.' and '_', or null if there is none.
+   */
   collidingTopic(name: string): string | null {
     for (const other of this.#namesByCollisionKey.get(collisionKey(name)) ?? [])
       if (other !== name) return other
@@ -149,33 +162,36 @@ export class MetadataState implements MetadataImage {
   }
 
   /**
-   * Applies an event and returns the difference; null: nothing changed, or it is about a topic that is not known. So it
-   * is in a replay from the start of a checkpoint, which comes to that topic later.
+   * Applies an event and returns the change, or null if nothing changed or the topic is unknown. Unknown
+   * topics occur when a replay starts at a checkpoint that restores the topic later.
    */
   apply(event: MetadataEvent): MetadataChange | null {
     switch (event.kind) {
       case 'topic-created':
-        return { kind: 'topic-created', topic: this.#create(event, this.#created(event.replicaIds, 0)) }
-      case 'topic-known':
-        if (this.topicsById.has(event.id)) this.#delete(event.id)
-        this.#create(event, this.#known(event.partitions))
+        return {
+          kind: 'topic-created',
+          topic: this.#createTopic(event, this.#createPartitions(event.replicaIds, 0)),
+        }
+      case 'topic-checkpoint':
+        if (this.topicsById.has(event.id)) this.#deleteTopic(event.id)
+        this.#createTopic(event, this.#restorePartitions(event.partitions))
         return null
       case 'topic-deleted': {
-        const topic = this.#delete(event.id)
+        const topic = this.#deleteTopic(event.id)
         return topic === null ? null : { kind: 'topic-deleted', topic }
       }
-      case 'deletion-known':
+      case 'deletion-checkpoint':
         return null
       case 'partitions-added': {
-        const topic = this.#grow(event.id, event.from, event.replicaIds)
+        const topic = this.#addPartitions(event.id, event.from, event.replicaIds)
         return topic === null ? null : { kind: 'partitions-added', topic, from: event.from }
       }
       case 'configs-changed':
         return this.#reconfigure(event.resource, event.name, event.changes)
-      case 'configs-known': {
+      case 'configs-checkpoint': {
         const { resource, name, configs } = event
-        const all = resource === 'topic' ? null : this.#configsOf(resource)
-        if (all !== null) this.#setNamed(all, name, new Map(configs))
+        const configsByName = resource === 'topic' ? null : this.#configsOf(resource)
+        if (configsByName !== null) this.#setConfigs(configsByName, name, new Map(configs))
         return null
       }
       case 'producer-ids-allocated':
@@ -183,28 +199,23 @@ export class MetadataState implements MetadataImage {
         this.nextProducerId = event.end
         return { kind: 'producer-ids-allocated' }
       case 'replicas-changed':
-        this.#giveNumbers({ generation: event.generation })
-        return this.#touch(
+        this.#recordIssued({ generation: event.generation })
+        return this.#updatePartitions(
           'replicas-changed',
           event.topics,
-          (partition, { replicaIds }) => changedPartition(partition, this.#shared(replicaIds)),
-          event.isFactorChosen,
+          (partition, { replicaIds }) => applyReassignment(partition, this.#intern(replicaIds)),
+          event.isFactorExplicit,
         )
       case 'partitions-reported':
-        return this.#touch('partitions-reported', event.topics, (partition, report) =>
-          reportedPartition(partition, event.leader, report, this.#shared(report.voters)),
+        return this.#updatePartitions('partitions-reported', event.topics, (partition, report) =>
+          applyPartitionReport(partition, event.leader, report, this.#intern(report.voters)),
         )
-      case 'broker-registered': {
-        const { broker } = event
-        const isKnown = this.brokers.get(broker.id)?.epoch === broker.epoch
-        this.brokers.set(broker.id, broker)
-        this.#giveNumbers({ brokerId: broker.id, brokerEpoch: broker.epoch })
-        return isKnown ? null : { kind: 'broker-registered', broker }
-      }
+      case 'broker-registered':
+        return this.#registerBroker(event.broker)
       case 'fencing-changed': {
-        const known = this.brokers.get(event.brokerId)
-        if (known === undefined) return null
-        const broker = { ...known, isFenced: event.isFenced }
+        const existing = this.brokers.get(event.brokerId)
+        if (existing === undefined) return null
+        const broker = { ...existing, isFenced: event.isFenced }
         this.brokers.set(broker.id, broker)
         return { kind: 'fencing-changed', broker }
       }
@@ -213,92 +224,102 @@ export class MetadataState implements MetadataImage {
         this.brokers.delete(event.brokerId)
         return broker === undefined ? null : { kind: 'broker-unregistered', broker }
       }
-      case 'features-finalised':
-        return this.#finalise(event.epoch, new Map(event.levels))
-      case 'numbers-known':
-        this.#giveNumbers(event)
+      case 'features-finalized':
+        return this.#setLevels(event.epoch, new Map(event.levels))
+      case 'ids-checkpoint':
+        this.#recordIssued(event)
         return null
     }
   }
 
-  #finalise(epoch: number, levels: FinalisedLevels): MetadataChange | null {
-    const isKnown = epoch === this.levelsEpoch
-    this.levels = levels
-    this.levelsEpoch = epoch
-    return isKnown ? null : { kind: 'features-finalised' }
+  #registerBroker(broker: BrokerImage): MetadataChange | null {
+    const isUnchanged = this.brokers.get(broker.id)?.epoch === broker.epoch
+    this.brokers.set(broker.id, broker)
+    this.#recordIssued({ brokerId: broker.id, brokerEpoch: broker.epoch })
+    return isUnchanged ? null : { kind: 'broker-registered', broker }
   }
 
-  /** Becomes equal to `other`; nobody is told. */
+  #setLevels(epoch: number, levels: FinalizedLevels): MetadataChange | null {
+    const isUnchanged = epoch === this.levelsEpoch
+    this.levels = levels
+    this.levelsEpoch = epoch
+    return isUnchanged ? null : { kind: 'features-finalized' }
+  }
+
+  /** Replaces this state with a copy of `other`, without producing change notifications. */
   copyFrom(other: MetadataState): void {
-    for (const [mine, theirs] of [
+    for (const [target, source] of [
       [this.topics, other.topics],
       [this.topicsById, other.topicsById],
       [this.brokers, other.brokers],
-      [this.#configsOfBrokers, other.#configsOfBrokers],
-      [this.#configsOfGroups, other.#configsOfGroups],
+      [this.#brokerConfigs, other.#brokerConfigs],
+      [this.#groupConfigs, other.#groupConfigs],
       [this.clientMetrics, other.clientMetrics],
       [this.clientQuotas, other.clientQuotas],
       [this.access, other.access],
     ] as [Map<unknown, unknown>, Map<unknown, unknown>][]) {
-      mine.clear()
-      for (const [key, value] of theirs) mine.set(key, value)
+      target.clear()
+      for (const [key, value] of source) target.set(key, value)
     }
     this.#namesByCollisionKey.clear()
-    for (const name of this.topics.keys()) this.#remember(name)
+    for (const name of this.topics.keys()) this.#indexTopicName(name)
     this.nextProducerId = other.nextProducerId
     this.partitionCount = other.partitionCount
     this.configsLength = other.configsLength
-    this.given = other.given
+    this.lastIssued = other.lastIssued
     this.levels = other.levels
     this.levelsEpoch = other.levelsEpoch
   }
 
-  /** The event of its levels, if any are finalised. It comes first, so that a release that can't read the rest finds out by it. */
-  *finalised(): Generator<MetadataEvent, void, undefined> {
+  /**
+   * Yields the finalized feature levels, if any. This event starts a checkpoint, so that an older release
+   * detects that it cannot read the rest.
+   */
+  *checkpointFeatures(): Generator<MetadataEvent, void, undefined> {
     if (this.levels.size > 0)
-      yield { kind: 'features-finalised', epoch: this.levelsEpoch, levels: [...this.levels] }
+      yield { kind: 'features-finalized', epoch: this.levelsEpoch, levels: [...this.levels] }
   }
 
-  /** An event for each thing that there is, with all of it. */
+  /** Yields the events that restore all issued ids, brokers, configs and topics. */
   *checkpoint(): Generator<MetadataEvent, void, undefined> {
     yield { kind: 'producer-ids-allocated', brokerId: this.nodeId, end: this.nextProducerId }
-    yield { kind: 'numbers-known', ...this.given }
+    yield { kind: 'ids-checkpoint', ...this.lastIssued }
     for (const id of [...this.brokers.keys()]) {
       const broker = this.brokers.get(id)
       if (broker !== undefined) yield { kind: 'broker-registered', broker }
     }
     for (const resource of ['broker', 'group', 'client-metrics', 'client-quota', 'access'] as const) {
-      const all = this.#configsOf(resource)
-      for (const name of [...all.keys()])
-        yield { kind: 'configs-known', resource, name, configs: [...(all.get(name) ?? [])] }
+      const configsByName = this.#configsOf(resource)
+      for (const name of [...configsByName.keys()])
+        yield { kind: 'configs-checkpoint', resource, name, configs: [...(configsByName.get(name) ?? [])] }
     }
     for (const id of [...this.topicsById.keys()]) {
       const topic = this.topicsById.get(id)
       if (topic === undefined) continue
-      yield { kind: 'topic-known', ...topic, configs: [...topic.configs] }
+      yield { kind: 'topic-checkpoint', ...topic, configs: [...topic.configs] }
     }
   }
 
-  #create(facts: TopicFacts, partitions: readonly PartitionImage[]): TopicImage {
+  #createTopic(fields: TopicFields, partitions: readonly PartitionImage[]): TopicImage {
     assert(
-      !this.topics.has(facts.name) && !this.topicsById.has(facts.id),
-      `new topic ${facts.name} must not exist yet`,
+      !this.topics.has(fields.name) && !this.topicsById.has(fields.id),
+      `new topic ${fields.name} must not exist yet`,
     )
-    const topic = topicOf(facts, partitions)
-    this.#put(topic)
-    this.#remember(topic.name)
+    const topic = topicOf(fields, partitions)
+    this.#putTopic(topic)
+    this.#indexTopicName(topic.name)
     this.partitionCount += topic.partitions.length
-    this.configsLength += lengthOf(topic.configs)
+    this.configsLength += configsLengthOf(topic.configs)
     return topic
   }
 
-  #delete(id: Uuid): TopicImage | null {
+  #deleteTopic(id: Uuid): TopicImage | null {
     const topic = this.topicsById.get(id)
     if (topic === undefined) return null
     this.topics.delete(topic.name)
     this.topicsById.delete(id)
     this.partitionCount -= topic.partitions.length
-    this.configsLength -= lengthOf(topic.configs)
+    this.configsLength -= configsLengthOf(topic.configs)
     const key = collisionKey(topic.name)
     const names = this.#namesByCollisionKey.get(key)
     names?.delete(topic.name)
@@ -306,72 +327,84 @@ export class MetadataState implements MetadataImage {
     return topic
   }
 
-  #grow(id: Uuid, from: number, replicaIds: ReplicaAssignment): TopicImage | null {
+  #addPartitions(id: Uuid, from: number, replicaIds: ReplicaAssignment): TopicImage | null {
     const topic = this.topicsById.get(id)
     if (topic === undefined) return null
     assert(
       topic.partitions.length === from,
       `new partitions of topic ${topic.name} must be numbered consecutively`,
     )
-    const grown = { ...topic, partitions: [...topic.partitions, ...this.#created(replicaIds, from)] }
-    this.#put(grown)
+    const extended = {
+      ...topic,
+      partitions: [...topic.partitions, ...this.#createPartitions(replicaIds, from)],
+    }
+    this.#putTopic(extended)
     this.partitionCount += replicaIds.length
-    return grown
+    return extended
   }
 
-  /** Changes partitions of topics that are known; null: of none. */
-  #touch<Kind extends 'replicas-changed' | 'partitions-reported', Change extends { readonly index: number }>(
+  /** Updates partitions, skipping unknown topics. Returns the change, or null if all topics are unknown. */
+  #updatePartitions<
+    Kind extends 'replicas-changed' | 'partitions-reported',
+    Change extends { readonly index: number },
+  >(
     kind: Kind,
     changes: readonly { readonly id: Uuid; readonly partitions: readonly Change[] }[],
-    changed: (partition: PartitionImage, change: Change) => PartitionImage,
-    isFactorChosen = false,
-  ): { readonly kind: Kind; readonly topics: readonly TouchedTopic[] } | null {
-    const topics: TouchedTopic[] = []
-    for (const { id, partitions: changesOfTopic } of changes) {
-      const known = this.topicsById.get(id)
-      if (known === undefined) continue
-      const partitions = [...known.partitions]
-      for (const change of changesOfTopic) {
+    update: (partition: PartitionImage, change: Change) => PartitionImage,
+    isFactorExplicit = false,
+  ): { readonly kind: Kind; readonly topics: readonly ChangedTopic[] } | null {
+    const topics: ChangedTopic[] = []
+    for (const { id, partitions: topicChanges } of changes) {
+      const existing = this.topicsById.get(id)
+      if (existing === undefined) continue
+      const partitions = [...existing.partitions]
+      for (const change of topicChanges) {
         const partition = partitions[change.index]
-        assert(partition !== undefined, `topic ${known.name} must have partition ${change.index}`)
-        partitions[change.index] = changed(partition, change)
+        assert(partition !== undefined, `topic ${existing.name} must have partition ${change.index}`)
+        partitions[change.index] = update(partition, change)
       }
-      const hasDefaultReplication = known.hasDefaultReplication && !isFactorChosen
-      const topic = { ...known, partitions, hasDefaultReplication }
-      this.#put(topic)
-      topics.push({ topic, partitions: changesOfTopic.map(({ index }) => index) })
+      const hasDefaultReplication = existing.hasDefaultReplication && !isFactorExplicit
+      const topic = { ...existing, partitions, hasDefaultReplication }
+      this.#putTopic(topic)
+      topics.push({ topic, partitions: topicChanges.map(({ index }) => index) })
     }
     return topics.length === 0 ? null : { kind, topics }
   }
 
-  #giveNumbers({ brokerId = 0, brokerEpoch = -1, generation = 0 }: Partial<GivenNumbers>): void {
-    const { given } = this
-    this.given = {
-      brokerId: Math.max(given.brokerId, brokerId),
-      brokerEpoch: Math.max(given.brokerEpoch, brokerEpoch),
-      generation: Math.max(given.generation, generation),
+  #recordIssued({ brokerId = 0, brokerEpoch = -1, generation = 0 }: Partial<IssuedIds>): void {
+    const { lastIssued } = this
+    this.lastIssued = {
+      brokerId: Math.max(lastIssued.brokerId, brokerId),
+      brokerEpoch: Math.max(lastIssued.brokerEpoch, brokerEpoch),
+      generation: Math.max(lastIssued.generation, generation),
     }
   }
 
-  #created(replicaIds: ReplicaAssignment, from: number): PartitionImage[] {
-    return replicaIds.map((ids, position) => createdPartition(from + position, this.#shared(ids)))
+  #createPartitions(replicaIds: ReplicaAssignment, from: number): PartitionImage[] {
+    return replicaIds.map((ids, position) => createPartitionImage(from + position, this.#intern(ids)))
   }
 
-  #known(partitions: readonly PartitionImage[]): PartitionImage[] {
+  #restorePartitions(partitions: readonly PartitionImage[]): PartitionImage[] {
     return partitions.map((partition) => {
-      const replicaIds = this.#shared(partition.replicaIds)
-      const isAsWanted = partition.voters === partition.replicaIds
-      return { ...partition, replicaIds, voters: isAsWanted ? replicaIds : this.#shared(partition.voters) }
+      const replicaIds = this.#intern(partition.replicaIds)
+      const hasTargetVoters = partition.voters === partition.replicaIds
+      return {
+        ...partition,
+        replicaIds,
+        voters: hasTargetVoters ? replicaIds : this.#intern(partition.voters),
+      }
     })
   }
 
-  /** The same names, of which the state holds each once: a cluster of 10,000 partitions has few. */
-  #shared(ids: readonly ReplicaId[]): readonly ReplicaId[] {
+  /**
+   * Interns replica id strings to save memory. Even a cluster with 10,000 partitions has few distinct ids.
+   */
+  #intern(ids: readonly ReplicaId[]): readonly ReplicaId[] {
     return ids.map((id) => {
-      const known = this.#replicaIds.get(id)
-      if (known !== undefined) return known
-      if (this.#replicaIds.size >= SHARED_NAMES_MAX) this.#replicaIds.clear()
-      this.#replicaIds.set(id, id)
+      const existing = this.#internedIds.get(id)
+      if (existing !== undefined) return existing
+      if (this.#internedIds.size >= INTERNED_IDS_MAX) this.#internedIds.clear()
+      this.#internedIds.set(id, id)
       return id
     })
   }
@@ -384,13 +417,13 @@ export class MetadataState implements MetadataImage {
     if (resource === 'topic') {
       const topic = this.topics.get(name)
       if (topic === undefined) return null
-      const changed = { ...topic, configs: changedConfigs(topic.configs, changes) }
-      this.configsLength += lengthOf(changed.configs) - lengthOf(topic.configs)
-      this.#put(changed)
+      const changed = { ...topic, configs: applyConfigChanges(topic.configs, changes) }
+      this.configsLength += configsLengthOf(changed.configs) - configsLengthOf(topic.configs)
+      this.#putTopic(changed)
       return { kind: 'topic-configs-changed', topic: changed }
     }
-    const all = this.#configsOf(resource)
-    this.#setNamed(all, name, changedConfigs(all.get(name) ?? NO_CONFIGS, changes))
+    const configsByName = this.#configsOf(resource)
+    this.#setConfigs(configsByName, name, applyConfigChanges(configsByName.get(name) ?? NO_CONFIGS, changes))
     switch (resource) {
       case 'broker':
         return { kind: 'broker-configs-changed', broker: name }
@@ -408,9 +441,9 @@ export class MetadataState implements MetadataImage {
   #configsOf(resource: Exclude<ConfigResource, 'topic'>): Map<string, ReadonlyMap<string, string>> {
     switch (resource) {
       case 'broker':
-        return this.#configsOfBrokers
+        return this.#brokerConfigs
       case 'group':
-        return this.#configsOfGroups
+        return this.#groupConfigs
       case 'client-metrics':
         return this.clientMetrics
       case 'client-quota':
@@ -420,23 +453,23 @@ export class MetadataState implements MetadataImage {
     }
   }
 
-  #setNamed(
-    all: Map<string, ReadonlyMap<string, string>>,
+  #setConfigs(
+    configsByName: Map<string, ReadonlyMap<string, string>>,
     name: string,
     configs: ReadonlyMap<string, string>,
   ): void {
-    const present = all.get(name) ?? NO_CONFIGS
-    this.configsLength += namedLengthOf(name, configs) - namedLengthOf(name, present)
-    if (configs.size === 0) all.delete(name)
-    else all.set(name, configs)
+    const current = configsByName.get(name) ?? NO_CONFIGS
+    this.configsLength += resourceLengthOf(name, configs) - resourceLengthOf(name, current)
+    if (configs.size === 0) configsByName.delete(name)
+    else configsByName.set(name, configs)
   }
 
-  #put(topic: TopicImage): void {
+  #putTopic(topic: TopicImage): void {
     this.topics.set(topic.name, topic)
     this.topicsById.set(topic.id, topic)
   }
 
-  #remember(name: string): void {
+  #indexTopicName(name: string): void {
     const key = collisionKey(name)
     const names = this.#namesByCollisionKey.get(key)
     if (names === undefined) this.#namesByCollisionKey.set(key, new Set([name]))
@@ -444,36 +477,41 @@ export class MetadataState implements MetadataImage {
   }
 }
 
-/** A topic as an event tells it, but for its partitions. */
-type TopicFacts = Omit<TopicImage, 'partitions' | 'configs'> & {
+/** The fields of a topic in a metadata event, excluding its partitions. */
+type TopicFields = Omit<TopicImage, 'partitions' | 'configs'> & {
   readonly configs: readonly (readonly [name: string, value: string])[]
 }
 
-/** The topic that its creation makes. */
-export function createdTopic(event: TopicFacts & { readonly replicaIds: ReplicaAssignment }): TopicImage {
-  const partitions = event.replicaIds.map((ids, index) => createdPartition(index, ids))
+/** Builds the image of a new topic from its creation event. */
+export function createTopicImage(
+  event: TopicFields & { readonly replicaIds: ReplicaAssignment },
+): TopicImage {
+  const partitions = event.replicaIds.map((ids, index) => createPartitionImage(index, ids))
   return topicOf(event, partitions)
 }
 
-function topicOf(facts: TopicFacts, partitions: readonly PartitionImage[]): TopicImage {
-  const { name, id, internal, hasDefaultReplication } = facts
-  return { name, id, partitions, configs: new Map(facts.configs), internal, hasDefaultReplication }
+function topicOf(fields: TopicFields, partitions: readonly PartitionImage[]): TopicImage {
+  const { name, id, internal, hasDefaultReplication } = fields
+  return { name, id, partitions, configs: new Map(fields.configs), internal, hasDefaultReplication }
 }
 
-/** Characters of the names and values of configs. */
-export function lengthOf(configs: ReadonlyMap<string, string>): number {
+/** Returns the total characters in the config names and values. */
+export function configsLengthOf(configs: ReadonlyMap<string, string>): number {
   let length = 0
   for (const [name, value] of configs) length += name.length + value.length
   return length
 }
 
-/** Characters of configs with the name of their resource, where that is known by its configs alone. */
-function namedLengthOf(resource: string, configs: ReadonlyMap<string, string>): number {
-  return configs.size === 0 ? 0 : resource.length + lengthOf(configs)
+/**
+ * Returns the characters in a resource's name and configs, or 0 without configs. For resources that exist
+ * only through their configs.
+ */
+function resourceLengthOf(resource: string, configs: ReadonlyMap<string, string>): number {
+  return configs.size === 0 ? 0 : resource.length + configsLengthOf(configs)
 }
 
-/** Configs after changes were made to them. */
-export function changedConfigs(
+/** Returns a copy of `configs` with the changes applied. */
+export function applyConfigChanges(
   configs: ReadonlyMap<string, string>,
   changes: readonly ConfigChange[],
 ): ReadonlyMap<string, string> {

@@ -1,18 +1,23 @@
 import { describe, expect, it } from 'vitest'
-import { checkpointed } from '../../../test/support/checkpoint-law.ts'
-import { MemoryMachineLog } from '../../../test/support/memory-machine-log.ts'
-import { CLUSTER_ID, create, startedOn, topic } from '../../../test/support/metadata-rig.ts'
-import fc from '../../../test/support/property.ts'
+import { replayFromCheckpoint } from '../../../test/support/checkers/checkpoint-equivalence.ts'
+import fc from '../../../test/support/data/property.ts'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import {
+  CLUSTER_ID,
+  create,
+  startMetadataNode,
+  topic,
+} from '../../../test/support/fixtures/metadata-fixture.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { type Uuid, uuidFromString, ZERO_UUID } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { decodeRecords } from '../../protocol/records.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
-import { CONFIGS_TOTAL_LENGTH_MAX } from './config-rules.ts'
+import { CONFIGS_TOTAL_LENGTH_MAX } from './config-validation.ts'
 import { OFFSETS_TOPIC } from './internal-topics.ts'
 import type { ConfigAlteration } from './metadata-command.ts'
 import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
-import { lengthOf, type MetadataImage } from './metadata-image.ts'
+import { configsLengthOf, type MetadataImage } from './metadata-image.ts'
 import { CONFIGURED_GROUPS_MAX, MetadataMachine } from './metadata-machine.ts'
 import type { MetadataNode } from './metadata-node.ts'
 
@@ -26,7 +31,7 @@ async function alter(
     alterations: [{ resource: 'topic', name: 'a', replace: false, ...alteration, changes }],
     validateOnly: false,
   })
-  if ('refused' in outcome) throw new Error(outcome.refused)
+  if ('rejected' in outcome) throw new Error(outcome.rejected)
   return outcome.alterations[0]!
 }
 
@@ -43,10 +48,10 @@ function contents(image: MetadataImage) {
   }
 }
 
-describe('the image', () => {
-  it('shows a topic only once its creation is committed, and tells of it before the answer', async () => {
+describe('metadata image', () => {
+  it('includes a topic only after its creation is committed, and notifies subscribers before the response', async () => {
     const log = new MemoryMachineLog()
-    const node = await startedOn(log)
+    const node = await startMetadataNode(log)
     const order: string[] = []
     node.subscribe((change) => order.push(change.kind))
     log.isAutoCommitting = false
@@ -61,7 +66,7 @@ describe('the image', () => {
 
   it('is the same after a restart', async () => {
     const log = new MemoryMachineLog()
-    const node = await startedOn(log)
+    const node = await startMetadataNode(log)
     await create(
       node,
       topic('a', { partitionCount: 3, configs: [['retention.ms', ' 5 ']] }),
@@ -77,61 +82,64 @@ describe('the image', () => {
     await alter(node, { name: 'a' }, set('segment.ms', '1000'))
     await alter(node, { resource: 'broker', name: '' }, set('log.retention.ms', '7'))
     await alter(node, { resource: 'group', name: 'g' }, set('consumer.session.timeout.ms', '50000'))
-    const again = await startedOn(new MemoryMachineLog({ batches: log.batches }), {}, 2)
-    expect(contents(again.image)).toEqual(contents(node.image))
-    expect(again.topicConfig(again.image.topics.get('a')!)).toMatchObject({ retentionMs: 5, segmentMs: 1000 })
-    expect(again.topicConfig(again.image.topics.get('c')!)).toMatchObject({ retentionMs: 7 })
+    const restarted = await startMetadataNode(new MemoryMachineLog({ batches: log.batches }), {}, 2)
+    expect(contents(restarted.image)).toEqual(contents(node.image))
+    expect(restarted.topicConfig(restarted.image.topics.get('a')!)).toMatchObject({
+      retentionMs: 5,
+      segmentMs: 1000,
+    })
+    expect(restarted.topicConfig(restarted.image.topics.get('c')!)).toMatchObject({ retentionMs: 7 })
   })
 
-  it('stays unchanged when the log refuses', async () => {
+  it('stays unchanged if the log rejects writes', async () => {
     const log = new MemoryMachineLog()
-    const node = await startedOn(log)
-    log.refuse('unavailable')
-    expect(await node.createTopics([topic('a')], false)).toEqual({ refused: 'unavailable' })
-    expect(await node.allocateProducerIds()).toEqual({ refused: 'unavailable' })
+    const node = await startMetadataNode(log)
+    log.setRejection('unavailable')
+    expect(await node.createTopics([topic('a')], false)).toEqual({ rejected: 'unavailable' })
+    expect(await node.allocateProducerIds()).toEqual({ rejected: 'unavailable' })
     expect(node.image.topics.size).toBe(0)
   })
 })
 
 describe('brokers', () => {
-  it('get a greater epoch and another incarnation at every start', async () => {
+  it('get a higher epoch and a new incarnation ID at every start', async () => {
     const log = new MemoryMachineLog()
-    const first = await startedOn(log, {}, 1)
-    const second = await startedOn(new MemoryMachineLog({ batches: log.batches }), {}, 2)
+    const first = await startMetadataNode(log, {}, 1)
+    const second = await startMetadataNode(new MemoryMachineLog({ batches: log.batches }), {}, 2)
     expect(second.brokerEpoch).toBeGreaterThan(first.brokerEpoch)
     expect(second.image.brokers.get(1)!.incarnation).not.toBe(first.image.brokers.get(1)!.incarnation)
   })
 
-  it('start where meta.properties was lost, and with it the id of their directory', async () => {
+  it('can start after losing meta.properties and their directory ID', async () => {
     const log = new MemoryMachineLog()
-    const first = await startedOn(log)
+    const first = await startMetadataNode(log)
     const directoryId = 'another-id-of-it' as Uuid
-    const second = await startedOn(log, {}, 2, new ManualEnvironment({ seed: 2 }), directoryId)
+    const second = await startMetadataNode(log, {}, 2, new ManualEnvironment({ seed: 2 }), directoryId)
     expect(second.brokerEpoch).toBeGreaterThan(first.brokerEpoch)
     expect(second.image.brokers.get(1)).toMatchObject({ directoryId, isFenced: false })
   })
 })
 
 describe('producer ids', () => {
-  it('come in blocks of 1000 that never come again, also after a restart', async () => {
+  it('are allocated in blocks of 1000 that are never reused, even after a restart', async () => {
     const log = new MemoryMachineLog()
-    const node = await startedOn(log)
+    const node = await startMetadataNode(log)
     expect(await node.allocateProducerIds()).toEqual({ first: 0, count: 1000 })
     expect(await node.allocateProducerIds()).toEqual({ first: 1000, count: 1000 })
-    const again = await startedOn(new MemoryMachineLog({ batches: log.batches }))
-    expect(await again.allocateProducerIds()).toEqual({ first: 2000, count: 1000 })
+    const restarted = await startMetadataNode(new MemoryMachineLog({ batches: log.batches }))
+    expect(await restarted.allocateProducerIds()).toEqual({ first: 2000, count: 1000 })
   })
 
-  it('go to one asker each when many ask at once', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('are allocated in distinct blocks for concurrent requests', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     const blocks = await Promise.all(Array.from({ length: 20 }, () => node.allocateProducerIds()))
     expect(new Set(blocks.map((block) => ('first' in block ? block.first : -1))).size).toBe(20)
   })
 })
 
 describe('topics', () => {
-  it('C7: get a new id when they are created again', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('C7: get a new ID when they are re-created', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     const [first] = await create(node, topic('a'))
     await node.submit({ kind: 'delete-topics', topics: [{ id: first!.topic!.id }] })
     const [second] = await create(node, topic('a'))
@@ -139,16 +147,16 @@ describe('topics', () => {
     expect(node.image.topicsById.has(first!.topic!.id)).toBe(false)
   })
 
-  it('may use a name again once the one that it collided with is gone', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('can use a colliding name after the other topic is deleted', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     await create(node, topic('a.b'))
     expect((await create(node, topic('a_b')))[0]!.errorCode).toBe(ERROR_CODES.INVALID_TOPIC_EXCEPTION)
     await node.submit({ kind: 'delete-topics', topics: [{ name: 'a.b' }] })
     expect((await create(node, topic('a_b')))[0]!.errorCode).toBe(ERROR_CODES.NONE)
   })
 
-  it('are refused beyond max.broker.partitions, counted over the whole command', async () => {
-    const node = await startedOn(new MemoryMachineLog(), { 'max.broker.partitions': '5' })
+  it('are rejected beyond max.broker.partitions, counted over the whole command', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog(), { 'max.broker.partitions': '5' })
     const outcomes = await create(
       node,
       topic('a', { partitionCount: 3 }),
@@ -162,21 +170,21 @@ describe('topics', () => {
     ])
   })
 
-  it('keep the assignment that was asked for', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('use an explicit replica assignment', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     const assignment = [
       { index: 1, replicas: [1] },
       { index: 0, replicas: [1] },
     ]
-    const [made] = await create(node, topic('a', { partitionCount: -1, replicationFactor: -1, assignment }))
-    expect(made!.topic!.partitions).toMatchObject([
+    const [result] = await create(node, topic('a', { partitionCount: -1, replicationFactor: -1, assignment }))
+    expect(result!.topic!.partitions).toMatchObject([
       { index: 0, replicas: [1], isr: [1], leader: 1, leaderEpoch: 0 },
       { index: 1, replicas: [1], isr: [1], leader: 1, leaderEpoch: 0 },
     ])
   })
 
-  it('are created by the hundreds in commands of bounded size', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('can be created in bulk, split into commands of bounded size', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     const outcomes = await create(node, ...Array.from({ length: 1200 }, (_, index) => topic(`t${index}`)))
     expect(outcomes.every(({ errorCode }) => errorCode === ERROR_CODES.NONE)).toBe(true)
     expect(node.image.topics.size).toBe(1200)
@@ -184,8 +192,8 @@ describe('topics', () => {
 })
 
 describe('internal topics', () => {
-  it('are made once, by the broker, with the shape that their owner needs', async () => {
-    const node = await startedOn(new MemoryMachineLog(), { 'offsets.topic.num.partitions': '3' })
+  it('are created once, with their predefined partition count and configs', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog(), { 'offsets.topic.num.partitions': '3' })
     const [one, other] = await Promise.all([
       node.ensureInternalTopic(OFFSETS_TOPIC),
       node.ensureInternalTopic(OFFSETS_TOPIC),
@@ -202,19 +210,19 @@ describe('internal topics', () => {
   })
 })
 
-describe('adopted topics', () => {
+describe('adoption of topics found on disk', () => {
   const id = uuidFromString('WDaQ5WweSme_JX9wox9y8g')!
   const other = uuidFromString('oH176UQURRyAzQosf6Vl1g')!
 
-  it('keep their id, and are known the next time', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('keeps the topic ID and is idempotent', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     expect(await node.adoptTopics([{ name: 'a', id, partitionCount: 2 }])).toEqual(['adopted'])
     expect(await node.adoptTopics([{ name: 'a', id, partitionCount: 2 }])).toEqual(['known'])
     expect(node.image.topicsById.get(id)!.partitions).toHaveLength(2)
   })
 
-  it('give way to a topic that has their name or their id', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('reports a conflict if the name or the ID is already in use', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     const found = [
       { name: 'a', id, partitionCount: 1 },
       { name: 'a', id: other, partitionCount: 1 },
@@ -226,8 +234,8 @@ describe('adopted topics', () => {
 })
 
 describe('configs', () => {
-  it('C12: are set, taken away (also when absent), appended to and subtracted from', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('C12: support set, delete (even if absent), append and subtract', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     await create(node, topic('a'))
     const configs = () => Object.fromEntries(node.image.topics.get('a')!.configs)
     await alter(node, {}, set('retention.ms', '5'), {
@@ -247,8 +255,8 @@ describe('configs', () => {
     expect(configs()).toEqual({ 'segment.ms': '9' })
   })
 
-  it('C12: are refused when unknown, wrong, not a list, or not to be changed while the broker runs', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('C12: are rejected if unknown, invalid, read-only, or appended to without being a list', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     await create(node, topic('a'))
     const codes = [
       await alter(node, {}, set('nonsense', '1')),
@@ -270,8 +278,8 @@ describe('configs', () => {
     expect(node.image.topics.get('a')!.configs.size).toBe(0)
   })
 
-  it('are bounded in length of all together, and in the number of groups that have any', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('are limited in size per resource and in the number of configured groups', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     const value = 'x'.repeat(60_000)
     const names = ['a', 'b', 'c', 'd'].map((listener) => `listener.name.${listener}.ssl.keystore.location`)
     const changes = names.map((name) => set(name, value))
@@ -297,20 +305,20 @@ describe('configs', () => {
   })
 })
 
-describe('the configs of all resources', () => {
+describe('cluster-wide config size limit', () => {
   const longValue = Array.from({ length: 4_500 }, (_, index) => `${index}:1000000`).join(',')
   const longConfig = set('leader.replication.throttled.replicas', longValue)
-  const created = (name: string) => topic(name, { configs: [[longConfig.name, longValue]] })
+  const topicWithLongConfig = (name: string) => topic(name, { configs: [[longConfig.name, longValue]] })
   const fullCount = Math.floor(CONFIGS_TOTAL_LENGTH_MAX / (longConfig.name.length + longValue.length))
 
   async function fullNode() {
-    const node = await startedOn(new MemoryMachineLog())
+    const node = await startMetadataNode(new MemoryMachineLog())
     for (let count = 0; count < fullCount; count++)
-      await create(node, created(`t${count}`), topic(`u${count}`))
+      await create(node, topicWithLongConfig(`t${count}`), topic(`u${count}`))
     return node
   }
 
-  it('that are too many do not count for where waiting rooms lead', async () => {
+  it('excludes a rejected alteration from the delayed.target cycle check', async () => {
     const node = await fullNode()
     await create(node, topic('a', { configs: [['delayed.target', 'b']] }), topic('b'))
     const alterations = [
@@ -326,19 +334,19 @@ describe('the configs of all resources', () => {
     })
   })
 
-  it('are bounded together: more are refused, and taken again when others are gone', async () => {
+  it('rejects additional configs until others are deleted', async () => {
     const node = await fullNode()
     expect(node.image.configsLength).toBeLessThanOrEqual(CONFIGS_TOTAL_LENGTH_MAX)
-    const [refused] = await create(node, created('one-more'))
-    expect(refused!.errorCode).toBe(ERROR_CODES.POLICY_VIOLATION)
+    const [rejected] = await create(node, topicWithLongConfig('one-more'))
+    expect(rejected!.errorCode).toBe(ERROR_CODES.POLICY_VIOLATION)
     expect((await alter(node, { name: 'u0' }, longConfig)).errorCode).toBe(ERROR_CODES.POLICY_VIOLATION)
     expect((await alter(node, { name: 't0' }, longConfig)).errorCode).toBe(ERROR_CODES.NONE)
     expect((await alter(node, { name: 't0' }, drop(longConfig.name))).errorCode).toBe(ERROR_CODES.NONE)
     expect((await alter(node, { name: 'u0' }, longConfig)).errorCode).toBe(ERROR_CODES.NONE)
   })
 
-  it('count with the name of a group, which is known by them alone, and no longer when they are gone', async () => {
-    const node = await startedOn(new MemoryMachineLog())
+  it('counts the name of a group only while the group has configs', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
     const group = { resource: 'group', name: 'g'.repeat(1_000) } as const
     await alter(node, group, set('share.isolation.level', 'read_committed'))
     expect(node.image.configsLength).toBe(1_000 + 'share.isolation.level'.length + 'read_committed'.length)
@@ -347,19 +355,19 @@ describe('the configs of all resources', () => {
   })
 })
 
-it('the log has what is there, and not all that ever was', async () => {
+it('checkpoints keep the metadata log proportional to the current state', async () => {
   const log = new MemoryMachineLog()
-  const node = await startedOn(log)
+  const node = await startMetadataNode(log)
   await create(node, topic('kept', { partitionCount: 3 }))
   const byteLength = (batches: readonly Buffer[]) => batches.reduce((sum, batch) => sum + batch.length, 0)
   for (let round = 0; round < 3_000; round++) await node.allocateProducerIds()
   expect(byteLength(log.batches)).toBeGreaterThan(200_000)
   expect(byteLength(log.liveBatches())).toBeLessThan(60_000)
-  const again = await startedOn(log)
-  expect(contents(again.image)).toEqual(contents(node.image))
+  const restarted = await startMetadataNode(log)
+  expect(contents(restarted.image)).toEqual(contents(node.image))
 })
 
-describe('any history', () => {
+describe('for any sequence of metadata commands', () => {
   const names = fc.constantFrom('a', 'a.b', 'a_b', 'c', 'bad name', '__consumer_offsets')
   const step = fc.oneof(
     fc.record({ do: fc.constant('create' as const), name: names, count: fc.integer({ min: -1, max: 4 }) }),
@@ -371,69 +379,72 @@ describe('any history', () => {
 
   type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never
 
-  async function take(node: MetadataNode, one: Step): Promise<unknown> {
-    switch (one.do) {
+  async function runStep(node: MetadataNode, action: Step): Promise<unknown> {
+    switch (action.do) {
       case 'create':
-        return create(node, topic(one.name, { partitionCount: one.count }))
+        return create(node, topic(action.name, { partitionCount: action.count }))
       case 'delete':
-        return node.submit({ kind: 'delete-topics', topics: [{ name: one.name }, { id: ZERO_UUID as Uuid }] })
+        return node.submit({
+          kind: 'delete-topics',
+          topics: [{ name: action.name }, { id: ZERO_UUID as Uuid }],
+        })
       case 'grow': {
-        const topics = [{ name: one.name, count: one.count, assignment: null }]
+        const topics = [{ name: action.name, count: action.count, assignment: null }]
         return node.submit({ kind: 'create-partitions', topics, validateOnly: false })
       }
       case 'configure':
-        return alter(node, { name: one.name }, set('retention.ms', String(one.ms)))
+        return alter(node, { name: action.name }, set('retention.ms', String(action.ms)))
       case 'ids':
         return node.allocateProducerIds()
     }
   }
 
-  it('is one image, live or replayed, and its parts agree', async () => {
+  it('the image is consistent and a replay reproduces it', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
         const log = new MemoryMachineLog()
-        const node = await startedOn(log)
-        await Promise.all(steps.map((one) => take(node, one)))
+        const node = await startMetadataNode(log)
+        await Promise.all(steps.map((one) => runStep(node, one)))
         const { topics, topicsById, partitionCount } = node.image
         expect(new Set(topicsById.values())).toEqual(new Set(topics.values()))
         const partitions = [...topics.values()].flatMap((one) => one.partitions)
         expect(partitions).toHaveLength(partitionCount)
         expect(topics.has('a.b') && topics.has('a_b')).toBe(false)
-        const lengths = [...topics.values()].map(({ configs }) => lengthOf(configs))
+        const lengths = [...topics.values()].map(({ configs }) => configsLengthOf(configs))
         expect(node.image.configsLength).toBe(lengths.reduce((sum, length) => sum + length, 0))
-        const again = await startedOn(new MemoryMachineLog({ batches: log.batches }))
-        expect(contents(again.image)).toEqual(contents(node.image))
+        const restarted = await startMetadataNode(new MemoryMachineLog({ batches: log.batches }))
+        expect(contents(restarted.image)).toEqual(contents(node.image))
       }),
       { numRuns: 100 },
     )
   })
 
-  it('is the same where the log begins anew in the middle of it', async () => {
-    const part = fc.nat({ max: 100 })
+  it('a replay from a checkpoint at any position gives the same state', async () => {
+    const percent = fc.nat({ max: 100 })
     await fc.assert(
       fc.asyncProperty(
         fc.array(step, { maxLength: 40 }),
-        part,
+        percent,
         fc.nat({ max: 4 }),
         async (steps, at, slice) => {
           const log = new MemoryMachineLog()
-          const node = await startedOn(log)
-          for (const one of steps) await take(node, one)
+          const node = await startMetadataNode(log)
+          for (const one of steps) await runStep(node, one)
           const events = log.batches
             .flatMap((batch) => decodeRecords(batch))
             .map(({ key, value }) => metadataEventCodec.decode(key, value)!)
-          const begin = () => new MetadataMachine(CLUSTER_ID, BrokerOptions.from({}))
+          const createMachine = () => new MetadataMachine(CLUSTER_ID, BrokerOptions.from({}))
           const start = Math.floor((events.length * at) / 100)
-          const { lived, replayed } = checkpointed<MetadataEvent, MetadataMachine>(
-            begin,
+          const { original, replayed } = replayFromCheckpoint<MetadataEvent, MetadataMachine>(
+            createMachine,
             events,
             start,
             slice,
           )
-          expect(contents(replayed.state)).toEqual(contents(lived.state))
-          expect(replayed.state.nextProducerId).toBe(lived.state.nextProducerId)
-          expect(replayed.state.given).toEqual(lived.state.given)
-          expect([...replayed.deleted].sort()).toEqual([...lived.deleted].sort())
+          expect(contents(replayed.state)).toEqual(contents(original.state))
+          expect(replayed.state.nextProducerId).toBe(original.state.nextProducerId)
+          expect(replayed.state.lastIssued).toEqual(original.state.lastIssued)
+          expect([...replayed.deletedTopics].sort()).toEqual([...original.deletedTopics].sort())
         },
       ),
       { numRuns: 200 },

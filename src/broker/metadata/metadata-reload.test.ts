@@ -1,21 +1,21 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryMachineLog } from '../../../test/support/memory-machine-log.ts'
-import { create, startedOn, topic } from '../../../test/support/metadata-rig.ts'
-import { nextTurn } from '../../../test/support/turns.ts'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import { create, startMetadataNode, topic } from '../../../test/support/fixtures/metadata-fixture.ts'
+import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { batchRecordCount } from '../../protocol/record-batch.ts'
 
-describe('a machine that was dropped', () => {
+describe('metadata state machine after a failed append', () => {
   const settled = () => nextTurn()
 
-  it('begins anew from its log, and topics are changed again', async () => {
+  it('reloads from the log and accepts commands again', async () => {
     const log = new MemoryMachineLog()
     const environment = new ManualEnvironment()
-    const node = await startedOn(log, {}, 1, environment)
+    const node = await startMetadataNode(log, {}, 1, environment)
     await create(node, topic('a'))
     log.appendError = new Error('no space')
-    expect(await node.createTopics([topic('b')], false)).toEqual({ refused: 'unavailable' })
+    expect(await node.createTopics([topic('b')], false)).toEqual({ rejected: 'unavailable' })
     log.appendError = null
     environment.advance(1_000)
     await settled()
@@ -23,40 +23,43 @@ describe('a machine that was dropped', () => {
     expect([...node.image.topics.keys()]).toEqual(['a', 'c'])
   })
 
-  it('is followed by one whose log holds what nobody was told of yet: that is told once', async () => {
+  it('emits an event that was uncommitted at the reload exactly once', async () => {
     const log = new MemoryMachineLog()
     const environment = new ManualEnvironment()
-    const node = await startedOn(log, {}, 1, environment)
-    const told: string[] = []
+    const node = await startMetadataNode(log, {}, 1, environment)
+    const changes: string[] = []
     node.subscribe((change) =>
-      told.push('topic' in change ? `${change.kind} ${change.topic.name}` : change.kind),
+      changes.push('topic' in change ? `${change.kind} ${change.topic.name}` : change.kind),
     )
     await create(node, topic('a'))
     log.isAutoCommitting = false
     const creating = node.createTopics([topic('b')], false)
     log.appendError = new Error('no space')
-    const refused = node.createTopics([topic('c')], false)
-    expect([await creating, await refused]).toEqual([{ refused: 'unavailable' }, { refused: 'unavailable' }])
+    const rejected = node.createTopics([topic('c')], false)
+    expect([await creating, await rejected]).toEqual([
+      { rejected: 'unavailable' },
+      { rejected: 'unavailable' },
+    ])
     log.appendError = null
     environment.advance(1_000)
     await settled()
-    expect(told).toEqual(['topic-created a'])
+    expect(changes).toEqual(['topic-created a'])
     log.commitTo()
-    expect(told).toEqual(['topic-created a', 'topic-created b'])
+    expect(changes).toEqual(['topic-created a', 'topic-created b'])
     expect([...node.image.topics.keys()]).toEqual(['a', 'b'])
   })
 
-  it('is followed by one that tells nothing twice, also of a batch that a part of a checkpoint follows in', async () => {
+  it('emits no event twice, even from a batch that also contains part of a checkpoint', async () => {
     const log = new MemoryMachineLog()
     const environment = new ManualEnvironment()
-    const node = await startedOn(log, {}, 1, environment)
-    const told: string[] = []
-    node.subscribe((change) => void ('topic' in change && told.push(change.topic.name)))
+    const node = await startMetadataNode(log, {}, 1, environment)
+    const changes: string[] = []
+    node.subscribe((change) => void ('topic' in change && changes.push(change.topic.name)))
     const names: string[] = []
     const createNext = async () => {
       names.push(`topic-${names.length}`)
       let created: unknown
-      environment.inOneTurn(() => {
+      environment.inOneIteration(() => {
         created = create(node, topic(names.at(-1)!))
       })
       await created
@@ -64,22 +67,22 @@ describe('a machine that was dropped', () => {
     do await createNext()
     while (batchRecordCount(log.batches.at(-1)!, 0) === 1)
     log.appendError = new Error('no space')
-    expect(await node.createTopics([topic('lost')], false)).toEqual({ refused: 'unavailable' })
+    expect(await node.createTopics([topic('lost')], false)).toEqual({ rejected: 'unavailable' })
     log.appendError = null
     environment.advance(1_000)
     await settled()
     await createNext()
-    expect(told).toEqual(names)
+    expect(changes).toEqual(names)
   })
 
-  it('does not begin anew once the broker has closed it', async () => {
+  it('does not reload after it is closed', async () => {
     const log = new MemoryMachineLog()
     const environment = new ManualEnvironment()
-    const node = await startedOn(log, {}, 1, environment)
+    const node = await startMetadataNode(log, {}, 1, environment)
     log.appendError = new Error('no space')
     await node.createTopics([topic('a')], false)
     node.close()
     expect(environment.pendingTimers).toBe(0)
-    expect(await node.createTopics([topic('a')], false)).toEqual({ refused: 'unavailable' })
+    expect(await node.createTopics([topic('a')], false)).toEqual({ rejected: 'unavailable' })
   })
 })

@@ -1,36 +1,47 @@
 import { describe, expect, it } from 'vitest'
-import { nodeOfReplica, replicaIdOf } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { nodeOfReplica, replicaIdOf } from '../../raft/model/replica-id.ts'
 import type { BrokerImage } from './broker-image.ts'
-import { metadataVotersOf } from './metadata-voters.ts'
+import { selectMetadataVoters } from './metadata-voters.ts'
 
 const directory = (name: string): Uuid => name.padEnd(16, '.') as Uuid
 
-function broker(id: number, rest: Partial<BrokerImage> = {}): BrokerImage {
+function broker(id: number, overrides: Partial<BrokerImage> = {}): BrokerImage {
   const directoryId = directory(`d${id}`)
-  const firstDirectoryId = rest.directoryId ?? directoryId
+  const firstDirectoryId = overrides.directoryId ?? directoryId
   const identity = { id, incarnation: directory('run'), epoch: id, directoryId, firstDirectoryId }
-  return { ...identity, rack: null, endpoints: [], peerAddress: null, isFenced: false, features: [], ...rest }
+  return {
+    ...identity,
+    rack: null,
+    endpoints: [],
+    peerAddress: null,
+    isFenced: false,
+    features: [],
+    ...overrides,
+  }
 }
 
 const voter = (id: number, directoryName = `d${id}`) => replicaIdOf(id, directory(directoryName), 0)
-const voters = (present: readonly string[], ...brokers: BrokerImage[]) =>
-  metadataVotersOf({ brokers: new Map(brokers.map((one) => [one.id, one])) }, present, 3)
+const voters = (current: readonly string[], ...brokers: BrokerImage[]) =>
+  selectMetadataVoters({ brokers: new Map(brokers.map((one) => [one.id, one])) }, current, 3)
 
-/** The ids of the voters after brokers of these racks have joined one by one. */
+/**
+ * Returns the voter IDs after brokers join one by one. `racks` has one character per broker; `-` means no
+ * rack.
+ */
 function votersAfterJoins(racks: string, votersMax = 5): number[] {
   const brokers = new Map<number, BrokerImage>()
-  let present: readonly string[] = [voter(1)]
+  let current: readonly string[] = [voter(1)]
   for (const [index, rack] of [...racks].entries()) {
     brokers.set(index + 1, broker(index + 1, { rack: rack === '-' ? null : rack }))
-    present = metadataVotersOf({ brokers }, present, votersMax)
-    expect(metadataVotersOf({ brokers }, present, votersMax)).toBe(present)
+    current = selectMetadataVoters({ brokers }, current, votersMax)
+    expect(selectMetadataVoters({ brokers }, current, votersMax)).toBe(current)
   }
-  return present.map(nodeOfReplica).sort()
+  return current.map(nodeOfReplica).sort()
 }
 
-describe('the voters of the metadata', () => {
-  it('are one for up to two brokers, and three for more', () => {
+describe('metadata voter selection', () => {
+  it('selects one voter for up to two brokers, and three for more', () => {
     expect(voters([voter(1)], broker(1))).toEqual([voter(1)])
     expect(voters([voter(1)], broker(1), broker(2))).toEqual([voter(1)])
     expect(voters([voter(1)], broker(1), broker(2), broker(3))).toEqual([voter(1), voter(2), voter(3)])
@@ -41,25 +52,25 @@ describe('the voters of the metadata', () => {
     ])
   })
 
-  it('stay as long as they are well', () => {
-    const present = [voter(3), voter(4), voter(5)]
-    expect(voters(present, ...[1, 2, 3, 4, 5].map((id) => broker(id)))).toBe(present)
-    const named = ['1']
-    expect(voters(named, broker(1), broker(2))).toBe(named)
+  it('keeps healthy voters', () => {
+    const current = [voter(3), voter(4), voter(5)]
+    expect(voters(current, ...[1, 2, 3, 4, 5].map((id) => broker(id)))).toBe(current)
+    const legacyVoters = ['1']
+    expect(voters(legacyVoters, broker(1), broker(2))).toBe(legacyVoters)
   })
 
-  it('are replaced when they are not heard and another broker is, and only then', () => {
-    const present = [voter(1), voter(2), voter(3)]
-    const silent = broker(2, { isFenced: true })
-    expect(voters(present, broker(1), silent, broker(3))).toBe(present)
-    expect(voters(present, broker(1), silent, broker(3), broker(7))).toEqual([voter(1), voter(3), voter(7)])
+  it('replaces a fenced voter only if an unfenced broker is available', () => {
+    const current = [voter(1), voter(2), voter(3)]
+    const fenced = broker(2, { isFenced: true })
+    expect(voters(current, broker(1), fenced, broker(3))).toBe(current)
+    expect(voters(current, broker(1), fenced, broker(3), broker(7))).toEqual([voter(1), voter(3), voter(7)])
   })
 
-  it('are new ones where a directory is', () => {
-    const present = [voter(1), voter(2), voter(3)]
+  it('replaces a voter whose broker has a new directory', () => {
+    const current = [voter(1), voter(2), voter(3)]
     const wiped = broker(2, { directoryId: directory('other') })
-    expect(voters(present, broker(1), wiped, broker(3))).toEqual([voter(1), voter(3), voter(2, 'other')])
-    expect(voters(present, broker(1), { ...wiped, isFenced: true }, broker(3))).toBe(present)
+    expect(voters(current, broker(1), wiped, broker(3))).toEqual([voter(1), voter(3), voter(2, 'other')])
+    expect(voters(current, broker(1), { ...wiped, isFenced: true }, broker(3))).toBe(current)
   })
 
   it.each([
@@ -70,22 +81,22 @@ describe('the voters of the metadata', () => {
     ['aaabb', [1, 2, 3, 4, 5]],
     ['----', [1, 2, 3]],
     ['------', [1, 2, 3, 4, 5]],
-  ])('are spread over the racks %s, without a majority in one rack if possible', (racks, expected) => {
+  ])('spreads voters over the racks %s, without a majority in one rack if possible', (racks, expected) => {
     expect(votersAfterJoins(racks)).toEqual(expected)
   })
 
-  it('are limited to the largest odd number within the maximum', () => {
+  it('selects the largest odd number of voters within the maximum', () => {
     expect(votersAfterJoins('aabbc', 4)).toEqual([1, 3, 5])
     expect(votersAfterJoins('--------', 7)).toHaveLength(7)
   })
 
-  it('stay five while two of five brokers are fenced', () => {
-    const present = [1, 2, 3, 4, 5].map((id) => voter(id))
+  it('keeps five voters while two of five brokers are fenced', () => {
+    const current = [1, 2, 3, 4, 5].map((id) => voter(id))
     const brokers = new Map([1, 2, 3, 4, 5].map((id) => [id, broker(id, { isFenced: id > 3 })]))
-    expect(metadataVotersOf({ brokers }, present, 5)).toBe(present)
+    expect(selectMetadataVoters({ brokers }, current, 5)).toBe(current)
   })
 
-  it('are fewer once one is unregistered', () => {
+  it('shrinks the quorum after a voter is unregistered', () => {
     expect(voters([voter(1), voter(2), voter(3)], broker(2), broker(3))).toEqual([voter(2)])
   })
 })

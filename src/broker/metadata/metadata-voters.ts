@@ -1,52 +1,56 @@
-import { FIRST_GENERATION, nodeOfReplica, type ReplicaId, replicaIdOf } from '../../base/replica-id.ts'
-import { type BrokerImage, hasReplica, heardBrokers } from './broker-image.ts'
+import { FIRST_GENERATION, nodeOfReplica, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import { type BrokerImage, isInCurrentDirectory, unfencedBrokers } from './broker-image.ts'
 import type { MetadataImage } from './metadata-image.ts'
 
 /** The smallest quorum that survives the loss of a voter. */
 export const VOTERS_MIN = 3
 
 /**
- * The replicas of the metadata log that should be voters, given the `present` ones. Returns `present` itself if nothing must change.
+ * Returns the replicas of the metadata log that should be voters, or `current` itself if nothing must change.
  *
- * The result is the largest odd number of voters, up to `votersMax`, of which no rack holds a majority. If every size has such a rack,
- * it is the largest size. Voters are spread evenly over racks, and a broker without a rack counts as its own rack. Ties go to the present
- * voters in their order, then to the lowest broker id.
+ * The result is the largest odd number of voters, up to `votersMax`, of which no rack holds a majority. If
+ * every size has such a rack, it is the largest size. Voters are spread evenly over racks, and a broker
+ * without a rack counts as its own rack. Ties go to the current voters in their order, then to the lowest
+ * broker id.
  *
- * A voter that is fenced or has lost its directory is replaced if an unfenced broker is available. Otherwise it stays until it is
- * unregistered, because a quorum that shrinks with every failure ends with one replica.
+ * A voter that is fenced or has lost its directory is replaced if an unfenced broker is available. Otherwise
+ * it stays until it is unregistered, because a quorum that shrinks with every failure ends with one replica.
  */
-export function metadataVotersOf(
+export function selectMetadataVoters(
   { brokers }: Pick<MetadataImage, 'brokers'>,
-  present: readonly ReplicaId[],
+  current: readonly ReplicaId[],
   votersMax: number,
 ): readonly ReplicaId[] {
-  const isWell = (id: ReplicaId): boolean => {
+  const isHealthy = (id: ReplicaId): boolean => {
     const broker = brokers.get(nodeOfReplica(id))
-    return broker !== undefined && !broker.isFenced && hasReplica(broker, id)
+    return broker !== undefined && !broker.isFenced && isInCurrentDirectory(broker, id)
   }
   const rackOf = (id: ReplicaId): Rack => brokers.get(nodeOfReplica(id))?.rack ?? nodeOfReplica(id)
-  const well = present.filter(isWell)
-  const newcomers = heardBrokers(brokers)
-    .filter(({ id }) => !well.some((voter) => nodeOfReplica(voter) === id))
+  const healthy = current.filter(isHealthy)
+  const candidates = unfencedBrokers(brokers)
+    .filter(({ id }) => !healthy.some((voter) => nodeOfReplica(voter) === id))
     .sort((a, b) => a.id - b.id)
     .map(metadataReplicaOf)
-  const available = spreadOverRacks([...well, ...newcomers], rackOf)
-  const silent = present.filter((id) => !isWell(id) && brokers.has(nodeOfReplica(id)))
+  const available = spreadOverRacks([...healthy, ...candidates], rackOf)
+  const unavailable = current.filter((id) => !isHealthy(id) && brokers.has(nodeOfReplica(id)))
   // The quorum grows beyond three only with available brokers.
-  const countMax = Math.min(votersMax, Math.max(VOTERS_MIN, present.length, available.length))
-  const best = [...available, ...silent].slice(0, countMax)
+  const countMax = Math.min(votersMax, Math.max(VOTERS_MIN, current.length, available.length))
+  const best = [...available, ...unavailable].slice(0, countMax)
   const largest = best.length % 2 === 0 ? best.slice(0, -1) : best
   let safe = largest
   while (safe.length >= VOTERS_MIN && hasRackMajority(safe, rackOf)) safe = safe.slice(0, -2)
   const voters = safe.length >= VOTERS_MIN ? safe : largest
-  const isSame = voters.length === present.length && present.every((id) => voters.includes(id))
-  return isSame || voters.length === 0 ? present : voters
+  const isSame = voters.length === current.length && current.every((id) => voters.includes(id))
+  return isSame || voters.length === 0 ? current : voters
 }
 
 /** The name of a rack, or the id of a broker that has none. */
 type Rack = string | number
 
-/** Sorts replicas so that every prefix is spread as evenly as possible: the first of each rack, then the second of each, and so on. */
+/**
+ * Sorts replicas so that every prefix is spread as evenly as possible: the first of each rack, then the
+ * second of each, and so on.
+ */
 function spreadOverRacks(replicas: readonly ReplicaId[], rackOf: (id: ReplicaId) => Rack): ReplicaId[] {
   const counts = new Map<Rack, number>()
   const ranked = replicas.map((id) => {
@@ -62,17 +66,27 @@ function hasRackMajority(voters: readonly ReplicaId[], rackOf: (id: ReplicaId) =
   return racks.some((rack) => 2 * racks.filter((other) => other === rack).length > racks.length)
 }
 
-/** Whether a broker votes, where `present` ones do, and is about to be replaced by another: until then it is needed. */
-export function isGivingWay(
+/**
+ * Whether a broker is one of the `current` metadata voters and is about to be replaced. The quorum needs the
+ * broker until then.
+ */
+export function isVoterBeingReplaced(
   node: number,
   image: Pick<MetadataImage, 'brokers'>,
-  present: readonly ReplicaId[],
+  current: readonly ReplicaId[],
 ): boolean {
-  const isThere = (voters: readonly ReplicaId[]): boolean => voters.some((id) => nodeOfReplica(id) === node)
-  return isThere(present) && !isThere(metadataVotersOf(image, present, Math.max(VOTERS_MIN, present.length)))
+  const includesNode = (voters: readonly ReplicaId[]): boolean =>
+    voters.some((id) => nodeOfReplica(id) === node)
+  return (
+    includesNode(current) &&
+    !includesNode(selectMetadataVoters(image, current, Math.max(VOTERS_MIN, current.length)))
+  )
 }
 
-/** The name of a broker's copy of the metadata log: there is one in each directory, for as long as that is there. */
+/**
+ * Returns the id of a broker's replica of the metadata log. Each data directory has one such replica for its
+ * entire lifetime.
+ */
 function metadataReplicaOf({ id, directoryId }: BrokerImage): ReplicaId {
   return replicaIdOf(id, directoryId, FIRST_GENERATION)
 }

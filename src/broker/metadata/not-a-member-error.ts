@@ -1,4 +1,7 @@
-/** The cluster does not take a broker, or takes it no longer. The message says why. */
+/**
+ * The cluster has rejected this broker's registration or has removed the broker. The message gives the
+ * reason.
+ */
 export class NotAMemberError extends Error {
   override readonly name = 'NotAMemberError'
 }

@@ -1,40 +1,55 @@
-import { nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 
-/** A partition as the metadata knows it. Never changed: a change is a new object. */
+/** A partition in the metadata image. Immutable. */
 export interface PartitionImage {
   readonly index: number
-  /** The brokers that are to have a replica, the preferred leader first. */
-  readonly replicas: readonly number[]
-  /** The names of these replicas, in the same order. */
-  readonly replicaIds: readonly ReplicaId[]
-  /** Its replicas are those of its creation: only such begin with a first mark, which names them all. Others begin blank. */
-  readonly isOriginal: boolean
   /**
-   * From here on it is as its leaders have reported. Never what a quorum is counted by: the partition's own log says that. Nobody in sync: the
-   * last leader has given up, and there is no other.
+   * The ids of the assigned brokers, the preferred leader first. During a reassignment, these are the target
+   * brokers.
+   */
+  readonly replicas: readonly number[]
+  /** The ids of the assigned replicas, in the order of `replicas`. */
+  readonly replicaIds: readonly ReplicaId[]
+  /**
+   * Whether the partition still has the replicas that it was created with. Only those start with an initial
+   * term mark that lists them all as voters. Later replicas start with an empty log.
+   */
+  readonly hasInitialReplicas: boolean
+  /**
+   * The in-sync brokers. Empty if the last leader stepped down without a successor.
+   *
+   * This field and the following ones come from leader reports. They are never used to count a quorum: the
+   * partition's own Raft log is authoritative.
    */
   readonly isr: readonly number[]
-  /** -1: nobody is known to lead. */
+  /** The broker id of the leader, or -1 if no leader is known. */
   readonly leader: number
   readonly leaderEpoch: number
-  /** The place of the voters' mark within the epoch; -1: no leader has reported yet. */
+  /**
+   * The sequence number, within the leader epoch, of the term mark (Raft configuration entry) that set the
+   * voters. -1 if no leader has reported yet.
+   */
   readonly minor: number
-  /** While a change of them is under way those of before it: the others are among the learners. In the order in which they were wanted last. */
+  /**
+   * The Raft voters, in the order in which they were last assigned. During a membership change these are the
+   * old voters, and the new ones are in `learners`.
+   */
   readonly voters: readonly ReplicaId[]
   /**
-   * The replicas that the leader fills and may make voters at any time, without another word. Their brokers keep them until it reports that
-   * it will not, however little they are wanted by then (ADR 32).
+   * The non-voting replicas that the leader replicates to and may promote at any time without notice. Even if
+   * they are no longer assigned, their brokers keep them until the leader reports that it has dropped them
+   * (ADR 32).
    */
   readonly learners: readonly ReplicaId[]
 }
 
-/** Shared by all partitions that are not moving. */
+/** The empty learner list shared by all partitions that are not being reassigned. */
 export const NO_LEARNERS: readonly ReplicaId[] = []
 
-/** The names of the replicas of each partition, the preferred leader first. */
+/** The replica ids of each partition, the preferred leader first. */
 export type ReplicaAssignment = readonly (readonly ReplicaId[])[]
 
-/** The report of a partition's leader. */
+/** The leader epoch, Raft membership and ISR of a partition, as reported by its leader. */
 export interface PartitionReport {
   readonly index: number
   readonly leaderEpoch: number
@@ -45,17 +60,18 @@ export interface PartitionReport {
 }
 
 /**
- * A partition as it is created. With one replica it is led by that. With several nobody is named until a leader reports: a client
- * that hears of no leader asks again after its back-off, and one that goes to a broker which does not lead yet does no better.
+ * Builds the image of a new partition. A sole replica is the leader at once. With several replicas, the
+ * leader is unknown until one reports. Guessing would not help: a client backs off and retries whether it
+ * finds no leader or the wrong one.
  */
-export function createdPartition(index: number, replicaIds: readonly ReplicaId[]): PartitionImage {
+export function createPartitionImage(index: number, replicaIds: readonly ReplicaId[]): PartitionImage {
   const replicas = replicaIds.map(nodeOfReplica)
   const leader = replicas.length === 1 ? replicas[0]! : -1
   return {
     index,
     replicas,
     replicaIds,
-    isOriginal: true,
+    hasInitialReplicas: true,
     isr: replicas,
     leader,
     leaderEpoch: 0,
@@ -65,8 +81,11 @@ export function createdPartition(index: number, replicaIds: readonly ReplicaId[]
   }
 }
 
-/** The partition after a leader's report. Lists that are as wanted are not held twice. */
-export function reportedPartition(
+/**
+ * Returns the partition updated with a leader's report. Lists that match the assignment share its arrays to
+ * save memory.
+ */
+export function applyPartitionReport(
   partition: PartitionImage,
   leader: number,
   { leaderEpoch, minor, isr, learners }: PartitionReport,
@@ -77,36 +96,43 @@ export function reportedPartition(
     leader,
     leaderEpoch,
     minor,
-    voters: [partition.replicaIds, partition.voters].find((known) => isSameSet(voters, known)) ?? voters,
+    voters:
+      [partition.replicaIds, partition.voters].find((existing) => isSameSet(voters, existing)) ?? voters,
     learners: learners.length === 0 ? NO_LEARNERS : learners,
     isr: isSameList(isr, partition.replicas) ? partition.replicas : isr,
   }
 }
 
-/** The partition when it is to have other replicas. */
-export function changedPartition(
+/** Returns the partition with new target replicas. */
+export function applyReassignment(
   partition: PartitionImage,
   replicaIds: readonly ReplicaId[],
 ): PartitionImage {
-  const isOriginal = partition.isOriginal && isSameSet(replicaIds, partition.replicaIds)
+  const hasInitialReplicas = partition.hasInitialReplicas && isSameSet(replicaIds, partition.replicaIds)
   const voters = isSameSet(replicaIds, partition.voters) ? replicaIds : partition.voters
-  return { ...partition, replicas: replicaIds.map(nodeOfReplica), replicaIds, voters, isOriginal }
+  return { ...partition, replicas: replicaIds.map(nodeOfReplica), replicaIds, voters, hasInitialReplicas }
 }
 
-/** Every replica that its broker has to keep, the wanted ones first. A name that is not among them never is again. */
-export function keptReplicas({ replicaIds, voters, learners }: PartitionImage): readonly ReplicaId[] {
+/**
+ * Returns the replicas that brokers must not delete: the assigned replicas, then any other voters and
+ * learners. A replica id that leaves this list never returns to it.
+ */
+export function retainedReplicas({ replicaIds, voters, learners }: PartitionImage): readonly ReplicaId[] {
   return voters === replicaIds && learners.length === 0
     ? replicaIds
     : [...new Set([...replicaIds, ...voters, ...learners])]
 }
 
-/** The brokers that a partition is moving to and away from. */
+/** The brokers that a reassignment adds to and removes from a partition. */
 interface Reassignment {
   readonly adding: readonly number[]
   readonly removing: readonly number[]
 }
 
-/** The move of a partition that is under way (KIP-455); null: it is on the brokers that are wanted, and can come to depend on no other. */
+/**
+ * Returns a partition's reassignment in progress (KIP-455), or null if its voters are on the assigned brokers
+ * and no other broker has a learner.
+ */
 export function reassignmentOf({
   replicas,
   replicaIds,
@@ -114,20 +140,20 @@ export function reassignmentOf({
   learners,
 }: PartitionImage): Reassignment | null {
   if (voters === replicaIds && learners.length === 0) return null
-  const present = voters.map(nodeOfReplica)
-  const adding = replicas.filter((node) => !present.includes(node))
-  const removing = [...new Set([...present, ...learners.map(nodeOfReplica)])].filter(
+  const current = voters.map(nodeOfReplica)
+  const adding = replicas.filter((node) => !current.includes(node))
+  const removing = [...new Set([...current, ...learners.map(nodeOfReplica)])].filter(
     (node) => !replicas.includes(node),
   )
   return adding.length + removing.length === 0 ? null : { adding, removing }
 }
 
 /** True when both lists have the same elements in the same order. */
-export function isSameList<Element>(one: readonly Element[], other: readonly Element[]): boolean {
-  return one === other || (one.length === other.length && one.every((element, at) => element === other[at]))
+export function isSameList<Element>(a: readonly Element[], b: readonly Element[]): boolean {
+  return a === b || (a.length === b.length && a.every((element, position) => element === b[position]))
 }
 
-/** True when two lists, each without repetitions, have the same elements. */
-export function isSameSet<Element>(one: readonly Element[], other: readonly Element[]): boolean {
-  return one.length === other.length && one.every((element) => other.includes(element))
+/** True if two lists without duplicates have the same elements in any order. */
+export function isSameSet<Element>(a: readonly Element[], b: readonly Element[]): boolean {
+  return a.length === b.length && a.every((element) => b.includes(element))
 }

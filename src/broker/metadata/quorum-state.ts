@@ -1,17 +1,17 @@
-import type { ReplicaId } from '../../base/replica-id.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 
-/** How far a copy of the metadata log is, as its leader knows it. */
+/** The replication progress of one replica of the metadata log, as seen by the controller. */
 export interface QuorumReplica {
   readonly replica: ReplicaId
-  /** -1: nothing is known. */
+  /** The replica's log end offset, or -1 if it is unknown. */
   readonly endOffset: number
-  /** When it was heard last, ms since 1970; -1: it was not. */
-  readonly heardMs: number
-  /** When it had last all that the leader had, ms since 1970; -1: it never had. */
+  /** When the controller was last in contact with the replica, in epoch milliseconds, or -1 if never. */
+  readonly lastContactMs: number
+  /** When the replica was last caught up with the controller, in epoch milliseconds, or -1 if never. */
   readonly caughtUpMs: number
 }
 
-/** The copies of the metadata log: who leads, who votes, and who has it without a vote. */
+/** The state of the metadata quorum: its leader, voters and non-voting observers. */
 export interface QuorumState {
   readonly leader: ReplicaId
   readonly leaderEpoch: number

@@ -1,24 +1,24 @@
 import { expect, test } from 'vitest'
-import { MemoryMachineLog } from '../../../test/support/memory-machine-log.ts'
-import { startedOn } from '../../../test/support/metadata-rig.ts'
-import { type Manual, manual, promisesSettled } from '../../../test/support/turns.ts'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import { startMetadataNode } from '../../../test/support/fixtures/metadata-fixture.ts'
+import { type Deferred, deferred, promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { NO_CHANGE } from './metadata-command.ts'
+import { NO_OP_COMMAND } from './metadata-command.ts'
 import { MetadataState } from './metadata-image.ts'
 import { ReadBarrier } from './read-barrier.ts'
 
-function rig() {
+function createFixture() {
   const environment = new ManualEnvironment()
-  const requests: Manual<boolean>[] = []
+  const requests: Deferred<boolean>[] = []
   const barrier = new ReadBarrier(new MetadataState('cluster', 1), environment, () => {
-    requests.push(manual<boolean>())
+    requests.push(deferred<boolean>())
     return requests.at(-1)!.promise
   })
   return { environment, requests, barrier }
 }
 
 test('callers never share a request that started before them, but share the next one', async () => {
-  const { requests, barrier } = rig()
+  const { requests, barrier } = createFixture()
   const passes = [barrier.pass(), barrier.pass(), barrier.pass()]
   requests[0]!.resolve(true)
   await promisesSettled()
@@ -28,17 +28,17 @@ test('callers never share a request that started before them, but share the next
 })
 
 test('absence is unknown while the controller does not respond, and confirmed once it does', async () => {
-  const { environment, requests, barrier } = rig()
-  const unanswered = barrier.isAbsent(() => undefined)
+  const { environment, requests, barrier } = createFixture()
+  const timedOut = barrier.isAbsent(() => undefined)
   environment.advance(2_000)
-  expect(await unanswered).toBeNull()
-  const answered = barrier.isAbsent(() => undefined)
+  expect(await timedOut).toBeNull()
+  const confirmed = barrier.isAbsent(() => undefined)
   requests[1]!.resolve(true)
-  expect(await answered).toBe(true)
+  expect(await confirmed).toBe(true)
 })
 
 test('an entry that arrives with the barrier is not absent', async () => {
-  const { requests, barrier } = rig()
+  const { requests, barrier } = createFixture()
   let entry: string | undefined
   const isAbsent = barrier.isAbsent(() => entry)
   entry = 'orders'
@@ -48,9 +48,9 @@ test('an entry that arrives with the barrier is not absent', async () => {
 
 test('a controller whose disk is full serves barriers for as long as it leads', async () => {
   const log = new MemoryMachineLog()
-  const node = await startedOn(log)
-  log.refuse('unavailable')
-  expect(await node.submit(NO_CHANGE)).not.toHaveProperty('refused')
+  const node = await startMetadataNode(log)
+  log.setRejection('unavailable')
+  expect(await node.submit(NO_OP_COMMAND)).not.toHaveProperty('rejected')
   log.confirmation = Promise.resolve(false)
-  expect(await node.submit(NO_CHANGE)).toHaveProperty('refused')
+  expect(await node.submit(NO_OP_COMMAND)).toHaveProperty('rejected')
 })

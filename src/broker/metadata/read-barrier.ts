@@ -1,13 +1,16 @@
 import type { Environment } from '../../base/environment.ts'
 import type { MetadataImage } from './metadata-image.ts'
 
-/** A controller that takes longer is frozen or unreachable. The next attempt may find its successor. */
+/**
+ * The timeout of one barrier request. A controller that takes longer is frozen or unreachable, and the next
+ * attempt may find its successor.
+ */
 const ATTEMPT_MS_MAX = 2_000
 
 /**
- * The metadata read barrier (ADR 36). A broker's metadata image can lag behind the controller for any length of time, so
- * an entry that the image lacks may be new rather than deleted. Code must pass this barrier before it does anything
- * irreversible because a topic, partition or config is missing from the image.
+ * The metadata read barrier (ADR 36). A broker's metadata image can lag behind the controller for any length
+ * of time, so an entry that is missing from the image may be new rather than deleted. Code must pass this
+ * barrier before it does anything irreversible because a topic, partition or config is missing.
  */
 export class ReadBarrier {
   readonly #image: MetadataImage
@@ -17,8 +20,8 @@ export class ReadBarrier {
   #queued: Promise<boolean> | null = null
 
   /**
-   * `catchUp` reads the controller's commit offset and waits until the image has reached it (ReadIndex, Ongaro 2014,
-   * section 6.4). It is null on a standalone broker, whose image is always current.
+   * `catchUp` reads the controller's commit offset and waits until the image has reached it (ReadIndex,
+   * Ongaro 2014, section 6.4). It is null on a standalone broker, whose image is always current.
    */
   constructor(image: MetadataImage, environment: Environment, catchUp: (() => Promise<boolean>) | null) {
     this.#image = image
@@ -27,8 +30,8 @@ export class ReadBarrier {
   }
 
   /**
-   * Resolves to true when the image contains every change that was committed before this call, and to false if the
-   * controller cannot confirm that now. Concurrent callers share one request.
+   * Resolves to true when the image contains every change that was committed before this call, and to false
+   * if the controller cannot confirm that now. Concurrent callers share one request.
    */
   pass(): Promise<boolean> {
     if (this.#catchUp === null) return Promise.resolve(true)
@@ -39,8 +42,9 @@ export class ReadBarrier {
   }
 
   /**
-   * Resolves to true if `lookup` finds nothing in a current image, to false if it finds the entry, and to null if the
-   * controller is unavailable. After null, keep the state and try again. An entry that is present costs no request.
+   * Resolves to true if `lookup` finds nothing in a current image, to false if it finds the entry, and to
+   * null if the controller is unavailable. After null, keep the state and try again. An entry that is present
+   * costs no request.
    */
   async isAbsent(lookup: (image: MetadataImage) => unknown): Promise<boolean | null> {
     if (lookup(this.#image) !== undefined) return false

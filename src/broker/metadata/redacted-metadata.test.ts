@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { EventBatches, visitBatch } from '../../machine/event-batches.ts'
-import { checkBatchCrc } from '../../protocol/record-batch.ts'
+import { isBatchCrcValid } from '../../protocol/record-batch.ts'
+import { EventBatcher, visitEventBatch } from '../../state-machine/event-batcher.ts'
 import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
 import { CLUSTER_KEY_ENTRY, redactMetadata } from './redacted-metadata.ts'
 
@@ -11,14 +11,14 @@ function eventsWith(secret: string): MetadataEvent[] {
     { kind: 'configs-changed', resource: 'group', name: CLUSTER_KEY_ENTRY, changes: [['a', 'kept']] },
     { kind: 'configs-changed', ...entry, changes: [...texts, ['removed', null]] },
     { kind: 'producer-ids-allocated', brokerId: 1, end: 1_000 },
-    { kind: 'configs-known', ...entry, configs: texts },
+    { kind: 'configs-checkpoint', ...entry, configs: texts },
   ]
 }
 
 function batchOf(events: readonly MetadataEvent[]): Buffer {
-  const batches = new EventBatches(metadataEventCodec, 10_000)
+  const batches = new EventBatcher(metadataEventCodec, 10_000)
   batches.add(events, 0)
-  return batches.take()[0]!
+  return batches.drain()[0]!
 }
 
 it('removes the cluster key from changes and checkpoints, and leaves the original batches as they are', () => {
@@ -26,17 +26,17 @@ it('removes the cluster key from changes and checkpoints, and leaves the origina
   const original = Buffer.concat([batch, batch])
   const second = redactMetadata(original)!.subarray(batch.length)
   const events: MetadataEvent[] = []
-  visitBatch(second, metadataEventCodec, {
+  visitEventBatch(second, metadataEventCodec, {
     event: (event) => events.push(event),
     eventInTransaction() {},
     marker() {},
   })
   expect(events).toEqual(eventsWith('******'))
-  expect(checkBatchCrc(second, 0)).toBe(true)
+  expect(isBatchCrcValid(second, 0)).toBe(true)
   expect(original).toEqual(Buffer.concat([batch, batch]))
 })
 
-it('returns nothing of a corrupt batch', () => {
+it('returns null for a corrupt batch', () => {
   const batch = batchOf(eventsWith('secret').slice(1, 2))
   batch[batch.indexOf(CLUSTER_KEY_ENTRY)]! ^= 1
   expect(redactMetadata(batch)).toBeNull()

@@ -1,28 +1,31 @@
 import {
   batchBytes,
   batchIsCompressed,
-  checkBatchCrc,
-  checkBatchShape,
-  sealBatch,
+  isBatchCrcValid,
+  validateBatchHeader,
+  writeBatchCrc,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor } from '../../protocol/record-cursor.ts'
 import { metadataEventCodec } from './metadata-event.ts'
 
-/** The access entry with the cluster key. It is the only value in the metadata that is itself a credential. */
+/**
+ * The name of the access table entry that holds the cluster key, the only metadata value that is itself a
+ * credential.
+ */
 export const CLUSTER_KEY_ENTRY = 'cluster-key:key'
 const MARKER = Buffer.from(CLUSTER_KEY_ENTRY)
 const FILLER = '*'
 
 /**
- * Returns a copy of whole metadata log batches in which every cluster key is overwritten. Offsets and lengths stay the
- * same. Returns null if a batch is corrupt, because a key in it could not be found reliably.
+ * Returns a copy of whole metadata log batches in which every cluster key is overwritten. Offsets and lengths
+ * stay the same. Returns null if a batch is corrupt, because a key in it could not be found reliably.
  */
 export function redactMetadata(batches: Buffer): Buffer | null {
   const copy = Buffer.from(batches)
   for (let position = 0; position < copy.length; position += batchBytes(copy, position)) {
-    if (checkBatchShape(copy, position, copy.length) !== null) return null
+    if (validateBatchHeader(copy, position, copy.length) !== null) return null
     const batch = copy.subarray(position, position + batchBytes(copy, position))
-    if (!checkBatchCrc(batch, 0) || batchIsCompressed(batch, 0)) return null
+    if (!isBatchCrcValid(batch, 0) || batchIsCompressed(batch, 0)) return null
     if (batch.includes(MARKER) && !redactBatch(batch)) return null
   }
   return copy
@@ -30,19 +33,19 @@ export function redactMetadata(batches: Buffer): Buffer | null {
 
 function redactBatch(batch: Buffer): boolean {
   const cursor = new RecordCursor(batch, 0)
-  let found = batch.indexOf(MARKER)
-  while (found >= 0 && cursor.next()) {
-    if (found >= cursor.recordEnd) continue
+  let markerPosition = batch.indexOf(MARKER)
+  while (markerPosition >= 0 && cursor.next()) {
+    if (markerPosition >= cursor.recordEnd) continue
     redactRecord(batch.subarray(cursor.valuePosition, cursor.valuePosition + cursor.valueLength))
-    found = batch.indexOf(MARKER, cursor.recordEnd)
+    markerPosition = batch.indexOf(MARKER, cursor.recordEnd)
   }
-  sealBatch(batch, 0)
-  return cursor.fault === null
+  writeBatchCrc(batch, 0)
+  return cursor.error === null
 }
 
 function redactRecord(value: Buffer): void {
   const event = metadataEventCodec.decode(null, value)
-  if (event?.kind !== 'configs-changed' && event?.kind !== 'configs-known') return
+  if (event?.kind !== 'configs-changed' && event?.kind !== 'configs-checkpoint') return
   if (event.resource !== 'access' || event.name !== CLUSTER_KEY_ENTRY) return
   for (const [, secret] of event.kind === 'configs-changed' ? event.changes : event.configs) {
     if (secret === null) continue

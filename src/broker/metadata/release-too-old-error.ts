@@ -1,6 +1,9 @@
-import { MetadataRecordError } from './record-fields.ts'
+import { MetadataRecordError } from './metadata-field-reader.ts'
 
-/** The cluster has finalised a level that this release does not have. The message says which, and what to start instead. */
+/**
+ * The cluster has finalized a feature level that this release does not support. The message gives the level
+ * and which release to run instead.
+ */
 export class ReleaseTooOldError extends MetadataRecordError {
   override readonly name = 'ReleaseTooOldError'
 }

@@ -1,19 +1,19 @@
 import { assert } from '../../base/assert.ts'
 
-/** A broker as far as the placement of replicas looks at it. */
+/** The properties of a broker that affect replica placement. */
 export interface PlacementBroker {
   readonly id: number
   readonly rack: string | null
-  /** It gets no replicas, but those that it has count. */
+  /** A fenced broker gets no new replicas, but its existing replicas count towards the load. */
   readonly isFenced: boolean
-  /** It gets replicas where there is nobody else. */
+  /** A broker that is low on disk space gets a replica only if no other broker can. */
   readonly isDiskLow?: boolean | undefined
 }
 
 interface RackLoad {
   brokerCount: number
   replicaCount: number
-  /** Replicas of the partition that is being placed. */
+  /** The number of replicas that the partition being placed has in this rack. */
   useCount: number
 }
 
@@ -24,14 +24,16 @@ interface BrokerLoad {
   readonly isDiskLow: boolean
   replicaCount: number
   leaderCount: number
-  /** It has a replica of the partition that is being placed. */
+  /** Whether the broker has a replica of the partition being placed. */
   isChosen: boolean
 }
 
 /**
- * Chooses brokers for replicas (KIP-36): those of one partition on as many racks as there are, and all brokers as many replicas and
- * preferred leaders as the others. A broker without a rack is a rack of its own. Ties go in turn, from a start that chance picks
- * (`random` in [0, 1)), and another turn pairs the brokers otherwise, so that a lost broker's work is shared by many.
+ * Rack-aware replica placement (KIP-36). Spreads each partition over as many racks as possible, and evens out
+ * replicas and preferred leaders across brokers. A broker without a rack counts as its own rack.
+ *
+ * Ties are broken round-robin from a random start (`random` in [0, 1)). Each round pairs the brokers
+ * differently, so that the load of a failed broker spreads over many others.
  */
 export class ReplicaPlacement {
   readonly #loads = new Map<number, BrokerLoad>()
@@ -56,13 +58,13 @@ export class ReplicaPlacement {
     this.#start = Math.floor(random * sorted.length)
   }
 
-  /** The most replicas that a partition can have. */
+  /** The number of unfenced brokers, which is the highest replication factor that can be placed. */
   get brokerCount(): number {
     return this.#candidates.length
   }
 
-  /** Takes into account that a partition has these replicas. */
-  count(replicas: readonly number[]): void {
+  /** Adds a partition's replicas to the broker and rack loads. */
+  recordExisting(replicas: readonly number[]): void {
     for (const id of replicas) {
       const load = this.#loads.get(id)
       if (load === undefined) continue
@@ -72,48 +74,53 @@ export class ReplicaPlacement {
     }
   }
 
-  /** The replicas of a partition that has `present` and is to have `replicationFactor`, the preferred leader first. They are counted. */
-  place(present: readonly number[], replicationFactor: number): readonly number[] {
+  /**
+   * Extends a partition's `current` replicas to `replicationFactor`, and adds them all to the loads. Returns
+   * the broker ids, the preferred leader first.
+   */
+  place(current: readonly number[], replicationFactor: number): readonly number[] {
     assert(
-      replicationFactor - present.length <= this.#candidates.length,
+      replicationFactor - current.length <= this.#candidates.length,
       'there must be enough brokers to place all replicas',
     )
-    const all = [...present]
-    for (const id of present) this.#choose(id, true)
-    while (all.length < replicationFactor) {
-      const next = this.#next()
+    const chosen = [...current]
+    for (const id of current) this.#setChosen(id, true)
+    while (chosen.length < replicationFactor) {
+      const next = this.#nextBroker()
       if (next === null) break
-      this.#choose(next.id, true)
-      all.push(next.id)
+      this.#setChosen(next.id, true)
+      chosen.push(next.id)
     }
-    for (const id of all) this.#choose(id, false)
-    this.#placedCount += all.length - present.length
-    const leader = this.#leaderOf(all)
-    const replicas = all[0] === leader ? all : [leader, ...all.filter((id) => id !== leader)]
-    this.count(replicas)
+    for (const id of chosen) this.#setChosen(id, false)
+    this.#placedCount += chosen.length - current.length
+    const leader = this.#chooseLeader(chosen)
+    const replicas = chosen[0] === leader ? chosen : [leader, ...chosen.filter((id) => id !== leader)]
+    this.recordExisting(replicas)
     return replicas
   }
 
-  #choose(id: number, isChosen: boolean): void {
+  #setChosen(id: number, isChosen: boolean): void {
     const load = this.#loads.get(id)
     if (load === undefined) return
     load.isChosen = isChosen
     load.rack.useCount += isChosen ? 1 : -1
   }
 
-  #next(): BrokerLoad | null {
+  #nextBroker(): BrokerLoad | null {
     const { length } = this.#candidates
-    const turn = this.#start + Math.floor(this.#placedCount / length)
+    const rotation = this.#start + Math.floor(this.#placedCount / length)
     let best: BrokerLoad | null = null
     for (let step = 0; step < length; step++) {
-      const candidate = this.#candidates[(turn + step) % length]!
+      const candidate = this.#candidates[(rotation + step) % length]!
       if (!candidate.isChosen && (best === null || compareLoads(candidate, best) < 0)) best = candidate
     }
     return best
   }
 
-  /** Of the brokers that are heard the one that is preferred least often; the first of several. */
-  #leaderOf(replicas: readonly number[]): number {
+  /**
+   * Returns the unfenced broker in `replicas` with the fewest preferred leaderships. Ties go to the first.
+   */
+  #chooseLeader(replicas: readonly number[]): number {
     let best: BrokerLoad | null = null
     for (const id of replicas) {
       const load = this.#loads.get(id)
@@ -124,13 +131,16 @@ export class ReplicaPlacement {
   }
 }
 
-/** Below 0: the first is to get a replica before the second. */
+/**
+ * Orders brokers for placement. A negative result means that the first broker should get the next replica.
+ */
 function compareLoads({ rack, replicaCount, isDiskLow }: BrokerLoad, other: BrokerLoad): number {
   if (isDiskLow !== other.isDiskLow) return isDiskLow ? 1 : -1
   if (rack !== other.rack) {
     if (rack.useCount !== other.rack.useCount) return rack.useCount - other.rack.useCount
-    const racks = rack.replicaCount * other.rack.brokerCount - other.rack.replicaCount * rack.brokerCount
-    if (racks !== 0) return racks
+    const rackLoadDifference =
+      rack.replicaCount * other.rack.brokerCount - other.rack.replicaCount * rack.brokerCount
+    if (rackLoadDifference !== 0) return rackLoadDifference
   }
   return replicaCount - other.replicaCount
 }

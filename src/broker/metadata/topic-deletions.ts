@@ -4,10 +4,13 @@ import type { MetadataState } from './metadata-image.ts'
 
 /** The number of deletions that the metadata log retains. */
 const DELETIONS_MAX = 10_000
-/** Importing a deleted topic again removes its entry, so a list that has overflowed can be shorter than the limit. */
+/**
+ * The largest deletion list that counts as complete. It is below `DELETIONS_MAX` because re-importing a
+ * deleted topic removes its entry, so a list that has overflowed can shrink again.
+ */
 const COMPLETE_MAX = 9_000
 
-/** The topics that were there once, the last DELETIONS_MAX: a fold of events like `MetadataState`. */
+/** The last `DELETIONS_MAX` deleted topics, built by applying metadata events. */
 export class TopicDeletions {
   readonly #names: Map<Uuid, string>
 
@@ -15,7 +18,7 @@ export class TopicDeletions {
     this.#names = new Map(names)
   }
 
-  /** The names by topic id, in the order in which they were deleted. */
+  /** The names of the deleted topics by id, in order of deletion. */
   get names(): ReadonlyMap<Uuid, string> {
     return this.#names
   }
@@ -25,13 +28,13 @@ export class TopicDeletions {
     return this.#names.size <= COMPLETE_MAX
   }
 
-  /** Notes an event that `state` is about to apply. */
+  /** Updates the list for an event. Must be called before `state` applies that event. */
   apply(event: MetadataEvent, state: MetadataState): void {
     if (event.kind === 'topic-deleted') {
       const name = state.topicsById.get(event.id)?.name ?? event.name
       if (name !== null) this.#add(event.id, name)
-    } else if (event.kind === 'deletion-known') this.#add(event.id, event.name)
-    else if (event.kind === 'topic-created' || event.kind === 'topic-known') this.#names.delete(event.id)
+    } else if (event.kind === 'deletion-checkpoint') this.#add(event.id, event.name)
+    else if (event.kind === 'topic-created' || event.kind === 'topic-checkpoint') this.#names.delete(event.id)
   }
 
   #add(id: Uuid, name: string): void {

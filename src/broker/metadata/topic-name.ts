@@ -1,8 +1,10 @@
-/** Longest topic name: a directory name holds it with a partition number behind. */
+/**
+ * The maximum length of a topic name, which must fit in a directory name together with a partition suffix.
+ */
 const TOPIC_NAME_LENGTH_MAX = 249
 
-/** Says why a name is none for a topic; null when it is one. */
-export function topicNameFault(name: string): string | null {
+/** Returns an error message if `name` is not a legal topic name, otherwise null. */
+export function validateTopicName(name: string): string | null {
   if (name === '') return 'Topic name is invalid: it is empty'
   if (name === '.' || name === '..') return `Topic name is invalid: it may not be '${name}'`
   if (name.length > TOPIC_NAME_LENGTH_MAX)
@@ -12,7 +14,10 @@ export function topicNameFault(name: string): string | null {
   return null
 }
 
-/** Names with the same key may not exist side by side: '.' and '_' are one character to metrics. */
+/**
+ * Returns the key under which topic names collide. Topics with the same key cannot coexist, because metric
+ * names do not distinguish '.' from '_'.
+ */
 export function collisionKey(name: string): string {
   return name.replaceAll('.', '_')
 }

@@ -1,27 +1,36 @@
-import type { OverloadCounts } from '../../machine/answers.ts'
-import type { Refusal } from '../../machine/machine.ts'
+import type { OverloadCounts } from '../../state-machine/pending-requests.ts'
+import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import type { Group } from '../coordinator/groups/group.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
-import type { PartitionRegistry } from '../partition/registry.ts'
-import { countBy, type MetricFamily, type MetricSource, type Sample, single } from './metric-family.ts'
-import { OTHER, type SeriesLimits } from './topic-metrics.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import {
+  countBy,
+  type MetricFamily,
+  type MetricSample,
+  type MetricSource,
+  scalarMetric,
+} from './metric-family.ts'
+import { OVERFLOW_LABEL, type SeriesLimits } from './topic-metrics.ts'
 
-/** The machines of one topic, as far as they are counted. */
-export interface CountedHost {
-  refusals(): Iterable<Refusal | null>
+/** The partition states and overload counters that a coordinator or built-in service exposes for metrics. */
+export interface HostStats {
+  rejections(): Iterable<Rejection | null>
   readonly overloads: OverloadCounts
 }
 
-/** The metrics of coordinators, read from their machines' state: nothing is asked of a log. */
+/**
+ * Returns the metrics of the group coordinator, the transaction coordinator and the service hosts. All values
+ * come from memory; no log is read.
+ */
 export function coordinatorMetrics(
   groups: GroupCoordinator,
   transactions: TransactionCoordinator,
   registry: PartitionRegistry,
   limits: SeriesLimits,
-  systems: ReadonlyMap<string, CountedHost>,
+  services: ReadonlyMap<string, HostStats>,
 ): MetricSource {
-  const hosts = new Map([['group', groups.host], ['transaction', transactions.host], ...systems])
+  const hosts = new Map([['group', groups.host], ['transaction', transactions.host], ...services])
   return {
     families: [
       ...groupFamilies(groups, registry, limits),
@@ -36,7 +45,7 @@ function groupFamilies(
   registry: PartitionRegistry,
   limits: SeriesLimits,
 ): readonly MetricFamily[] {
-  const own = (): Group[] => {
+  const reportedGroups = (): Group[] => {
     const groups: Group[] = []
     for (const group of coordinator.groups()) {
       if (groups.length >= limits.groupsMax) break
@@ -50,61 +59,68 @@ function groupFamilies(
       type: 'gauge',
       labels: ['state'],
       help: 'Number of consumer groups that this broker coordinates, by state.',
-      read: () => states(Array.from(coordinator.groups(), ({ state }) => state)),
+      read: () => stateSamples(Array.from(coordinator.groups(), ({ state }) => state)),
     },
-    single(
+    scalarMetric(
       'gauge',
       'millrace_group_memory_bytes',
       'Memory used for consumer groups: members, pending member IDs and committed offsets.',
-      () => coordinator.memory.all.usedBytes,
+      () => coordinator.memory.total.usedBytes,
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_group_memory_limit_bytes',
       'Memory limit for consumer groups (group.coordinator.memory.max.bytes).',
-      () => coordinator.memory.all.capacityBytes,
+      () => coordinator.memory.total.capacityBytes,
     ),
     {
       name: 'millrace_group_members',
       type: 'gauge',
       labels: ['group'],
       help: 'Number of members in the consumer group.',
-      read: () => own().map(({ id, members }) => ({ labels: { group: id }, value: members.size })),
+      read: () => reportedGroups().map(({ id, members }) => ({ labels: { group: id }, value: members.size })),
     },
     {
       name: 'millrace_group_lag_records',
       type: 'gauge',
       labels: ['group', 'topic', 'partition'],
       help: 'Consumer lag: the high watermark minus the committed offset of the group.',
-      read: () => lags(coordinator, registry, limits),
+      read: () => lagSamples(coordinator, registry, limits),
     },
   ]
 }
 
-/** Groups in the order in which they became known; what is beyond the limits is added up. */
-function* lags(
+/**
+ * Yields the consumer lag per group and partition, oldest group first. Lag beyond the series limits is summed
+ * into one `__other` series.
+ */
+function* lagSamples(
   coordinator: GroupCoordinator,
   registry: PartitionRegistry,
   { groupsMax, partitionsMax }: SeriesLimits,
-): Iterable<Sample> {
+): Iterable<MetricSample> {
   let groupCount = 0
   let seriesCount = 0
-  let rest: number | null = null
+  let overflowSum: number | null = null
   for (const group of coordinator.groups()) {
-    const isNamed = groupCount++ < groupsMax
+    const hasOwnSeries = groupCount++ < groupsMax
     for (const [topic, offsets] of group.offsets.committed) {
       for (const [partition, { offset }] of offsets) {
-        const end = registry.get(topic, partition)?.replica.highWatermark
-        if (end === undefined) continue
-        const value = Math.max(0, end - offset)
-        if (isNamed && seriesCount < partitionsMax) {
+        const highWatermark = registry.get(topic, partition)?.replica.highWatermark
+        if (highWatermark === undefined) continue
+        const value = Math.max(0, highWatermark - offset)
+        if (hasOwnSeries && seriesCount < partitionsMax) {
           seriesCount++
           yield { labels: { group: group.id, topic, partition }, value }
-        } else rest = (rest ?? 0) + value
+        } else overflowSum = (overflowSum ?? 0) + value
       }
     }
   }
-  if (rest !== null) yield { labels: { group: OTHER, topic: OTHER, partition: OTHER }, value: rest }
+  if (overflowSum !== null)
+    yield {
+      labels: { group: OVERFLOW_LABEL, topic: OVERFLOW_LABEL, partition: OVERFLOW_LABEL },
+      value: overflowSum,
+    }
 }
 
 function transactionFamilies(transactions: TransactionCoordinator): readonly MetricFamily[] {
@@ -114,15 +130,15 @@ function transactionFamilies(transactions: TransactionCoordinator): readonly Met
       type: 'gauge',
       labels: ['state'],
       help: 'Number of transactional IDs, by transaction state. Ongoing means that a transaction is open.',
-      read: () => states(Array.from(transactions.records(), ({ state }) => state)),
+      read: () => stateSamples(Array.from(transactions.records(), ({ state }) => state)),
     },
-    single(
+    scalarMetric(
       'gauge',
       'millrace_transaction_memory_bytes',
       'Memory used for transactional IDs and the partition lists of their transactions.',
       () => transactions.memory.usedBytes,
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_transaction_memory_limit_bytes',
       'Memory limit for transactional IDs (transaction.coordinator.memory.max.bytes).',
@@ -131,7 +147,7 @@ function transactionFamilies(transactions: TransactionCoordinator): readonly Met
   ]
 }
 
-function hostFamilies(hosts: ReadonlyMap<string, CountedHost>): readonly MetricFamily[] {
+function hostFamilies(hosts: ReadonlyMap<string, HostStats>): readonly MetricFamily[] {
   return [
     {
       name: 'millrace_coordinator_partitions',
@@ -139,7 +155,7 @@ function hostFamilies(hosts: ReadonlyMap<string, CountedHost>): readonly MetricF
       labels: ['coordinator', 'state'],
       help: 'Number of internal topic partitions that each coordinator hosts, by state. Coordinators manage groups, transactions or a built-in service such as locks. The healthy state is serving. A partition in the state truncated has lost the start of its log and needs an operator.',
       *read() {
-        for (const [name, host] of hosts) yield* servings(name, host.refusals())
+        for (const [name, host] of hosts) yield* partitionStateSamples(name, host.rejections())
       },
     },
     {
@@ -157,11 +173,14 @@ function hostFamilies(hosts: ReadonlyMap<string, CountedHost>): readonly MetricF
   ]
 }
 
-function states(values: readonly string[]): readonly Sample[] {
+function stateSamples(values: readonly string[]): readonly MetricSample[] {
   return Array.from(countBy(values), ([state, value]) => ({ labels: { state }, value }))
 }
 
-function servings(coordinator: string, refusals: Iterable<Refusal | null>): readonly Sample[] {
-  const counts = countBy(Array.from(refusals, (refusal) => refusal ?? 'serving'))
+function partitionStateSamples(
+  coordinator: string,
+  rejections: Iterable<Rejection | null>,
+): readonly MetricSample[] {
+  const counts = countBy(Array.from(rejections, (rejection) => rejection ?? 'serving'))
   return Array.from(counts, ([state, value]) => ({ labels: { coordinator, state }, value }))
 }

@@ -1,7 +1,7 @@
 import type { MetricSource } from './metric-family.ts'
 
 /** The counters of the HTTP, Redis or gRPC listener. */
-interface MeasuredEndpoint {
+interface EndpointStats {
   readonly name: string
   readonly connectionCount: number
   readonly unauthenticated: { readonly slots: { readonly size: number } }
@@ -10,9 +10,12 @@ interface MeasuredEndpoint {
   readonly rejections: ReadonlyMap<string, number>
 }
 
-/** The metrics of admission control. `endpoints` grows as listeners open. */
-export function endpointMetrics(endpoints: readonly MeasuredEndpoint[]): MetricSource {
-  const each = (value: (endpoint: MeasuredEndpoint) => number) => () =>
+/**
+ * Returns the connection, memory and rejection metrics of the HTTP, Redis and gRPC listeners. `endpoints`
+ * grows as listeners open.
+ */
+export function endpointMetrics(endpoints: readonly EndpointStats[]): MetricSource {
+  const perEndpoint = (value: (endpoint: EndpointStats) => number) => () =>
     endpoints.map((endpoint) => ({ labels: { listener: endpoint.name }, value: value(endpoint) }))
   const gauge = { type: 'gauge', labels: ['listener'] } as const
   return {
@@ -21,25 +24,25 @@ export function endpointMetrics(endpoints: readonly MeasuredEndpoint[]): MetricS
         ...gauge,
         name: 'millrace_endpoint_connections',
         help: 'Number of HTTP, Redis and gRPC connections that have authenticated or do not need to.',
-        read: each(({ connectionCount }) => connectionCount),
+        read: perEndpoint(({ connectionCount }) => connectionCount),
       },
       {
         ...gauge,
         name: 'millrace_endpoint_unauthenticated_connections',
         help: 'Number of HTTP, Redis and gRPC connections that have not authenticated yet.',
-        read: each(({ unauthenticated }) => unauthenticated.slots.size),
+        read: perEndpoint(({ unauthenticated }) => unauthenticated.slots.size),
       },
       {
         ...gauge,
         name: 'millrace_endpoint_request_memory_bytes',
         help: 'Estimated memory of HTTP, Redis and gRPC requests in progress and of unsent responses.',
-        read: each(({ memory }) => memory.usedBytes),
+        read: perEndpoint(({ memory }) => memory.usedBytes),
       },
       {
         ...gauge,
         name: 'millrace_endpoint_waiting_requests',
         help: 'Number of open HTTP long polls and streams, and of Redis commands that await their result.',
-        read: each(({ waiting }) => waiting.usedBytes),
+        read: perEndpoint(({ waiting }) => waiting.usedBytes),
       },
       {
         name: 'millrace_endpoint_rejections_total',

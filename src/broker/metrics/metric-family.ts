@@ -1,38 +1,43 @@
-import type { Distribution } from '../../base/distribution.ts'
+import type { Histogram } from '../../base/histogram.ts'
 
 type Labels = Readonly<Record<string, string | number>>
 
-/** One line of a scrape. `suffix`: what a histogram's lines add to its name. */
-export interface Sample {
+/** One line of Prometheus output. For histograms, `suffix` is appended to the metric name. */
+export interface MetricSample {
   readonly labels: Labels
   readonly value: number
   readonly suffix?: 'bucket' | 'sum' | 'count'
 }
 
-/** One metric with all its series. Nothing is kept for it: it is read where it is counted, when somebody scrapes. */
+/**
+ * A Prometheus metric with all its series. It stores no values: `read` gets them from the measured component
+ * at scrape time.
+ */
 export interface MetricFamily {
-  /** The name in Prometheus' form: base units, `_total` behind counters. */
+  /** The metric name, following Prometheus conventions: base units, and a `_total` suffix for counters. */
   readonly name: string
   readonly type: 'counter' | 'gauge' | 'histogram'
   readonly labels: readonly string[]
   /** The help text. docs/reference/metrics.md is generated from it. */
   readonly help: string
-  /** Synchronous: all families of a scrape show the same moment. */
-  read(): Iterable<Sample>
+  /**
+   * Returns the current samples. It is synchronous so that all metrics in a scrape reflect the same instant.
+   */
+  read(): Iterable<MetricSample>
 }
 
-/** Families that are read together. */
+/** A group of metric families that share an optional preparation step. */
 export interface MetricSource {
   readonly families: readonly MetricFamily[]
-  /** Before every scrape: what has to be waited for, or is worked out once for several families. */
+  /** Runs before every scrape, to fetch asynchronous values or compute values that several families share. */
   prepare?(): void | Promise<void>
 }
 
 const NO_LABELS: Labels = {}
-const MS_OF_SECOND = 1000
+const MS_PER_SECOND = 1000
 
-/** A family of one series. */
-export function single(
+/** Creates a counter or gauge with a single series and no labels. */
+export function scalarMetric(
   type: 'counter' | 'gauge',
   name: string,
   help: string,
@@ -41,8 +46,11 @@ export function single(
   return { name, type, labels: [], help, read: () => [{ labels: NO_LABELS, value: value() }] }
 }
 
-/** The lines of one histogram: classes add up from the lowest on. `scale`: what its values are divided by. */
-export function* distributionSamples(labels: Labels, values: Distribution, scale: number): Iterable<Sample> {
+/**
+ * Yields the cumulative buckets, the sum and the count of a Prometheus histogram. Bucket bounds and the sum
+ * are divided by `scale`.
+ */
+export function* histogramSamples(labels: Labels, values: Histogram, scale: number): Iterable<MetricSample> {
   let count = 0
   for (const [index, bound] of values.bounds.entries()) {
     count += values.counts[index]!
@@ -54,9 +62,9 @@ export function* distributionSamples(labels: Labels, values: Distribution, scale
   yield { labels, value: count, suffix: 'count' }
 }
 
-/** The lines of a histogram of times that are kept in ms and shown in seconds. */
-export function durationSamples(labels: Labels, values: Distribution): Iterable<Sample> {
-  return distributionSamples(labels, values, MS_OF_SECOND)
+/** Returns the histogram samples, in seconds, for durations that were recorded in milliseconds. */
+export function durationSamples(labels: Labels, values: Histogram): Iterable<MetricSample> {
+  return histogramSamples(labels, values, MS_PER_SECOND)
 }
 
 /** Counts how often each value occurs. */

@@ -1,17 +1,20 @@
 import { errorName } from '../../protocol/error-codes.ts'
-import type { ApiCounters } from '../net/dispatcher.ts'
-import type { Listener } from '../net/listener.ts'
-import type { Traffic } from '../net/traffic.ts'
+import type { KafkaListener } from '../net/kafka-listener.ts'
+import type { ApiCounters } from '../net/request-dispatcher.ts'
+import type { TrafficCounters } from '../net/traffic-counters.ts'
 import {
   durationSamples,
   type MetricFamily,
+  type MetricSample,
   type MetricSource,
-  type Sample,
-  single,
+  scalarMetric,
 } from './metric-family.ts'
 
-/** The metrics of requests by API, connections by listener, and the memory that requests take. */
-export function networkMetrics(apis: readonly ApiCounters[], listeners: readonly Listener[]): MetricSource {
+/** Returns the Kafka network metrics: requests by API, connections by listener, and request memory. */
+export function networkMetrics(
+  apis: readonly ApiCounters[],
+  listeners: readonly KafkaListener[],
+): MetricSource {
   return {
     families: [...requestFamilies(apis), ...memoryFamilies(listeners), ...listenerFamilies(listeners)],
   }
@@ -41,7 +44,7 @@ function requestFamilies(apis: readonly ApiCounters[]): readonly MetricFamily[] 
       type: 'counter',
       labels: ['api'],
       help: 'Number of Kafka requests that made the broker close the connection, usually because they were malformed.',
-      read: () => apis.map(({ name, faults }) => ({ labels: { api: name }, value: faults })),
+      read: () => apis.map(({ name, failures }) => ({ labels: { api: name }, value: failures })),
     },
     {
       name: 'millrace_request_duration_seconds',
@@ -56,48 +59,48 @@ function requestFamilies(apis: readonly ApiCounters[]): readonly MetricFamily[] 
   ]
 }
 
-function memoryFamilies(listeners: readonly Listener[]): readonly MetricFamily[] {
+function memoryFamilies(listeners: readonly KafkaListener[]): readonly MetricFamily[] {
   const budget = listeners[0]?.budget
   const waiting = listeners[0]?.waiting
   const unread = listeners[0]?.unread
   return [
-    single(
+    scalarMetric(
       'gauge',
       'millrace_response_memory_bytes',
       'Memory held by responses that clients have not read yet, excluding record data.',
       () => unread?.usedBytes ?? 0,
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_response_memory_limit_bytes',
       'Memory limit for unread responses (queued.max.response.bytes).',
       () => unread?.capacityBytes ?? 0,
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_waiting_request_memory_bytes',
       'Memory held by waiting requests, such as fetches that wait for records and joins that wait for a rebalance.',
       () => waiting?.usedBytes ?? 0,
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_waiting_request_memory_limit_bytes',
       'Memory limit for waiting requests (queued.max.waiting.request.bytes).',
       () => waiting?.capacityBytes ?? 0,
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_request_memory_bytes',
       'Memory held by requests in progress.',
       () => budget?.usedBytes ?? 0,
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_request_memory_limit_bytes',
       'Memory limit for requests in progress (queued.max.request.bytes).',
       () => budget?.capacityBytes ?? 0,
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_request_memory_blocked_connections',
       'Number of connections that the broker has stopped reading until request memory is available.',
@@ -106,8 +109,12 @@ function memoryFamilies(listeners: readonly Listener[]): readonly MetricFamily[]
   ]
 }
 
-function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily[] {
-  const counted = (name: string, help: string, value: (traffic: Traffic) => number): MetricFamily => ({
+function listenerFamilies(listeners: readonly KafkaListener[]): readonly MetricFamily[] {
+  const counter = (
+    name: string,
+    help: string,
+    value: (traffic: TrafficCounters) => number,
+  ): MetricFamily => ({
     name,
     type: 'counter',
     labels: ['listener'],
@@ -116,17 +123,7 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
       listeners.map((listener) => ({ labels: { listener: listener.name }, value: value(listener.traffic) })),
   })
   return [
-    {
-      name: 'millrace_certificate_expiration_timestamp_seconds',
-      type: 'gauge',
-      labels: ['listener'],
-      help: 'Expiry time of the TLS certificate of a Kafka listener, in seconds since the Unix epoch.',
-      *read() {
-        for (const { name, certificateEndsMs } of listeners)
-          if (certificateEndsMs !== null)
-            yield { labels: { listener: name }, value: certificateEndsMs / 1000 }
-      },
-    },
+    certificateExpiryFamily(listeners),
     {
       name: 'millrace_connections',
       type: 'gauge',
@@ -138,7 +135,7 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
           value: connectionCount,
         })),
     },
-    counted(
+    counter(
       'millrace_connections_accepted_total',
       'Number of Kafka client connections accepted.',
       (traffic) => traffic.acceptedCount,
@@ -148,7 +145,7 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
       type: 'counter',
       labels: ['listener', 'reason'],
       help: 'Number of Kafka client connections rejected, by the connection limit that was reached.',
-      read: () => listeners.flatMap(refusals),
+      read: () => listeners.flatMap(rejectionSamples),
     },
     {
       name: 'millrace_connections_first_byte_timeouts_total',
@@ -156,14 +153,17 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
       labels: ['listener'],
       help: 'Number of new connections closed because the client sent nothing within connections.first.byte.timeout.ms.',
       read: () =>
-        listeners.map(({ name, silentCount }) => ({ labels: { listener: name }, value: silentCount })),
+        listeners.map(({ name, firstByteTimeoutCount }) => ({
+          labels: { listener: name },
+          value: firstByteTimeoutCount,
+        })),
     },
-    counted(
+    counter(
       'millrace_network_received_bytes_total',
       'Bytes received in complete Kafka requests.',
       (traffic) => traffic.receivedBytes,
     ),
-    counted(
+    counter(
       'millrace_network_sent_bytes_total',
       'Bytes sent in Kafka responses.',
       (traffic) => traffic.sentBytes,
@@ -171,15 +171,29 @@ function listenerFamilies(listeners: readonly Listener[]): readonly MetricFamily
   ]
 }
 
-function refusals({ name, traffic }: Listener): readonly Sample[] {
-  return [...traffic.refused].map(([reason, value]) => ({ labels: { listener: name, reason }, value }))
+function certificateExpiryFamily(listeners: readonly KafkaListener[]): MetricFamily {
+  return {
+    name: 'millrace_certificate_expiration_timestamp_seconds',
+    type: 'gauge',
+    labels: ['listener'],
+    help: 'Expiry time of the TLS certificate of a Kafka listener, in seconds since the Unix epoch.',
+    *read() {
+      for (const { name, certificateExpiresMs } of listeners)
+        if (certificateExpiresMs !== null)
+          yield { labels: { listener: name }, value: certificateExpiresMs / 1000 }
+    },
+  }
 }
 
-/** The metrics of connections to other brokers. `peers` is null for a standalone broker. */
+function rejectionSamples({ name, traffic }: KafkaListener): readonly MetricSample[] {
+  return [...traffic.rejected].map(([reason, value]) => ({ labels: { listener: name, reason }, value }))
+}
+
+/** Returns the metrics for inter-broker connections. `peers` is null for a standalone broker. */
 export function peerMetrics(peers: { readonly relayedCount: number } | null): MetricSource {
   return {
     families: [
-      single(
+      scalarMetric(
         'gauge',
         'millrace_peers_relayed',
         'Number of brokers that this broker reaches only through a third broker, because the direct link is down.',

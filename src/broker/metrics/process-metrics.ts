@@ -1,20 +1,23 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { VERSION } from '../../base/version.ts'
-import type { LoopDelay } from './loop-delay.ts'
-import { durationSamples, type MetricFamily, type MetricSource, single } from './metric-family.ts'
+import type { EventLoopDelayMonitor } from './event-loop-delay-monitor.ts'
+import { durationSamples, type MetricFamily, type MetricSource, scalarMetric } from './metric-family.ts'
 
-const US_OF_SECOND = 1_000_000
-const MS_OF_SECOND = 1_000
+const US_PER_SECOND = 1_000_000
+const MS_PER_SECOND = 1_000
 const OPEN_FILES_LINE = /^Max open files\s+(\d+)/m
 
-/** The metrics of the process that the broker runs in: several brokers in one show the same. Names are Prometheus' own. */
-export function processMetrics(delay: LoopDelay): MetricSource {
+/**
+ * Returns the CPU, memory, file descriptor and event loop metrics, under the standard Prometheus names if
+ * they exist. Brokers in the same process report the same values.
+ */
+export function processMetrics(loopDelay: EventLoopDelayMonitor): MetricSource {
   let openFiles = Number.NaN
   let openFilesMax = Number.NaN
-  const startedSeconds = performance.timeOrigin / MS_OF_SECOND
+  const startedSeconds = performance.timeOrigin / MS_PER_SECOND
   return {
     async prepare() {
-      // Where there is no /proc the two are not known.
+      // Both values are NaN on platforms without /proc.
       openFiles = await readdir('/proc/self/fd').then(
         (names) => names.length,
         () => Number.NaN,
@@ -30,12 +33,17 @@ export function processMetrics(delay: LoopDelay): MetricSource {
         help: 'Always 1. The labels give the Millrace and Node.js versions.',
         read: () => [{ labels: { version: VERSION, node: process.version }, value: 1 }],
       },
-      ...loopFamilies(delay),
+      ...eventLoopFamilies(loopDelay),
       ...cpuFamilies(),
       ...memoryFamilies(),
-      single('gauge', 'process_open_fds', 'Number of open file descriptors.', () => openFiles),
-      single('gauge', 'process_max_fds', 'Maximum number of open file descriptors.', () => openFilesMax),
-      single(
+      scalarMetric('gauge', 'process_open_fds', 'Number of open file descriptors.', () => openFiles),
+      scalarMetric(
+        'gauge',
+        'process_max_fds',
+        'Maximum number of open file descriptors.',
+        () => openFilesMax,
+      ),
+      scalarMetric(
         'gauge',
         'process_start_time_seconds',
         'Start time of the process, in seconds since the Unix epoch.',
@@ -45,7 +53,7 @@ export function processMetrics(delay: LoopDelay): MetricSource {
   }
 }
 
-function loopFamilies(delay: LoopDelay): readonly MetricFamily[] {
+function eventLoopFamilies(loopDelay: EventLoopDelayMonitor): readonly MetricFamily[] {
   const utilization = (): ReturnType<typeof performance.eventLoopUtilization> =>
     performance.eventLoopUtilization()
   return [
@@ -54,26 +62,26 @@ function loopFamilies(delay: LoopDelay): readonly MetricFamily[] {
       type: 'histogram',
       labels: [],
       help: 'Event loop delay, sampled ten times per second.',
-      read: () => durationSamples({}, delay.delays),
+      read: () => durationSamples({}, loopDelay.delays),
     },
-    single(
+    scalarMetric(
       'counter',
       'millrace_event_loop_active_seconds_total',
       'Time that the event loop spent working. Utilization is active time divided by active plus idle time.',
-      () => utilization().active / MS_OF_SECOND,
+      () => utilization().active / MS_PER_SECOND,
     ),
-    single(
+    scalarMetric(
       'counter',
       'millrace_event_loop_idle_seconds_total',
       'Time that the event loop spent idle.',
-      () => utilization().idle / MS_OF_SECOND,
+      () => utilization().idle / MS_PER_SECOND,
     ),
   ]
 }
 
 function cpuFamilies(): readonly MetricFamily[] {
   const cpu = (name: string, help: string, value: (usage: NodeJS.CpuUsage) => number) =>
-    single('counter', name, help, () => value(process.cpuUsage()) / US_OF_SECOND)
+    scalarMetric('counter', name, help, () => value(process.cpuUsage()) / US_PER_SECOND)
   return [
     cpu('process_cpu_user_seconds_total', 'User CPU time of the broker process.', ({ user }) => user),
     cpu('process_cpu_system_seconds_total', 'System CPU time of the broker process.', ({ system }) => system),
@@ -87,7 +95,7 @@ function cpuFamilies(): readonly MetricFamily[] {
 
 function memoryFamilies(): readonly MetricFamily[] {
   const memory = (name: string, help: string, value: (usage: NodeJS.MemoryUsage) => number) =>
-    single('gauge', name, help, () => value(process.memoryUsage()))
+    scalarMetric('gauge', name, help, () => value(process.memoryUsage()))
   return [
     memory('process_resident_memory_bytes', 'Resident memory size of the broker process.', ({ rss }) => rss),
     memory(

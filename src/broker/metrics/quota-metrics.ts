@@ -1,7 +1,10 @@
 import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
 import type { MetricFamily, MetricSource } from './metric-family.ts'
 
-/** The metrics of clients that were held back by their quotas, and of what brokers tell each other of those of the cluster. */
+/**
+ * Returns the metrics for quota throttling and for the usage reports that brokers exchange for cluster-wide
+ * quotas.
+ */
 export function quotaMetrics({ throttles, cluster }: ClientQuotas): MetricSource {
   const family = (name: string, help: string, value: 'count' | 'seconds'): MetricFamily => ({
     name,
@@ -9,9 +12,9 @@ export function quotaMetrics({ throttles, cluster }: ClientQuotas): MetricSource
     labels: ['quota', 'user', 'client'],
     help,
     read: () =>
-      Array.from(throttles.all, ({ quota, user, clientId, count, ms }) => ({
+      Array.from(throttles.all, ({ quota, user, clientId, count, totalMs }) => ({
         labels: { quota, user, client: clientId },
-        value: value === 'count' ? count : ms / 1000,
+        value: value === 'count' ? count : totalMs / 1000,
       })),
   })
   return {
@@ -32,7 +35,7 @@ export function quotaMetrics({ throttles, cluster }: ClientQuotas): MetricSource
         labels: ['outcome'],
         help: 'Number of usage reports to other brokers for cluster-wide quotas, by outcome: sent or failed.',
         read: () => [
-          { labels: { outcome: 'sent' }, value: cluster.counters.told },
+          { labels: { outcome: 'sent' }, value: cluster.counters.sent },
           { labels: { outcome: 'failed' }, value: cluster.counters.failed },
         ],
       },

@@ -1,8 +1,11 @@
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/registry.ts'
-import { type MetricSource, single } from './metric-family.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { type MetricSource, scalarMetric } from './metric-family.ts'
 
-/** The metrics of replication and elections. `assignedCount` returns how many replicas the metadata assigns to a partition. */
+/**
+ * Returns the replication and leader election metrics. `assignedCount` returns how many replicas the metadata
+ * assigns to a partition.
+ */
 export function replicationMetrics(
   registry: PartitionRegistry,
   assignedCount: (partition: Partition) => number,
@@ -17,26 +20,28 @@ export function replicationMetrics(
     return total
   }
   const isUnderReplicated = (partition: Partition): boolean => {
-    const { isLed, inSync, consensus } = partition.replica
+    const { isActiveLeader, inSync, consensus } = partition.replica
     const assigned = assignedCount(partition)
     // The metadata log has no assignment and keeps no in-sync list.
-    return isLed && assigned > 0 && inSync.length < Math.max(assigned, consensus.voters.current.length)
+    return (
+      isActiveLeader && assigned > 0 && inSync.length < Math.max(assigned, consensus.voters.current.length)
+    )
   }
   return {
     families: [
-      single(
+      scalarMetric(
         'gauge',
         'millrace_partitions_under_replicated',
         'Number of partitions led by this broker that have fewer in-sync replicas than their replication factor.',
         count(isUnderReplicated),
       ),
-      single(
+      scalarMetric(
         'gauge',
         'millrace_partitions_leaderless',
         'Number of replicas on this broker that have no known leader, including its replica of the metadata log.',
         count(({ replica }) => replica.consensus.leader === null),
       ),
-      single(
+      scalarMetric(
         'counter',
         'millrace_leader_elections_total',
         'Number of leader elections that this broker has won, including leadership transfers and new partitions.',

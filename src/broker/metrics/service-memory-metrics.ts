@@ -1,20 +1,23 @@
-import type { MemoryLevel } from '../../machine/system/memory-account.ts'
-import { LIMIT_CONFIGS, type MemoryUsage } from '../../machine/system/memory-budget.ts'
-import type { MetricSource, Sample } from './metric-family.ts'
+import type { MemoryLevel } from '../../state-machine/service/memory-account.ts'
+import { LIMIT_CONFIGS, type MemoryUsage } from '../../state-machine/service/memory-budget.ts'
+import type { MetricSample, MetricSource } from './metric-family.ts'
 
-/** A service, as the memory metrics read it. */
-export interface BudgetedService {
+/** The memory usage and rejection counters that a built-in service exposes for metrics. */
+export interface ServiceMemoryStats {
   readonly budget: { readonly rejections: Readonly<Record<MemoryLevel, number>> }
   memoryUsage(): Iterable<MemoryUsage>
   blockedTargetCount(): number
 }
 
-/** The metrics of the services' memory budget. */
-export function serviceMemoryMetrics(services: ReadonlyMap<string, BudgetedService>): MetricSource {
-  function* usage(field: 'usedBytes' | 'capacityBytes'): Iterable<Sample> {
+/** Returns the metrics for the memory usage and limits of the built-in services. */
+export function serviceMemoryMetrics(services: ReadonlyMap<string, ServiceMemoryStats>): MetricSource {
+  function* usageSamples(field: 'usedBytes' | 'capacityBytes'): Iterable<MetricSample> {
     for (const [service, host] of services)
-      for (const one of host.memoryUsage())
-        yield { labels: { service, partition: one.partition, pool: one.pool }, value: one[field] }
+      for (const poolUsage of host.memoryUsage())
+        yield {
+          labels: { service, partition: poolUsage.partition, pool: poolUsage.pool },
+          value: poolUsage[field],
+        }
   }
   return {
     families: [
@@ -23,14 +26,14 @@ export function serviceMemoryMetrics(services: ReadonlyMap<string, BudgetedServi
         type: 'gauge',
         labels: ['service', 'partition', 'pool'],
         help: 'Estimated memory in use by each partition of a built-in service that this broker leads.',
-        read: () => usage('usedBytes'),
+        read: () => usageSamples('usedBytes'),
       },
       {
         name: 'millrace_service_memory_limit_bytes',
         type: 'gauge',
         labels: ['service', 'partition', 'pool'],
         help: 'Part of service.memory.bytes that each partition of a built-in service may use.',
-        read: () => usage('capacityBytes'),
+        read: () => usageSamples('capacityBytes'),
       },
       {
         name: 'millrace_service_memory_rejections_total',

@@ -1,27 +1,27 @@
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
-import type { DiskMeter, FileKind, FileMeter } from '../../storage/files/disk-meter.ts'
+import type { FileKind, FileMetrics, MeteredFileSystem } from '../../storage/files/metered-file-system.ts'
 import type { CompactionCounters } from '../partition/compactor.ts'
-import type { Housekeeping } from '../partition/housekeeping.ts'
+import type { LogMaintenance } from '../partition/log-maintenance.ts'
 import type { Scrubber } from '../partition/scrubber.ts'
 import {
   countBy,
-  distributionSamples,
   durationSamples,
+  histogramSamples,
   type MetricFamily,
   type MetricSource,
-  single,
+  scalarMetric,
 } from './metric-family.ts'
 
-const MS_OF_SECOND = 1000
+const MS_PER_SECOND = 1000
 
-/** The metrics of the disk's operations: there before the data directory is. */
-export function diskMetrics({ kinds }: DiskMeter): MetricSource {
-  const counted = (name: string, help: string, value: (meter: FileMeter) => number): MetricFamily => ({
+/** Returns the disk write and fsync metrics. They are available before the data directory is open. */
+export function diskMetrics({ metricsByKind }: MeteredFileSystem): MetricSource {
+  const counter = (name: string, help: string, value: (meter: FileMetrics) => number): MetricFamily => ({
     name,
     type: 'counter',
     labels: ['file'],
     help,
-    read: () => Array.from(kinds, ([file, meter]) => ({ labels: { file }, value: value(meter) })),
+    read: () => Array.from(metricsByKind, ([file, meter]) => ({ labels: { file }, value: value(meter) })),
   })
   const families: readonly MetricFamily[] = [
     {
@@ -30,15 +30,15 @@ export function diskMetrics({ kinds }: DiskMeter): MetricSource {
       labels: ['file'],
       help: 'Latency of each fdatasync or synchronous write, by file type: log (partition data), journal (Raft state) or other.',
       *read() {
-        for (const [file, { syncs }] of kinds) yield* durationSamples({ file }, syncs)
+        for (const [file, { syncDurations }] of metricsByKind) yield* durationSamples({ file }, syncDurations)
       },
     },
-    counted(
+    counter(
       'millrace_disk_writes_total',
       'Number of disk write operations, by file type.',
       ({ writes }) => writes,
     ),
-    counted(
+    counter(
       'millrace_disk_written_bytes_total',
       'Bytes written to disk, by file type.',
       ({ writtenBytes }) => writtenBytes,
@@ -48,7 +48,7 @@ export function diskMetrics({ kinds }: DiskMeter): MetricSource {
       type: 'histogram',
       labels: [],
       help: 'Number of record batches combined into one log write (group commit).',
-      read: () => distributionSamples({}, kinds.get('log')!.groups, 1),
+      read: () => histogramSamples({}, metricsByKind.get('log')!.buffersPerWrite, 1),
     },
     {
       name: 'millrace_disk_failures_total',
@@ -56,99 +56,109 @@ export function diskMetrics({ kinds }: DiskMeter): MetricSource {
       labels: ['file', 'operation', 'error'],
       help: 'Number of failed disk writes and fsyncs, by error, such as io or no-space.',
       *read() {
-        for (const [file, { failures }] of kinds) yield* failuresOf(file, failures)
+        for (const [file, { failures }] of metricsByKind) yield* failureSamples(file, failures)
       },
     },
   ]
   return { families }
 }
 
-function* failuresOf(file: FileKind, failures: FileMeter['failures']) {
-  for (const [operation, faults] of failures)
-    for (const [fault, value] of faults) yield { labels: { file, operation, error: fault }, value }
+function* failureSamples(file: FileKind, failures: FileMetrics['failures']) {
+  for (const [operation, errors] of failures)
+    for (const [error, value] of errors) yield { labels: { file, operation, error }, value }
 }
 
-const OUTCOME_LABELS: Readonly<Record<string, string>> = { whole: 'intact', cut: 'truncated' }
-const ROOMS: readonly DataDirectory['health']['room'][] = ['ample', 'low', 'scarce']
+const DISK_SPACE_LEVELS: readonly DataDirectory['health']['spaceLevel'][] = ['normal', 'low', 'critical']
 
-/** The metrics of the data directory, and of what was found when it was opened. */
-export function directoryMetrics(directory: DataDirectory, disk: DiskMeter, openingMs: number): MetricSource {
+/**
+ * Returns the metrics for the data directory: disk space, health, and the results of log recovery at startup.
+ */
+export function directoryMetrics(
+  directory: DataDirectory,
+  disk: MeteredFileSystem,
+  recoveryDurationMs: number,
+): MetricSource {
   let freeBytes = Number.NaN
   let totalBytes = Number.NaN
-  const outcomes = countBy(directory.reports.map(({ outcome }) => OUTCOME_LABELS[outcome] ?? outcome))
   return {
     async prepare() {
-      // A disk that does not answer is told by other metrics.
+      // Ignore errors here. Other metrics report a failing disk.
       freeBytes = await disk.freeBytes(directory.path).catch(() => Number.NaN)
       totalBytes = await disk.totalBytes(directory.path).catch(() => Number.NaN)
     },
     families: [
-      single(
+      scalarMetric(
         'gauge',
         'millrace_disk_free_bytes',
         'Free disk space on the file system of the data directory.',
         () => freeBytes,
       ),
-      single(
+      scalarMetric(
         'gauge',
         'millrace_disk_size_bytes',
         'Total size of the file system of the data directory.',
         () => totalBytes,
       ),
-      single(
+      scalarMetric(
         'gauge',
         'millrace_disk_full',
         '1 while the broker rejects writes because it is out of disk space, otherwise 0.',
-        () => (directory.health.refusesRecords ? 1 : 0),
+        () => (directory.health.isRejectingProduce ? 1 : 0),
       ),
-      single(
+      scalarMetric(
         'gauge',
         'millrace_disk_space_low',
         'Disk space level: 0 is normal, 1 means that free space is below log.free.low.percent, 2 that it is below log.free.critical.percent.',
-        () => ROOMS.indexOf(directory.health.room),
+        () => DISK_SPACE_LEVELS.indexOf(directory.health.spaceLevel),
       ),
-      single(
+      scalarMetric(
         'gauge',
         'millrace_disk_stalled',
         '1 while the broker rejects writes because the disk is not responding, otherwise 0.',
         () => (directory.health.isStalled ? 1 : 0),
       ),
-      single(
+      scalarMetric(
         'counter',
         'millrace_disk_slow_total',
         'Number of times that a partition waited more than 2 seconds for the disk.',
         () => directory.slowCount,
       ),
-      single(
+      scalarMetric(
         'gauge',
         'millrace_directory_failed',
         '1 if a write or fsync to the data directory has failed and the broker needs a restart, otherwise 0.',
         () => (directory.failure === null ? 0 : 1),
       ),
-      single(
+      scalarMetric(
         'gauge',
         'millrace_recovery_duration_seconds',
         'Time taken to open and recover the data directory at startup.',
-        () => openingMs / MS_OF_SECOND,
+        () => recoveryDurationMs / MS_PER_SECOND,
       ),
-      {
-        name: 'millrace_recovered_logs',
-        type: 'gauge',
-        labels: ['outcome'],
-        help: 'Number of partition logs opened at startup, by outcome: clean (no scan needed), intact (scanned), truncated (torn write removed), adopted (copied from Kafka) or damaged.',
-        read: () => Array.from(outcomes, ([outcome, value]) => ({ labels: { outcome }, value })),
-      },
+      recoveredLogsFamily(directory),
     ],
   }
 }
 
-/** The metrics of compaction, retention, and of what is read again to be checked. */
-export function cleaningMetrics(
+function recoveredLogsFamily(directory: DataDirectory): MetricFamily {
+  const outcomes = countBy(directory.recoveryReports.map(({ outcome }) => outcome))
+  return {
+    name: 'millrace_recovered_logs',
+    type: 'gauge',
+    labels: ['outcome'],
+    help: 'Number of partition logs opened at startup, by outcome: clean (no scan needed), intact (scanned), truncated (torn write removed), adopted (copied from Kafka) or damaged.',
+    read: () => Array.from(outcomes, ([outcome, value]) => ({ labels: { outcome }, value })),
+  }
+}
+
+/** Returns the metrics for compaction, retention and background checksum verification (scrubbing). */
+export function logMaintenanceMetrics(
   compaction: CompactionCounters,
-  housekeeping: Housekeeping,
+  logMaintenance: LogMaintenance,
   scrubber: Scrubber,
 ): MetricSource {
-  const counter = (name: string, help: string, value: () => number) => single('counter', name, help, value)
+  const counter = (name: string, help: string, value: () => number) =>
+    scalarMetric('counter', name, help, value)
   return {
     families: [
       counter('millrace_compaction_runs_total', 'Number of log compaction runs.', () => compaction.runs),
@@ -170,9 +180,9 @@ export function cleaningMetrics(
       counter(
         'millrace_compaction_duration_seconds_total',
         'Time spent on log compaction, including throttling pauses.',
-        () => compaction.durationMs / MS_OF_SECOND,
+        () => compaction.durationMs / MS_PER_SECOND,
       ),
-      single(
+      scalarMetric(
         'gauge',
         'millrace_compaction_dirty_ratio',
         'Highest fraction of uncompacted data in any compacted log, as of the last check.',
@@ -181,12 +191,12 @@ export function cleaningMetrics(
       counter(
         'millrace_retention_deleted_segments_total',
         'Number of log segments deleted by retention.',
-        () => housekeeping.deletedSegments,
+        () => logMaintenance.deletedSegments,
       ),
       counter(
         'millrace_retention_failures_total',
         'Number of times that applying retention to a log failed.',
-        () => housekeeping.failures,
+        () => logMaintenance.failures,
       ),
       counter(
         'millrace_scrub_checked_bytes_total',
@@ -201,7 +211,7 @@ export function cleaningMetrics(
       counter(
         'millrace_scrub_repaired_segments_total',
         'Number of corrupt log segments repaired from replicas on other brokers.',
-        () => scrubber.healedCount,
+        () => scrubber.repairedCount,
       ),
     ],
   }

@@ -1,19 +1,27 @@
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/registry.ts'
-import { countBy, type MetricFamily, type MetricSource, type Sample, single } from './metric-family.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import {
+  countBy,
+  type MetricFamily,
+  type MetricSample,
+  type MetricSource,
+  scalarMetric,
+} from './metric-family.ts'
 
-/** The topic name in the series that sums up all topics without one of their own. */
-export const OTHER = '__other'
+/**
+ * The label value of the series that sums all topics, groups or other resources beyond the cardinality limit.
+ */
+export const OVERFLOW_LABEL = '__other'
 
-/** Limits on the number of series about things that clients make. */
+/** The cardinality limits for metrics that are labeled by topic, partition or consumer group. */
 export interface SeriesLimits {
   readonly topicsMax: number
-  /** The most series of partitions; and again of what groups have committed. */
+  /** The maximum number of series per partition metric. The same limit applies separately to consumer lag. */
   readonly partitionsMax: number
   readonly groupsMax: number
 }
 
-/** The sums over the partitions of a topic. */
+/** The traffic and size of a topic, summed over its replicas on this broker. */
 class TopicTotals {
   partitions = 0
   producedBytes = 0
@@ -35,33 +43,37 @@ class TopicTotals {
 }
 
 /**
- * The metrics of topics and partitions. The oldest topics have series of their own; the sum of the rest is the topic
- * `__other`, so that a series never changes what it stands for but when a topic is deleted.
+ * Returns the per-topic and per-partition metrics. The oldest topics get their own series and the rest are
+ * summed under `__other`, so a series changes its meaning only when a topic is deleted.
  */
 export function topicMetrics(registry: PartitionRegistry, limits: SeriesLimits): MetricSource {
   const totals = new Map<string, TopicTotals>()
-  const own: Partition[] = []
+  const reportedPartitions: Partition[] = []
   const prepare = (): void => {
     totals.clear()
-    own.length = 0
+    reportedPartitions.length = 0
     for (const partition of registry.partitions()) {
-      if (own.length < limits.partitionsMax) own.push(partition)
-      const isNamed = totals.has(partition.topic) || totals.size < limits.topicsMax
-      totalsOf(totals, isNamed ? partition.topic : OTHER).add(partition)
+      if (reportedPartitions.length < limits.partitionsMax) reportedPartitions.push(partition)
+      const hasOwnSeries = totals.has(partition.topic) || totals.size < limits.topicsMax
+      getOrCreateTotals(totals, hasOwnSeries ? partition.topic : OVERFLOW_LABEL).add(partition)
     }
   }
   return {
-    families: [...topicFamilies(totals), ...partitionFamilies(own), ...queueFamilies(registry)],
+    families: [
+      ...topicFamilies(totals),
+      ...partitionFamilies(reportedPartitions),
+      ...queueFamilies(registry),
+    ],
     prepare,
   }
 }
 
-function totalsOf(totals: Map<string, TopicTotals>, topic: string): TopicTotals {
-  const known = totals.get(topic)
-  if (known !== undefined) return known
-  const made = new TopicTotals()
-  totals.set(topic, made)
-  return made
+function getOrCreateTotals(totals: Map<string, TopicTotals>, topic: string): TopicTotals {
+  const existing = totals.get(topic)
+  if (existing !== undefined) return existing
+  const created = new TopicTotals()
+  totals.set(topic, created)
+  return created
 }
 
 function topicFamilies(totals: ReadonlyMap<string, TopicTotals>): readonly MetricFamily[] {
@@ -171,22 +183,22 @@ function queueFamilies(registry: PartitionRegistry): readonly MetricFamily[] {
     return total
   }
   return [
-    single('gauge', 'millrace_partitions', 'Number of partition replicas on this broker.', () =>
+    scalarMetric('gauge', 'millrace_partitions', 'Number of partition replicas on this broker.', () =>
       sum(() => 1),
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_waiting_requests',
       'Number of per-partition waits in progress: produce requests that wait for a commit, and fetch requests that wait for records.',
       () => sum(({ replica }) => replica.waitingCount),
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_log_queued_bytes',
       'Bytes of record batches that are waiting to be written to disk.',
       () => sum(({ log }) => log.queuedBytes),
     ),
-    single(
+    scalarMetric(
       'gauge',
       'millrace_log_queued_partitions',
       'Number of partitions with record batches that are waiting to be written to disk.',
@@ -197,12 +209,12 @@ function queueFamilies(registry: PartitionRegistry): readonly MetricFamily[] {
       type: 'gauge',
       labels: ['reason'],
       help: 'Number of partitions that reject writes, by reason: full, no-descriptors, stalled, failed, damaged or closed.',
-      read: () => refusals(registry),
+      read: () => unwritableSamples(registry),
     },
   ]
 }
 
-function refusals(registry: PartitionRegistry): readonly Sample[] {
-  const reasons = [...registry.partitions()].flatMap(({ log }) => log.refusal() ?? [])
+function unwritableSamples(registry: PartitionRegistry): readonly MetricSample[] {
+  const reasons = [...registry.partitions()].flatMap(({ log }) => log.appendRejection() ?? [])
   return Array.from(countBy(reasons), ([reason, value]) => ({ labels: { reason }, value }))
 }

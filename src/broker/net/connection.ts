@@ -1,360 +1,392 @@
 import type { Socket } from 'node:net'
 import { AssertionError } from '../../base/assert.ts'
 import type { ByteBudget } from '../../base/byte-budget.ts'
-import { type DirectReader, readDirectly } from '../../base/direct-read.ts'
+import { type DirectReader, enableDirectRead } from '../../base/direct-read.ts'
 import type { Timer } from '../../base/environment.ts'
-import { faultFields, type LogFields } from '../../base/logger.ts'
-import type { Place } from '../../base/roster.ts'
+import type { ItemHandle } from '../../base/handle-set.ts'
+import { errorFields, type LogFields } from '../../base/logger.ts'
 import { FrameSplitter, type FrameStep } from '../../protocol/frame-splitter.ts'
-import { ConnectionFacts } from './connection-facts.ts'
-import type { ConnectionSetting } from './connection-setting.ts'
-import { Exchange, type ExchangeOwner } from './exchange.ts'
-import { LOGIN_BYTES_MAX, Login } from './login.ts'
-import { Output, releaseParts } from './output.ts'
-import { Pace, stallMsMax } from './pace.ts'
-import { ReadTarget } from './read-target.ts'
+import { ClientConnectionInfo } from './client-connection-info.ts'
+import { detectForeignProtocol } from './detect-foreign-protocol.ts'
+import type { KafkaConnectionContext } from './kafka-connection-context.ts'
+import { type ExchangeOwner, KafkaExchange } from './kafka-exchange.ts'
+import { ReadBufferSelector } from './read-buffer-selector.ts'
 import { requestBytesMax, UNCHECKED_BYTES_MAX } from './request-limits.ts'
-import { strayProtocol } from './stray-protocol.ts'
-import type { Debtor } from './unread-answers.ts'
+import { SASL_REQUEST_BYTES_MAX, SaslServerAuthenticator } from './sasl-server-authenticator.ts'
+import { releaseParts, SocketResponseWriter } from './socket-response-writer.ts'
+import { stallMsMax, TransferRateMonitor } from './transfer-rate-monitor.ts'
+import type { EvictableConnection } from './unread-response-limiter.ts'
 
 const SIZE_BYTES = 4
-/** Produce requests of one connection whose answers have not left. */
+/** The maximum number of pipelined Produce requests per connection. */
 const PIPELINED_MAX = 64
-/** The most bytes of pipelined requests: what a disk takes in some 20 ms. More would only wait in memory, and in no cache. */
+/**
+ * The maximum bytes of pipelined requests: about what a disk writes in 20 ms. More would only wait in memory
+ * and fall out of the cache.
+ */
 const PIPELINED_BYTES_MAX = 8 * 1024 * 1024
-/** Unsent bytes of answers above which no further request is read. */
+/** The connection stops reading requests while its unsent responses exceed this size. */
 const UNSENT_BYTES_MAX = 1024 * 1024
-/** Frames up to this, and to this share of the budget, wait for no lease: who asks little is served in any case. */
+/**
+ * Requests within this size and within UNQUEUED_BUDGET_FRACTION of the memory budget never wait for memory,
+ * so small requests are always served.
+ */
 const UNQUEUED_BYTES_MAX = 16 * 1024
-const UNQUEUED_SHARE = 1 / 16_384
+const UNQUEUED_BUDGET_FRACTION = 1 / 16_384
 
 /**
- * The connection of one client. Requests are handled in the order of their frames and answers leave in that order; only
- * Produce is pipelined, everything else waits until all before it is answered. It reads no further while the request
- * budget is empty, a request waits for its turn, answers pile up unsent or the client is muted.
+ * The server side of one Kafka client connection. Requests are handled and responses are sent in arrival
+ * order. Only Produce is pipelined; any other request waits until all earlier requests have completed.
+ *
+ * Reading pauses while the request memory budget is exhausted, a request is waiting for earlier ones, unsent
+ * responses pile up, or the client is muted.
  */
-export class Connection implements ExchangeOwner, DirectReader, Debtor {
-  readonly info: ConnectionFacts
+export class Connection implements ExchangeOwner, DirectReader, EvictableConnection {
+  readonly info: ClientConnectionInfo
   readonly #socket: Socket
-  readonly #setting: ConnectionSetting
+  readonly #context: KafkaConnectionContext
   readonly #onClosed: () => void
   readonly #splitter: FrameSplitter
-  readonly #target: ReadTarget
-  readonly #output: Output
-  readonly #login: Login | null
-  /** Handled, in the order of the requests. The first ones leave as soon as they are settled. */
-  readonly #exchanges: Exchange[] = []
-  /** Bytes of requests that were handled and whose answers have not gone. */
-  #unfinishedBytes = 0
+  readonly #target: ReadBufferSelector
+  readonly #writer: SocketResponseWriter
+  readonly #authenticator: SaslServerAuthenticator | null
+  /**
+   * The dispatched requests in arrival order. Each is removed once it and all earlier requests have settled.
+   */
+  readonly #exchanges: KafkaExchange[] = []
+  /** The bytes of dispatched requests whose responses have not been sent. */
+  #inFlightBytes = 0
   unreadBytes = 0
-  readonly #placeOfDebtor: Place<Debtor>
-  /** They are of the kind that lets another of its kind be handled meanwhile. */
-  #pipelining = false
-  /** A whole request that waits for its turn. */
-  #held: FrameStep | null = null
-  /** Taken for the request that is being read or held. */
+  readonly #unreadSlot: ItemHandle<EvictableConnection>
+  /** Whether the in-flight requests belong to an API that allows pipelining. */
+  #isPipelining = false
+  /** A complete request that is waiting to be dispatched. */
+  #pendingFrame: FrameStep | null = null
+  /** The memory reserved for the request that is being read or is waiting to be dispatched. */
   #leasedBytes = 0
-  #wantedBytes = 0
-  /** That request began before its client had said who it is. */
-  #isOfStranger = false
+  #awaitedLeaseBytes = 0
+  /** Whether the current request started to arrive before the client authenticated. */
+  #isRequestUnauthenticated = false
   #muteTimer: Timer | null = null
   #mutedUntilMs = 0
-  /** Requests are handled. Once false, the connection closes when all answers have been sent. */
-  #open = true
-  /** Answers that come now are dropped: nobody waits for them, or they come after the end. */
-  #cut = false
-  #inputEnded = false
-  #reading = false
-  #pumping = false
+  /**
+   * Whether new requests are handled. Once false, the connection closes after all responses have been sent.
+   */
+  #isOpen = true
+  /** Whether responses are dropped because the client has disconnected or the connection is closing. */
+  #isDiscardingResponses = false
+  #hasInputEnded = false
+  #isReading = false
+  #isPumping = false
   #frameCount = 0
-  readonly #inputPace = new Pace()
-  readonly #outputPace = new Pace()
-  #seenBytesRead = 0
-  #seenOutputMark = 0
-  #activeMs: number
+  readonly #inputRate = new TransferRateMonitor()
+  readonly #outputRate = new TransferRateMonitor()
+  #lastBytesRead = 0
+  #lastOutputProgress = 0
+  #lastActivityMs: number
 
-  /** `accepted` is paused, of a server with `pauseOnConnect`. It is not to be used any more by the caller. */
-  constructor(accepted: Socket, setting: ConnectionSetting, onClosed: () => void) {
-    this.#setting = setting
+  /** Takes ownership of `accepted`, which must be a paused socket from a server with `pauseOnConnect`. */
+  constructor(accepted: Socket, context: KafkaConnectionContext, onClosed: () => void) {
+    this.#context = context
     this.#onClosed = onClosed
-    this.#splitter = new FrameSplitter(setting.frameBytesMax, setting.memory)
-    this.#target = new ReadTarget(this.#splitter, setting.memory)
-    const socket = (setting.readsDirectly ? readDirectly(accepted, this) : null) ?? accepted
+    this.#splitter = new FrameSplitter(context.frameBytesMax, context.memory)
+    this.#target = new ReadBufferSelector(this.#splitter, context.memory)
+    const socket = (context.readsDirectly ? enableDirectRead(accepted, this) : null) ?? accepted
     this.#socket = socket
-    this.info = new ConnectionFacts(socket, setting.listenerName)
-    this.#output = new Output(socket, setting.sender, this.#pump, (error) => this.#lost(error))
-    this.#login = setting.login === null ? null : new Login(this.info, setting.login, () => this.end())
-    this.#activeMs = setting.environment.monotonicMs()
-    this.#placeOfDebtor = setting.unread.enter(this)
-    socket.on('data', (chunk: Buffer) => this.#take(chunk))
+    this.info = new ClientConnectionInfo(socket, context.listenerName)
+    this.#writer = new SocketResponseWriter(socket, context.sender, this.#pump, (error) =>
+      this.#onConnectionError(error),
+    )
+    this.#authenticator =
+      context.login === null ? null : new SaslServerAuthenticator(this.info, context.login, () => this.end())
+    this.#lastActivityMs = context.environment.monotonicMs()
+    this.#unreadSlot = context.unread.register(this)
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     socket.on('end', () => {
-      this.#inputEnded = true
+      this.#hasInputEnded = true
       this.#pump()
     })
-    socket.on('error', (error) => this.#lost(error))
+    socket.on('error', (error) => this.#onConnectionError(error))
     socket.on('close', () => this.destroy())
-    this.#read(true)
+    this.#setReading(true)
   }
 
-  /** See DirectReader. Who has requests under way is likely to send more of them. */
-  target(): Buffer {
+  /**
+   * Returns the buffer for the next read (see `DirectReader`). A client with requests in flight is expected
+   * to send more.
+   */
+  nextBuffer(): Buffer {
     return this.#target.next(this.#exchanges.length > 0)
   }
 
-  filled(count: number): void {
+  onRead(count: number): void {
     try {
-      // TLS brings a large request in hundreds of pieces.
+      // TLS delivers a large request in hundreds of chunks.
       if (!this.#target.filled(count)) return
       this.#pump()
-      this.#target.settle()
+      this.#target.finishRead()
     } catch (error) {
-      this.#failed(error)
+      this.#closeOnInternalError(error)
     }
   }
 
-  #take(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     try {
       this.#splitter.push(chunk)
       this.#pump()
     } catch (error) {
-      this.#failed(error)
+      this.#closeOnInternalError(error)
     }
   }
 
-  /** Handles no further request; closes when what has been asked is answered and sent. */
+  /** Stops handling new requests, and closes the connection once the in-flight responses have been sent. */
   end(): void {
-    this.#open = false
+    this.#isOpen = false
     this.#pump()
   }
 
-  /** Closes at once. Handlers that are under way run on, their answers are dropped. */
+  /** Closes the connection immediately. Running handlers continue, but their responses are dropped. */
   destroy(): void {
     if (this.info.closed) return
-    this.#cutOff()
+    this.#discardResponses()
     this.#socket.destroy()
-    this.#output.close()
+    this.#writer.close()
     this.#muteTimer?.cancel()
-    this.#login?.close()
-    const budget = this.#budgetOf(this.#isOfStranger)
-    if (this.#wantedBytes > 0) budget.withdraw(this.#leaseGranted)
+    this.#authenticator?.close()
+    const budget = this.#budgetFor(this.#isRequestUnauthenticated)
+    if (this.#awaitedLeaseBytes > 0) budget.cancel(this.#onLeaseGranted)
     budget.release(this.#leasedBytes)
     this.#leasedBytes = 0
-    if (this.#held?.buffer) this.#setting.memory.give(this.#held.buffer)
-    this.#held = null
+    if (this.#pendingFrame?.buffer) this.#context.memory.release(this.#pendingFrame.buffer)
+    this.#pendingFrame = null
     this.#target.release()
-    this.#setting.unread.leave(this.#placeOfDebtor)
-    this.info.close((error) => this.#tellFault(error))
+    this.#context.unread.unregister(this.#unreadSlot)
+    this.info.close((error) => this.#logInternalError(error))
     this.#onClosed()
   }
 
-  giveUp(): void {
+  evict(): void {
     const { unreadBytes } = this
-    this.#closeBecause('memory limit for responses that clients have not read was reached', { unreadBytes })
+    this.#closeWithWarning('memory limit for responses that clients have not read was reached', {
+      unreadBytes,
+    })
   }
 
-  /** Whether its client has sent a byte. */
-  get hasSpoken(): boolean {
+  /** Whether the client has sent at least one byte. */
+  get hasReceivedData(): boolean {
     return this.#socket.bytesRead > 0
   }
 
-  /** Closes a client that has said nothing since it came. */
-  endSilence(): void {
-    this.#closeBecause('client sent no data after connecting', {})
+  /** Closes the connection because the client sent no data after connecting. */
+  closeOnFirstByteTimeout(): void {
+    this.#closeWithWarning('client sent no data after connecting', {})
   }
 
-  /** Whether its client has said who it is, where it has to. */
-  get isKnown(): boolean {
-    return this.#login?.isDone !== false
+  /** Whether the client has authenticated. Always true if the listener does not require SASL. */
+  get isAuthenticated(): boolean {
+    return this.#authenticator?.isAuthenticated !== false
   }
 
-  /** Closes a client that has not said who it is in the time for it. */
-  endStranger(): void {
-    this.#closeBecause('client did not authenticate in time', {})
+  /** Closes the connection because the client did not authenticate in time. */
+  closeOnAuthenticationTimeout(): void {
+    this.#closeWithWarning('client did not authenticate in time', {})
   }
 
-  /** Called now and then: closes a client that has been idle or has stood still for too long. */
+  /**
+   * Closes the connection if the client has been idle, stalled or too slow for too long. Call periodically.
+   */
   checkProgress(nowMs: number): void {
     const bytesRead = this.#socket.bytesRead
-    const outputMark = this.#output.progressMark
-    if (bytesRead !== this.#seenBytesRead || outputMark !== this.#seenOutputMark) {
-      this.#seenBytesRead = bytesRead
-      this.#seenOutputMark = outputMark
-      this.#activeMs = nowMs
-      this.#checkPace(nowMs)
+    const outputProgress = this.#writer.progressBytes
+    if (bytesRead !== this.#lastBytesRead || outputProgress !== this.#lastOutputProgress) {
+      this.#lastBytesRead = bytesRead
+      this.#lastOutputProgress = outputProgress
+      this.#lastActivityMs = nowMs
+      this.#checkTransferRates(nowMs)
       return
     }
-    const unsentBytes = this.#output.pendingBytes
-    const stillMs = nowMs - this.#activeMs
+    const unsentBytes = this.#writer.pendingBytes
+    const inactiveMs = nowMs - this.#lastActivityMs
     if (unsentBytes > 0) {
-      if (stillMs >= stallMsMax(false))
-        this.#closeBecause('client stopped reading responses', { unsentBytes })
+      if (inactiveMs >= stallMsMax(false))
+        this.#closeWithWarning('client stopped reading responses', { unsentBytes })
     } else if (this.#muteTimer !== null && this.#exchanges.length === 0) {
-      // Whether it is still there shows only when it is read.
-      this.#closeIdle(stillMs)
-    } else if (!this.#reading) {
-      this.#activeMs = nowMs
-    } else if (!this.#splitter.atBoundary) {
-      if (stillMs >= stallMsMax(this.#keepsOthersWaiting))
-        this.#closeBecause('client stalled in the middle of a request', {})
+      // A muted socket is not read, so a disconnect would go unnoticed.
+      this.#closeIfIdle(inactiveMs)
+    } else if (!this.#isReading) {
+      this.#lastActivityMs = nowMs
+    } else if (!this.#splitter.isAtBoundary) {
+      if (inactiveMs >= stallMsMax(this.#isHoldingContendedMemory))
+        this.#closeWithWarning('client stalled in the middle of a request', {})
     } else if (this.#exchanges.length > 0) {
-      this.#activeMs = nowMs
-    } else this.#closeIdle(stillMs)
+      this.#lastActivityMs = nowMs
+    } else this.#closeIfIdle(inactiveMs)
   }
 
-  #closeIdle(stillMs: number): void {
-    if (stillMs < this.#setting.idleMsMax) return
-    this.#setting.log.log('debug', 'idle connection closed', this.info.logFields)
+  #closeIfIdle(inactiveMs: number): void {
+    if (inactiveMs < this.#context.idleMsMax) return
+    this.#context.log.log('debug', 'idle connection closed', this.info.logFields)
     this.destroy()
   }
 
-  /** Closes a client that moves bytes, but so few that it only holds on to what it has. */
-  #checkPace(nowMs: number): void {
-    const isReading = this.#reading && !this.#splitter.atBoundary
-    const sendsSlowly = this.#inputPace.isTooSlow(
+  /** Closes the connection if the client transfers data so slowly that it only ties up resources. */
+  #checkTransferRates(nowMs: number): void {
+    const isReading = this.#isReading && !this.#splitter.isAtBoundary
+    const isSendingSlowly = this.#inputRate.isTooSlow(
       isReading ? this.#frameCount : -1,
       this.#socket.bytesRead,
       nowMs,
-      this.#keepsOthersWaiting,
+      this.#isHoldingContendedMemory,
     )
-    const { pendingBytes, sentCount, progressMark } = this.#output
-    const readsSlowly = this.#outputPace.isTooSlow(
+    const { pendingBytes, sentCount, progressBytes } = this.#writer
+    const isReadingSlowly = this.#outputRate.isTooSlow(
       pendingBytes > 0 ? sentCount : -1,
-      progressMark,
+      progressBytes,
       nowMs,
       false,
     )
-    if (sendsSlowly) this.#closeBecause('client is sending a request too slowly', {})
-    else if (readsSlowly)
-      this.#closeBecause('client is reading responses too slowly', { unsentBytes: pendingBytes })
+    if (isSendingSlowly) this.#closeWithWarning('client is sending a request too slowly', {})
+    else if (isReadingSlowly)
+      this.#closeWithWarning('client is reading responses too slowly', { unsentBytes: pendingBytes })
   }
 
-  charged({ isOfStranger }: Exchange, bytes: number): void {
-    this.#budgetOf(isOfStranger).charge(bytes)
-    this.#unfinishedBytes += bytes
+  onCharged({ isUnauthenticated }: KafkaExchange, bytes: number): void {
+    this.#budgetFor(isUnauthenticated).charge(bytes)
+    this.#inFlightBytes += bytes
   }
 
-  waits(exchange: Exchange, keptBytes: number): boolean {
-    const { waiting } = this.#setting
-    if (keptBytes > this.#unqueuedBytesMax && !waiting.fits(keptBytes)) return false
-    const moreBytes = this.#cut ? 0 : keptBytes - exchange.waitingBytes
-    exchange.waitingBytes += moreBytes
-    waiting.add(moreBytes)
+  tryPark(exchange: KafkaExchange, retainedBytes: number): boolean {
+    const { waiting } = this.#context
+    if (retainedBytes > this.#unqueuedBytesMax && !waiting.fits(retainedBytes)) return false
+    const addedBytes = this.#isDiscardingResponses ? 0 : retainedBytes - exchange.parkedBytes
+    exchange.parkedBytes += addedBytes
+    waiting.add(addedBytes)
     const { leasedBytes } = exchange
     exchange.leasedBytes = 0
-    this.#unfinishedBytes -= leasedBytes
-    this.#budgetOf(exchange.isOfStranger).release(leasedBytes)
+    this.#inFlightBytes -= leasedBytes
+    this.#budgetFor(exchange.isUnauthenticated).release(leasedBytes)
     return true
   }
 
-  settled(exchange: Exchange): void {
-    if (this.#cut) {
+  onSettled(exchange: KafkaExchange): void {
+    if (this.#isDiscardingResponses) {
       this.#drop(exchange)
       return
     }
-    while (!this.#cut && this.#exchanges.length > 0 && this.#exchanges[0]!.outcome !== 'pending')
-      this.#leave(this.#exchanges.shift()!)
+    while (
+      !this.#isDiscardingResponses &&
+      this.#exchanges.length > 0 &&
+      this.#exchanges[0]!.outcome !== 'pending'
+    )
+      this.#applyOutcome(this.#exchanges.shift()!)
     this.#pump()
   }
 
-  finished(exchange: Exchange): void {
+  onFinished(exchange: KafkaExchange): void {
     const buffer = exchange.takeBuffer()
-    if (buffer !== null) this.#setting.memory.give(buffer)
-    this.#unfinishedBytes -= exchange.leasedBytes
-    this.#budgetOf(exchange.isOfStranger).release(exchange.leasedBytes)
-    this.#endWait(exchange)
-    if (exchange.isOwed) this.#owe(-exchange.ownBytes)
+    if (buffer !== null) this.#context.memory.release(buffer)
+    this.#inFlightBytes -= exchange.leasedBytes
+    this.#budgetFor(exchange.isUnauthenticated).release(exchange.leasedBytes)
+    this.#releaseParkedBytes(exchange)
+    if (exchange.isCountedAsUnread) this.#addUnreadBytes(-exchange.unsharedBytes)
   }
 
-  #owe(bytes: number): void {
+  #addUnreadBytes(bytes: number): void {
     this.unreadBytes += bytes
-    this.#setting.unread.add(bytes)
+    this.#context.unread.add(bytes)
   }
 
-  #endWait(exchange: Exchange): void {
-    this.#setting.waiting.add(-exchange.waitingBytes)
-    exchange.waitingBytes = 0
+  #releaseParkedBytes(exchange: KafkaExchange): void {
+    this.#context.waiting.add(-exchange.parkedBytes)
+    exchange.parkedBytes = 0
   }
 
-  #leave(exchange: Exchange): void {
-    if (exchange.outcome === 'answer') {
-      this.#setting.traffic.sentBytes += exchange.byteLength
-      this.#output.push(exchange)
-      exchange.isOwed = true
-      this.#owe(exchange.ownBytes)
+  #applyOutcome(exchange: KafkaExchange): void {
+    if (exchange.outcome === 'response') {
+      this.#context.traffic.sentBytes += exchange.byteLength
+      this.#writer.push(exchange)
+      exchange.isCountedAsUnread = true
+      this.#addUnreadBytes(exchange.unsharedBytes)
     } else this.#drop(exchange)
     if (this.info.closed) return
     if (exchange.muteMs > 0) this.#mute(exchange.muteMs)
-    if (exchange.outcome === 'close') this.#cutOff()
+    if (exchange.outcome === 'close') this.#discardResponses()
   }
 
-  #drop(exchange: Exchange): void {
+  #drop(exchange: KafkaExchange): void {
     releaseParts(exchange.parts)
-    exchange.sent()
+    exchange.onDone()
   }
 
-  /** Drops whatever is not yet with the output: it will not be sent. */
-  #cutOff(): void {
-    this.#open = false
-    this.#cut = true
+  /** Stops handling requests and drops every response that has not been passed to the writer. */
+  #discardResponses(): void {
+    this.#isOpen = false
+    this.#isDiscardingResponses = true
     for (const exchange of this.#exchanges)
-      if (exchange.outcome === 'pending') this.#endWait(exchange)
+      if (exchange.outcome === 'pending') this.#releaseParkedBytes(exchange)
       else this.#drop(exchange)
     this.#exchanges.length = 0
   }
 
-  /** Does all that can be done now. What stops it calls it again: bytes, a lease, an answer, room, the end of a mute. */
+  /**
+   * Makes all possible progress on the connection. Runs again whenever input arrives, memory is granted, a
+   * request settles, output drains or a mute ends.
+   */
   readonly #pump = (): void => {
-    if (this.#pumping || this.info.closed) return
-    this.#pumping = true
-    let starved = false
+    if (this.#isPumping || this.info.closed) return
+    this.#isPumping = true
+    let needsInput = false
     try {
-      starved = this.#handleAll()
+      needsInput = this.#handleBufferedRequests()
     } catch (error) {
-      this.#failed(error)
+      this.#closeOnInternalError(error)
     }
-    this.#pumping = false
+    this.#isPumping = false
     if (this.info.closed) return
-    if (starved && this.#inputEnded) this.#cutOff()
-    if (!this.#open && this.#exchanges.length === 0 && this.#output.pendingBytes === 0) this.destroy()
-    else this.#read(starved)
+    if (needsInput && this.#hasInputEnded) this.#discardResponses()
+    if (!this.#isOpen && this.#exchanges.length === 0 && this.#writer.pendingBytes === 0) this.destroy()
+    else this.#setReading(needsInput)
   }
 
-  /** Handles what there is. True: it is stopped by nothing but missing bytes. */
-  #handleAll(): boolean {
-    while (this.#mayProceed()) {
-      if (this.#held === null && !this.#readFrame()) return this.#wantedBytes === 0
-      if (!this.#mayHandle(this.#held!.frame)) break
-      this.#handleHeld()
+  /** Handles the buffered requests. Returns true if only missing input prevents further progress. */
+  #handleBufferedRequests(): boolean {
+    while (this.#canProceed()) {
+      if (this.#pendingFrame === null && !this.#readFrame()) return this.#awaitedLeaseBytes === 0
+      if (!this.#canHandle(this.#pendingFrame!.frame)) break
+      this.#handlePendingFrame()
     }
     return false
   }
 
-  #mayProceed(): boolean {
-    if (!this.#open || this.#muteTimer !== null || this.#wantedBytes > 0) return false
-    return this.#output.pendingBytes <= UNSENT_BYTES_MAX
+  #canProceed(): boolean {
+    if (!this.#isOpen || this.#muteTimer !== null || this.#awaitedLeaseBytes > 0) return false
+    return this.#writer.pendingBytes <= UNSENT_BYTES_MAX
   }
 
-  /** False: bytes are missing, a lease is (`#wantedBytes` > 0), or the connection has been closed. */
+  /**
+   * Reads the next request into `#pendingFrame`. Returns false if input is missing, memory is not yet granted
+   * (`#awaitedLeaseBytes` > 0), or the connection was closed.
+   */
   #readFrame(): boolean {
     for (;;) {
       const step = this.#splitter.next()
       if (step.kind === 'frame') {
-        this.#held = step
+        this.#pendingFrame = step
         this.#frameCount++
         return true
       }
       if (step.kind === 'more') return false
       if (step.kind === 'invalid') {
-        this.#refuseStream(step.size)
+        this.#rejectInvalidSize(step.size)
         return false
       }
-      if (step.bytes > UNCHECKED_BYTES_MAX && !this.#mayBeThatLarge(step.bytes)) return false
+      if (step.bytes > UNCHECKED_BYTES_MAX && !this.#checkRequestSize(step.bytes)) return false
       const bytes = step.bytes + SIZE_BYTES
-      this.#isOfStranger = !this.isKnown
-      const budget = this.#budgetOf(this.#isOfStranger)
+      this.#isRequestUnauthenticated = !this.isAuthenticated
+      const budget = this.#budgetFor(this.#isRequestUnauthenticated)
       if (bytes <= this.#unqueuedBytesMax) budget.charge(bytes)
-      else if (!budget.take(bytes, this.#leaseGranted)) {
-        this.#wantedBytes = bytes
+      else if (!budget.acquire(bytes, this.#onLeaseGranted)) {
+        this.#awaitedLeaseBytes = bytes
         return false
       }
       this.#leasedBytes = bytes
@@ -362,77 +394,86 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
     }
   }
 
-  #budgetOf(isOfStranger: boolean): ByteBudget {
-    return isOfStranger ? this.#setting.strangersBudget : this.#setting.budget
+  #budgetFor(isUnauthenticated: boolean): ByteBudget {
+    return isUnauthenticated ? this.#context.unauthenticatedBudget : this.#context.budget
   }
 
   get #unqueuedBytesMax(): number {
-    return Math.min(UNQUEUED_BYTES_MAX, this.#setting.budget.capacityBytes * UNQUEUED_SHARE)
+    return Math.min(UNQUEUED_BYTES_MAX, this.#context.budget.capacityBytes * UNQUEUED_BUDGET_FRACTION)
   }
 
-  /** The request that it is in the middle of holds bytes that somebody waits for. */
-  get #keepsOthersWaiting(): boolean {
-    return this.#leasedBytes > 0 && this.#budgetOf(this.#isOfStranger).waitingCount > 0
+  /** Whether the partly read request has reserved memory that other connections are waiting for. */
+  get #isHoldingContendedMemory(): boolean {
+    return this.#leasedBytes > 0 && this.#budgetFor(this.#isRequestUnauthenticated).waitingCount > 0
   }
 
-  /** False: its API is not known yet, or has no requests of that size, and the connection has been closed. */
-  #mayBeThatLarge(size: number): boolean {
-    if (!this.isKnown) {
-      if (size <= LOGIN_BYTES_MAX) return true
-      this.#closeBecause('request too large for an unauthenticated client', { size })
+  /**
+   * Returns whether a request of this size may be read. Returns false if its API key has not arrived yet, or
+   * after closing the connection because the request is too large.
+   */
+  #checkRequestSize(size: number): boolean {
+    if (!this.isAuthenticated) {
+      if (size <= SASL_REQUEST_BYTES_MAX) return true
+      this.#closeWithWarning('request too large for an unauthenticated client', { size })
       return false
     }
     const apiKey = this.#splitter.peekInt16()
     if (apiKey === null) return false
     const sizeMax = requestBytesMax(apiKey)
     if (size <= sizeMax) return true
-    this.#closeBecause('request too large for its API', { apiKey, size, sizeMax })
+    this.#closeWithWarning('request too large for its API', { apiKey, size, sizeMax })
     return false
   }
 
-  readonly #leaseGranted = (): void => {
-    this.#leasedBytes = this.#wantedBytes
-    this.#wantedBytes = 0
+  readonly #onLeaseGranted = (): void => {
+    this.#leasedBytes = this.#awaitedLeaseBytes
+    this.#awaitedLeaseBytes = 0
     try {
       this.#splitter.grant()
       this.#target.release()
     } catch (error) {
-      this.#failed(error)
+      this.#closeOnInternalError(error)
     }
-    // Not at once: a request that is handled gives back its bytes, and many connections may stand in that line.
+    // Defer to avoid deep recursion: handling a request releases memory, and many connections may be waiting
+    // for it.
     process.nextTick(this.#pump)
   }
 
-  #mayHandle(frame: Buffer): boolean {
+  #canHandle(frame: Buffer): boolean {
     if (this.#exchanges.length === 0) return true
-    const { dispatcher } = this.#setting
-    if (this.#exchanges.length >= PIPELINED_MAX || this.#unfinishedBytes >= PIPELINED_BYTES_MAX) return false
-    return this.#pipelining && dispatcher.pipelines(frame)
+    const { dispatcher } = this.#context
+    if (this.#exchanges.length >= PIPELINED_MAX || this.#inFlightBytes >= PIPELINED_BYTES_MAX) return false
+    return this.#isPipelining && dispatcher.canPipeline(frame)
   }
 
-  #handleHeld(): void {
-    const { frame, buffer } = this.#held!
-    const { dispatcher, traffic } = this.#setting
+  #handlePendingFrame(): void {
+    const { frame, buffer } = this.#pendingFrame!
+    const { dispatcher, traffic } = this.#context
     traffic.receivedBytes += frame.length + SIZE_BYTES
-    this.#pipelining = dispatcher.pipelines(frame)
-    const exchange = new Exchange(this, this.#leasedBytes, dispatcher.borrows(frame) ? buffer : null)
-    exchange.isOfStranger = this.#isOfStranger
-    this.#held = null
+    this.#isPipelining = dispatcher.canPipeline(frame)
+    const exchange = new KafkaExchange(
+      this,
+      this.#leasedBytes,
+      dispatcher.canRecycleFrame(frame) ? buffer : null,
+    )
+    exchange.isUnauthenticated = this.#isRequestUnauthenticated
+    this.#pendingFrame = null
     this.#leasedBytes = 0
     this.#exchanges.push(exchange)
-    this.#unfinishedBytes += exchange.leasedBytes
-    if (this.#login === null || this.#login.admits(exchange, frame)) dispatcher.dispatch(exchange, frame)
+    this.#inFlightBytes += exchange.leasedBytes
+    if (this.#authenticator === null || this.#authenticator.admit(exchange, frame))
+      dispatcher.dispatch(exchange, frame)
   }
 
-  #read(wanted: boolean): void {
-    if (wanted === this.#reading) return
-    this.#reading = wanted
-    if (wanted) this.#socket.resume()
+  #setReading(isReading: boolean): void {
+    if (isReading === this.#isReading) return
+    this.#isReading = isReading
+    if (isReading) this.#socket.resume()
     else this.#socket.pause()
   }
 
   #mute(muteMs: number): void {
-    const { environment } = this.#setting
+    const { environment } = this.#context
     const untilMs = environment.monotonicMs() + muteMs
     if (this.#muteTimer !== null && untilMs <= this.#mutedUntilMs) return
     this.#muteTimer?.cancel()
@@ -443,34 +484,37 @@ export class Connection implements ExchangeOwner, DirectReader, Debtor {
     })
   }
 
-  #refuseStream(size: number): void {
-    const stray = strayProtocol(size)
-    if (stray === null) this.#closeBecause('invalid request size', { size })
-    else this.#closeBecause(`${stray} on the Kafka port`, {})
+  #rejectInvalidSize(size: number): void {
+    const protocol = detectForeignProtocol(size)
+    if (protocol === null) this.#closeWithWarning('invalid request size', { size })
+    else this.#closeWithWarning(`${protocol} on the Kafka port`, {})
   }
 
-  #closeBecause(reason: string, fields: LogFields): void {
-    this.#setting.log.log('warn', `${reason}: closing the connection`, { ...this.info.logFields, ...fields })
+  #closeWithWarning(reason: string, fields: LogFields): void {
+    this.#context.log.log('warn', `${reason}: closing the connection`, { ...this.info.logFields, ...fields })
     this.destroy()
   }
 
-  /** Closes the connection over an error that nobody foresaw, as that memory for a frame is not to be had. */
-  #failed(error: unknown): void {
-    this.#tellFault(error)
+  /** Closes the connection after an unexpected error, such as a failed buffer allocation. */
+  #closeOnInternalError(error: unknown): void {
+    this.#logInternalError(error)
     this.destroy()
   }
 
-  #tellFault(error: unknown): void {
+  #logInternalError(error: unknown): void {
     if (error instanceof AssertionError) throw error
-    const fields = { ...this.info.logFields, ...faultFields(error) }
-    this.#setting.log.log('error', 'internal broker error: closing the connection', fields)
+    const fields = { ...this.info.logFields, ...errorFields(error) }
+    this.#context.log.log('error', 'internal broker error: closing the connection', fields)
   }
 
-  /** A client that goes away is nothing to speak of; what could not be read to be sent is. */
-  #lost(error: Error): void {
+  /**
+   * Closes the connection after an I/O error. A client disconnect is logged at debug level, and a failure to
+   * read response data as a warning.
+   */
+  #onConnectionError(error: Error): void {
     if (this.info.closed) return
     const level = this.#socket.destroyed ? 'debug' : 'warn'
-    this.#setting.log.log(level, 'connection lost', { ...this.info.logFields, reason: error.message })
+    this.#context.log.log(level, 'connection lost', { ...this.info.logFields, reason: error.message })
     this.destroy()
   }
 }

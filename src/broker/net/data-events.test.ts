@@ -1,8 +1,8 @@
-import { rigDefaults } from '../../../test/support/net-rig.ts'
+import { fixtureDefaults } from '../../../test/support/fixtures/net-fixture.ts'
 
-/** The tests of this folder once more, on sockets that read through the stream's own buffers. */
-rigDefaults.readsDirectly = false
+/** Reruns the connection tests with sockets that read through stream `data` events. */
+fixtureDefaults.readsDirectly = false
 await import('./connection.test.ts')
 await import('./connection-frames.test.ts')
-await import('./listener.test.ts')
+await import('./kafka-listener.test.ts')
 await import('./hostile-input.test.ts')

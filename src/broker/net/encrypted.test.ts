@@ -1,14 +1,14 @@
-import { rigDefaults } from '../../../test/support/net-rig.ts'
-import { inlineStore, tlsMaterial, tlsOptions } from '../../../test/support/tls-material.ts'
+import { inlineStore, tlsMaterial, tlsOptions } from '../../../test/support/data/tls-material.ts'
+import { fixtureDefaults } from '../../../test/support/fixtures/net-fixture.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { TlsGate } from '../../security/tls/tls-gate.ts'
+import { TlsTerminator } from '../../security/tls/tls-terminator.ts'
 
-/** The tests of this folder once more, with clients that speak TLS. */
+/** Reruns the connection tests over TLS. */
 const { authority, server } = await tlsMaterial()
 const options = tlsOptions(inlineStore(server))
-rigDefaults.encryption = {
+fixtureDefaults.encryption = {
   async open(environment) {
-    const gate = await TlsGate.open({ name: 'SSL', options, environment, logger: silentLogger })
+    const gate = await TlsTerminator.open({ name: 'SSL', options, environment, logger: silentLogger })
     gate.close()
     return gate
   },
@@ -17,5 +17,5 @@ rigDefaults.encryption = {
 await import('./connection.test.ts')
 await import('./connection-frames.test.ts')
 await import('./hostile-input.test.ts')
-await import('./unread-answers.test.ts')
+await import('./unread-response-limiter.test.ts')
 await import('./waiting-requests.test.ts')

@@ -1,23 +1,29 @@
 import { beforeEach, expect, test } from 'vitest'
-import type { NetRig, RawClient } from '../../../test/support/net-rig.ts'
-import { BEATEN, frameOf, heartbeatFrame, produceFrame, startNetRig } from '../../../test/support/net-rig.ts'
-import fc from '../../../test/support/property.ts'
-import { until } from '../../../test/support/turns.ts'
+import fc from '../../../test/support/data/property.ts'
+import type { NetFixture, RawClient } from '../../../test/support/fixtures/net-fixture.ts'
+import {
+  frameOf,
+  HEARTBEAT_RESPONSE,
+  heartbeatFrame,
+  produceFrame,
+  startNetFixture,
+} from '../../../test/support/fixtures/net-fixture.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { defaultApiVersionsResponse } from '../../protocol/generated/connection.ts'
 import { defaultFetchRequest, defaultFetchResponse } from '../../protocol/generated/produce-fetch.ts'
 import { NO_RESPONSE } from './handler.ts'
 
-let rig: NetRig
-let neighbour: RawClient
+let fixture: NetFixture
+let otherClient: RawClient
 
 beforeEach(async () => {
-  rig = await startNetRig({
+  fixture = await startNetFixture({
     ApiVersions: () => defaultApiVersionsResponse(),
     Fetch: () => defaultFetchResponse(),
-    Heartbeat: () => BEATEN,
+    Heartbeat: () => HEARTBEAT_RESPONSE,
     Produce: () => NO_RESPONSE,
   })
-  neighbour = await rig.connect()
+  otherClient = await fixture.connect()
 })
 
 const valid = Buffer.concat([
@@ -27,7 +33,7 @@ const valid = Buffer.concat([
   frameOf('Fetch', 4, defaultFetchRequest()),
 ])
 
-/** Valid frames with some bytes changed, cut off somewhere. */
+/** Generates valid frames with random byte changes, truncated at a random position. */
 const mutated = fc
   .tuple(
     fc.array(fc.tuple(fc.nat(valid.length - 1), fc.nat(255)), { maxLength: 6 }),
@@ -39,21 +45,21 @@ const mutated = fc
     return bytes.subarray(0, end)
   })
 
-async function survives(bytes: Buffer): Promise<void> {
-  const client = await rig.connect()
+async function expectListenerSurvives(bytes: Buffer): Promise<void> {
+  const client = await fixture.connect()
   client.socket.end(bytes)
   await client.closed
-  neighbour.write(heartbeatFrame(77))
-  expect(await neighbour.nextId()).toBe(77)
-  await until(() => rig.listener.connectionCount === 1)
-  expect(rig.budget.usedBytes).toBe(0)
+  otherClient.write(heartbeatFrame(77))
+  expect(await otherClient.nextId()).toBe(77)
+  await until(() => fixture.listener.connectionCount === 1)
+  expect(fixture.budget.usedBytes).toBe(0)
 }
 
-test('changed, cut and repeated requests end at most their own connection and leave no lease behind', async () => {
-  await fc.assert(fc.asyncProperty(mutated, survives), { numRuns: 300 })
+test('corrupt or truncated requests affect only their connection and leak no memory', async () => {
+  await fc.assert(fc.asyncProperty(mutated, expectListenerSurvives), { numRuns: 300 })
 })
 
-test('random bytes end at most their own connection', async () => {
+test('random bytes affect only their connection', async () => {
   const bytes = fc.uint8Array({ maxLength: 300 }).map((array) => Buffer.from(array))
-  await fc.assert(fc.asyncProperty(bytes, survives), { numRuns: 200 })
+  await fc.assert(fc.asyncProperty(bytes, expectListenerSurvives), { numRuns: 200 })
 })

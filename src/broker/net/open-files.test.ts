@@ -1,24 +1,24 @@
 import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
-import { builtFile } from '../../../test/support/package-root.ts'
+import { builtFile } from '../../../test/support/runtime/package-root.ts'
 
-/** Evaluates an expression on the built module in a process that may have so many files open. */
-function limitedTo(openFiles: number, expression: string): unknown {
+/** Evaluates an expression against the built module in a child process with the given `ulimit -n`. */
+function evaluateWithFileLimit(openFiles: number, expression: string): unknown {
   const module = JSON.stringify(builtFile('src/broker/net/open-files.js'))
   const script = `import(${module}).then((module) => console.log(JSON.stringify(${expression})))`
   const limited = ['-c', `ulimit -n ${openFiles}; exec "$0" -e "$1"`, process.execPath, script]
   return JSON.parse(execFileSync('sh', limited, { encoding: 'utf8' }))
 }
 
-test('the limit of open files is that of this process', () => {
-  expect(limitedTo(123, 'module.openFilesMax()')).toBe(123)
+test('reads the open file limit of the process', () => {
+  expect(evaluateWithFileLimit(123, 'module.openFilesMax()')).toBe(123)
 })
 
-test('brokers may take what the process has not open, and connections never the share of logs', () => {
+test('budgets only unused file descriptors and reserves a share for logs', () => {
   const budget = `(({ capacity, shares, ...budget }) => ({
-    capacity, shares, connections: module.processDescriptors().limit('connection'),
-  }))(module.processDescriptors())`
-  const { capacity, shares, connections } = limitedTo(256, budget) as {
+    capacity, shares, connections: module.processDescriptorBudget().limit('connection'),
+  }))(module.processDescriptorBudget())`
+  const { capacity, shares, connections } = evaluateWithFileLimit(256, budget) as {
     capacity: number
     shares: { log: number; connection: number; other: number }
     connections: number

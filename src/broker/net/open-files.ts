@@ -1,16 +1,21 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 
-/** A guess at the descriptors that the process has open by itself: streams, pollers, pipes between threads. */
-const OWN_GUESS = 32
-/** Descriptors that are left for what Node and the libraries open for a moment, and a thread of its own takes five. */
-const SPARE = 24
-/** The smallest budget: with less nothing works anyhow. */
+/**
+ * An estimate of the file descriptors that Node itself has open: streams, pollers and pipes between threads.
+ */
+const OPEN_DESCRIPTORS_ESTIMATE = 32
+/** File descriptors reserved for short-lived use by Node and libraries. A worker thread needs five. */
+const RESERVED_DESCRIPTORS = 24
+/** The smallest file descriptor budget with which a broker can work. */
 const CAPACITY_MIN = 16
 
 let budget: DescriptorBudget | null = null
 
-/** How many files and sockets this process may have open at once; Infinity where the system doesn't say. */
+/**
+ * Returns this process's limit on open files and sockets, or Infinity if the operating system does not report
+ * it.
+ */
 export function openFilesMax(): number {
   try {
     const limit = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1]
@@ -21,18 +26,20 @@ export function openFilesMax(): number {
 }
 
 /**
- * The budget of descriptors that the brokers of this process may take: its limit without what was open when it was first
- * asked for. One for all brokers of a process, as the limit is.
+ * Returns the file descriptor budget shared by all brokers in this process: the process limit, minus a
+ * reserve and the descriptors open at the first call.
  */
-export function processDescriptors(): DescriptorBudget {
-  budget ??= DescriptorBudget.of(Math.max(CAPACITY_MIN, openFilesMax() - openNow() - SPARE))
+export function processDescriptorBudget(): DescriptorBudget {
+  budget ??= DescriptorBudget.withDefaultShares(
+    Math.max(CAPACITY_MIN, openFilesMax() - countOpenDescriptors() - RESERVED_DESCRIPTORS),
+  )
   return budget
 }
 
-function openNow(): number {
+function countOpenDescriptors(): number {
   try {
     return readdirSync('/proc/self/fd').length
   } catch {
-    return OWN_GUESS
+    return OPEN_DESCRIPTORS_ESTIMATE
   }
 }

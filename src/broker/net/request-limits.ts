@@ -4,27 +4,30 @@ const KIB = 1024
 const MIB = 1024 * KIB
 
 /**
- * The most elements of arrays that one request may hold, at all depths together. A decoded element costs some hundred
- * bytes where the wire may need but one: without this, the frame limit would not bound what a frame becomes in memory.
+ * The maximum number of array elements in one request, at all nesting levels. An element of one byte on the
+ * wire can take hundreds of bytes when decoded, so the frame size limit alone does not bound memory.
  */
 export const REQUEST_ELEMENTS_MAX = 100_000
-/** The most elements where each is work, or some hundred bytes to be answered: reading and writing that hold the event loop. */
-const WORKING_ELEMENTS_MAX = 20_000
+/**
+ * The element limit for APIs in which each element causes work or adds hundreds of response bytes, which
+ * blocks the event loop.
+ */
+const EXPENSIVE_ELEMENTS_MAX = 20_000
 
-/** Bytes that a decoded element is charged to the request budget. */
+/** The bytes charged to the request memory budget for each decoded array element. */
 export const ELEMENT_BYTES = 128
 
-/** Requests with fewer elements are charged for their frame alone. */
-export const FREE_ELEMENTS = 256
+/** A request with at most this many array elements is charged to the memory budget only for its frame. */
+export const UNCHARGED_ELEMENTS_MAX = 256
 
-/** Largest request of an API that carries no records. */
-const ORDINARY_BYTES_MAX = 16 * MIB
+/** The maximum request size of an API that carries no records. */
+const DEFAULT_BYTES_MAX = 16 * MIB
 
-/** The APIs whose requests are small, whatever they ask for; strings of 32 KiB in each of their fields still fit. */
-const SMALL: readonly ApiName[] = ['Heartbeat', 'EndTxn', 'InitProducerId', 'ListGroups']
+/** The APIs whose requests are always small. Their size limit still allows a 32 KiB string in every field. */
+const SMALL_REQUEST_APIS: readonly ApiName[] = ['Heartbeat', 'EndTxn', 'InitProducerId', 'ListGroups']
 const SMALL_BYTES_MAX = 256 * KIB
 
-const WORKING: readonly ApiName[] = [
+const EXPENSIVE_APIS: readonly ApiName[] = [
   'Produce',
   'Fetch',
   'ListOffsets',
@@ -57,24 +60,24 @@ const WORKING: readonly ApiName[] = [
   'AlterUserScramCredentials',
   'DescribeUserScramCredentials',
 ]
-const workingKeys = new Set(WORKING.map((name) => API_TABLE[name].key))
+const expensiveApiKeys = new Set(EXPENSIVE_APIS.map((name) => API_TABLE[name].key))
 
-const byKey: number[] = []
-for (const name of SMALL) byKey[API_TABLE[name].key] = SMALL_BYTES_MAX
-byKey[API_TABLE.ApiVersions.key] = 4 * KIB
-byKey[API_TABLE.SaslHandshake.key] = 64 * KIB
-byKey[API_TABLE.SaslAuthenticate.key] = 512 * KIB
-byKey[API_TABLE.Produce.key] = Number.POSITIVE_INFINITY
+const sizeLimitByApiKey: number[] = []
+for (const name of SMALL_REQUEST_APIS) sizeLimitByApiKey[API_TABLE[name].key] = SMALL_BYTES_MAX
+sizeLimitByApiKey[API_TABLE.ApiVersions.key] = 4 * KIB
+sizeLimitByApiKey[API_TABLE.SaslHandshake.key] = 64 * KIB
+sizeLimitByApiKey[API_TABLE.SaslAuthenticate.key] = 512 * KIB
+sizeLimitByApiKey[API_TABLE.Produce.key] = Number.POSITIVE_INFINITY
 
-/** Largest frame that needs no look at its API before it is let in. */
+/** Requests up to this size are read without checking the size limit of their API. */
 export const UNCHECKED_BYTES_MAX = 4 * KIB
 
-/** Largest request frame of this API, beside the limit for all of them. */
+/** Returns the maximum request size of an API. socket.request.max.bytes applies in addition. */
 export function requestBytesMax(apiKey: number): number {
-  return byKey[apiKey] ?? ORDINARY_BYTES_MAX
+  return sizeLimitByApiKey[apiKey] ?? DEFAULT_BYTES_MAX
 }
 
-/** The most elements that the arrays of a request of this API may have, all together. */
+/** Returns the maximum total number of array elements in a request of this API. */
 export function requestElementsMax(apiKey: number): number {
-  return workingKeys.has(apiKey) ? WORKING_ELEMENTS_MAX : REQUEST_ELEMENTS_MAX
+  return expensiveApiKeys.has(apiKey) ? EXPENSIVE_ELEMENTS_MAX : REQUEST_ELEMENTS_MAX
 }

@@ -1,18 +1,18 @@
 import { boolean, int, long } from '../../base/options.ts'
 
-/** Options of the log of who did what. */
+/** The broker options for the audit log. */
 export const auditOptions = {
   'audit.enable': boolean(
     'true',
     'Writes an audit log to the topic `__audit`. Applies only when authentication or an authorizer is enabled.',
-    { own: true },
+    { isMillraceOnly: true },
   ),
   'audit.retention.bytes': long(
     '1073741824',
     'The retention.bytes that the `__audit` topic is created with. -1 means no limit.',
     {
       min: -1,
-      own: true,
+      isMillraceOnly: true,
     },
   ),
   'audit.retention.ms': long(
@@ -20,12 +20,12 @@ export const auditOptions = {
     'The retention.ms that the `__audit` topic is created with. -1 means no limit.',
     {
       min: -1,
-      own: true,
+      isMillraceOnly: true,
     },
   ),
   'audit.sample.every': int(
     '1000',
     'The audit log records one of every N allowed reads and writes; 0 records none. Changes and denied requests are always recorded.',
-    { min: 0, own: true },
+    { min: 0, isMillraceOnly: true },
   ),
 }

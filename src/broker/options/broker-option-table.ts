@@ -8,14 +8,14 @@ import { httpOptions } from './http-options.ts'
 import { logOptions } from './log-options.ts'
 import { networkOptions } from './network-options.ts'
 import { peerOptions } from './peer-options.ts'
-import { remoteOptions } from './remote-options.ts'
 import { replicationOptions } from './replication-options.ts'
 import { respOptions } from './resp-options.ts'
 import { rlsOptions } from './rls-options.ts'
 import { securityOptions } from './security-options.ts'
 import { serviceOptions } from './service-options.ts'
+import { tieredStorageOptions } from './tiered-storage-options.ts'
 
-/** Every option of a broker, Kafka's and our own. */
+/** The definitions of all broker options, both Kafka's and Millrace's. */
 export const brokerOptions = {
   ...networkOptions,
   ...logOptions,
@@ -23,7 +23,7 @@ export const brokerOptions = {
   ...coordinatorOptions,
   ...clusterOptions,
   ...replicationOptions,
-  ...remoteOptions,
+  ...tieredStorageOptions,
   ...securityOptions,
   ...auditOptions,
   ...httpOptions,
@@ -37,7 +37,7 @@ export const brokerOptions = {
 export type BrokerOptionName = keyof typeof brokerOptions
 export type BrokerOptionValues = OptionValues<typeof brokerOptions>
 
-/** True for a name that the broker knows. */
+/** Returns whether `name` is a known broker option. */
 export function isBrokerOption(name: string): name is BrokerOptionName {
   return Object.hasOwn(brokerOptions, name)
 }

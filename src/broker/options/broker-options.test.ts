@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
-import { type OptionDefinition, OptionsError, parseOption, treatment } from '../../base/options.ts'
+import { type OptionDefinition, OptionsError, optionSupport, parseOption } from '../../base/options.ts'
 import { brokerOptions } from './broker-option-table.ts'
 import { BrokerOptions } from './broker-options.ts'
 import { clientMetricsOptions } from './client-metrics-options.ts'
 import { groupOptions } from './group-options.ts'
-import { parseProperties, parseSetting, propertiesOf } from './properties.ts'
+import { parseProperties, parsePropertyEntries, parseSetting } from './properties.ts'
 import { topicConfigOf } from './topic-config.ts'
 import { topicOptions } from './topic-options.ts'
 
-function faultsOf(settings: Record<string, string>): readonly string[] {
+function errorsOf(settings: Record<string, string>): readonly string[] {
   try {
     BrokerOptions.from(settings)
     return []
@@ -30,14 +30,14 @@ it('the allowed host names are those of all listeners, and the configured ones',
   expect(hostNames).toEqual(['millrace', 'web', 'peer', '*.svc'])
 })
 
-it('what brokers are relieved of is not said to one of them when it starts', () => {
-  expect(faultsOf({ 'draining.brokers': '3' })).toEqual([
+it('rejects draining.brokers as a static option', () => {
+  expect(errorsOf({ 'draining.brokers': '3' })).toEqual([
     expect.stringMatching(/^draining.brokers: .*cluster-wide config/),
   ])
 })
 
-describe('options that topics fall back on', () => {
-  it('are refused where no topic could have the value', () => {
+describe('broker defaults for topic configs', () => {
+  it('are rejected if the value is invalid for a topic', () => {
     for (const [name, text] of [
       ['log.roll.ms', '0'],
       ['log.roll.jitter.ms', '-3'],
@@ -52,23 +52,23 @@ describe('options that topics fall back on', () => {
   })
 })
 
-describe('the declarations', () => {
-  it('have defaults that pass their own checks', () => {
+describe('option definitions', () => {
+  it('have valid defaults', () => {
     for (const table of [brokerOptions, topicOptions, groupOptions, clientMetricsOptions])
       for (const [name, definition] of Object.entries<OptionDefinition>(table))
         if (definition.default !== null)
           expect(parseOption(name, definition, definition.default), name).toHaveProperty('value')
   })
 
-  it('say of every option what it is for and why it has no effect when it has none', () => {
+  it('document every option and explain why ignored options have no effect', () => {
     for (const table of [brokerOptions, topicOptions, groupOptions, clientMetricsOptions])
       for (const [name, definition] of Object.entries<OptionDefinition>(table)) {
         expect(definition.doc, name).toMatch(/^[A-Za-z].*[.*]$/)
-        if (treatment(definition) === 'accepted') expect(definition.accepted, name).not.toBe('')
+        if (optionSupport(definition) === 'accepted') expect(definition.ignoredReason, name).not.toBe('')
       }
   })
 
-  it('H5: have the defaults that clients print', () => {
+  it('H5: have the defaults that Kafka clients expect', () => {
     const defaults = BrokerOptions.from({})
     expect(defaults.get('num.partitions')).toBe(1)
     expect(defaults.get('min.insync.replicas')).toBe(1)
@@ -98,19 +98,19 @@ describe('the declarations', () => {
 })
 
 describe('BrokerOptions', () => {
-  it('names everything that is wrong, and the names that come near an unknown one', () => {
-    const faults = faultsOf({
+  it('reports all errors and suggests similar names for an unknown option', () => {
+    const errors = errorsOf({
       'num.partitons': '3',
       'log.retention.ms': 'x',
       'socket.request.max.bytes': '0',
     })
-    expect(faults).toHaveLength(3)
-    expect(faults[0]).toContain('did you mean num.partitions')
-    expect(faults.join()).toContain('Invalid value x for configuration log.retention.ms')
-    expect(faults.join()).toContain('socket.request.max.bytes: Value must be at least 1')
+    expect(errors).toHaveLength(3)
+    expect(errors[0]).toContain('did you mean num.partitions')
+    expect(errors.join()).toContain('Invalid value x for configuration log.retention.ms')
+    expect(errors.join()).toContain('socket.request.max.bytes: Value must be at least 1')
   })
 
-  it('takes the listeners of a Kafka configuration and leaves out those of the controller', () => {
+  it('accepts Kafka listener configs and ignores controller listeners', () => {
     const options = BrokerOptions.from({
       'process.roles': 'broker,controller',
       'node.id': '7',
@@ -127,46 +127,46 @@ describe('BrokerOptions', () => {
     })
   })
 
-  it('advertises the bound host, and the dialled one for a listener on every interface', () => {
-    const dialled = { localHost: '10.1.2.3', localPort: 40000 }
+  it('advertises the bound host, or the local socket address for a wildcard listener', () => {
+    const localAddress = { localHost: '10.1.2.3', localPort: 40000 }
     const bound = BrokerOptions.from({ listeners: 'PLAINTEXT://localhost:0' })
-    expect(bound.advertisedAddress('PLAINTEXT', dialled)).toEqual({ host: 'localhost', port: 40000 })
+    expect(bound.advertisedAddress('PLAINTEXT', localAddress)).toEqual({ host: 'localhost', port: 40000 })
     for (const listeners of ['PLAINTEXT://:9092', 'PLAINTEXT://0.0.0.0:9092', 'PLAINTEXT://[::]:9092'])
-      expect(BrokerOptions.from({ listeners }).advertisedAddress('PLAINTEXT', dialled)).toEqual({
+      expect(BrokerOptions.from({ listeners }).advertisedAddress('PLAINTEXT', localAddress)).toEqual({
         host: '10.1.2.3',
         port: 40000,
       })
     const ipv6 = BrokerOptions.from({ listeners: 'PLAINTEXT://[::1]:9092' })
-    expect(ipv6.advertisedAddress('PLAINTEXT', dialled)).toEqual({ host: '::1', port: 40000 })
+    expect(ipv6.advertisedAddress('PLAINTEXT', localAddress)).toEqual({ host: '::1', port: 40000 })
   })
 
-  it('refuses listeners that would not be what they say', () => {
-    expect(faultsOf({ listeners: 'OTHER://:9093' })).toHaveLength(1)
-    expect(faultsOf({ listeners: 'PLAINTEXT://:99999' })).not.toEqual([])
-    expect(faultsOf({ listeners: 'PLAINTEXT://:1,PLAINTEXT://:2' })).toHaveLength(1)
-    expect(faultsOf({ 'advertised.listeners': 'PLAINTEXT://0.0.0.0:9092' })).toHaveLength(1)
-    expect(faultsOf({ 'advertised.listeners': 'EXTERNAL://h:9092' })).toHaveLength(1)
-    expect(faultsOf({ 'authorizer.class.name': 'org.example.Authorizer' })).toHaveLength(1)
+  it('rejects invalid listeners and custom authorizers', () => {
+    expect(errorsOf({ listeners: 'OTHER://:9093' })).toHaveLength(1)
+    expect(errorsOf({ listeners: 'PLAINTEXT://:99999' })).not.toEqual([])
+    expect(errorsOf({ listeners: 'PLAINTEXT://:1,PLAINTEXT://:2' })).toHaveLength(1)
+    expect(errorsOf({ 'advertised.listeners': 'PLAINTEXT://0.0.0.0:9092' })).toHaveLength(1)
+    expect(errorsOf({ 'advertised.listeners': 'EXTERNAL://h:9092' })).toHaveLength(1)
+    expect(errorsOf({ 'authorizer.class.name': 'org.example.Authorizer' })).toHaveLength(1)
   })
 
-  it('takes broker.id for node.id and refuses two that differ', () => {
+  it('accepts broker.id as an alias of node.id and rejects conflicting values', () => {
     expect(BrokerOptions.from({}).nodeId).toBe(1)
     expect(BrokerOptions.from({ 'broker.id': '4' }).nodeId).toBe(4)
-    expect(BrokerOptions.from({ 'node.id': '5' }).setText('broker.id')).toBe('5')
-    expect(BrokerOptions.from({ 'broker.id': '-1' }).setText('broker.id')).toBe('1')
-    expect(BrokerOptions.from({}).setText('broker.id')).toBe('1')
-    expect(BrokerOptions.from({ 'broker.id': '4' }).setText('node.id')).toBe('4')
-    expect(BrokerOptions.from({}).setText('node.id')).toBeNull()
-    expect(faultsOf({ 'node.id': '5', 'broker.id': '4' })).toHaveLength(1)
+    expect(BrokerOptions.from({ 'node.id': '5' }).configuredText('broker.id')).toBe('5')
+    expect(BrokerOptions.from({ 'broker.id': '-1' }).configuredText('broker.id')).toBe('1')
+    expect(BrokerOptions.from({}).configuredText('broker.id')).toBe('1')
+    expect(BrokerOptions.from({ 'broker.id': '4' }).configuredText('node.id')).toBe('4')
+    expect(BrokerOptions.from({}).configuredText('node.id')).toBeNull()
+    expect(errorsOf({ 'node.id': '5', 'broker.id': '4' })).toHaveLength(1)
   })
 
-  it('serves one data directory', () => {
+  it('supports only one data directory', () => {
     expect(BrokerOptions.from({ 'log.dirs': '/a' }).dataDirectory).toBe('/a')
     expect(BrokerOptions.from({ 'log.dir': '/b' }).dataDirectory).toBe('/b')
-    expect(faultsOf({ 'log.dirs': '/a,/b' })).toHaveLength(1)
+    expect(errorsOf({ 'log.dirs': '/a,/b' })).toHaveLength(1)
   })
 
-  it('bounds the memory of requests also where Kafka would not', () => {
+  it('limits request memory by default, unlike Kafka', () => {
     expect(BrokerOptions.from({}).requestMemoryBytes).toBe(268435456)
     const bounds = { 'queued.max.request.bytes': '2000', 'socket.request.max.bytes': '1000' }
     expect(BrokerOptions.from(bounds).requestMemoryBytes).toBe(2000)
@@ -177,7 +177,7 @@ describe('BrokerOptions', () => {
 })
 
 describe('topic configs', () => {
-  it('come from the override, else from the broker (dynamic before static), else from the default', () => {
+  it('resolve in order: topic override, dynamic broker config, static config, default', () => {
     const options = BrokerOptions.from({ 'log.segment.bytes': '2000000', 'log.retention.hours': '2' })
     expect(topicConfigOf(new Map(), options)).toMatchObject({
       segmentBytesMax: 2000000,
@@ -205,16 +205,16 @@ describe('topic configs', () => {
     })
   })
 
-  it('take minutes before hours and keep -1 for ever', () => {
+  it('prefer retention minutes to hours and preserve -1 as unlimited', () => {
     const minutes = BrokerOptions.from({ 'log.retention.minutes': '3', 'log.retention.hours': '1' })
     expect(topicConfigOf(new Map(), minutes).retentionMs).toBe(180000)
-    const never = BrokerOptions.from({ 'log.retention.hours': '-1' })
-    expect(topicConfigOf(new Map(), never).retentionMs).toBe(-1)
+    const unlimited = BrokerOptions.from({ 'log.retention.hours': '-1' })
+    expect(topicConfigOf(new Map(), unlimited).retentionMs).toBe(-1)
   })
 })
 
-describe('properties', () => {
-  it('have the syntax of java.util.Properties', () => {
+describe('properties parser', () => {
+  it('follows the syntax of java.util.Properties', () => {
     const text = [
       '# comment',
       '  ! comment',
@@ -242,19 +242,19 @@ describe('properties', () => {
     ])
   })
 
-  it('know the line on which they begin', () => {
-    expect(propertiesOf('# one\n\na=1,\\\n  2\nb=3').map(({ name, line }) => [name, line])).toEqual([
+  it('records the line on which each property starts', () => {
+    expect(parsePropertyEntries('# one\n\na=1,\\\n  2\nb=3').map(({ name, line }) => [name, line])).toEqual([
       ['a', 3],
       ['b', 5],
     ])
   })
 
-  it('are refused when an escape has no meaning or the file is too large', () => {
+  it('rejects an invalid escape and an oversized file', () => {
     expect(() => parseProperties('a=1\nb=\\u12')).toThrow('line 2: ')
     expect(() => parseProperties('#'.repeat(1024 * 1024 + 1))).toThrow(OptionsError)
   })
 
-  it('can be given one by one', () => {
+  it('parses a single name=value setting', () => {
     expect(parseSetting('sasl.jaas.config=a=b')).toEqual(['sasl.jaas.config', 'a=b'])
     expect(() => parseSetting('num.partitions')).toThrow('not of the form name=value')
   })

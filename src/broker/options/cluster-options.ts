@@ -1,25 +1,34 @@
 import { boolean, int, list, long, string } from '../../base/options.ts'
-import { CHECKPOINT, KRAFT, LOOP, ONE, ONEDIR, QUOTA, REMOTE, REPLICATION } from './reasons.ts'
+import {
+  MANAGED_INTERNALLY,
+  NO_KRAFT,
+  NO_THREAD_POOLS,
+  NO_TIERED_STORAGE,
+  PUSH_REPLICATION,
+  SHARED_CHECKPOINT,
+  SINGLE_DATA_DIR,
+  TOKEN_BUCKET_QUOTAS,
+} from './compatibility-reasons.ts'
 
 /** The value of replica.selector.class with which consumers read from a replica in their rack. */
 export const RACK_AWARE_SELECTOR = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'
 
-/** Options of brokers among themselves. */
+/** Kafka's broker options for the controller, the metadata log and replica fetching. */
 export const clusterOptions = {
   'alter.log.dirs.replication.quota.window.num': int(
     '11',
     'Number of samples kept for the quota on moves between data directories.',
-    { min: 1, accepted: ONEDIR },
+    { min: 1, ignoredReason: SINGLE_DATA_DIR },
   ),
   'alter.log.dirs.replication.quota.window.size.seconds': int(
     '1',
     'Duration of each sample for the quota on moves between data directories, in seconds.',
-    { min: 1, accepted: ONEDIR },
+    { min: 1, ignoredReason: SINGLE_DATA_DIR },
   ),
   'broker.heartbeat.interval.ms': int(
     '2000',
     'Interval between broker heartbeats to the controller, in milliseconds.',
-    { accepted: KRAFT },
+    { ignoredReason: NO_KRAFT },
   ),
   'broker.session.timeout.ms': int(
     '9000',
@@ -29,70 +38,70 @@ export const clusterOptions = {
     'true',
     'Transfers partition leadership to other brokers before shutdown.',
     {
-      accepted: ONE,
+      ignoredReason: MANAGED_INTERNALLY,
     },
   ),
-  'controller.listener.names': list(null, 'Listeners of the controller.', { accepted: KRAFT }),
+  'controller.listener.names': list(null, 'Listeners of the controller.', { ignoredReason: NO_KRAFT }),
   'controller.quorum.append.linger.ms': int(
     '25',
     'Time that the controller waits to batch writes, in milliseconds.',
     {
       min: 0,
-      accepted: KRAFT,
+      ignoredReason: NO_KRAFT,
     },
   ),
   'controller.quorum.auto.join.enable': boolean('false', 'Lets a controller join the quorum automatically.', {
-    accepted: KRAFT,
+    ignoredReason: NO_KRAFT,
   }),
   'controller.quorum.bootstrap.servers': list('', 'Addresses used to discover the controller quorum.', {
-    accepted: KRAFT,
+    ignoredReason: NO_KRAFT,
   }),
   'controller.quorum.election.backoff.max.ms': int(
     '1000',
     'Maximum backoff between controller elections, in milliseconds.',
     {
       min: 0,
-      accepted: KRAFT,
+      ignoredReason: NO_KRAFT,
     },
   ),
   'controller.quorum.election.timeout.ms': int(
     '1000',
     'Time without an elected controller after which a new election starts, in milliseconds.',
-    { min: 0, accepted: KRAFT },
+    { min: 0, ignoredReason: NO_KRAFT },
   ),
   'controller.quorum.fetch.max.bytes': int(
     '1048576',
     'Maximum size of a metadata fetch response, in bytes.',
     {
       min: 1,
-      accepted: KRAFT,
+      ignoredReason: NO_KRAFT,
     },
   ),
   'controller.quorum.fetch.snapshot.max.bytes': int(
     '1048576',
     'Maximum size of a metadata snapshot chunk, in bytes.',
-    { min: 1, accepted: KRAFT },
+    { min: 1, ignoredReason: NO_KRAFT },
   ),
   'controller.quorum.fetch.timeout.ms': int(
     '2000',
     'Time without a response from the active controller after which an election starts, in milliseconds.',
-    { min: 0, accepted: KRAFT },
+    { min: 0, ignoredReason: NO_KRAFT },
   ),
   'controller.quorum.request.timeout.ms': int(
     '2000',
     'Timeout for requests between controllers, in milliseconds.',
     {
       min: 0,
-      accepted: KRAFT,
+      ignoredReason: NO_KRAFT,
     },
   ),
   'controller.quorum.retry.backoff.ms': int(
     '20',
     'Backoff before a request between controllers is retried, in milliseconds.',
-    { min: 0, accepted: KRAFT },
+    { min: 0, ignoredReason: NO_KRAFT },
   ),
   'controller.quorum.voters': list('', 'The voters of the controller quorum, as a list of id@host:port.', {
-    accepted: KRAFT,
+    ignoredReason: NO_KRAFT,
   }),
   'controller.quota.window.num': int(
     '11',
@@ -108,103 +117,103 @@ export const clusterOptions = {
     '30000',
     'Socket timeout of requests to the controller, in milliseconds.',
     {
-      accepted: KRAFT,
+      ignoredReason: NO_KRAFT,
     },
   ),
   'follower.fetch.last.tiered.offset.enable': boolean(
     'false',
     'Lets a new follower start at the last tiered offset.',
-    { dynamic: true, accepted: REMOTE },
+    { dynamic: true, ignoredReason: NO_TIERED_STORAGE },
   ),
   'initial.broker.registration.timeout.ms': int(
     '60000',
     "Timeout for a broker's initial registration with the controller, in milliseconds.",
-    { accepted: KRAFT },
+    { ignoredReason: NO_KRAFT },
   ),
   'leader.imbalance.check.interval.seconds': long(
     '300',
     'Interval between checks for partitions that are not led by their preferred replica, in seconds.',
     { min: 1 },
   ),
-  'metadata.log.dir': string(null, 'Directory of the metadata log.', { accepted: ONEDIR }),
+  'metadata.log.dir': string(null, 'Directory of the metadata log.', { ignoredReason: SINGLE_DATA_DIR }),
   'metadata.log.max.record.bytes.between.snapshots': long(
     '20971520',
     'Bytes of metadata records between two snapshots.',
-    { min: 1, accepted: KRAFT },
+    { min: 1, ignoredReason: NO_KRAFT },
   ),
   'metadata.log.max.snapshot.interval.ms': long(
     '3600000',
     'Maximum time between metadata snapshots, in milliseconds.',
-    { min: 0, accepted: KRAFT },
+    { min: 0, ignoredReason: NO_KRAFT },
   ),
   'metadata.log.segment.bytes': int('1073741824', 'Segment size of the metadata log, in bytes.', {
     min: 8388608,
-    accepted: KRAFT,
+    ignoredReason: NO_KRAFT,
   }),
   'metadata.log.segment.ms': long(
     '604800000',
     "Age at which the metadata log's segment is rolled, in milliseconds.",
     {
-      accepted: KRAFT,
+      ignoredReason: NO_KRAFT,
     },
   ),
   'metadata.max.idle.interval.ms': int(
     '500',
     'Interval at which the active controller writes no-op records, in milliseconds.',
-    { min: 0, accepted: KRAFT },
+    { min: 0, ignoredReason: NO_KRAFT },
   ),
   'metadata.max.retention.bytes': long(
     '104857600',
     'Maximum retained size of the metadata log and its snapshots, in bytes.',
     {
-      accepted: KRAFT,
+      ignoredReason: NO_KRAFT,
     },
   ),
   'metadata.max.retention.ms': long(
     '604800000',
     'Retention time of the metadata log and its snapshots, in milliseconds.',
     {
-      accepted: KRAFT,
+      ignoredReason: NO_KRAFT,
     },
   ),
   'num.replica.alter.log.dirs.threads': int(
     null,
     'Number of threads that move replicas between data directories.',
     {
-      accepted: ONEDIR,
+      ignoredReason: SINGLE_DATA_DIR,
     },
   ),
   'num.replica.fetchers': int('1', 'Number of threads that replicate from each source broker.', {
     min: 1,
     dynamic: true,
-    accepted: LOOP,
+    ignoredReason: NO_THREAD_POOLS,
   }),
   'replica.fetch.backoff.ms': int('1000', 'Backoff after a follower fetch fails, in milliseconds.', {
     min: 0,
-    accepted: REPLICATION,
+    ignoredReason: PUSH_REPLICATION,
   }),
   'replica.fetch.max.bytes': int('1048576', 'Maximum bytes that a follower fetches per partition.', {
     min: 0,
-    accepted: REPLICATION,
+    ignoredReason: PUSH_REPLICATION,
   }),
   'replica.fetch.min.bytes': int('1', 'Minimum bytes that a follower fetch waits for.', {
-    accepted: REPLICATION,
+    ignoredReason: PUSH_REPLICATION,
   }),
   'replica.fetch.response.max.bytes': int(
     '10485760',
     'Maximum size of a follower fetch response, in bytes.',
     {
       min: 0,
-      accepted: REPLICATION,
+      ignoredReason: PUSH_REPLICATION,
     },
   ),
   'replica.fetch.wait.max.ms': int('500', "Time a follower's fetch waits for records, in milliseconds.", {
-    accepted: REPLICATION,
+    ignoredReason: PUSH_REPLICATION,
   }),
   'replica.high.watermark.checkpoint.interval.ms': long(
     '5000',
     'Interval between writes of the high watermark checkpoint, in milliseconds.',
-    { accepted: CHECKPOINT },
+    { ignoredReason: SHARED_CHECKPOINT },
   ),
   'replica.lag.time.max.ms': long(
     '30000',
@@ -216,21 +225,21 @@ export const clusterOptions = {
     { oneOf: [RACK_AWARE_SELECTOR, 'org.apache.kafka.common.replica.LeaderSelector'] },
   ),
   'replica.socket.receive.buffer.bytes': int('65536', "Receive buffer of a follower's socket, in bytes.", {
-    accepted: REPLICATION,
+    ignoredReason: PUSH_REPLICATION,
   }),
   'replica.socket.timeout.ms': int('30000', "Socket timeout of a follower's fetch, in milliseconds.", {
-    accepted: REPLICATION,
+    ignoredReason: PUSH_REPLICATION,
   }),
   'replication.quota.window.num': int('11', 'Number of samples kept for replication quotas.', {
     min: 1,
-    accepted: QUOTA,
+    ignoredReason: TOKEN_BUCKET_QUOTAS,
   }),
   'replication.quota.window.size.seconds': int(
     '1',
     'Duration of each sample for replication quotas, in seconds.',
     {
       min: 1,
-      accepted: QUOTA,
+      ignoredReason: TOKEN_BUCKET_QUOTAS,
     },
   ),
 }

@@ -1,99 +1,112 @@
 import { boolean, int, list, long, short, string } from '../../base/options.ts'
-import { COALESCE, G848, LOAD, LOOP, PLAIN, SHARE, STREAMS, TWO_PHASE } from './reasons.ts'
+import {
+  COALESCED_WRITES,
+  FIXED_LOAD_BUFFER,
+  NO_INTERNAL_COMPRESSION,
+  NO_KIP_848,
+  NO_SHARE_GROUPS,
+  NO_STREAMS_GROUPS,
+  NO_THREAD_POOLS,
+  NO_TWO_PHASE_COMMIT,
+} from './compatibility-reasons.ts'
 
-/** Options of groups, offsets and transactions. */
+/** The broker options for groups, committed offsets and transactions. */
 export const coordinatorOptions = {
   'group.consumer.assignment.interval.ms': int(
     '1000',
     'Default for the group config consumer.assignment.interval.ms.',
-    { min: 0, dynamic: true, accepted: G848 },
+    { min: 0, dynamic: true, ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.assignors': list(
     'uniform,range',
     'Server-side assignors for consumer groups. The first is the default.',
-    { accepted: G848 },
+    { ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.heartbeat.interval.ms': int(
     '5000',
     'Default for the group config consumer.heartbeat.interval.ms.',
-    { min: 1, accepted: G848 },
+    { min: 1, ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.max.assignment.interval.ms': int(
     '15000',
     'Upper bound of the group config consumer.assignment.interval.ms.',
-    { min: 0, accepted: G848 },
+    { min: 0, ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.max.heartbeat.interval.ms': int(
     '15000',
     'Upper bound of the group config consumer.heartbeat.interval.ms.',
-    { min: 1, accepted: G848 },
+    { min: 1, ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.max.session.timeout.ms': int(
     '60000',
     'Upper bound of the group config consumer.session.timeout.ms.',
-    { min: 1, accepted: G848 },
+    { min: 1, ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.max.size': int('2147483647', 'Maximum number of members in a consumer group.', {
     min: 1,
-    accepted: G848,
+    ignoredReason: NO_KIP_848,
   }),
   'group.consumer.migration.policy': string(
     'bidirectional',
     'The directions in which a group may migrate between the classic and consumer protocols.',
-    { oneOf: ['DISABLED', 'DOWNGRADE', 'UPGRADE', 'BIDIRECTIONAL'], anyCase: true, accepted: G848 },
+    {
+      oneOf: ['DISABLED', 'DOWNGRADE', 'UPGRADE', 'BIDIRECTIONAL'],
+      ignoreCase: true,
+      ignoredReason: NO_KIP_848,
+    },
   ),
   'group.consumer.min.assignment.interval.ms': int(
     '0',
     'Lower bound of the group config consumer.assignment.interval.ms.',
-    { min: 0, accepted: G848 },
+    { min: 0, ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.min.heartbeat.interval.ms': int(
     '5000',
     'Lower bound of the group config consumer.heartbeat.interval.ms.',
-    { min: 1, accepted: G848 },
+    { min: 1, ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.min.session.timeout.ms': int(
     '45000',
     'Lower bound of the group config consumer.session.timeout.ms.',
-    { min: 1, accepted: G848 },
+    { min: 1, ignoredReason: NO_KIP_848 },
   ),
   'group.consumer.session.timeout.ms': int(
     '45000',
     'Default for the group config consumer.session.timeout.ms.',
-    { min: 1, accepted: G848 },
+    { min: 1, ignoredReason: NO_KIP_848 },
   ),
   'group.coordinator.append.linger.ms': int(
     '-1',
     'Time that the group coordinator waits to batch writes, in milliseconds. -1 means adaptive.',
-    { min: -1, accepted: COALESCE },
+    { min: -1, ignoredReason: COALESCED_WRITES },
   ),
   'group.coordinator.background.threads': int('2', 'Background threads of the group coordinator.', {
     min: 1,
-    accepted: LOOP,
+    ignoredReason: NO_THREAD_POOLS,
   }),
   'group.coordinator.cached.buffer.max.bytes': int(
     '1048588',
     'Maximum size of a write buffer that the group coordinator keeps for reuse, in bytes.',
-    { min: 524288, dynamic: true, accepted: COALESCE },
+    { min: 524288, dynamic: true, ignoredReason: COALESCED_WRITES },
   ),
   'group.coordinator.rebalance.protocols': list(
     'classic,consumer,streams',
     'The enabled group rebalance protocols.',
-    { oneOf: ['consumer', 'classic', 'share', 'streams'], accepted: G848 },
+    { oneOf: ['consumer', 'classic', 'share', 'streams'], ignoredReason: NO_KIP_848 },
   ),
   'group.coordinator.threads': int('4', 'Number of threads of the group coordinator.', {
     min: 1,
-    accepted: LOOP,
+    ignoredReason: NO_THREAD_POOLS,
   }),
   'group.initial.rebalance.delay.ms': int(
     '3000',
     'Time that an empty group waits for more members before its first rebalance, in milliseconds.',
-    { differs: 'when unset, the initial rebalance delay adapts to how quickly members join' },
+    { kafkaDifference: 'when unset, the initial rebalance delay adapts to how quickly members join' },
   ),
   'group.coordinator.memory.max.bytes': long(
     '536870912',
     'Memory limit for all consumer groups (members, pending member IDs and committed offsets), in bytes. All offsets may use 3/4 of it. One group may use 1/16 for members and 1/8 for offsets.',
-    { min: 1048576, own: true },
+    { min: 1048576, isMillraceOnly: true },
   ),
   'group.max.session.timeout.ms': int(
     '1800000',
@@ -107,165 +120,167 @@ export const coordinatorOptions = {
   'group.share.assignment.interval.ms': int(
     '1000',
     'Default for the group config share.assignment.interval.ms.',
-    { min: 0, dynamic: true, accepted: SHARE },
+    { min: 0, dynamic: true, ignoredReason: NO_SHARE_GROUPS },
   ),
-  'group.share.assignors': list('simple', 'Server-side assignors of share groups.', { accepted: SHARE }),
+  'group.share.assignors': list('simple', 'Server-side assignors of share groups.', {
+    ignoredReason: NO_SHARE_GROUPS,
+  }),
   'group.share.delivery.count.limit': int('5', 'Default for the group config share.delivery.count.limit.', {
     min: 2,
     max: 10,
-    accepted: SHARE,
+    ignoredReason: NO_SHARE_GROUPS,
   }),
   'group.share.heartbeat.interval.ms': int(
     '5000',
     'Default for the group config share.heartbeat.interval.ms.',
-    { min: 1, accepted: SHARE },
+    { min: 1, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.max.assignment.interval.ms': int(
     '15000',
     'Upper bound of the group config share.assignment.interval.ms.',
-    { min: 0, accepted: SHARE },
+    { min: 0, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.max.delivery.count.limit': int(
     '10',
     'Upper bound of the group config share.delivery.count.limit.',
-    { min: 5, max: 25, accepted: SHARE },
+    { min: 5, max: 25, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.max.heartbeat.interval.ms': int(
     '15000',
     'Upper bound of the group config share.heartbeat.interval.ms.',
-    { min: 1, accepted: SHARE },
+    { min: 1, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.max.partition.max.record.locks': int(
     '4000',
     'Upper bound of the group config share.partition.max.record.locks.',
-    { min: 2000, max: 10000, accepted: SHARE },
+    { min: 2000, max: 10000, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.max.record.lock.duration.ms': int(
     '60000',
     'Upper bound of the group config share.record.lock.duration.ms.',
-    { min: 30000, max: 3600000, accepted: SHARE },
+    { min: 30000, max: 3600000, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.max.session.timeout.ms': int(
     '60000',
     'Upper bound of the group config share.session.timeout.ms.',
-    { min: 1, accepted: SHARE },
+    { min: 1, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.max.share.sessions': int('2000', 'Maximum number of share sessions.', {
     min: 1,
-    accepted: SHARE,
+    ignoredReason: NO_SHARE_GROUPS,
   }),
   'group.share.max.size': int('200', 'Maximum number of members in a share group.', {
     min: 1,
     max: 1000,
-    accepted: SHARE,
+    ignoredReason: NO_SHARE_GROUPS,
   }),
   'group.share.min.assignment.interval.ms': int(
     '0',
     'Lower bound of the group config share.assignment.interval.ms.',
-    { min: 0, accepted: SHARE },
+    { min: 0, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.min.delivery.count.limit': int(
     '2',
     'Lower bound of the group config share.delivery.count.limit.',
-    { min: 2, max: 5, accepted: SHARE },
+    { min: 2, max: 5, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.min.heartbeat.interval.ms': int(
     '5000',
     'Lower bound of the group config share.heartbeat.interval.ms.',
-    { min: 1, accepted: SHARE },
+    { min: 1, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.min.partition.max.record.locks': int(
     '100',
     'Lower bound of the group config share.partition.max.record.locks.',
-    { min: 100, max: 2000, accepted: SHARE },
+    { min: 100, max: 2000, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.min.record.lock.duration.ms': int(
     '15000',
     'Lower bound of the group config share.record.lock.duration.ms.',
-    { min: 1000, max: 30000, accepted: SHARE },
+    { min: 1000, max: 30000, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.min.session.timeout.ms': int(
     '45000',
     'Lower bound of the group config share.session.timeout.ms.',
-    { min: 1, accepted: SHARE },
+    { min: 1, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.partition.max.record.locks': int(
     '2000',
     'Default for the group config share.partition.max.record.locks.',
-    { min: 100, max: 10000, accepted: SHARE },
+    { min: 100, max: 10000, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.record.lock.duration.ms': int(
     '30000',
     'Default for the group config share.record.lock.duration.ms.',
-    { min: 1000, max: 3600000, accepted: SHARE },
+    { min: 1000, max: 3600000, ignoredReason: NO_SHARE_GROUPS },
   ),
   'group.share.session.timeout.ms': int('45000', 'Default for the group config share.session.timeout.ms.', {
     min: 1,
-    accepted: SHARE,
+    ignoredReason: NO_SHARE_GROUPS,
   }),
   'group.streams.assignment.interval.ms': int(
     '1000',
     'Default for the group config streams.assignment.interval.ms.',
-    { min: 0, dynamic: true, accepted: STREAMS },
+    { min: 0, dynamic: true, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.heartbeat.interval.ms': int(
     '5000',
     'Default for the group config streams.heartbeat.interval.ms.',
-    { min: 1, accepted: STREAMS },
+    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.initial.rebalance.delay.ms': int(
     '3000',
     'Default for the group config streams.initial.rebalance.delay.ms.',
-    { min: 0, accepted: STREAMS },
+    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.max.assignment.interval.ms': int(
     '15000',
     'Upper bound of the group config streams.assignment.interval.ms.',
-    { min: 0, accepted: STREAMS },
+    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.max.heartbeat.interval.ms': int(
     '15000',
     'Upper bound of the group config streams.heartbeat.interval.ms.',
-    { min: 1, accepted: STREAMS },
+    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.max.session.timeout.ms': int(
     '60000',
     'Upper bound of the group config streams.session.timeout.ms.',
-    { min: 1, accepted: STREAMS },
+    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.max.size': int('2147483647', 'Maximum number of members in a streams group.', {
     min: 1,
-    accepted: STREAMS,
+    ignoredReason: NO_STREAMS_GROUPS,
   }),
   'group.streams.max.standby.replicas': int(
     '2',
     'Upper bound of the group config streams.num.standby.replicas.',
-    { min: 0, accepted: STREAMS },
+    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.min.assignment.interval.ms': int(
     '0',
     'Lower bound of the group config streams.assignment.interval.ms.',
-    { min: 0, accepted: STREAMS },
+    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.min.heartbeat.interval.ms': int(
     '5000',
     'Lower bound of the group config streams.heartbeat.interval.ms.',
-    { min: 1, accepted: STREAMS },
+    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.min.session.timeout.ms': int(
     '45000',
     'Lower bound of the group config streams.session.timeout.ms.',
-    { min: 1, accepted: STREAMS },
+    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.num.standby.replicas': int(
     '0',
     'Default for the group config streams.num.standby.replicas.',
-    { min: 0, accepted: STREAMS },
+    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'group.streams.session.timeout.ms': int(
     '45000',
     'Default for the group config streams.session.timeout.ms.',
-    { min: 1, accepted: STREAMS },
+    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'offset.metadata.max.bytes': int(
     '4096',
@@ -278,7 +293,7 @@ export const coordinatorOptions = {
   ),
   'offsets.load.buffer.size': int('5242880', 'Bytes read at a time when the offsets topic is loaded.', {
     min: 1,
-    accepted: LOAD,
+    ignoredReason: FIXED_LOAD_BUFFER,
   }),
   'offsets.retention.check.interval.ms': long(
     '600000',
@@ -296,7 +311,7 @@ export const coordinatorOptions = {
     '0',
     'Compression codec ID for the offsets topic. 0 means no compression.',
     {
-      accepted: PLAIN,
+      ignoredReason: NO_INTERNAL_COMPRESSION,
     },
   ),
   'offsets.topic.num.partitions': int(
@@ -311,19 +326,20 @@ export const coordinatorOptions = {
     'Replication factor of the offsets topic, capped at the number of brokers.',
     {
       min: 1,
-      differs: 'Kafka does not create the topic until there are enough brokers for the replication factor',
+      kafkaDifference:
+        'Kafka does not create the topic until there are enough brokers for the replication factor',
     },
   ),
   'offsets.topic.segment.bytes': int('104857600', 'Segment size of the offsets topic, in bytes.', { min: 1 }),
   'add.partitions.to.txn.retry.backoff.max.ms': int(
     '100',
     "Maximum time that a request waits for the producer's previous transaction to complete, in milliseconds. After that, the client must retry.",
-    { min: 0, differs: 'in Kafka, this is the maximum backoff between internal retries' },
+    { min: 0, kafkaDifference: 'in Kafka, this is the maximum backoff between internal retries' },
   ),
   'add.partitions.to.txn.retry.backoff.ms': int(
     '20',
     'Initial backoff before the broker retries adding a partition to a transaction, in milliseconds.',
-    { min: 1, accepted: 'the request waits for the previous transaction instead of retrying' },
+    { min: 1, ignoredReason: 'the request waits for the previous transaction instead of retrying' },
   ),
   'transaction.abort.timed.out.transaction.cleanup.interval.ms': int(
     '10000',
@@ -333,7 +349,7 @@ export const coordinatorOptions = {
   'transaction.coordinator.memory.max.bytes': long(
     '134217728',
     'Memory limit for all transactional IDs and the partitions of their open transactions, in bytes. At the limit, new IDs and partitions are rejected until other transactions end or expire.',
-    { min: 1048576, own: true },
+    { min: 1048576, isMillraceOnly: true },
   ),
   'transaction.max.timeout.ms': int(
     '900000',
@@ -355,7 +371,7 @@ export const coordinatorOptions = {
   'transaction.state.log.load.buffer.size': int(
     '5242880',
     'Bytes read at a time when the transaction topic is loaded.',
-    { min: 1, accepted: LOAD },
+    { min: 1, ignoredReason: FIXED_LOAD_BUFFER },
   ),
   'transaction.state.log.min.isr': int('2', 'min.insync.replicas of the transaction topic.', {
     min: 1,
@@ -368,7 +384,8 @@ export const coordinatorOptions = {
     'Replication factor of the transaction topic, at most as many as there are brokers.',
     {
       min: 1,
-      differs: 'Kafka does not create the topic until there are enough brokers for the replication factor',
+      kafkaDifference:
+        'Kafka does not create the topic until there are enough brokers for the replication factor',
     },
   ),
   'transaction.state.log.segment.bytes': int(
@@ -381,7 +398,7 @@ export const coordinatorOptions = {
   'transaction.two.phase.commit.enable': boolean(
     'false',
     'Lets producers take part in an externally coordinated two-phase commit (KIP-939).',
-    { accepted: TWO_PHASE },
+    { ignoredReason: NO_TWO_PHASE_COMMIT },
   ),
   'transactional.id.expiration.ms': int(
     '604800000',
@@ -391,38 +408,38 @@ export const coordinatorOptions = {
   'share.coordinator.append.linger.ms': int(
     '-1',
     'Time that the share coordinator waits to batch writes, in milliseconds. -1 means adaptive.',
-    { min: -1, accepted: SHARE },
+    { min: -1, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.coordinator.cached.buffer.max.bytes': int(
     '1048588',
     'Maximum size of a write buffer that the share coordinator keeps for reuse, in bytes.',
-    { min: 524288, dynamic: true, accepted: SHARE },
+    { min: 524288, dynamic: true, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.coordinator.load.buffer.size': int(
     '5242880',
     'Bytes read at a time when the share state topic is loaded.',
-    { min: 1, accepted: SHARE },
+    { min: 1, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.coordinator.snapshot.update.records.per.snapshot': int(
     '500',
     "Updates between two snapshots of a share partition's state.",
-    { min: 0, max: 500, accepted: SHARE },
+    { min: 0, max: 500, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.coordinator.state.topic.compression.codec': int(
     '0',
     'Compression codec ID for the share state topic. 0 means no compression.',
-    { accepted: SHARE },
+    { ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.coordinator.state.topic.min.isr': short('2', 'min.insync.replicas of the share state topic.', {
     min: 1,
-    accepted: SHARE,
+    ignoredReason: NO_SHARE_GROUPS,
   }),
   'share.coordinator.state.topic.num.partitions': int(
     '50',
     'Number of partitions of the share state topic.',
     {
       min: 1,
-      accepted: SHARE,
+      ignoredReason: NO_SHARE_GROUPS,
     },
   ),
   'share.coordinator.state.topic.replication.factor': short(
@@ -430,21 +447,21 @@ export const coordinatorOptions = {
     'Replication factor of the share state topic.',
     {
       min: 1,
-      accepted: SHARE,
+      ignoredReason: NO_SHARE_GROUPS,
     },
   ),
   'share.coordinator.state.topic.segment.bytes': int(
     '104857600',
     'Segment size of the share state topic, in bytes.',
-    { min: 1, accepted: SHARE },
+    { min: 1, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.coordinator.threads': int('1', 'Number of threads of the share coordinator.', {
     min: 1,
-    accepted: SHARE,
+    ignoredReason: NO_SHARE_GROUPS,
   }),
   'share.coordinator.write.timeout.ms': int(
     '5000',
     'Time after which a write of the share coordinator fails, in milliseconds.',
-    { min: 1, accepted: SHARE },
+    { min: 1, ignoredReason: NO_SHARE_GROUPS },
   ),
 }

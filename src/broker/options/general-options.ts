@@ -1,7 +1,15 @@
 import { boolean, className, int, list, long, string } from '../../base/options.ts'
-import { JVM, LOOP, METRICS, PURGATORY, QUOTA, ROLES, TELEMETRY } from './reasons.ts'
+import {
+  NO_CLIENT_METRICS,
+  NO_JVM,
+  NO_METRIC_SAMPLING,
+  NO_PROCESS_ROLES,
+  NO_PURGATORY,
+  NO_THREAD_POOLS,
+  TOKEN_BUCKET_QUOTAS,
+} from './compatibility-reasons.ts'
 
-/** Options of the broker itself, its topics and its answers. */
+/** The general broker options: identity, topic creation, response limits, metrics and quotas. */
 export const generalOptions = {
   'auto.create.topics.enable': boolean(
     'true',
@@ -16,7 +24,7 @@ export const generalOptions = {
   'default.replication.factor': int(
     '3',
     'Replication factor of topics created without one, capped at the number of brokers. Such topics gain replicas when brokers join. If this option is not set, DescribeConfigs returns the capped value.',
-    { differs: "Kafka's default is 1, and Kafka never adds replicas automatically" },
+    { kafkaDifference: "Kafka's default is 1, and Kafka never adds replicas automatically" },
   ),
   'delete.topic.enable': boolean('true', 'Lets clients delete topics.'),
   'fetch.max.bytes': int(
@@ -34,13 +42,13 @@ export const generalOptions = {
   ),
   'node.id': int('1', 'The ID of this broker, unique in its cluster.', {
     min: 0,
-    differs: 'Kafka has no default',
+    kafkaDifference: 'Kafka has no default',
   }),
   'num.partitions': int('1', 'Number of partitions of topics created without a partition count.', { min: 1 }),
   'process.roles': list('broker,controller', 'Roles of this process: broker, controller or both.', {
     oneOf: ['broker', 'controller'],
-    differs: 'Kafka has no default',
-    accepted: ROLES,
+    kafkaDifference: 'Kafka has no default',
+    ignoredReason: NO_PROCESS_ROLES,
   }),
   'producer.id.expiration.ms': int(
     '86400000',
@@ -49,85 +57,87 @@ export const generalOptions = {
   ),
   'telemetry.max.bytes': int('1048576', 'Maximum size of a push of client metrics, in bytes.', {
     min: 1,
-    accepted: TELEMETRY,
+    ignoredReason: NO_CLIENT_METRICS,
   }),
   'background.threads': int('10', 'Number of threads for background work.', {
     min: 1,
     dynamic: true,
-    accepted: LOOP,
+    ignoredReason: NO_THREAD_POOLS,
   }),
   'delete.records.purgatory.purge.interval.requests': int(
     '1',
     'Number of completed DeleteRecords requests between purges of the purgatory.',
-    { accepted: PURGATORY },
+    { ignoredReason: NO_PURGATORY },
   ),
   'fetch.purgatory.purge.interval.requests': int(
     '1000',
     'Number of completed fetch requests between purges of the purgatory.',
-    { accepted: PURGATORY },
+    { ignoredReason: NO_PURGATORY },
   ),
   'producer.purgatory.purge.interval.requests': int(
     '1000',
     'Number of completed produce requests between purges of the purgatory.',
-    { accepted: PURGATORY },
+    { ignoredReason: NO_PURGATORY },
   ),
   'share.fetch.purgatory.purge.interval.requests': int(
     '1000',
     'Number of completed share fetch requests between purges of the purgatory.',
-    { accepted: PURGATORY },
+    { ignoredReason: NO_PURGATORY },
   ),
   'alter.config.policy.class.name': className(null, 'Java class that validates configuration changes.', {
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'create.topic.policy.class.name': className(null, 'Java class that validates topic creation requests.', {
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'config.providers': list('', 'Names of the providers that resolve placeholders in this configuration.', {
     dynamic: true,
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'kafka.metrics.polling.interval.secs': int('10', 'Polling interval of the metrics reporters, in seconds.', {
     min: 1,
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'kafka.metrics.reporters': list('', "Java classes that report the broker's Yammer metrics.", {
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'metric.reporters': list(
     'org.apache.kafka.common.metrics.JmxReporter',
     "Classes that report the broker's metrics.",
-    { dynamic: true, accepted: JVM },
+    { dynamic: true, ignoredReason: NO_JVM },
   ),
   'metrics.num.samples': int('2', 'Number of samples used to compute a metric.', {
     min: 1,
-    accepted: METRICS,
+    ignoredReason: NO_METRIC_SAMPLING,
   }),
   'metrics.recording.level': string('INFO', 'Which metrics are recorded: INFO, DEBUG or TRACE.', {
-    accepted: METRICS,
+    ignoredReason: NO_METRIC_SAMPLING,
   }),
   'metrics.sample.window.ms': long('30000', 'Duration of each metric sample, in milliseconds.', {
     min: 1,
-    accepted: METRICS,
+    ignoredReason: NO_METRIC_SAMPLING,
   }),
   'quota.scope': string(
     'broker',
     'Whether the producer_byte_rate and consumer_byte_rate quotas apply per broker or across the whole cluster.',
-    { oneOf: ['broker', 'cluster'], dynamic: true, own: true },
+    { oneOf: ['broker', 'cluster'], dynamic: true, isMillraceOnly: true },
   ),
   'quota.window.num': int(
     '11',
     'Number of windows of unused quota that a client can accumulate and spend in one burst.',
-    { min: 1, differs: QUOTA },
+    { min: 1, kafkaDifference: TOKEN_BUCKET_QUOTAS },
   ),
   'quota.window.size.seconds': int(
     '1',
     'Duration of one client quota window, in seconds. It is also the longest single throttle for fetch and request quotas.',
-    { min: 1, differs: QUOTA },
+    { min: 1, kafkaDifference: TOKEN_BUCKET_QUOTAS },
   ),
-  'client.quota.callback.class': className(null, 'Java class that sets client quotas.', { accepted: JVM }),
+  'client.quota.callback.class': className(null, 'Java class that sets client quotas.', {
+    ignoredReason: NO_JVM,
+  }),
   'max.broker.partitions': int(
     '50000',
     'Maximum total number of partitions. Requests to create topics or partitions beyond it are rejected.',
-    { min: 1, own: true },
+    { min: 1, isMillraceOnly: true },
   ),
 }

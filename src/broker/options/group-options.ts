@@ -1,18 +1,21 @@
 import { boolean, int, string } from '../../base/options.ts'
-import { offsetReset } from './checks.ts'
-import { G848, SHARE, STREAMS } from './reasons.ts'
+import { NO_KIP_848, NO_SHARE_GROUPS, NO_STREAMS_GROUPS } from './compatibility-reasons.ts'
+import { validateOffsetReset } from './validators.ts'
 
-/** The options of a group. */
+/**
+ * The per-group configs of consumer, share and streams groups. They are accepted for compatibility and have
+ * no effect.
+ */
 export const groupOptions = {
   'consumer.assignment.interval.ms': int(
     '1000',
     'Minimum time between assignments of a consumer group, in milliseconds.',
-    { min: 0, dynamic: true, accepted: G848 },
+    { min: 0, dynamic: true, ignoredReason: NO_KIP_848 },
   ),
   'consumer.heartbeat.interval.ms': int(
     '5000',
     'Heartbeat interval for members of a consumer group, in milliseconds.',
-    { min: 1, dynamic: true, accepted: G848 },
+    { min: 1, dynamic: true, ignoredReason: NO_KIP_848 },
   ),
   'consumer.session.timeout.ms': int(
     '45000',
@@ -20,7 +23,7 @@ export const groupOptions = {
     {
       min: 1,
       dynamic: true,
-      accepted: G848,
+      ignoredReason: NO_KIP_848,
     },
   ),
   'share.assignment.interval.ms': int(
@@ -29,13 +32,13 @@ export const groupOptions = {
     {
       min: 0,
       dynamic: true,
-      accepted: SHARE,
+      ignoredReason: NO_SHARE_GROUPS,
     },
   ),
   'share.auto.offset.reset': string(
     'latest',
     'Where a share group without offsets starts: latest, earliest or by_duration:PnDTnHnMn.nS.',
-    { check: offsetReset, dynamic: true, accepted: SHARE },
+    { check: validateOffsetReset, dynamic: true, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.delivery.count.limit': int(
     '5',
@@ -43,7 +46,7 @@ export const groupOptions = {
     {
       min: 2,
       dynamic: true,
-      accepted: SHARE,
+      ignoredReason: NO_SHARE_GROUPS,
     },
   ),
   'share.heartbeat.interval.ms': int(
@@ -52,28 +55,28 @@ export const groupOptions = {
     {
       min: 1,
       dynamic: true,
-      accepted: SHARE,
+      ignoredReason: NO_SHARE_GROUPS,
     },
   ),
   'share.isolation.level': string(
     'read_uncommitted',
     'Whether a share group sees records of open and aborted transactions.',
-    { oneOf: ['read_committed', 'read_uncommitted'], dynamic: true, accepted: SHARE },
+    { oneOf: ['read_committed', 'read_uncommitted'], dynamic: true, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.partition.max.record.locks': int(
     '2000',
     'Maximum number of record locks that a share group may hold per partition.',
-    { min: 100, dynamic: true, accepted: SHARE },
+    { min: 100, dynamic: true, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.record.lock.duration.ms': int(
     '30000',
     'Duration of the acquisition lock on a record in a share group, in milliseconds.',
-    { min: 1000, dynamic: true, accepted: SHARE },
+    { min: 1000, dynamic: true, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.renew.acknowledge.enable': boolean(
     'true',
     'Lets members of a share group renew the acquisition lock on a record.',
-    { dynamic: true, accepted: SHARE },
+    { dynamic: true, ignoredReason: NO_SHARE_GROUPS },
   ),
   'share.session.timeout.ms': int(
     '45000',
@@ -81,28 +84,28 @@ export const groupOptions = {
     {
       min: 1,
       dynamic: true,
-      accepted: SHARE,
+      ignoredReason: NO_SHARE_GROUPS,
     },
   ),
   'streams.assignment.interval.ms': int(
     '1000',
     'Minimum time between assignments of a streams group, in milliseconds.',
-    { min: 0, dynamic: true, accepted: STREAMS },
+    { min: 0, dynamic: true, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'streams.heartbeat.interval.ms': int(
     '5000',
     'Heartbeat interval for members of a streams group, in milliseconds.',
-    { min: 1, dynamic: true, accepted: STREAMS },
+    { min: 1, dynamic: true, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'streams.initial.rebalance.delay.ms': int(
     '3000',
     'Time that an empty streams group waits for more members before its first assignment, in milliseconds.',
-    { min: 0, dynamic: true, accepted: STREAMS },
+    { min: 0, dynamic: true, ignoredReason: NO_STREAMS_GROUPS },
   ),
   'streams.num.standby.replicas': int('0', 'Number of standby replicas for each task of a streams group.', {
     min: 0,
     dynamic: true,
-    accepted: STREAMS,
+    ignoredReason: NO_STREAMS_GROUPS,
   }),
   'streams.session.timeout.ms': int(
     '45000',
@@ -110,7 +113,7 @@ export const groupOptions = {
     {
       min: 1,
       dynamic: true,
-      accepted: STREAMS,
+      ignoredReason: NO_STREAMS_GROUPS,
     },
   ),
 }

@@ -1,47 +1,47 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { packageRoot } from '../../../test/support/package-root.ts'
-import { type OptionTable, treatment } from '../../base/options.ts'
+import { packageRoot } from '../../../test/support/runtime/package-root.ts'
+import { type OptionTable, optionSupport } from '../../base/options.ts'
 import { brokerOptions } from './broker-option-table.ts'
 import { BrokerOptions } from './broker-options.ts'
 import { topicConfigOf } from './topic-config.ts'
 import { topicOptions } from './topic-options.ts'
 
-/** The files that declare options; broker-options.ts beside them reads some. */
+/** Matches the files that declare options. Excludes broker-options.ts, which reads options. */
 const DECLARATIONS = /(?<!broker)-options\.ts$/
 
-/** The source of all that is shipped but the files that match. */
-function sourceWithout(leftOut: RegExp): string {
+/** Concatenates all production source files that do not match `excluded`. */
+function sourceWithout(excluded: RegExp): string {
   const files = ['src', 'bin'].flatMap((folder) =>
     readdirSync(join(packageRoot, folder), { recursive: true, encoding: 'utf8' }).map((name) =>
       join(packageRoot, folder, name),
     ),
   )
   return files
-    .filter((path) => path.endsWith('.ts') && !path.endsWith('.test.ts') && !leftOut.test(path))
+    .filter((path) => path.endsWith('.ts') && !path.endsWith('.test.ts') && !excluded.test(path))
     .map((path) => readFileSync(path, 'utf8'))
     .join('\n')
 }
 
 function honoured(table: OptionTable): string[] {
-  const names = Object.keys(table).filter((name) => treatment(table[name]!) === 'honoured')
+  const names = Object.keys(table).filter((name) => optionSupport(table[name]!) === 'honoured')
   expect(names.length).toBeGreaterThan(10)
   return names
 }
 
-it('an option of the broker that is said to be honoured is asked for somewhere', () => {
+it('every supported broker option is read by production code', () => {
   const text = sourceWithout(DECLARATIONS)
-  const forgotten = honoured(brokerOptions).filter((name) => !text.includes(`'${name}'`))
-  expect(forgotten).toEqual([])
+  const unused = honoured(brokerOptions).filter((name) => !text.includes(`'${name}'`))
+  expect(unused).toEqual([])
 })
 
-it('a topic option that is said to be honoured is in the config of a topic', () => {
+it('every supported topic option is mapped into TopicConfig', () => {
   const text = readFileSync(join(packageRoot, 'src/broker/options/topic-config.ts'), 'utf8')
   expect(honoured(topicOptions).filter((name) => !text.includes(`value('${name}')`))).toEqual([])
 })
 
-it('what is in the config of a topic is looked at by who acts on it', () => {
+it('every TopicConfig field is used outside the options folder', () => {
   const text = sourceWithout(/broker\/options\//)
   const fields = Object.keys(topicConfigOf(new Map(), BrokerOptions.from({})))
   expect(fields.filter((field) => !new RegExp(`\\b${field}\\b`).test(text))).toEqual([])

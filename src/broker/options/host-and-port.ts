@@ -3,21 +3,23 @@ export interface HostAndPort {
   readonly port: number
 }
 
-/** The value of an option that names a listener, where there is to be none. */
+/** The value of a listener option that disables the listener. */
 export const NO_LISTENER = 'none'
 
 const HOST_PORT = /^(?:\[[0-9a-fA-F:.%\w]+\]|[^:\s/[\]]+)?:(\d{1,5})$/
 
-/** The fault of a text that is to be HOST:PORT, or :PORT for every interface; null: it is. */
-export function hostAndPortFault(text: string): string | null {
+/** Returns an error message unless `text` is HOST:PORT, or :PORT for all interfaces. */
+export function validateHostAndPort(text: string): string | null {
   const match = HOST_PORT.exec(text.trim())
   return match !== null && Number(match[1]) <= 65535
     ? null
     : 'Value must be HOST:PORT, or :PORT for all interfaces'
 }
 
-/** The parts of a text without that fault. */
-export function hostAndPortOf(text: string): HostAndPort {
+/**
+ * Parses HOST:PORT and removes the brackets of an IPv6 host. `text` must have passed `validateHostAndPort`.
+ */
+export function parseHostAndPort(text: string): HostAndPort {
   const colon = text.trim().lastIndexOf(':')
   return {
     host: text
@@ -28,17 +30,17 @@ export function hostAndPortOf(text: string): HostAndPort {
   }
 }
 
-/** The address that the option of a listener names; null: there is to be none. */
-export function listenerOf(text: string | null): HostAndPort | null {
-  return text === null || text === NO_LISTENER ? null : hostAndPortOf(text)
+/** Parses the value of a listener option. Returns null if the option is unset or `none`. */
+export function parseListenerAddress(text: string | null): HostAndPort | null {
+  return text === null || text === NO_LISTENER ? null : parseHostAndPort(text)
 }
 
-/** Whether only this machine reaches a listener at that host. */
+/** Returns whether `host` is a loopback address or `localhost`. */
 export function isLoopback(host: string): boolean {
   return /^(?:127(?:\.\d+){1,3}|localhost|::1)$/i.test(host)
 }
 
-/** Both as one text, which `hostAndPortOf` takes. */
+/** Formats an address as HOST:PORT, with brackets around an IPv6 host. The inverse of `parseHostAndPort`. */
 export function formatHostAndPort({ host, port }: HostAndPort): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }

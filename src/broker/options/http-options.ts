@@ -1,69 +1,72 @@
 import { int, list, string } from '../../base/options.ts'
-import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
+import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
-/** Options of the HTTP listener, and of what is shown there. */
+/**
+ * The broker options for the HTTP listener, the limits that it shares with the Redis and gRPC listeners, and
+ * its metrics.
+ */
 export const httpOptions = {
   'http.listener': string(
     null,
     'HOST:PORT of the HTTP listener, which serves the API, health checks, metrics, and CPU and heap profiles. Port 0 picks a free port, :PORT binds all interfaces, and none disables the listener. `millrace start` defaults to 127.0.0.1:9644.',
-    { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
+    { isMillraceOnly: true, check: (text) => (text === NO_LISTENER ? null : validateHostAndPort(text)) },
   ),
   'http.max.connections': int(
     '16384',
     'Maximum number of HTTP connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, preferably the longest-idle one. If that user is the one who connects and has no idle connection, the new connection is rejected.',
-    { min: 1, own: true },
+    { min: 1, isMillraceOnly: true },
   ),
   'http.max.waiting.requests': int(
     '2048',
     'Maximum number of open HTTP long polls and streams, and at most half of http.max.connections. A user who has less than 1/16 of http.max.waiting.requests.per.user is exempt.',
-    { min: 1, own: true },
+    { min: 1, isMillraceOnly: true },
   ),
   'http.max.waiting.requests.per.user': int(
     '256',
     'Maximum number of open HTTP long polls and streams of one user.',
-    { min: 1, own: true },
+    { min: 1, isMillraceOnly: true },
   ),
   'endpoint.max.connections.per.user': int(
     '2147483647',
     'Maximum number of connections of one user to each of the HTTP, Redis and gRPC listeners. Even without this limit, a user cannot keep other users from connecting.',
-    { min: 1, own: true },
+    { min: 1, isMillraceOnly: true },
   ),
   'endpoint.max.unauthenticated.connections': int(
     '2048',
     'Maximum number of HTTP, Redis and gRPC connections, in total, that have not authenticated yet. At the limit, the broker closes the oldest such connection of the address that has the most.',
-    { min: 1, own: true },
+    { min: 1, isMillraceOnly: true },
   ),
   'endpoint.request.memory.max.bytes': int(
     '67108864',
     'Maximum memory for requests in progress and unsent responses on each of the HTTP, Redis and gRPC listeners, in bytes. One user can use half of it, and can always use 1/32 of it. At least 4 times http.request.max.bytes is used.',
-    { min: 1_048_576, own: true },
+    { min: 1_048_576, isMillraceOnly: true },
   ),
   'http.request.max.bytes': int('1048576', 'Maximum size of an HTTP request body, in bytes.', {
     min: 0,
-    own: true,
+    isMillraceOnly: true,
   }),
   'http.header.timeout.ms': int(
     '10000',
     'Timeout for receiving the headers of an HTTP request, in milliseconds. The whole request must arrive within twice this time.',
-    { min: 100, own: true },
+    { min: 100, isMillraceOnly: true },
   ),
   'http.allowed.hosts': list(
     null,
     "Host names that clients may use to reach an HTTP listener that has neither TLS nor authentication (DNS rebinding protection). IP addresses, localhost and the host names of this broker's listeners and advertised listeners are always allowed. *.example.com matches subdomains, and * disables the check.",
-    { own: true },
+    { isMillraceOnly: true },
   ),
   'metrics.topics.max': int(
     '100',
     'Maximum number of topics with per-topic metrics. Further topics are aggregated under the label __other.',
-    { min: 0, own: true },
+    { min: 0, isMillraceOnly: true },
   ),
   'metrics.partitions.max': int(
     '1000',
     'Maximum number of partitions with per-partition metrics, and of group-partition pairs with a lag metric.',
-    { min: 0, own: true },
+    { min: 0, isMillraceOnly: true },
   ),
   'metrics.groups.max': int('100', 'Maximum number of consumer groups with per-group metrics.', {
     min: 0,
-    own: true,
+    isMillraceOnly: true,
   }),
 }

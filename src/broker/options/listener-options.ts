@@ -7,22 +7,25 @@ import {
 } from './broker-option-table.ts'
 
 const PREFIX = 'listener.name.'
-/** The SASL mechanisms that an option of a listener may be limited to. */
+/** The SASL mechanisms that can appear in the name of a per-listener option. */
 const MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer', 'gssapi'] as const
-const OWN = /^(?:ssl|sasl)\.|^connections\.max\.reauth\.ms$/
+const PER_LISTENER_OPTION_PATTERN = /^(?:ssl|sasl)\.|^connections\.max\.reauth\.ms$/
 
-/** An option that holds for one listener only, and perhaps for one SASL mechanism there. */
-interface ListenerOption {
+/**
+ * The parsed name of an option that applies to one listener, and optionally to one SASL mechanism on that
+ * listener.
+ */
+interface ListenerOptionName {
   readonly listener: string
   readonly mechanism: string | null
   readonly option: BrokerOptionName
 }
 
 /**
- * The parts of a name such as `listener.name.external.scram-sha-256.sasl.jaas.config`; null: it is none, or its option is not one that a
- * listener has for itself.
+ * Parses a name such as `listener.name.external.scram-sha-256.sasl.jaas.config`. Returns null if the name has
+ * another form or the option cannot be set per listener.
  */
-export function listenerOptionOf(name: string): ListenerOption | null {
+export function parseListenerOptionName(name: string): ListenerOptionName | null {
   if (!name.startsWith(PREFIX)) return null
   const end = name.indexOf('.', PREFIX.length)
   if (end < 0) return null
@@ -30,24 +33,32 @@ export function listenerOptionOf(name: string): ListenerOption | null {
   const rest = name.slice(end + 1)
   const mechanism = MECHANISMS.find((candidate) => rest.startsWith(`${candidate}.`)) ?? null
   const option = mechanism === null ? rest : rest.slice(mechanism.length + 1)
-  return isBrokerOption(option) && OWN.test(option) ? { listener, mechanism, option } : null
+  return isBrokerOption(option) && PER_LISTENER_OPTION_PATTERN.test(option)
+    ? { listener, mechanism, option }
+    : null
 }
 
-/** The definition of an option of the broker, also where it is named for one listener. */
-export function definitionOf(name: string): OptionDefinition | null {
+/**
+ * Returns the definition of a broker option, with or without a listener prefix, or null if the name is
+ * unknown.
+ */
+export function brokerOptionDefinitionOf(name: string): OptionDefinition | null {
   if (isBrokerOption(name)) return brokerOptions[name]
-  const of = listenerOptionOf(name)
-  return of === null ? null : brokerOptions[of.option]
+  const listenerOption = parseListenerOptionName(name)
+  return listenerOption === null ? null : brokerOptions[listenerOption.option]
 }
 
-/** The options as one listener has them: its own, else those of all. */
-export class ListenerValues {
+/**
+ * The option values for one listener: its `listener.name.*` overrides, with the broker-wide values as
+ * fallback.
+ */
+export class ListenerOptionValues {
   readonly #texts: ReadonlyMap<string, string>
   readonly #values: BrokerOptionValues
-  /** The beginnings of names, the most specific first. */
+  /** The option name prefixes to try, most specific first. */
   readonly #prefixes: readonly string[]
 
-  /** `texts` are checked. */
+  /** The option values in `texts` must already be validated. */
   constructor(
     texts: ReadonlyMap<string, string>,
     values: BrokerOptionValues,
@@ -60,7 +71,7 @@ export class ListenerValues {
     this.#prefixes = mechanism === null ? [prefix] : [`${prefix}${mechanism.toLowerCase()}.`, prefix]
   }
 
-  /** Whether somebody has set it, for this listener or all. */
+  /** Returns whether the option is explicitly set, either for this listener or broker-wide. */
   isSet(name: BrokerOptionName): boolean {
     return this.#texts.has(name) || this.#prefixes.some((prefix) => this.#texts.has(`${prefix}${name}`))
   }

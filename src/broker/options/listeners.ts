@@ -1,14 +1,23 @@
 import { splitList } from '../../base/options.ts'
 
-/** Whether what a listener's clients say is encrypted, and whether they have to say who they are, in Kafka's words. */
+/**
+ * Kafka's security protocols, which determine whether a listener uses TLS and whether it requires SASL
+ * authentication.
+ */
 const SECURITY_PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const
 export type SecurityProtocol = (typeof SECURITY_PROTOCOLS)[number]
 
-/** The listeners that are no Kafka listeners: their protocol stands beside the others', their address in an option of its own. */
-export const OWN_LISTENERS = ['HTTP', 'RESP', 'RLS', 'PEER'] as const
-export type OwnListener = (typeof OWN_LISTENERS)[number]
+/**
+ * The names of the listeners that do not use the Kafka protocol. Their security protocols are set in
+ * listener.security.protocol.map, but each has a separate option for its address.
+ */
+export const NON_KAFKA_LISTENERS = ['HTTP', 'RESP', 'RLS', 'PEER'] as const
+export type NonKafkaListener = (typeof NON_KAFKA_LISTENERS)[number]
 
-/** An address that the broker binds. An empty host is every interface, port 0 one that the system picks. */
+/**
+ * A listener's name and bind address. An empty host binds all interfaces, and port 0 lets the operating
+ * system pick a port.
+ */
 export interface ListenerOptions {
   readonly name: string
   readonly host: string
@@ -18,7 +27,10 @@ export interface ListenerOptions {
 const LISTENER = /^([A-Za-z0-9_-]+):\/\/(?:\[([0-9a-fA-F:.%\w]+)\]|([^:\s/]*)):(\d{1,5})$/
 const LISTENERS_MAX = 16
 
-/** Parses NAME://host:port; null when it is not one. Listener names are folded to upper case, as Kafka does. */
+/**
+ * Parses NAME://host:port, or returns null if the text is malformed. As in Kafka, the name is converted to
+ * upper case.
+ */
 function parseListener(text: string): ListenerOptions | null {
   const match = LISTENER.exec(text)
   if (match === null) return null
@@ -27,43 +39,43 @@ function parseListener(text: string): ListenerOptions | null {
   return { name: match[1]!.toUpperCase(), host: match[2] ?? match[3] ?? '', port }
 }
 
-/** Parses a list of listeners; what is wrong is added to `faults`. */
-export function parseListeners(option: string, text: string, faults: string[]): ListenerOptions[] {
+/** Parses a comma-separated list of NAME://host:port entries, and appends any error messages to `errors`. */
+export function parseListeners(option: string, text: string, errors: string[]): ListenerOptions[] {
   const listeners: ListenerOptions[] = []
   for (const element of splitList(text)) {
     const listener = parseListener(element)
-    if (listener === null) faults.push(`${option}: ${element} is not of the form NAME://host:port`)
+    if (listener === null) errors.push(`${option}: ${element} is not of the form NAME://host:port`)
     else if (listeners.some((other) => other.name === listener.name))
-      faults.push(`${option}: the listener name ${listener.name} is given twice`)
+      errors.push(`${option}: the listener name ${listener.name} is given twice`)
     else listeners.push(listener)
   }
   if (listeners.length > LISTENERS_MAX)
-    faults.push(`${option}: at most ${LISTENERS_MAX} listeners are supported`)
+    errors.push(`${option}: at most ${LISTENERS_MAX} listeners are supported`)
   return listeners
 }
 
-/** Parses NAME:PROTOCOL pairs; what is wrong is added to `faults`. */
+/** Parses a comma-separated list of NAME:PROTOCOL pairs, and appends any error messages to `errors`. */
 export function parseProtocolMap(
   option: string,
   text: string,
-  faults: string[],
+  errors: string[],
 ): Map<string, SecurityProtocol> {
   const protocols = new Map<string, SecurityProtocol>()
   for (const element of splitList(text)) {
-    const [name, named, ...rest] = element.split(':')
-    const protocol = SECURITY_PROTOCOLS.find((known) => known === named?.trim().toUpperCase())
-    if (name === undefined || named === undefined || rest.length > 0)
-      faults.push(`${option}: ${element} is not of the form NAME:PROTOCOL`)
+    const [name, protocolName, ...rest] = element.split(':')
+    const protocol = SECURITY_PROTOCOLS.find((known) => known === protocolName?.trim().toUpperCase())
+    if (name === undefined || protocolName === undefined || rest.length > 0)
+      errors.push(`${option}: ${element} is not of the form NAME:PROTOCOL`)
     else if (protocol === undefined)
-      faults.push(
-        `${option}: unknown security protocol ${named}; use one of ${SECURITY_PROTOCOLS.join(', ')}`,
+      errors.push(
+        `${option}: unknown security protocol ${protocolName}; use one of ${SECURITY_PROTOCOLS.join(', ')}`,
       )
     else protocols.set(name.trim().toUpperCase(), protocol)
   }
   return protocols
 }
 
-/** True for an address that stands for every interface. */
+/** Returns whether `host` is a wildcard address, which binds all interfaces. */
 export function isWildcard(host: string): boolean {
   return host === '' || host === '0.0.0.0' || host === '::' || host === '*'
 }

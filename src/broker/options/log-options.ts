@@ -1,30 +1,30 @@
 import { boolean, double, int, list, long, string } from '../../base/options.ts'
-import { gzipLevel, unlimitedOrPositive } from './checks.ts'
 import {
-  CHECKPOINT,
-  CLEANER_BUFFERS,
-  CLEANER_TABLE,
-  DURABILITY,
-  LEVEL,
-  LOOP,
-  ONEDIR,
-  RAFT,
-  REMOTE,
-} from './reasons.ts'
+  FIXED_CLEANER_BUFFERS,
+  FIXED_CLEANER_LOAD_FACTOR,
+  NO_THREAD_POOLS,
+  NO_TIERED_STORAGE,
+  NO_UNCLEAN_ELECTION,
+  SHARED_CHECKPOINT,
+  SINGLE_DATA_DIR,
+  SINGLE_LZ4_LEVEL,
+  USES_DURABILITY,
+} from './compatibility-reasons.ts'
+import { validateGzipLevel, validateUnlimitedOrPositive } from './validators.ts'
 
-/** Options of the data directory and the defaults of topic configs. */
+/** The broker options for log storage, including the defaults of topic configs. */
 export const logOptions = {
   'compression.gzip.level': int('-1', 'Default for the topic config compression.gzip.level.', {
     min: -1,
     max: 9,
-    check: gzipLevel,
+    check: validateGzipLevel,
     dynamic: true,
   }),
   'compression.lz4.level': int('9', 'Default for the topic config compression.lz4.level.', {
     min: 1,
     max: 17,
     dynamic: true,
-    accepted: LEVEL,
+    ignoredReason: SINGLE_LZ4_LEVEL,
   }),
   'compression.type': string('producer', 'Default for the topic config compression.type.', {
     oneOf: ['uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'],
@@ -37,7 +37,7 @@ export const logOptions = {
   }),
   'cordoned.log.dirs': list('', 'Data directories that accept no new partitions.', {
     dynamic: true,
-    accepted: ONEDIR,
+    ignoredReason: SINGLE_DATA_DIR,
   }),
   'log.cleaner.backoff.ms': long(
     '15000',
@@ -52,7 +52,7 @@ export const logOptions = {
     "Memory for the log cleaner's deduplication table, in bytes.",
     {
       dynamic: true,
-      differs:
+      kafkaDifference:
         'when unset, the log cleaner uses 16 MiB, which holds about 600,000 keys; logs with more keys take several passes',
     },
   ),
@@ -66,7 +66,7 @@ export const logOptions = {
     "Load factor of the log cleaner's deduplication table, from 0 to 1.",
     {
       dynamic: true,
-      accepted: CLEANER_TABLE,
+      ignoredReason: FIXED_CLEANER_LOAD_FACTOR,
     },
   ),
   'log.cleaner.io.buffer.size': int(
@@ -75,7 +75,7 @@ export const logOptions = {
     {
       min: 0,
       dynamic: true,
-      accepted: CLEANER_BUFFERS,
+      ignoredReason: FIXED_CLEANER_BUFFERS,
     },
   ),
   'log.cleaner.io.max.bytes.per.second': double(
@@ -104,29 +104,29 @@ export const logOptions = {
   'log.cleaner.threads': int('1', 'Number of log cleaner threads.', {
     min: 0,
     dynamic: true,
-    accepted: LOOP,
+    ignoredReason: NO_THREAD_POOLS,
   }),
   'log.cleanup.policy': list('delete', 'Default for the topic config cleanup.policy.', {
     oneOf: ['compact', 'delete'],
     dynamic: true,
   }),
   'log.dir': list('millrace-data', 'Data directory, used when log.dirs is not set.', {
-    differs: "Kafka's default is /tmp/kafka-logs",
+    kafkaDifference: "Kafka's default is /tmp/kafka-logs",
   }),
   'log.dir.failure.timeout.ms': long(
     '30000',
     'Time after which a broker shuts down if it cannot report a failed data directory, in milliseconds.',
-    { min: 1, accepted: ONEDIR },
+    { min: 1, ignoredReason: SINGLE_DATA_DIR },
   ),
   'log.dirs': list(null, 'The data directory. Exactly one is supported.'),
   'log.flush.interval.messages': long('9223372036854775807', 'Default for the topic config flush.messages.', {
     min: 1,
     dynamic: true,
-    accepted: DURABILITY,
+    ignoredReason: USES_DURABILITY,
   }),
   'log.flush.interval.ms': long(null, 'Default for the topic config flush.ms.', {
     dynamic: true,
-    accepted: DURABILITY,
+    ignoredReason: USES_DURABILITY,
   }),
   'log.flush.offset.checkpoint.interval.ms': int(
     '60000',
@@ -138,22 +138,22 @@ export const logOptions = {
   'log.flush.scheduler.interval.ms': long(
     '9223372036854775807',
     'Interval between checks for logs that need a flush, in milliseconds.',
-    { accepted: DURABILITY },
+    { ignoredReason: USES_DURABILITY },
   ),
   'log.flush.start.offset.checkpoint.interval.ms': int(
     '60000',
     'Interval between writes of the log start offset checkpoint, in milliseconds.',
-    { accepted: CHECKPOINT, min: 0 },
+    { ignoredReason: SHARED_CHECKPOINT, min: 0 },
   ),
   'log.free.low.percent': int(
     '10',
     'The broker warns when free disk space falls below this percentage of the file system (capped at 20 GiB). 0 disables the warning.',
-    { min: 0, max: 50, own: true },
+    { min: 0, max: 50, isMillraceOnly: true },
   ),
   'log.free.critical.percent': int(
     '5',
     'When free disk space falls below this percentage of the file system (capped at 10 GiB), the broker transfers leadership to other replicas or rejects new records. 0 disables this.',
-    { min: 0, max: 50, own: true },
+    { min: 0, max: 50, isMillraceOnly: true },
   ),
   'log.index.interval.bytes': int('4096', 'Default for the topic config index.interval.bytes.', {
     min: 0,
@@ -166,12 +166,12 @@ export const logOptions = {
   'log.local.retention.bytes': long('-2', 'Default for the topic config local.retention.bytes.', {
     min: -2,
     dynamic: true,
-    accepted: REMOTE,
+    ignoredReason: NO_TIERED_STORAGE,
   }),
   'log.local.retention.ms': long('-2', 'Default for the topic config local.retention.ms.', {
     min: -2,
     dynamic: true,
-    accepted: REMOTE,
+    ignoredReason: NO_TIERED_STORAGE,
   }),
   'log.message.timestamp.after.max.ms': long(
     '3600000',
@@ -199,15 +199,15 @@ export const logOptions = {
   'log.retention.hours': int(
     '168',
     'Default for retention.ms in hours, used when neither log.retention.ms nor log.retention.minutes is set.',
-    { check: unlimitedOrPositive },
+    { check: validateUnlimitedOrPositive },
   ),
   'log.retention.minutes': int(
     null,
     'Default for retention.ms in minutes, used when log.retention.ms is not set.',
-    { check: unlimitedOrPositive },
+    { check: validateUnlimitedOrPositive },
   ),
   'log.retention.ms': long(null, 'Default for the topic config retention.ms.', {
-    check: unlimitedOrPositive,
+    check: validateUnlimitedOrPositive,
     dynamic: true,
   }),
   'log.roll.hours': int('168', 'Default for segment.ms in hours, used when log.roll.ms is not set.', {
@@ -223,7 +223,7 @@ export const logOptions = {
   'log.scrub.interval.ms': long(
     '604800000',
     'Time in which the background scrubber verifies the checksums of all closed log segments once, in milliseconds. -1 disables scrubbing.',
-    { check: unlimitedOrPositive, own: true },
+    { check: validateUnlimitedOrPositive, isMillraceOnly: true },
   ),
   'log.segment.bytes': int('1073741824', 'Default for the topic config segment.bytes.', {
     min: 1048576,
@@ -244,14 +244,14 @@ export const logOptions = {
   'num.recovery.threads.per.data.dir': int('2', 'Number of threads that load a data directory at start.', {
     min: 1,
     dynamic: true,
-    accepted: LOOP,
+    ignoredReason: NO_THREAD_POOLS,
   }),
   'unclean.leader.election.enable': boolean(
     'false',
     'Default for the topic config unclean.leader.election.enable.',
     {
       dynamic: true,
-      accepted: RAFT,
+      ignoredReason: NO_UNCLEAN_ELECTION,
     },
   ),
   durability: string(
@@ -260,7 +260,7 @@ export const logOptions = {
     {
       oneOf: ['fsync', 'cached'],
       dynamic: true,
-      own: true,
+      isMillraceOnly: true,
     },
   ),
 }

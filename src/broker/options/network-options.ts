@@ -1,8 +1,18 @@
 import { boolean, int, list, long, string } from '../../base/options.ts'
-import { hostCounts } from './checks.ts'
-import { AUTHZ, BACKLOG, KERNEL, LISTENERS_STAY, LOOP, ONE, PEERS, RATE, SEND_BUFFER } from './reasons.ts'
+import {
+  ACLS_LOAD_FIRST,
+  BACKLOG_DEFAULT_DIFFERS,
+  KERNEL_SIZED_BUFFER,
+  MANAGED_INTERNALLY,
+  NO_PER_LISTENER_RATE,
+  NO_THREAD_POOLS,
+  REQUIRES_RESTART,
+  SEND_BUFFER_DIFFERS,
+  USES_PEER_PROTOCOL,
+} from './compatibility-reasons.ts'
+import { validateHostCounts } from './validators.ts'
 
-/** Options of listeners, connections and frames. */
+/** The broker options for Kafka listeners, connections and request sizes. */
 export const networkOptions = {
   'advertised.listeners': list(
     null,
@@ -15,33 +25,33 @@ export const networkOptions = {
   'connections.first.byte.timeout.ms': long(
     '5000',
     'A new connection that sends no data within this many milliseconds is closed. 0 disables the timeout.',
-    { min: 0, own: true },
+    { min: 0, isMillraceOnly: true },
   ),
   'early.start.listeners': list(null, 'Listeners opened before the authorizer is ready.', {
-    accepted: AUTHZ,
+    ignoredReason: ACLS_LOAD_FIRST,
   }),
   'inter.broker.listener.name': string(null, 'Name of the listener used between brokers.', {
-    accepted: PEERS,
+    ignoredReason: USES_PEER_PROTOCOL,
   }),
   'listener.security.protocol.map': string(
     'SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT',
     'The security protocol of each listener, as a list of NAME:PROTOCOL.',
-    { differs: LISTENERS_STAY },
+    { kafkaDifference: REQUIRES_RESTART },
   ),
   listeners: list(
     'PLAINTEXT://:9092',
     'Addresses that the broker listens on for Kafka clients, as a list of NAME://host:port. An empty host binds all interfaces.',
-    { differs: LISTENERS_STAY },
+    { kafkaDifference: REQUIRES_RESTART },
   ),
   'listeners.remote': boolean(
     'false',
     'Allows listeners without authentication (Kafka, HTTP, Redis, gRPC and peer) to bind to addresses other than loopback, as --insecure does. When false, a broker with such a listener does not start.',
-    { own: true },
+    { isMillraceOnly: true },
   ),
   'max.connection.creation.rate': int(
     '2147483647',
     'Maximum number of new connections per second across all listeners. Further connections are delayed. 0 is treated as 1.',
-    { min: 0, dynamic: true, differs: RATE },
+    { min: 0, dynamic: true, kafkaDifference: NO_PER_LISTENER_RATE },
   ),
   'max.connections': int(
     '2147483647',
@@ -55,63 +65,63 @@ export const networkOptions = {
   'max.connections.per.ip.overrides': string(
     '',
     'Overrides of max.connections.per.ip, as a list of host:count. Host names are resolved when the config is set.',
-    { check: hostCounts, dynamic: true },
+    { check: validateHostCounts, dynamic: true },
   ),
   'num.io.threads': int('8', 'Number of threads that handle requests.', {
     min: 1,
     dynamic: true,
-    accepted: LOOP,
+    ignoredReason: NO_THREAD_POOLS,
   }),
   'num.network.threads': int('3', 'Number of threads that read and write sockets.', {
     min: 1,
     dynamic: true,
-    accepted: LOOP,
+    ignoredReason: NO_THREAD_POOLS,
   }),
   'queued.max.request.bytes': long(
     '-1',
     'Memory limit for requests being read or processed, in bytes. At the limit, the broker stops reading from sockets. -1 means 256 MiB. One request of the maximum size always fits.',
-    { differs: 'in Kafka, -1 means no limit' },
+    { kafkaDifference: 'in Kafka, -1 means no limit' },
   ),
   'queued.max.response.bytes': long(
     '536870912',
     'Memory limit for responses that clients have not read yet, in bytes, excluding record data. Above the limit, the broker closes the connections that hold the most.',
-    { min: 1048576, own: true },
+    { min: 1048576, isMillraceOnly: true },
   ),
   'queued.max.requests': int(
     '500',
     'Requests waiting for a handler thread before sockets are no longer read.',
-    { min: 1, accepted: LOOP },
+    { min: 1, ignoredReason: NO_THREAD_POOLS },
   ),
   'queued.max.waiting.request.bytes': long(
     '67108864',
     'Memory limit for waiting requests, such as long-polling fetches, in bytes. Above the limit, a large fetch returns immediately with the available records.',
-    { min: 0, own: true },
+    { min: 0, isMillraceOnly: true },
   ),
   'request.timeout.ms': int('30000', 'Timeout for requests to other brokers, in milliseconds.', {
-    accepted: ONE,
+    ignoredReason: MANAGED_INTERNALLY,
   }),
   'socket.connection.setup.timeout.max.ms': long(
     '30000',
     'Maximum timeout for connecting to another broker, in milliseconds.',
-    { accepted: ONE },
+    { ignoredReason: MANAGED_INTERNALLY },
   ),
   'socket.connection.setup.timeout.ms': long(
     '10000',
     'Initial timeout for connecting to another broker, in milliseconds.',
-    { accepted: ONE },
+    { ignoredReason: MANAGED_INTERNALLY },
   ),
   'socket.listen.backlog.size': int(
     '50',
     'Maximum number of pending connections in the TCP listen backlog.',
     {
-      differs: BACKLOG,
+      kafkaDifference: BACKLOG_DEFAULT_DIFFERS,
       min: 1,
     },
   ),
   'socket.receive.buffer.bytes': int(
     '102400',
     "Receive buffer of a socket, in bytes; -1 for the kernel's choice.",
-    { accepted: KERNEL },
+    { ignoredReason: KERNEL_SIZED_BUFFER },
   ),
   'socket.request.max.bytes': int(
     '104857600',
@@ -122,7 +132,7 @@ export const networkOptions = {
     '102400',
     "Send buffer of a socket, in bytes; -1 for the kernel's choice.",
     {
-      differs: SEND_BUFFER,
+      kafkaDifference: SEND_BUFFER_DIFFERS,
     },
   ),
 }

@@ -1,7 +1,7 @@
 import { OptionsError } from '../../base/options.ts'
 
-/** Largest properties file, characters. */
-const PROPERTIES_TEXT_MAX = 1024 * 1024
+/** The maximum length of a properties file, in characters. */
+const PROPERTIES_LENGTH_MAX = 1024 * 1024
 
 const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' }
 
@@ -9,26 +9,30 @@ const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f
 interface Property {
   readonly name: string
   readonly value: string
-  /** On which line of the file it begins, from 1. */
+  /** The 1-based number of the line on which the property starts. */
   readonly line: number
 }
 
 /**
- * Parses the syntax of java.util.Properties, which is that of Kafka's server.properties: `name=value`, `name:value` or
- * `name value` lines, comments from # or !, a trailing backslash that joins the next line, \n \t \r \f and \uXXXX. In the
- * order of the file; of several values of a name the last counts. Throws OptionsError on what has no meaning.
+ * Parses the java.util.Properties syntax of Kafka's server.properties. Supports `name=value`, `name:value`
+ * and `name value` lines, comments that start with # or !, continuation lines, and the escapes `\n`, `\t`,
+ * `\r`, `\f` and `\uXXXX`.
+ *
+ * Returns the entries in file order, including repeated names, for which the caller should use the last
+ * value.
+ * @throws OptionsError if the text is too large or has an invalid escape.
  */
-export function propertiesOf(text: string): Property[] {
-  if (text.length > PROPERTIES_TEXT_MAX)
+export function parsePropertyEntries(text: string): Property[] {
+  if (text.length > PROPERTIES_LENGTH_MAX)
     throw new OptionsError([
-      `the properties file is too large: the limit is ${PROPERTIES_TEXT_MAX} characters`,
+      `the properties file is too large: the limit is ${PROPERTIES_LENGTH_MAX} characters`,
     ])
   return [...logicalLines(text)].map(({ text: line, number }) => {
     const nameEnd = nameEndOf(line)
     const separator = /^[ \t\f]*[=:]?[ \t\f]*/.exec(line.slice(nameEnd))![0]
     return {
-      name: withoutEscapes(line.slice(0, nameEnd), number),
-      value: withoutEscapes(line.slice(nameEnd + separator.length), number),
+      name: decodeEscapes(line.slice(0, nameEnd), number),
+      value: decodeEscapes(line.slice(nameEnd + separator.length), number),
       line: number,
     }
   })
@@ -39,10 +43,13 @@ export function propertiesOf(text: string): Property[] {
  * last value wins. Throws `OptionsError` if the text is too large or has an invalid escape.
  */
 export function parseProperties(text: string): Map<string, string> {
-  return new Map(propertiesOf(text).map(({ name, value }) => [name, value]))
+  return new Map(parsePropertyEntries(text).map(({ name, value }) => [name, value]))
 }
 
-/** Splits `name=value` at the first `=`. Throws OptionsError when there is none. */
+/**
+ * Splits `name=value` at the first `=` and trims both parts.
+ * @throws OptionsError if the name or the `=` is missing.
+ */
 export function parseSetting(setting: string): readonly [name: string, value: string] {
   const equals = setting.indexOf('=')
   if (equals <= 0) throw new OptionsError([`${setting} is not of the form name=value`])
@@ -51,7 +58,7 @@ export function parseSetting(setting: string): readonly [name: string, value: st
 
 interface LogicalLine {
   readonly text: string
-  /** The number of the line, the first of those that were joined. */
+  /** The 1-based line number. For a line with continuations, this is the number of its first line. */
   readonly number: number
 }
 
@@ -61,11 +68,11 @@ function* logicalLines(text: string): Generator<LogicalLine> {
     const line = raw.replace(/^[ \t\f]+/, '')
     if (joined === null && (line === '' || line[0] === '#' || line[0] === '!')) continue
     const number: number = joined?.number ?? index + 1
-    const whole: string = (joined?.text ?? '') + line
-    if (/(^|[^\\])(\\\\)*\\$/.test(line)) joined = { text: whole.slice(0, -1), number }
+    const combined: string = (joined?.text ?? '') + line
+    if (/(^|[^\\])(\\\\)*\\$/.test(line)) joined = { text: combined.slice(0, -1), number }
     else {
       joined = null
-      if (whole !== '') yield { text: whole, number }
+      if (combined !== '') yield { text: combined, number }
     }
   }
   if (joined !== null && joined.text !== '') yield joined
@@ -80,11 +87,11 @@ function nameEndOf(line: string): number {
   return line.length
 }
 
-function withoutEscapes(text: string, line: number): string {
-  return text.replace(/\\(u[0-9a-fA-F]{4}|.?)/g, (whole, code: string) => {
+function decodeEscapes(text: string, line: number): string {
+  return text.replace(/\\(u[0-9a-fA-F]{4}|.?)/g, (match, code: string) => {
     if (code.length === 5) return String.fromCharCode(Number.parseInt(code.slice(1), 16))
     if (code === 'u')
-      throw new OptionsError([`line ${line}: ${whole} must be followed by four hexadecimal digits`])
+      throw new OptionsError([`line ${line}: ${match} must be followed by four hexadecimal digits`])
     return ESCAPES[code] ?? code
   })
 }

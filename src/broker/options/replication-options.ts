@@ -1,10 +1,13 @@
 import { int, list, long } from '../../base/options.ts'
-import { brokerNumbers } from './checks.ts'
-import { ONEDIR } from './reasons.ts'
+import { SINGLE_DATA_DIR } from './compatibility-reasons.ts'
+import { validateBrokerIds } from './validators.ts'
 
 const UNLIMITED = '9223372036854775807'
 
-/** Options of what brokers copy to each other, and of brokers that are to have less, or nothing. */
+/**
+ * The broker options for replication throttling, and for maintenance, draining and decommissioning of
+ * brokers.
+ */
 export const replicationOptions = {
   'follower.replication.throttled.rate': long(
     UNLIMITED,
@@ -19,31 +22,31 @@ export const replicationOptions = {
   'replica.alter.log.dirs.io.max.bytes.per.second': long(
     UNLIMITED,
     'Maximum rate of moving replicas between data directories, in bytes per second.',
-    { min: 0, dynamic: true, accepted: ONEDIR },
+    { min: 0, dynamic: true, ignoredReason: SINGLE_DATA_DIR },
   ),
   'replica.copy.bytes.per.second': long(
     '41943040',
     'Total rate at which out-of-sync followers catch up from this broker after a reassignment or an outage, in bytes per second, on top of new writes. Applies when no Kafka replication throttle is set. In-sync followers are never throttled.',
-    { min: 1, own: true, dynamic: true },
+    { min: 1, isMillraceOnly: true, dynamic: true },
   ),
   'replica.copy.partitions.max': int(
     '8',
     'Maximum number of partitions that a broker replicates to out-of-sync followers at the same time. Other partitions wait.',
-    { min: 1, own: true, dynamic: true },
+    { min: 1, isMillraceOnly: true, dynamic: true },
   ),
   'maintenance.brokers': list(
     '',
     'IDs of brokers in maintenance mode. They keep replicating, but lead no partitions and get no new replicas. Set by `millrace broker maintenance`.',
-    { own: true, dynamic: true, check: brokerNumbers },
+    { isMillraceOnly: true, dynamic: true, check: validateBrokerIds },
   ),
   'draining.brokers': list(
     '',
     'IDs of brokers whose replicas are being moved to other brokers. Set by `millrace broker drain`.',
-    { own: true, dynamic: true, check: brokerNumbers },
+    { isMillraceOnly: true, dynamic: true, check: validateBrokerIds },
   ),
   'leaving.brokers': list(
     '',
     'IDs of brokers that are being drained and will be unregistered once they are empty and stopped. Set by `millrace broker decommission`.',
-    { own: true, dynamic: true, check: brokerNumbers },
+    { isMillraceOnly: true, dynamic: true, check: validateBrokerIds },
   ),
 }

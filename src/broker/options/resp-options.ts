@@ -1,16 +1,16 @@
 import { int, string } from '../../base/options.ts'
-import { hostAndPortFault, NO_LISTENER } from './host-and-port.ts'
+import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
-/** Options of the listener for clients of Redis. */
+/** The broker options for the Redis protocol (RESP) listener. */
 export const respOptions = {
   'resp.listener': string(
     null,
     'HOST:PORT of the listener for Redis clients (RESP). Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.',
-    { own: true, check: (text) => (text === NO_LISTENER ? null : hostAndPortFault(text)) },
+    { isMillraceOnly: true, check: (text) => (text === NO_LISTENER ? null : validateHostAndPort(text)) },
   ),
   'resp.max.connections': int(
     '10000',
     'Maximum number of Redis connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, or rejects the new connection if it belongs to that user.',
-    { min: 1, own: true },
+    { min: 1, isMillraceOnly: true },
   ),
 }

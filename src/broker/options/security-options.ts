@@ -1,8 +1,18 @@
 import { boolean, className, double, int, list, long, password, short, string } from '../../base/options.ts'
-import { keySetUrl } from './checks.ts'
-import { JAAS, JVM, KERBEROS, LOGIN, LOGIN_SIZE, MECHANISMS, PEERS, STORE, TLS } from './reasons.ts'
+import {
+  FIXED_SASL_SIZE,
+  NO_JVM,
+  NO_KERBEROS,
+  NO_SASL_CLIENT,
+  NO_TLS_EQUIVALENT,
+  PARTIAL_JAAS,
+  SASL_DEFAULTS_DIFFER,
+  STORE_FORMAT_DETECTED,
+  USES_PEER_PROTOCOL,
+} from './compatibility-reasons.ts'
+import { validateJwksUrl } from './validators.ts'
 
-/** Options of authentication, encryption and authorization. */
+/** The broker options for authentication, encryption and authorization. */
 export const securityOptions = {
   'authorizer.class.name': string(
     '',
@@ -12,12 +22,12 @@ export const securityOptions = {
   'super.users': string(
     '',
     "Principals that bypass ACL checks, as a semicolon-separated list of User:NAME. Same as in Kafka's StandardAuthorizer.",
-    { own: true },
+    { isMillraceOnly: true },
   ),
   'allow.everyone.if.no.acl.found': boolean(
     'false',
     "Allows all users to access resources that have no ACL. Same as in Kafka's StandardAuthorizer.",
-    { own: true },
+    { isMillraceOnly: true },
   ),
   'connection.failed.authentication.delay.ms': int(
     '100',
@@ -49,86 +59,86 @@ export const securityOptions = {
   'principal.builder.class': className(
     'org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder',
     'Java class that builds the principal of a connection.',
-    { dynamic: true, accepted: JVM },
+    { dynamic: true, ignoredReason: NO_JVM },
   ),
   'secrets.key.file': string(
     null,
     'Path of the key file that encrypts stored secrets, such as the credentials of webhooks. All brokers need the same file, and backups do not contain it. When unset, the broker uses secrets.key in its data directory. A missing file is copied from another broker, or created if no broker has one.',
-    { own: true },
+    { isMillraceOnly: true },
   ),
   'security.bootstrap.users': password(
     null,
     'Initial users, created once when a cluster starts without any. A semicolon-separated list of NAME=MECHANISM:KEYS that contains SCRAM keys, not passwords. `millrace security init` generates it.',
-    { own: true },
+    { isMillraceOnly: true },
   ),
   'security.inter.broker.protocol': string('PLAINTEXT', 'Security protocol between brokers.', {
     oneOf: ['PLAINTEXT'],
-    accepted: PEERS,
+    ignoredReason: USES_PEER_PROTOCOL,
   }),
-  'security.providers': string(null, 'Classes that provide security algorithms.', { accepted: JVM }),
+  'security.providers': string(null, 'Classes that provide security algorithms.', { ignoredReason: NO_JVM }),
   'sasl.client.callback.handler.class': className(null, 'Java class for SASL client callbacks.', {
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'sasl.enabled.mechanisms': list('GSSAPI', 'SASL mechanisms offered to clients.', {
-    differs: MECHANISMS,
+    kafkaDifference: SASL_DEFAULTS_DIFFER,
   }),
-  'sasl.jaas.config': password(null, 'JAAS configuration of SASL.', { differs: JAAS }),
+  'sasl.jaas.config': password(null, 'JAAS configuration of SASL.', { kafkaDifference: PARTIAL_JAAS }),
   'sasl.kerberos.kinit.cmd': string('/usr/bin/kinit', 'Path of the Kerberos kinit command.', {
     dynamic: true,
-    accepted: KERBEROS,
+    ignoredReason: NO_KERBEROS,
   }),
   'sasl.kerberos.min.time.before.relogin': long(
     '60000',
     'Minimum time between Kerberos logins, in milliseconds.',
     {
       dynamic: true,
-      accepted: KERBEROS,
+      ignoredReason: NO_KERBEROS,
     },
   ),
   'sasl.kerberos.principal.to.local.rules': list(
     'DEFAULT',
     'Rules that map Kerberos principals to short names.',
-    { dynamic: true, accepted: KERBEROS },
+    { dynamic: true, ignoredReason: NO_KERBEROS },
   ),
   'sasl.kerberos.service.name': string(null, 'Kerberos service name of the brokers.', {
     dynamic: true,
-    accepted: KERBEROS,
+    ignoredReason: NO_KERBEROS,
   }),
   'sasl.kerberos.ticket.renew.jitter': double(
     '0.05',
     'Random jitter added to the Kerberos ticket renewal time, as a fraction.',
-    { dynamic: true, accepted: KERBEROS },
+    { dynamic: true, ignoredReason: NO_KERBEROS },
   ),
   'sasl.kerberos.ticket.renew.window.factor': double(
     '0.8',
     "Fraction of a Kerberos ticket's lifetime after which it is renewed.",
-    { dynamic: true, accepted: KERBEROS },
+    { dynamic: true, ignoredReason: NO_KERBEROS },
   ),
   'sasl.login.callback.handler.class': className(null, 'Java class for SASL login callbacks.', {
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
-  'sasl.login.class': className(null, 'Java class for the SASL login.', { accepted: JVM }),
+  'sasl.login.class': className(null, 'Java class for the SASL login.', { ignoredReason: NO_JVM }),
   'sasl.login.connect.timeout.ms': int(
     null,
     'Connection timeout for the SASL login provider, in milliseconds.',
     {
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.login.read.timeout.ms': int(null, 'Read timeout for the SASL login provider, in milliseconds.', {
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.login.refresh.buffer.seconds': short(
     '300',
     'Minimum time before its expiry at which a login credential is refreshed, in seconds.',
-    { dynamic: true, accepted: LOGIN },
+    { dynamic: true, ignoredReason: NO_SASL_CLIENT },
   ),
   'sasl.login.refresh.min.period.seconds': short(
     '60',
     'Minimum time between refreshes of a SASL login credential, in seconds.',
     {
       dynamic: true,
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.login.refresh.window.factor': double(
@@ -136,7 +146,7 @@ export const securityOptions = {
     "Fraction of a login credential's lifetime after which it is refreshed.",
     {
       dynamic: true,
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.login.refresh.window.jitter': double(
@@ -144,37 +154,37 @@ export const securityOptions = {
     'Random jitter added to the credential refresh time, as a fraction.',
     {
       dynamic: true,
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.login.retry.backoff.max.ms': long(
     '10000',
     'Maximum backoff between SASL login attempts, in milliseconds.',
     {
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.login.retry.backoff.ms': long(
     '100',
     'Initial backoff between SASL login attempts, in milliseconds.',
     {
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.mechanism.controller.protocol': string('GSSAPI', 'SASL mechanism used to connect to controllers.', {
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.mechanism.inter.broker.protocol': string('GSSAPI', 'SASL mechanism between brokers.', {
     dynamic: true,
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.oauthbearer.assertion.algorithm': string('RS256', 'Algorithm that signs an OAuth client assertion.', {
     oneOf: ['ES256', 'RS256'],
-    anyCase: true,
-    accepted: LOGIN,
+    ignoreCase: true,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.oauthbearer.assertion.claim.aud': string(null, 'Audience claim of an OAuth client assertion.', {
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.oauthbearer.assertion.claim.exp.seconds': int(
     '300',
@@ -182,56 +192,56 @@ export const securityOptions = {
     {
       min: 0,
       max: 86400,
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.oauthbearer.assertion.claim.iss': string(null, 'Issuer claim of an OAuth client assertion.', {
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.oauthbearer.assertion.claim.jti.include': boolean(
     'false',
     'Includes a jti claim in the OAuth client assertion.',
     {
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.oauthbearer.assertion.claim.nbf.seconds': int(
     '60',
     'Number of seconds in the past from which an OAuth client assertion is valid.',
-    { min: 0, max: 3600, accepted: LOGIN },
+    { min: 0, max: 3600, ignoredReason: NO_SASL_CLIENT },
   ),
   'sasl.oauthbearer.assertion.claim.sub': string(null, 'Subject claim of an OAuth client assertion.', {
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.oauthbearer.assertion.file': string(
     null,
     'File that contains a pre-generated OAuth client assertion.',
     {
-      accepted: LOGIN,
+      ignoredReason: NO_SASL_CLIENT,
     },
   ),
   'sasl.oauthbearer.assertion.private.key.file': string(
     null,
     'Path of the key that signs OAuth client assertions.',
-    { accepted: LOGIN },
+    { ignoredReason: NO_SASL_CLIENT },
   ),
   'sasl.oauthbearer.assertion.private.key.passphrase': password(
     null,
     'Passphrase of the key that signs OAuth client assertions.',
-    { accepted: LOGIN },
+    { ignoredReason: NO_SASL_CLIENT },
   ),
   'sasl.oauthbearer.assertion.template.file': string(
     null,
     'File of headers and claims added to an OAuth client assertion.',
-    { accepted: LOGIN },
+    { ignoredReason: NO_SASL_CLIENT },
   ),
   'sasl.oauthbearer.client.credentials.client.id': string(null, 'Client id for the OAuth token endpoint.', {
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.oauthbearer.client.credentials.client.secret': password(
     null,
     'Client secret for the OAuth token endpoint.',
-    { accepted: LOGIN },
+    { ignoredReason: NO_SASL_CLIENT },
   ),
   'sasl.oauthbearer.clock.skew.seconds': int(
     '30',
@@ -248,7 +258,7 @@ export const securityOptions = {
   'sasl.oauthbearer.expected.scope': list(
     '',
     'Scopes that an OAuth token must contain. All of them are required.',
-    { own: true },
+    { isMillraceOnly: true },
   ),
   'sasl.oauthbearer.jwks.endpoint.refresh.ms': long(
     '3600000',
@@ -265,44 +275,44 @@ export const securityOptions = {
   'sasl.oauthbearer.jwks.endpoint.url': string(
     null,
     'URL of the JSON Web Key Set (JWKS) used to verify OAuth tokens: https, a local file, or http on localhost.',
-    { check: keySetUrl },
+    { check: validateJwksUrl },
   ),
   'sasl.oauthbearer.jwt.retriever.class': className(
     'org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever',
     'Java class that fetches OAuth tokens.',
-    { accepted: JVM },
+    { ignoredReason: NO_JVM },
   ),
   'sasl.oauthbearer.jwt.validator.class': className(
     'org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator',
     'Java class that validates OAuth tokens.',
-    { accepted: JVM },
+    { ignoredReason: NO_JVM },
   ),
   'sasl.oauthbearer.scope': string(null, 'Scope requested from the OAuth token endpoint.', {
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.oauthbearer.scope.claim.name': string('scope', 'Name of the scope claim in OAuth tokens.'),
   'sasl.oauthbearer.sub.claim.name': string('sub', 'Name of the subject claim in OAuth tokens.'),
   'sasl.oauthbearer.token.endpoint.url': string(null, 'URL of the OAuth token endpoint.', {
-    accepted: LOGIN,
+    ignoredReason: NO_SASL_CLIENT,
   }),
   'sasl.server.callback.handler.class': className(null, 'Java class for SASL server callbacks.', {
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'sasl.server.max.receive.size': int('524288', 'Maximum size of a SASL token a client may send, in bytes.', {
-    accepted: LOGIN_SIZE,
+    ignoredReason: FIXED_SASL_SIZE,
   }),
   'ssl.allow.dn.changes': boolean(
     'false',
     'Allows a reloaded TLS certificate to have a different distinguished name.',
     {
-      accepted: TLS,
+      ignoredReason: NO_TLS_EQUIVALENT,
     },
   ),
   'ssl.allow.san.changes': boolean(
     'false',
     'Allows a reloaded TLS certificate to drop subject alternative names.',
     {
-      accepted: TLS,
+      ignoredReason: NO_TLS_EQUIVALENT,
     },
   ),
   'ssl.cipher.suites': list('', 'The enabled TLS cipher suites. Empty enables the built-in defaults.', {}),
@@ -317,16 +327,16 @@ export const securityOptions = {
   'ssl.endpoint.identification.algorithm': string(
     'https',
     "Algorithm that verifies a server's host name against its certificate. Empty disables verification.",
-    { dynamic: true, accepted: TLS },
+    { dynamic: true, ignoredReason: NO_TLS_EQUIVALENT },
   ),
   'ssl.engine.factory.class': className(null, 'Java class that creates TLS engines.', {
     dynamic: true,
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'ssl.key.password': password(null, 'Password of the TLS private key.', { dynamic: true }),
   'ssl.keymanager.algorithm': string('SunX509', 'Algorithm of the Java TLS key manager.', {
     dynamic: true,
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'ssl.keystore.certificate.chain': password(null, "The broker's TLS certificate chain, in PEM format.", {
     dynamic: true,
@@ -334,28 +344,37 @@ export const securityOptions = {
   'ssl.keystore.key': password(null, "The broker's TLS private key, in PEM format.", { dynamic: true }),
   'ssl.keystore.location': string(null, 'Path of the key store.', { dynamic: true }),
   'ssl.keystore.password': password(null, 'Password of the key store.', { dynamic: true }),
-  'ssl.keystore.type': string('JKS', 'Format of the key store.', { dynamic: true, accepted: STORE }),
+  'ssl.keystore.type': string('JKS', 'Format of the key store.', {
+    dynamic: true,
+    ignoredReason: STORE_FORMAT_DETECTED,
+  }),
   'ssl.principal.mapping.rules': string(
     'DEFAULT',
     "Rules that map a client certificate's distinguished name to a user name.",
   ),
   'ssl.protocol': string('TLSv1.3', 'TLS version used to create the SSL context.', {
     dynamic: true,
-    accepted: TLS,
+    ignoredReason: NO_TLS_EQUIVALENT,
   }),
-  'ssl.provider': string(null, 'Java security provider for TLS.', { dynamic: true, accepted: JVM }),
+  'ssl.provider': string(null, 'Java security provider for TLS.', { dynamic: true, ignoredReason: NO_JVM }),
   'ssl.secure.random.implementation': string(null, 'Java SecureRandom implementation for TLS.', {
     dynamic: true,
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'ssl.trustmanager.algorithm': string('PKIX', 'Algorithm of the Java TLS trust manager.', {
     dynamic: true,
-    accepted: JVM,
+    ignoredReason: NO_JVM,
   }),
   'ssl.truststore.certificates': password(null, 'Trusted certificates in PEM.', {
     dynamic: true,
   }),
   'ssl.truststore.location': string(null, 'Path of the trust store.', { dynamic: true }),
-  'ssl.truststore.password': password(null, 'Password of the trust store.', { dynamic: true, accepted: TLS }),
-  'ssl.truststore.type': string('JKS', 'Format of the trust store.', { dynamic: true, accepted: STORE }),
+  'ssl.truststore.password': password(null, 'Password of the trust store.', {
+    dynamic: true,
+    ignoredReason: NO_TLS_EQUIVALENT,
+  }),
+  'ssl.truststore.type': string('JKS', 'Format of the trust store.', {
+    dynamic: true,
+    ignoredReason: STORE_FORMAT_DETECTED,
+  }),
 }

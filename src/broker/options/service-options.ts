@@ -1,56 +1,56 @@
 import { int, list, long, splitList } from '../../base/options.ts'
 
-const ENTRY = /^(.+):(100|[1-9]\d?)$/
+const ENTRY_PATTERN = /^(.+):(100|[1-9]\d?)$/
 
 /** Parses the entries of a validated list such as `alice:80,bob:10`. */
-export function numbersByName(entries: readonly string[]): ReadonlyMap<string, number> {
+export function parseNumbersByName(entries: readonly string[]): ReadonlyMap<string, number> {
   return new Map(
     entries.map((entry) => {
-      const [, name, number] = ENTRY.exec(entry)!
+      const [, name, number] = ENTRY_PATTERN.exec(entry)!
       return [name!, Number(number)]
     }),
   )
 }
 
-function entriesFault(text: string): string | null {
-  return splitList(text).every((entry) => ENTRY.test(entry))
+function validateEntries(text: string): string | null {
+  return splitList(text).every((entry) => ENTRY_PATTERN.test(entry))
     ? null
     : 'Value must be a list of name:number pairs, with numbers from 1 to 100'
 }
 
 /** The weight of a service that `service.memory.weights` does not list. */
-export const WEIGHT_DEFAULT = 10
+export const SERVICE_WEIGHT_DEFAULT = 10
 
-/** The memory limits of the built-in services. */
+/** The broker options for the built-in services: memory limits, and recovery from truncated logs. */
 export const serviceOptions = {
   'service.accept.state.loss': list(
     '',
     'Truncated service logs that may start with the state that remains, each as TOPIC:PARTITION:OFFSET. Copy the value from `millrace cluster health`. The state in the missing records is lost. An entry has no effect on a later truncation.',
-    { own: true, dynamic: true },
+    { isMillraceOnly: true, dynamic: true },
   ),
   'service.memory.bytes': long(
     '419430400',
     'Memory for the state of all built-in services (rate limits, counters, schedules, delayed records, webhooks and locks) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory.',
-    { own: true, min: 1_048_576, dynamic: true },
+    { isMillraceOnly: true, min: 1_048_576, dynamic: true },
   ),
   'service.memory.weights': list(
     'counters:25,rate-limiter:25,delayed:18,scheduler:15,webhooks:12,locks:5',
-    `Divides service.memory.bytes between the services, as a list of service:weight with weights from 1 to 100. A service that is not listed has the weight ${WEIGHT_DEFAULT}.`,
-    { own: true, check: entriesFault, dynamic: true },
+    `Divides service.memory.bytes between the services, as a list of service:weight with weights from 1 to 100. A service that is not listed has the weight ${SERVICE_WEIGHT_DEFAULT}.`,
+    { isMillraceOnly: true, check: validateEntries, dynamic: true },
   ),
   'service.memory.per.user.percent': int(
     '50',
     "Percentage that one user may take of a service's memory that other users leave free. Applies only if an authorizer is configured, and includes super users.",
-    { own: true, min: 1, max: 100, dynamic: true },
+    { isMillraceOnly: true, min: 1, max: 100, dynamic: true },
   ),
   'service.memory.per.user.overrides': list(
     '',
     'Overrides of service.memory.per.user.percent, as a list of user:percent.',
-    { own: true, check: entriesFault, dynamic: true },
+    { isMillraceOnly: true, check: validateEntries, dynamic: true },
   ),
   'service.memory.per.resource.percent': int(
     '80',
     'Percentage that one counter namespace, delay topic, rate limit domain or rate limit may take of the service memory that is available to it.',
-    { own: true, min: 1, max: 100, dynamic: true },
+    { isMillraceOnly: true, min: 1, max: 100, dynamic: true },
   ),
 }

@@ -1,51 +1,69 @@
 import { assert } from '../../base/assert.ts'
 import { type OptionDefinition, type OptionValues, parseOption } from '../../base/options.ts'
-import type { Owner } from '../../base/owner.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
+import type { Owner } from '../../security/model/owner.ts'
 import {
   type DynamicBrokerConfigs,
-  explainTopicOption,
   NO_DYNAMIC_CONFIGS,
+  resolveTopicOption,
   type StaticSettings,
   type TopicOptionName,
-} from './explained-option.ts'
+} from './resolved-option.ts'
 import { topicOptions } from './topic-options.ts'
 
 /**
- * The demands that a topic's options make on its batches, since they look into its records, or take some away. Whoever
- * adds such an option says here what it asks of batches, and everybody else goes by that.
+ * The rules for validating and removing a topic's records, derived from its configs. A new config that
+ * inspects or removes records must declare its requirements here, because other code reads only these fields.
  */
-interface RecordCare {
-  /** Records without a key are refused. */
+interface RecordPolicy {
+  /** Whether records without a key are rejected. */
   readonly requiresKeys: boolean
-  /** Each record adds to a counter, and is refused where it does not say how much. */
+  /**
+   * Whether each record increments a built-in counter (`counter.enable`). Records without a valid amount are
+   * rejected.
+   */
   readonly isCounted: boolean
-  /** The topic to which each record is delivered in its time, which it has to say in a way that can be read; null: it stays where it is. */
+  /**
+   * The topic to which this delay topic delivers records when they are due, or null for a regular topic.
+   * Records of a delay topic must specify a valid delivery time.
+   */
   readonly delayedTarget: string | null
-  /** Records under a lock are refused where a later holder has written; see Fence. */
+  /**
+   * Whether a record with a distributed lock's fencing token is rejected once a later lock holder has
+   * written. See `FencingTokenValidator`.
+   */
   readonly isFenced: boolean
-  /** Each record has to be under a lock. */
+  /** Whether every record must carry the fencing token of a distributed lock. */
   readonly requiresFence: boolean
-  /** Batches are unpacked again, each in one turn of the event loop: they may come to less than others. */
-  readonly unpacksBatches: boolean
-  /** Whether only the last record of each key is kept. */
+  /**
+   * Whether compaction or lock fencing decompresses batches again, each within one event loop iteration. Such
+   * topics have a lower limit on the decompressed batch size.
+   */
+  readonly decompressesBatches: boolean
+  /** Whether compaction retains only the latest record for each key. */
   readonly isCompacted: boolean
-  /** Retention takes old segments. */
+  /** Whether retention deletes old segments, that is, cleanup.policy includes `delete`. */
   readonly deletes: boolean
 }
 
-/** The configs of a topic, parsed, as far as a partition needs them. Times in ms; -1 is no bound where the option says so. */
-export interface TopicConfig extends RecordCare {
-  /** Whether `delayed.target` or `counter.enable` is set or ever was. A service may then still need the records. */
+/**
+ * The parsed topic configs that a partition needs. Durations are in milliseconds. For configs that allow it,
+ * -1 means unlimited.
+ */
+export interface TopicConfig extends RecordPolicy {
+  /**
+   * Whether `delayed.target` or `counter.enable` is set or ever was. A built-in service may then still need
+   * the records.
+   */
   readonly hasBeenSource: boolean
   readonly segmentBytesMax: number
   readonly segmentMs: number
   readonly segmentJitterMs: number
   readonly segmentIndexBytesMax: number
   readonly indexIntervalBytes: number
-  /** -1: for ever. */
+  /** The age after which segments are deleted, or -1 for no limit. */
   readonly retentionMs: number
-  /** -1: no bound. */
+  /** The partition size above which the oldest segments are deleted, or -1 for no limit. */
   readonly retentionBytes: number
   readonly fileDeleteDelayMs: number
   readonly preallocates: boolean
@@ -53,36 +71,51 @@ export interface TopicConfig extends RecordCare {
   readonly messageTimestampType: 'CreateTime' | 'LogAppendTime'
   readonly messageTimestampBeforeMaxMs: number
   readonly messageTimestampAfterMaxMs: number
-  /** The codec for batches that come compressed otherwise; null: each stays as it came. */
+  /**
+   * The codec that produced batches are recompressed with if theirs differs, or null to keep the producer's
+   * codec.
+   */
   readonly codec: Compression | null
-  /** The levels of codecs that have more than one. */
+  /** The compression level for each codec that supports levels. */
   readonly compressionLevels: { readonly [Codec in Compression]?: number }
   readonly minInsyncReplicas: number
-  /** fsync: a record is acknowledged once it is on disk; cached: once the operating system has it. */
+  /**
+   * When a record is acknowledged: once it is on disk (`fsync`), or once it is in the page cache (`cached`).
+   */
   readonly durability: 'fsync' | 'cached'
   readonly deleteRetentionMs: number
   readonly minCompactionLagMs: number
   readonly maxCompactionLagMs: number
   readonly minCleanableDirtyRatio: number
-  /** `PARTITION:BROKER` of the leaders, and of the followers, for which the throttles of replication count; `*`: all. */
+  /**
+   * The leader replicas to which replication throttling applies, as `PARTITION:BROKER` entries, or `*` for
+   * all.
+   */
   readonly throttledLeaders: readonly string[]
+  /**
+   * The follower replicas to which replication throttling applies, as `PARTITION:BROKER` entries, or `*` for
+   * all.
+   */
   readonly throttledFollowers: readonly string[]
 }
 
-/** The configs of a topic with these overrides. Overrides were checked when they were set; names from a newer release are not looked at. */
+/**
+ * Returns a topic's effective config: `overrides` on top of the broker's defaults. The overrides must have
+ * been validated when they were set. Unknown names, such as those from a newer release, are ignored.
+ */
 export function topicConfigOf(
   overrides: ReadonlyMap<string, string>,
   options: StaticSettings,
   dynamic: DynamicBrokerConfigs = NO_DYNAMIC_CONFIGS,
 ): TopicConfig {
   const value = <Name extends TopicOptionName>(name: Name): OptionValues<typeof topicOptions>[Name] => {
-    const { value: text } = explainTopicOption(name, overrides, options, dynamic)
+    const { value: text } = resolveTopicOption(name, overrides, options, dynamic)
     const parsed = parseOption(name, topicOptions[name], text ?? '')
     assert('value' in parsed, `stored topic config ${name} must be valid`)
     return parsed.value as OptionValues<typeof topicOptions>[Name]
   }
   return {
-    ...recordCareOf(value('cleanup.policy') as readonly CleanupPolicy[], {
+    ...recordPolicyOf(value('cleanup.policy') as readonly CleanupPolicy[], {
       isCounted: value('counter.enable'),
       isFenced: value('fence.enable'),
       requiresFence: value('fence.required'),
@@ -124,37 +157,48 @@ export const THROTTLE_CONFIG_NAMES: readonly string[] = [
 /** The topic configs that `sourceConfigOf` reads. */
 export const SOURCE_CONFIG_NAMES: readonly string[] = ['counter.enable', 'delayed.target']
 
-/** The hidden topic configs that store, as JSON, who last set `counter.enable` and `delayed.target` (ADR 45). */
+/**
+ * The hidden topic configs that store, as JSON, who last set `counter.enable` and `delayed.target` (ADR 45).
+ */
 export const OWNER_CONFIGS = { counter: 'counter.enable.owner', delayed: 'delayed.target.owner' } as const
 
-/** Returns whether `delayed.target` or `counter.enable` is or was set. Their owner configs outlive them. */
+/**
+ * Returns whether `delayed.target` or `counter.enable` is or was set on a topic. The hidden owner configs
+ * remain after those are removed.
+ */
 export function hasBeenSource(overrides: ReadonlyMap<string, string>): boolean {
   return overrides.has(OWNER_CONFIGS.counter) || overrides.has(OWNER_CONFIGS.delayed)
 }
 
-type SourceSettings = Pick<TopicConfig, 'isCounted' | 'delayedTarget'> & {
+type SourceTopicConfig = Pick<TopicConfig, 'isCounted' | 'delayedTarget'> & {
   readonly counterOwner: Owner | undefined
   readonly delayedOwner: Owner | undefined
 }
 
-const sourceConfigs = new WeakMap<ReadonlyMap<string, string>, SourceSettings>()
+const sourceConfigCache = new WeakMap<ReadonlyMap<string, string>, SourceTopicConfig>()
 
-/** The part of a topic's config that built-in services use. Cached, so `overrides` must not change afterwards. */
-export function sourceConfigOf(overrides: ReadonlyMap<string, string>): SourceSettings {
-  const cached = sourceConfigs.get(overrides)
+/**
+ * Returns the part of a topic's config that built-in services use. The result is cached, so `overrides` must
+ * not change afterwards.
+ */
+export function sourceConfigOf(overrides: ReadonlyMap<string, string>): SourceTopicConfig {
+  const cached = sourceConfigCache.get(overrides)
   if (cached !== undefined) return cached
   const config = {
     isCounted: isEnabled('counter.enable', overrides),
     delayedTarget: delayedTargetOf(overrides),
-    counterOwner: ownerIn(overrides.get(OWNER_CONFIGS.counter)),
-    delayedOwner: ownerIn(overrides.get(OWNER_CONFIGS.delayed)),
+    counterOwner: parseOwner(overrides.get(OWNER_CONFIGS.counter)),
+    delayedOwner: parseOwner(overrides.get(OWNER_CONFIGS.delayed)),
   }
-  sourceConfigs.set(overrides, config)
+  sourceConfigCache.set(overrides, config)
   return config
 }
 
-/** The text can come from a client's request that has not been validated yet. */
-function ownerIn(text: string | undefined): Owner | undefined {
+/**
+ * Parses an owner config, or returns undefined if it is missing or invalid JSON. The text can come from an
+ * unvalidated client request.
+ */
+function parseOwner(text: string | undefined): Owner | undefined {
   try {
     return text === undefined ? undefined : (JSON.parse(text) as Owner)
   } catch {
@@ -172,12 +216,15 @@ function isEnabled(
   return 'value' in parsed && parsed.value
 }
 
-/** Returns whether a topic has `fence.required`. No broker default sets it. */
+/** Returns whether `fence.required` is enabled for a topic. This config has no broker-level default. */
 export function requiresFence(overrides: ReadonlyMap<string, string>): boolean {
   return isEnabled('fence.required', overrides)
 }
 
-/** The target of a waiting room with these overrides; null: it is none. No default of the broker makes one. */
+/**
+ * Returns a delay topic's `delayed.target`, or null for a regular topic. This config has no broker-level
+ * default.
+ */
 export function delayedTargetOf(overrides: ReadonlyMap<string, string>): string | null {
   const target = overrides.get('delayed.target')?.trim() ?? ''
   return target === '' ? null : target
@@ -192,16 +239,17 @@ function codecOf(type: CompressionType): Compression | null {
 
 type CleanupPolicy = 'compact' | 'delete'
 
-function recordCareOf(
+function recordPolicyOf(
   policies: readonly CleanupPolicy[],
   {
     isCounted,
     isFenced,
     requiresFence,
     delayedTarget,
-  }: Pick<RecordCare, 'isCounted' | 'isFenced' | 'requiresFence'> & { delayedTarget: string },
-): RecordCare {
-  // Where the policy is the broker's default and that has changed, what waits is not taken away.
+  }: Pick<RecordPolicy, 'isCounted' | 'isFenced' | 'requiresFence'> & { delayedTarget: string },
+): RecordPolicy {
+  // A delay topic is never compacted, so that a change to the broker's default policy cannot remove
+  // undelivered records.
   const isCompacted = policies.includes('compact') && delayedTarget === ''
   return {
     requiresKeys: isCompacted,
@@ -209,29 +257,32 @@ function recordCareOf(
     isFenced: isFenced || requiresFence,
     requiresFence,
     delayedTarget: delayedTarget === '' ? null : delayedTarget,
-    unpacksBatches: isCompacted || isFenced || requiresFence,
+    decompressesBatches: isCompacted || isFenced || requiresFence,
     isCompacted,
     deletes: policies.includes('delete'),
   }
 }
 
-/** The demands of a log that keeps all of its records as they are. */
-export const KEEPS_ALL: RecordCare = recordCareOf([], {
+/** The policy of a log that has no record requirements and never deletes or compacts records. */
+export const RETAIN_ALL_POLICY: RecordPolicy = recordPolicyOf([], {
   isCounted: false,
   isFenced: false,
   requiresFence: false,
   delayedTarget: '',
 })
 
-/** The fault in the configs that topics without overrides would have, each by itself; null when there is none. */
-export function topicDefaultsFault(
+/**
+ * Validates each topic config default that results from the broker's options, individually. Returns the first
+ * error message, or null if all are valid.
+ */
+export function validateTopicDefaults(
   options: StaticSettings,
   dynamic: DynamicBrokerConfigs = NO_DYNAMIC_CONFIGS,
 ): string | null {
   for (const [name, definition] of Object.entries<OptionDefinition>(topicOptions)) {
-    const { value, synonyms } = explainTopicOption(name as TopicOptionName, new Map(), options, dynamic)
+    const { value, synonyms } = resolveTopicOption(name as TopicOptionName, new Map(), options, dynamic)
     const parsed = parseOption(synonyms[0]?.name ?? name, definition, value ?? '')
-    if ('fault' in parsed) return parsed.fault
+    if ('error' in parsed) return parsed.error
   }
   return null
 }

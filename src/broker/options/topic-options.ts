@@ -1,8 +1,13 @@
 import { boolean, double, int, list, long, string } from '../../base/options.ts'
-import { gzipLevel, mustBeFalse, throttledReplicas } from './checks.ts'
-import { DURABILITY, LEVEL, RAFT, REMOTE } from './reasons.ts'
+import {
+  NO_TIERED_STORAGE,
+  NO_UNCLEAN_ELECTION,
+  SINGLE_LZ4_LEVEL,
+  USES_DURABILITY,
+} from './compatibility-reasons.ts'
+import { mustBeFalse, validateGzipLevel, validateThrottledReplicas } from './validators.ts'
 
-/** The options of a topic. */
+/** The definitions of all topic configs, both Kafka's and Millrace's. */
 export const topicOptions = {
   'cleanup.policy': list(
     'delete',
@@ -15,13 +20,13 @@ export const topicOptions = {
   'compression.gzip.level': int(
     '-1',
     "gzip level of batches the broker compresses, -1 for gzip's own default.",
-    { min: -1, max: 9, check: gzipLevel, dynamic: true },
+    { min: -1, max: 9, check: validateGzipLevel, dynamic: true },
   ),
   'compression.lz4.level': int('9', 'lz4 level of batches the broker compresses.', {
     min: 1,
     max: 17,
     dynamic: true,
-    accepted: LEVEL,
+    ignoredReason: SINGLE_LZ4_LEVEL,
   }),
   'compression.type': string(
     'producer',
@@ -46,17 +51,17 @@ export const topicOptions = {
   'flush.messages': long('9223372036854775807', 'Number of records after which the log is flushed to disk.', {
     min: 1,
     dynamic: true,
-    accepted: DURABILITY,
+    ignoredReason: USES_DURABILITY,
   }),
   'flush.ms': long('9223372036854775807', 'Time after which the log is flushed to disk, in milliseconds.', {
     min: 0,
     dynamic: true,
-    accepted: DURABILITY,
+    ignoredReason: USES_DURABILITY,
   }),
   'follower.replication.throttled.replicas': list(
     '',
     'Followers to which follower.replication.throttled.rate applies while they are out of sync, as a list of partition:broker, or * for all.',
-    { check: throttledReplicas, dynamic: true },
+    { check: validateThrottledReplicas, dynamic: true },
   ),
   'index.interval.bytes': int('4096', 'Bytes of records between two entries of the offset index.', {
     min: 0,
@@ -65,12 +70,12 @@ export const topicOptions = {
   'leader.replication.throttled.replicas': list(
     '',
     'Leaders to which leader.replication.throttled.rate applies, as a list of partition:broker, or * for all.',
-    { check: throttledReplicas, dynamic: true },
+    { check: validateThrottledReplicas, dynamic: true },
   ),
   'local.retention.bytes': long(
     '-2',
     'Bytes kept on local disk of a tiered topic; -2 means retention.bytes.',
-    { min: -2, dynamic: true, accepted: REMOTE },
+    { min: -2, dynamic: true, ignoredReason: NO_TIERED_STORAGE },
   ),
   'local.retention.ms': long(
     '-2',
@@ -78,7 +83,7 @@ export const topicOptions = {
     {
       min: -2,
       dynamic: true,
-      accepted: REMOTE,
+      ignoredReason: NO_TIERED_STORAGE,
     },
   ),
   'max.compaction.lag.ms': long(
@@ -130,17 +135,17 @@ export const topicOptions = {
   }),
   'remote.log.copy.disable': boolean('false', 'Stops copying segments to the remote tier.', {
     dynamic: true,
-    accepted: REMOTE,
+    ignoredReason: NO_TIERED_STORAGE,
   }),
   'remote.log.delete.on.disable': boolean(
     'false',
     'Deletes remote segments when tiered storage is disabled for the topic.',
-    { dynamic: true, accepted: REMOTE },
+    { dynamic: true, ignoredReason: NO_TIERED_STORAGE },
   ),
   'remote.storage.enable': boolean('false', 'Keeps older segments on a remote tier.', {
-    check: mustBeFalse(REMOTE),
+    check: mustBeFalse(NO_TIERED_STORAGE),
     dynamic: true,
-    accepted: REMOTE,
+    ignoredReason: NO_TIERED_STORAGE,
   }),
   'retention.bytes': long(
     '-1',
@@ -181,31 +186,31 @@ export const topicOptions = {
   'unclean.leader.election.enable': boolean(
     'false',
     'Allows an out-of-sync replica to become leader as a last resort, which can lose data.',
-    { dynamic: true, accepted: RAFT },
+    { dynamic: true, ignoredReason: NO_UNCLEAN_ELECTION },
   ),
   'counter.enable': boolean(
     'false',
     "Treats each record of the topic as an increment of one of the broker's built-in counters. The record's key names the counter, and the topic name is the counter namespace.",
-    { dynamic: true, own: true },
+    { dynamic: true, isMillraceOnly: true },
   ),
   'delayed.target': string(
     '',
     'Makes this topic a delay topic. Each record is delivered to the named target topic at the time in its deliver-at or deliver-after header.',
-    { dynamic: true, own: true },
+    { dynamic: true, isMillraceOnly: true },
   ),
   'fence.enable': boolean(
     'false',
     'Rejects records whose fence.lock and fence.token headers carry a stale fencing token for a distributed lock.',
-    { dynamic: true, own: true },
+    { dynamic: true, isMillraceOnly: true },
   ),
   'fence.required': boolean(
     'false',
     'Rejects records that carry a stale fencing token for a distributed lock, like fence.enable, and also records without the fence.lock and fence.token headers. Built-in services cannot write to such a topic.',
-    { dynamic: true, own: true },
+    { dynamic: true, isMillraceOnly: true },
   ),
   durability: string(
     'fsync',
     "When a write is acknowledged: after it is synced to disk (fsync), or once it is in the operating system's page cache (cached).",
-    { oneOf: ['fsync', 'cached'], dynamic: true, own: true },
+    { oneOf: ['fsync', 'cached'], dynamic: true, isMillraceOnly: true },
   ),
 }

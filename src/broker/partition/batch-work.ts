@@ -1,36 +1,43 @@
-import type { DecompressionLimits, UnpackScratch } from '../../protocol/compression.ts'
-import { type Recompressed, recompressed } from '../../protocol/recompression.ts'
+import type { DecompressionLimits, DecompressionScratch } from '../../protocol/compression.ts'
+import { type RecompressionResult, recompressBatch } from '../../protocol/recompression.ts'
 import { COMPRESSIONS, type Compression, compressionCode } from '../../protocol/record-batch.ts'
-import { areTaken, judgeRecords, type RecordDemands, takenRecords } from '../../protocol/records-check.ts'
+import {
+  areRecordsValid,
+  type RecordConstraints,
+  validateRecords,
+  validRecordsResult,
+} from '../../protocol/records-validation.ts'
 
-/** The work on one batch: its records are judged, and where that is asked for, it gets another codec. */
+/** Specifies how to validate the records of one batch, and optionally how to recompress it. */
 export interface BatchWork {
-  /** null: it stays as it is. */
+  /** The codec to recompress with, or null to leave the batch unchanged. */
   readonly codec: Compression | null
   readonly level: number | undefined
-  readonly demands: RecordDemands
+  readonly constraints: RecordConstraints
   readonly limits: DecompressionLimits
 }
 
 /**
- * A task for a thread, in one piece of memory that is moved to it, since an object with fields costs several times as
- * much. The batch is at its start, and TaskNumbers are its last bytes, a float64 each.
+ * A task for a worker thread, in one transferable buffer, because posting an object costs several times as
+ * much. The buffer starts with the record batch and ends with `TaskFields`, one float64 each.
  *
- * The same memory is the answer where the records are taken and the batch stays as it is, with these last bytes:
- *
- *   latest timestamp · bytes of the records
+ * If the records are valid and the batch is unchanged, the worker returns the same buffer. Its last two
+ * float64 values are then the maximum timestamp and the size of the records in bytes.
  */
 export type BatchTask = ArrayBuffer
 
-/** The numbers of a task: `codec` is the code of the one that the batch is to get, or −1; `level` may be NaN. */
-type TaskNumbers = readonly [
+/**
+ * The parameters at the end of a `BatchTask`. `codec` is the target compression code, or -1 for no change.
+ * `level` is NaN if unset.
+ */
+type TaskFields = readonly [
   batchBytes: number,
   codec: number,
   level: number,
   needsKey: number,
-  areCounted: number,
-  areDelayed: number,
-  mayHaveGaps: number,
+  isCounterTopic: number,
+  isDelayTopic: number,
+  canHaveGaps: number,
   timestampMin: number,
   timestampMax: number,
   bytesMax: number,
@@ -38,97 +45,110 @@ type TaskNumbers = readonly [
   bytesFree: number,
 ]
 
-const TASK_NUMBERS: TaskNumbers['length'] = 12
-const TAKEN_NUMBERS = 2
+const TASK_FIELD_COUNT: TaskFields['length'] = 12
+const RESULT_FIELD_COUNT = 2
 
-/** The first message of a thread: it has started. */
-export const READY = 'ready'
+/** The message that a worker thread sends once it has started. */
+export const WORKER_READY = 'ready'
 
-/** The answer of a thread, all of it to be moved: the task, or what there is to tell. */
-export type BatchAnswer =
+/**
+ * A worker thread's response: the task buffer itself for a valid, unchanged batch, otherwise the full result.
+ * Buffers are transferred.
+ */
+export type BatchWorkerResponse =
   | BatchTask
-  | (Omit<Recompressed, 'batch'> & { readonly batch: Uint8Array<ArrayBuffer> | null })
+  | (Omit<RecompressionResult, 'batch'> & { readonly batch: Uint8Array<ArrayBuffer> | null })
 
-/** Smallest size of a task on a batch of so many bytes. */
+/** Returns the minimum size of the task buffer for a batch of `batchBytes`. */
 export function taskBytes(batchBytes: number): number {
-  return (Math.ceil(batchBytes / 8) + TASK_NUMBERS) * 8
+  return (Math.ceil(batchBytes / 8) + TASK_FIELD_COUNT) * 8
 }
 
-/** Makes a task of memory that has the batch at its start; its size is one of `taskBytes`. */
+/**
+ * Writes the work parameters to the end of a task buffer. The buffer must start with the batch and be sized
+ * by `taskBytes`.
+ */
 export function writeTask(task: BatchTask, batchBytes: number, work: BatchWork): void {
-  const { codec, level, demands, limits } = work
-  const numbers: TaskNumbers = [
+  const { codec, level, constraints, limits } = work
+  const fields: TaskFields = [
     batchBytes,
     codec === null ? -1 : compressionCode(codec),
     level ?? Number.NaN,
-    demands.needsKey ? 1 : 0,
-    demands.areCounted === true ? 1 : 0,
-    demands.areDelayed === true ? 1 : 0,
-    demands.mayHaveGaps === true ? 1 : 0,
-    demands.timestampMin,
-    demands.timestampMax,
+    constraints.isKeyRequired ? 1 : 0,
+    constraints.isCounterTopic === true ? 1 : 0,
+    constraints.isDelayTopic === true ? 1 : 0,
+    constraints.canHaveGaps === true ? 1 : 0,
+    constraints.timestampMin,
+    constraints.timestampMax,
     limits.bytesMax,
     limits.ratioMax,
-    limits.bytesFree,
+    limits.ratioExemptBytes,
   ]
-  lastNumbers(task, TASK_NUMBERS).set(numbers)
+  trailerOf(task, TASK_FIELD_COUNT).set(fields)
 }
 
-/** Does a task in the calling thread. The codecs are loaded. */
-export function answerTask(task: BatchTask, scratch: UnpackScratch): BatchAnswer {
-  const numbers = [...lastNumbers(task, TASK_NUMBERS)] as unknown as TaskNumbers
+/** Decodes a task and runs it in the calling thread. The compression codecs must be loaded. */
+export function runBatchTask(task: BatchTask, scratch: DecompressionScratch): BatchWorkerResponse {
+  const fields = [...trailerOf(task, TASK_FIELD_COUNT)] as unknown as TaskFields
   const [
     batchBytes,
     code,
     level,
     needsKey,
-    areCounted,
-    areDelayed,
-    mayHaveGaps,
+    isCounterTopic,
+    isDelayTopic,
+    canHaveGaps,
     timestampMin,
     timestampMax,
     bytesMax,
     ratioMax,
     bytesFree,
-  ] = numbers
-  const { verdict, batch } = workOn(
+  ] = fields
+  const { validation, batch } = processBatch(
     Buffer.from(task, 0, batchBytes),
     {
       codec: COMPRESSIONS[code] ?? null,
       level: Number.isNaN(level) ? undefined : level,
-      demands: {
-        needsKey: needsKey === 1,
-        areCounted: areCounted === 1,
-        areDelayed: areDelayed === 1,
-        mayHaveGaps: mayHaveGaps === 1,
+      constraints: {
+        isKeyRequired: needsKey === 1,
+        isCounterTopic: isCounterTopic === 1,
+        isDelayTopic: isDelayTopic === 1,
+        canHaveGaps: canHaveGaps === 1,
         timestampMin,
         timestampMax,
       },
-      limits: { bytesMax, ratioMax, bytesFree },
+      limits: { bytesMax, ratioMax, ratioExemptBytes: bytesFree },
     },
     scratch,
   )
-  if (batch !== null || !areTaken(verdict) || verdict.hasIgnoredDelay)
-    return { verdict, batch: batch && new Uint8Array(batch) }
-  const taken = lastNumbers(task, TAKEN_NUMBERS)
-  taken[0] = verdict.maxTimestamp
-  taken[1] = verdict.bytes
+  if (batch !== null || !areRecordsValid(validation) || validation.hasIgnoredDelay)
+    return { validation, batch: batch && new Uint8Array(batch) }
+  const resultFields = trailerOf(task, RESULT_FIELD_COUNT)
+  resultFields[0] = validation.maxTimestamp
+  resultFields[1] = validation.bytes
   return task
 }
 
-/** The result in a task that came back. */
-export function readTaken(task: BatchTask): Recompressed {
-  const taken = lastNumbers(task, TAKEN_NUMBERS)
-  return { verdict: takenRecords(taken[0]!, taken[1]!), batch: null }
+/** Reads the validation result from a task buffer that a worker returned. */
+export function readTaskResult(task: BatchTask): RecompressionResult {
+  const resultFields = trailerOf(task, RESULT_FIELD_COUNT)
+  return { validation: validRecordsResult(resultFields[0]!, resultFields[1]!), batch: null }
 }
 
-function lastNumbers(task: BatchTask, count: number): Float64Array {
+function trailerOf(task: BatchTask, count: number): Float64Array {
   return new Float64Array(task, task.byteLength - count * 8, count)
 }
 
-/** Does the work in the calling thread. The codecs are loaded. */
-export function workOn(batch: Buffer, work: BatchWork, scratch: UnpackScratch): Recompressed {
-  const { codec, level, demands, limits } = work
-  if (codec === null) return { verdict: judgeRecords(batch, demands, limits, scratch), batch: null }
-  return recompressed(batch, codec, level, demands, limits, scratch)
+/**
+ * Validates a batch, and recompresses it if requested, in the calling thread. The compression codecs must be
+ * loaded.
+ */
+export function processBatch(
+  batch: Buffer,
+  work: BatchWork,
+  scratch: DecompressionScratch,
+): RecompressionResult {
+  const { codec, level, constraints, limits } = work
+  if (codec === null) return { validation: validateRecords(batch, constraints, limits, scratch), batch: null }
+  return recompressBatch(batch, codec, level, constraints, limits, scratch)
 }

@@ -1,20 +1,20 @@
 import { parentPort } from 'node:worker_threads'
-import { loadCompression, UnpackScratch } from '../../protocol/compression.ts'
-import { answerTask, type BatchTask, READY } from './batch-work.ts'
+import { DecompressionScratch, loadCompression } from '../../protocol/compression.ts'
+import { type BatchTask, runBatchTask, WORKER_READY } from './batch-work.ts'
 
-/** Bytes that a thread keeps to unpack into; above that it takes and gives back what a batch needs. */
+/** The size of a worker's reusable decompression buffer. Larger batches use a temporary allocation. */
 const SCRATCH_BYTES = 8 * 1024 * 1024
 
-/** The thread's side of BatchThreads: one batch after the other. */
+/** Runs a worker thread of `BatchWorkerPool`, which processes one batch at a time. */
 async function serve(): Promise<void> {
   await loadCompression()
-  const scratch = new UnpackScratch(SCRATCH_BYTES)
+  const scratch = new DecompressionScratch(SCRATCH_BYTES)
   parentPort?.on('message', (task: BatchTask) => {
-    const answer = answerTask(task, scratch)
-    const moved = answer instanceof ArrayBuffer ? answer : answer.batch?.buffer
-    parentPort?.postMessage(answer, moved === undefined ? [] : [moved])
+    const response = runBatchTask(task, scratch)
+    const transferable = response instanceof ArrayBuffer ? response : response.batch?.buffer
+    parentPort?.postMessage(response, transferable === undefined ? [] : [transferable])
   })
-  parentPort?.postMessage(READY)
+  parentPort?.postMessage(WORKER_READY)
 }
 
 await serve()

@@ -1,54 +1,63 @@
 import { type Environment, expiryMs, latestWallMs, type Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import {
   type CompactionCandidate,
   type CompactionResult,
-  LogCompaction,
-} from '../../storage/compaction/log-compaction.ts'
-import { asStorageError, isLack, isUnreadable } from '../../storage/files/storage-error.ts'
+  LogCompactor,
+} from '../../storage/compaction/log-compactor.ts'
+import {
+  asStorageError,
+  isCorruptOrUnreadable,
+  isResourceExhaustion,
+} from '../../storage/files/storage-error.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Partition } from './partition.ts'
-import type { PartitionRegistry } from './registry.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
 
 export interface CompactorSettings {
-  /** Pause when there is nothing to be done. */
+  /** How long to wait when no log needs compaction. */
   readonly backoffMs: number
-  /** Memory of the table of keys, while a log is compacted. */
+  /** The memory limit for the key-to-offset map during a compaction (`log.cleaner.dedupe.buffer.size`). */
   readonly keyBytesMax: number
   readonly bytesPerSecondMax: number
 }
 
-/** The counters of compaction since the start. Read only for others. */
+/** Log compaction metrics since startup. Only the compactor updates them. */
 export class CompactionCounters {
   runs = 0
   failures = 0
   readBytes = 0
   writtenBytes = 0
   durationMs = 0
-  /** The ratio of the dirtiest log when the logs were last looked at; 0 where none is to be compacted. */
+  /** The highest dirty ratio of any log at the last check, or 0 if no log needs compaction. */
   dirtyRatioMax = 0
 }
 
-interface Dirty {
+interface DirtyLog {
   readonly partition: Partition
   readonly candidate: CompactionCandidate
 }
 
-/** The log cleaner: compacts logs, one at a time, first what has waited too long, then the dirtiest. */
+/**
+ * The log cleaner. Compacts one log at a time: first those past `max.compaction.lag.ms`, then the dirtiest.
+ */
 export class Compactor {
   readonly counters = new CompactionCounters()
   readonly #registry: PartitionRegistry
   readonly #environment: Environment
   readonly #logger: Logger
   readonly #settings: () => CompactorSettings
-  readonly #keepCleanedEnds: () => Promise<void>
-  readonly #neededFrom: (partition: Partition) => Promise<number> | null
+  readonly #persistCleanedEnds: () => Promise<void>
+  readonly #firstNeededOffset: (partition: Partition) => Promise<number> | null
   readonly #passBarrier: () => Promise<boolean>
-  /** Logs that could not be read, and how often they had been healed then: left alone until that is more, or the next start. */
-  readonly #unreadable = new WeakMap<Log, number>()
+  /**
+   * The logs that failed to compact, each with its repair count at that time. They are skipped until the next
+   * repair or restart.
+   */
+  readonly #unreadableLogs = new WeakMap<Log, number>()
   #timer: Timer | null = null
-  #working: Promise<void> | null = null
+  #currentRun: Promise<void> | null = null
   #isClosed = false
 
   constructor(options: {
@@ -56,19 +65,25 @@ export class Compactor {
     environment: Environment
     logger: Logger
     settings: () => CompactorSettings
-    /** See DataDirectory.keepCleanedEnds. */
-    keepCleanedEnds: () => Promise<void>
-    /** The first offset that somebody still needs as it is; null: there is none. */
-    neededFrom: (partition: Partition) => Promise<number> | null
-    /** See `ReadBarrier.pass`. Stale configs could compact a topic that must now keep every record. */
+    /** Persists the offset up to which each log is compacted. See `DataDirectory.persistCleanedEnds`. */
+    persistCleanedEnds: () => Promise<void>
+    /**
+     * Returns the first offset that a built-in service still needs uncompacted, or null if there is no such
+     * limit.
+     */
+    firstNeededOffset: (partition: Partition) => Promise<number> | null
+    /**
+     * Confirms that this broker's metadata is up to date (`ReadBarrier.pass`). Stale configs could compact a
+     * topic that must now keep every record.
+     */
     passBarrier: () => Promise<boolean>
   }) {
     this.#registry = options.registry
     this.#environment = options.environment
     this.#logger = options.logger
     this.#settings = options.settings
-    this.#keepCleanedEnds = options.keepCleanedEnds
-    this.#neededFrom = options.neededFrom
+    this.#persistCleanedEnds = options.persistCleanedEnds
+    this.#firstNeededOffset = options.firstNeededOffset
     this.#passBarrier = options.passBarrier
   }
 
@@ -79,26 +94,26 @@ export class Compactor {
     })
   }
 
-  /** Resolves when no log is being compacted any more; what was begun is undone or completed. */
+  /** Stops the compactor. Resolves when the compaction in progress has been completed or rolled back. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
-    await this.#working
+    await this.#currentRun
   }
 
-  /** Compacts until nothing is dirty enough. Never rejects. */
+  /** Compacts every log that is overdue or above its dirty ratio threshold. Never rejects. */
   compactAll(): Promise<void> {
-    this.#working ??= this.#compactAll().finally(() => {
-      this.#working = null
+    this.#currentRun ??= this.#compactAll().finally(() => {
+      this.#currentRun = null
     })
-    return this.#working
+    return this.#currentRun
   }
 
   async #compactAll(): Promise<void> {
-    // A log that was stopped at is looked at again in the next round.
+    // Each log is compacted at most once per round. An unfinished log continues in the next round.
     const seen = new Set<Log>()
     while (!this.#isClosed) {
-      const dirtiest = await this.#dirtiest(seen)
+      const dirtiest = await this.#findDirtiest(seen)
       if (dirtiest === null) return
       const { log, config } = dirtiest.partition
       seen.add(log)
@@ -107,20 +122,20 @@ export class Compactor {
     }
   }
 
-  async #dirtiest(seen: ReadonlySet<Log>): Promise<Dirty | null> {
-    let found: Dirty | null = null
+  async #findDirtiest(seen: ReadonlySet<Log>): Promise<DirtyLog | null> {
+    let found: DirtyLog | null = null
     let dirtyRatioMax = 0
-    const turn = new Turn(this.#environment)
+    const timeSlice = new TimeSlice(this.#environment)
     for (const partition of [...this.#registry.partitions()]) {
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
       const { log, config } = partition
-      const isLeftAlone = this.#unreadable.get(log) === log.corruptions.healedCount
-      if (!config.isCompacted || seen.has(log) || isLeftAlone) continue
+      const isAwaitingRepair = this.#unreadableLogs.get(log) === log.corruptRanges.repairCount
+      if (!config.isCompacted || seen.has(log) || isAwaitingRepair) continue
       const candidate = await this.#candidateOf(partition)
       if (candidate === null || this.#isClosed) continue
       dirtyRatioMax = Math.max(dirtyRatioMax, candidate.dirtyRatio)
       if (!candidate.isOverdue && candidate.dirtyRatio <= config.minCleanableDirtyRatio) continue
-      if (found === null || comesBefore(candidate, found.candidate)) found = { partition, candidate }
+      if (found === null || hasHigherPriority(candidate, found.candidate)) found = { partition, candidate }
     }
     this.counters.dirtyRatioMax = dirtyRatioMax
     return found
@@ -129,20 +144,20 @@ export class Compactor {
   async #candidateOf(partition: Partition): Promise<CompactionCandidate | null> {
     const { log, config, replica } = partition
     try {
-      const neededFrom = (await this.#neededFrom(partition)) ?? Number.POSITIVE_INFINITY
-      return await new LogCompaction(log).candidate({
-        limitOffset: Math.min(replica.lastStableOffset, neededFrom),
+      const firstNeededOffset = (await this.#firstNeededOffset(partition)) ?? Number.POSITIVE_INFINITY
+      return await new LogCompactor(log).findCandidate({
+        limitOffset: Math.min(replica.lastStableOffset, firstNeededOffset),
         nowMs: expiryMs(this.#environment),
         lagMsMin: config.minCompactionLagMs,
         lagMsMax: config.maxCompactionLagMs,
       })
     } catch (error) {
-      this.#failed(partition, error)
+      this.#handleFailure(partition, error)
       return null
     }
   }
 
-  async #compact({ partition, candidate }: Dirty): Promise<void> {
+  async #compact({ partition, candidate }: DirtyLog): Promise<void> {
     const { log, config, producers } = partition
     const { keyBytesMax, bytesPerSecondMax } = this.#settings()
     const bytesBefore = log.sizeBytes
@@ -150,20 +165,20 @@ export class Compactor {
     const startMs = this.#environment.monotonicMs()
     const nowMs = expiryMs(this.#environment)
     try {
-      const result = await new LogCompaction(log).run({
+      const result = await new LogCompactor(log).run({
         endOffset: candidate.endOffset,
         nowMs,
         // New delete horizons count from the present, even while the expiry time is held back.
         deleteRetentionMs: config.deleteRetentionMs + latestWallMs(this.#environment) - nowMs,
         purgeEndMax,
-        keyBytesMax,
+        offsetMapBytesMax: keyBytesMax,
         bytesPerSecondMax,
         isLastOfProducer: (buffer, position) => producers.isLastOfProducer(buffer, position),
         isStopped: () => this.#isClosed,
-        cleanedEndMoved: this.#keepCleanedEnds,
+        persistCleanedEnd: this.#persistCleanedEnds,
       })
       const elapsedMs = this.#environment.monotonicMs() - startMs
-      this.#count(result, elapsedMs)
+      this.#recordMetrics(result, elapsedMs)
       this.#logger.info('log compacted', {
         topic: partition.topic,
         partition: partition.index,
@@ -174,40 +189,42 @@ export class Compactor {
         elapsedMs: Math.round(elapsedMs),
       })
     } catch (error) {
-      this.#failed(partition, error)
+      this.#handleFailure(partition, error)
     }
   }
 
-  #count(result: CompactionResult, elapsedMs: number): void {
+  #recordMetrics(result: CompactionResult, elapsedMs: number): void {
     this.counters.runs++
     this.counters.readBytes += result.readBytes
     this.counters.writtenBytes += result.writtenBytes
     this.counters.durationMs += elapsedMs
   }
 
-  #failed(partition: Partition, error: unknown): void {
+  #handleFailure(partition: Partition, error: unknown): void {
     this.counters.failures++
     const failure = asStorageError(error, partition.log.path)
-    if (!isLack(failure)) this.#unreadable.set(partition.log, partition.log.corruptions.healedCount)
-    if (isUnreadable(failure)) partition.readFailed(failure)
+    if (!isResourceExhaustion(failure))
+      this.#unreadableLogs.set(partition.log, partition.log.corruptRanges.repairCount)
+    if (isCorruptOrUnreadable(failure)) partition.reportReadError(failure)
     const { topic, index } = partition
     this.#logger.error('log compaction failed', { topic, partition: index, reason: failure.message })
   }
 }
 
 /**
- * The offset from which a leader keeps expired tombstones and markers, so that connected followers can catch up without
- * starting over. This saves work; PurgeGuard provides the safety. A follower that is offline holds nothing back.
+ * Returns the offset from which a leader keeps expired tombstones and transaction markers, so that connected
+ * followers can catch up without starting over. This only saves work; `PurgeGuard` provides the safety.
+ * Offline followers are ignored.
  */
 function purgeEndMaxOf({ log, replica: { consensus } }: Partition): number {
   let limit = Number.POSITIVE_INFINITY
   for (const follower of consensus.followers)
-    if (consensus.isReached(follower)) limit = Math.min(limit, consensus.matchOf(follower)?.offset ?? 0)
-  // Any purge restarts a copy that has not yet passed the purged offset.
+    if (consensus.isReachable(follower)) limit = Math.min(limit, consensus.matchOf(follower)?.offset ?? 0)
+  // Any purge would restart the replication of a follower that has not yet passed the purged offset.
   return limit < log.batches.purgedEnd ? 0 : limit
 }
 
-function comesBefore(one: CompactionCandidate, other: CompactionCandidate): boolean {
-  if (one.isOverdue !== other.isOverdue) return one.isOverdue
-  return one.dirtyRatio > other.dirtyRatio
+function hasHigherPriority(a: CompactionCandidate, b: CompactionCandidate): boolean {
+  if (a.isOverdue !== b.isOverdue) return a.isOverdue
+  return a.dirtyRatio > b.dirtyRatio
 }

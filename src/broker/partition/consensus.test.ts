@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { ReplicaGroup } from '../../../test/support/replica-group.ts'
-import { readAll } from '../../../test/support/storage.ts'
+import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
+import { readAll } from '../../../test/support/fixtures/storage.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import type { Message } from '../../raft/messages.ts'
+import type { RaftMessage } from '../../raft/messages.ts'
 
-describe('the replicas of a partition', () => {
-  it('have what their leader has committed, byte for byte', async () => {
+describe('partition replication', () => {
+  it('copies committed batches to the followers byte for byte', async () => {
     const group = await ReplicaGroup.open(['1', '2', '3'])
     const [first, second, third] = group.replicas
     await group.elect(first!)
     const leader = first!.partition!
-    expect(leader.replica.isSettled).toBe(true)
+    expect(leader.replica.isHighWatermarkCurrent).toBe(true)
     for (let index = 0; index < 20; index++) group.produce(first!, `value ${index}`)
     await group.settle()
     expect(leader.replica.highWatermark).toBe(20)
@@ -24,7 +24,7 @@ describe('the replicas of a partition', () => {
     expect(leader.replica.checkLeader(-1)).not.toBe(0)
   })
 
-  it('are sent later what the disk of the leader does not give at once', async () => {
+  it('retries after a read error on the leader', async () => {
     const group = await ReplicaGroup.open(['1', '2', '3'])
     const [first, second, third] = group.replicas
     await group.elect(first!)
@@ -46,7 +46,7 @@ describe('the replicas of a partition', () => {
     expect(first!.partition!.replica.highWatermark).toBe(1)
   })
 
-  it('cut off what only a deposed leader has', async () => {
+  it('truncates records that only a deposed leader has', async () => {
     const group = await ReplicaGroup.open(['1', '2', '3'])
     const [first, second, third] = group.replicas
     await group.elect(first!)
@@ -55,9 +55,9 @@ describe('the replicas of a partition', () => {
     for (let index = 0; index < 5; index++) group.produce(first!, 'lost')
     await group.pass()
     await group.electWithout(second!, first!)
-    expect(second!.partition!.replica.isSettled).toBe(true)
+    expect(second!.partition!.replica.isHighWatermarkCurrent).toBe(true)
     group.produce(second!, 'new')
-    second!.partition!.replica.consensus.unanswered('1')
+    second!.partition!.replica.consensus.reportUnreachable('1')
     await group.settle()
     const bytes = await readAll(second!.partition!.log)
     for (const { partition } of [first!, third!])
@@ -65,8 +65,8 @@ describe('the replicas of a partition', () => {
     expect(first!.partition!.log.endOffset).toBe(2)
   })
 
-  it.each(['the first file is gone', 'the end is gone'])(
-    'R-4: do not lead while they lack what they held once, and do when they have it again: %s',
+  it.each(['the first segment is missing', 'the last segment is missing'])(
+    'R-4: a replica that lost data cannot lead until it has caught up: %s',
     async (damage) => {
       const group = await ReplicaGroup.open(['1', '2', '3'], [], { segmentBytesMax: 500 })
       const [first, , third] = group.replicas
@@ -83,33 +83,33 @@ describe('the replicas of a partition', () => {
       await third!.fileSystem.unlink(`/data/t-0/${lost}`)
       await group.start(third!)
       const { consensus } = third!.partition!.replica
-      consensus.stand()
+      consensus.campaign()
       expect(consensus.role).toBe('follower')
-      first!.partition!.replica.consensus.unanswered('3')
+      first!.partition!.replica.consensus.reportUnreachable('3')
       await group.settle()
       expect((await readAll(third!.partition!.log)).equals(await readAll(first!.partition!.log))).toBe(true)
       await group.elect(third!)
-      expect(third!.partition!.replica.isSettled).toBe(true)
+      expect(third!.partition!.replica.isHighWatermarkCurrent).toBe(true)
     },
   )
 
   it.each([0, 3])(
-    'go on with a lone leader that has begun anew since it fed them, also where nothing was added: %i records',
+    'resumes replication to a learner after the only voter restarts with %i records',
     async (recordCount) => {
       const group = await ReplicaGroup.open(['1'], ['2'])
       const [first, second] = group.replicas
       await group.elect(first!)
       for (let index = 0; index < recordCount; index++) group.produce(first!, `value ${index}`)
-      const feed = async (): Promise<void> => {
-        first!.partition!.replica.consensus.feed(['2'])
+      const replicate = async (): Promise<void> => {
+        first!.partition!.replica.consensus.setLearners(['2'])
         await group.settle()
       }
-      await feed()
+      await replicate()
       for (let start = 0; start < 3; start++) {
         group.stop(first!, false)
         await group.start(first!)
         await group.elect(first!)
-        await feed()
+        await replicate()
       }
       group.produce(first!, 'more')
       await group.settle()
@@ -118,13 +118,13 @@ describe('the replicas of a partition', () => {
     },
   )
 
-  it('begin anew where a lone leader has lost all that it had sent them before it was on its disk', async () => {
+  it('resets a learner if the only voter loses records that it replicated before fsync', async () => {
     const group = await ReplicaGroup.open(['1'], ['2'])
     const [first, second] = group.replicas
     await group.elect(first!)
-    first!.partition!.replica.consensus.feed(['2'])
+    first!.partition!.replica.consensus.setLearners(['2'])
     await group.settle()
-    // The file is synced as soon as it is made, and not with the record.
+    // Let the fsync at segment creation succeed, and block the one for the record.
     let syncCount = 0
     first!.fileSystem.delay = ({ kind, path }) =>
       kind === 'sync' && path.endsWith('.log') && ++syncCount > 1 ? new Promise(() => {}) : Promise.resolve()
@@ -136,18 +136,18 @@ describe('the replicas of a partition', () => {
     await group.start(first!)
     await group.elect(first!)
     group.produce(first!, 'new')
-    first!.partition!.replica.consensus.feed(['2'])
+    first!.partition!.replica.consensus.setLearners(['2'])
     await group.settle()
     expect((await readAll(second!.partition!.log)).equals(await readAll(first!.partition!.log))).toBe(true)
   })
 
-  it('are led by one of them when their leader leaves, also where the first in line is lost meanwhile', async () => {
+  it('elects a new voter when the leader is removed, even if the first successor fails', async () => {
     const voters = ['2', '3', '4']
     const group = await ReplicaGroup.open(['1'], voters)
     const [first, second, ...others] = group.replicas
     await group.elect(first!)
     const { consensus } = first!.partition!.replica
-    consensus.feed(voters)
+    consensus.setLearners(voters)
     await group.settle()
     consensus.changeVoters(voters)
     let recordCount = 0
@@ -159,21 +159,21 @@ describe('the replicas of a partition', () => {
     expect(consensus.matchOf('2')!.offset).toBeLessThan(recordCount)
     group.stop(second!, false)
     await group.settle()
-    const leader = others.find(({ partition }) => partition!.replica.isLed)
+    const leader = others.find(({ partition }) => partition!.replica.isActiveLeader)
     expect(leader?.partition?.replica.highWatermark).toBe(recordCount)
   })
 
-  it('start where their leader starts, though they hear of it before they have written that far', async () => {
+  it("applies the leader's log start offset on a follower that has not yet written that far", async () => {
     const group = await ReplicaGroup.open(['1', '2', '3'])
     const [first, second, third] = group.replicas
     await group.elect(first!)
     group.produce(first!, 'followed')
     await group.settle()
-    const late: Message[] = []
+    const delayed: RaftMessage[] = []
     const withoutThird = async (): Promise<void> => {
       for (let turn = 0; turn < 30; turn++) {
         const messages = group.messages.splice(0)
-        late.push(...messages.filter(({ to }) => to === '3'))
+        delayed.push(...messages.filter(({ to }) => to === '3'))
         for (const message of messages) if (message.to !== '3') group.deliver(message)
         await group.pass()
       }
@@ -183,8 +183,8 @@ describe('the replicas of a partition', () => {
     await first!.partition!.replica.deleteBefore(4)
     group.produce(first!, 'one more')
     await withoutThird()
-    // All in one turn: its disk has done nothing yet.
-    for (const message of late) group.deliver(message)
+    // Deliver everything in one event loop iteration, before the follower writes anything.
+    for (const message of delayed) group.deliver(message)
     await group.settle()
     group.produce(first!, 'the last')
     await group.settle()
@@ -193,9 +193,12 @@ describe('the replicas of a partition', () => {
   })
 })
 
-describe('a batch that more replicas than a quorum are to have', () => {
-  /** Replicas 1 to 3, led by 1, with a record that 3 does not get before it is told; the codes that its producer hears. */
-  async function appended() {
+describe('a write that requires more replicas than a quorum', () => {
+  /**
+   * Commits a record on replicas 1 and 2, and withholds the messages to replica 3. `codes` collects the
+   * producer's error codes.
+   */
+  async function appendWithLaggingReplica() {
     const group = await ReplicaGroup.open(['1', '2', '3'])
     const [first] = group.replicas
     await group.elect(first!)
@@ -203,8 +206,8 @@ describe('a batch that more replicas than a quorum are to have', () => {
     replica.updateInSync(1000)
     group.produce(first!, 'a record')
     const codes: number[] = []
-    replica.whenReached('committed', 1, 1000, { reached: (code) => codes.push(code) }, 3)
-    const toThird: Message[] = []
+    replica.whenReached('committed', 1, 1000, { onComplete: (code) => codes.push(code) }, 3)
+    const toThird: RaftMessage[] = []
     for (let turn = 0; turn < 20; turn++) {
       for (const message of group.messages.splice(0))
         if (message.to === '3') toThird.push(message)
@@ -215,30 +218,30 @@ describe('a batch that more replicas than a quorum are to have', () => {
     return { group, replica, codes, toThird }
   }
 
-  it('is acknowledged when they do', async () => {
-    const { group, codes, toThird } = await appended()
+  it('is acknowledged when all required replicas have it', async () => {
+    const { group, codes, toThird } = await appendWithLaggingReplica()
     group.messages.push(...toThird)
     await group.settle()
     expect(codes).toEqual([0])
   })
 
-  it('is not acknowledged where one of them is lost', async () => {
-    const { replica, codes } = await appended()
+  it('fails if a required replica leaves the ISR', async () => {
+    const { replica, codes } = await appendWithLaggingReplica()
     replica.updateInSync(1000, (id) => id === '3')
     expect(codes).toEqual([ERROR_CODES.NOT_ENOUGH_REPLICAS_AFTER_APPEND])
     expect(replica.inSync).toEqual(['1', '2'])
   })
 
-  it('tell producers at once that the disk is full, also those who wait for every copy', async () => {
+  it("fails immediately if the leader's disk is full", async () => {
     const group = await ReplicaGroup.open(['1', '2', '3'])
     const [first] = group.replicas
     await group.elect(first!)
     first!.fileSystem.capacityBytes = first!.fileSystem.usedBytes()
     const codes: number[] = []
-    for (const copiesMin of [1, 3]) {
+    for (const replicasMin of [1, 3]) {
       const endOffset = group.produce(first!, 'no room') + 1
-      const waiter = { reached: (errorCode: number) => void codes.push(errorCode) }
-      first!.partition!.replica.whenReached('committed', endOffset, 30_000, waiter, copiesMin)
+      const waiter = { onComplete: (errorCode: number) => void codes.push(errorCode) }
+      first!.partition!.replica.whenReached('committed', endOffset, 30_000, waiter, replicasMin)
     }
     await group.settle()
     expect(codes).toEqual([ERROR_CODES.KAFKA_STORAGE_ERROR, ERROR_CODES.KAFKA_STORAGE_ERROR])

@@ -1,118 +1,144 @@
 import { AssertionError, assert } from '../../base/assert.ts'
-import { comparePositions, type LogPosition } from '../../base/log-position.ts'
-import type { Mark } from '../../base/marks.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchBytes, batchLeaderEpoch, batchNextOffset } from '../../protocol/record-batch.ts'
-import type { LocalReplica } from '../../raft/beats/beat.ts'
-import { RaftGroup } from '../../raft/group.ts'
-import type { HardState } from '../../raft/group-options.ts'
-import type { LeaderRefusal } from '../../raft/leadership.ts'
-import type { Entry, Held, Message } from '../../raft/messages.ts'
+import type { LocalReplica } from '../../raft/heartbeats/coalesced-heartbeat.ts'
+import type { LeaderRejection } from '../../raft/leader-state.ts'
+import type { AppendAck, RaftEntry, RaftMessage } from '../../raft/messages.ts'
+import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
+import type { Mark } from '../../raft/model/marks.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Voters } from '../../raft/quorum.ts'
+import { RaftGroup } from '../../raft/raft-group.ts'
+import type { HardState } from '../../raft/raft-group-options.ts'
 import type { LogChange } from '../../raft/replicated-log.ts'
 import type { RoleName } from '../../raft/role.ts'
-import type { CopyPace } from './copy-pace.ts'
 import { DamageGuard, type DamageGuardOptions } from './damage-guard.ts'
-import { FollowerFeed } from './follower-feed.ts'
+import { FollowerReplicator } from './follower-replicator.ts'
 import { LogStartAgreement } from './log-start-agreement.ts'
 import { PurgeGuard, type PurgeGuardOptions, withPurgeState } from './purge-guard.ts'
+import type { ReplicationThrottle } from './replication-throttle.ts'
 
-/** The way from the replicas of this broker to others, and what all of them have in common. */
+/**
+ * The transport between this broker's partition replicas and those on other brokers, and the cluster state
+ * that all replicas share.
+ */
 export interface ReplicaNetwork {
-  /** Takes up a replica, whose core has not been called yet. The preferred one of a new group is to lead it. */
-  begin(replica: Consensus, isPreferred: boolean): void
-  /** The replica is closed. */
-  end(replica: Consensus): void
-  /** Sends a message, which may be lost. Its bytes are borrowed until `released`, which is called once. */
-  send(replica: Consensus, message: Message, released?: (() => void) | null): void
-  /** The core was called, and all that it wanted is done. */
-  changed(replica: Consensus): void
-  /** Resolves to whether the replica led its group when it was asked; null: it has no others, and does. */
+  /**
+   * Registers a replica before the first call into its Raft group. The preferred replica of a new group
+   * should become its leader.
+   */
+  register(replica: Consensus, isPreferred: boolean): void
+  /** Unregisters a replica that has been closed. */
+  unregister(replica: Consensus): void
+  /**
+   * Sends a Raft message, which may be lost. Its buffers are in use until `onReleased`, which is called once.
+   */
+  send(replica: Consensus, message: RaftMessage, onReleased?: (() => void) | null): void
+  /** Called after each call into a replica's Raft group, once the group's output has been processed. */
+  onReplicaChanged(replica: Consensus): void
+  /**
+   * Resolves to whether the replica was the leader at the time of the call. Returns null if it is the only
+   * replica, which needs no confirmation.
+   */
   confirmLeadership(replica: Consensus): Promise<boolean> | null
   /**
-   * null, unless the process stood still a moment ago: then others may lead by now what is led here, and it resolves when that is known.
-   * What a leader tells of its own knowledge waits for it.
+   * Returns null unless the process was recently paused, in which case other brokers may have taken over its
+   * partitions. The promise resolves once that is known. Leaders wait for it before they respond from local
+   * state.
    */
-  whenSure(): Promise<void> | null
-  /** Whether another replica's broker is connected, and has the directory in which that is. */
-  isReached(replica: ReplicaId): boolean
-  /** Whether the cluster knows that another voter of the replica's group will never run again with what it had. */
-  isGone(replica: Consensus, voter: ReplicaId): boolean
-  /** Whether a leader may commit what a quorum holds. One that may not is told by `progressed` when it may. */
-  mayCommit(replica: Consensus): boolean
-  /** The bounds on what is sent to followers that lag behind; null: there are none. */
-  readonly pace: CopyPace | null
+  whenLeadershipFresh(): Promise<void> | null
+  /**
+   * Returns whether another replica's broker is connected and has the data directory that holds the replica.
+   */
+  isReachable(replica: ReplicaId): boolean
+  /**
+   * Returns whether the cluster knows that another voter of the replica's group will never return with its
+   * data.
+   */
+  isPermanentlyLost(replica: Consensus, voter: ReplicaId): boolean
+  /**
+   * Returns whether a leader may commit entries that a quorum has stored. If not, `Consensus.onLogProgress`
+   * is called once it may.
+   */
+  canCommit(replica: Consensus): boolean
+  /** The throttle for replication to lagging followers, or null if replication is unthrottled. */
+  readonly throttle: ReplicationThrottle | null
 }
 
-/** The network of a broker that is alone. */
-export const ALONE: ReplicaNetwork = {
-  begin: () => {},
-  end: () => {},
+/** The no-op replica network of a standalone broker. */
+export const STANDALONE_NETWORK: ReplicaNetwork = {
+  register: () => {},
+  unregister: () => {},
   send: () => {},
-  changed: () => {},
+  onReplicaChanged: () => {},
   confirmLeadership: () => null,
-  whenSure: () => null,
-  isReached: () => true,
-  isGone: () => false,
-  mayCommit: () => true,
-  pace: null,
+  whenLeadershipFresh: () => null,
+  isReachable: () => true,
+  isPermanentlyLost: () => false,
+  canCommit: () => true,
+  throttle: null,
 }
 
 interface ConsensusOptions extends PurgeGuardOptions, DamageGuardOptions {
   readonly self: ReplicaId
   readonly network: ReplicaNetwork
-  /** Appends a batch of the leader's, which has its offsets and its term. */
+  /** Appends a batch from the leader, which already has its offsets and term. */
   append(batch: Buffer): void
-  /** The log ends at `offset` now: what lay behind conflicted with the leader's. */
-  wasCut(offset: number): void
-  /** The cut is done, and what follows from the records that are left is known again. */
-  cutEnded(): void
-  /** The log has come to start later. */
-  startMoved(): void
-  /** Is called when anything of the group may have changed: role, term, leader, voters, commit. */
-  changed(): void
-  /** The log could not be read for a follower. It is tried again. */
-  readFailed(error: unknown): void
-  /** Whether nobody waits for what a follower lacks. */
-  mayWait(follower: ReplicaId): boolean
-  /** A follower has committed records that the log here, which it is to follow, does not have. */
-  contradicted(follower: ReplicaId, endOffset: number): void
+  /**
+   * Called when the log is truncated to `offset` because later entries conflict with the leader's. The offset
+   * is -1 if the log is reset.
+   */
+  onTruncationStarted(offset: number): void
+  /**
+   * Called when a truncation is complete and the state derived from the remaining records has been rebuilt.
+   */
+  onTruncationFinished(): void
+  /** Called when the log start offset has advanced. */
+  onLogStartMoved(): void
+  /** Called when the Raft role, term, leader, voters or commit position may have changed. */
+  onChanged(): void
+  /** Called when reading the log for a follower fails. The read is retried. */
+  onReadError(error: unknown): void
+  /** Returns whether replication to a follower can be throttled without delaying commits. */
+  canThrottle(follower: ReplicaId): boolean
+  /** Called when a follower has committed records that are missing from this leader's log. */
+  onFollowerDiverged(follower: ReplicaId, endOffset: number): void
 }
 
-/** Memory of entries that were taken, until the log has written them. */
-interface Borrowed {
+/** The buffer of received Raft entries, held until the log has written up to `endOffset`. */
+interface BorrowedBuffer {
   readonly endOffset: number
   readonly release: () => void
 }
 
 /**
- * The owner of a Raft core: has it decide, and does what it wants of log, journal and network. It keeps the duties that
- * `RaftGroup` names, but for those about time, which are of all groups together.
+ * Drives the Raft group of one partition replica: calls the I/O-free `RaftGroup` and applies its output to
+ * the log, the Raft journal and the network. Implements the caller's side of the `RaftGroup` contract, except
+ * for timers, which all groups share.
  */
 export class Consensus implements LocalReplica {
   readonly #options: ConsensusOptions
   readonly group: RaftGroup
   readonly logStart: LogStartAgreement
-  readonly #feed: FollowerFeed
+  readonly #replicator: FollowerReplicator
   readonly #purgeGuard: PurgeGuard
   readonly #damageGuard: DamageGuard
   #isCalling = false
-  #borrowed: Borrowed[] = []
+  #borrowed: BorrowedBuffer[] = []
 
   constructor(options: ConsensusOptions) {
     const { self, log } = options
     this.#options = options
-    this.#feed = new FollowerFeed(options, (send) => this.call(send))
+    this.#replicator = new FollowerReplicator(options, (send) => this.withGroup(send))
     this.group = new RaftGroup({
       self,
       hardState: log.replica.hardState,
       log: log.replica,
-      isGone: (voter) => options.network.isGone(this, voter),
-      mayCommit: () => this.logStart.mayCommit() && options.network.mayCommit(this),
-      mayEndChange: () => this.logStart.mayEndChange(),
+      isPermanentlyRemoved: (voter) => options.network.isPermanentlyLost(this, voter),
+      canCommit: () => this.logStart.canCommit() && options.network.canCommit(this),
+      canLeaveJoint: () => this.logStart.canCompleteVoterChange(),
     })
-    this.logStart = new LogStartAgreement(log, this.group, () => options.startMoved())
+    this.logStart = new LogStartAgreement(log, this.group, () => options.onLogStartMoved())
     this.#purgeGuard = new PurgeGuard(options, (mismatch) => options.network.send(this, mismatch))
     this.#damageGuard = new DamageGuard(options, (mismatch) => options.network.send(this, mismatch))
   }
@@ -137,7 +163,7 @@ export class Consensus implements LocalReplica {
     return this.group.term
   }
 
-  /** The leader of the term; null: it is not known. */
+  /** The leader of the current term, or null if unknown. */
   get leader(): ReplicaId | null {
     return this.group.leader
   }
@@ -146,13 +172,16 @@ export class Consensus implements LocalReplica {
     return this.group.voters
   }
 
-  /** The last mark that is committed. A later one may still be cut off, and then those before it decide again. */
+  /**
+   * The last committed term mark (a Raft entry that starts a term or changes the voters). Later marks can
+   * still be truncated, which restores the earlier voters.
+   */
   get committedMark(): Mark {
     const { marks } = this.#options.log
     const { term, minor } = this.commit
     const last = marks.last()
     if (last.term === term && last.minor === minor) return last
-    return marks.at(Math.max(0, marks.floor(term, minor)))
+    return marks.at(Math.max(0, marks.floorIndex(term, minor)))
   }
 
   /** The position up to which the log is committed, as far as this replica knows. */
@@ -160,131 +189,147 @@ export class Consensus implements LocalReplica {
     return this.group.commit
   }
 
-  /** Whether the disk here has failed: the replica takes no part in anything any more. */
+  /** Whether the local disk has failed. The replica then no longer takes part in Raft. */
   get hasFailed(): boolean {
-    return this.#options.log.refusal() === 'failed'
+    return this.#options.log.appendRejection() === 'failed'
   }
 
-  /** Whether it leads, committed or not, and may be asked to append. */
+  /** Whether this replica is the Raft leader, even if it has not yet committed an entry in its term. */
   get isLeading(): boolean {
     const { role } = this.group
     return role === 'elected' || role === 'leader' || role === 'resigning'
   }
 
-  /** See RaftGroup.leaderCommit. */
+  /** The commit position last reported by the leader, which may be beyond the end of the local log. */
   get leaderCommit(): LogPosition | null {
     return this.group.leaderCommit
   }
 
-  /** The replicas that it sends the log, as a leader. */
+  /** The replicas to which this leader replicates the log. */
   get followers(): readonly ReplicaId[] {
     return this.group.followers
   }
 
-  /** See RaftGroup.matchOf. */
+  /**
+   * Returns the position that a follower is known to have persisted, or null if unknown or this replica is
+   * not the leader.
+   */
   matchOf(follower: ReplicaId): LogPosition | null {
     return this.group.matchOf(follower)
   }
 
-  /** See ReplicaNetwork.isReached. */
-  isReached(replica: ReplicaId): boolean {
-    return this.#options.network.isReached(replica)
+  /**
+   * Returns whether another replica's broker is connected and has the data directory that holds the replica.
+   */
+  isReachable(replica: ReplicaId): boolean {
+    return this.#options.network.isReachable(replica)
   }
 
-  /** See RaftGroup.feed. */
-  feed(learners: readonly ReplicaId[]): void {
-    this.call((group) => group.feed(learners))
+  /** Sets the non-voting replicas that also receive the log. */
+  setLearners(learners: readonly ReplicaId[]): void {
+    this.withGroup((group) => group.setLearners(learners))
   }
 
-  /** See RaftGroup.changeVoters. */
+  /** Starts a change of the voters through joint consensus (Raft §6). */
   changeVoters(voters: readonly ReplicaId[]): void {
-    this.call((group) => group.changeVoters(voters))
+    this.withGroup((group) => group.changeVoters(voters))
   }
 
-  /** See RaftGroup.stand. */
-  stand(): void {
-    this.call((group) => group.stand())
+  /** Starts an election, if this replica is eligible. */
+  campaign(): void {
+    this.withGroup((group) => group.campaign())
   }
 
-  /** See RaftGroup.beat. */
-  beat(): void {
-    this.call((group) => group.beat())
-  }
-
-  /** See RaftGroup.receive. `release` is called once nobody needs the memory of its entries any more, or not at all. */
-  receive(received: Message, isLeaderAlive: boolean, release: (() => void) | null = null): void {
-    const message = this.#damageGuard.filter(received, this.group)
-    const refusal = this.#options.log.refusal()
-    if (refusal === 'failed' || refusal === 'closed' || !areOfTheirTerms(message)) return
-    if (message.type === 'held' && this.#isContradicted(message)) {
-      this.#options.contradicted(message.from, message.position.offset)
-      return
-    }
-    if (message.type === 'append' && message.term >= this.term && !this.#purgeGuard.admits(message)) return
-    if (message.type === 'held') this.logStart.received(message)
-    this.call((group) => group.receive(message, isLeaderAlive))
-    if (release !== null) this.#borrow(release)
+  /** Notifies the Raft group that a heartbeat interval has passed. */
+  tick(): void {
+    this.withGroup((group) => group.tickPreCandidate())
   }
 
   /**
-   * Whether a follower holds what a leader lacks, in this term. No election comes to that, but a copy that was made the only one does, while
-   * others still run. It is sent nothing: both would only repeat what they have.
+   * Passes an incoming message to the Raft group. `release` is called once the buffers of its entries are no
+   * longer needed, but is not guaranteed to be called.
    */
-  #isContradicted({ term, position }: Held): boolean {
+  receive(received: RaftMessage, isLeaderAlive: boolean, release: (() => void) | null = null): void {
+    const message = this.#damageGuard.filter(received, this.group)
+    const rejection = this.#options.log.appendRejection()
+    if (rejection === 'failed' || rejection === 'closed' || !hasConsistentTerms(message)) return
+    if (message.type === 'append-ack' && this.#hasFollowerDiverged(message)) {
+      this.#options.onFollowerDiverged(message.from, message.position.offset)
+      return
+    }
+    if (message.type === 'append' && message.term >= this.term && !this.#purgeGuard.canAccept(message)) return
+    if (message.type === 'append-ack') this.logStart.recordAck(message)
+    this.withGroup((group) => group.step(message, isLeaderAlive))
+    if (release !== null) this.#releaseWhenWritten(release)
+  }
+
+  /**
+   * Returns whether a follower acknowledges entries in this term that the leader does not have. Elections
+   * cannot cause this, but an unsafe recovery can if other replicas are still running. The follower is sent
+   * nothing, because both sides would only repeat their positions.
+   */
+  #hasFollowerDiverged({ term, position }: AppendAck): boolean {
     if (!this.isLeading || term !== this.term) return false
     const { marks, startOffset, endOffset } = this.#options.log
     return position.offset > startOffset && !marks.contains(position, endOffset)
   }
 
-  /** Has `release` called when all that was appended by now is written. While the log is cut nobody knows who still has the memory. */
-  #borrow(release: () => void): void {
+  /**
+   * Calls `release` when everything appended so far is written. Never calls it during a truncation, when it
+   * is unknown what still references the buffer.
+   */
+  #releaseWhenWritten(release: () => void): void {
     const { endOffset, writtenEndOffset, replica } = this.#options.log
-    if (replica.isCutting) return
+    if (replica.isTruncating) return
     if (writtenEndOffset >= endOffset) release()
     else this.#borrowed.push({ endOffset, release })
   }
 
-  #giveBack(): void {
+  #releaseWritten(): void {
     const { writtenEndOffset } = this.#options.log
     while (this.#borrowed.length > 0 && this.#borrowed[0]!.endOffset <= writtenEndOffset)
       this.#borrowed.shift()!.release()
   }
 
-  /** The log has moved: its end, or what of it is on stable storage. */
-  progressed(): void {
-    if (this.#borrowed.length > 0) this.#giveBack()
-    this.call((group) => group.progressed())
+  /** Notifies the Raft group that the log's end offset or durable offset has advanced. */
+  onLogProgress(): void {
+    if (this.#borrowed.length > 0) this.#releaseWritten()
+    this.withGroup((group) => group.onLogProgress())
   }
 
-  /** See RaftGroup.unanswered. */
-  unanswered(follower: ReplicaId): void {
-    this.call((group) => group.unanswered(follower))
+  /** Reports that messages to a follower may have been lost, so that the leader probes its position again. */
+  reportUnreachable(follower: ReplicaId): void {
+    this.withGroup((group) => group.reportUnreachable(follower))
   }
 
   stepDown(): void {
-    this.call((group) => group.stepDown())
+    this.withGroup((group) => group.stepDown())
   }
 
   /**
-   * Leads no longer, at once, and has the voter that holds most of the log stand: nothing is to be waited for, since the disk here is not
-   * to be relied on. Who lacks something that was acknowledged is not elected.
+   * Steps down immediately and prompts the most up-to-date reachable voter to start an election. Does not
+   * wait for that voter to catch up, because the local disk is unreliable. A voter that is missing
+   * acknowledged records cannot win.
    */
-  abdicate(): void {
+  stepDownToSuccessor(): void {
     const { term, self } = this
-    const successor = this.successorAmong((voter) => this.isReached(voter))
+    const successor = this.bestSuccessor((voter) => this.isReachable(voter))
     this.stepDown()
     if (successor !== null)
-      this.#options.network.send(this, { type: 'stand-now', from: self, to: successor, term })
+      this.#options.network.send(this, { type: 'timeout-now', from: self, to: successor, term })
   }
 
-  /** The other voter that holds most of the log, of those that `isFit`; null: this replica does not lead, or there is none. */
-  successorAmong(isFit: (voter: ReplicaId) => boolean): ReplicaId | null {
+  /**
+   * Returns the most up-to-date other voter that satisfies `isEligible`, or null if there is none or this
+   * replica is not the leader.
+   */
+  bestSuccessor(isEligible: (voter: ReplicaId) => boolean): ReplicaId | null {
     if (!this.isLeading) return null
     let best: ReplicaId | null = null
     let bestMatch: LogPosition | null = null
     for (const voter of this.voters.current) {
       const match = voter === this.self ? null : this.matchOf(voter)
-      if (match === null || !isFit(voter)) continue
+      if (match === null || !isEligible(voter)) continue
       if (bestMatch !== null && comparePositions(match, bestMatch) <= 0) continue
       best = voter
       bestMatch = match
@@ -292,103 +337,112 @@ export class Consensus implements LocalReplica {
     return best
   }
 
-  /** See RaftGroup.transferTo. */
-  transferTo(successor: ReplicaId): LeaderRefusal | null {
-    let refusal: LeaderRefusal | null = null
-    this.call((group) => {
-      refusal = group.transferTo(successor)
+  /**
+   * Transfers the leadership to `successor` once it has caught up. Returns the reason for a rejection, or
+   * null if the transfer has started.
+   */
+  transferTo(successor: ReplicaId): LeaderRejection | null {
+    let rejection: LeaderRejection | null = null
+    this.withGroup((group) => {
+      rejection = group.transferLeadership(successor)
     })
-    return refusal
+    return rejection
   }
 
-  /** See RaftGroup.cancelTransfer. */
+  /** Cancels a leadership transfer that is in progress. */
   cancelTransfer(): void {
-    this.call((group) => group.cancelTransfer())
+    this.withGroup((group) => group.cancelTransfer())
   }
 
-  /** Has the core do `work`, then does what it wants, until it wants nothing more. */
-  call(work: (group: RaftGroup) => void): void {
+  /**
+   * Runs `action` on the Raft group, then processes all resulting log changes, hard state and messages. Not
+   * reentrant.
+   */
+  withGroup(action: (group: RaftGroup) => void): void {
     assert(!this.#isCalling, 'calls into a Raft group must not be reentrant')
     this.#isCalling = true
     const group = this.group
-    work(group)
+    action(group)
     for (;;) {
-      this.#feed.send(group)
-      const ready = group.take()
+      this.#replicator.send(group)
+      const ready = group.takeReady()
       if (ready === null) break
-      for (const change of ready.changes) this.#change(change)
+      for (const change of ready.changes) this.#applyLogChange(change)
       if (ready.hardState !== null) this.#persist(ready.hardState)
       for (const message of ready.messages)
-        this.#options.network.send(this, this.#withLogState(message), this.#feed.lend(message))
-      if (ready.changes.length > 0) group.progressed()
+        this.#options.network.send(this, this.#withLogState(message), this.#replicator.retain(message))
+      if (ready.changes.length > 0) group.onLogProgress()
     }
     this.#isCalling = false
     const ack = this.logStart.takeUpdatedAck()
     if (ack !== null) this.#options.network.send(this, ack)
     this.logStart.adopt()
-    this.#options.changed()
-    this.#options.network.changed(this)
+    this.#options.onChanged()
+    this.#options.network.onReplicaChanged(this)
     this.#damageGuard.check(group)
   }
 
   /** Adds the fields that describe what this replica has deleted from its log. */
-  #withLogState(message: Message): Message {
-    if (message.type === 'held') return this.logStart.withStart(message)
+  #withLogState(message: RaftMessage): RaftMessage {
+    if (message.type === 'append-ack') return this.logStart.withStartOffset(message)
     return message.type === 'append' ? withPurgeState(message, this.#options.log) : message
   }
 
   #persist(hardState: HardState): void {
     const { log, journal } = this.#options
     const lsn = log.replica.setHardState(hardState)
-    journal.whenDurable(lsn, () => this.call((group) => group.persisted(hardState)))
+    journal.whenDurable(lsn, () => this.withGroup((group) => group.onPersisted(hardState)))
   }
 
-  #change(change: LogChange): void {
+  #applyLogChange(change: LogChange): void {
     const { replica } = this.#options.log
     switch (change.type) {
       case 'mark':
         replica.appendMark(change.mark)
         return
       case 'append':
-        for (const entry of change.entries) this.#take(entry, change.from)
+        for (const entry of change.entries) this.#appendEntry(entry, change.from)
         return
-      case 'cut':
+      case 'truncate':
         this.#borrowed = []
-        this.#whenCut(replica.truncateTo(change.keep, change.marks))
-        this.#options.wasCut(change.keep.offset)
+        this.#awaitTruncation(replica.truncateTo(change.keep, change.marks))
+        this.#options.onTruncationStarted(change.keep.offset)
         return
       case 'reset':
         this.#borrowed = []
-        this.#whenCut(replica.resetTo(change.mark, change.startOffset))
-        this.#options.wasCut(-1)
+        this.#awaitTruncation(replica.resetTo(change.mark, change.startOffset))
+        this.#options.onTruncationStarted(-1)
         return
       case 'claim':
-        replica.owe(change.position)
+        replica.raiseClaim(change.position)
     }
   }
 
-  /** Adds an entry of the leader's, from the offset `from` on. */
-  #take(entry: Entry, from: number): void {
+  /** Appends an entry from the leader, skipping the batches before offset `from`. */
+  #appendEntry(entry: RaftEntry, from: number): void {
     const { log, append } = this.#options
     if (entry.type === 'mark') {
       log.replica.appendMark(entry.mark, false)
       return
     }
     const { bytes } = entry
-    for (let at = 0; at < bytes.length; ) {
-      const batch = bytes.subarray(at, at + batchBytes(bytes, at))
-      at += batch.length
+    for (let position = 0; position < bytes.length; ) {
+      const batch = bytes.subarray(position, position + batchBytes(bytes, position))
+      position += batch.length
       if (batchNextOffset(batch, 0) > from) append(batch)
     }
-    if (entry.to > log.endOffset) log.fillTo(entry.to)
+    if (entry.to > log.endOffset) log.fillGapTo(entry.to)
   }
 
-  /** A cut that fails ends the directory, which is told elsewhere. */
-  #whenCut(cut: Promise<void>): void {
-    cut.then(
+  /**
+   * Resumes the Raft group after a log truncation. A failed truncation fails the data directory, and is
+   * reported there.
+   */
+  #awaitTruncation(truncation: Promise<void>): void {
+    truncation.then(
       () => {
-        this.#options.cutEnded()
-        this.progressed()
+        this.#options.onTruncationFinished()
+        this.onLogProgress()
       },
       (error: unknown) => {
         if (error instanceof AssertionError) throw error
@@ -397,8 +451,11 @@ export class Consensus implements LocalReplica {
   }
 }
 
-/** Whether the batches of an append carry the terms of the marks that they lie behind: others are not the leader's. */
-function areOfTheirTerms(message: Message): boolean {
+/**
+ * Returns whether every batch in an append message has the term of the preceding term mark. Other batches
+ * cannot come from the leader's log.
+ */
+function hasConsistentTerms(message: RaftMessage): boolean {
   if (message.type !== 'append') return true
   let { term } = message.previous
   for (const entry of message.entries) {
@@ -407,8 +464,8 @@ function areOfTheirTerms(message: Message): boolean {
       continue
     }
     const { bytes } = entry
-    for (let at = 0; at < bytes.length; at += batchBytes(bytes, at))
-      if (batchLeaderEpoch(bytes, at) !== term) return false
+    for (let position = 0; position < bytes.length; position += batchBytes(bytes, position))
+      if (batchLeaderEpoch(bytes, position) !== term) return false
   }
   return true
 }

@@ -3,8 +3,9 @@ import type { Partition } from './partition.ts'
 type Listener = (partition: Partition, path: string) => void
 
 /**
- * Passes the files that readers could not read to the scrubber. Coordinators and services replay their logs before the
- * scrubber starts, and may never read them again, so earlier reports are kept until then.
+ * Reports unreadable segment files to the scrubber (the background corruption check). Coordinators and
+ * services replay their logs before the scrubber starts, and may never read them again, so early reports are
+ * buffered.
  */
 export class DamageReports {
   readonly #pending = new Map<string, Partition>()

@@ -1,24 +1,24 @@
 import { expect, it } from 'vitest'
-import { ReplicaGroup } from '../../../test/support/replica-group.ts'
-import { readAll } from '../../../test/support/storage.ts'
-import { goOnAlone } from '../../storage/inspection/only-copy.ts'
+import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
+import { readAll } from '../../../test/support/fixtures/storage.ts'
+import { forceSingleVoter } from '../../storage/inspection/force-single-voter.ts'
 
-it('a replica whose power fails before its journal knows of a term owes none of its records, and may lead', async () => {
+it('a replica that loses power before journaling its term drops the records of that term and can lead again', async () => {
   const group = await ReplicaGroup.open(['1', '2', '3'])
   const [first] = group.replicas
   const { consensus } = first!.partition!.replica
   let isElected = false
-  // The mark that begins the term never reaches the disk, what is behind it does.
+  // The term mark never reaches the disk, but the records after it do.
   first!.fileSystem.delay = ({ path }) =>
     isElected && !path.endsWith('.log') && !path.endsWith('t-0') ? new Promise(() => {}) : Promise.resolve()
-  consensus.stand()
+  consensus.campaign()
   for (let turn = 0; turn < 50 && !isElected; turn++) {
     for (const message of group.messages.splice(0)) {
       group.deliver(message)
       isElected ||= consensus.role === 'elected'
     }
     if (!isElected) await group.pass()
-    if (!isElected) consensus.beat()
+    if (!isElected) consensus.tick()
   }
   expect(consensus.role).toBe('elected')
   for (let index = 0; index < 3; index++) group.produce(first!, 'never acknowledged')
@@ -29,12 +29,12 @@ it('a replica whose power fails before its journal knows of a term owes none of 
   const { replica } = first!.partition!.log
   expect([replica.claim, replica.position().offset]).toEqual([null, 0])
   await group.elect(first!)
-  first!.partition!.replica.consensus.beat()
+  first!.partition!.replica.consensus.tick()
   await group.settle()
-  expect(first!.partition!.replica.isLed).toBe(true)
+  expect(first!.partition!.replica.isActiveLeader).toBe(true)
 })
 
-it('a log that starts within a batch which a crash has torn is empty there, and is filled again', async () => {
+it('a log whose start offset is inside a torn batch recovers as empty and catches up', async () => {
   const group = await ReplicaGroup.open(['1'], ['2'])
   const [first, second] = group.replicas
   await group.elect(first!)
@@ -42,10 +42,10 @@ it('a log that starts within a batch which a crash has torn is empty there, and 
   await group.settle()
   await first!.partition!.replica.deleteBefore(3)
   const { consensus } = first!.partition!.replica
-  // The file is made, and nothing comes to be in it.
+  // The segment file is created, but no write to it completes.
   second!.fileSystem.delay = ({ kind, path }) =>
     kind === 'write' && path.endsWith('.log') ? new Promise(() => {}) : Promise.resolve()
-  consensus.feed(['2'])
+  consensus.setLearners(['2'])
   await group.settle()
   expect(second!.partition!.log.endOffset).toBe(10)
   group.stop(second!, false)
@@ -53,12 +53,12 @@ it('a log that starts within a batch which a crash has torn is empty there, and 
   await group.start(second!)
   const { log } = second!.partition!
   expect([log.damage, log.startOffset, log.endOffset]).toEqual([null, 3, 3])
-  consensus.unanswered('2')
+  consensus.reportUnreachable('2')
   await group.settle()
   expect(log.endOffset).toBe(10)
 })
 
-it('a replica that has committed what its leader lacks is told as such, and follows when it has begun anew', async () => {
+it('a follower whose committed records diverge from the leader is logged, and catches up after a restart', async () => {
   const group = await ReplicaGroup.open(['1', '2', '3'])
   const [first, second] = group.replicas
   await group.elect(first!)
@@ -71,28 +71,28 @@ it('a replica that has committed what its leader lacks is told as such, and foll
   await group.electWithout(second!, first!)
   group.produce(second!, 'committed')
   await group.settle()
-  // The others were taken for gone.
-  await goOnAlone(first!.fileSystem, '/data', [copy])
+  // Unsafe recovery: the operator assumed that the other replicas were lost.
+  await forceSingleVoter(first!.fileSystem, '/data', [copy])
   await group.start(first!)
   await group.elect(first!)
   const { consensus } = first!.partition!.replica
-  consensus.feed(['2'])
+  consensus.setLearners(['2'])
   await group.settle()
   expect(first!.lines[0]).toMatch(/^ERROR a follower's committed records differ .* replica=2/)
   group.stop(second!, false)
   await group.start(second!)
-  consensus.unanswered('2')
+  consensus.reportUnreachable('2')
   await group.settle()
   expect((await readAll(second!.partition!.log)).equals(await readAll(first!.partition!.log))).toBe(true)
 })
 
-it('a replica that voted alone once is filled again after damage, however often it starts until then', async () => {
+it('a damaged replica that was once the only voter is rebuilt from the leader, even after several restarts', async () => {
   const group = await ReplicaGroup.open(['1'], ['2', '3'], { segmentBytesMax: 500 })
   const [first, second] = group.replicas
   const voters = ['1', '2', '3']
   await group.elect(first!)
   for (let index = 0; index < 10; index++) group.produce(first!, `value ${index}`)
-  first!.partition!.replica.consensus.feed(voters)
+  first!.partition!.replica.consensus.setLearners(voters)
   await group.settle()
   first!.partition!.replica.consensus.changeVoters(voters)
   await group.settle()
@@ -109,8 +109,8 @@ it('a replica that voted alone once is filled again after damage, however often 
     group.stop(first!, false)
   }
   await group.start(first!)
-  expect(first!.partition!.replica.answersAsLeader).toBe(false)
-  second!.partition!.replica.consensus.unanswered('1')
+  expect(first!.partition!.replica.isServingAsLeader).toBe(false)
+  second!.partition!.replica.consensus.reportUnreachable('1')
   await group.settle()
   expect((await readAll(first!.partition!.log)).equals(await readAll(second!.partition!.log))).toBe(true)
 })

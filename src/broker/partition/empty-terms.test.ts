@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { ReplicaGroup, type TestReplica } from '../../../test/support/replica-group.ts'
-import { readAll } from '../../../test/support/storage.ts'
-import type { Mark } from '../../base/marks.ts'
-import { decodeFrame, encodeFrame } from '../../storage/journal/journal-record.ts'
+import { ReplicaGroup, type TestReplica } from '../../../test/support/fixtures/replica-group.ts'
+import { readAll } from '../../../test/support/fixtures/storage.ts'
+import type { Mark } from '../../raft/model/marks.ts'
+import { decodeJournalFrame, encodeJournalFrame } from '../../storage/journal/journal-record.ts'
 
 const VOTERS = ['1', '2', '3']
 
@@ -60,7 +60,7 @@ describe('a partition that has many elections and no writes', () => {
     expect([log.marks.count, log.marks.find(term, 0)]).toEqual([10, -1])
     expect(log.endOffsetForEpoch(term).endOffset).toBe(1)
     group.produce(first, 'after')
-    replica.consensus.unanswered('3')
+    replica.consensus.reportUnreachable('3')
     await group.settle()
     await expectSameLog(absent, first)
   })
@@ -74,7 +74,7 @@ describe('a partition that has many elections and no writes', () => {
     await restartWithMarks(group, 2_000, () => VOTERS)
     expect(first.partition!.log.marks.count).toBe(10)
     await group.elect(first)
-    first.partition!.replica.consensus.feed(['4'])
+    first.partition!.replica.consensus.setLearners(['4'])
     await group.settle()
     await expectSameLog(added, first)
   })
@@ -84,11 +84,11 @@ describe('a partition that has many elections and no writes', () => {
     const [first, , , added] = group.replicas as [TestReplica, TestReplica, TestReplica, TestReplica]
     await restartWithMarks(group, 100, (term) => (term % 2 === 0 ? VOTERS : [...VOTERS, `gone-${term}`]))
     let entriesMax = 0
-    group.sent = (message) => {
+    group.onSend = (message) => {
       if (message.type === 'append') entriesMax = Math.max(entriesMax, message.entries.length)
     }
     await group.elect(first)
-    first.partition!.replica.consensus.feed(['4'])
+    first.partition!.replica.consensus.setLearners(['4'])
     await group.settle()
     await expectSameLog(added, first)
     expect([added.partition!.log.marks.count, entriesMax]).toEqual([102, 16])
@@ -99,7 +99,7 @@ it('the journal stores a log that is adopted with more than 1 MiB of leader epoc
   const markOf = (term: number): Mark => ({ term, minor: 0, startOffset: term, voters: [], oldVoters: null })
   const marks = Array.from({ length: 100_000 }, (_, term) => markOf(term))
   const identity = { ref: 1, topicId: 'x'.repeat(16) as never, topic: 't', partition: 0, replicaId: '' }
-  const frame = encodeFrame({ type: 'create', ...identity, term: 0, startOffset: 0, marks }, 1, 1)
+  const frame = encodeJournalFrame({ type: 'create', ...identity, term: 0, startOffset: 0, marks }, 1, 1)
   expect(frame.length).toBeGreaterThan(1024 * 1024)
-  expect(decodeFrame(frame, 0)?.byteLength).toBe(frame.length)
+  expect(decodeJournalFrame(frame, 0)?.byteLength).toBe(frame.length)
 })

@@ -1,67 +1,73 @@
-import type { ReplicaId } from '../../base/replica-id.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Consensus } from './consensus.ts'
 
-/** The broker, as a look at its followers needs it. */
-interface Look {
+/** The inputs for one update of the in-sync replica set. */
+interface InSyncCheck {
   readonly endOffset: number
   readonly nowMs: number
   readonly lagMsMax: number
-  /** Whether the voter's broker is connected: one that is not may have lost what it had. */
-  readonly isReached: (voter: ReplicaId) => boolean
-  /** Whether the cluster has given the voter up. */
+  /** Returns whether the voter's broker is connected. A disconnected broker may have lost its data. */
+  readonly isReachable: (voter: ReplicaId) => boolean
+  /** Returns whether the voter's broker is fenced or unregistered. */
   readonly isLost: (voter: ReplicaId) => boolean
 }
 
 /**
- * The replicas that follow a leader closely (Kafka's ISR): each of the voters that has had all of the log at some time within
- * replica.lag.time.max.ms, and been there. For clients and min.insync.replicas; what is committed the voters alone decide.
+ * Tracks Kafka's ISR: the voters that were connected and fully caught up within the last
+ * `replica.lag.time.max.ms`. The ISR is reported to clients and used for `min.insync.replicas`. Commits
+ * depend only on the Raft quorum.
  */
 export class InSyncReplicas {
   #list: readonly ReplicaId[] = []
   #term = -1
-  /** When the voters that lacked something at the last look had all of the log. */
+  /** For each voter that lagged at the last check, the time at which it was last caught up. */
   readonly #caughtUpMs = new Map<ReplicaId, number>()
-  /** The end of the log at the last look, and when that was. */
+  /** The leader's log end offset at the last check. */
   #endOffset = 0
-  #lookedMs = 0
+  #lastCheckMs = 0
 
-  /** The same list until they are others. */
+  /** The in-sync replicas. The same array instance is returned until the set changes. */
   get list(): readonly ReplicaId[] {
     return this.#list
   }
 
   /**
-   * Looks who has come as far as the log was when this was called before. A new leader takes all voters for in sync but those that are
-   * lost: of a log to which nothing is added they would have all. Thousands of groups are looked at twice a second: where nothing has
-   * happened nothing is allocated.
+   * Recomputes the ISR. A voter is caught up if it has reached the log end offset of the previous call. A new
+   * leader assumes that all voters are in sync except lost ones, which would otherwise appear caught up on an
+   * idle log. Runs twice a second for thousands of partitions, so it allocates nothing unless the ISR
+   * changes.
    */
-  update(consensus: Consensus, look: Look): void {
+  update(consensus: Consensus, check: InSyncCheck): void {
     const { current } = consensus.voters
     const { term } = consensus
     if (term !== this.#term) {
       this.#term = term
       this.#caughtUpMs.clear()
-      this.#lookedMs = look.nowMs
+      this.#lastCheckMs = check.nowMs
     }
     let count = 0
-    let isSame = true
+    let isUnchanged = true
     for (const voter of current)
-      if (this.#isInSync(voter, consensus, look)) isSame = this.#list[count++] === voter && isSame
-    if (!isSame || count !== this.#list.length)
-      this.#list = current.filter((voter) => this.#isInSync(voter, consensus, look))
-    this.#endOffset = look.endOffset
-    this.#lookedMs = look.nowMs
+      if (this.#isInSync(voter, consensus, check)) isUnchanged = this.#list[count++] === voter && isUnchanged
+    if (!isUnchanged || count !== this.#list.length)
+      this.#list = current.filter((voter) => this.#isInSync(voter, consensus, check))
+    this.#endOffset = check.endOffset
+    this.#lastCheckMs = check.nowMs
   }
 
-  #isInSync(voter: ReplicaId, consensus: Consensus, { nowMs, lagMsMax, isReached, isLost }: Look): boolean {
+  #isInSync(
+    voter: ReplicaId,
+    consensus: Consensus,
+    { nowMs, lagMsMax, isReachable, isLost }: InSyncCheck,
+  ): boolean {
     if (voter === consensus.self) return true
     const match = consensus.matchOf(voter)
-    if (match !== null && match.offset >= this.#endOffset && isReached(voter)) {
+    if (match !== null && match.offset >= this.#endOffset && isReachable(voter)) {
       if (this.#caughtUpMs.size > 0) this.#caughtUpMs.delete(voter)
       return !isLost(voter)
     }
     const caughtUpMs = this.#caughtUpMs.get(voter)
-    if (caughtUpMs === undefined) this.#caughtUpMs.set(voter, this.#lookedMs)
-    return nowMs - (caughtUpMs ?? this.#lookedMs) <= lagMsMax && !isLost(voter)
+    if (caughtUpMs === undefined) this.#caughtUpMs.set(voter, this.#lastCheckMs)
+    return nowMs - (caughtUpMs ?? this.#lastCheckMs) <= lagMsMax && !isLost(voter)
   }
 }

@@ -1,25 +1,27 @@
-import type { ReplicaId } from '../../base/replica-id.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Consensus } from './consensus.ts'
-import { OffsetWaiters } from './waiters.ts'
+import { OffsetWaiters } from './purgatory.ts'
 
 /** The replicas that must have persisted a log start offset. */
-export type StartScope = 'quorum' | 'in-sync'
+export type LogStartScope = 'quorum' | 'in-sync'
 
 interface ReplicaState {
   readonly consensus: Consensus
   readonly inSync: readonly ReplicaId[]
-  readonly isLed: boolean
+  readonly isActiveLeader: boolean
 }
 
-/** The log start offset as the clients of a leader see it, and the requests that wait until it is replicated. */
+/**
+ * The log start offset as the clients of a leader see it, and the requests that wait until it is replicated.
+ */
 export class LeaderLogStart {
   readonly #log: Log
   readonly #replica: ReplicaState
-  #waiters: Record<StartScope, OffsetWaiters> | null = null
+  #waiters: Record<LogStartScope, OffsetWaiters> | null = null
   #reportedOffset = 0
-  #ledTerm = -1
+  #leaderTerm = -1
 
   constructor(log: Log, replica: ReplicaState) {
     this.#log = log
@@ -27,36 +29,39 @@ export class LeaderLogStart {
   }
 
   /**
-   * The start for Fetch and Produce responses. A leader reports a new start only when a quorum has it, and -1 (unknown)
-   * between its election and its first commit.
+   * The log start offset for Fetch and Produce responses. A leader reports a new value only when a quorum has
+   * it, and -1 (unknown) between its election and its first commit.
    */
   get reportedOffset(): number {
     const { startOffset, replica } = this.#log
-    const { consensus, isLed } = this.#replica
+    const { consensus, isActiveLeader } = this.#replica
     if (!consensus.isLeading || !replica.hasOtherVoters) return startOffset
-    if (!isLed) return -1
+    if (!isActiveLeader) return -1
     if (this.#reportedOffset < startOffset)
       this.#reportedOffset = Math.max(this.#reportedOffset, this.#replicatedOffset('quorum'))
     return this.#reportedOffset
   }
 
-  /** Resolves to 0 when the current start is replicated, or to an error code. */
-  async whenReplicated(scope: StartScope, deadlineMs: number): Promise<number> {
+  /** Resolves to 0 when the current log start offset is replicated, or to a Kafka error code. */
+  async whenReplicated(scope: LogStartScope, deadlineMs: number): Promise<number> {
     const { startOffset, replica } = this.#log
     if (!replica.hasOtherVoters) return 0
     if (!this.#replica.consensus.isLeading) return ERROR_CODES.NOT_LEADER_OR_FOLLOWER
     if (this.#replicatedOffset(scope) >= startOffset) return 0
     this.#waiters ??= { quorum: new OffsetWaiters(), 'in-sync': new OffsetWaiters() }
     const waiters = this.#waiters[scope]
-    return await new Promise((reached) => waiters.add(startOffset, deadlineMs, { reached }))
+    return await new Promise((resolve) => waiters.add(startOffset, deadlineMs, { onComplete: resolve }))
   }
 
-  /** Must be called after every call into the Raft group. */
+  /**
+   * Completes the requests whose log start offset is now replicated. Must be called after every call into the
+   * Raft group.
+   */
   update(): void {
-    const { consensus, isLed } = this.#replica
-    if (isLed && this.#ledTerm !== consensus.term) {
+    const { consensus, isActiveLeader } = this.#replica
+    if (isActiveLeader && this.#leaderTerm !== consensus.term) {
       // The previous leader may have reported anything up to the start that this replica has just adopted.
-      this.#ledTerm = consensus.term
+      this.#leaderTerm = consensus.term
       this.#reportedOffset = this.#log.startOffset
     }
     const waiters = this.#waiters
@@ -69,9 +74,9 @@ export class LeaderLogStart {
   /** Fails the requests whose deadline has passed. Returns whether other requests are still waiting. */
   expire(nowMs: number): boolean {
     if (this.#waiters === null) return false
-    const all = Object.values(this.#waiters)
-    for (const waiters of all) waiters.expire(nowMs, ERROR_CODES.REQUEST_TIMED_OUT)
-    return all.some(({ count }) => count > 0)
+    const queues = Object.values(this.#waiters)
+    for (const waiters of queues) waiters.expire(nowMs, ERROR_CODES.REQUEST_TIMED_OUT)
+    return queues.some(({ count }) => count > 0)
   }
 
   fail(errorCode: number): void {
@@ -79,12 +84,12 @@ export class LeaderLogStart {
     this.#waiters = null
   }
 
-  #replicatedOffset(scope: StartScope): number {
+  #replicatedOffset(scope: LogStartScope): number {
     const { consensus, inSync } = this.#replica
     let offset = Math.min(consensus.logStart.agreedOffset, this.#log.startOffset)
     if (scope === 'in-sync')
       for (const voter of inSync)
-        if (consensus.isReached(voter)) offset = Math.min(offset, consensus.logStart.durableOffsetOf(voter))
+        if (consensus.isReachable(voter)) offset = Math.min(offset, consensus.logStart.durableOffsetOf(voter))
     return offset
   }
 }

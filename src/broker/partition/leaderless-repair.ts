@@ -1,33 +1,35 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { DamagePatch } from '../../storage/recovery/damage-patch.ts'
-import type { BatchSource } from '../../storage/recovery/segment-mend.ts'
+import { SegmentPatcher } from '../../storage/recovery/segment-patcher.ts'
+import type { ReplicaBatchSource } from '../../storage/recovery/segment-repair.ts'
 import type { Partition } from './partition.ts'
-import type { PartitionRegistry } from './registry.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
 
-/** The time between attempts. It is longer than an election, because a leader is the usual source of a repair. */
+/**
+ * The time between attempts. It is longer than an election, because a leader is the usual source of a repair.
+ */
 const RETRY_MS = 2000
 
 interface LeaderlessRepairOptions {
   readonly environment: Environment
   readonly logger: Logger
   readonly registry: PartitionRegistry
-  /** The other replicas of a partition, as sources of batches that may be uncommitted. */
-  sourcesOf(partition: Partition): readonly BatchSource[]
+  /** Returns the other replicas of a partition, as sources of batches that may be uncommitted. */
+  sourcesOf(partition: Partition): readonly ReplicaBatchSource[]
   /** Called with the partition that replaces a repaired one. Its other segments may still need a repair. */
-  reopened(partition: Partition): void
+  onReopened(partition: Partition): void
 }
 
 /**
- * Repairs logs that were found damaged at startup, if their partition elects no leader (ADR 43). That happens when every
- * up-to-date replica is damaged. One replica that is repaired from the others can then lead.
+ * Repairs logs that were found damaged at startup, if their partition elects no leader (ADR 43). That happens
+ * when every up-to-date replica is damaged. One replica that is repaired from the others can then lead.
  */
 export class LeaderlessRepair {
   readonly #options: LeaderlessRepairOptions
-  readonly #patches = new Map<Partition, DamagePatch>()
+  readonly #patches = new Map<Partition, SegmentPatcher>()
   #timer: Timer | null = null
-  #working: Promise<void> | null = null
+  #currentRun: Promise<void> | null = null
   #isClosed = false
 
   constructor(options: LeaderlessRepairOptions) {
@@ -40,19 +42,19 @@ export class LeaderlessRepair {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
-    await this.#working
+    await this.#currentRun
   }
 
   #add(partition: Partition): void {
-    if (partition.log.damage === null || partition.replica.isRemnant) return
-    const patch = DamagePatch.of(partition.log, () => this.#isClosed)
+    if (partition.log.damage === null || partition.replica.isDamagedSoleReplica) return
+    const patch = SegmentPatcher.forLog(partition.log, () => this.#isClosed)
     if (patch !== null) this.#patches.set(partition, patch)
   }
 
   #schedule(): void {
     if (this.#isClosed || this.#patches.size === 0) return
     this.#timer = this.#options.environment.setTimer(RETRY_MS, () => {
-      this.#working = this.#repairAll().then(() => this.#schedule())
+      this.#currentRun = this.#repairAll().then(() => this.#schedule())
     })
   }
 
@@ -71,20 +73,20 @@ export class LeaderlessRepair {
     }
   }
 
-  async #repair(partition: Partition, patch: DamagePatch): Promise<void> {
+  async #repair(partition: Partition, patch: SegmentPatcher): Promise<void> {
     const { registry, logger } = this.#options
     const { topic, index, log, replica } = partition
     const sources = this.#options.sourcesOf(partition)
     const { path } = log.damage!
     // DamageGuard starts to truncate the log as soon as there is a leader.
     const isWaiting = (): boolean => replica.consensus.leader === null && log.damage?.path === path
-    if (!isWaiting() || !(await patch.isPossible(sources)) || !isWaiting()) return
-    if (!(await registry.renew(partition, () => patch.apply(sources)))) return
+    if (!isWaiting() || !(await patch.canPatch(sources)) || !isWaiting()) return
+    if (!(await registry.rebuildReplica(partition, () => patch.apply(sources)))) return
     logger.info('repaired corrupt records from another replica', { topic, partition: index, path })
     this.#patches.delete(partition)
     const reopened = registry.get(topic, index)
     if (reopened === undefined) return
     this.#add(reopened)
-    this.#options.reopened(reopened)
+    this.#options.onReopened(reopened)
   }
 }

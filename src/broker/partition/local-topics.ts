@@ -1,35 +1,36 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { nodeOfReplica, type ReplicaId } from '../../base/replica-id.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { isLack } from '../../storage/files/storage-error.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import { isResourceExhaustion } from '../../storage/files/storage-error.ts'
 import type { Log } from '../../storage/log/log.ts'
-import { hasReplica } from '../metadata/broker-image.ts'
+import { isInCurrentDirectory } from '../metadata/broker-image.ts'
 import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { keptReplicas, type PartitionImage } from '../metadata/partition-image.ts'
-import type { PartitionRegistry, ReplicaToOpen, TopicToOpen } from './registry.ts'
+import { type PartitionImage, retainedReplicas } from '../metadata/partition-image.ts'
+import type { PartitionRegistry, ReplicaToOpen, TopicToOpen } from './partition-registry.ts'
 
 const RETRY_MS = 1000
 
 /**
- * Makes the topics of this broker what the metadata says: opened, led, configured, deleted. The work on one name is done
- * in the order of the changes, so that a topic which is deleted and created again is first gone, then new.
+ * Reconciles this broker's partitions with the cluster metadata by opening, configuring and deleting them.
+ * Changes to one topic name are applied in order, so that a re-created topic is deleted before it is opened
+ * again.
  */
 export class LocalTopics {
   readonly #registry: PartitionRegistry
   readonly #metadata: MetadataNode
   readonly #logger: Logger
-  readonly #work = new Map<string, Promise<boolean>>()
+  readonly #tasksByName = new Map<string, Promise<boolean>>()
   readonly #opening = new Map<Uuid, Promise<boolean>>()
-  /** Topics whose opening is asked for and has not begun. */
-  readonly #toBegin = new Set<Uuid>()
+  /** The topics that are queued to be opened. */
+  readonly #queuedOpens = new Set<Uuid>()
   readonly #environment: Environment
-  #retry: Timer | null = null
-  /** Topics that wait for room. */
-  readonly #waiting = new Set<string>()
+  #retryTimer: Timer | null = null
+  /** The topics that are waiting for disk space or file descriptors. */
+  readonly #awaitingResources = new Set<string>()
   #isClosed = false
 
   constructor(options: {
@@ -45,82 +46,88 @@ export class LocalTopics {
   }
 
   /**
-   * Opens everything that is there, but for what the disk has no room for, and later does what changes. First of all what is
-   * left of deleted topics goes, whose names others may have by now, and of partitions that moved elsewhere meanwhile.
-   * `owned` lists the topics that the cluster has or once had. The logs of any other topic are kept.
-   * @throws StorageError when the first opening fails otherwise
+   * Opens all assigned partitions and starts following metadata changes. Topics that fail for want of disk
+   * space or file descriptors are retried later. First deletes the logs of reassigned partitions and of
+   * deleted topics, whose names may have been reused.
+   * @param clusterTopicIds The topics that the cluster has or once had. The logs of any other topic are kept.
+   * @throws StorageError if opening fails for any other reason.
    */
-  async start(owned: ReadonlySet<Uuid>): Promise<void> {
+  async start(clusterTopicIds: ReadonlySet<Uuid>): Promise<void> {
     const topics = [...this.#metadata.image.topics.values()]
     // Opening takes a while. Changes that arrive meanwhile are applied afterwards, in order.
-    let missed: MetadataChange[] | null = []
-    this.#metadata.subscribe((change) => (missed === null ? this.#changed(change) : missed.push(change)))
+    let bufferedChanges: MetadataChange[] | null = []
+    this.#metadata.subscribe((change) =>
+      bufferedChanges === null ? this.#onMetadataChange(change) : bufferedChanges.push(change),
+    )
     const isDeleted = ({ topicId }: Log) =>
-      owned.has(topicId) && !this.#metadata.image.topicsById.has(topicId)
-    await this.#registry.deleteLeft((log) => isDeleted(log) || this.#hasMoved(log))
+      clusterTopicIds.has(topicId) && !this.#metadata.image.topicsById.has(topicId)
+    await this.#registry.deleteLeftoverLogs((log) => isDeleted(log) || this.#isReassigned(log))
     try {
-      await this.#registry.open(topics.map((topic) => this.#toOpen(topic)))
+      await this.#registry.open(topics.map((topic) => this.#topicToOpen(topic)))
     } catch (error) {
-      if (!isLack(error)) throw error
+      if (!isResourceExhaustion(error)) throw error
       const names = topics.filter((topic) => !this.#isOpen(topic)).map(({ name }) => name)
-      for (const name of names) this.#waiting.add(name)
+      for (const name of names) this.#awaitingResources.add(name)
       this.#logger.error('failed to open topics', { topics: names.join(', '), reason: error.message })
-      this.#openLater()
+      this.#scheduleOpenRetry()
     }
-    for (const change of missed) this.#changed(change)
-    missed = null
+    for (const change of bufferedChanges) this.#onMetadataChange(change)
+    bufferedChanges = null
   }
 
-  /** Whether other brokers have the partition of a log by now, and this one is to have no replica of it. */
-  #hasMoved({ topicId, partition, replica }: Log): boolean {
-    const known = this.#metadata.image.topicsById.get(topicId)?.partitions[partition]
-    return known !== undefined && replica.id !== '' && this.#replicaToOpen(known).length === 0
+  /** Returns whether the log's partition has been reassigned away from this broker. */
+  #isReassigned({ topicId, partition, replica }: Log): boolean {
+    const metadata = this.#metadata.image.topicsById.get(topicId)?.partitions[partition]
+    return metadata !== undefined && replica.id !== '' && this.#replicaToOpen(metadata).length === 0
   }
 
   close(): void {
     this.#isClosed = true
-    this.#retry?.cancel()
-    this.#retry = null
+    this.#retryTimer?.cancel()
+    this.#retryTimer = null
   }
 
-  /** Looks from time to time whether there is room for the files of what is still closed. */
-  #openLater(): void {
-    this.#retry ??= this.#environment.setTimer(RETRY_MS, () => {
-      this.#retry = null
+  /** Schedules another attempt to open the topics that are still closed. */
+  #scheduleOpenRetry(): void {
+    this.#retryTimer ??= this.#environment.setTimer(RETRY_MS, () => {
+      this.#retryTimer = null
       for (const topic of this.#metadata.image.topics.values()) if (!this.#isOpen(topic)) this.#open(topic)
     })
   }
 
   #isOpen(topic: TopicImage): boolean {
-    return this.#registry.isOpen(this.#toOpen(topic))
+    return this.#registry.isOpen(this.#topicToOpen(topic))
   }
 
-  /** Whether the replica of a partition that is to be here is, and no other. */
+  /** Returns whether the open local replica of a partition, or its absence, matches the assignment. */
   #isPartitionOpen({ id, partitions }: TopicImage, index: number): boolean {
-    const wanted = this.#replicaToOpen(partitions[index]!)[0]?.self
-    return this.#registry.getById(id, index)?.replica.consensus.self === wanted
+    const desired = this.#replicaToOpen(partitions[index]!)[0]?.self
+    return this.#registry.getById(id, index)?.replica.consensus.self === desired
   }
 
-  /** Resolves true when every partition of the topic is led here, false when that can't be. Never rejects. */
-  ready(topicId: Uuid): Promise<boolean> {
+  /**
+   * Resolves to true when the topic's local partitions are open, or to false if opening failed or the topic
+   * was deleted. Never rejects.
+   */
+  whenOpen(topicId: Uuid): Promise<boolean> {
     return this.#opening.get(topicId) ?? Promise.resolve(this.#metadata.image.topicsById.has(topicId))
   }
 
-  /** The epoch in which this broker leads the partition; null when it does not, or not yet. */
+  /** Returns the leader epoch of a partition, or null if this broker is not its leader. */
   leaderEpochOf(topicId: Uuid, index: number): number | null {
     const partition = this.#registry.getById(topicId, index)
     if (partition === undefined) return null
-    const { isRemnant, consensus } = partition.replica
-    return isRemnant || consensus.isLeading ? consensus.term : null
+    const { isDamagedSoleReplica, consensus } = partition.replica
+    return isDamagedSoleReplica || consensus.isLeading ? consensus.term : null
   }
 
-  /** Records of the log here are broken or missing. */
+  /** Returns whether the local log of a partition has corrupt or missing records. */
   isDamaged(topicId: Uuid, index: number): boolean {
     const partition = this.#registry.getById(topicId, index)
     return partition !== undefined && partition.log.damage !== null
   }
 
-  #changed(change: MetadataChange): void {
+  #onMetadataChange(change: MetadataChange): void {
     switch (change.kind) {
       case 'topic-created':
       case 'partitions-added':
@@ -128,7 +135,7 @@ export class LocalTopics {
         return
       case 'replicas-changed':
       case 'partitions-reported':
-        // An opening that is under way goes by what was wanted when it began.
+        // An open that is already in progress uses the assignment from when it started.
         for (const { topic, partitions } of change.topics)
           if (
             this.#opening.has(topic.id) ||
@@ -137,7 +144,7 @@ export class LocalTopics {
             this.#open(topic)
         return
       case 'topic-deleted':
-        this.#registry.forget(change.topic.id)
+        this.#registry.markDeleted(change.topic.id)
         void this.#enqueue(change.topic.name, () => this.#registry.delete(change.topic.id))
         return
       case 'topic-configs-changed':
@@ -151,13 +158,13 @@ export class LocalTopics {
     }
   }
 
-  /** Configures all topics in turns: each gets what is in force when it is its turn. */
+  /** Applies the current config to every topic, yielding to the event loop between time slices. */
   async #configureAll(): Promise<void> {
-    const turn = new Turn(this.#environment)
+    const timeSlice = new TimeSlice(this.#environment)
     for (const name of [...this.#metadata.image.topics.keys()]) {
       const topic = this.#metadata.image.topics.get(name)
       if (topic !== undefined) this.#configure(topic)
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
     }
   }
 
@@ -166,16 +173,16 @@ export class LocalTopics {
   }
 
   #open(topic: TopicImage): void {
-    // Whatever has changed until that begins is seen by it.
-    if (this.#toBegin.has(topic.id)) return
-    this.#toBegin.add(topic.id)
+    // The queued task reads the latest metadata when it starts.
+    if (this.#queuedOpens.has(topic.id)) return
+    this.#queuedOpens.add(topic.id)
     const opened = this.#enqueue(topic.name, async () => {
-      this.#toBegin.delete(topic.id)
-      // Deleted meanwhile: its deletion found nothing, so nothing may be made.
+      this.#queuedOpens.delete(topic.id)
+      // If the topic was deleted meanwhile, the deletion found no files, so none may be created now.
       const current = this.#metadata.image.topicsById.get(topic.id)
       if (current === undefined) return
-      const toOpen = this.#toOpen(current)
-      await this.#registry.dropOthers(toOpen)
+      const toOpen = this.#topicToOpen(current)
+      await this.#registry.deleteUnassignedReplicas(toOpen)
       const latest = this.#metadata.image.topicsById.get(topic.id) ?? current
       await this.#registry.open([{ ...toOpen, config: this.#metadata.topicConfig(latest) }])
     })
@@ -186,11 +193,11 @@ export class LocalTopics {
     })
   }
 
-  /** Resolves to whether the work was done. */
-  #enqueue(name: string, work: () => Promise<void>): Promise<boolean> {
-    const settled = (this.#work.get(name) ?? Promise.resolve(true)).then(work).then(
+  /** Runs a task after the earlier tasks for the same topic name. Resolves to whether it succeeded. */
+  #enqueue(name: string, task: () => Promise<void>): Promise<boolean> {
+    const settled = (this.#tasksByName.get(name) ?? Promise.resolve(true)).then(task).then(
       () => {
-        if (this.#waiting.delete(name))
+        if (this.#awaitingResources.delete(name))
           this.#logger.info('opened a topic that was waiting for disk space or file descriptors', {
             topic: name,
           })
@@ -198,37 +205,40 @@ export class LocalTopics {
       },
       (error: unknown) => {
         if (error instanceof AssertionError) throw error
-        const isSaid = this.#waiting.has(name) || this.#isClosed
-        if (isLack(error)) {
-          this.#waiting.add(name)
-          if (!this.#isClosed) this.#openLater()
+        const isLogSuppressed = this.#awaitingResources.has(name) || this.#isClosed
+        if (isResourceExhaustion(error)) {
+          this.#awaitingResources.add(name)
+          if (!this.#isClosed) this.#scheduleOpenRetry()
         }
-        if (!isSaid)
+        if (!isLogSuppressed)
           this.#logger.error('failed to open or delete a topic', { topic: name, reason: String(error) })
         return false
       },
     )
-    this.#work.set(name, settled)
+    this.#tasksByName.set(name, settled)
     void settled.then(() => {
-      if (this.#work.get(name) === settled) this.#work.delete(name)
+      if (this.#tasksByName.get(name) === settled) this.#tasksByName.delete(name)
     })
     return settled
   }
 
-  /** The replica of a partition that is to be here, if one is: also one that votes or may come to, and is to go when that is over. */
+  /**
+   * Returns the replica of a partition that this broker must host, or an empty array. Includes a replica that
+   * is being removed but still is, or may become, a voter.
+   */
   #replicaToOpen(partition: PartitionImage): ReplicaToOpen[] {
-    const { index, replicaIds, isOriginal } = partition
+    const { index, replicaIds, hasInitialReplicas } = partition
     const { nodeId } = this.#registry
     const broker = this.#metadata.image.brokers.get(nodeId)
-    const isHere = (id: ReplicaId): boolean =>
-      nodeOfReplica(id) === nodeId && (broker === undefined || hasReplica(broker, id))
-    const self = keptReplicas(partition).find(isHere)
+    const isLocal = (id: ReplicaId): boolean =>
+      nodeOfReplica(id) === nodeId && (broker === undefined || isInCurrentDirectory(broker, id))
+    const self = retainedReplicas(partition).find(isLocal)
     return self === undefined
       ? []
-      : [{ index, self, voters: isOriginal ? replicaIds : null, isPreferred: replicaIds[0] === self }]
+      : [{ index, self, voters: hasInitialReplicas ? replicaIds : null, isPreferred: replicaIds[0] === self }]
   }
 
-  #toOpen(topic: TopicImage): TopicToOpen {
+  #topicToOpen(topic: TopicImage): TopicToOpen {
     return {
       name: topic.name,
       id: topic.id,

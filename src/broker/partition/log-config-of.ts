@@ -1,11 +1,11 @@
 import type { LogConfig } from '../../storage/log/log-config.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 
-/** The part of a topic's configuration that its log needs. */
+/** Returns the part of a topic's configuration that its log needs. */
 export function logConfigOf(config: TopicConfig): LogConfig {
   return {
     segmentBytesMax: config.segmentBytesMax,
-    // A segment that takes appends is not compacted.
+    // The active segment is never compacted, so it must roll within the maximum compaction lag.
     segmentMs: config.isCompacted ? Math.min(config.segmentMs, config.maxCompactionLagMs) : config.segmentMs,
     segmentJitterMs: config.segmentJitterMs,
     indexIntervalBytes: config.indexIntervalBytes,
@@ -13,8 +13,8 @@ export function logConfigOf(config: TopicConfig): LogConfig {
     retentionMs: config.retentionMs,
     retentionBytes: config.retentionBytes,
     fileDeleteDelayMs: config.fileDeleteDelayMs,
-    preallocates: config.preallocates,
-    deletes: config.deletes,
+    shouldPreallocate: config.preallocates,
+    hasDeletePolicy: config.deletes,
     durability: config.durability,
   }
 }

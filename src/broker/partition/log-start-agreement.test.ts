@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { keptLog } from '../../../test/support/kept-log.ts'
-import { ReplicaGroup, type TestReplica } from '../../../test/support/replica-group.ts'
+import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
+import { ReplicaGroup, type TestReplica } from '../../../test/support/fixtures/replica-group.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { Housekeeping } from './housekeeping.ts'
-import type { PartitionRegistry } from './registry.ts'
+import { LogMaintenance } from './log-maintenance.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
 
 const VOTERS = ['1.a.0', '2.b.0', '3.c.0']
 
@@ -17,8 +17,8 @@ async function filledGroup(learners: readonly string[] = []) {
   return { group, a, b, c }
 }
 
-/** Delivers the leader's heartbeat directly to the Raft group, as Heartbeats does. */
-function beat(leader: TestReplica, follower: TestReplica): void {
+/** Delivers the leader's heartbeat directly to the Raft group, as `HeartbeatManager` does. */
+function sendHeartbeat(leader: TestReplica, follower: TestReplica): void {
   const { term, commit, startOffset } = leader.partition!.replica.consensus.group
   const heartbeat = {
     type: 'heartbeat',
@@ -28,10 +28,10 @@ function beat(leader: TestReplica, follower: TestReplica): void {
     commit,
     startOffset,
   } as const
-  follower.partition!.replica.consensus.call((group) => group.receive(heartbeat, false))
+  follower.partition!.replica.consensus.withGroup((group) => group.step(heartbeat, false))
 }
 
-test('a new start is neither acknowledged nor reported until a majority has persisted it', async () => {
+test('a new log start offset is neither acknowledged nor reported until a majority has persisted it', async () => {
   const { group, a, b } = await filledGroup()
   const { replica } = a.partition!
   await replica.deleteBefore(8)
@@ -40,7 +40,7 @@ test('a new start is neither acknowledged nor reported until a majority has pers
   const everywhere = replica.whenStartReplicated('in-sync', 1000)
   await group.settle()
   expect([results, replica.reportedStartOffset]).toEqual([[], 0])
-  beat(a, b)
+  sendHeartbeat(a, b)
   await group.settle()
   expect([results, replica.reportedStartOffset]).toEqual([[0], 8])
   replica.resign()
@@ -49,9 +49,9 @@ test('a new start is neither acknowledged nor reported until a majority has pers
 
 test('a replica that missed a deletion serves no deleted record as leader after a power failure', async () => {
   const { group, a, b, c } = await filledGroup()
-  beat(a, c)
+  sendHeartbeat(a, c)
   await a.partition!.replica.deleteBefore(8)
-  beat(a, b)
+  sendHeartbeat(a, b)
   await group.settle()
   group.stop(a, true)
   group.stop(b, true)
@@ -59,51 +59,51 @@ test('a replica that missed a deletion serves no deleted record as leader after 
   const partition = c.partition!
   const served: unknown[] = []
   const read = (): void => {
-    if (!partition.replica.answersAsLeader) return
+    if (!partition.replica.isServingAsLeader) return
     const result = partition.read(0, 1000, 'uncommitted', true)
     if (result instanceof Promise || result.source.byteLength > 0) served.push(result)
   }
-  group.sent = read
+  group.onSend = read
   partition.replica.onCommit(read)
   await group.electWithout(c, a)
-  expect([partition.replica.isLed, partition.log.startOffset, served]).toEqual([true, 8, []])
+  expect([partition.replica.isActiveLeader, partition.log.startOffset, served]).toEqual([true, 8, []])
 })
 
-test('a change of voters does not end until the new majority has the start', async () => {
+test('a voter change does not complete until the new majority has the log start offset', async () => {
   const learners = ['4.d.0', '5.e.0']
   const { group, a, b } = await filledGroup(learners)
   const { replica } = a.partition!
-  replica.consensus.feed(learners)
+  replica.consensus.setLearners(learners)
   await group.settle()
   await replica.deleteBefore(8)
-  beat(a, b)
+  sendHeartbeat(a, b)
   await group.settle()
-  // The learners acknowledge the new voters, but have not received the start.
+  // The learners acknowledge the new voters, but have not received the log start offset.
   const deliver = group.deliver.bind(group)
   group.deliver = (message) => deliver(message.type === 'append' ? { ...message, startOffset: 0 } : message)
   replica.consensus.changeVoters([a.id, ...learners])
   await group.settle()
   expect(replica.consensus.voters.old).not.toBeNull()
-  beat(a, group.replicas[3]!)
+  sendHeartbeat(a, group.replicas[3]!)
   await group.settle()
   expect(replica.consensus.voters).toEqual({ current: [a.id, ...learners], old: null })
 })
 
-test('retention moves the start on the leader, but not on a follower', async () => {
+test('retention advances the log start offset on the leader, but not on a follower', async () => {
   const { group, a, b } = await filledGroup()
-  beat(a, b)
+  sendHeartbeat(a, b)
   for (const { partition, environment } of [a, b]) {
     const { log } = partition!
-    log.config = { ...log.config, deletes: true, retentionBytes: 0 }
-    await new Housekeeping({
+    log.config = { ...log.config, hasDeletePolicy: true, retentionBytes: 0 }
+    await new LogMaintenance({
       registry: { partitions: () => [partition] } as unknown as PartitionRegistry,
       environment,
-      logger: keptLog('warn').logger,
+      logger: recordingLogger('warn').logger,
       intervalMs: 1000,
       producerExpirationMs: () => 1000,
       passBarrier: async () => true,
-      neededFrom: () => null,
-    }).pass()
+      firstNeededOffset: () => null,
+    }).runOnce()
   }
   await group.settle()
   expect([a, b].map(({ partition }) => partition!.log.startOffset)).toEqual([10, 0])

@@ -1,50 +1,54 @@
 import { AssertionError } from '../../base/assert.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
-import type { RaftGroup } from '../../raft/group.ts'
-import type { Held } from '../../raft/messages.ts'
+import type { AppendAck } from '../../raft/messages.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { quorumPosition } from '../../raft/quorum.ts'
+import type { RaftGroup } from '../../raft/raft-group.ts'
 import type { Log } from '../../storage/log/log.ts'
 
 /**
- * Replicates the log start offset of one partition (ADR 37). Only a leader chooses a new start, and only at a committed
- * offset, so any replica can adopt any start that it learns. Followers persist the leader's start and report it in every
- * acknowledgement. A start that a majority has persisted is permanent: a new leader needs acknowledgements from a
- * majority to commit its term, and it adopts the highest reported start before it serves anything.
+ * Replicates the log start offset of one partition (ADR 37). Only a leader chooses a new start, and only at a
+ * committed offset, so any replica can adopt any start that it learns. Followers persist the leader's start
+ * and report it in every acknowledgement. A start that a majority has persisted is permanent: a new leader
+ * needs acknowledgements from a majority to commit its term, and it adopts the highest reported start before
+ * it serves anything.
  */
 export class LogStartAgreement {
   readonly #log: Log
   readonly #group: RaftGroup
   readonly #onMoved: () => void
-  /** The durable start of each follower, as reported in `#reportedTerm`. */
+  /** The persisted log start offset of each follower, as reported in `#reportedTerm`. */
   #reported: Map<ReplicaId, number> | null = null
   #reportedTerm = -1
-  /** The highest start that any follower has reported. */
+  /** The highest log start offset that any follower has reported. */
   #reportedMax = 0
-  /** The target of the move that is in progress, or 0. */
+  /** The offset to which the log start is currently being advanced, or 0. */
   #movingTo = 0
-  #lastAck: Held | null = null
+  #lastAck: AppendAck | null = null
 
-  /** `onMoved` is called when the local log has adopted the start of another replica. */
+  /** @param onMoved Called when the local log has adopted the log start offset of another replica. */
   constructor(log: Log, group: RaftGroup, onMoved: () => void) {
     this.#log = log
     this.#group = group
     this.#onMoved = onMoved
   }
 
-  /** On a leader, the highest start that a quorum has persisted. */
+  /** On a leader, the highest log start offset that a quorum has persisted. */
   get agreedOffset(): number {
     const positionOf = (voter: ReplicaId) => ({ term: 0, minor: 0, offset: this.durableOffsetOf(voter) })
     return quorumPosition(this.#group.voters, positionOf)?.offset ?? 0
   }
 
-  /** On a leader, the start that a replica is known to have persisted. */
+  /** On a leader, returns the log start offset that a replica is known to have persisted. */
   durableOffsetOf(replica: ReplicaId): number {
     if (replica === this.#group.self) return this.#log.replica.durableStartOffset
     return this.#reportedTerm === this.#group.term ? (this.#reported?.get(replica) ?? 0) : 0
   }
 
-  /** Records the start in a follower's acknowledgement. Must be called before the Raft group receives the message. */
-  received({ from, term, position, startOffset = 0 }: Held): void {
+  /**
+   * Records the log start offset in a follower's acknowledgement. Must be called before the Raft group
+   * receives the message.
+   */
+  recordAck({ from, term, position, startOffset = 0 }: AppendAck): void {
     const group = this.#group
     if (startOffset === 0 || term !== group.term || !group.followers.includes(from)) return
     if (this.#reported === null || this.#reportedTerm !== term) this.#reported = new Map()
@@ -54,41 +58,54 @@ export class LogStartAgreement {
     this.#reportedMax = Math.max(this.#reportedMax, offset)
   }
 
-  /** Adds the durable start to an outgoing acknowledgement. */
-  withStart(ack: Held): Held {
+  /** Adds the persisted log start offset to an outgoing acknowledgement. */
+  withStartOffset(ack: AppendAck): AppendAck {
     const startOffset = this.#log.replica.durableStartOffset
     this.#lastAck = startOffset === 0 ? ack : { ...ack, startOffset }
     return this.#lastAck
   }
 
-  /** The last acknowledgement with the new start, if the durable start has moved since it was sent. Otherwise null. */
-  takeUpdatedAck(): Held | null {
+  /**
+   * Returns the last acknowledgement updated with the persisted log start offset, or null if that offset has
+   * not advanced since it was sent.
+   */
+  takeUpdatedAck(): AppendAck | null {
     const ack = this.#lastAck
     if (ack === null || ack.term !== this.#group.term) return null
     const start = this.#log.replica.durableStartOffset
-    return start > (ack.startOffset ?? 0) && start <= ack.position.offset ? this.withStart(ack) : null
+    return start > (ack.startOffset ?? 0) && start <= ack.position.offset ? this.withStartOffset(ack) : null
   }
 
-  /** Whether a leader may advance its commit position. A new leader must be able to adopt the start in the same turn. */
-  mayCommit(): boolean {
+  /**
+   * Returns whether a leader may advance its commit position. A new leader must be able to adopt the highest
+   * reported log start offset synchronously with its first commit.
+   */
+  canCommit(): boolean {
     if (this.#group.role !== 'elected' || this.#reportedMax <= this.#log.durableEndOffset) return true
     this.#log.flushTo(this.#reportedMax).catch(rethrowAssertion)
     return false
   }
 
-  /** Whether the new voters may take over from the old ones: a majority of them must have the start first. */
-  mayEndChange(): boolean {
+  /**
+   * Returns whether a membership change may complete. A majority of the new voters must have the log start
+   * offset first.
+   */
+  canCompleteVoterChange(): boolean {
     return this.agreedOffset >= Math.max(this.#log.startOffset, this.#reportedMax)
   }
 
-  /** Moves the local start to the highest known start, as far as the local log is committed and written. */
+  /**
+   * Advances the local log start offset to the highest known value, as far as the local log is committed and
+   * written.
+   */
   adopt(): void {
     const log = this.#log
-    const wanted = Math.max(this.#reportedMax, this.#group.leaderStartOffset)
-    if (wanted <= log.startOffset) return
-    const offset = Math.min(wanted, this.#group.commit.offset, log.writtenEndOffset)
-    if (offset <= Math.max(log.startOffset, this.#movingTo) || log.replica.isCutting) return
-    if (log.damage !== null || log.refusal() === 'closed' || log.refusal() === 'failed') return
+    const targetOffset = Math.max(this.#reportedMax, this.#group.leaderStartOffset)
+    if (targetOffset <= log.startOffset) return
+    const offset = Math.min(targetOffset, this.#group.commit.offset, log.writtenEndOffset)
+    if (offset <= Math.max(log.startOffset, this.#movingTo) || log.replica.isTruncating) return
+    if (log.damage !== null || log.appendRejection() === 'closed' || log.appendRejection() === 'failed')
+      return
     this.#movingTo = offset
     // The replica raises the high watermark only afterwards, because that wakes readers.
     log.highWatermark = Math.max(log.highWatermark, offset)
@@ -101,7 +118,10 @@ export class LogStartAgreement {
   }
 }
 
-/** Storage errors are reported by the log, and the next call into the Raft group retries the operation. */
+/**
+ * Rethrows only assertion errors. The log reports storage errors itself, and the next call into the Raft
+ * group retries the operation.
+ */
 function rethrowAssertion(error: unknown): void {
   if (error instanceof AssertionError) throw error
 }

@@ -1,20 +1,20 @@
 import { batchRecordCount } from '../../protocol/record-batch.ts'
 
-/** The traffic of one partition: what clients have brought to it and taken from it since it was opened here. */
+/** Counts the bytes and records produced to and fetched from one partition since this broker opened it. */
 export class PartitionTraffic {
   producedBytes = 0
   producedRecords = 0
   fetchedBytes = 0
   fetchedRecords = 0
 
-  /** A batch was taken. */
-  produced(batch: Buffer): void {
+  /** Counts an appended batch. */
+  recordProduce(batch: Buffer): void {
     this.producedBytes += batch.length
     this.producedRecords += batchRecordCount(batch, 0)
   }
 
-  /** An answer carries these bytes, which lie between two offsets. */
-  fetched(byteLength: number, fromOffset: number, endOffset: number): void {
+  /** Counts the bytes and the offset range returned in a fetch response. */
+  recordFetch(byteLength: number, fromOffset: number, endOffset: number): void {
     this.fetchedBytes += byteLength
     this.fetchedRecords += endOffset - fromOffset
   }

@@ -1,25 +1,27 @@
 import { describe, expect, it } from 'vitest'
-import { batchOf } from '../../../test/support/data-requests.ts'
-import { openTestLog, startTerm } from '../../../test/support/storage.ts'
-import { settled } from '../../../test/support/turns.ts'
+import { batchOf } from '../../../test/support/clients/data-requests.ts'
+import { openTestLog, startTerm } from '../../../test/support/fixtures/storage.ts'
+import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { LogLeftError } from '../../machine/machine-log.ts'
 import { ERROR_CODES, errorName, isRetriable } from '../../protocol/error-codes.ts'
 import { encodeBatch } from '../../protocol/records.ts'
-import { takenRecords } from '../../protocol/records-check.ts'
+import { validRecordsResult } from '../../protocol/records-validation.ts'
+import { LeadershipLostError } from '../../state-machine/machine-log.ts'
 import type { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
-import { ProducerStates } from '../../storage/producers/producer-state.ts'
+import { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import { listOffsetsHandler } from '../api/data/list-offsets.ts'
 import type { RequestContext } from '../net/handler.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { topicConfigOf } from '../options/topic-config.ts'
-import { ALONE } from './consensus.ts'
-import { MachinePartition } from './machine-partition.ts'
+import { STANDALONE_NETWORK } from './consensus.ts'
 import { Partition } from './partition.ts'
-import type { PartitionRegistry } from './registry.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
+import { StateMachinePartition } from './state-machine-partition.ts'
 
-/** A partition of three replicas, of which the one here has been elected and has heard nothing since. */
+/**
+ * Creates a three-replica partition whose local replica has won an election but has not committed its term.
+ */
 async function electedPartition(): Promise<{ partition: Partition; fileSystem: MemoryFileSystem }> {
   const { log, fileSystem, directory } = await openTestLog()
   const { journal } = directory
@@ -31,21 +33,21 @@ async function electedPartition(): Promise<{ partition: Partition; fileSystem: M
     log,
     journal,
     self: '1',
-    network: ALONE,
-    leadershipChanged: () => {},
-    producers: new ProducerStates(),
+    network: STANDALONE_NETWORK,
+    onLeadershipChanged: () => {},
+    producers: new ProducerStateManager(),
     config: topicConfigOf(new Map(), BrokerOptions.from({})),
     environment: new ManualEnvironment(),
     logger: silentLogger,
-    awaited: new Set(),
-    damaged: () => {},
+    replicasWithWaiters: new Set(),
+    onDamage: () => {},
     rebuild: async () => false,
     tokensOf: async () => null,
   })
   const { consensus } = partition.replica
   const reply = { type: 'vote-reply', from: '2', to: '1', term: 3, isGranted: true } as const
   const position = log.replica.position()
-  consensus.stand()
+  consensus.campaign()
   consensus.receive({ ...reply, isPreVote: true, position }, false)
   consensus.receive({ ...reply, from: '3', isPreVote: true, position }, false)
   await journal.durable(journal.lastLsn)
@@ -55,38 +57,38 @@ async function electedPartition(): Promise<{ partition: Partition; fileSystem: M
 }
 
 describe('a leader whose own term is not yet committed', () => {
-  it('E14: answers 78 for the latest offset, to older clients 5, and takes batches', async () => {
+  it('E14: returns OFFSET_NOT_AVAILABLE for the latest offset, or LEADER_NOT_AVAILABLE to older clients', async () => {
     const { partition } = await electedPartition()
-    expect(partition.replica.isSettled).toBe(false)
+    expect(partition.replica.isHighWatermarkCurrent).toBe(false)
     expect(partition.replica.checkLeader(-1)).toBe(0)
     const registry = { get: () => partition } as unknown as PartitionRegistry
-    const asked = { partitionIndex: 0, currentLeaderEpoch: -1, timestamp: -1 }
+    const query = { partitionIndex: 0, currentLeaderEpoch: -1, timestamp: -1 }
     const request = {
       replicaId: -1,
       isolationLevel: 0,
       timeoutMs: 0,
-      topics: [{ name: 't', partitions: [asked] }],
+      topics: [{ name: 't', partitions: [query] }],
     }
     for (const [apiVersion, code] of [
       [9, ERROR_CODES.OFFSET_NOT_AVAILABLE],
       [4, ERROR_CODES.LEADER_NOT_AVAILABLE],
     ] as const) {
       const context = { apiVersion } as RequestContext
-      const answer = await listOffsetsHandler(registry, new ManualEnvironment())(request, context)
-      if (typeof answer === 'symbol') throw new Error('no answer')
-      expect(answer.topics[0]!.partitions[0]!.errorCode).toBe(code)
+      const response = await listOffsetsHandler(registry, new ManualEnvironment())(request, context)
+      if (typeof response === 'symbol') throw new Error('expected a response')
+      expect(response.topics[0]!.partitions[0]!.errorCode).toBe(code)
       expect(isRetriable(code)).toBe(true)
     }
   })
 })
 
-describe('a batch that was judged before it is appended', () => {
-  it('is taken by that verdict, but judged anew where the topic has got another config', async () => {
+describe('appending a pre-validated batch', () => {
+  it('reuses the validation result unless the topic config has changed', async () => {
     const { partition } = await electedPartition()
     const keyless = () => encodeBatch({ records: [{ timestamp: 5, key: null, value: null }] })
     const config = { ...partition.config, requiresKeys: true }
-    const judged = { config, verdict: takenRecords(5, 1) }
-    const appended = () => errorName(partition.append(keyless(), 'written', judged).errorCode)
+    const validated = { config, validation: validRecordsResult(5, 1) }
+    const appended = () => errorName(partition.append(keyless(), 'written', validated).errorCode)
     partition.config = config
     expect(appended()).toBe('NONE')
     partition.config = { ...config }
@@ -96,46 +98,46 @@ describe('a batch that was judged before it is appended', () => {
   })
 })
 
-describe('a machine that begins anew', () => {
-  it('sees what the one before has appended, also what is not written yet', async () => {
+describe('a reloaded state machine', () => {
+  it('replays batches that the previous instance appended but that are not yet on disk', async () => {
     const { partition, fileSystem } = await electedPartition()
-    const log = new MachinePartition(partition)
-    let write: () => void = () => {}
+    const log = new StateMachinePartition(partition)
+    let finishWrite: () => void = () => {}
     fileSystem.delay = ({ kind }) =>
       kind === 'write'
         ? new Promise((resolve) => {
-            write = resolve
+            finishWrite = resolve
           })
         : Promise.resolve()
     log.append(batchOf(['queued']))
-    let seen = 0
-    const replayed = log.replay(() => seen++)
+    let batchCount = 0
+    const replayed = log.replay(() => batchCount++)
     await settled()
     fileSystem.delay = () => Promise.resolve()
-    write()
+    finishWrite()
     await replayed
-    expect(seen).toBe(1)
+    expect(batchCount).toBe(1)
   })
 
-  it('hears of commits in the place of the one before, which nobody keeps', async () => {
+  it('replaces the commit listener of the previous instance', async () => {
     const { partition } = await electedPartition()
-    const log = new MachinePartition(partition)
-    const heard: string[] = []
-    log.onCommit(() => heard.push('before'))
-    log.onCommit(() => heard.push('anew'))
+    const log = new StateMachinePartition(partition)
+    const calls: string[] = []
+    log.onCommit(() => calls.push('before'))
+    log.onCommit(() => calls.push('anew'))
     partition.replica.resign()
-    expect(heard).toEqual(['anew'])
+    expect(calls).toEqual(['anew'])
   })
 })
 
-describe('a partition whose broker is about to stop', () => {
-  it('tells its machine that it takes nothing, before anything is decided', async () => {
+describe('a partition during broker shutdown', () => {
+  it('reports itself unavailable to its state machine and rejects appends', async () => {
     const { partition } = await electedPartition()
-    const log = new MachinePartition(partition)
-    expect(log.refusal()).toBeNull()
+    const log = new StateMachinePartition(partition)
+    expect(log.rejection()).toBeNull()
     partition.drain()
-    expect(log.refusal()).toBe('unavailable')
-    expect(() => log.append(batchOf(['late']))).toThrow(LogLeftError)
+    expect(log.rejection()).toBe('unavailable')
+    expect(() => log.append(batchOf(['late']))).toThrow(LeadershipLostError)
     const appended = partition.append(batchOf(['late']), 'written')
     expect(appended.errorCode).toBe(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
     expect(isRetriable(appended.errorCode)).toBe(true)

@@ -1,8 +1,6 @@
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../base/byte-source.ts'
 import { type Environment, latestWallMs } from '../../base/environment.ts'
-import type { TokensOf } from '../../base/fence.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
@@ -13,75 +11,80 @@ import {
   stampCreateTime,
   stampLogAppendTime,
 } from '../../protocol/record-batch.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Journal } from '../../storage/journal/journal.ts'
-import type { Log, LogRead } from '../../storage/log/log.ts'
+import type { Log, LogReadResult } from '../../storage/log/log.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
-import type { ProducerStates } from '../../storage/producers/producer-state.ts'
-import type { TransactionMarker } from '../coordinator/transactions/completions.ts'
+import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
+import type { TransactionMarker } from '../coordinator/transactions/transaction-marker-sender.ts'
+import type { LockTokenLookup } from '../model/fencing-token.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
-import { type Admission, Admissions, isAdmitted } from './admissions.ts'
-import type { ReplicaNetwork } from './consensus.ts'
-import { Fence } from './fence.ts'
-import { logConfigOf } from './log-config-of.ts'
-import { failedRead, type PartitionRead, ReadFaults } from './partition-read.ts'
-import { PartitionTraffic } from './partition-traffic.ts'
-import { RecentRefusal } from './recent-refusal.ts'
 import {
-  type BatchRefusal,
-  type JudgedBatch,
-  judgeNow,
+  type BatchRejection,
+  batchSizeRejection,
+  decompressionLimitsOf,
   type RecordError,
-  recordsRefusal,
-  sizeRefusal,
-  unpackLimits,
-} from './record-verdicts.ts'
-import { REFUSAL_MESSAGES } from './refusal-messages.ts'
+  recordsRejection,
+  type ValidatedBatch,
+  validateRecordsInline,
+} from './batch-validation.ts'
+import type { ReplicaNetwork } from './consensus.ts'
+import { FencingTokenValidator } from './fencing-token-validator.ts'
+import { logConfigOf } from './log-config-of.ts'
+import { failedRead, type PartitionRead, ReadErrorReporter } from './partition-read.ts'
+import { PartitionTraffic } from './partition-traffic.ts'
+import { RecentRejections } from './recent-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica } from './replica.ts'
-import { markerBatch, markerErrorCode } from './transaction-marker.ts'
+import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
+import { isAdmitted, type TransactionAdmission, TransactionAdmissions } from './transaction-admissions.ts'
+import { encodeMarkerBatch, markerErrorCode } from './transaction-marker.ts'
 
-/** The outcome of an append. `endOffset` is what must be reached before it may be acknowledged. */
-type Appended =
+/** The result of an append. The batch may be acknowledged only when the log has reached `endOffset`. */
+type AppendResult =
   | {
       readonly errorCode: 0
       readonly baseOffset: number
       readonly endOffset: number
-      /** -1 where the timestamps are the producer's. */
+      /** The timestamp that the broker assigned, or -1 if the topic uses CreateTime. */
       readonly logAppendTimeMs: number
     }
-  | BatchRefusal
+  | BatchRejection
 
 const DELAY_WARNING_INTERVAL_MS = 3_600_000
 const NO_RECORD_ERRORS: readonly RecordError[] = []
 const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
 
-/** The refusal of records while there is room left for what the broker itself writes. */
-const NO_ROOM = refused(ERROR_CODES.KAFKA_STORAGE_ERROR, 'the broker is critically low on disk space')
+/** The rejection for producers while the remaining disk space is reserved for the broker's own writes. */
+const LOW_DISK_SPACE = createRejection(
+  ERROR_CODES.KAFKA_STORAGE_ERROR,
+  'the broker is critically low on disk space',
+)
 
 /**
- * One partition as its writers and readers see it: it judges batches, gives them their offsets, and answers reads up to
- * what is committed. How far that is, and who leads, is its replica's to say. Every change is synchronous.
+ * The produce and fetch path of one partition: validates batches, assigns offsets and serves committed
+ * records. `Replica` tracks the leadership and the high watermark. All state changes are synchronous.
  */
 export class Partition {
   readonly topic: string
   readonly topicId: Uuid
   readonly index: number
   readonly log: Log
-  readonly producers: ProducerStates
+  readonly producers: ProducerStateManager
   readonly replica: Replica
   readonly traffic = new PartitionTraffic()
-  /** The permissions to begin a transaction here. */
-  readonly admissions = new Admissions()
-  /** The refusals that producers were told of late. */
-  readonly refused: RecentRefusal
-  /** The config of the topic. Another one takes effect with the next append. */
+  /** The permissions of producers to start a transaction in this partition (KIP-890 verification guards). */
+  readonly admissions = new TransactionAdmissions()
+  /** The retriable errors recently returned to idempotent producers. */
+  readonly recentRejections: RecentRejections
+  /** The topic's config. A change takes effect with the next append. */
   config: TopicConfig
   readonly #environment: Environment
   readonly #logger: Logger
-  readonly #readFaults: ReadFaults
-  readonly #tokensOf: TokensOf
-  /** null: no record has come to it that may be under a lock. */
-  #fence: Fence | null = null
-  #draining = false
+  readonly #readErrors: ReadErrorReporter
+  readonly #tokensOf: LockTokenLookup
+  /** Null until the first batch arrives while `fence.enable` is set. */
+  #tokenValidator: FencingTokenValidator | null = null
+  #isDraining = false
   #nextDelayWarningMs = 0
 
   constructor(options: {
@@ -90,22 +93,25 @@ export class Partition {
     index: number
     log: Log
     journal: Journal
-    /** The name of the replica here. */
+    /** The ID of the local replica. */
     self: ReplicaId
     network: ReplicaNetwork
-    /** Is told when this broker begins to lead the partition, and when it does so no longer. */
-    leadershipChanged: (isLeading: boolean) => void
-    producers: ProducerStates
+    /** Called when this broker gains or loses the leadership of the partition. */
+    onLeadershipChanged: (isLeading: boolean) => void
+    producers: ProducerStateManager
     config: TopicConfig
     environment: Environment
     logger: Logger
-    awaited: Set<Replica>
-    /** Is told of a file of the log that does not give what it should. */
-    damaged: (path: string) => void
-    /** See PurgeGuardOptions.rebuild. */
+    replicasWithWaiters: Set<Replica>
+    /** Called with the path of a log file that is missing or unreadable. */
+    onDamage: (path: string) => void
+    /**
+     * Discards the log so that it is replicated again from the leader. Resolves to false if that is not
+     * possible now.
+     */
     rebuild: () => Promise<boolean>
-    /** Is asked about locks in a topic with `fence.enable`. */
-    tokensOf: TokensOf
+    /** Looks up the valid fencing tokens of a lock, for topics with `fence.enable`. */
+    tokensOf: LockTokenLookup
   }) {
     this.topic = options.topic
     this.topicId = options.topicId
@@ -123,80 +129,88 @@ export class Partition {
         )
         return options.rebuild()
       },
-      damageCut: () =>
+      onDamageTruncated: () =>
         options.logger.warn('truncated a corrupt log; this replica cannot lead until it has caught up', {
           topic: this.topic,
           partition: this.index,
           intactToOffset: this.log.endOffset,
           missingToOffset: this.log.replica.claim?.offset,
         }),
-      readFailed: (error) => this.#readFaults.tell(error),
-      contradicted: (replica, endOffset) =>
+      onReadError: (error) => this.#readErrors.report(error),
+      onFollowerDiverged: (replica, endOffset) =>
         options.logger.error(
           "a follower's committed records differ from the leader's; stopped replicating to that follower",
           {
             ...{ topic: this.topic, partition: this.index, replica, endOffset },
           },
         ),
-      elected: () => {
+      onElected: () => {
         this.admissions.revokeAll()
-        if (!this.replica.isLone) this.refused.begunToLead()
+        if (!this.replica.isSoleVoter) this.recentRejections.onElected()
       },
     })
     this.config = options.config
     this.#environment = options.environment
     this.#logger = options.logger
     this.#tokensOf = options.tokensOf
-    this.refused = new RecentRefusal(options.environment)
-    this.#readFaults = new ReadFaults(options)
+    this.recentRejections = new RecentRejections(options.environment)
+    this.#readErrors = new ReadErrorReporter(options)
   }
 
   /**
-   * Gives one batch its offsets and hands it to the log. `batch` has passed checkProducedBatch and its CRC; its size and its
-   * records are judged here where that has not been done before, or where the topic has come to ask for something else since.
-   * It is stamped in place and kept until it is written, so it must never change again. Synchronous: batches get offsets in
-   * the order of the calls. A batch that begins a transaction here needs an admission.
+   * Assigns offsets to a produced batch and appends it. Synchronous, so offsets follow the order of the
+   * calls.
+   * @param batch Must have passed `validateProducedBatch` and its CRC check. The buffer is modified in place
+   * and retained until written, so the caller must never change it again.
+   * @param validated An earlier validation result. If null, or if the topic's config has changed since, the
+   * size and records are validated here.
+   * @param admission Required if the batch starts a transaction in this partition.
    */
   append(
     batch: Buffer,
     acknowledgement: Acknowledgement,
-    judged: JudgedBatch | null = null,
-    admission: Admission | null = null,
-  ): Appended {
+    validated: ValidatedBatch | null = null,
+    admission: TransactionAdmission | null = null,
+  ): AppendResult {
     const config = this.config
-    const isJudged = judged !== null && judged.config === config
-    const refusal =
-      this.refusal(acknowledgement) ??
-      (this.log.isShort ? NO_ROOM : isJudged ? null : sizeRefusal(batch, config))
-    if (refusal !== null) return refusal
+    const isValidated = validated !== null && validated.config === config
+    const rejection =
+      this.appendRejection(acknowledgement) ??
+      (this.log.isLowOnSpace ? LOW_DISK_SPACE : isValidated ? null : batchSizeRejection(batch, config))
+    if (rejection !== null) return rejection
     const nowMs = latestWallMs(this.#environment)
-    const records = isJudged ? judged.verdict : judgeNow(batch, config, nowMs, unpackLimits(config))
-    const unfit = recordsRefusal(records, config)
-    if (unfit !== null) return unfit
-    if (records.hasIgnoredDelay) this.#warnOfIgnoredDelay(nowMs)
-    const logAppendTime = config.messageTimestampType === 'LogAppendTime'
+    const validation = isValidated
+      ? validated.validation
+      : validateRecordsInline(batch, config, nowMs, decompressionLimitsOf(config))
+    const recordRejection = recordsRejection(validation, config)
+    if (recordRejection !== null) return recordRejection
+    if (validation.hasIgnoredDelay) this.#warnOfIgnoredDelay(nowMs)
+    const usesLogAppendTime = config.messageTimestampType === 'LogAppendTime'
     if (batchProducerId(batch, 0) >= 0) {
-      const verdict = this.#checkProducer(batch, admission)
-      if (verdict !== null) return verdict
+      const producerResult = this.#checkProducer(batch, admission)
+      if (producerResult !== null) return producerResult
     }
     if (config.isFenced) {
-      this.#fence ??= new Fence(this.#tokensOf, this.#environment)
-      const stale = this.#fence.refusal(batch, config, this.replica.leaderEpoch)
-      if (stale !== null) return stale
+      this.#tokenValidator ??= new FencingTokenValidator(this.#tokensOf, this.#environment)
+      const tokenRejection = this.#tokenValidator.validate(batch, config, this.replica.leaderEpoch)
+      if (tokenRejection !== null) return tokenRejection
     }
-    if (logAppendTime) stampLogAppendTime(batch, 0, nowMs)
-    else stampCreateTime(batch, 0, records.maxTimestamp)
-    const baseOffset = this.#place(batch)
-    this.traffic.produced(batch)
+    if (usesLogAppendTime) stampLogAppendTime(batch, 0, nowMs)
+    else stampCreateTime(batch, 0, validation.maxTimestamp)
+    const baseOffset = this.#stampAndAppend(batch)
+    this.traffic.recordProduce(batch)
     return {
       errorCode: 0,
       baseOffset,
       endOffset: this.log.endOffset,
-      logAppendTimeMs: logAppendTime ? nowMs : -1,
+      logAppendTimeMs: usesLogAppendTime ? nowMs : -1,
     }
   }
 
-  /** Such records are accepted, because a mirror or an application with its own scheduler may use the same header names. */
+  /**
+   * Logs a rate-limited warning about delay headers in a topic without delayed delivery. The records are
+   * accepted, because a mirror or an application with its own scheduler may use the same header names.
+   */
   #warnOfIgnoredDelay(nowMs: number): void {
     if (nowMs < this.#nextDelayWarningMs) return
     this.#nextDelayWarningMs = nowMs + DELAY_WARNING_INTERVAL_MS
@@ -215,35 +229,44 @@ export class Partition {
     this.log.config = logConfigOf(config)
   }
 
-  /** Appends a batch that this broker made itself: its machines' events. Same order, same promises. */
-  appendOwn(batch: Buffer): Appended {
-    const refusal = this.refusal('written')
-    if (refusal !== null) return refusal
-    const baseOffset = this.#place(batch)
+  /**
+   * Appends a batch that the broker created itself, such as state machine events. Ordering and buffer
+   * ownership are as for `append`.
+   */
+  appendInternal(batch: Buffer): AppendResult {
+    const rejection = this.appendRejection('written')
+    if (rejection !== null) return rejection
+    const baseOffset = this.#stampAndAppend(batch)
     return { errorCode: 0, baseOffset, endOffset: this.log.endOffset, logAppendTimeMs: -1 }
   }
 
   /**
-   * Ends a producer's transaction here, whether or not it has written anything (E12).
-   * INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED: see `checkMarker`.
+   * Appends a transaction marker, even if the producer has written nothing to this partition (E12). Fails
+   * with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED if an epoch is stale.
    */
-  appendMarker(marker: TransactionMarker): Appended {
+  appendMarker(marker: TransactionMarker): AppendResult {
     const errorCode = this.checkMarker(marker)
     if (errorCode !== 0)
-      return refused(errorCode, 'the transaction marker has a stale producer or coordinator epoch')
-    return this.appendOwn(markerBatch(marker, latestWallMs(this.#environment)))
+      return createRejection(errorCode, 'the transaction marker has a stale producer or coordinator epoch')
+    return this.appendInternal(encodeMarkerBatch(marker, latestWallMs(this.#environment)))
   }
 
-  /** 0, or why the marker must not be written: a newer epoch of the producer or of its coordinator has been here. */
+  /**
+   * Returns 0 if the transaction marker may be written, or an error code if the partition has seen a newer
+   * producer or coordinator epoch.
+   */
   checkMarker(marker: TransactionMarker): number {
     return markerErrorCode(marker, this.producers)
   }
 
   /**
-   * Whole batches from the one that holds `offset`, up to `maxBytes` (the first whole even above it when
-   * `atLeastOne`, E3). The caller owns the regions of the source. Out of range is what lies behind the end of the log:
-   * a producer that was acknowledged with acks=1 knows offsets that are not committed yet, and who reads on from there
-   * finds nothing for a moment. A follower may not have come so far: OFFSET_NOT_AVAILABLE.
+   * Reads complete batches, starting with the one that contains `offset`, up to `maxBytes`. With
+   * `atLeastOne`, the first batch is returned even if it is larger (E3). The caller must release the result's
+   * `source`.
+   *
+   * An offset between the high watermark and the log end gives an empty result, because acks=1 producers know
+   * uncommitted offsets. Beyond the log end, a leader returns OFFSET_OUT_OF_RANGE, and a follower
+   * OFFSET_NOT_AVAILABLE.
    */
   read(
     offset: number,
@@ -255,42 +278,51 @@ export class Partition {
     const end = this.replica.consensus.role === 'elected' ? offset : this.replica.readEnd(isolation)
     if (offset < this.log.startOffset) return failedRead()
     // Before the range check: OFFSET_OUT_OF_RANGE would make a consumer reset its position.
-    if (offset >= this.replica.highWatermark && this.replica.isRemnant)
+    if (offset >= this.replica.highWatermark && this.replica.isDamagedSoleReplica)
       return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     if (offset > this.log.endOffset)
-      return failedRead(this.replica.answersAsLeader ? undefined : ERROR_CODES.OFFSET_NOT_AVAILABLE)
-    const isCommitted = isolation === 'committed'
-    // Until the cut is done it is not known where open transactions begin, and which were aborted.
-    if (isCommitted && this.log.replica.isCutting) return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
-    if (isCommitted && (this.log.replica.isStateLost || offset < this.log.batches.aborted.incompleteEnd))
+      return failedRead(this.replica.isServingAsLeader ? undefined : ERROR_CODES.OFFSET_NOT_AVAILABLE)
+    const isReadCommitted = isolation === 'committed'
+    // During a truncation, the open and aborted transactions are unknown.
+    if (isReadCommitted && this.log.replica.isTruncating) return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
+    if (
+      isReadCommitted &&
+      (this.log.replica.isStateLost || offset < this.log.batches.transactionIndex.incompleteEnd)
+    )
       return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     if (offset >= end || (maxBytes <= 0 && !atLeastOne))
-      return this.#readOf(EMPTY_SOURCE, offset, isCommitted ? NO_TRANSACTIONS : null)
-    const limit = Math.min(end, this.log.corruptions.readEnd(offset))
+      return this.#createRead(EMPTY_SOURCE, offset, isReadCommitted ? NO_TRANSACTIONS : null)
+    const limit = Math.min(end, this.log.corruptRanges.readableEndOffset(offset))
     if (limit <= offset) return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     const read = this.log.read(offset, maxBytes, limit, atLeastOne)
     return read instanceof Promise
       ? read.then(
-          (late) => this.#readFrom(late, offset, isCommitted),
-          (error: unknown) => failedRead(this.readFailed(error)),
+          (result) => this.#fromLogRead(result, offset, isReadCommitted),
+          (error: unknown) => failedRead(this.reportReadError(error)),
         )
-      : this.#readFrom(read, offset, isCommitted)
+      : this.#fromLogRead(read, offset, isReadCommitted)
   }
 
-  /** The code for a reader whose read of the log has failed, which is said here. Throws what the disk has not done. */
-  readFailed(error: unknown): number {
-    return this.#readFaults.tell(error)
+  /**
+   * Reports a failed log read and returns the Kafka error code for the client. Rethrows any error that is not
+   * a StorageError.
+   */
+  reportReadError(error: unknown): number {
+    return this.#readErrors.report(error)
   }
 
-  /** Takes no more batches; what was taken is still committed, and nobody parks here any more. */
+  /**
+   * Stops accepting batches and wakes delayed fetches, for shutdown. Batches already appended are still
+   * committed.
+   */
   drain(): void {
-    this.#draining = true
+    this.#isDraining = true
     this.replica.wakeReaders()
   }
 
-  /** Takes nothing any more: the broker is about to stop. */
+  /** Whether the partition rejects appends because the broker is shutting down. */
   get isDraining(): boolean {
-    return this.#draining
+    return this.#isDraining
   }
 
   /** The effective `min.insync.replicas`. As in Kafka, it is capped at the number of replicas. */
@@ -298,56 +330,64 @@ export class Partition {
     return Math.min(this.config.minInsyncReplicas, this.replica.consensus.voters.current.length)
   }
 
-  /** Why no batch at all is appended now; null: it depends on the batch. */
-  refusal(acknowledgement: Acknowledgement): BatchRefusal | null {
-    const isEnding = this.#draining || this.replica.isResigning
-    const notLeader = isEnding ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER : this.replica.checkLeader(NO_EPOCH)
-    if (notLeader !== 0) return refused(notLeader, 'this broker is not the leader of the partition')
+  /**
+   * Returns the reason why the partition currently rejects all appends, or null if it accepts valid batches.
+   */
+  appendRejection(acknowledgement: Acknowledgement): BatchRejection | null {
+    const isSteppingDown = this.#isDraining || this.replica.isResigning
+    const leaderError = isSteppingDown
+      ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+      : this.replica.checkLeader(NO_EPOCH)
+    if (leaderError !== 0)
+      return createRejection(leaderError, 'this broker is not the leader of the partition')
     if (acknowledgement === 'committed' && this.minInsyncReplicas > this.replica.inSync.length)
-      return refused(
+      return createRejection(
         ERROR_CODES.NOT_ENOUGH_REPLICAS,
         `the partition has ${this.replica.inSync.length} in-sync replica(s), but min.insync.replicas is ${this.minInsyncReplicas}`,
       )
-    const refusal = this.log.refusal()
-    if (refusal === null) return null
-    return refused(ERROR_CODES.KAFKA_STORAGE_ERROR, REFUSAL_MESSAGES[refusal])
+    const rejection = this.log.appendRejection()
+    if (rejection === null) return null
+    return createRejection(ERROR_CODES.KAFKA_STORAGE_ERROR, STORAGE_ERROR_MESSAGES[rejection])
   }
 
-  #checkProducer(batch: Buffer, admission: Admission | null): Appended | null {
-    const verdict = this.producers.check(batch, 0, admission?.startsAtZero ?? false)
-    switch (verdict.kind) {
+  #checkProducer(batch: Buffer, admission: TransactionAdmission | null): AppendResult | null {
+    const result = this.producers.check(batch, 0, admission?.startsAtZero ?? false)
+    switch (result.kind) {
       case 'ok':
         return isAdmitted(batch, admission, this.admissions, this.producers)
           ? null
-          : refused(ERROR_CODES.INVALID_TXN_STATE, 'cannot write: the producer has no open transaction')
+          : createRejection(
+              ERROR_CODES.INVALID_TXN_STATE,
+              'cannot write: the producer has no open transaction',
+            )
       case 'duplicate':
         return {
           errorCode: 0,
-          baseOffset: verdict.baseOffset,
-          endOffset: verdict.lastOffset + 1,
-          // Kafka says so of repetitions on CreateTime topics too.
-          logAppendTimeMs: verdict.timestampMs,
+          baseOffset: result.baseOffset,
+          endOffset: result.lastOffset + 1,
+          // Kafka returns this timestamp for duplicates even on CreateTime topics.
+          logAppendTimeMs: result.timestampMs,
         }
       case 'out-of-order':
-        return refused(
+        return createRejection(
           ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER,
           "the producer's sequence number is out of order",
         )
       case 'fenced':
-        return refused(
+        return createRejection(
           ERROR_CODES.INVALID_PRODUCER_EPOCH,
           'the producer was fenced by a newer producer epoch',
         )
       case 'in-transaction':
-        return refused(
+        return createRejection(
           ERROR_CODES.INVALID_TXN_STATE,
           'the batch is not valid while this producer has an open transaction',
         )
     }
   }
 
-  /** Gives the batch its place in the log, and returns its base offset. */
-  #place(batch: Buffer): number {
+  /** Sets the batch's base offset and leader epoch, and appends the batch. Returns the base offset. */
+  #stampAndAppend(batch: Buffer): number {
     const baseOffset = this.log.endOffset
     stampBatch(batch, 0, baseOffset, this.replica.leaderEpoch)
     this.replica.append(batch)
@@ -356,23 +396,27 @@ export class Partition {
     return baseOffset
   }
 
-  #readFrom(read: LogRead, offset: number, isCommitted: boolean): PartitionRead {
-    // A replica that began anew meanwhile may not have come so far again.
+  #fromLogRead(read: LogReadResult, offset: number, isReadCommitted: boolean): PartitionRead {
+    // A replica that was reset during the read may not have reached this offset again.
     if ('outOfRange' in read)
       return failedRead(
-        offset < this.log.startOffset || this.replica.answersAsLeader
+        offset < this.log.startOffset || this.replica.isServingAsLeader
           ? undefined
           : ERROR_CODES.OFFSET_NOT_AVAILABLE,
       )
     const { source, endOffset } = read
-    if (isCommitted && this.log.replica.isCutting) {
+    if (isReadCommitted && this.log.replica.isTruncating) {
       releaseSource(source)
       return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
     }
-    return this.#readOf(source, endOffset, isCommitted ? this.log.abortedBetween(offset, endOffset) : null)
+    return this.#createRead(
+      source,
+      endOffset,
+      isReadCommitted ? this.log.abortedTransactionsBetween(offset, endOffset) : null,
+    )
   }
 
-  #readOf(
+  #createRead(
     source: ByteSource,
     endOffset: number,
     aborted: PartitionRead['abortedTransactions'],
@@ -389,6 +433,6 @@ export class Partition {
   }
 }
 
-function refused(errorCode: number, message: string): BatchRefusal {
+function createRejection(errorCode: number, message: string): BatchRejection {
   return { errorCode, message, recordErrors: NO_RECORD_ERRORS }
 }

@@ -1,23 +1,23 @@
 import { describe, expect, it } from 'vitest'
-import { hurriedEnvironment } from '../../../test/support/hurried.ts'
-import { openDirectory, openLed } from '../../../test/support/storage.ts'
-import { Turn } from '../../base/turn.ts'
+import { yieldingEnvironment } from '../../../test/support/fakes/yielding-environment.ts'
+import { openAsLeader, openDirectory } from '../../../test/support/fixtures/storage.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { stampBatch } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
-import { readWhole, writeFully } from '../../storage/files/file-system.ts'
+import { readFileIfExists, writeFully } from '../../storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
-import type { ProducerStates } from '../../storage/producers/producer-state.ts'
-import { producerHooks } from './producer-hooks.ts'
+import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
+import { createProducerHooks } from './producer-hooks.ts'
 
 const CONFIG = { segmentBytesMax: 500, indexIntervalBytes: 100 }
 const NAME_BYTES = 20
 
-/** A directory whose log `t-0` has as many batches of producer 7 as asked for, closed. */
-async function written(count: number, isTransactional: boolean): Promise<MemoryFileSystem> {
-  const { producers, hooks } = producerHooks()
+/** Returns a file system with a closed log `t-0` that has `count` batches from producer 7. */
+async function diskWithBatches(count: number, isTransactional: boolean): Promise<MemoryFileSystem> {
+  const { producers, hooks } = createProducerHooks()
   const fileSystem = new MemoryFileSystem()
   const directory = await openDirectory(fileSystem, { config: CONFIG, hooksOf: () => hooks })
-  const log = await openLed(directory)
+  const log = await openAsLeader(directory)
   for (let sequence = 0; sequence < count; sequence++) {
     const records = [{ timestamp: 1_700_000_000_000, key: null, value: Buffer.alloc(20_000) }]
     const batch = encodeBatch({
@@ -35,12 +35,12 @@ async function written(count: number, isTransactional: boolean): Promise<MemoryF
   return fileSystem
 }
 
-function nameOf(offset: number): string {
+function snapshotPath(offset: number): string {
   return `/data/t-0/${String(offset).padStart(NAME_BYTES, '0')}.snapshot`
 }
 
-async function reopened(fileSystem: MemoryFileSystem): Promise<ProducerStates> {
-  const { producers, hooks } = producerHooks()
+async function recoverProducers(fileSystem: MemoryFileSystem): Promise<ProducerStateManager> {
+  const { producers, hooks } = createProducerHooks()
   await openDirectory(fileSystem, { config: CONFIG, hooksOf: () => hooks })
   return producers
 }
@@ -51,23 +51,23 @@ async function write(fileSystem: MemoryFileSystem, path: string, bytes: Buffer |
   await file.sync()
 }
 
-describe("a log's producers", () => {
+describe('producer state recovery', () => {
   it.each([false, true])(
-    'are read off the batches where a snapshot knows of more than the log, in a transaction: %s',
+    'rebuilds the state from batches if the snapshot is ahead of the log (transactional: %s)',
     async (isTransactional) => {
-      const longer = (await written(12, isTransactional)).kill()
-      const fileSystem = (await written(5, isTransactional)).kill()
-      await fileSystem.unlink(nameOf(5))
-      await write(fileSystem, nameOf(5), await readWhole(longer, nameOf(12)))
-      const producers = await reopened(fileSystem)
-      expect([...producers.snapshot()]).toMatchObject([{ producerId: 7, lastSequence: 4, lastOffset: 4 }])
-      expect(producers.firstOpenOffset(5)).toBe(isTransactional ? 0 : null)
+      const longer = (await diskWithBatches(12, isTransactional)).kill()
+      const fileSystem = (await diskWithBatches(5, isTransactional)).kill()
+      await fileSystem.unlink(snapshotPath(5))
+      await write(fileSystem, snapshotPath(5), await readFileIfExists(longer, snapshotPath(12)))
+      const producers = await recoverProducers(fileSystem)
+      expect([...producers.entries()]).toMatchObject([{ producerId: 7, lastSequence: 4, lastOffset: 4 }])
+      expect(producers.firstUnstableOffset(5)).toBe(isTransactional ? 0 : null)
     },
   )
 
-  it('are none where nothing was ever known, at once', () => {
-    const { producers, hooks } = producerHooks()
-    expect(hooks.restore(null, 0, new Turn(hurriedEnvironment()))).toBe(true)
+  it('restores an empty state synchronously if there is no snapshot', () => {
+    const { producers, hooks } = createProducerHooks()
+    expect(hooks.restore(null, 0, new TimeSlice(yieldingEnvironment()))).toBe(true)
     expect(producers.count).toBe(0)
   })
 })

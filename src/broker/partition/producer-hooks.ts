@@ -1,15 +1,19 @@
 import type { LogHooks } from '../../storage/log/log.ts'
-import { ProducerStates } from '../../storage/producers/producer-state.ts'
+import { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 
 /**
- * The producer state of a partition, and the hooks that keep it over a restart: snapshots, and the batches behind the
- * newest.
+ * Creates the producer state of a partition, and the log hooks that restore it after a restart from the
+ * latest snapshot and the batches after it.
  */
-export function producerHooks(): { readonly producers: ProducerStates; readonly hooks: LogHooks } {
-  const producers = new ProducerStates()
+export function createProducerHooks(): {
+  readonly producers: ProducerStateManager
+  readonly hooks: LogHooks
+} {
+  const producers = new ProducerStateManager()
   const hooks: LogHooks = {
-    restore(snapshot, offset, turn) {
-      if (snapshot !== null) return producers.load(snapshot, offset, turn).then((fault) => fault === null)
+    restore(snapshot, offset, timeSlice) {
+      if (snapshot !== null)
+        return producers.load(snapshot, offset, timeSlice).then((error) => error === null)
       producers.clear()
       return true
     },
@@ -18,7 +22,7 @@ export function producerHooks(): { readonly producers: ProducerStates; readonly 
       return completed?.isAborted ? completed : null
     },
     takeSnapshot() {
-      return producers.take()
+      return producers.takeSnapshot()
     },
   }
   return { producers, hooks }

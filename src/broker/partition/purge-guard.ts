@@ -1,10 +1,10 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
-import type { Append, Mismatch } from '../../raft/messages.ts'
+import type { AppendEntries, AppendReject } from '../../raft/messages.ts'
 import type { Journal } from '../../storage/journal/journal.ts'
 import type { Log } from '../../storage/log/log.ts'
 
-/** The delay before the leader is asked again if the log could not be discarded. */
+/** The delay before the entries are requested again from the leader, if the log could not be discarded. */
 const RETRY_MS = 1000
 
 /** The parts of a replica that PurgeGuard uses. */
@@ -12,51 +12,60 @@ export interface PurgeGuardOptions {
   readonly log: Log
   readonly journal: Journal
   readonly environment: Environment
-  /** Whether the replica has neither batches nor producer state. */
+  /** Returns whether the replica has neither batches nor producer state. */
   isEmpty(): boolean
-  /** Discards the log and replaces the replica with an empty one. Resolves to false if that is not possible now. */
+  /**
+   * Discards the log and replaces the replica with an empty one. Resolves to false if that is not possible
+   * now.
+   */
   rebuild(): Promise<boolean>
 }
 
-/** Adds the leader's purge state to an append that starts below the purged offset. */
-export function withPurgeState(append: Append, { batches }: Log): Append {
+/**
+ * Adds the leader's tombstone purge state to an append message that starts below the offset up to which
+ * compaction has purged tombstones.
+ */
+export function withPurgeState(append: AppendEntries, { batches }: Log): AppendEntries {
   const { purgedEnd, purgeCount } = batches
   if (append.previous.offset >= purgedEnd) return append
   return { ...append, purged: { endOffset: purgedEnd, count: purgeCount } }
 }
 
 /**
- * Prevents a follower from skipping a tombstone or transaction marker that compaction has purged from the leader's log
- * (ADR 37). The follower would keep the deleted value, or never end the transaction.
+ * Prevents a follower from skipping a tombstone or transaction marker that compaction has purged from the
+ * leader's log (ADR 37). The follower would keep the deleted value, or never end the transaction.
  *
- * Below the leader's purged offset, a follower accepts batches only as part of one copy: it starts with an empty log,
- * and all batches come from one leader with no purge in between. Any other follower discards its log first.
+ * Below the leader's purged offset, a follower accepts batches only if it started with an empty log, and all
+ * batches come from one leader with no purge in between. Any other follower discards its log first.
  */
 export class PurgeGuard {
   readonly #options: PurgeGuardOptions
-  readonly #send: (mismatch: Mismatch) => void
+  readonly #send: (mismatch: AppendReject) => void
   /** The leader's term and purge count when the log was last empty. */
   #source: { readonly term: number; readonly count: number } | null = null
   /** The last append that was dropped during the current wait. Null if the guard is not waiting. */
-  #dropped: Pick<Append, 'from' | 'to' | 'term'> | null = null
+  #dropped: Pick<AppendEntries, 'from' | 'to' | 'term'> | null = null
 
-  constructor(options: PurgeGuardOptions, send: (mismatch: Mismatch) => void) {
+  constructor(options: PurgeGuardOptions, send: (mismatch: AppendReject) => void) {
     this.#options = options
     this.#send = send
   }
 
-  /** Whether the Raft group may receive this append. If not, the guard asks the leader to send it again later. */
-  admits(append: Append): boolean {
+  /**
+   * Returns whether the Raft group may receive this append. If not, the guard requests it from the leader
+   * again later.
+   */
+  canAccept(append: AppendEntries): boolean {
     const { log, journal, environment } = this.#options
     const { purged, term } = append
     if (this.#dropped !== null) return this.#drop(append)
     if (purged === undefined || purged.endOffset <= log.endOffset) return true
-    if (log.replica.isCutting || !append.entries.some(({ type }) => type === 'batches')) return true
+    if (log.replica.isTruncating || !append.entries.some(({ type }) => type === 'batches')) return true
     if (this.#options.isEmpty()) this.#source = { term, count: purged.count }
     if (this.#source?.term !== term || this.#source.count !== purged.count) {
-      const retry = (): void => void environment.setTimer(RETRY_MS, () => this.#askAgain())
+      const retry = (): void => void environment.setTimer(RETRY_MS, () => this.#requestResend())
       this.#options.rebuild().then(
-        (isRebuilt) => (isRebuilt ? this.#askAgain() : retry()),
+        (isRebuilt) => (isRebuilt ? this.#requestResend() : retry()),
         (error: unknown) => {
           if (error instanceof AssertionError) throw error
           retry()
@@ -65,20 +74,27 @@ export class PurgeGuard {
       return this.#drop(append)
     }
     if (purged.endOffset <= log.batches.purgedEnd) return true
-    // This log inherits the gaps. It must know that before it has them, because it may lead after a crash.
+    // This log inherits the leader's gaps. Persist the purged offset first, because this replica may become
+    // leader after a crash.
     this.#drop(append)
-    journal.whenDurable(log.batches.raisePurgedEnd(purged.endOffset), () => this.#askAgain())
+    journal.whenDurable(log.batches.raisePurgedEnd(purged.endOffset), () => this.#requestResend())
     return false
   }
 
-  #drop({ from, to, term }: Append): false {
+  #drop({ from, to, term }: AppendEntries): false {
     this.#dropped = { from, to, term }
     return false
   }
 
-  #askAgain(): void {
+  #requestResend(): void {
     const { from, to, term } = this.#dropped!
     this.#dropped = null
-    this.#send({ type: 'mismatch', from: to, to: from, term, hint: this.#options.log.replica.position() })
+    this.#send({
+      type: 'append-reject',
+      from: to,
+      to: from,
+      term,
+      hint: this.#options.log.replica.position(),
+    })
   }
 }

@@ -1,115 +1,130 @@
 import { assert } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
-import { comparePositions } from '../../base/log-position.ts'
-import { hasOtherVoters } from '../../base/marks.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { batchLastOffset, batchProducerId } from '../../protocol/record-batch.ts'
-import { isQuorum, majorityOf } from '../../raft/quorum.ts'
+import { comparePositions } from '../../raft/model/log-position.ts'
+import { hasOtherVoters } from '../../raft/model/marks.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { isQuorum, majoritySize } from '../../raft/quorum.ts'
 import type { Journal } from '../../storage/journal/journal.ts'
 import type { Log } from '../../storage/log/log.ts'
-import type { ProducerStates } from '../../storage/producers/producer-state.ts'
+import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import { Consensus, type ReplicaNetwork } from './consensus.ts'
+import { failQueuedAppends } from './fail-queued-appends.ts'
 import { InSyncReplicas } from './in-sync-replicas.ts'
-import { LeaderLogStart, type StartScope } from './leader-log-start.ts'
-import { refuseQueued } from './queued-waiters.ts'
+import { LeaderLogStart, type LogStartScope } from './leader-log-start.ts'
+import { FetchPurgatory, type OffsetWaiter, OffsetWaiters } from './purgatory.ts'
 import { UncommittedBytes } from './uncommitted-bytes.ts'
-import { FetchWatchers, type OffsetWaiter, OffsetWaiters } from './waiters.ts'
 
-/** The progress of a batch that is waited for: in the log file, or below the high watermark. */
+/**
+ * When a produced batch is acknowledged: once written to the log file (acks=1), or once below the high
+ * watermark (acks=all).
+ */
 export type Acknowledgement = 'written' | 'committed'
 
-/** The isolation level of a reader: read_uncommitted reads to the high watermark, read_committed to the last stable offset. */
+/**
+ * The isolation level of a reader: read_uncommitted reads to the high watermark, read_committed to the last
+ * stable offset.
+ */
 export type Isolation = 'uncommitted' | 'committed'
 
-/** The value of `leader_epoch` fields of a client that knows none. */
+/** The leader epoch that a client sends if it does not know the epoch. */
 export const NO_EPOCH = -1
 
 /**
- * This broker's replica of a partition: in which term, whether it leads, what of its log is committed (its high
- * watermark), where the log begins, and those who wait for any of that to change. What is in the batches is no affair of
- * it. Owns the log's progress; every change is synchronous, what the disk does comes back through `#progressed`.
+ * This broker's replica of a partition. Tracks the leadership, high watermark and log start offset, and the
+ * requests that wait for them to change. Does not validate batches. All state changes are synchronous;
+ * completed disk I/O arrives through `#onLogProgress`.
  */
 export class Replica {
   readonly #log: Log
-  /** The Raft group of the partition, as this replica takes part in it. */
+  /** This replica's member of the partition's Raft group. */
   readonly consensus: Consensus
   readonly #network: ReplicaNetwork
-  readonly #producers: ProducerStates
+  readonly #producers: ProducerStateManager
   readonly #environment: Environment
-  readonly #awaited: Set<Replica>
-  readonly #written = new OffsetWaiters()
-  readonly #committed = new OffsetWaiters()
-  /** Producers that wait for more copies than a quorum. */
-  readonly #copied = new OffsetWaiters()
-  readonly #producersWaiting = [this.#written, this.#committed, this.#copied]
-  readonly #start: LeaderLogStart
-  #copiesMin = 0
-  readonly #watchers = { uncommitted: new FetchWatchers(), committed: new FetchWatchers() }
+  readonly #replicasWithWaiters: Set<Replica>
+  readonly #writeWaiters = new OffsetWaiters()
+  readonly #commitWaiters = new OffsetWaiters()
+  /** The produce requests that wait for more replicas than a quorum, because of `min.insync.replicas`. */
+  readonly #isrWaiters = new OffsetWaiters()
+  readonly #produceWaiters = [this.#writeWaiters, this.#commitWaiters, this.#isrWaiters]
+  readonly #logStart: LeaderLogStart
+  #replicasMin = 0
+  readonly #fetchPurgatories = { uncommitted: new FetchPurgatory(), committed: new FetchPurgatory() }
   readonly #commitListeners = new Set<() => void>()
   readonly #uncommitted = new UncommittedBytes()
   readonly #inSync = new InSyncReplicas()
   #highWatermark: number
   #lastStableOffset: number
-  #deleted = false
-  readonly #elected: () => void
-  readonly #leadershipChanged: (isLeading: boolean) => void
+  #isDeleted = false
+  readonly #onElected: () => void
+  readonly #onLeadershipChanged: (isLeading: boolean) => void
   #wasLeading = false
-  #wasLed = false
-  /** Committed bytes that readers of committed records have not been woken for: a transaction holds them back. */
-  #heldBytes = 0
+  #wasActiveLeader = false
+  /**
+   * The bytes below the high watermark that an open transaction still hides from delayed read_committed
+   * fetches.
+   */
+  #unstableBytes = 0
 
   constructor(options: {
     self: ReplicaId
     log: Log
     journal: Journal
     network: ReplicaNetwork
-    /** Called before it takes the first batch as a new leader. */
-    elected: () => void
-    /** Called when its term is committed, and when it leads no longer. */
-    leadershipChanged: (isLeading: boolean) => void
-    producers: ProducerStates
+    /** Called when this replica is elected leader, before it accepts the first batch. */
+    onElected: () => void
+    /** Called when this replica has committed its term as leader, and when it loses the leadership. */
+    onLeadershipChanged: (isLeading: boolean) => void
+    producers: ProducerStateManager
     environment: Environment
-    /** The log could not be read for a follower. It is tried again. */
-    readFailed: (error: unknown) => void
-    /** A follower has committed records that the log here does not have. */
-    contradicted: (follower: ReplicaId, endOffset: number) => void
-    /** See PurgeGuardOptions.rebuild. */
+    /** Called when reading the log for a follower fails. The read is retried. */
+    onReadError: (error: unknown) => void
+    /** Called when a follower has committed records that are missing from this leader's log. */
+    onFollowerDiverged: (follower: ReplicaId, endOffset: number) => void
+    /**
+     * Discards the log so that it is replicated again from the leader. Resolves to false if that is not
+     * possible now.
+     */
     rebuild: () => Promise<boolean>
-    /** See DamageGuardOptions.damageCut. */
-    damageCut: () => void
-    /** Takes the replica when somebody begins to wait for it: from then on `expireWaiters` is to be called. */
-    awaited: Set<Replica>
+    /** Called after a damaged log has been truncated in place. */
+    onDamageTruncated: () => void
+    /**
+     * The replica adds itself to this set when a request starts waiting. The set's owner must then call
+     * `expireWaiters` periodically.
+     */
+    replicasWithWaiters: Set<Replica>
   }) {
     this.#log = options.log
     this.#network = options.network
     this.#producers = options.producers
     this.#producers.truncateHead(options.log.startOffset)
     this.#environment = options.environment
-    this.#elected = options.elected
-    this.#leadershipChanged = options.leadershipChanged
-    this.#awaited = options.awaited
+    this.#onElected = options.onElected
+    this.#onLeadershipChanged = options.onLeadershipChanged
+    this.#replicasWithWaiters = options.replicasWithWaiters
     this.#highWatermark = options.log.startOffset
     this.#lastStableOffset = this.#highWatermark
     this.consensus = new Consensus({
       ...options,
       append: (batch) => this.append(batch),
       isEmpty: () => this.#log.sizeBytes === 0 && this.#producers.count === 0,
-      wasCut: (offset) => this.#uncommitted.cutTo(offset),
-      cutEnded: () => this.startMoved(),
-      damageCut: () => {
-        options.damageCut()
-        this.startMoved()
+      onTruncationStarted: (offset) => this.#uncommitted.truncateTo(offset),
+      onTruncationFinished: () => this.onLogStartMoved(),
+      onDamageTruncated: () => {
+        options.onDamageTruncated()
+        this.onLogStartMoved()
       },
-      startMoved: () => this.startMoved(),
-      mayWait: (follower) => this.#mayWait(follower),
-      changed: () => this.#changed(),
+      onLogStartMoved: () => this.onLogStartMoved(),
+      canThrottle: (follower) => this.#canThrottle(follower),
+      onChanged: () => this.#onRaftChanged(),
     })
-    this.#start = new LeaderLogStart(this.#log, this)
-    this.#log.onProgress = () => this.#progressed()
-    // Followers are sent what is written while it is synced here.
-    this.#log.isWrittenAwaited = () => this.#written.count > 0 || this.consensus.followers.length > 0
-    if (this.isRemnant) this.#commitTo(this.#log.endOffset)
+    this.#logStart = new LeaderLogStart(this.#log, this)
+    this.#log.onProgress = () => this.#onLogProgress()
+    // Written batches are sent to followers in parallel with the local fsync.
+    this.#log.hasWriteWaiters = () => this.#writeWaiters.count > 0 || this.consensus.followers.length > 0
+    if (this.isDamagedSoleReplica) this.#commitTo(this.#log.endOffset)
   }
 
   get leaderEpoch(): number {
@@ -122,109 +137,135 @@ export class Replica {
 
   /** The log start offset to report to clients. See LeaderLogStart.reportedOffset. */
   get reportedStartOffset(): number {
-    return this.#start.reportedOffset
+    return this.#logStart.reportedOffset
   }
 
   get lastStableOffset(): number {
     return this.#lastStableOffset
   }
 
-  /** The replicas that follow closely, this one included; see InSyncReplicas. */
+  /** The in-sync replicas (ISR), including this one. See `InSyncReplicas`. */
   get inSync(): readonly ReplicaId[] {
-    return this.isLone ? this.consensus.voters.current : this.#inSync.list
+    return this.isSoleVoter ? this.consensus.voters.current : this.#inSync.list
   }
 
-  /** A follower that is not in sync waits where those who are decide without it. */
-  #mayWait(follower: ReplicaId): boolean {
+  /**
+   * Returns whether a follower can be throttled: it is out of sync, and the in-sync replicas form a quorum
+   * without it.
+   */
+  #canThrottle(follower: ReplicaId): boolean {
     const { inSync } = this
     return !inSync.includes(follower) && isQuorum(this.consensus.voters, (voter) => inSync.includes(voter))
   }
 
-  /** Looks who follows closely, as Kafka's `lagMsMax` has it. */
+  /** Recomputes the in-sync replicas. `lagMsMax` is Kafka's `replica.lag.time.max.ms`. */
   updateInSync(lagMsMax: number, isLost: (replica: ReplicaId) => boolean = () => false): void {
     this.#inSync.update(this.consensus, {
       endOffset: this.#log.endOffset,
       nowMs: this.#environment.monotonicMs(),
       lagMsMax,
-      isReached: (voter) => this.#network.isReached(voter),
+      isReachable: (voter) => this.#network.isReachable(voter),
       isLost,
     })
-    if (this.#copied.count > 0 && this.inSync.length < this.#copiesMin)
-      this.#copied.advance(this.#highWatermark, ERROR_CODES.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
+    if (this.#isrWaiters.count > 0 && this.inSync.length < this.#replicasMin)
+      this.#isrWaiters.advance(this.#highWatermark, ERROR_CODES.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
   }
 
-  /** Whether this replica leads and its own term is committed: only then is the end of the log known (KIP-207). */
-  get isSettled(): boolean {
-    return this.isLed || this.isRemnant
+  /**
+   * Whether the high watermark is safe to report (KIP-207): this replica is a leader that has committed its
+   * term, or a damaged sole replica.
+   */
+  get isHighWatermarkCurrent(): boolean {
+    return this.isActiveLeader || this.isDamagedSoleReplica
   }
 
-  /** Whether this replica leads and its own term is committed: what follows from the log can be decided here. */
-  get isLed(): boolean {
+  /**
+   * Whether this replica is the leader and has committed an entry in its own term, so that it can act on the
+   * log's contents.
+   */
+  get isActiveLeader(): boolean {
     const { role } = this.consensus
     return role === 'leader' || role === 'resigning'
   }
 
-  /** Whether this replica leads, or has on its disk all that the leader of this term has told it to be committed. */
+  /**
+   * Whether this replica is the leader, or has persisted everything that the current leader has reported as
+   * committed.
+   */
   get isCaughtUp(): boolean {
     const { leader, leaderCommit, term } = this.consensus
-    if (this.isSettled) return true
+    if (this.isHighWatermarkCurrent) return true
     if (leader === null || leaderCommit?.term !== term) return false
     return this.#log.durableEndOffset >= leaderCommit.offset
   }
 
-  /** Whether this replica alone decides. */
-  get isLone(): boolean {
+  /** Whether this replica is the only voter of its Raft group. */
+  get isSoleVoter(): boolean {
     const { current, old } = this.consensus.voters
     return old === null && current.length === 1 && current[0] === this.consensus.self
   }
 
-  /** See `isRemnant` below. */
-  get isRemnant(): boolean {
-    return isRemnant(this.#log, this.consensus.self)
+  /** Whether the log is damaged and has no other replica to be repaired from. Such a log is read-only. */
+  get isDamagedSoleReplica(): boolean {
+    return isDamagedSoleReplica(this.#log, this.consensus.self)
   }
 
-  /** Number of requests that are parked on this partition: for metrics and tests. */
+  /** The number of produce and fetch requests waiting on this partition, for metrics and tests. */
   get waitingCount(): number {
-    const watchers = this.#watchers
-    const fetches = watchers.uncommitted.count + watchers.committed.count
-    return this.#written.count + this.#committed.count + this.#copied.count + fetches
+    const purgatories = this.#fetchPurgatories
+    const fetches = purgatories.uncommitted.count + purgatories.committed.count
+    return this.#writeWaiters.count + this.#commitWaiters.count + this.#isrWaiters.count + fetches
   }
 
-  /** 0, or why a client that knows `epoch` must look again (KIP-320, E10). */
+  /**
+   * Returns 0 if this replica is the leader and the client's leader epoch is current, otherwise a Kafka error
+   * code (KIP-320, E10).
+   */
   checkLeader(epoch: number): number {
-    return this.#check(epoch, this.answersAsLeader)
+    return this.#check(epoch, this.isServingAsLeader)
   }
 
-  /** The same for who may read from a follower too (KIP-392): of one that hears its leader, so that it is not left behind. */
+  /**
+   * Like `checkLeader`, but also allows fetching from a follower (KIP-392). The follower must have a leader,
+   * so that the consumer does not fall behind.
+   */
   checkReader(epoch: number): number {
-    return this.#check(epoch, this.answersAsLeader || this.consensus.leader !== null)
+    return this.#check(epoch, this.isServingAsLeader || this.consensus.leader !== null)
   }
 
-  /** Whether nobody else knows the log better: a leader, or a remnant. */
-  get answersAsLeader(): boolean {
-    return this.consensus.isLeading || this.isRemnant
+  /** Whether this replica serves clients as the leader: it is the Raft leader, or a damaged sole replica. */
+  get isServingAsLeader(): boolean {
+    return this.consensus.isLeading || this.isDamagedSoleReplica
   }
 
-  #check(epoch: number, mayAnswer: boolean): number {
-    if (this.#deleted) return ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+  #check(epoch: number, canServe: boolean): number {
+    if (this.#isDeleted) return ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
     // A partition without its directory is offline. It must not look empty.
     if (this.#log.damage?.fault === 'missing') return ERROR_CODES.KAFKA_STORAGE_ERROR
     if (epoch !== NO_EPOCH && epoch < this.leaderEpoch) return ERROR_CODES.FENCED_LEADER_EPOCH
     if (epoch > this.leaderEpoch) return ERROR_CODES.UNKNOWN_LEADER_EPOCH
-    return mayAnswer ? 0 : ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+    return canServe ? 0 : ERROR_CODES.NOT_LEADER_OR_FOLLOWER
   }
 
-  /** Whether another replica is about to take over: nothing is appended until it has, or does not. */
+  /**
+   * Whether a leadership transfer is in progress. Appends are rejected until it completes or is cancelled.
+   */
   get isResigning(): boolean {
     return this.consensus.role === 'resigning'
   }
 
-  /** Resolves to whether this replica led when it was asked; null: it has no others, and does. */
+  /**
+   * Resolves to whether this replica was the leader at the time of the call. Returns null if it is the only
+   * replica, which needs no confirmation.
+   */
   confirmLeadership(): Promise<boolean> | null {
-    return this.isRemnant ? null : this.#network.confirmLeadership(this.consensus)
+    return this.isDamagedSoleReplica ? null : this.#network.confirmLeadership(this.consensus)
   }
 
-  /** Adds a batch that has its offsets and its term. It is kept until it is written, and never changed again. */
+  /**
+   * Appends a batch that already has its offsets and term. The buffer is retained until written, and must
+   * never change again.
+   */
   append(batch: Buffer): void {
     this.#uncommitted.add(batchLastOffset(batch, 0) + 1, batch.length)
     this.#log.append(batch)
@@ -232,201 +273,232 @@ export class Replica {
       this.#log.endOffset === batchLastOffset(batch, 0) + 1,
       'an appended batch must be at the end of the log',
     )
-    // Behind the append: one that rolls takes the snapshot of what was before this batch.
+    // Update the producer state after the append: a segment roll must snapshot the state from before this
+    // batch.
     if (batchProducerId(batch, 0) < 0) return
     const completed = this.#producers.append(batch, 0)
-    if (completed?.isAborted) this.#log.addAborted(completed)
+    if (completed?.isAborted) this.#log.addAbortedTransaction(completed)
   }
 
   /**
-   * Tells `waiter` once when the log is as far as `endOffset`, or why it never gets there, or when it takes too long. What is committed
-   * a quorum has; `copiesMin`: at least so many replicas are to have it.
+   * Notifies `waiter` once: when the log is written or committed up to `endOffset`, or with an error code on
+   * failure or timeout. A commit needs a quorum; `replicasMin` can require more replicas.
    */
   whenReached(
     kind: Acknowledgement,
     endOffset: number,
     timeoutMs: number,
     waiter: OffsetWaiter,
-    copiesMin = 1,
+    replicasMin = 1,
   ): void {
-    const isCopied = kind === 'committed' && copiesMin > majorityOf(this.consensus.voters.current)
-    if (isCopied) this.#copiesMin = copiesMin
-    const reached =
-      kind === 'written' ? this.#log.writtenEndOffset : isCopied ? this.#copiedEnd() : this.#highWatermark
-    if (reached >= endOffset) {
-      waiter.reached(0)
+    const needsMoreThanQuorum =
+      kind === 'committed' && replicasMin > majoritySize(this.consensus.voters.current)
+    if (needsMoreThanQuorum) this.#replicasMin = replicasMin
+    const reachedOffset =
+      kind === 'written'
+        ? this.#log.writtenEndOffset
+        : needsMoreThanQuorum
+          ? this.#minIsrEndOffset()
+          : this.#highWatermark
+    if (reachedOffset >= endOffset) {
+      waiter.onComplete(0)
       return
     }
-    const waiters = kind === 'written' ? this.#written : isCopied ? this.#copied : this.#committed
-    if (waiters.count === 0) this.#awaited.add(this)
+    const waiters =
+      kind === 'written' ? this.#writeWaiters : needsMoreThanQuorum ? this.#isrWaiters : this.#commitWaiters
+    if (waiters.count === 0) this.#replicasWithWaiters.add(this)
     waiters.add(endOffset, this.#environment.monotonicMs() + timeoutMs, waiter)
   }
 
-  /** Answers those who have waited too long: REQUEST_TIMED_OUT (D12). Returns whether others still wait. */
+  /**
+   * Fails overdue requests with REQUEST_TIMED_OUT (D12). Returns whether other requests are still waiting.
+   */
   expireWaiters(nowMs: number): boolean {
-    let isAwaited = this.#start.expire(nowMs)
-    for (const waiters of this.#producersWaiting) {
+    let hasWaiters = this.#logStart.expire(nowMs)
+    for (const waiters of this.#produceWaiters) {
       if (waiters.count > 0) waiters.expire(nowMs, ERROR_CODES.REQUEST_TIMED_OUT)
-      isAwaited ||= waiters.count > 0
+      hasWaiters ||= waiters.count > 0
     }
-    return isAwaited
+    return hasWaiters
   }
 
-  /** The offset up to which the log is committed and on the disks of `#copiesMin` voters. */
-  #copiedEnd(): number {
+  /** Returns the offset up to which the log is committed and persisted on `#replicasMin` voters. */
+  #minIsrEndOffset(): number {
     const { consensus } = this
     const ends = consensus.voters.current.map((voter) =>
-      voter === consensus.self ? this.#log.replica.held().offset : (consensus.matchOf(voter)?.offset ?? -1),
+      voter === consensus.self
+        ? this.#log.replica.durablePosition().offset
+        : (consensus.matchOf(voter)?.offset ?? -1),
     )
-    const end = ends.sort((a, b) => b - a)[this.#copiesMin - 1] ?? -1
+    const end = ends.sort((a, b) => b - a)[this.#replicasMin - 1] ?? -1
     return Math.min(end, this.#highWatermark)
   }
 
-  /** The purgatory where a fetch of this isolation level parks itself. */
-  watchers(isolation: Isolation): FetchWatchers {
-    return this.#watchers[isolation]
+  /** Returns the purgatory in which fetches of this isolation level wait for data. */
+  fetchPurgatory(isolation: Isolation): FetchPurgatory {
+    return this.#fetchPurgatories[isolation]
   }
 
-  /** The offset that a reader of this isolation may read up to. */
+  /** Returns the offset up to which a consumer with this isolation level may read. */
   readEnd(isolation: Isolation): number {
     return isolation === 'committed' ? this.#lastStableOffset : this.#highWatermark
   }
 
-  /** Wakes the fetches that are parked here, so that they look again. */
+  /** Wakes all delayed fetches, so that they read the partition again. */
   wakeReaders(): void {
-    this.#watchers.uncommitted.wakeAll()
-    this.#watchers.committed.wakeAll()
-  }
-
-  /** Records before `offset`, at most the high watermark, are gone for readers. Resolves when that is durable. */
-  async deleteBefore(offset: number): Promise<void> {
-    await this.#log.advanceStartTo(offset)
-    this.startMoved()
+    this.#fetchPurgatories.uncommitted.wakeAll()
+    this.#fetchPurgatories.committed.wakeAll()
   }
 
   /**
-   * Waits until the current log start offset is on the disks of a quorum, so that it survives any leader change, or on
-   * the disks of all connected in-sync replicas. Resolves to an error code.
+   * Advances the log start offset to `offset`, which must not exceed the high watermark. Resolves when the
+   * change is durable.
    */
-  whenStartReplicated(scope: StartScope, timeoutMs: number): Promise<number> {
-    this.#awaited.add(this)
-    return this.#start.whenReplicated(scope, this.#environment.monotonicMs() + timeoutMs)
+  async deleteBefore(offset: number): Promise<void> {
+    await this.#log.advanceStartTo(offset)
+    this.onLogStartMoved()
   }
 
-  /** The log starts later: what began before holds nobody back any more, and who waits for what is gone is told. */
-  startMoved(): void {
+  /**
+   * Waits until the current log start offset is on the disks of a quorum, so that it survives any leader
+   * change, or on the disks of all connected in-sync replicas. Resolves to an error code.
+   */
+  whenStartReplicated(scope: LogStartScope, timeoutMs: number): Promise<number> {
+    this.#replicasWithWaiters.add(this)
+    return this.#logStart.whenReplicated(scope, this.#environment.monotonicMs() + timeoutMs)
+  }
+
+  /**
+   * Handles an advance of the log start offset. Transactions before it no longer hold back the last stable
+   * offset, and delayed fetches are woken.
+   */
+  onLogStartMoved(): void {
     this.#producers.truncateHead(this.#log.startOffset)
     this.#commitTo(this.#highWatermark)
     this.wakeReaders()
   }
 
-  /** Calls back after every move of the high watermark and when this partition stops serving. Returns the way to unsubscribe. */
+  /**
+   * Calls `listener` whenever the high watermark advances, and when this replica stops serving. Returns a
+   * function that unsubscribes.
+   */
   onCommit(listener: () => void): () => void {
     this.#commitListeners.add(listener)
     return () => void this.#commitListeners.delete(listener)
   }
 
-  /** The topic is gone: everybody who waits is told at once, later calls find no partition (C15). */
+  /** Marks the topic as deleted. Waiting and later requests fail with UNKNOWN_TOPIC_OR_PARTITION (C15). */
   markDeleted(): void {
-    this.#deleted = true
+    this.#isDeleted = true
     this.#resign(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
   }
 
-  /** Gives up the leadership: whoever waits looks for another leader. */
+  /** Steps down as leader. Waiting requests fail with NOT_LEADER_OR_FOLLOWER. */
   resign(): void {
     this.#resign(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
   }
 
-  /** Gives it up at once, since the disk here is not to be relied on: see Consensus.abdicate. */
-  abdicate(): void {
+  /**
+   * Steps down immediately because the local disk is unreliable. Waiting requests fail with
+   * KAFKA_STORAGE_ERROR. See `Consensus.stepDownToSuccessor`.
+   */
+  resignOnDiskFailure(): void {
     this.#resign(ERROR_CODES.KAFKA_STORAGE_ERROR)
   }
 
   #resign(errorCode: number): void {
     this.#wasLeading = false
-    if (errorCode === ERROR_CODES.KAFKA_STORAGE_ERROR) this.consensus.abdicate()
+    if (errorCode === ERROR_CODES.KAFKA_STORAGE_ERROR) this.consensus.stepDownToSuccessor()
     else this.consensus.stepDown()
-    this.#stop(errorCode)
-    this.#tellLeadership()
+    this.#failWaiters(errorCode)
+    this.#notifyLeadership()
   }
 
-  #stop(errorCode: number): void {
-    for (const waiters of this.#producersWaiting) waiters.fail(errorCode)
-    this.#start.fail(errorCode)
+  #failWaiters(errorCode: number): void {
+    for (const waiters of this.#produceWaiters) waiters.fail(errorCode)
+    this.#logStart.fail(errorCode)
     this.wakeReaders()
     for (const listener of this.#commitListeners) listener()
   }
 
-  #progressed(): void {
-    const refusal = this.#log.refusal()
-    if (refusal === 'failed') {
-      this.abdicate()
+  #onLogProgress(): void {
+    const rejection = this.#log.appendRejection()
+    if (rejection === 'failed') {
+      this.resignOnDiskFailure()
       return
     }
-    this.#written.advance(this.#log.writtenEndOffset)
-    if (refusal === 'full' || refusal === 'no-descriptors') refuseQueued(this.#log, this.#producersWaiting)
-    this.consensus.progressed()
+    this.#writeWaiters.advance(this.#log.writtenEndOffset)
+    if (rejection === 'full' || rejection === 'no-descriptors')
+      failQueuedAppends(this.#log, this.#produceWaiters)
+    this.consensus.onLogProgress()
   }
 
-  /** Something about the group has changed. Whoever has lost the leadership tells those who wait. */
-  #changed(): void {
+  /**
+   * Updates the high watermark and leadership from the Raft state. Fails waiting requests if the leadership
+   * was lost.
+   */
+  #onRaftChanged(): void {
     const { commit, isLeading } = this.consensus
-    this.#start.update()
-    // A follower may hear that something is committed before it is written here.
+    this.#logStart.update()
+    // A follower can learn that records are committed before it has written them.
     const committedEnd = Math.min(commit.offset, this.#log.writtenEndOffset)
     if (committedEnd > this.#highWatermark) this.#commitTo(committedEnd)
-    if (this.#copied.count > 0) this.#copied.advance(this.#copiedEnd())
+    if (this.#isrWaiters.count > 0) this.#isrWaiters.advance(this.#minIsrEndOffset())
     if (isLeading !== this.#wasLeading) {
       this.#wasLeading = isLeading
       if (isLeading) {
-        this.#elected()
+        this.#onElected()
         this.updateInSync(Number.POSITIVE_INFINITY)
-      } else this.#stop(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+      } else this.#failWaiters(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
     }
-    this.#tellLeadership()
+    this.#notifyLeadership()
   }
 
-  #tellLeadership(): void {
-    const { isLed } = this
-    if (isLed === this.#wasLed) return
-    this.#wasLed = isLed
-    if (isLed) this.wakeReaders()
-    this.#leadershipChanged(isLed)
+  #notifyLeadership(): void {
+    const { isActiveLeader } = this
+    if (isActiveLeader === this.#wasActiveLeader) return
+    this.#wasActiveLeader = isActiveLeader
+    if (isActiveLeader) this.wakeReaders()
+    this.#onLeadershipChanged(isActiveLeader)
   }
 
   #commitTo(offset: number): void {
     if (offset > this.#highWatermark) this.#highWatermark = offset
     this.#log.highWatermark = this.#highWatermark
-    const gainedBytes = this.#uncommitted.takeUpTo(offset)
-    const stableBefore = this.#lastStableOffset
-    // While the log is cut it is not known which transactions are open.
-    if (!this.#log.replica.isCutting)
+    const committedBytes = this.#uncommitted.takeUpTo(offset)
+    const previousStableOffset = this.#lastStableOffset
+    // During a truncation, the open transactions are unknown.
+    if (!this.#log.replica.isTruncating)
       this.#lastStableOffset = Math.min(
         this.#highWatermark,
-        this.#producers.firstOpenOffset(this.#highWatermark) ?? this.#highWatermark,
+        this.#producers.firstUnstableOffset(this.#highWatermark) ?? this.#highWatermark,
       )
-    this.#committed.advance(this.#highWatermark)
-    this.#watchers.uncommitted.gained(gainedBytes)
-    this.#heldBytes += gainedBytes
-    if (this.#lastStableOffset > stableBefore) this.#wakeCommitted()
+    this.#commitWaiters.advance(this.#highWatermark)
+    this.#fetchPurgatories.uncommitted.addBytes(committedBytes)
+    this.#unstableBytes += committedBytes
+    if (this.#lastStableOffset > previousStableOffset) this.#wakeReadCommitted()
     for (const listener of this.#commitListeners) listener()
   }
 
-  /** E2: what a transaction has held back counts when it ends; where another one holds some, those who wait look. */
-  #wakeCommitted(): void {
-    if (this.#lastStableOffset < this.#highWatermark) this.#watchers.committed.wakeAll()
+  /**
+   * Credits delayed read_committed fetches with the bytes that a finished transaction had hidden (E2). If
+   * another transaction still hides some, wakes the fetches to check for themselves.
+   */
+  #wakeReadCommitted(): void {
+    if (this.#lastStableOffset < this.#highWatermark) this.#fetchPurgatories.committed.wakeAll()
     else {
-      this.#watchers.committed.gained(this.#heldBytes)
-      this.#heldBytes = 0
+      this.#fetchPurgatories.committed.addBytes(this.#unstableBytes)
+      this.#unstableBytes = 0
     }
   }
 }
 
 /**
- * Whether a log is a remnant: damaged, and nobody else has it. It is read up to where it breaks off, and never written. One that has
- * claimed more marks than it has was cut before, so that others could fill it.
+ * Returns whether a log is damaged and has no other replica. Such a log is readable up to the damage, and
+ * never written. A log whose durability claim (the highest position it may have acknowledged) is beyond its
+ * last term mark does not qualify: it was truncated earlier for other replicas to refill.
  */
-export function isRemnant({ damage, marks, replica }: Log, self: ReplicaId): boolean {
+export function isDamagedSoleReplica({ damage, marks, replica }: Log, self: ReplicaId): boolean {
   if (damage === null) return false
   const last = marks.last()
   const { term, minor } = last

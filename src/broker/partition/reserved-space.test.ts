@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ReplicaGroup, type TestReplica } from '../../../test/support/replica-group.ts'
+import { ReplicaGroup, type TestReplica } from '../../../test/support/fixtures/replica-group.ts'
 
 it('followers that use their reserved disk space let a new leader commit its term, but accept no records', async () => {
   const group = await ReplicaGroup.open(['1', '2', '3'])
@@ -7,19 +7,19 @@ it('followers that use their reserved disk space let a new leader commit its ter
   await group.elect(first)
   group.produce(first, 'committed')
   await group.settle()
-  for (const { directory } of group.replicas) directory.health.isReserveUsed = true
+  for (const { directory } of group.replicas) directory.health.isReserveReleased = true
   group.produce(first, 'truncated')
   await group.electWithout(second, first)
   const { replica, log } = second.partition!
-  expect([replica.isLed, replica.highWatermark]).toEqual([true, 1])
+  expect([replica.isActiveLeader, replica.highWatermark]).toEqual([true, 1])
   group.produce(second, 'waiting')
-  replica.consensus.unanswered('1')
+  replica.consensus.reportUnreachable('1')
   await group.settle()
   expect(first.partition!.log.replica.position()).toEqual({ ...log.replica.position(), offset: 1 })
   expect(replica.highWatermark).toBe(1)
   for (const { directory, partition } of group.replicas) {
-    directory.health.isReserveUsed = false
-    partition!.replica.consensus.progressed()
+    directory.health.isReserveReleased = false
+    partition!.replica.consensus.onLogProgress()
   }
   await group.settle()
   expect(group.replicas.map(({ partition }) => partition!.log.endOffset)).toEqual([2, 2, 2])

@@ -1,139 +1,147 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Segment } from '../../storage/log/segment.ts'
-import { type Corruption, LogScrub } from '../../storage/recovery/log-scrub.ts'
-import type { Healer } from './healer.ts'
+import { LogScrubber, type SegmentCorruption } from '../../storage/recovery/log-scrubber.ts'
 import type { Partition } from './partition.ts'
-import type { PartitionRegistry } from './registry.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
+import type { SegmentRepairer } from './segment-repairer.ts'
 
-/** Pause when there is nothing to be read, or when reading failed; a file that gave a reader an error is looked at as often. */
+/**
+ * The pause when there is nothing to scrub or a read has failed. Also the minimum interval between checks of
+ * a file that readers report.
+ */
 const IDLE_MS = 60_000
 const PAUSE_MS_MIN = 20
 
-interface Sealed {
+interface SealedSegment {
   readonly partition: Partition
   readonly segment: Segment
 }
 
 /**
- * The scrubber: reads what gets no more records again, all of it in `intervalMs`: a megabyte at a time, at the rate that
- * this takes, and one file after the other; at once where a reader could not read. What the disk has changed is said with its place,
- * and readers of it are told, until the healer has brought it back.
+ * Checks sealed segments for corruption in the background. Reads one file at a time in 1 MiB steps, at a rate
+ * that covers all data once per `intervalMs`. A file that failed a read is checked immediately. Corruption is
+ * logged with its location, and fetches of it return CORRUPT_MESSAGE until `SegmentRepairer` has repaired it.
  */
 export class Scrubber {
-  /** Bytes that were checked since the start. */
+  /** The number of bytes checked since startup. */
   checkedBytes = 0
   corruptionCount = 0
   readonly #registry: PartitionRegistry
   readonly #environment: Environment
   readonly #logger: Logger
   readonly #intervalMs: number
-  readonly #healer: Healer
-  /** Ends each of the pauses. */
-  readonly #pauses = new Set<() => void>()
-  readonly #working = new Set<Promise<void>>()
-  /** When a segment was looked at because of a reader. */
-  readonly #lookedMs = new WeakMap<Segment, number>()
+  readonly #repairer: SegmentRepairer
+  /** The functions that end the current pauses early, for shutdown. */
+  readonly #pauseCancellers = new Set<() => void>()
+  readonly #tasks = new Set<Promise<void>>()
+  /** When each segment was last checked because of a read error. */
+  readonly #lastCheckMs = new WeakMap<Segment, number>()
   #isClosed = false
 
-  /** `intervalMs` of -1: nothing is read but what a reader could not read. */
+  /** An `intervalMs` of -1 disables periodic scrubbing. Files that fail a read are still checked. */
   constructor(options: {
     registry: PartitionRegistry
     environment: Environment
     logger: Logger
     intervalMs: number
-    healer: Healer
+    repairer: SegmentRepairer
   }) {
     this.#registry = options.registry
     this.#environment = options.environment
     this.#logger = options.logger
     this.#intervalMs = options.intervalMs
-    this.#healer = options.healer
+    this.#repairer = options.repairer
   }
 
-  /** Damaged segments that other brokers have made whole. */
-  get healedCount(): number {
-    return this.#healer.healedCount
+  /** The number of corrupt segments repaired from other brokers since startup. */
+  get repairedCount(): number {
+    return this.#repairer.repairedCount
   }
 
   start(): void {
     this.#registry.damageReports.listen((partition, path) => {
-      if (!this.#isClosed) this.#work(this.#look(partition, path))
+      if (!this.#isClosed) this.#track(this.#checkReportedFile(partition, path))
     })
-    for (const partition of this.#registry.partitions()) this.#healer.addCorrupt(partition)
-    if (this.#intervalMs > 0) this.#work(this.#run())
+    for (const partition of this.#registry.partitions()) this.#repairer.addCorruptSegments(partition)
+    if (this.#intervalMs > 0) this.#track(this.#run())
   }
 
-  #work(work: Promise<void>): void {
-    const done: Promise<void> = work.finally(() => this.#working.delete(done))
-    this.#working.add(done)
+  #track(task: Promise<void>): void {
+    const done: Promise<void> = task.finally(() => this.#tasks.delete(done))
+    this.#tasks.add(done)
   }
 
-  /** Resolves when nothing is being read any more. */
+  /** Stops scrubbing. Resolves when no check or repair is in progress. */
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const end of this.#pauses) end()
-    await Promise.all([...this.#working, this.#healer.close()])
+    for (const cancel of this.#pauseCancellers) cancel()
+    await Promise.all([...this.#tasks, this.#repairer.close()])
   }
 
   async #run(): Promise<void> {
-    // A start in the middle of what there is: also of brokers that are often started anew, all is read in time.
-    let isFirst = true
+    // The first round starts at a random segment, so that a broker that restarts often still checks all data
+    // eventually.
+    let isFirstRound = true
     while (!this.#isClosed) {
-      const round = await this.#sealed()
-      const from = isFirst ? Math.floor(this.#environment.random() * round.length) : 0
-      isFirst = false
+      const round = await this.#listSealedSegments()
+      const from = isFirstRound ? Math.floor(this.#environment.random() * round.length) : 0
+      isFirstRound = false
       const bytes = round.reduce((sum, { segment }) => sum + segment.byteLength, 0)
       if (bytes === 0) await this.#pause(Math.min(IDLE_MS, this.#intervalMs))
       for (const sealed of round.slice(from)) if (!this.#isClosed) await this.#scrub(sealed, bytes)
     }
   }
 
-  /** Looks at a file that did not give a reader what it should. */
-  async #look(partition: Partition, path: string): Promise<void> {
+  /** Checks a segment file that failed a read. */
+  async #checkReportedFile(partition: Partition, path: string): Promise<void> {
     const { log } = partition
     const segment = log.batches.segments.list.find(({ logPath }) => logPath === path)
     const nowMs = this.#environment.monotonicMs()
-    if (segment === undefined || nowMs - (this.#lookedMs.get(segment) ?? -IDLE_MS) < IDLE_MS) return
-    this.#lookedMs.set(segment, nowMs)
-    const isSealed = new LogScrub(log).sealed().includes(segment)
-    if (!isSealed && (log.refusal() !== null || log.batches.isCutting || !(await log.beginSegment()))) return
+    if (segment === undefined || nowMs - (this.#lastCheckMs.get(segment) ?? -IDLE_MS) < IDLE_MS) return
+    this.#lastCheckMs.set(segment, nowMs)
+    const isSealed = new LogScrubber(log).sealedSegments().includes(segment)
+    if (
+      !isSealed &&
+      (log.appendRejection() !== null || log.batches.isTruncating || !(await log.rollSegment()))
+    )
+      return
     await this.#scrub({ partition, segment }, Number.POSITIVE_INFINITY)
   }
 
-  async #sealed(): Promise<Sealed[]> {
-    const all: Sealed[] = []
-    const turn = new Turn(this.#environment)
+  async #listSealedSegments(): Promise<SealedSegment[]> {
+    const segments: SealedSegment[] = []
+    const timeSlice = new TimeSlice(this.#environment)
     for (const partition of [...this.#registry.partitions()]) {
       const { log } = partition
-      if (turn.isOver) await turn.next()
-      log.corruptions.forget(log.startOffset, log.endOffset)
-      for (const segment of new LogScrub(log).sealed()) all.push({ partition, segment })
+      if (timeSlice.isExpired) await timeSlice.next()
+      log.corruptRanges.trimTo(log.startOffset, log.endOffset)
+      for (const segment of new LogScrubber(log).sealedSegments()) segments.push({ partition, segment })
     }
-    return all
+    return segments
   }
 
-  async #scrub({ partition, segment }: Sealed, roundBytes: number): Promise<void> {
+  async #scrub({ partition, segment }: SealedSegment, roundBytes: number): Promise<void> {
     const { log } = partition
-    const scrub = new LogScrub(log)
-    const cursor = scrub.begin(segment)
-    let isBroken = false
+    const scrub = new LogScrubber(log)
+    const cursor = scrub.createCursor(segment)
+    let isCorrupt = false
     try {
-      while (!this.#isClosed && log.refusal() !== 'closed') {
-        const count = await scrub.step(cursor, (corruption) => {
-          isBroken = true
-          this.#found(log, corruption)
+      while (!this.#isClosed && log.appendRejection() !== 'closed') {
+        const stepBytes = await scrub.scrubNext(cursor, (corruption) => {
+          isCorrupt = true
+          this.#reportCorruption(log, corruption)
         })
         // Damage that was known before is included, because the partition may have gained replicas.
-        if (isBroken || log.corruptions.readEnd(segment.baseOffset) < segment.endOffset)
-          this.#healer.add(partition, segment)
-        if (count === 0) return
-        this.checkedBytes += count
+        if (isCorrupt || log.corruptRanges.readableEndOffset(segment.baseOffset) < segment.endOffset)
+          this.#repairer.add(partition, segment)
+        if (stepBytes === 0) return
+        this.checkedBytes += stepBytes
         // After the first corrupt batch, the rest of the segment is checked without the weekly rate limit.
         await this.#pause(
-          isBroken ? PAUSE_MS_MIN : Math.max(PAUSE_MS_MIN, (count / roundBytes) * this.#intervalMs),
+          isCorrupt ? PAUSE_MS_MIN : Math.max(PAUSE_MS_MIN, (stepBytes / roundBytes) * this.#intervalMs),
         )
       }
     } catch (error) {
@@ -143,10 +151,13 @@ export class Scrubber {
     }
   }
 
-  #found({ topic, partition }: Log, { path, position, fault, baseOffset, endOffset }: Corruption): void {
+  #reportCorruption(
+    { topic, partition }: Log,
+    { path, position, error, baseOffset, endOffset }: SegmentCorruption,
+  ): void {
     this.corruptionCount++
     this.#logger.error('found corrupt records on disk; fetching them returns CORRUPT_MESSAGE', {
-      ...{ topic, partition, path, position, reason: fault },
+      ...{ topic, partition, path, position, reason: error },
       firstOffset: baseOffset,
       lastOffset: endOffset - 1,
     })
@@ -155,13 +166,13 @@ export class Scrubber {
   async #pause(ms: number): Promise<void> {
     if (this.#isClosed) return
     await new Promise<void>((resolve) => {
-      const end = (): void => {
+      const cancel = (): void => {
         timer.cancel()
-        this.#pauses.delete(end)
+        this.#pauseCancellers.delete(cancel)
         resolve()
       }
-      const timer = this.#environment.setTimer(ms, end)
-      this.#pauses.add(end)
+      const timer = this.#environment.setTimer(ms, cancel)
+      this.#pauseCancellers.add(cancel)
     })
   }
 }

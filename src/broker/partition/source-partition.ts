@@ -1,14 +1,12 @@
-import { bytesOf } from '../../base/byte-source.ts'
+import { readByteSource } from '../../base/byte-source.ts'
 import type { Environment } from '../../base/environment.ts'
-import { Turn } from '../../base/turn.ts'
-import type { SourceLog } from '../../machine/system/source-log.ts'
-import type { PartitionId } from '../../machine/system/system-machine.ts'
-import { AbortedFilter } from '../../protocol/aborted-filter.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { AbortedTransactionFilter } from '../../protocol/aborted-transaction-filter.ts'
 import {
-  type BlockCodec,
-  codecLoading,
+  type CompressionCodec,
   DECOMPRESSION_LIMITS,
-  unpackedBytesBound,
+  decompressedBytesBound,
+  loadCodecIfNeeded,
 } from '../../protocol/compression.ts'
 import { errorName } from '../../protocol/error-codes.ts'
 import {
@@ -18,48 +16,57 @@ import {
   batchIsCompressed,
   batchNextOffset,
 } from '../../protocol/record-batch.ts'
-import { wholeBatchesIn } from '../../protocol/record-batch-run.ts'
+import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
 import { RecordCursor } from '../../protocol/records.ts'
-import { STORED_DEMANDS } from '../../protocol/records-check.ts'
+import { STORED_RECORD_CONSTRAINTS } from '../../protocol/records-validation.ts'
+import type { PartitionId } from '../../state-machine/service/service-machine.ts'
+import type { SourceLog } from '../../state-machine/service/source-log.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import type { BatchThreads } from './batch-threads.ts'
+import type { BatchWorkerPool } from './batch-worker-pool.ts'
 import type { Partition } from './partition.ts'
 
 const READ_BYTES = 256 * 1024
-/** The most bytes that may come out of a batch that is unpacked in the calling thread. */
-const UNPACKED_HERE_BYTES = 256 * 1024
-const HERE_LIMITS = { bytesMax: UNPACKED_HERE_BYTES, ratioMax: 1, bytesFree: UNPACKED_HERE_BYTES }
-/** Records that are gone through before the clock is looked at. */
-const RECORDS_PER_LOOK = 1000
+/** The maximum decompressed size of a batch that is decompressed on the main thread. */
+const INLINE_DECOMPRESSION_BYTES_MAX = 256 * 1024
+const INLINE_LIMITS = {
+  bytesMax: INLINE_DECOMPRESSION_BYTES_MAX,
+  ratioMax: 1,
+  ratioExemptBytes: INLINE_DECOMPRESSION_BYTES_MAX,
+}
+/** The number of records processed between checks of whether to yield to the event loop. */
+const RECORDS_PER_CLOCK_CHECK = 1000
 
-/** Records that were read of the log, and not handed out yet. */
-interface Unread {
+/** Batches that were read from the log but not yet fully delivered to the caller. */
+interface ReadAhead {
   readonly bytes: Buffer
-  readonly aborted: AbortedFilter
-  /** The position of the next batch. */
+  readonly aborted: AbortedTransactionFilter
+  /** The byte position of the next batch in `bytes`. */
   position: number
-  /** The cursor over the batch that is being handed out; null: the next one is to be begun. */
+  /** The cursor over the batch being delivered, or null between batches. */
   cursor: RecordCursor | null
-  /** Whether the record that the cursor is at was shown and not taken. */
-  isHeld: boolean
-  /** The offset to go on with. */
+  /** Whether the caller declined the record at the cursor, so that it must be delivered again. */
+  isRecordDeclined: boolean
+  /** The offset at which reading continues. */
   nextOffset: number
-  /** The offset behind the batch of `cursor`. */
+  /** The offset after the last record of the current batch. */
   batchEndOffset: number
 }
 
-/** A led partition as a system on the log reads it: committed records, a few at a time, in short turns. */
+/**
+ * Lets a built-in service consume a partition that this broker leads. Delivers committed records in short
+ * time slices.
+ */
 export class SourcePartition implements SourceLog {
   readonly id: PartitionId
   readonly #partition: Partition
-  readonly #threads: BatchThreads
+  readonly #workerPool: BatchWorkerPool
   readonly #environment: Environment
-  #unread: Unread | null = null
+  #readAhead: ReadAhead | null = null
 
-  constructor(partition: Partition, threads: BatchThreads, environment: Environment) {
+  constructor(partition: Partition, workerPool: BatchWorkerPool, environment: Environment) {
     this.id = { topicId: partition.topicId, partition: partition.index }
     this.#partition = partition
-    this.#threads = threads
+    this.#workerPool = workerPool
     this.#environment = environment
   }
 
@@ -75,125 +82,142 @@ export class SourcePartition implements SourceLog {
     return this.#partition.replica.lastStableOffset
   }
 
-  onMore(callback: () => void): () => void {
+  onReadable(callback: () => void): () => void {
     return this.#partition.replica.onCommit(callback)
   }
 
   /**
-   * `bytesMax`: how much is read of the log at a time; at least one batch.
-   * @throws Error with the code of the partition where it can't be read
+   * Passes committed records from `offset` to `consume`, until it returns false or one log read is exhausted.
+   * Resolves to the next offset to read.
+   * @param bytesMax The size of a log read. At least one batch is always read.
+   * @throws Error with the Kafka error name as its message if the partition cannot be read.
    */
   async visit(
     offset: number,
-    take: (record: RecordCursor) => boolean,
+    consume: (record: RecordCursor) => boolean,
     bytesMax = READ_BYTES,
   ): Promise<number> {
-    const unread = this.#isAt(offset) ? this.#unread! : await this.#fetch(offset, bytesMax)
-    this.#unread = unread
-    const turn = new Turn(this.#environment)
+    const readAhead = this.#canResumeAt(offset) ? this.#readAhead! : await this.#fetch(offset, bytesMax)
+    this.#readAhead = readAhead
+    const timeSlice = new TimeSlice(this.#environment)
     do {
-      if (turn.isOver) await turn.next()
-      unread.cursor ??= await this.#beginBatch(unread)
-      if (unread.cursor === null) {
-        this.#unread = null
+      if (timeSlice.isExpired) await timeSlice.next()
+      readAhead.cursor ??= await this.#openNextBatch(readAhead)
+      if (readAhead.cursor === null) {
+        this.#readAhead = null
         break
       }
-      this.#show(unread, unread.cursor, offset, take)
-    } while (!unread.isHeld)
-    const { nextOffset } = unread
-    // Whoever knows of records that a power cut takes back would pass over what lies in their place afterwards.
+      this.#deliverRecords(readAhead, readAhead.cursor, offset, consume)
+    } while (!readAhead.isRecordDeclined)
+    const { nextOffset } = readAhead
+    // Make the records durable first. If a power failure lost them, the service would skip the new records at
+    // the same offsets.
     const { log } = this.#partition
     if (nextOffset > log.durableEndOffset) await log.flushTo(nextOffset)
     return nextOffset
   }
 
-  /** Whether the offset is the next one, or comes later in the batch that is being handed out: that may have taken long to unpack. */
-  #isAt(offset: number): boolean {
-    if (this.#unread === null) return false
-    const { cursor, nextOffset, batchEndOffset } = this.#unread
+  /**
+   * Returns whether the buffered read can serve `offset`: it is the next offset, or later in the current
+   * batch. Avoids decompressing that batch again.
+   */
+  #canResumeAt(offset: number): boolean {
+    if (this.#readAhead === null) return false
+    const { cursor, nextOffset, batchEndOffset } = this.#readAhead
     return nextOffset === offset || (cursor !== null && nextOffset < offset && offset < batchEndOffset)
   }
 
-  async #fetch(offset: number, bytesMax: number): Promise<Unread> {
+  async #fetch(offset: number, bytesMax: number): Promise<ReadAhead> {
     const read = await this.#partition.read(offset, Math.min(bytesMax, READ_BYTES), 'committed', true)
     if (read.errorCode !== 0) throw new Error(errorName(read.errorCode))
-    const bytes = await bytesOf(read.source)
+    const bytes = await readByteSource(read.source)
     this.#verify(bytes, offset, read.endOffset)
-    const aborted = new AbortedFilter(read.abortedTransactions)
+    const aborted = new AbortedTransactionFilter(read.abortedTransactions)
     return {
       bytes,
       aborted,
       position: 0,
       cursor: null,
-      isHeld: false,
+      isRecordDeclined: false,
       nextOffset: offset,
       batchEndOffset: offset,
     }
   }
 
   /**
-   * Reports corrupt batches for repair, and throws. No client checks these CRCs: a service would skip the records, or
-   * write them to another topic with a new CRC.
+   * Reports corrupt batches for repair, and throws. No client checks these CRCs: a service would skip the
+   * records, or write them to another topic with a new CRC.
    */
   #verify(bytes: Buffer, from: number, to: number): void {
-    if (wholeBatchesIn(bytes, 0, bytes.length, { from, to, epoch: null }).position === bytes.length) return
-    const path = this.#partition.log.pathOf(Math.max(from, to - 1))
+    if (findValidBatchPrefix(bytes, 0, bytes.length, { from, to, epoch: null }).position === bytes.length)
+      return
+    const path = this.#partition.log.segmentPathOf(Math.max(from, to - 1))
     const error = new StorageError('corrupt', path, `records between offsets ${from} and ${to} are corrupt`)
-    throw new Error(errorName(this.#partition.readFailed(error)))
+    throw new Error(errorName(this.#partition.reportReadError(error)))
   }
 
-  /** The records of the next batch that counts; null: there is none. */
-  async #beginBatch(unread: Unread): Promise<RecordCursor | null> {
-    const { bytes, aborted } = unread
-    while (unread.position < bytes.length) {
-      const { position } = unread
-      unread.position += batchBytes(bytes, position)
-      unread.batchEndOffset = batchNextOffset(bytes, position)
-      if (aborted.wants(bytes, position)) return this.#cursorOf(bytes.subarray(position, unread.position))
-      unread.nextOffset = Math.max(unread.nextOffset, unread.batchEndOffset)
+  /**
+   * Returns a cursor over the next buffered batch, skipping aborted and control batches, or null if none is
+   * left.
+   */
+  async #openNextBatch(readAhead: ReadAhead): Promise<RecordCursor | null> {
+    const { bytes, aborted } = readAhead
+    while (readAhead.position < bytes.length) {
+      const { position } = readAhead
+      readAhead.position += batchBytes(bytes, position)
+      readAhead.batchEndOffset = batchNextOffset(bytes, position)
+      if (aborted.accepts(bytes, position))
+        return this.#cursorOf(bytes.subarray(position, readAhead.position))
+      readAhead.nextOffset = Math.max(readAhead.nextOffset, readAhead.batchEndOffset)
     }
     return null
   }
 
   async #cursorOf(batch: Buffer): Promise<RecordCursor> {
     if (!batchIsCompressed(batch, 0)) return new RecordCursor(batch)
-    const codec = batchCompression(batch, 0) as BlockCodec
-    await codecLoading(codec)
-    if (unpackedBytesBound(codec, batch.subarray(BATCH_HEADER_BYTES)) <= UNPACKED_HERE_BYTES) {
-      const cursor = new RecordCursor(batch, 0, HERE_LIMITS)
-      // A block of gzip may say less than it comes to.
+    const codec = batchCompression(batch, 0) as CompressionCodec
+    await loadCodecIfNeeded(codec)
+    if (decompressedBytesBound(codec, batch.subarray(BATCH_HEADER_BYTES)) <= INLINE_DECOMPRESSION_BYTES_MAX) {
+      const cursor = new RecordCursor(batch, 0, INLINE_LIMITS)
+      // A gzip block can understate its decompressed size.
       if (cursor.decompressionError?.kind !== 'too-large') return cursor
     }
     const work = {
       codec: 'none',
       level: undefined,
-      demands: STORED_DEMANDS,
+      constraints: STORED_RECORD_CONSTRAINTS,
       limits: DECOMPRESSION_LIMITS,
     } as const
-    const { batch: plain } = await this.#threads.run(this, batch, work)
-    // What can't be unpacked there is not tried here: the cursor says so at once.
-    return plain === null ? new RecordCursor(batch, 0, HERE_LIMITS) : new RecordCursor(plain)
+    const { batch: uncompressed } = await this.#workerPool.run(this, batch, work)
+    // If the worker could not decompress the batch, the small inline limits make the cursor fail quickly.
+    return uncompressed === null ? new RecordCursor(batch, 0, INLINE_LIMITS) : new RecordCursor(uncompressed)
   }
 
   /**
-   * Shows some records, up to one that is not taken, or passes over some of those before `offset`, of which a batch may have millions.
-   * Those that can't be read are passed over too, as by clients.
+   * Delivers a bounded number of records, and stops if `consume` declines one. Skipped records before
+   * `offset` count towards the bound, because a batch can have millions. Unreadable records are skipped, as
+   * clients do.
    */
-  #show(unread: Unread, cursor: RecordCursor, offset: number, take: (record: RecordCursor) => boolean): void {
-    for (let seen = 0; seen < RECORDS_PER_LOOK; seen++) {
-      if (!unread.isHeld && !cursor.next()) {
-        unread.cursor = null
-        unread.nextOffset = Math.max(unread.nextOffset, unread.batchEndOffset)
+  #deliverRecords(
+    readAhead: ReadAhead,
+    cursor: RecordCursor,
+    offset: number,
+    consume: (record: RecordCursor) => boolean,
+  ): void {
+    for (let seen = 0; seen < RECORDS_PER_CLOCK_CHECK; seen++) {
+      if (!readAhead.isRecordDeclined && !cursor.next()) {
+        readAhead.cursor = null
+        readAhead.nextOffset = Math.max(readAhead.nextOffset, readAhead.batchEndOffset)
         return
       }
-      unread.isHeld = false
+      readAhead.isRecordDeclined = false
       if (cursor.offset < offset) continue
-      if (!take(cursor)) {
-        unread.isHeld = true
-        unread.nextOffset = cursor.offset
+      if (!consume(cursor)) {
+        readAhead.isRecordDeclined = true
+        readAhead.nextOffset = cursor.offset
         return
       }
-      unread.nextOffset = cursor.offset + 1
+      readAhead.nextOffset = cursor.offset + 1
     }
   }
 }

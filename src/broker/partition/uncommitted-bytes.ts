@@ -1,4 +1,7 @@
-/** Counts the bytes that each move of the high watermark makes readable, for parked fetches (E1). */
+/**
+ * Tracks the sizes of uncommitted batches, so that delayed fetches learn how many bytes each advance of the
+ * high watermark makes readable (E1).
+ */
 export class UncommittedBytes {
   readonly #batches: { readonly endOffset: number; readonly bytes: number }[] = []
 
@@ -6,12 +9,12 @@ export class UncommittedBytes {
     this.#batches.push({ endOffset, bytes })
   }
 
-  /** Forgets the batches that end behind `offset`: they were cut off. */
-  cutTo(offset: number): void {
+  /** Removes the batches that end after `offset`, following a log truncation. */
+  truncateTo(offset: number): void {
     while (this.#batches.length > 0 && this.#batches.at(-1)!.endOffset > offset) this.#batches.pop()
   }
 
-  /** Takes out the batches that end at or before `offset`, and returns their bytes. */
+  /** Removes the batches that end at or before `offset`, and returns their total size in bytes. */
   takeUpTo(offset: number): number {
     let bytes = 0
     let count = 0

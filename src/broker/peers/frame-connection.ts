@@ -1,15 +1,15 @@
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
-import type { Wire, WireReader } from '../../base/network.ts'
-import { CONTROL_BYTES_MAX, type Frame, FrameError, OWN_KINDS, packr } from './frame.ts'
+import type { ConnectionReader, NetworkConnection } from '../../base/network.ts'
+import { FRAME_HEADER_BYTES_MAX, type Frame, FrameError, packr, TRANSPORT_FRAME_KINDS } from './frame.ts'
 import { FrameReader } from './frame-reader.ts'
 import { FrameWriter } from './frame-writer.ts'
 import { Tunnel } from './tunnel.ts'
 
-/** Beats of silence after which the other side counts as gone. */
-const SILENT_BEATS_MAX = 5
+/** The peer is considered dead after this many one-second ticks without incoming data. */
+const SILENT_TICKS_MAX = 5
 
-const ALIVE = packr.pack([])
+const KEEPALIVE_HEADER = packr.pack([])
 const NO_PIECES: readonly Buffer[] = []
 
 /** The other broker has sent nothing for too long: it hangs, or the link to it drops packets. */
@@ -17,35 +17,43 @@ export class HeartbeatTimeoutError extends Error {
   override readonly name = 'HeartbeatTimeoutError'
 }
 
-/** The user of one connection. */
+/** Receives the frames and events of one inter-broker connection. */
 export interface FrameHandler {
-  frame(frame: Frame): void
-  /** The kernel has taken some of what was sent. */
-  relieved(): void
+  onFrame(frame: Frame): void
+  /** Called when the kernel has accepted some of the buffered output. */
+  onWritten(): void
   /**
-   * The last call: the other side has closed (null), or the connection was lost or given up. An error with a `cause` is a fault of
-   * the handler. Not called after `close`.
+   * Called last, when the connection fails or the peer closes it (`error` is null). An error with a `cause`
+   * wraps an exception from this handler. Not called after `close`.
    */
-  closed(error: Error | null): void
+  onClosed(error: Error | null): void
 }
 
-/** A connection that carries frames. Those of one turn leave by one write. */
-export class FrameConnection implements WireReader {
+/**
+ * An inter-broker connection that carries frames. Frames sent in one event loop iteration are batched into
+ * one write.
+ */
+export class FrameConnection implements ConnectionReader {
   readonly remoteAddress: string
   /** The broker that forwards this connection; null if it is direct. */
   readonly relay: number | null
   handler: FrameHandler
   isClosed = false
-  readonly #wire: Wire
+  readonly #wire: NetworkConnection
   readonly #environment: Environment
   readonly #reader: FrameReader
   readonly #writer = new FrameWriter()
-  #isFlushing = false
+  #isFlushScheduled = false
   #isPaused = false
-  #hasSpoken = false
-  #silentBeats = 0
+  #hasSentSinceTick = false
+  #silentTicks = 0
 
-  constructor(wire: Wire, environment: Environment, handler: FrameHandler, frameBytesMax: number) {
+  constructor(
+    wire: NetworkConnection,
+    environment: Environment,
+    handler: FrameHandler,
+    frameBytesMax: number,
+  ) {
     this.#wire = wire
     this.#environment = environment
     this.handler = handler
@@ -55,99 +63,107 @@ export class FrameConnection implements WireReader {
     wire.start(this)
   }
 
-  /** Bytes that were sent and that the kernel has not taken. */
+  /** The bytes passed to `send` that the kernel has not accepted yet. */
   get bufferedBytes(): number {
     return this.#writer.pendingBytes + this.#wire.bufferedBytes
   }
 
-  /** Takes larger frames from now on. */
-  widen(frameBytesMax: number): void {
-    this.#reader.widen(frameBytesMax)
+  /** Raises the size limit for incoming frames. */
+  raiseFrameLimit(frameBytesMax: number): void {
+    this.#reader.raiseFrameLimit(frameBytesMax)
   }
 
-  /** Sends a frame whose control part is `packr`'s. `bytes` are borrowed until `released`, which is called once, later. */
-  send(kind: number, control: Buffer, bytes = NO_PIECES, released: (() => void) | null = null): void {
+  /**
+   * Sends a frame with a MessagePack-encoded `header`. `bytes` are borrowed until `onReleased`, which is
+   * called once, asynchronously.
+   */
+  send(kind: number, header: Buffer, bytes = NO_PIECES, onReleased: (() => void) | null = null): void {
     assert(
-      !this.isClosed && control.length <= CONTROL_BYTES_MAX,
+      !this.isClosed && header.length <= FRAME_HEADER_BYTES_MAX,
       'an inter-broker frame must be within the size limit and sent on an open connection',
     )
-    this.#writer.add(kind, control, bytes, released)
-    this.#hasSpoken = true
-    if (this.#isFlushing) return
-    this.#isFlushing = true
-    this.#environment.afterTurn(this.#flush)
+    this.#writer.add(kind, header, bytes, onReleased)
+    this.#hasSentSinceTick = true
+    if (this.#isFlushScheduled) return
+    this.#isFlushScheduled = true
+    this.#environment.defer(this.#flush)
   }
 
   readonly #flush = (): void => {
-    if (!this.#isFlushing) return
-    this.#isFlushing = false
+    if (!this.#isFlushScheduled) return
+    this.#isFlushScheduled = false
     const { pieces, written } = this.#writer.take()
     this.#wire.write(pieces, () => {
       written()
-      if (!this.isClosed) this.handler.relieved()
+      if (!this.isClosed) this.handler.onWritten()
     })
   }
 
-  /** Reads no further, or goes on. What has been read already still comes. */
-  pause(isPaused: boolean): void {
+  /** Pauses or resumes reading. Frames that were already read are still delivered. */
+  setPaused(isPaused: boolean): void {
     if (isPaused === this.#isPaused || this.isClosed) return
     this.#isPaused = isPaused
     if (isPaused) this.#wire.pause()
     else this.#wire.resume()
   }
 
-  /** Called once a second: says that somebody is here, and gives up the other side when it has said nothing for too long. */
-  beat(): void {
-    if (!this.#hasSpoken) this.send(OWN_KINDS.alive, ALIVE)
-    this.#hasSpoken = false
-    if (this.#isPaused) this.#silentBeats = 0
-    else if (++this.#silentBeats > SILENT_BEATS_MAX)
-      this.giveUp(new HeartbeatTimeoutError('no heartbeat from the other broker for 5 s'))
+  /**
+   * Sends a keepalive if the connection was idle, and aborts if the peer has been silent for too long. Call
+   * once per second.
+   */
+  tick(): void {
+    if (!this.#hasSentSinceTick) this.send(TRANSPORT_FRAME_KINDS.keepalive, KEEPALIVE_HEADER)
+    this.#hasSentSinceTick = false
+    if (this.#isPaused) this.#silentTicks = 0
+    else if (++this.#silentTicks > SILENT_TICKS_MAX)
+      this.abort(new HeartbeatTimeoutError('no heartbeat from the other broker for 5 s'))
   }
 
-  /** Sends a last frame, and closes when it has gone. What comes meanwhile is dropped. */
-  closeWith(kind: number, control: Buffer): void {
-    this.send(kind, control, NO_PIECES, () => this.#wire.destroy())
+  /**
+   * Sends a final frame and closes the connection once it is written. Incoming frames are dropped meanwhile.
+   */
+  closeWith(kind: number, header: Buffer): void {
+    this.send(kind, header, NO_PIECES, () => this.#wire.destroy())
     this.#flush()
     this.isClosed = true
   }
 
   close(): void {
     if (this.isClosed) return
-    // What was sent in this turn still goes to the kernel where it can, and what was lent comes back.
+    // Try to write the pending frames. This also releases their borrowed buffers.
     this.#flush()
     this.isClosed = true
     this.#wire.destroy()
   }
 
-  target(): Buffer {
+  nextBuffer(): Buffer {
     return this.#reader.target()
   }
 
-  filled(count: number): void {
+  onRead(count: number): void {
     if (this.isClosed) return
-    this.#silentBeats = 0
+    this.#silentTicks = 0
     this.#reader.filled(count)
     try {
       for (;;) {
         const frame = this.isClosed ? null : this.#reader.next()
         if (frame === null) return
-        if (frame.kind !== OWN_KINDS.alive) this.handler.frame(frame)
+        if (frame.kind !== TRANSPORT_FRAME_KINDS.keepalive) this.handler.onFrame(frame)
       }
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      const isForeseen = error instanceof FrameError
-      this.giveUp(isForeseen ? error : new Error('internal error in this broker', { cause: error }))
+      const isProtocolError = error instanceof FrameError
+      this.abort(isProtocolError ? error : new Error('internal error in this broker', { cause: error }))
     }
   }
 
-  closed(error: Error | null): void {
-    if (!this.isClosed) this.giveUp(error)
+  onClose(error: Error | null): void {
+    if (!this.isClosed) this.abort(error)
   }
 
-  /** Closes, and tells the handler why. */
-  giveUp(error: Error | null): void {
+  /** Closes the connection and passes `error` to the handler. */
+  abort(error: Error | null): void {
     this.close()
-    this.handler.closed(error)
+    this.handler.onClosed(error)
   }
 }

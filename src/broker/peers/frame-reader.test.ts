@@ -4,7 +4,7 @@ import { packr } from './frame.ts'
 import { FrameReader } from './frame-reader.ts'
 import { FrameWriter } from './frame-writer.ts'
 
-describe('a reader of frames', () => {
+describe('inter-broker frame reader', () => {
   const read = (reader: FrameReader, bytes: Buffer): Frame => {
     const writer = new FrameWriter()
     writer.add(20, packr.pack([]), [bytes], null)
@@ -19,9 +19,9 @@ describe('a reader of frames', () => {
     throw new Error('no frame')
   }
 
-  it('uses the memory of a large frame again when its receiver is done with it, and not before', () => {
+  it('reuses the buffer of a large frame only after it is released', () => {
     const reader = new FrameReader(1_000_000)
-    reader.widen(1_000_000)
+    reader.raiseFrameLimit(1_000_000)
     const first = read(reader, Buffer.alloc(300_000, 1))
     const second = read(reader, Buffer.alloc(300_000, 2))
     expect(first.bytes.equals(Buffer.alloc(300_000, 1))).toBe(true)
@@ -32,7 +32,7 @@ describe('a reader of frames', () => {
     expect(second.bytes.equals(Buffer.alloc(300_000, 2))).toBe(true)
   })
 
-  it('leaves small frames to whoever has them: they lie beside others', () => {
+  it('has no release callback for small frames, which share a buffer', () => {
     expect(read(new FrameReader(10_000), Buffer.alloc(100)).release).toBeNull()
   })
 })

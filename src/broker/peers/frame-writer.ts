@@ -1,76 +1,79 @@
 import { writeInt32 } from '../../base/bytes.ts'
-import { HEAD_BYTES, LENGTH_BYTES } from './frame.ts'
+import { FRAME_PREFIX_BYTES, LENGTH_BYTES } from './frame.ts'
 
 const BLOCK_BYTES = 64 * 1024
-/** Raw bytes up to this are copied: a piece of its own costs the kernel more. */
+/** Payloads up to this size are copied, which is cheaper than passing another buffer to the kernel. */
 const COPIED_BYTES_MAX = 8 * 1024
 
-/** Frames that are to be written as one. */
-interface Burst {
+/** The frames for one socket write. */
+interface WriteBatch {
   readonly pieces: readonly Buffer[]
-  /** To be called once the pieces are nobody's any more. */
+  /** Call once the socket no longer references the pieces. */
   readonly written: () => void
 }
 
-/** The frames that are written to one connection in one turn of the event loop: small ones are put together, large ones stay where they are. */
+/**
+ * Batches the frames sent on one connection in one event loop iteration. Small payloads are copied into a
+ * shared block; large payloads are written without a copy.
+ */
 export class FrameWriter {
-  /** Bytes that were added and not taken. */
+  /** The bytes added since the last `take`. */
   pendingBytes = 0
   #block: Buffer = Buffer.alloc(0)
   #blockStart = 0
   #blockEnd = 0
-  /** Bursts of which the kernel has not taken everything: the block is theirs. */
-  #burstCount = 0
+  /** The number of batches that are still being written. The block cannot be overwritten until this is 0. */
+  #inFlightBatches = 0
   #pieces: Buffer[] = []
   #releases: (() => void)[] = []
 
-  /** `control` is copied. `bytes` are borrowed until `released`. */
-  add(kind: number, control: Buffer, bytes: readonly Buffer[], released: (() => void) | null): void {
+  /** Adds a frame. `header` is copied, and `bytes` are borrowed until `onReleased` is called. */
+  add(kind: number, header: Buffer, bytes: readonly Buffer[], onReleased: (() => void) | null): void {
     let byteLength = 0
     for (const piece of bytes) byteLength += piece.length
     const isCopied = byteLength <= COPIED_BYTES_MAX
-    const headBytes = HEAD_BYTES + control.length
+    const headBytes = FRAME_PREFIX_BYTES + header.length
     const start = this.#reserve(isCopied ? headBytes + byteLength : headBytes)
     const block = this.#block
     writeInt32(block, start, headBytes - LENGTH_BYTES + byteLength)
     block[start + LENGTH_BYTES] = kind
-    writeInt32(block, start + LENGTH_BYTES + 1, control.length)
-    let end = start + HEAD_BYTES
-    end += control.copy(block, end)
+    writeInt32(block, start + LENGTH_BYTES + 1, header.length)
+    let end = start + FRAME_PREFIX_BYTES
+    end += header.copy(block, end)
     if (isCopied) for (const piece of bytes) end += piece.copy(block, end)
     this.#blockEnd = end
     this.pendingBytes += headBytes + byteLength
     if (!isCopied) {
-      this.#cutPiece()
+      this.#sealPiece()
       for (const piece of bytes) this.#pieces.push(piece)
     }
-    if (released !== null) this.#releases.push(released)
+    if (onReleased !== null) this.#releases.push(onReleased)
   }
 
-  /** Hands out what has been added. */
-  take(): Burst {
-    this.#cutPiece()
+  /** Removes and returns the pending frames as one batch. */
+  take(): WriteBatch {
+    this.#sealPiece()
     const pieces = this.#pieces
     const releases = this.#releases
     this.#pieces = []
     this.#releases = []
     this.pendingBytes = 0
-    this.#burstCount++
+    this.#inFlightBatches++
     const written = (): void => {
-      this.#burstCount--
+      this.#inFlightBatches--
       for (const release of releases) release()
     }
     return { pieces, written }
   }
 
-  /** Makes room for so many bytes in a row. Returns where in the block. */
+  /** Reserves `byteLength` contiguous bytes and returns their position in the block. */
   #reserve(byteLength: number): number {
-    if (this.#burstCount === 0 && this.#pieces.length === 0 && this.#blockStart === this.#blockEnd) {
+    if (this.#inFlightBatches === 0 && this.#pieces.length === 0 && this.#blockStart === this.#blockEnd) {
       this.#blockStart = 0
       this.#blockEnd = 0
     }
     if (this.#blockEnd + byteLength > this.#block.length) {
-      this.#cutPiece()
+      this.#sealPiece()
       this.#block = Buffer.allocUnsafeSlow(Math.max(BLOCK_BYTES, byteLength))
       this.#blockStart = 0
       this.#blockEnd = 0
@@ -78,7 +81,7 @@ export class FrameWriter {
     return this.#blockEnd
   }
 
-  #cutPiece(): void {
+  #sealPiece(): void {
     if (this.#blockStart < this.#blockEnd)
       this.#pieces.push(this.#block.subarray(this.#blockStart, this.#blockEnd))
     this.#blockStart = this.#blockEnd

@@ -1,43 +1,52 @@
 import { Packr } from 'msgpackr'
 
 /**
- * A frame: length uint32 (of what follows) · kind uint8 · byte length of the control part uint32 · control part (MessagePack array) ·
- * raw bytes.
+ * The size of an inter-broker frame's length field. The frame layout is: length of the remainder (uint32),
+ * kind (uint8), header length (uint32), header (MessagePack array), raw payload.
  */
 export const LENGTH_BYTES = 4
-export const HEAD_BYTES = 9
-export const CONTROL_BYTES_MAX = 1024 * 1024
+export const FRAME_PREFIX_BYTES = 9
+export const FRAME_HEADER_BYTES_MAX = 1024 * 1024
 
-/** Kinds that the transport itself speaks. Those of its users begin at FIRST_FREE_KIND. */
-export const OWN_KINDS = {
+/**
+ * The frame kinds reserved for the inter-broker transport. Application kinds start at
+ * APPLICATION_FRAME_KIND_MIN.
+ */
+export const TRANSPORT_FRAME_KINDS = {
   hello: 1,
   proof: 2,
-  refusal: 3,
-  /** The first frame on both connections of a pair, from who has made them: both are there. */
+  rejection: 3,
+  /** Sent first on both connections of a pair by the dialing broker, once both are established. */
   open: 4,
-  /** Nothing was said for a while. */
-  alive: 5,
+  /** Sent on an otherwise idle connection. */
+  keepalive: 5,
   request: 6,
-  reply: 7,
+  response: 7,
   failure: 8,
   /** A message of a tunnel between two brokers that have no direct connection; see Relays. */
   relayed: 9,
 } as const
-export const FIRST_FREE_KIND = 16
+export const APPLICATION_FRAME_KIND_MIN = 16
 
-/** One message between two brokers. `bytes` are the receiver's to keep. */
+/** One inter-broker message: a kind, header fields and a raw payload. The receiver may retain `bytes`. */
 export interface Frame {
   readonly kind: number
   readonly fields: readonly unknown[]
   readonly bytes: Buffer
-  /** May be called, once, by whoever is done with `bytes`: their memory is used again. null: it is shared with other frames. */
+  /**
+   * Recycles the memory of `bytes`. Call at most once, after their last use. Null if the memory is shared
+   * with other frames.
+   */
   readonly release: (() => void) | null
 }
 
-/** A stream that breaks the rules of frames: nothing more can be read from it. */
+/** The peer violated the inter-broker framing protocol, so nothing more can be read from the connection. */
 export class FrameError extends Error {
   override readonly name = 'FrameError'
 }
 
-/** Of control parts. Bytes in them are copied, so that they hold no other memory. */
+/**
+ * The MessagePack codec for inter-broker frames. Decoded Buffers are copies, so they do not keep the read
+ * buffer alive.
+ */
 export const packr = new Packr({ useRecords: false, copyBuffers: true, int64AsType: 'number' })

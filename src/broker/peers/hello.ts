@@ -1,13 +1,13 @@
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import { isText, isUuid, isWhole } from './fields.ts'
+import { isBoundedString, isIntegerAtLeast, isUuid } from './field-validation.ts'
 import { packr } from './frame.ts'
-import { PeerRefusedError } from './refusal.ts'
+import { PeerRejectedError } from './peer-rejected-error.ts'
 
-/** The first words of whoever wants to be a broker's peer. */
+/** Identifies the inter-broker protocol in the first frame of a connection. */
 const MAGIC = 'millrace-peer'
-/** Versions of the protocol between brokers that this release speaks. */
-const VERSION_MIN = 1
-const VERSION_MAX = 1
+/** The range of inter-broker protocol versions that this release supports. */
+const VERSION_MIN = 2
+const VERSION_MAX = 2
 
 export const NONCE_BYTES = 32
 const CLUSTER_ID_LENGTH_MAX = 100
@@ -15,149 +15,162 @@ const FEATURES_MAX = 64
 const NODE_ID_MAX = 2 ** 31 - 1
 
 /**
- * The purposes of connections: a pair of brokers has one for control and one for data, so that bulk delays no vote. A guest has
- * one for requests.
+ * The connection types. Two members have separate control and data connections, so that bulk data does not
+ * delay votes. A non-member has one connection, for requests.
  */
-const CHANNELS = ['control', 'data', 'guest'] as const
+const CHANNELS = ['control', 'data', 'non-member'] as const
 export type ChannelName = (typeof CHANNELS)[number]
 
-/** A process as its peers see it. */
+/** The identity that a broker process presents to other brokers. */
 export interface PeerIdentity {
-  /** null: it is in none yet. */
+  /** Null if the broker has not joined a cluster yet. */
   readonly clusterId: string | null
-  /** null: it has none yet. */
+  /** Null if the broker has not been assigned a node id yet. */
   readonly nodeId: number | null
-  /** Of its data directory: another one is another broker. */
+  /** The id of the data directory. A different directory means a different broker. */
   readonly directoryId: Uuid
-  /** Random, another one at each start of the process. */
+  /** A random id that changes each time the process starts. */
   readonly incarnation: Uuid
-  /** Names of what it can do beyond the protocol's version. */
+  /** The capabilities that the broker supports in addition to its protocol version. */
   readonly features: readonly string[]
 }
 
-/** Why a process that says these features of its release is not to be a peer; null: it may be. */
-export type FeaturesFault = (features: readonly string[]) => string | null
+/**
+ * Returns why a broker that advertises `features` is incompatible with the cluster, or null if it is
+ * compatible.
+ */
+export type FeatureValidator = (features: readonly string[]) => string | null
 
-/** The purpose of one connection. */
-export interface Purpose {
+/** The channel and the connection pair that an inter-broker connection belongs to. */
+export interface ConnectionPurpose {
   readonly channel: ChannelName
-  /** Counts the pairs of connections that one process has made: both of a pair have the same. */
-  readonly link: number
+  /** A sequence number assigned by the dialing process. Both connections of a pair have the same id. */
+  readonly pairId: number
 }
 
-/** HELLO: what each side says of itself before anything else. */
-export type Hello = PeerIdentity & Purpose
+/** The first message of the inter-broker handshake, in which each side identifies itself. */
+export type Hello = PeerIdentity & ConnectionPurpose
 
-/** A HELLO as bytes, which both sides prove that they know. `nonce` is random, of NONCE_BYTES. */
+/** Encodes a HELLO. Both sides' HMAC proofs cover these bytes. `nonce` must be NONCE_BYTES random bytes. */
 export function encodeHello(hello: Hello, nonce: Buffer): Buffer {
-  const { clusterId, nodeId, directoryId, incarnation, features, channel, link } = hello
+  const { clusterId, nodeId, directoryId, incarnation, features, channel, pairId } = hello
   const ids = [clusterId, nodeId, directoryId, incarnation]
-  return packr.pack([VERSION_MIN, VERSION_MAX, ...ids, features, channel, link, nonce])
+  return packr.pack([VERSION_MIN, VERSION_MAX, ...ids, features, channel, pairId, nonce])
 }
 
-/** The control part of the frame that brings it. */
-export function helloControl(bytes: Buffer): Buffer {
+/** Returns the frame header that carries an encoded HELLO. */
+export function encodeHelloHeader(bytes: Buffer): Buffer {
   return packr.pack([MAGIC, bytes])
 }
 
 /**
- * The bytes of the HELLO in a frame, and what they say. Throws a PeerRefusedError where it is none, or of a release that speaks none
- * of our versions.
+ * Returns the HELLO in a frame's header fields, both decoded and as bytes.
+ * @throws PeerRejectedError if the HELLO is malformed or there is no common protocol version.
  */
-export function helloOf(fields: readonly unknown[]): { readonly hello: Hello; readonly bytes: Buffer } {
+export function decodeHello(fields: readonly unknown[]): { readonly hello: Hello; readonly bytes: Buffer } {
   const [magic, bytes] = fields
-  if (magic !== MAGIC || !Buffer.isBuffer(bytes)) throw stranger()
-  const said = unpacked(bytes)
-  const [versionMin, versionMax] = said
-  if (!isWhole(versionMin, 0) || !isWhole(versionMax, 0)) throw stranger()
+  if (magic !== MAGIC || !Buffer.isBuffer(bytes)) throw notAPeerError()
+  const values = decodeArray(bytes)
+  const [versionMin, versionMax] = values
+  if (!isIntegerAtLeast(versionMin, 0) || !isIntegerAtLeast(versionMax, 0)) throw notAPeerError()
   if (versionMin > VERSION_MAX || versionMax < VERSION_MIN) {
-    const versions = `the other broker supports ${versionMin} to ${versionMax}, this broker ${VERSION_MIN} to ${VERSION_MAX}`
-    throw new PeerRefusedError(
+    // Both brokers log this message, so it cannot refer to "this broker".
+    const versions = `the rejected broker supports ${versionMin} to ${versionMax}, its peer ${VERSION_MIN} to ${VERSION_MAX}`
+    const advice =
+      versionMax === 1
+        ? 'run the same release on all brokers; version 1 has no rolling upgrade (see docs/operations/upgrades.md)'
+        : 'upgrade the older broker'
+    throw new PeerRejectedError(
       'no-common-version',
-      `no common inter-broker protocol version (${versions}): upgrade the older broker`,
+      `no common inter-broker protocol version (${versions}): ${advice}`,
     )
   }
-  return { hello: helloIn(said.slice(2)), bytes }
+  return { hello: parseHelloFields(values.slice(2)), bytes }
 }
 
-function unpacked(bytes: Buffer): readonly unknown[] {
-  let said: unknown
+function decodeArray(bytes: Buffer): readonly unknown[] {
+  let values: unknown
   try {
-    said = packr.unpack(bytes)
+    values = packr.unpack(bytes)
   } catch {
-    throw stranger()
+    throw notAPeerError()
   }
-  if (!Array.isArray(said)) throw stranger()
-  return said
+  if (!Array.isArray(values)) throw notAPeerError()
+  return values
 }
 
-function helloIn(said: readonly unknown[]): Hello {
-  const [clusterId, nodeId, directoryId, incarnation, features, channelName, link, nonce] = said
+function parseHelloFields(values: readonly unknown[]): Hello {
+  const [clusterId, nodeId, directoryId, incarnation, features, channelName, pairId, nonce] = values
   const channel = CHANNELS.find((name) => name === channelName)
-  if (clusterId !== null && !isText(clusterId, CLUSTER_ID_LENGTH_MAX)) throw stranger()
-  if (nodeId !== null && !(isWhole(nodeId, 0) && nodeId <= NODE_ID_MAX)) throw stranger()
-  if (!isUuid(directoryId) || !isUuid(incarnation) || !isFeatures(features)) throw stranger()
-  if (channel === undefined || !isWhole(link, 0)) throw stranger()
-  if (!Buffer.isBuffer(nonce) || nonce.length !== NONCE_BYTES) throw stranger()
-  return { clusterId, nodeId, directoryId, incarnation, features, channel, link }
+  if (clusterId !== null && !isBoundedString(clusterId, CLUSTER_ID_LENGTH_MAX)) throw notAPeerError()
+  if (nodeId !== null && !(isIntegerAtLeast(nodeId, 0) && nodeId <= NODE_ID_MAX)) throw notAPeerError()
+  if (!isUuid(directoryId) || !isUuid(incarnation) || !isFeatureList(features)) throw notAPeerError()
+  if (channel === undefined || !isIntegerAtLeast(pairId, 0)) throw notAPeerError()
+  if (!Buffer.isBuffer(nonce) || nonce.length !== NONCE_BYTES) throw notAPeerError()
+  return { clusterId, nodeId, directoryId, incarnation, features, channel, pairId }
 }
 
-function stranger(): PeerRefusedError {
-  return new PeerRefusedError(
+function notAPeerError(): PeerRejectedError {
+  return new PeerRejectedError(
     'not-a-peer',
     'the other side of the inter-broker connection is not a Millrace broker',
   )
 }
 
-function isFeatures(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.length <= FEATURES_MAX && value.every((name) => isText(name, 100))
+function isFeatureList(value: unknown): value is readonly string[] {
+  return (
+    Array.isArray(value) && value.length <= FEATURES_MAX && value.every((name) => isBoundedString(name, 100))
+  )
 }
 
-/** A process in a sentence. */
-export function describe({ nodeId, directoryId }: PeerIdentity): string {
+/** Returns a name for the broker to use in error messages, such as "node 3". */
+export function describePeer({ nodeId, directoryId }: PeerIdentity): string {
   return nodeId === null ? `a new broker (directory id ${uuidToString(directoryId)})` : `node ${nodeId}`
 }
 
-/** Throws a PeerRefusedError where `own` and `other` cannot be brokers of one cluster, whatever others say. */
-export function checkHello(own: PeerIdentity, other: Hello): void {
-  if (own.incarnation === other.incarnation)
-    throw new PeerRefusedError(
+/**
+ * Checks, from the two identities alone, that `local` and `remote` can be brokers of the same cluster.
+ * @throws PeerRejectedError if they cannot.
+ */
+export function checkHello(local: PeerIdentity, remote: Hello): void {
+  if (local.incarnation === remote.incarnation)
+    throw new PeerRejectedError(
       'connected-to-itself',
-      `${describe(own)} connected to itself: the address configured for another broker points to this one`,
+      `${describePeer(local)} connected to itself: the address configured for another broker points to this one`,
     )
-  const { clusterId } = own
-  if (clusterId !== null && other.clusterId !== null && clusterId !== other.clusterId)
-    throw new PeerRefusedError(
+  const { clusterId } = local
+  if (clusterId !== null && remote.clusterId !== null && clusterId !== remote.clusterId)
+    throw new PeerRejectedError(
       'wrong-cluster',
-      `${describe(other)} belongs to cluster ${other.clusterId}, but ${describe(own)} belongs to cluster ${clusterId}`,
+      `${describePeer(remote)} belongs to cluster ${remote.clusterId}, but ${describePeer(local)} belongs to cluster ${clusterId}`,
     )
-  if (other.channel === 'guest') return
-  for (const side of [own, other])
+  if (remote.channel === 'non-member') return
+  for (const side of [local, remote])
     if (side.nodeId === null || side.clusterId === null)
-      throw new PeerRefusedError('not-a-member', `${describe(side)} has not joined a cluster yet`)
-  if (own.nodeId === other.nodeId) throw nodeTaken(own, other)
+      throw new PeerRejectedError('not-a-member', `${describePeer(side)} has not joined a cluster yet`)
+  if (local.nodeId === remote.nodeId) throw duplicateNodeIdError(local, remote)
 }
 
-/** Throws a PeerRefusedError where the release of `other` lacks something that the cluster uses. */
+/** Throws a PeerRejectedError if the release of `remote` does not support a feature that the cluster uses. */
 export function checkRelease(
-  { featuresFault }: { readonly featuresFault?: FeaturesFault | undefined },
-  other: PeerIdentity,
+  { validateFeatures }: { readonly validateFeatures?: FeatureValidator | undefined },
+  remote: PeerIdentity,
 ): void {
-  const fault = featuresFault?.(other.features) ?? null
-  if (fault !== null)
-    throw new PeerRefusedError(
+  const error = validateFeatures?.(remote.features) ?? null
+  if (error !== null)
+    throw new PeerRejectedError(
       'release-too-old',
-      `${describe(other)} runs a release that is too old: ${fault}`,
+      `${describePeer(remote)} runs a release that is too old: ${error}`,
     )
 }
 
-/** The refusal of `other`, whose number belongs to `holder`. */
-export function nodeTaken(
+/** Returns the error that rejects `remote` because `holder` already uses its node id. */
+export function duplicateNodeIdError(
   holder: Pick<PeerIdentity, 'nodeId' | 'directoryId'>,
-  other: PeerIdentity,
-): PeerRefusedError {
-  const directories = `${uuidToString(holder.directoryId)} and ${uuidToString(other.directoryId)}`
-  return new PeerRefusedError(
+  remote: PeerIdentity,
+): PeerRejectedError {
+  const directories = `${uuidToString(holder.directoryId)} and ${uuidToString(remote.directoryId)}`
+  return new PeerRejectedError(
     'node-taken',
     `two brokers use node id ${holder.nodeId} (directory ids ${directories}): give one of them a different node.id`,
   )

@@ -1,26 +1,29 @@
 import { expect, test } from 'vitest'
-import { PEER_PORT, PeerRig } from '../../../test/support/peer-rig.ts'
+import { PEER_PORT, PeerFixture } from '../../../test/support/fixtures/peer-fixture.ts'
 
 test.each([
   ['smaller', 1, 2],
   ['larger', 2, 1],
 ])(
-  'a broker whose release lacks something is let go when the cluster uses that, and refused with the reason from then on: that with the %s number',
+  'disconnects and rejects an old broker with the %s node id once a newer feature is required',
   async (_which, older, newer) => {
-    const rig = new PeerRig()
+    const fixture = new PeerFixture()
     let isUsed = false
-    const featuresFault = (features: readonly string[]) =>
+    const validateFeatures = (features: readonly string[]) =>
       isUsed && !features.includes('second') ? 'start a newer one' : null
-    const old = await rig.start(older)
-    const recent = await rig.start(newer, { features: ['first', 'second'], featuresFault })
-    old.peers.meet(newer, recent.host, PEER_PORT)
-    recent.peers.meet(older, old.host, PEER_PORT)
-    await rig.pass(500)
-    recent.peers.judgeAgain()
+    const old = await fixture.start(older)
+    const recent = await fixture.start(newer, {
+      features: ['first', 'second'],
+      validateFeatures,
+    })
+    old.peers.addPeer(newer, recent.host, PEER_PORT)
+    recent.peers.addPeer(older, old.host, PEER_PORT)
+    await fixture.pass(500)
+    recent.peers.revalidatePeers()
     expect([old.events, recent.events]).toEqual([[`+${newer}`], [`+${older}`]])
     isUsed = true
-    recent.peers.judgeAgain()
-    await rig.pass(2000)
+    recent.peers.revalidatePeers()
+    await fixture.pass(2000)
     expect(old.peers.isConnected(newer) || recent.peers.isConnected(older)).toBe(false)
     expect(old.events.slice(0, 3)).toEqual([`+${newer}`, `-${newer}`, 'too old'])
     expect(old.lines.join()).toMatch(`node ${older} runs a release that is too old: start a newer one`)

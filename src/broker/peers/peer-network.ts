@@ -1,67 +1,82 @@
 import { assert } from '../../base/assert.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import { faultFields, type Logger } from '../../base/logger.ts'
-import type { NetworkListener, Wire } from '../../base/network.ts'
+import { errorFields, type Logger } from '../../base/logger.ts'
+import type { NetworkConnection, NetworkListener } from '../../base/network.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { CONTROL_BYTES_MAX, FIRST_FREE_KIND, HEAD_BYTES } from './frame.ts'
+import type { PeerChannel } from './connection-pair.ts'
+import { APPLICATION_FRAME_KIND_MIN, FRAME_HEADER_BYTES_MAX, FRAME_PREFIX_BYTES } from './frame.ts'
 import type { FrameConnection } from './frame-connection.ts'
-import { GuestConnection, type GuestRequest, requestAsGuest } from './guest.ts'
-import { Handshake } from './handshake.ts'
 import type { Hello } from './hello.ts'
-import type { PairChannel } from './peer-pair.ts'
-import { type RequestHandler, type ServedRequest, servedRequest, unreachable } from './peer-requests.ts'
-import type { PeerSetting } from './peer-setting.ts'
+import { logDisconnect } from './log-disconnect.ts'
+import { NonMemberConnection, type NonMemberRequest, requestAsNonMember } from './non-member-connection.ts'
+import type { PeerContext } from './peer-context.ts'
+import { PeerHandshake } from './peer-handshake.ts'
+import { PeerRejectedError } from './peer-rejected-error.ts'
+import {
+  createPeerRoute,
+  type PeerRequestHandler,
+  type PeerRoute,
+  peerUnreachableError,
+} from './peer-requests.ts'
 import { type PeerListener, PeerTable } from './peer-table.ts'
-import { PeerRefusedError } from './refusal.ts'
-import { RefusedConnections } from './refused-connections.ts'
-import type { Shape } from './shapes.ts'
-import { tellEnd } from './tell-end.ts'
+import { RejectedConnectionLog } from './rejected-connection-log.ts'
+import type { PeerSchema } from './schemas.ts'
 
-/** Connections that have not introduced themselves, and guests. Of more the oldest is closed. */
-const STRANGERS_MAX = 64
-const FRAME_BYTES_MAX = 16 * 1024 * 1024
+/**
+ * Limits pending handshakes, and separately non-member connections. At the limit, the oldest handshake is
+ * aborted or the new non-member is rejected.
+ */
+const NON_MEMBER_CONNECTIONS_MAX = 64
+const PAYLOAD_BYTES_MAX = 16 * 1024 * 1024
 
 const NO_PIECES: readonly Buffer[] = []
 
-interface PeerNetworkOptions extends PeerSetting {
+interface PeerNetworkOptions extends PeerContext {
   readonly logger: Logger
-  /** Where other brokers find this one; port 0: any free one. */
+  /** The address of the inter-broker listener. Port 0 selects any free port. */
   readonly host: string
   readonly port: number
   readonly listener: PeerListener
-  /** The most raw bytes of a frame; 16 MiB unless it is said. All brokers need the same, or more than the others send. */
-  readonly rawBytesMax?: number | undefined
+  /**
+   * The maximum payload of an incoming frame. It must be at least what the other brokers send. Default: 16
+   * MiB.
+   */
+  readonly payloadBytesMax?: number | undefined
 }
 
 /**
- * The connections of one broker to all others of its cluster: a pair for each, control and data, made by the broker with the larger
- * number. Frames of one channel arrive in order, whole and once, or both connections are lost. Nothing is encrypted; with a secret
- * nobody gets in who does not know it. If the link between two brokers is down, their pair runs through a third broker (see Relays).
+ * The inter-broker transport. Each two brokers share a control and a data connection, which the broker with
+ * the higher node id opens. Frames on one channel arrive intact, in order and once, or else both connections
+ * close.
+ *
+ * This layer does not encrypt. If a secret is set, only peers that know it can connect. If the link between
+ * two brokers is down, their connections run through a third broker (see `Relays`).
  */
 export class PeerNetwork {
   readonly #table: PeerTable
   readonly #log: LogThrottle
-  readonly #refused: RefusedConnections
-  readonly #handlers = new Map<string, ServedRequest>()
-  readonly #guestHandlers = new Map<string, ServedRequest>()
-  readonly #newcomers = new Set<Handshake>()
-  readonly #guests = new Set<GuestConnection>()
+  readonly #rejectionLog: RejectedConnectionLog
+  readonly #handlers = new Map<string, PeerRoute>()
+  readonly #nonMemberHandlers = new Map<string, PeerRoute>()
+  readonly #handshakes = new Set<PeerHandshake>()
+  readonly #nonMembers = new Set<NonMemberConnection>()
   #server: NetworkListener | null = null
   #isClosed = false
 
   private constructor(options: PeerNetworkOptions) {
-    const { network, environment, identity, secret, featuresFault, logger, listener, rawBytesMax } = options
-    const frameBytesMax = HEAD_BYTES + CONTROL_BYTES_MAX + (rawBytesMax ?? FRAME_BYTES_MAX)
-    const setting = { network, environment, identity, secret, featuresFault }
-    const handlers = { byName: this.#handlers, faulted: this.#faulted }
+    const { network, environment, identity, secret, validateFeatures, logger, listener, payloadBytesMax } =
+      options
+    const frameBytesMax = FRAME_PREFIX_BYTES + FRAME_HEADER_BYTES_MAX + (payloadBytesMax ?? PAYLOAD_BYTES_MAX)
+    const context = { network, environment, identity, secret, validateFeatures }
+    const handlers = { byName: this.#handlers, onError: this.#logHandlerError }
     this.#log = new LogThrottle(logger, environment)
-    this.#refused = new RefusedConnections(this.#log, environment)
-    this.#table = new PeerTable(setting, handlers, frameBytesMax, listener, this.#log, (wire) =>
+    this.#rejectionLog = new RejectedConnectionLog(this.#log, environment)
+    this.#table = new PeerTable(context, handlers, frameBytesMax, listener, this.#log, (wire) =>
       this.#accept(wire),
     )
   }
 
-  /** Listens for other brokers. Rejects where the address cannot be had. */
+  /** Starts listening for other brokers. Rejects if the address cannot be bound. */
   static async open(options: PeerNetworkOptions): Promise<PeerNetwork> {
     const peers = new PeerNetwork(options)
     const { network, host, port } = options
@@ -74,38 +89,41 @@ export class PeerNetwork {
   }
 
   /** The identity and credentials with which this broker connects to others. */
-  get setting(): PeerSetting {
-    return this.#table.setting
+  get context(): PeerContext {
+    return this.#table.context
   }
 
-  /** Closes all connections; the listener is told of none. Requests fail. */
+  /** Closes all connections without notifying the `PeerListener`. Pending requests fail. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#table.close()
-    for (const newcomer of [...this.#newcomers]) newcomer.give(new Error('the broker is shutting down'))
-    for (const guest of [...this.#guests]) guest.close()
+    for (const handshake of [...this.#handshakes]) handshake.abort(new Error('the broker is shutting down'))
+    for (const nonMember of [...this.#nonMembers]) nonMember.close()
     await this.#server?.close()
   }
 
-  /** This broker has become a member of a cluster: only now it may meet others. */
+  /** Sets this broker's identity once it has joined a cluster. `addPeer` requires that identity. */
   join(clusterId: string, nodeId: number): void {
     this.#table.join(clusterId, nodeId)
   }
 
-  /** Stays connected to `node` until `forget`, as far as that is possible. Where its address is new, it is looked for there. */
-  meet(node: number, host: string, port: number): void {
+  /**
+   * Keeps a connection to `node`, reconnecting as needed, until `removePeer`. Call again to update the
+   * address.
+   */
+  addPeer(node: number, host: string, port: number): void {
     assert(!this.#isClosed, 'a stopped broker must not connect to other brokers')
-    this.#table.meet(node, host, port)
+    this.#table.addPeer(node, host, port)
   }
 
-  /** Closes the connections to `node`, and refuses it until it is met again. */
-  forget(node: number): void {
-    this.#table.forget(node)
+  /** Closes the connections to `node`, and rejects new ones until `addPeer` is called for it again. */
+  removePeer(node: number): void {
+    this.#table.removePeer(node)
   }
 
-  /** Closes the connections to brokers that `featuresFault` finds wanting by now. */
-  judgeAgain(): void {
-    this.#table.judgeAgain()
+  /** Closes the connections to brokers that no longer pass `validateFeatures`. */
+  revalidatePeers(): void {
+    this.#table.revalidatePeers()
   }
 
   isConnected(node: number): boolean {
@@ -122,135 +140,149 @@ export class PeerNetwork {
     return this.#table.relayedCount
   }
 
-  /** The data directory of a broker that is connected; null: it is not. */
+  /** Returns the data directory id of `node`, or null if that broker is not connected. */
   directoryOf(node: number): Uuid | null {
-    return this.isConnected(node) ? (this.#table.pairOf(node)?.other.directoryId ?? null) : null
+    return this.isConnected(node) ? (this.#table.pairOf(node)?.remote.directoryId ?? null) : null
   }
 
-  /** Bytes for `node` that the kernel has not taken. */
+  /** Returns the bytes queued for `node` that the kernel has not accepted yet. */
   bufferedBytes(node: number): number {
     return this.#table.pairOf(node)?.bufferedBytes ?? 0
   }
 
   /**
-   * Sends a frame of a kind from FIRST_FREE_KIND on: plain data, and bytes as they are, one piece behind the other. False: there is no
-   * connection, or over 8 MiB of data (1 MiB of control) wait to be sent, and nothing was kept. What is sent may be lost, but only
-   * with the connection. `bytes` are borrowed until `released`, which is called once, later, and not where this returns false.
+   * Sends a frame with plain-data `fields` and the concatenation of `bytes` as its payload. `kind` must be at
+   * least APPLICATION_FRAME_KIND_MIN. An accepted frame is lost only if the connection is lost.
+   *
+   * Returns false and retains nothing if `node` is not connected or the channel's backlog has reached 8 MiB
+   * (data) or 1 MiB (control). Otherwise `bytes` are borrowed until `onReleased`, which is called once,
+   * asynchronously.
    */
   send(
     node: number,
-    channel: PairChannel,
+    channel: PeerChannel,
     kind: number,
     fields: readonly unknown[],
     bytes: readonly Buffer[] = NO_PIECES,
-    released: (() => void) | null = null,
+    onReleased: (() => void) | null = null,
   ): boolean {
     assert(
-      kind >= FIRST_FREE_KIND && kind < 256,
+      kind >= APPLICATION_FRAME_KIND_MIN && kind < 256,
       'an inter-broker frame type must be in the unreserved range',
     )
-    return this.#table.pairOf(node)?.send(channel, kind, fields, bytes, released) ?? false
+    return this.#table.pairOf(node)?.send(channel, kind, fields, bytes, onReleased) ?? false
   }
 
   /**
-   * Reads no more data from `node`, or reads on: it is held up when the kernel's buffers are full. Its control goes on. A new
-   * connection reads.
+   * Pauses or resumes reading the data channel from `node`, to apply TCP backpressure. The control channel is
+   * unaffected. A new connection starts unpaused.
    */
   pauseData(node: number, isPaused: boolean): void {
     this.#table.pairOf(node)?.pauseData(isPaused)
   }
 
-  /** Asks `node`, whose handler of that name answers (see RequestHandler). Rejects with a PeerRequestError. `client`: see `PeerRequests`. */
+  /**
+   * Calls the request handler `name` on `node` and resolves with its response. Rejects with a
+   * PeerRequestError. `client` names the queue of a forwarded request (see `PeerRequests`).
+   */
   request(node: number, name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
     const requests = this.#table.pairOf(node)?.requests ?? null
-    return requests === null ? Promise.reject(unreachable(name)) : requests.ask(name, body, timeoutMs, client)
+    return requests === null
+      ? Promise.reject(peerUnreachableError(name))
+      : requests.request(name, body, timeoutMs, client)
   }
 
-  /** Asks a broker of which nothing but its address is known: to become a member of its cluster. See requestAsGuest. */
-  requestAsGuest(request: GuestRequest): Promise<unknown> {
-    return requestAsGuest(this.#table.setting, request)
+  /** Sends one request to a broker known only by its address, for example to join its cluster. */
+  requestAsNonMember(request: NonMemberRequest): Promise<unknown> {
+    return requestAsNonMember(this.#table.context, request)
   }
 
-  /** Answers the requests of that name of members, as far as they are of this shape. */
-  serve<Body>(name: string, shape: Shape<Body>, handler: RequestHandler<Body>): void {
-    this.#handlers.set(name, servedRequest(shape, handler))
+  /**
+   * Registers the handler for `name` requests from cluster members. Bodies that do not match `schema` are
+   * rejected.
+   */
+  serve<Body>(name: string, schema: PeerSchema<Body>, handler: PeerRequestHandler<Body>): void {
+    this.#handlers.set(name, createPeerRoute(schema, handler))
   }
 
-  /** Answers the requests of that name of guests, and of nobody else. */
-  serveGuests<Body>(name: string, shape: Shape<Body>, handler: RequestHandler<Body>): void {
-    this.#guestHandlers.set(name, servedRequest(shape, handler))
+  /** Registers the handler for `name` requests on non-member connections only. */
+  serveNonMembers<Body>(name: string, schema: PeerSchema<Body>, handler: PeerRequestHandler<Body>): void {
+    this.#nonMemberHandlers.set(name, createPeerRoute(schema, handler))
   }
 
-  #accept(wire: Wire): void {
-    const { environment, identity, secret } = this.#table.setting
+  #accept(wire: NetworkConnection): void {
+    const { environment, identity, secret } = this.#table.context
     if (this.#isClosed) {
       wire.destroy()
       return
     }
-    for (const oldest of this.#newcomers) {
-      if (this.#newcomers.size < STRANGERS_MAX) break
-      oldest.give(new Error('too many inter-broker connections are waiting to complete their handshake'))
+    for (const oldest of this.#handshakes) {
+      if (this.#handshakes.size < NON_MEMBER_CONNECTIONS_MAX) break
+      oldest.abort(new Error('too many inter-broker connections are waiting to complete their handshake'))
     }
-    const newcomer = new Handshake(wire, {
+    const handshake = new PeerHandshake(wire, {
       environment,
       secret,
-      own: identity,
+      local: identity,
       purpose: null,
-      judge: (other) => this.#judge(other),
-      agreed: (connection, other) => {
-        this.#newcomers.delete(newcomer)
-        this.#admit(connection, other)
+      validate: (remote) => this.#validatePeer(remote),
+      onComplete: (connection, remote) => {
+        this.#handshakes.delete(handshake)
+        this.#admit(connection, remote)
       },
-      failed: (error) => {
-        this.#newcomers.delete(newcomer)
-        this.#table.failed(error)
-        // Whoever has called itself hears of it at the other end: there it is known whether that is wrong.
-        const isOwn = error instanceof PeerRefusedError && error.refusal === 'connected-to-itself'
-        if (!this.#isClosed && !isOwn) this.#refused.tell(newcomer.remoteAddress, error.message)
+      onFailed: (error) => {
+        this.#handshakes.delete(handshake)
+        this.#table.onHandshakeFailed(error)
+        // A broker that dialed itself also gets the error on the dialing side, which knows whether that is a
+        // mistake.
+        const isSelfConnection =
+          error instanceof PeerRejectedError && error.rejection === 'connected-to-itself'
+        if (!this.#isClosed && !isSelfConnection)
+          this.#rejectionLog.record(handshake.remoteAddress, error.message)
       },
     })
-    this.#newcomers.add(newcomer)
+    this.#handshakes.add(handshake)
   }
 
-  /** Throws a PeerRefusedError where `other`, which has proved itself, is not to be connected. */
-  #judge(other: Hello): void {
-    const { channel } = other
-    if (channel === 'guest') {
-      if (this.#guests.size < STRANGERS_MAX) return
-      throw new PeerRefusedError(
-        'too-many-guests',
+  /** Throws a PeerRejectedError if the authenticated peer `remote` must not connect. */
+  #validatePeer(remote: Hello): void {
+    const { channel } = remote
+    if (channel === 'non-member') {
+      if (this.#nonMembers.size < NON_MEMBER_CONNECTIONS_MAX) return
+      throw new PeerRejectedError(
+        'too-many-non-members',
         'the broker has too many connections from brokers that are joining; try again later',
       )
     }
-    this.#table.judge(other)
+    this.#table.validatePeer(remote)
   }
 
-  #admit(connection: FrameConnection, other: Hello): void {
-    const { channel } = other
-    if (channel !== 'guest') {
-      this.#table.admit(connection, channel, other)
+  #admit(connection: FrameConnection, remote: Hello): void {
+    const { channel } = remote
+    if (channel !== 'non-member') {
+      this.#table.admit(connection, channel, remote)
       return
     }
     const { environment } = this.#table
-    const handlers = { byName: this.#guestHandlers, faulted: this.#faulted }
-    const guest = new GuestConnection(connection, environment, handlers, (error) => {
-      this.#guests.delete(guest)
+    const handlers = { byName: this.#nonMemberHandlers, onError: this.#logHandlerError }
+    const nonMember = new NonMemberConnection(connection, environment, handlers, (error) => {
+      this.#nonMembers.delete(nonMember)
       const fields = { address: connection.remoteAddress }
       if (error !== null)
-        tellEnd(
+        logDisconnect(
           this.#log,
           'lost a temporary connection from another broker, such as one that is joining the cluster',
           fields,
           error,
         )
     })
-    this.#guests.add(guest)
+    this.#nonMembers.add(nonMember)
   }
 
-  readonly #faulted = (request: string, error: unknown): void => {
+  readonly #logHandlerError = (request: string, error: unknown): void => {
     this.#log.log('error', 'internal error while handling a request from another broker', {
       request,
-      ...faultFields(error),
+      ...errorFields(error),
     })
   }
 }

@@ -1,11 +1,13 @@
 import { describe, expect, test } from 'vitest'
-import { PEER_PORT, PeerRig } from '../../../test/support/peer-rig.ts'
-import { manual } from '../../../test/support/turns.ts'
-import { PeerRequestError, RequestRefusal } from './peer-requests.ts'
-import { anything, whole } from './shapes.ts'
+import { PEER_PORT, PeerFixture } from '../../../test/support/fixtures/peer-fixture.ts'
+import { deferred } from '../../../test/support/runtime/wait.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
+import { FrameError, TRANSPORT_FRAME_KINDS } from './frame.ts'
+import { PeerRequestError, PeerRequestRejection, PeerRequests } from './peer-requests.ts'
+import { anyValue, integerInRange } from './schemas.ts'
 
-/** The outcome of a promise that is to be settled by now. */
-function outcome(promise: Promise<unknown>): { value: unknown } {
+/** Exposes the state of a promise synchronously: `value` is 'pending', the result or the error. */
+function track(promise: Promise<unknown>): { value: unknown } {
   const seen: { value: unknown } = { value: 'pending' }
   promise.then(
     (value) => {
@@ -19,232 +21,251 @@ function outcome(promise: Promise<unknown>): { value: unknown } {
 }
 
 describe('a request to another broker', () => {
-  test('is answered by its handler, which is told who asks', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    one.peers.serve('echo', anything, async (body, from) => ({ body, from }))
+  test('passes the body and sender to the handler and returns the result', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    broker1.peers.serve('echo', anyValue, async (body, from) => ({ body, from }))
     const body = { texts: ['a', 'ü'], bytes: Buffer.from([1, 2]), none: null, large: 2 ** 50 }
-    const answer = outcome(two.peers.request(1, 'echo', body, 100))
-    await rig.pass(5)
-    expect(answer.value).toEqual({ body, from: 2 })
+    const response = track(broker2.peers.request(1, 'echo', body, 100))
+    await fixture.pass(5)
+    expect(response.value).toEqual({ body, from: 2 })
   })
 
-  test('does not wait for the ones before it', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    const slow = manual<string>()
-    two.peers.serve('slow', anything, () => slow.promise)
-    two.peers.serve('quick', anything, async () => 'quick')
-    const answers = ['slow', 'quick'].map((name) => outcome(one.peers.request(2, name, null, 1000)))
-    await rig.pass(5)
-    expect(answers.map(({ value }) => value)).toEqual(['pending', 'quick'])
+  test('does not wait for earlier requests', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    const slow = deferred<string>()
+    broker2.peers.serve('slow', anyValue, () => slow.promise)
+    broker2.peers.serve('quick', anyValue, async () => 'quick')
+    const responses = ['slow', 'quick'].map((name) => track(broker1.peers.request(2, name, null, 1000)))
+    await fixture.pass(5)
+    expect(responses.map(({ value }) => value)).toEqual(['pending', 'quick'])
     slow.resolve('slow')
-    await rig.pass(5)
-    expect(answers[0]!.value).toBe('slow')
+    await fixture.pass(5)
+    expect(responses[0]!.value).toBe('slow')
   })
 
-  test('fails at once where there is no connection', async () => {
-    const rig = new PeerRig()
-    const one = await rig.start(1)
-    const answer = one.peers.request(2, 'echo', null, 1000)
-    await expect(answer).rejects.toMatchObject({ name: 'PeerRequestError', failure: 'unreachable' })
+  test('fails at once if there is no connection', async () => {
+    const fixture = new PeerFixture()
+    const broker1 = await fixture.start(1)
+    const response = broker1.peers.request(2, 'echo', null, 1000)
+    await expect(response).rejects.toMatchObject({ name: 'PeerRequestError', failure: 'unreachable' })
   })
 
-  test('fails at once when the connection is lost, and its answer has nowhere to go', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    const slow = manual<string>()
-    two.peers.serve('slow', anything, () => slow.promise)
-    const answer = outcome(one.peers.request(2, 'slow', null, 60_000))
-    await rig.pass(5)
-    rig.network.reset('b1', 'b2')
-    await rig.pass(1)
-    expect(answer.value).toMatchObject({ failure: 'lost' })
-    await rig.pass(100)
+  test('fails at once on disconnect, and a late response is dropped', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    const slow = deferred<string>()
+    broker2.peers.serve('slow', anyValue, () => slow.promise)
+    const response = track(broker1.peers.request(2, 'slow', null, 60_000))
+    await fixture.pass(5)
+    fixture.network.reset('b1', 'b2')
+    await fixture.pass(1)
+    expect(response.value).toMatchObject({ failure: 'lost' })
+    await fixture.pass(100)
     slow.resolve('late')
-    await rig.pass(5)
-    expect([one.events, two.events]).toEqual([
+    await fixture.pass(5)
+    expect([broker1.events, broker2.events]).toEqual([
       ['+2', '-2', '+2'],
       ['+1', '-1', '+1'],
     ])
   })
 
-  test('tells its handler when the connection is lost, unless it wants to hear no more', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    const heard: unknown[] = []
-    two.peers.serve('slow', anything, (body, _, connection) => {
-      const unsubscribe = connection.onClose(() => heard.push(body))
+  test('notifies its handler of a disconnect unless the handler unsubscribed', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    const notified: unknown[] = []
+    broker2.peers.serve('slow', anyValue, (body, _, connection) => {
+      const unsubscribe = connection.onClose(() => notified.push(body))
       if (body === 'deaf') unsubscribe()
       return new Promise(() => {})
     })
-    const answers = ['a', 'deaf', 'b'].map((body) => outcome(one.peers.request(2, 'slow', body, 60_000)))
-    await rig.pass(5)
-    expect(heard).toEqual([])
-    rig.network.reset('b1', 'b2')
-    await rig.pass(5)
-    expect(heard).toEqual(['a', 'b'])
-    expect(answers.map(({ value }) => value)).toMatchObject(answers.map(() => ({ failure: 'lost' })))
+    const responses = ['a', 'deaf', 'b'].map((body) => track(broker1.peers.request(2, 'slow', body, 60_000)))
+    await fixture.pass(5)
+    expect(notified).toEqual([])
+    fixture.network.reset('b1', 'b2')
+    await fixture.pass(5)
+    expect(notified).toEqual(['a', 'b'])
+    expect(responses.map(({ value }) => value)).toMatchObject(responses.map(() => ({ failure: 'lost' })))
   })
 
-  test('fails after its time, and a late answer is dropped', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    const slow = manual<string>()
-    two.peers.serve('slow', anything, () => slow.promise)
-    const answer = outcome(one.peers.request(2, 'slow', null, 300))
-    await rig.pass(290)
-    expect(answer.value).toBe('pending')
-    await rig.pass(20)
-    expect(answer.value).toMatchObject({ failure: 'timed-out' })
+  test('times out, and a late response is dropped', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    const slow = deferred<string>()
+    broker2.peers.serve('slow', anyValue, () => slow.promise)
+    const response = track(broker1.peers.request(2, 'slow', null, 300))
+    await fixture.pass(290)
+    expect(response.value).toBe('pending')
+    await fixture.pass(20)
+    expect(response.value).toMatchObject({ failure: 'timed-out' })
     slow.resolve('late')
-    await rig.pass(10)
-    expect(one.peers.isConnected(2)).toBe(true)
+    await fixture.pass(10)
+    expect(broker1.peers.isConnected(2)).toBe(true)
   })
 
-  test('fails by the name and message of the handler that refuses it', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    two.peers.serve('lead', anything, () => Promise.reject(new RequestRefusal('not-leader', 'node 3 leads')))
-    const answers = ['lead', 'what?'].map((name) => outcome(one.peers.request(2, name, null, 1000)))
-    await rig.pass(5)
-    expect(answers[0]!.value).toBeInstanceOf(PeerRequestError)
-    expect(answers.map(({ value }) => value)).toMatchObject([
-      { failure: 'refused', refusal: 'not-leader', message: 'node 3 leads' },
-      { failure: 'refused', refusal: 'unknown-request' },
+  test('fails with the code and message of a rejection', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    broker2.peers.serve('lead', anyValue, () =>
+      Promise.reject(new PeerRequestRejection('not-leader', 'node 3 leads')),
+    )
+    const responses = ['lead', 'what?'].map((name) => track(broker1.peers.request(2, name, null, 1000)))
+    await fixture.pass(5)
+    expect(responses[0]!.value).toBeInstanceOf(PeerRequestError)
+    expect(responses.map(({ value }) => value)).toMatchObject([
+      { failure: 'rejected', rejection: 'not-leader', message: 'node 3 leads' },
+      { failure: 'rejected', rejection: 'unknown-request' },
     ])
   })
 
-  test('fails where its handler has a fault, of which that broker logs the stack', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    two.peers.serve('broken', anything, async (body) => (body as string[]).join())
-    const answer = outcome(one.peers.request(2, 'broken', null, 1000))
-    await rig.pass(5)
-    expect(answer.value).toMatchObject({ failure: 'refused', refusal: 'fault' })
-    expect(two.lines.filter((line) => line.includes('ERROR') && line.includes('stack='))).toHaveLength(1)
-    expect(one.peers.isConnected(2)).toBe(true)
+  test('fails if the handler throws, and the remote broker logs the stack trace', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    broker2.peers.serve('broken', anyValue, async (body) => (body as string[]).join())
+    const response = track(broker1.peers.request(2, 'broken', null, 1000))
+    await fixture.pass(5)
+    expect(response.value).toMatchObject({ failure: 'rejected', rejection: 'fault' })
+    expect(broker2.lines.filter((line) => line.includes('ERROR') && line.includes('stack='))).toHaveLength(1)
+    expect(broker1.peers.isConnected(2)).toBe(true)
   })
 
-  test('is refused where it does not look like one: its handler never sees it', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    two.peers.serve('double', whole(0), async (count) => 2 * count)
-    const answers = [outcome(one.peers.request(2, 'double', 'two', 1000))]
-    answers.push(outcome(one.peers.request(2, 'double', 2, 1000)))
-    await rig.pass(5)
-    expect(answers[0]!.value).toMatchObject({ failure: 'refused', refusal: 'invalid-request' })
-    expect(answers[1]!.value).toBe(4)
-    expect(two.lines.filter((line) => line.includes('ERROR'))).toEqual([])
+  test('is rejected before the handler runs if it does not match the schema', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    broker2.peers.serve('double', integerInRange(0), async (count) => 2 * count)
+    const responses = [track(broker1.peers.request(2, 'double', 'two', 1000))]
+    responses.push(track(broker1.peers.request(2, 'double', 2, 1000)))
+    await fixture.pass(5)
+    expect(responses[0]!.value).toMatchObject({ failure: 'rejected', rejection: 'invalid-request' })
+    expect(responses[1]!.value).toBe(4)
+    expect(broker2.lines.filter((line) => line.includes('ERROR'))).toEqual([])
   })
 
-  test('is one of 1,000 at most', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    const slow = manual<string>()
-    two.peers.serve('slow', anything, () => slow.promise)
-    const answers = Array.from({ length: 1001 }, () => outcome(one.peers.request(2, 'slow', null, 60_000)))
-    await rig.pass(5)
-    expect(answers.map(({ value }) => value).filter((value) => value !== 'pending')).toMatchObject([
+  test('fails if 1,000 requests are already in flight', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    const slow = deferred<string>()
+    broker2.peers.serve('slow', anyValue, () => slow.promise)
+    const responses = Array.from({ length: 1001 }, () =>
+      track(broker1.peers.request(2, 'slow', null, 60_000)),
+    )
+    await fixture.pass(5)
+    expect(responses.map(({ value }) => value).filter((value) => value !== 'pending')).toMatchObject([
       { failure: 'overloaded' },
     ])
     slow.resolve('done')
-    await rig.pass(5)
-    expect(answers.filter(({ value }) => value === 'done')).toHaveLength(1000)
-    two.peers.serve('quick', anything, async () => 'quick')
-    const later = outcome(one.peers.request(2, 'quick', null, 100))
-    await rig.pass(5)
+    await fixture.pass(5)
+    expect(responses.filter(({ value }) => value === 'done')).toHaveLength(1000)
+    broker2.peers.serve('quick', anyValue, async () => 'quick')
+    const later = track(broker1.peers.request(2, 'quick', null, 100))
+    await fixture.pass(5)
     expect(later.value).toBe('quick')
   })
 
   test('is not blocked by a flood of another name, or by forwarded requests', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
-    const slow = manual<string>()
-    two.peers.serve('slow', anything, () => slow.promise)
-    two.peers.serve('machine', anything, async (body) => body ?? slow.promise)
-    for (let count = 0; count < 1_000; count++) outcome(one.peers.request(2, 'slow', null, 60_000))
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    const slow = deferred<string>()
+    broker2.peers.serve('slow', anyValue, () => slow.promise)
+    broker2.peers.serve('machine', anyValue, async (body) => body ?? slow.promise)
+    for (let count = 0; count < 1_000; count++) track(broker1.peers.request(2, 'slow', null, 60_000))
     const parked = Array.from({ length: 1_001 }, () =>
-      outcome(one.peers.request(2, 'machine', null, 60_000, 'mallory')),
+      track(broker1.peers.request(2, 'machine', null, 60_000, 'mallory')),
     )
-    const answers = [undefined, 'ann'].map((client) =>
-      outcome(one.peers.request(2, 'machine', 'ok', 100, client)),
+    const responses = [undefined, 'ann'].map((client) =>
+      track(broker1.peers.request(2, 'machine', 'ok', 100, client)),
     )
-    await rig.pass(5)
-    expect(answers).toEqual([{ value: 'ok' }, { value: 'ok' }])
+    await fixture.pass(5)
+    expect(responses).toEqual([{ value: 'ok' }, { value: 'ok' }])
     expect(parked.filter(({ value }) => value !== 'pending')).toEqual([])
   })
 
   test.each(['requests', 'responses'])("is forwarded ahead of another client's large %s", async (large) => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
     const bytes = Buffer.alloc(1024 * 1024)
-    two.peers.serve('machine', anything, async (body) => (body === 'list' ? bytes : null))
+    broker2.peers.serve('machine', anyValue, async (body) => (body === 'list' ? bytes : null))
     const finished: string[] = []
-    const ask = (client: string, body: unknown, label = client) =>
-      one.peers.request(2, 'machine', body, 60_000, client).then(
+    const sendRequest = (client: string, body: unknown, label = client) =>
+      broker1.peers.request(2, 'machine', body, 60_000, client).then(
         () => finished.push(label),
         (error: PeerRequestError) => finished.push(error.failure),
       )
     const flood = Array.from({ length: 20 }, (_, index) => `${index}`)
-    for (const label of flood) void ask('mallory', large === 'requests' ? bytes : 'list', label)
-    void ask('ann', null)
-    for (let steps = 0; finished.length <= flood.length && steps < 500; steps++) await rig.pass(5)
+    for (const label of flood) void sendRequest('mallory', large === 'requests' ? bytes : 'list', label)
+    void sendRequest('ann', null)
+    for (let steps = 0; finished.length <= flood.length && steps < 500; steps++) await fixture.pass(5)
     expect(finished.filter((label) => label !== 'ann')).toEqual(flood)
     expect(finished.slice(0, 4)).toContain('ann')
   })
 
-  test('has at most 16 MiB, and so has its answer', async () => {
-    const rig = new PeerRig()
-    const [one, two] = await rig.pair()
+  test('fails if the request or response exceeds 16 MiB', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
     const large = Buffer.alloc(16 * 1024 * 1024)
-    two.peers.serve('large', anything, async () => large)
-    await expect(one.peers.request(2, 'large', large, 1000)).rejects.toMatchObject({ failure: 'too-large' })
-    const answer = outcome(one.peers.request(2, 'large', null, 1000))
-    await rig.pass(5)
-    expect(answer.value).toMatchObject({ failure: 'too-large' })
+    broker2.peers.serve('large', anyValue, async () => large)
+    await expect(broker1.peers.request(2, 'large', large, 1000)).rejects.toMatchObject({
+      failure: 'too-large',
+    })
+    const response = track(broker1.peers.request(2, 'large', null, 1000))
+    await fixture.pass(5)
+    expect(response.value).toMatchObject({ failure: 'too-large' })
   })
 })
 
-describe('a guest', () => {
+describe('a non-member broker', () => {
   const join = { host: 'b1', port: PEER_PORT, name: 'join', body: 'please', timeoutMs: 1000 }
 
-  test('is answered by handlers for guests only, becomes a member and meets the others', async () => {
-    const rig = new PeerRig()
-    const one = await rig.start(1)
-    const guest = await rig.start(null, { host: 'b7', clusterId: null })
-    one.peers.serveGuests('join', anything, async (body, from) => [body, from, 7])
-    one.peers.serve('secrets', anything, () => expect.fail('no guest may ask for that'))
-    const answers = ['join', 'secrets'].map((name) => outcome(guest.peers.requestAsGuest({ ...join, name })))
-    await rig.pass(20)
-    expect(answers.map(({ value }) => value)).toMatchObject([
+  test('can call only non-member handlers, and connects as a peer after joining', async () => {
+    const fixture = new PeerFixture()
+    const broker1 = await fixture.start(1)
+    const nonMember = await fixture.start(null, { host: 'b7', clusterId: null })
+    broker1.peers.serveNonMembers('join', anyValue, async (body, from) => [body, from, 7])
+    broker1.peers.serve('secrets', anyValue, () => expect.fail('a non-member reached a members-only handler'))
+    const responses = ['join', 'secrets'].map((name) =>
+      track(nonMember.peers.requestAsNonMember({ ...join, name })),
+    )
+    await fixture.pass(20)
+    expect(responses.map(({ value }) => value)).toMatchObject([
       ['please', null, 7],
-      { failure: 'refused', refusal: 'unknown-request' },
+      { failure: 'rejected', rejection: 'unknown-request' },
     ])
-    expect(rig.network.wireCount).toBe(0)
-    guest.peers.join('meadow', 7)
-    guest.peers.meet(1, 'b1', PEER_PORT)
-    await rig.pass(20)
-    expect(one.events).toEqual(['+7'])
+    expect(fixture.network.wireCount).toBe(0)
+    nonMember.peers.join('meadow', 7)
+    nonMember.peers.addPeer(1, 'b1', PEER_PORT)
+    await fixture.pass(20)
+    expect(broker1.events).toEqual(['+7'])
   })
 
-  test('hears why it gets no answer', async () => {
-    const rig = new PeerRig()
-    const guest = await rig.start(null, { host: 'b7', clusterId: null })
-    const ask = async (): Promise<unknown> => {
-      const answer = outcome(guest.peers.requestAsGuest(join))
-      await rig.pass(1010)
-      return answer.value
+  test('receives the reason for a failed request', async () => {
+    const fixture = new PeerFixture()
+    const nonMember = await fixture.start(null, { host: 'b7', clusterId: null })
+    const sendRequest = async (): Promise<unknown> => {
+      const response = track(nonMember.peers.requestAsNonMember(join))
+      await fixture.pass(1010)
+      return response.value
     }
-    expect(await ask()).toMatchObject({ failure: 'unreachable' })
-    const one = await rig.start(1, { secret: 'hay' })
-    expect(await ask()).toMatchObject({ refusal: 'wrong-secret' })
-    await one.peers.close()
-    const two = await rig.start(1, { host: 'b1' })
-    two.peers.serveGuests('join', anything, () => new Promise(() => {}))
-    expect(await ask()).toMatchObject({ failure: 'timed-out' })
-    rig.network.cut('b1', 'b7')
-    expect(await ask()).toMatchObject({ failure: 'unreachable' })
-    expect(rig.network.wireCount).toBeLessThanOrEqual(1)
+    expect(await sendRequest()).toMatchObject({ failure: 'unreachable' })
+    const broker1 = await fixture.start(1, { secret: 'hay' })
+    expect(await sendRequest()).toMatchObject({ rejection: 'wrong-secret' })
+    await broker1.peers.close()
+    const broker2 = await fixture.start(1, { host: 'b1' })
+    broker2.peers.serveNonMembers('join', anyValue, () => new Promise(() => {}))
+    expect(await sendRequest()).toMatchObject({ failure: 'timed-out' })
+    fixture.network.block('b1', 'b7')
+    expect(await sendRequest()).toMatchObject({ failure: 'unreachable' })
+    expect(fixture.network.wireCount).toBeLessThanOrEqual(1)
   })
+})
+
+test('a request fails if its response has a malformed body', async () => {
+  const connection = { isClosed: false, bufferedBytes: 0, send: () => {} }
+  const requests = new PeerRequests(connection as never, new ManualEnvironment(), {} as never, 2)
+  const response = requests.request('echo', null, 1_000)
+  const truncatedArray = Buffer.of(0x92)
+  const frame = { kind: TRANSPORT_FRAME_KINDS.response, fields: [1], bytes: truncatedArray }
+  expect(() => requests.handleFrame(frame)).toThrow(FrameError)
+  requests.close()
+  await expect(response).rejects.toMatchObject({ failure: 'lost' })
 })

@@ -1,147 +1,167 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { RoundRobin } from '../../base/round-robin.ts'
-import { clippedText, isText, isWhole } from './fields.ts'
-import { type Frame, FrameError, OWN_KINDS, packr } from './frame.ts'
+import { isBoundedString, isIntegerAtLeast, truncatePeerMessage } from './field-validation.ts'
+import { type Frame, FrameError, packr, TRANSPORT_FRAME_KINDS } from './frame.ts'
 import type { FrameConnection } from './frame-connection.ts'
-import type { Shape } from './shapes.ts'
+import type { PeerSchema } from './schemas.ts'
 
-/** The unanswered requests of one name from or to a peer. A flood of one kind must not block the others. */
+/**
+ * The maximum number of in-flight requests per name, peer and direction. A flood of one kind must not block
+ * the others.
+ */
 const OUTSTANDING_MAX = 1000
-/** The same for the forwarded requests of one client. The listeners admit fewer from one user. */
+/** The in-flight limit for the requests forwarded for one client. The listeners admit fewer from one user. */
 const FORWARDED_MAX = 100_000
 /** Unsent bytes above which forwarded requests and their responses wait, so that Raft messages still fit. */
 const FORWARDING_BYTES_MAX = 256 * 1024
-const FORWARDING_TURN_MS = 5
+const FORWARDING_SLICE_MS = 5
 const CLIENT_LENGTH_MAX = 300
-/** Unsent bytes above which nothing more is asked. */
-const ASKING_BYTES_MAX = 1024 * 1024
-/** Unsent bytes above which somebody asks and does not read what he is told. */
+/** New requests fail as overloaded once the connection has this many unsent bytes. */
+const REQUEST_BACKLOG_BYTES_MAX = 1024 * 1024
+/** Above this many unsent bytes, the peer is assumed not to read its responses and is disconnected. */
 const UNREAD_BYTES_MAX = 16 * 1024 * 1024
 const NAME_LENGTH_MAX = 100
 const BODY_BYTES_MAX = 16 * 1024 * 1024
-const GUEST_BODY_BYTES_MAX = 1024 * 1024
+const NON_MEMBER_BODY_BYTES_MAX = 1024 * 1024
 
 /**
- * Why a request has no answer:
- * - `unreachable`: there is no connection, and it was not sent.
- * - `lost`: the connection was lost, or `timed-out`: whether it was carried out is not known.
- * - `overloaded`: too much is outstanding, and it was not sent.
- * - `too-large`: the request or its answer has more bytes than a frame may have: of a guest 1 MiB.
- * - `refused`: by its handler, which gives `refusal` and a message.
+ * Why an inter-broker request failed:
+ * - `unreachable`: there is no connection, and the request was not sent.
+ * - `lost`, `timed-out`: the request may or may not have been executed.
+ * - `overloaded`: too many requests are in flight, and this one was not executed.
+ * - `too-large`: the request or its response exceeds the size limit, which is 1 MiB for non-members.
+ * - `rejected`: the receiver returned a `rejection` code and a message.
  */
-type RequestFailure = 'unreachable' | 'lost' | 'timed-out' | 'overloaded' | 'too-large' | 'refused'
+type RequestFailure = 'unreachable' | 'lost' | 'timed-out' | 'overloaded' | 'too-large' | 'rejected'
 
-/** A request to another broker that has failed. */
+/** The error of a failed request to another broker. */
 export class PeerRequestError extends Error {
   override readonly name = 'PeerRequestError'
   readonly failure: RequestFailure
-  /** The name that a handler has given to its refusal; '' where none has. */
-  readonly refusal: string
+  /** The error code with which the receiver rejected the request, or '' for other failures. */
+  readonly rejection: string
 
-  constructor(failure: RequestFailure, message: string, refusal = '') {
+  constructor(failure: RequestFailure, message: string, rejection = '') {
     super(message)
     this.failure = failure
-    this.refusal = refusal
+    this.rejection = rejection
   }
 }
 
-/** Thrown by a handler that does not do what it was asked: the other side hears name and message. */
-export class RequestRefusal extends Error {
-  override readonly name = 'RequestRefusal'
-  readonly refusal: string
+/**
+ * Thrown by a handler to reject an inter-broker request. The requester receives the `rejection` code and the
+ * message.
+ */
+export class PeerRequestRejection extends Error {
+  override readonly name = 'PeerRequestRejection'
+  readonly rejection: string
 
-  constructor(refusal: string, message: string) {
+  constructor(rejection: string, message: string) {
     super(message)
-    this.refusal = refusal
+    this.rejection = rejection
   }
 }
 
-/** The connection over which a request has come. */
-export interface AskingConnection {
-  /** Calls back once when it is lost, and with it the way of the answer. To be called before anything is waited for. Returns the way to unsubscribe. */
+/** The connection on which an inter-broker request arrived. */
+export interface RequesterConnection {
+  /**
+   * Calls `callback` once if the connection is lost, after which no response can be delivered. Register
+   * before the handler's first `await`. Returns an unsubscribe function.
+   */
   onClose(callback: () => void): () => void
 }
 
 /**
- * Answers requests of one name. Bodies and answers are plain data: null, numbers, texts, booleans, Buffers, arrays, objects. `from`:
- * the node that asks; null: a guest.
+ * Handles one type of inter-broker request. Bodies and responses are plain data: null, numbers, strings,
+ * booleans, Buffers, arrays and objects. `from` is the sender's node id, or null for a non-member.
  */
-export type RequestHandler<Body> = (
+export type PeerRequestHandler<Body> = (
   body: Body,
   from: number | null,
-  connection: AskingConnection,
+  connection: RequesterConnection,
 ) => Promise<unknown>
 
-/** The handler of one name, and what its requests are to look like: others are refused as 'invalid-request'. */
-export interface ServedRequest {
-  readonly shape: Shape<unknown>
-  readonly handler: RequestHandler<unknown>
+/**
+ * An inter-broker request handler with its body schema. Requests that do not match are rejected as
+ * 'invalid-request'.
+ */
+export interface PeerRoute {
+  readonly schema: PeerSchema<unknown>
+  readonly handler: PeerRequestHandler<unknown>
 }
 
-export function servedRequest<Body>(shape: Shape<Body>, handler: RequestHandler<Body>): ServedRequest {
-  return { shape, handler: handler as RequestHandler<unknown> }
+/** Pairs a peer request schema with its handler. Erases the body type so that routes can share a table. */
+export function createPeerRoute<Body>(
+  schema: PeerSchema<Body>,
+  handler: PeerRequestHandler<Body>,
+): PeerRoute {
+  return { schema, handler: handler as PeerRequestHandler<unknown> }
 }
 
-/** The handlers of one kind of peers, and who hears of their faults. */
-export interface RequestHandlers {
-  readonly byName: ReadonlyMap<string, ServedRequest>
-  readonly faulted: (name: string, error: unknown) => void
+/** The request handlers for either members or non-members, and a callback for their unexpected errors. */
+export interface PeerRequestHandlers {
+  readonly byName: ReadonlyMap<string, PeerRoute>
+  readonly onError: (name: string, error: unknown) => void
 }
 
-interface Question {
+interface PendingRequest {
   readonly name: string
-  /** See `shareOf`. */
-  readonly share: string
+  /** The key under which the request is counted. See `inFlightLimitOf`. */
+  readonly limitKey: string
   readonly timer: Timer
-  readonly resolve: (answer: unknown) => void
+  readonly resolve: (response: unknown) => void
   readonly reject: (error: PeerRequestError) => void
 }
 
 /**
- * The requests on one connection, in both directions. A request that is forwarded for a client waits in that client's
- * queue before it is sent, before it is handled, and before its response is sent (ADR 50).
+ * The request/response layer of one inter-broker connection, in both directions. A request forwarded for a
+ * client waits in that client's queue before it is sent, before it is handled, and before its response is
+ * sent (ADR 50).
  */
-export class PeerRequests implements AskingConnection {
+export class PeerRequests implements RequesterConnection {
   readonly #connection: FrameConnection
   readonly #environment: Environment
-  readonly #handlers: RequestHandlers
+  readonly #handlers: PeerRequestHandlers
   readonly #from: number | null
   readonly #bodyBytesMax: number
-  readonly #questions = new Map<number, Question>()
-  readonly #onClose = new Set<() => void>()
-  /** By share. */
-  readonly #askedCounts = new Map<string, number>()
-  readonly #servedCounts = new Map<string, number>()
+  readonly #pending = new Map<number, PendingRequest>()
+  readonly #closeCallbacks = new Set<() => void>()
+  /** The number of in-flight requests by limit key. */
+  readonly #outgoingCounts = new Map<string, number>()
+  readonly #incomingCounts = new Map<string, number>()
   readonly #forwarded: RoundRobin
   #lastId = 0
 
   constructor(
     connection: FrameConnection,
     environment: Environment,
-    handlers: RequestHandlers,
+    handlers: PeerRequestHandlers,
     from: number | null,
   ) {
     this.#connection = connection
     this.#environment = environment
     this.#handlers = handlers
     this.#from = from
-    this.#bodyBytesMax = from === null ? GUEST_BODY_BYTES_MAX : BODY_BYTES_MAX
+    this.#bodyBytesMax = from === null ? NON_MEMBER_BODY_BYTES_MAX : BODY_BYTES_MAX
     this.#forwarded = new RoundRobin(
       environment,
-      FORWARDING_TURN_MS,
+      FORWARDING_SLICE_MS,
       () => connection.isClosed || connection.bufferedBytes >= FORWARDING_BYTES_MAX,
     )
   }
 
-  /** Asks the other side. Rejects with a PeerRequestError. Requests with the same `client` are handled in order. */
-  ask(name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
+  /**
+   * Sends a request and resolves with the response. Rejects with a PeerRequestError. Requests with the same
+   * `client` are handled in order.
+   */
+  request(name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
     const connection = this.#connection
-    if (connection.isClosed) return Promise.reject(unreachable(name))
+    if (connection.isClosed) return Promise.reject(peerUnreachableError(name))
     const queue = client?.slice(0, CLIENT_LENGTH_MAX)
-    const [share, countMax] = shareOf(name, queue)
-    const isBackedUp = queue === undefined && connection.bufferedBytes >= ASKING_BYTES_MAX
-    if (isBackedUp || (this.#askedCounts.get(share) ?? 0) >= countMax)
+    const [limitKey, countMax] = inFlightLimitOf(name, queue)
+    const isBackedUp = queue === undefined && connection.bufferedBytes >= REQUEST_BACKLOG_BYTES_MAX
+    if (isBackedUp || (this.#outgoingCounts.get(limitKey) ?? 0) >= countMax)
       return Promise.reject(
         new PeerRequestError(
           'overloaded',
@@ -149,8 +169,8 @@ export class PeerRequests implements AskingConnection {
         ),
       )
     const id = ++this.#lastId
-    const packed = packr.pack(body)
-    if (packed.length > this.#bodyBytesMax)
+    const encoded = packr.pack(body)
+    if (encoded.length > this.#bodyBytesMax)
       return Promise.reject(
         new PeerRequestError('too-large', `the inter-broker ${name} request is too large`),
       )
@@ -164,41 +184,46 @@ export class PeerRequests implements AskingConnection {
           ),
         ),
       )
-      this.#questions.set(id, { name, share, timer, resolve, reject })
-      addTo(this.#askedCounts, share, 1)
-      if (queue === undefined) connection.send(OWN_KINDS.request, packr.pack([id, name]), [packed])
+      this.#pending.set(id, { name, limitKey, timer, resolve, reject })
+      addTo(this.#outgoingCounts, limitKey, 1)
+      if (queue === undefined)
+        connection.send(TRANSPORT_FRAME_KINDS.request, packr.pack([id, name]), [encoded])
       else
         this.#forwarded.add(queue, () => {
-          if (this.#questions.has(id))
-            connection.send(OWN_KINDS.request, packr.pack([id, name, queue]), [packed])
+          if (this.#pending.has(id))
+            connection.send(TRANSPORT_FRAME_KINDS.request, packr.pack([id, name, queue]), [encoded])
         })
     })
   }
 
   /** Call when the connection has sent some of its buffered bytes. */
-  relieved(): void {
+  onWritten(): void {
     this.#forwarded.run()
   }
 
-  /** Takes a frame of the kinds request, reply and failure. */
-  take({ kind, fields, bytes }: Frame): void {
+  /** Handles an incoming request, response or failure frame. */
+  handleFrame({ kind, fields, bytes }: Frame): void {
     const [id, second, third] = fields
-    if (!isWhole(id, 1)) throw new FrameError('an inter-broker request or response has no id')
-    if (kind === OWN_KINDS.request) {
-      if (!isText(second, NAME_LENGTH_MAX)) throw new FrameError('an inter-broker request has no name')
-      const body = bodyIn(bytes)
-      if (!isText(third, CLIENT_LENGTH_MAX)) void this.#serve(id, second, body)
+    if (!isIntegerAtLeast(id, 1)) throw new FrameError('an inter-broker request or response has no id')
+    if (kind === TRANSPORT_FRAME_KINDS.request) {
+      if (!isBoundedString(second, NAME_LENGTH_MAX))
+        throw new FrameError('an inter-broker request has no name')
+      const body = decodeBody(bytes)
+      if (!isBoundedString(third, CLIENT_LENGTH_MAX)) void this.#serve(id, second, body)
       else this.#forwarded.add(third, () => void this.#serve(id, second, body, third))
-    } else if (kind === OWN_KINDS.reply) {
-      const question = this.#end(id)
-      question?.resolve(bodyIn(bytes))
-    } else this.#fail(id, failureOf(second, third))
+    } else if (kind === TRANSPORT_FRAME_KINDS.response) {
+      if (!this.#pending.has(id)) return
+      // Decode first: a malformed body closes the connection, which fails only requests that are still
+      // pending.
+      const body = decodeBody(bytes)
+      this.#removePending(id)!.resolve(body)
+    } else this.#fail(id, decodeFailure(second, third))
   }
 
-  /** The connection is gone: whoever waits for an answer, or works for one, hears it at once. */
+  /** Fails all pending requests and notifies the running handlers. Call when the connection closes. */
   close(): void {
     this.#forwarded.clear()
-    for (const [id, { name }] of this.#questions)
+    for (const [id, { name }] of this.#pending)
       this.#fail(
         id,
         new PeerRequestError(
@@ -206,91 +231,97 @@ export class PeerRequests implements AskingConnection {
           `the connection was lost before the response to the inter-broker ${name} request arrived`,
         ),
       )
-    const callbacks = [...this.#onClose]
-    this.#onClose.clear()
+    const callbacks = [...this.#closeCallbacks]
+    this.#closeCallbacks.clear()
     for (const callback of callbacks) callback()
   }
 
   onClose(callback: () => void): () => void {
-    this.#onClose.add(callback)
-    return () => this.#onClose.delete(callback)
+    this.#closeCallbacks.add(callback)
+    return () => this.#closeCallbacks.delete(callback)
   }
 
   async #serve(id: number, name: string, body: unknown, queue?: string): Promise<void> {
-    const served = this.#handlers.byName.get(name)
-    const [share, countMax] = shareOf(name, queue)
-    if ((this.#servedCounts.get(share) ?? 0) >= countMax)
-      this.#refuse(id, 'overloaded', `more than ${countMax} inter-broker requests are in flight`)
-    else if (served === undefined)
-      this.#refuse(id, 'unknown-request', `unsupported inter-broker request ${name}`)
-    else if (!served.shape(body))
-      this.#refuse(
+    const route = this.#handlers.byName.get(name)
+    const [limitKey, countMax] = inFlightLimitOf(name, queue)
+    if ((this.#incomingCounts.get(limitKey) ?? 0) >= countMax)
+      this.#reject(id, 'overloaded', `more than ${countMax} inter-broker requests are in flight`)
+    else if (route === undefined)
+      this.#reject(id, 'unknown-request', `unsupported inter-broker request ${name}`)
+    else if (!route.schema(body))
+      this.#reject(
         id,
         'invalid-request',
         `the inter-broker ${name} request is malformed or comes from an incompatible release`,
       )
     else {
-      addTo(this.#servedCounts, share, 1)
+      addTo(this.#incomingCounts, limitKey, 1)
       try {
-        const result = await served.handler(body, this.#from, this)
+        const result = await route.handler(body, this.#from, this)
         // A result shares its memory with the service's state until it is encoded.
-        if (queue === undefined) this.#reply(id, name, result)
-        else this.#forwarded.add(queue, () => this.#reply(id, name, result), true)
+        if (queue === undefined) this.#respond(id, name, result)
+        else this.#forwarded.add(queue, () => this.#respond(id, name, result), true)
       } catch (error) {
-        this.#failed(id, name, error)
+        this.#respondWithError(id, name, error)
       }
-      addTo(this.#servedCounts, share, -1)
+      addTo(this.#incomingCounts, limitKey, -1)
     }
   }
 
-  #reply(id: number, name: string, result: unknown): void {
+  #respond(id: number, name: string, result: unknown): void {
     try {
-      const answer = packr.pack(result)
-      if (answer.length > this.#bodyBytesMax)
-        this.#refuse(id, 'too-large', `the response to the inter-broker ${name} request is too large`)
-      else this.#answer(OWN_KINDS.reply, packr.pack([id]), answer)
+      const response = packr.pack(result)
+      if (response.length > this.#bodyBytesMax)
+        this.#reject(id, 'too-large', `the response to the inter-broker ${name} request is too large`)
+      else this.#sendResponseFrame(TRANSPORT_FRAME_KINDS.response, packr.pack([id]), response)
     } catch (error) {
-      this.#failed(id, name, error)
+      this.#respondWithError(id, name, error)
     }
   }
 
-  #failed(id: number, name: string, error: unknown): void {
+  #respondWithError(id: number, name: string, error: unknown): void {
     if (error instanceof AssertionError) throw error
-    if (error instanceof RequestRefusal) this.#refuse(id, error.refusal, error.message)
+    if (error instanceof PeerRequestRejection) this.#reject(id, error.rejection, error.message)
     else {
-      this.#handlers.faulted(name, error)
-      this.#refuse(id, 'fault', `the ${name} request failed with an internal error on the other broker`)
+      this.#handlers.onError(name, error)
+      this.#reject(id, 'fault', `the ${name} request failed with an internal error on the other broker`)
     }
   }
 
-  #refuse(id: number, refusal: string, message: string): void {
-    this.#answer(OWN_KINDS.failure, packr.pack([id, refusal, clippedText(message)]))
+  #reject(id: number, rejection: string, message: string): void {
+    this.#sendResponseFrame(
+      TRANSPORT_FRAME_KINDS.failure,
+      packr.pack([id, rejection, truncatePeerMessage(message)]),
+    )
   }
 
-  #answer(kind: number, control: Buffer, body: Buffer | null = null): void {
+  #sendResponseFrame(kind: number, header: Buffer, body: Buffer | null = null): void {
     const connection = this.#connection
     if (connection.isClosed) return
     if (connection.bufferedBytes > UNREAD_BYTES_MAX)
-      connection.giveUp(new Error('the other broker keeps sending requests without reading the responses'))
-    else connection.send(kind, control, body === null ? undefined : [body])
+      connection.abort(new Error('the other broker keeps sending requests without reading the responses'))
+    else connection.send(kind, header, body === null ? undefined : [body])
   }
 
   #fail(id: number, error: PeerRequestError): void {
-    this.#end(id)?.reject(error)
+    this.#removePending(id)?.reject(error)
   }
 
-  #end(id: number): Question | null {
-    const question = this.#questions.get(id)
-    if (question === undefined) return null
-    this.#questions.delete(id)
-    addTo(this.#askedCounts, question.share, -1)
-    question.timer.cancel()
-    return question
+  #removePending(id: number): PendingRequest | null {
+    const pending = this.#pending.get(id)
+    if (pending === undefined) return null
+    this.#pending.delete(id)
+    addTo(this.#outgoingCounts, pending.limitKey, -1)
+    pending.timer.cancel()
+    return pending
   }
 }
 
-/** The key under which an unanswered request is counted, and the limit of that count. */
-function shareOf(name: string, client: string | undefined): readonly [share: string, countMax: number] {
+/** Returns the key under which an in-flight request is counted, and the limit for that count. */
+function inFlightLimitOf(
+  name: string,
+  client: string | undefined,
+): readonly [share: string, countMax: number] {
   return client === undefined ? [name, OUTSTANDING_MAX] : [`${name} ${client}`, FORWARDED_MAX]
 }
 
@@ -300,8 +331,11 @@ function addTo(counts: Map<string, number>, key: string, change: number): void {
   else counts.set(key, count)
 }
 
-/** The body of a request or an answer. @throws FrameError */
-function bodyIn(bytes: Buffer): unknown {
+/**
+ * Decodes the body of a request or response.
+ * @throws FrameError if the body is malformed.
+ */
+function decodeBody(bytes: Buffer): unknown {
   try {
     return packr.unpack(bytes)
   } catch {
@@ -309,16 +343,16 @@ function bodyIn(bytes: Buffer): unknown {
   }
 }
 
-/** The error for a request that was never sent, so the caller can safely retry it. */
-export function unreachable(name: string): PeerRequestError {
+/** Returns the error for a request that was never sent, so the caller can safely retry it. */
+export function peerUnreachableError(name: string): PeerRequestError {
   return new PeerRequestError(
     'unreachable',
     `cannot send the ${name} request: not connected to the other broker`,
   )
 }
 
-function failureOf(refusal: unknown, message: unknown): PeerRequestError {
-  const text = clippedText(message)
-  if (refusal === 'overloaded' || refusal === 'too-large') return new PeerRequestError(refusal, text)
-  return new PeerRequestError('refused', text, clippedText(refusal))
+function decodeFailure(rejection: unknown, message: unknown): PeerRequestError {
+  const text = truncatePeerMessage(message)
+  if (rejection === 'overloaded' || rejection === 'too-large') return new PeerRequestError(rejection, text)
+  return new PeerRequestError('rejected', text, truncatePeerMessage(rejection))
 }

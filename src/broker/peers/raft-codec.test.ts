@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest'
-import { batchOf } from '../../../test/support/data-requests.ts'
-import fc from '../../../test/support/property.ts'
-import type { Mark } from '../../base/marks.ts'
+import { batchOf } from '../../../test/support/clients/data-requests.ts'
+import fc from '../../../test/support/data/property.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { BatchesEntry, Entry, Message } from '../../raft/messages.ts'
+import type { BatchesEntry, RaftEntry, RaftMessage } from '../../raft/messages.ts'
+import type { Mark } from '../../raft/model/marks.ts'
 import { FrameError, packr } from './frame.ts'
 import { FrameReader } from './frame-reader.ts'
 import { FrameWriter } from './frame-writer.ts'
-import { decodeMessage, encodeMessage } from './raft-codec.ts'
+import { decodeRaftMessage, encodeRaftMessage } from './raft-codec.ts'
 
 const group = { topicId: 'ü0123456789abcd\xff' as Uuid, partition: 3 }
 const envelope = { from: '1.dir.1', to: '2.dir.7', term: 9 }
 const position = { term: 8, minor: 1, offset: 100 }
 
-/** Batches of one record each that lie behind each other from an offset on. */
+/** Returns an entry of `count` consecutive single-record batches, starting at offset `from`. */
 function batches(from: number, count: number): BatchesEntry {
   const bytes = Array.from({ length: count }, (_, index) =>
     batchOf([`value ${index}`], { baseOffset: from + index }),
@@ -21,15 +21,14 @@ function batches(from: number, count: number): BatchesEntry {
   return { type: 'batches', from, to: from + count, bytes: Buffer.concat(bytes) }
 }
 
-/** The message as it arrives at another broker. */
-function sent(message: Message): ReturnType<typeof decodeMessage> {
-  const { fields, bytes } = encodeMessage(group, message)
-  return decodeMessage(packr.unpack(packr.pack(fields)), Buffer.concat(bytes))
+function roundTrip(message: RaftMessage): ReturnType<typeof decodeRaftMessage> {
+  const { fields, bytes } = encodeRaftMessage(group, message)
+  return decodeRaftMessage(packr.unpack(packr.pack(fields)), Buffer.concat(bytes))
 }
 
 const name = fc.string({ minLength: 1, maxLength: 30 })
 const offset = fc.maxSafeNat()
-const somewhere = fc.record({ term: fc.integer({ min: -1, max: 2 ** 31 - 1 }), minor: fc.nat(), offset })
+const anyPosition = fc.record({ term: fc.integer({ min: -1, max: 2 ** 31 - 1 }), minor: fc.nat(), offset })
 const mark: fc.Arbitrary<Mark> = fc.record({
   term: fc.integer({ min: -1, max: 2 ** 31 - 1 }),
   minor: fc.nat(),
@@ -37,64 +36,64 @@ const mark: fc.Arbitrary<Mark> = fc.record({
   voters: fc.array(name, { maxLength: 5 }),
   oldVoters: fc.option(fc.array(name, { maxLength: 5 })),
 })
-const entry: fc.Arbitrary<Entry> = fc.oneof(
+const entry: fc.Arbitrary<RaftEntry> = fc.oneof(
   mark.map((value) => ({ type: 'mark' as const, mark: value })),
   fc
     .tuple(fc.nat(), fc.nat({ max: 3 }))
     .map(([from, count]) => ({ ...batches(from, count), to: from + count + 1 })),
 )
-const ends = { from: name, to: name, term: fc.nat() }
-const isSo = fc.boolean()
+const anyEnvelope = { from: name, to: name, term: fc.nat() }
+const anyBoolean = fc.boolean()
 
-function kind<Type extends Message['type']>(
+function kind<Type extends RaftMessage['type']>(
   type: Type,
 ): { type: fc.Arbitrary<Type>; from: typeof name; to: typeof name; term: fc.Arbitrary<number> } {
-  return { type: fc.constant(type), ...ends }
+  return { type: fc.constant(type), ...anyEnvelope }
 }
 
-const anyMessage: fc.Arbitrary<Message> = fc.oneof(
+const anyMessage: fc.Arbitrary<RaftMessage> = fc.oneof(
   fc.record({
     ...kind('vote-request'),
-    isPreVote: isSo,
-    isComplete: isSo,
-    isNeeded: isSo,
-    position: somewhere,
+    isPreVote: anyBoolean,
+    hasAllCommitted: anyBoolean,
+    isInEveryQuorum: anyBoolean,
+    position: anyPosition,
   }),
-  fc.record({ ...kind('vote-reply'), isPreVote: isSo, isGranted: isSo, position: somewhere }),
+  fc.record({ ...kind('vote-reply'), isPreVote: anyBoolean, isGranted: anyBoolean, position: anyPosition }),
   fc.record({
     ...kind('append'),
-    previous: somewhere,
+    previous: anyPosition,
     entries: fc.array(entry, { maxLength: 4 }),
-    commit: somewhere,
+    commit: anyPosition,
     startOffset: offset,
   }),
-  fc.record({ ...kind('heartbeat'), commit: somewhere, startOffset: offset }),
-  fc.record({ ...kind('held'), position: somewhere }),
-  fc.record({ ...kind('mismatch'), hint: fc.option(somewhere) }),
+  fc.record({ ...kind('heartbeat'), commit: anyPosition, startOffset: offset }),
+  fc.record({ ...kind('append-ack'), position: anyPosition }),
+  fc.record({ ...kind('append-reject'), hint: fc.option(anyPosition) }),
   fc
     .record({ ...kind('reset'), mark, behind: fc.nat() })
     .map(({ behind, ...reset }) => ({ ...reset, startOffset: reset.mark.startOffset + behind })),
-  fc.record({ ...kind('reminder'), position: somewhere }),
-  fc.record(kind('stand-now')),
-  fc.record(kind('outdated')),
+  fc.record({ ...kind('data-loss'), position: anyPosition }),
+  fc.record(kind('timeout-now')),
+  fc.record(kind('stale-term')),
 )
 
-describe('a Raft message', () => {
-  test('comes as it was sent, whatever it says', () => {
+describe('Raft message codec', () => {
+  test('round-trips any message', () => {
     fc.assert(
       fc.property(anyMessage, (message) => {
-        expect(sent(message)).toEqual({ group, message })
+        expect(roundTrip(message)).toEqual({ group, message })
       }),
       { numRuns: 1000 },
     )
   })
 
-  test('has its batches in the raw part, where they stay', () => {
+  test('passes batches as raw bytes without copying', () => {
     const first = batches(100, 2)
     const second = batches(102, 1)
     const newMark = { term: 9, minor: 0, startOffset: 102, voters: ['1', '2'], oldVoters: null }
-    const entries: Entry[] = [first, { type: 'mark', mark: newMark }, second]
-    const message: Message = {
+    const entries: RaftEntry[] = [first, { type: 'mark', mark: newMark }, second]
+    const message: RaftMessage = {
       type: 'append',
       ...envelope,
       previous: position,
@@ -102,21 +101,21 @@ describe('a Raft message', () => {
       commit: position,
       startOffset: 0,
     }
-    const { fields, bytes } = encodeMessage(group, message)
+    const { fields, bytes } = encodeRaftMessage(group, message)
     expect(bytes).toEqual([first.bytes, second.bytes])
     expect(bytes[0]).toBe(first.bytes)
     const raw = Buffer.concat(bytes)
-    const decoded = decodeMessage(fields, raw)!.message
-    const [taken] = decoded.type === 'append' ? decoded.entries : []
-    expect(taken).toEqual(first)
+    const decoded = decodeRaftMessage(fields, raw)!.message
+    const [decodedEntry] = decoded.type === 'append' ? decoded.entries : []
+    expect(decodedEntry).toEqual(first)
     raw.fill(0)
-    expect(taken?.type === 'batches' && taken.bytes.every((byte) => byte === 0)).toBe(true)
+    expect(decodedEntry?.type === 'batches' && decodedEntry.bytes.every((byte) => byte === 0)).toBe(true)
   })
 
-  test('may begin with a batch of which the first records are deleted', () => {
+  test('accepts an entry that starts in the middle of a batch', () => {
     const bytes = batchOf(['a', 'b', 'c'], { baseOffset: 100 })
     const entries = [{ type: 'batches' as const, from: 102, to: 103, bytes }]
-    const message: Message = {
+    const message: RaftMessage = {
       type: 'append',
       ...envelope,
       previous: position,
@@ -124,15 +123,15 @@ describe('a Raft message', () => {
       commit: position,
       startOffset: 0,
     }
-    expect(sent(message)?.message).toEqual(message)
+    expect(roundTrip(message)?.message).toEqual(message)
   })
 
   test.each<[string, (entry: BatchesEntry) => BatchesEntry]>([
-    ['lie before their offsets', (entry) => ({ ...entry, from: 101 })],
-    ['lie beyond their offsets', (entry) => ({ ...entry, to: 101 })],
-    ['are cut', (entry) => ({ ...entry, bytes: entry.bytes.subarray(0, -1) })],
+    ['precede the offset range', (entry) => ({ ...entry, from: 101 })],
+    ['exceed the offset range', (entry) => ({ ...entry, to: 101 })],
+    ['are truncated', (entry) => ({ ...entry, bytes: entry.bytes.subarray(0, -1) })],
     [
-      'are in no order',
+      'are out of order',
       (entry) => ({ ...entry, bytes: Buffer.concat([batches(101, 1).bytes, batches(100, 1).bytes]) }),
     ],
     [
@@ -146,10 +145,10 @@ describe('a Raft message', () => {
       },
     ],
     [
-      'are damaged',
+      'are corrupt',
       (entry) => ({ ...entry, bytes: Buffer.from(entry.bytes).fill(7, entry.bytes.length - 1) }),
     ],
-  ])('is none where its batches %s', (_what, change) => {
+  ])('rejects a message whose batches %s', (_label, change) => {
     const good = batches(100, 2)
     const append = {
       type: 'append',
@@ -158,11 +157,11 @@ describe('a Raft message', () => {
       commit: position,
       startOffset: 0,
     } as const
-    expect(sent({ ...append, entries: [good] })).not.toBeNull()
-    expect(sent({ ...append, entries: [change(good)] })).toBeNull()
+    expect(roundTrip({ ...append, entries: [good] })).not.toBeNull()
+    expect(roundTrip({ ...append, entries: [change(good)] })).toBeNull()
   })
 
-  test('is none where anything of it is of another type or out of bounds', () => {
+  test('rejects fields of the wrong type or out of range', () => {
     const wrong = [
       undefined,
       null,
@@ -176,7 +175,7 @@ describe('a Raft message', () => {
       Number.NaN,
       Buffer.alloc(1),
     ]
-    const append: Message = {
+    const append: RaftMessage = {
       type: 'append',
       ...envelope,
       previous: position,
@@ -184,24 +183,24 @@ describe('a Raft message', () => {
       commit: position,
       startOffset: 0,
     }
-    const { fields } = encodeMessage(group, append)
+    const { fields } = encodeRaftMessage(group, append)
     for (let index = 0; index < fields.length; index++)
       for (const value of wrong) {
         const isEmptyList = index === fields.length - 1 && Array.isArray(value)
-        if (!isEmptyList) expect(decodeMessage(fields.with(index, value), Buffer.alloc(0))).toBeNull()
+        if (!isEmptyList) expect(decodeRaftMessage(fields.with(index, value), Buffer.alloc(0))).toBeNull()
       }
-    expect(decodeMessage(fields, Buffer.alloc(1))).toBeNull()
+    expect(decodeRaftMessage(fields, Buffer.alloc(1))).toBeNull()
   })
 })
 
-describe('bytes of another broker', () => {
-  /** Says that what has been decoded is a message: it can be sent again. */
+describe('decoding untrusted input', () => {
+  /** Asserts that the input is either rejected or decodes to a message that round-trips. */
   function expectWellFormed(fields: readonly unknown[], bytes: Buffer): void {
-    const decoded = decodeMessage(fields, bytes)
-    if (decoded !== null) expect(sent(decoded.message)?.message).toEqual(decoded.message)
+    const decoded = decodeRaftMessage(fields, bytes)
+    if (decoded !== null) expect(roundTrip(decoded.message)?.message).toEqual(decoded.message)
   }
 
-  test('are a message or none, but never a fault, whatever they are', () => {
+  test('returns a valid message or null for arbitrary input, and never throws', () => {
     const anyFields = fc.array(fc.oneof(fc.anything(), fc.nat({ max: 12 }), fc.constant(group.topicId)))
     fc.assert(
       fc.property(anyFields, fc.uint8Array(), (fields, bytes) =>
@@ -213,17 +212,17 @@ describe('bytes of another broker', () => {
     )
   })
 
-  test('are a message, none or no frame when some of them have changed on the way', () => {
+  test('yields a valid message, null or a frame error for a corrupt frame', () => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 1, max: 255 })), { maxLength: 3 })
     fc.assert(
-      fc.property(anyMessage, changes, fc.nat({ max: 20 }), (message, flips, cutBytes) => {
+      fc.property(anyMessage, changes, fc.nat({ max: 20 }), (message, flips, truncatedBytes) => {
         const writer = new FrameWriter()
-        const { fields, bytes } = encodeMessage(group, message)
+        const { fields, bytes } = encodeRaftMessage(group, message)
         writer.add(16, packr.pack(fields), bytes, null)
         const stream = Buffer.concat(writer.take().pieces)
         for (const [at, bits] of flips) stream[at % stream.length]! ^= bits
         const reader = new FrameReader(100_000)
-        const length = cutBytes % 4 === 0 ? stream.length - cutBytes : stream.length
+        const length = truncatedBytes % 4 === 0 ? stream.length - truncatedBytes : stream.length
         reader.filled(stream.copy(reader.target(), 0, 0, length))
         try {
           const frame = reader.next()

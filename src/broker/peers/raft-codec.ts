@@ -1,46 +1,50 @@
-import type { LogPosition } from '../../base/log-position.ts'
-import type { Mark } from '../../base/marks.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { wholeBatchesIn } from '../../protocol/record-batch-run.ts'
-import type { Entry, Message } from '../../raft/messages.ts'
-import { isText, isUuid, isWhole } from './fields.ts'
+import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
+import type { RaftEntry, RaftMessage } from '../../raft/messages.ts'
+import type { LogPosition } from '../../raft/model/log-position.ts'
+import type { Mark } from '../../raft/model/marks.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { isBoundedString, isIntegerAtLeast, isUuid } from './field-validation.ts'
 
-/** The partition whose replicas talk. */
+/** Identifies a Raft group by its partition. */
 interface RaftGroupId {
   readonly topicId: Uuid
   readonly partition: number
 }
 
-/** A message as `PeerNetwork.send` takes it. The bytes are those of the message: they are borrowed as it says. */
+/**
+ * A Raft message in the form that `PeerNetwork.send` takes. `bytes` reference the message's batches without a
+ * copy, and are borrowed by `send`.
+ */
 interface EncodedMessage {
   readonly fields: readonly unknown[]
   readonly bytes: readonly Buffer[]
 }
 
-/** A message that has come, and for which group. */
+/** A received Raft message and the group that it is addressed to. */
 interface DecodedMessage {
   readonly group: RaftGroupId
-  readonly message: Message
+  readonly message: RaftMessage
 }
 
 /**
- * The control part of every message: type (its place in TYPES) · topic id · partition · from · to · term, then what `ownFields`
- * adds. A position is term · minor · offset. The batches of an append lie behind each other in the raw part.
+ * The Raft message types, indexed by wire code. A frame header contains the type code, topic id, partition,
+ * from, to and term, followed by `bodyFields`. A position is encoded as term, minor, offset. The batches of
+ * an append are concatenated in the payload.
  */
-const TYPES = [
+const MESSAGE_TYPES = [
   'vote-request',
   'vote-reply',
   'append',
   'heartbeat',
-  'held',
-  'mismatch',
+  'append-ack',
+  'append-reject',
   'reset',
-  'reminder',
-  'stand-now',
-  'outdated',
-] as const satisfies readonly Message['type'][]
-const OWN_FIELDS_AT = 6
+  'data-loss',
+  'timeout-now',
+  'stale-term',
+] as const satisfies readonly RaftMessage['type'][]
+const BODY_FIELDS_START = 6
 
 const REPLICA_ID_LENGTH_MAX = 200
 const VOTERS_MAX = 100
@@ -49,12 +53,12 @@ const TERM_MAX = 2 ** 31 - 1
 const NO_PIECES: readonly Buffer[] = []
 
 /**
- * Encodes a message. Its marks must fit into the control part of a frame, and its batches into the frame: `FollowerFeed` limits
- * both.
+ * Encodes a Raft message as a frame. Its term marks must fit in the frame header and its batches in the
+ * payload; `FollowerReplicator` limits both.
  */
-export function encodeMessage({ topicId, partition }: RaftGroupId, message: Message): EncodedMessage {
+export function encodeRaftMessage({ topicId, partition }: RaftGroupId, message: RaftMessage): EncodedMessage {
   const { type, from, to, term } = message
-  const fields = [TYPES.indexOf(type), topicId, partition, from, to, term, ...ownFields(message)]
+  const fields = [MESSAGE_TYPES.indexOf(type), topicId, partition, from, to, term, ...bodyFields(message)]
   if (type !== 'append') return { fields, bytes: NO_PIECES }
   const bytes: Buffer[] = []
   for (const entry of message.entries)
@@ -62,10 +66,15 @@ export function encodeMessage({ topicId, partition }: RaftGroupId, message: Mess
   return { fields, bytes }
 }
 
-function ownFields(message: Message): readonly unknown[] {
+function bodyFields(message: RaftMessage): readonly unknown[] {
   switch (message.type) {
     case 'vote-request':
-      return [message.isPreVote, message.isComplete, ...positionFields(message.position), message.isNeeded]
+      return [
+        message.isPreVote,
+        message.hasAllCommitted,
+        ...positionFields(message.position),
+        message.isInEveryQuorum,
+      ]
     case 'vote-reply':
       return [message.isPreVote, message.isGranted, ...positionFields(message.position)]
     case 'append': {
@@ -76,16 +85,16 @@ function ownFields(message: Message): readonly unknown[] {
     }
     case 'heartbeat':
       return [...positionFields(message.commit), message.startOffset]
-    case 'held':
+    case 'append-ack':
       return [...positionFields(message.position), message.startOffset ?? 0]
-    case 'reminder':
+    case 'data-loss':
       return positionFields(message.position)
-    case 'mismatch':
+    case 'append-reject':
       return message.hint === null ? [] : positionFields(message.hint)
     case 'reset':
       return [markFields(message.mark), message.startOffset]
-    case 'stand-now':
-    case 'outdated':
+    case 'timeout-now':
+    case 'stale-term':
       return []
   }
 }
@@ -98,23 +107,26 @@ function markFields({ term, minor, startOffset, voters, oldVoters }: Mark): read
   return [term, minor, startOffset, voters, oldVoters]
 }
 
-/** A mark has five fields, and batches three. */
-function entryFields(entry: Entry): readonly unknown[] {
+/** Encodes a log entry. The field count identifies its type: five for a term mark, three for batches. */
+function entryFields(entry: RaftEntry): readonly unknown[] {
   return entry.type === 'mark' ? markFields(entry.mark) : [entry.from, entry.to, entry.bytes.length]
 }
 
 /**
- * The message in a frame of another broker; null where it is none. The batches of an append are slices of `bytes`, and whole: their
- * shape, offsets and checksums were checked. Whether a message makes sense in its group is for the Raft core to say.
+ * Decodes a Raft message from a frame, or returns null if it is malformed. The batches of an append are
+ * slices of `bytes`, with their structure, offsets and checksums verified. `RaftGroup` decides whether the
+ * message is valid in the group's state.
  */
-export function decodeMessage(fields: readonly unknown[], bytes: Buffer): DecodedMessage | null {
+export function decodeRaftMessage(fields: readonly unknown[], bytes: Buffer): DecodedMessage | null {
   const [code, topicId, partition, from, to, term] = fields
-  const type = isWhole(code, 0) ? TYPES[code] : undefined
-  if (type === undefined || !isUuid(topicId) || !isWhole(partition, 0) || partition > TERM_MAX) return null
+  const type = isIntegerAtLeast(code, 0) ? MESSAGE_TYPES[code] : undefined
+  if (type === undefined || !isUuid(topicId) || !isIntegerAtLeast(partition, 0) || partition > TERM_MAX)
+    return null
   if (!isReplicaId(from) || !isReplicaId(to) || !isTerm(term, 0)) return null
   const group = { topicId, partition }
   const envelope = { from, to, term }
-  const message = type === 'append' ? appendIn(envelope, fields, bytes) : messageIn(type, envelope, fields)
+  const message =
+    type === 'append' ? decodeAppend(envelope, fields, bytes) : decodeBody(type, envelope, fields)
   return message === null || (type !== 'append' && bytes.length > 0) ? null : { group, message }
 }
 
@@ -124,117 +136,130 @@ interface Envelope {
   readonly term: number
 }
 
-function messageIn(
-  type: Exclude<Message['type'], 'append'>,
+function decodeBody(
+  type: Exclude<RaftMessage['type'], 'append'>,
   envelope: Envelope,
   fields: readonly unknown[],
-): Message | null {
-  const at = OWN_FIELDS_AT
-  const first = fields[at]
-  const second = fields[at + 1]
+): RaftMessage | null {
+  const index = BODY_FIELDS_START
+  const first = fields[index]
+  const second = fields[index + 1]
   switch (type) {
     case 'vote-request':
     case 'vote-reply': {
-      const position = positionAt(fields, at + 2)
+      const position = decodePosition(fields, index + 2)
       if (typeof first !== 'boolean' || typeof second !== 'boolean' || position === null) return null
       return type === 'vote-request'
         ? {
             type,
             ...envelope,
             isPreVote: first,
-            isComplete: second,
-            isNeeded: fields[at + 5] === true,
+            hasAllCommitted: second,
+            isInEveryQuorum: fields[index + 5] === true,
             position,
           }
         : { type, ...envelope, isPreVote: first, isGranted: second, position }
     }
     case 'heartbeat': {
-      const commit = positionAt(fields, at)
-      const startOffset = fields[at + 3]
-      return commit === null || !isWhole(startOffset, 0) ? null : { type, ...envelope, commit, startOffset }
+      const commit = decodePosition(fields, index)
+      const startOffset = fields[index + 3]
+      return commit === null || !isIntegerAtLeast(startOffset, 0)
+        ? null
+        : { type, ...envelope, commit, startOffset }
     }
-    case 'held':
-    case 'reminder': {
-      const position = positionAt(fields, at)
+    case 'append-ack':
+    case 'data-loss': {
+      const position = decodePosition(fields, index)
       if (position === null) return null
-      const startOffset = fields[at + 3]
-      const hasStart = type === 'held' && isWhole(startOffset, 1)
+      const startOffset = fields[index + 3]
+      const hasStart = type === 'append-ack' && isIntegerAtLeast(startOffset, 1)
       return hasStart ? { type, ...envelope, position, startOffset } : { type, ...envelope, position }
     }
-    case 'mismatch': {
-      const hint = positionAt(fields, at)
-      return hint === null && fields.length > at ? null : { type, ...envelope, hint }
+    case 'append-reject': {
+      const hint = decodePosition(fields, index)
+      return hint === null && fields.length > index ? null : { type, ...envelope, hint }
     }
     case 'reset': {
-      const mark = markIn(first)
-      if (mark === null || !isWhole(second, mark.startOffset)) return null
+      const mark = decodeMark(first)
+      if (mark === null || !isIntegerAtLeast(second, mark.startOffset)) return null
       return { type, ...envelope, mark, startOffset: second }
     }
-    case 'stand-now':
-    case 'outdated':
+    case 'timeout-now':
+    case 'stale-term':
       return { type, ...envelope }
   }
 }
 
-function appendIn(envelope: Envelope, fields: readonly unknown[], bytes: Buffer): Message | null {
-  const previous = positionAt(fields, OWN_FIELDS_AT)
-  const commit = positionAt(fields, OWN_FIELDS_AT + 3)
-  const startOffset = fields[OWN_FIELDS_AT + 6]
-  const list = fields[OWN_FIELDS_AT + 7]
-  if (previous === null || commit === null || !isWhole(startOffset, 0) || !Array.isArray(list)) return null
-  const entries: Entry[] = []
+function decodeAppend(envelope: Envelope, fields: readonly unknown[], bytes: Buffer): RaftMessage | null {
+  const previous = decodePosition(fields, BODY_FIELDS_START)
+  const commit = decodePosition(fields, BODY_FIELDS_START + 3)
+  const startOffset = fields[BODY_FIELDS_START + 6]
+  const encodedEntries = fields[BODY_FIELDS_START + 7]
+  if (
+    previous === null ||
+    commit === null ||
+    !isIntegerAtLeast(startOffset, 0) ||
+    !Array.isArray(encodedEntries)
+  )
+    return null
+  const entries: RaftEntry[] = []
   let position = 0
-  for (const said of list as readonly unknown[]) {
-    const entry = entryIn(said, bytes, position)
+  for (const encoded of encodedEntries as readonly unknown[]) {
+    const entry = decodeEntry(encoded, bytes, position)
     if (entry === null) return null
     entries.push(entry)
     if (entry.type === 'batches') position += entry.bytes.length
   }
   if (position !== bytes.length) return null
   const append = { type: 'append' as const, ...envelope, previous, entries, commit, startOffset }
-  if (fields.length <= OWN_FIELDS_AT + 8) return append
-  const [endOffset, count] = fields.slice(OWN_FIELDS_AT + 8)
-  return isWhole(endOffset, 0) && isWhole(count, 0) ? { ...append, purged: { endOffset, count } } : null
+  if (fields.length <= BODY_FIELDS_START + 8) return append
+  const [endOffset, count] = fields.slice(BODY_FIELDS_START + 8)
+  return isIntegerAtLeast(endOffset, 0) && isIntegerAtLeast(count, 0)
+    ? { ...append, purged: { endOffset, count } }
+    : null
 }
 
-function entryIn(said: unknown, bytes: Buffer, position: number): Entry | null {
-  if (!Array.isArray(said)) return null
-  if (said.length === 5) {
-    const mark = markIn(said)
+function decodeEntry(encoded: unknown, bytes: Buffer, position: number): RaftEntry | null {
+  if (!Array.isArray(encoded)) return null
+  if (encoded.length === 5) {
+    const mark = decodeMark(encoded)
     return mark === null ? null : { type: 'mark', mark }
   }
-  const [from, to, byteLength] = said as readonly unknown[]
-  if (!isWhole(from, 0) || !isWhole(to, from + 1) || !isWhole(byteLength, 0)) return null
+  const [from, to, byteLength] = encoded as readonly unknown[]
+  if (!isIntegerAtLeast(from, 0) || !isIntegerAtLeast(to, from + 1) || !isIntegerAtLeast(byteLength, 0))
+    return null
   const end = position + byteLength
   if (end > bytes.length) return null
-  if (wholeBatchesIn(bytes, position, end, { from, to, epoch: null }).position < end) return null
+  if (findValidBatchPrefix(bytes, position, end, { from, to, epoch: null }).position < end) return null
   return { type: 'batches', from, to, bytes: bytes.subarray(position, end) }
 }
 
-function markIn(said: unknown): Mark | null {
-  if (!Array.isArray(said)) return null
-  const [term, minor, startOffset, voters, oldVoters] = said as readonly unknown[]
-  if (!isTerm(term, -1) || !isWhole(minor, 0) || !isWhole(startOffset, 0)) return null
-  if (!areVoters(voters) || !(oldVoters === null || areVoters(oldVoters))) return null
+function decodeMark(encoded: unknown): Mark | null {
+  if (!Array.isArray(encoded)) return null
+  const [term, minor, startOffset, voters, oldVoters] = encoded as readonly unknown[]
+  if (!isTerm(term, -1) || !isIntegerAtLeast(minor, 0) || !isIntegerAtLeast(startOffset, 0)) return null
+  if (!isVoterList(voters) || !(oldVoters === null || isVoterList(oldVoters))) return null
   return { term, minor, startOffset, voters, oldVoters }
 }
 
-function positionAt(fields: readonly unknown[], at: number): LogPosition | null {
-  const term = fields[at]
-  const minor = fields[at + 1]
-  const offset = fields[at + 2]
-  return isTerm(term, -1) && isWhole(minor, 0) && isWhole(offset, 0) ? { term, minor, offset } : null
+function decodePosition(fields: readonly unknown[], index: number): LogPosition | null {
+  const term = fields[index]
+  const minor = fields[index + 1]
+  const offset = fields[index + 2]
+  return isTerm(term, -1) && isIntegerAtLeast(minor, 0) && isIntegerAtLeast(offset, 0)
+    ? { term, minor, offset }
+    : null
 }
 
-/** −1 is the term of a log that nobody has filled yet. */
+/** Returns whether `value` is a term of at least `min`. An uninitialized log has term -1. */
 function isTerm(value: unknown, min: number): value is number {
-  return isWhole(value, min) && value <= TERM_MAX
+  return isIntegerAtLeast(value, min) && value <= TERM_MAX
 }
 
 function isReplicaId(value: unknown): value is ReplicaId {
-  return isText(value, REPLICA_ID_LENGTH_MAX) && value.length > 0
+  return isBoundedString(value, REPLICA_ID_LENGTH_MAX) && value.length > 0
 }
 
-function areVoters(value: unknown): value is readonly ReplicaId[] {
+function isVoterList(value: unknown): value is readonly ReplicaId[] {
   return Array.isArray(value) && value.length <= VOTERS_MAX && value.every(isReplicaId)
 }

@@ -1,8 +1,8 @@
 import type { Environment } from '../../base/environment.ts'
-import type { Wire } from '../../base/network.ts'
-import { isWhole } from './fields.ts'
+import type { NetworkConnection } from '../../base/network.ts'
+import type { ConnectionPair, PeerChannel } from './connection-pair.ts'
+import { isIntegerAtLeast } from './field-validation.ts'
 import { type Frame, FrameError } from './frame.ts'
-import type { PairChannel, PeerPair } from './peer-pair.ts'
 import { TUNNEL_STEPS, Tunnel, type TunnelStep } from './tunnel.ts'
 
 /** The feature in the HELLO of a broker that forwards and accepts tunnels. */
@@ -10,35 +10,41 @@ export const RELAY_FEATURE = 'relay'
 
 const TUNNEL_ID_MAX = 2 ** 48
 
-/** The control part of a `relayed` frame is [source, target, tunnel id, channel, step, position]. Its bytes are those of a `data` step. */
+/**
+ * The header of a `relayed` frame: [source, target, tunnel id, channel, step, position]. Only a `data` step
+ * has a payload.
+ */
 interface Envelope {
   readonly source: number
   readonly target: number
   readonly id: number
-  readonly channel: PairChannel
+  readonly channel: PeerChannel
   readonly step: TunnelStep
   readonly position: number
 }
 
-/** The broker that relays run in. */
+/** The dependencies of `Relays` on the local broker. */
 interface RelayHost {
   readonly environment: Environment
   readonly nodeId: number | null
-  /** The open pair of connections to `node`, if it is direct and `node` has RELAY_FEATURE. */
-  relayPairOf(node: number): PeerPair | null
-  /** Takes a connection that another broker has opened through a relay. */
-  accept(wire: Wire): void
+  /**
+   * Returns the open connection pair to `node` if it is direct and `node` has RELAY_FEATURE, or else null.
+   */
+  relayPairOf(node: number): ConnectionPair | null
+  /** Accepts a connection that another broker has opened through a relay. */
+  accept(wire: NetworkConnection): void
 }
 
 interface OpenTunnel {
   readonly tunnel: Tunnel
-  /** Settles `connect`. null when the other end has accepted the tunnel. */
-  accepted: (() => void) | null
+  /** Resolves the pending `connect`. Null once the other end has accepted the tunnel. */
+  onAccepted: (() => void) | null
 }
 
 /**
- * Connects two brokers through a third when the link between them is down (ADR 40). The two run their usual handshake and protocol over
- * a tunnel, so no other code has to handle a partial network partition. Tunnels use only direct connections, so they cannot form a loop.
+ * Connects two brokers through a third when the link between them is down (ADR 40). The two run their usual
+ * handshake and protocol over a tunnel, so no other code has to handle a partial network partition. Tunnels
+ * use only direct connections, so they cannot form a loop.
  */
 export class Relays {
   readonly #host: RelayHost
@@ -49,7 +55,7 @@ export class Relays {
   }
 
   /** Opens a connection to `node` through `relay`. Rejects if either is unreachable, or after `timeoutMs`. */
-  connect(relay: number, node: number, channel: PairChannel, timeoutMs: number): Promise<Wire> {
+  connect(relay: number, node: number, channel: PeerChannel, timeoutMs: number): Promise<NetworkConnection> {
     const { environment, nodeId } = this.#host
     const pair = this.#host.relayPairOf(relay)
     const failure = (): Error => new Error(`broker ${node} is not reachable through broker ${relay}`)
@@ -57,22 +63,25 @@ export class Relays {
     return new Promise((resolve, reject) => {
       const id = Math.floor(environment.random() * TUNNEL_ID_MAX)
       const request: Envelope = { source: nodeId!, target: node, id, channel, step: 'open', position: 0 }
-      const timer = environment.setTimer(timeoutMs, () => open.tunnel.destroy())
-      const open = this.#add(pair, request, () => {
+      const timer = environment.setTimer(timeoutMs, () => entry.tunnel.destroy())
+      const entry = this.#createTunnel(pair, request, () => {
         timer.cancel()
-        if (open.accepted !== null) reject(failure())
+        if (entry.onAccepted !== null) reject(failure())
       })
-      open.accepted = () => {
+      entry.onAccepted = () => {
         timer.cancel()
-        resolve(open.tunnel)
+        resolve(entry.tunnel)
       }
-      if (!send(pair, request)) open.tunnel.destroy()
+      if (!send(pair, request)) entry.tunnel.destroy()
     })
   }
 
-  /** Handles a `relayed` frame that arrived over `pair`: forwards it, or passes it to its tunnel. @throws FrameError */
-  take(pair: PeerPair, { fields, bytes, release }: Frame): void {
-    const envelope = envelopeOf(fields)
+  /**
+   * Handles a `relayed` frame that arrived over `pair`: forwards it, or passes it to its tunnel. @throws
+   * FrameError
+   */
+  handleFrame(pair: ConnectionPair, { fields, bytes, release }: Frame): void {
+    const envelope = decodeEnvelope(fields)
     const { source, target, step } = envelope
     const isHandled =
       target === this.#host.nodeId
@@ -81,41 +90,44 @@ export class Relays {
     if (!isHandled && step !== 'close') send(pair, replyTo(envelope, 'close'))
   }
 
-  /** Returns false if the tunnel does not exist. */
-  #receive(pair: PeerPair, envelope: Envelope, bytes: Buffer): boolean {
+  /**
+   * Handles a tunnel message addressed to this broker. Returns false if the tunnel is unknown and the message
+   * does not open it.
+   */
+  #receive(pair: ConnectionPair, envelope: Envelope, bytes: Buffer): boolean {
     const { source, id, step, position } = envelope
-    const open = this.#tunnels.get(keyOf(pair.node, source, id))
-    if (open === undefined) {
+    const entry = this.#tunnels.get(keyOf(pair.node, source, id))
+    if (entry === undefined) {
       if (step !== 'open' || !send(pair, replyTo(envelope, 'ack'))) return false
-      this.#host.accept(this.#add(pair, replyTo(envelope, 'ack'), () => {}).tunnel)
-    } else if (step === 'data') open.tunnel.receive(position, bytes)
+      this.#host.accept(this.#createTunnel(pair, replyTo(envelope, 'ack'), () => {}).tunnel)
+    } else if (step === 'data') entry.tunnel.receive(position, bytes)
     else if (step === 'ack') {
-      open.accepted?.()
-      open.accepted = null
-      open.tunnel.acknowledge(position)
-    } else open.tunnel.lose(null)
+      entry.onAccepted?.()
+      entry.onAccepted = null
+      entry.tunnel.acknowledge(position)
+    } else entry.tunnel.abort(null)
     return true
   }
 
   /** Creates the local end of a tunnel whose messages are addressed like `outgoing`. It ends with `pair`. */
-  #add(pair: PeerPair, outgoing: Envelope, onEnd: () => void): OpenTunnel {
+  #createTunnel(pair: ConnectionPair, outgoing: Envelope, onEnd: () => void): OpenTunnel {
     const { target: node, id, channel } = outgoing
     const key = keyOf(pair.node, node, id)
     const unsubscribe = pair.requests!.onClose(() =>
-      tunnel.lose(new Error(`lost the connection to the relay, broker ${pair.node}`)),
+      tunnel.abort(new Error(`lost the connection to the relay, broker ${pair.node}`)),
     )
     const tunnel = new Tunnel({
       ...{ environment: this.#host.environment, node, relay: pair.node, channel },
       send: (step, position, bytes) => send(pair, { ...outgoing, step, position }, bytes),
-      ended: () => {
+      onEnded: () => {
         this.#tunnels.delete(key)
         unsubscribe()
         onEnd()
       },
     })
-    const open = { tunnel, accepted: null }
-    this.#tunnels.set(key, open)
-    return open
+    const entry = { tunnel, onAccepted: null }
+    this.#tunnels.set(key, entry)
+    return entry
   }
 }
 
@@ -127,23 +139,26 @@ function replyTo(envelope: Envelope, step: TunnelStep): Envelope {
   return { ...envelope, source: envelope.target, target: envelope.source, step, position: 0 }
 }
 
-/** A tunnel's stream uses the channel of the same name, so that bulk data delays no vote. `open` and `ack` never wait behind data. */
+/**
+ * Sends a tunnel message on the tunnel's own channel, so that bulk data does not delay votes. `open` and
+ * `ack` always use the control channel, so they never wait behind data.
+ */
 function send(
-  pair: PeerPair | null,
+  pair: ConnectionPair | null,
   { source, target, id, channel, step, position }: Envelope,
   bytes: Buffer | null = null,
-  released: (() => void) | null = null,
+  onReleased: (() => void) | null = null,
 ): boolean {
   const carrier = step === 'open' || step === 'ack' ? 'control' : channel
   const fields = [source, target, id, channel, step, position]
-  return pair?.sendRelayed(carrier, fields, bytes === null ? [] : [bytes], released) ?? false
+  return pair?.sendRelayed(carrier, fields, bytes === null ? [] : [bytes], onReleased) ?? false
 }
 
-function envelopeOf([source, target, id, channel, name, position]: readonly unknown[]): Envelope {
-  const step = TUNNEL_STEPS.find((known) => known === name)
-  const isAddressed = isWhole(source, 0) && isWhole(target, 0) && isWhole(id, 0)
+function decodeEnvelope([source, target, id, channel, name, position]: readonly unknown[]): Envelope {
+  const step = TUNNEL_STEPS.find((candidate) => candidate === name)
+  const isAddressed = isIntegerAtLeast(source, 0) && isIntegerAtLeast(target, 0) && isIntegerAtLeast(id, 0)
   const isChannel = channel === 'control' || channel === 'data'
-  if (!isAddressed || !isChannel || step === undefined || !isWhole(position, 0))
+  if (!isAddressed || !isChannel || step === undefined || !isIntegerAtLeast(position, 0))
     throw new FrameError('a relayed inter-broker frame is malformed')
   return { source, target, id, channel, step, position }
 }

@@ -1,15 +1,15 @@
 import type { Environment } from '../../base/environment.ts'
-import type { Wire, WireReader } from '../../base/network.ts'
+import type { ConnectionReader, NetworkConnection } from '../../base/network.ts'
 
-/** The most bytes in flight in each direction. This also bounds what the relay buffers for one tunnel. */
+/** The maximum bytes in flight in each direction. This also bounds what the relay buffers for one tunnel. */
 const WINDOW_BYTES = { control: 256 * 1024, data: 2 * 1024 * 1024 } as const
 const CHUNK_BYTES_MAX = 256 * 1024
 /** The receiver acknowledges each time it has consumed this fraction of the window. */
 const ACK_FRACTION = 1 / 4
 
 /**
- * The messages of a tunnel. `position` is a byte position in the stream: for `data` that of the first byte, and for `ack` the end of
- * what the reader has consumed. An `open` is accepted with an `ack` at position 0.
+ * The messages of a tunnel. `position` is a byte position in the stream: for `data` that of the first byte,
+ * and for `ack` the end of what the reader has consumed. An `open` is accepted with an `ack` at position 0.
  */
 export const TUNNEL_STEPS = ['open', 'ack', 'data', 'close'] as const
 export type TunnelStep = (typeof TUNNEL_STEPS)[number]
@@ -24,27 +24,28 @@ interface TunnelOptions {
   /** Sends a message to the other end, and retains `bytes`. Returns false if the relay is not connected. */
   readonly send: (step: TunnelStep, position: number, bytes?: Buffer) => boolean
   /** Called once, when the tunnel stops sending and receiving. */
-  readonly ended: () => void
+  readonly onEnded: () => void
 }
 
-interface Write {
+interface PendingWrite {
   readonly pieces: Buffer[]
   readonly written: () => void
 }
 
 /**
- * One end of a byte stream through a relay broker, with the guarantees of a TCP connection. The relay keeps no state and drops messages
- * when it loses a connection, so the ends detect gaps and control the flow themselves.
+ * One end of a byte stream through a relay broker, with the guarantees of a TCP connection. The relay keeps
+ * no state and drops messages when it loses a connection, so the ends detect gaps and control the flow
+ * themselves.
  */
-export class Tunnel implements Wire {
+export class Tunnel implements NetworkConnection {
   readonly remoteAddress: string
   readonly relay: number
   bufferedBytes = 0
   readonly #options: TunnelOptions
   readonly #windowBytes: number
-  readonly #writes: Write[] = []
+  readonly #writes: PendingWrite[] = []
   readonly #unread: Buffer[] = []
-  #reader: WireReader | null = null
+  #reader: ConnectionReader | null = null
   #sentEnd = 0
   #acknowledgedEnd = 0
   #receivedEnd = 0
@@ -52,8 +53,8 @@ export class Tunnel implements Wire {
   #reportedEnd = 0
   #isPaused = false
   #isEnded = false
-  /** The reason for an end that the reader has yet to be notified of. */
-  #loss: { readonly reason: Error | null } | null = null
+  /** Set when the tunnel has closed, with the reason to report to the reader. */
+  #pendingClose: { readonly reason: Error | null } | null = null
 
   constructor(options: TunnelOptions) {
     this.#options = options
@@ -62,14 +63,14 @@ export class Tunnel implements Wire {
     this.remoteAddress = `node-${options.node}:via-${options.relay}`
   }
 
-  start(reader: WireReader): void {
+  start(reader: ConnectionReader): void {
     this.#reader = reader
-    this.#later(this.#deliver)
+    this.#defer(this.#deliver)
   }
 
   write(pieces: readonly Buffer[], written: () => void): void {
     if (this.#isEnded) {
-      this.#later(written)
+      this.#defer(written)
       return
     }
     for (const piece of pieces) this.bufferedBytes += piece.length
@@ -83,7 +84,7 @@ export class Tunnel implements Wire {
 
   resume(): void {
     this.#isPaused = false
-    this.#later(this.#deliver)
+    this.#defer(this.#deliver)
   }
 
   destroy(): void {
@@ -91,12 +92,14 @@ export class Tunnel implements Wire {
     this.#reader = null
   }
 
-  /** Ends the tunnel, and notifies the reader in a later turn. `reason` is null if the other end has closed it. */
-  lose(reason: Error | null): void {
+  /**
+   * Closes the tunnel and notifies the reader asynchronously. `reason` is null if the other end closed it.
+   */
+  abort(reason: Error | null): void {
     if (this.#isEnded) return
     this.#end()
-    this.#loss = { reason }
-    this.#later(this.#deliver)
+    this.#pendingClose = { reason }
+    this.#defer(this.#deliver)
   }
 
   /** Handles an `ack` from the other end. */
@@ -109,7 +112,7 @@ export class Tunnel implements Wire {
   receive(position: number, bytes: Buffer): void {
     const end = position + bytes.length
     if (position !== this.#receivedEnd || end - this.#reportedEnd > this.#windowBytes) {
-      this.lose(new Error(`bytes were lost on the connection through broker ${this.relay}`))
+      this.abort(new Error(`bytes were lost on the connection through broker ${this.relay}`))
       return
     }
     this.#receivedEnd = end
@@ -117,8 +120,11 @@ export class Tunnel implements Wire {
     this.#deliver()
   }
 
-  /** A wire never calls its user from within a call by that user. */
-  #later(callback: () => void): void {
+  /**
+   * Runs `callback` asynchronously, because a `NetworkConnection` must never call back into its caller
+   * synchronously.
+   */
+  #defer(callback: () => void): void {
     this.#options.environment.setTimer(0, callback)
   }
 
@@ -128,7 +134,7 @@ export class Tunnel implements Wire {
       const piece = write.pieces[0]
       if (piece === undefined) {
         this.#writes.shift()
-        this.#later(write.written)
+        this.#defer(write.written)
         continue
       }
       const freeBytes = this.#windowBytes - (this.#sentEnd - this.#acknowledgedEnd)
@@ -136,7 +142,7 @@ export class Tunnel implements Wire {
       if (length === 0) return
       // A copy, because the relay's connection can hold the chunk for longer than the piece is borrowed.
       if (!send('data', this.#sentEnd, Buffer.from(piece.subarray(0, length)))) {
-        this.lose(new Error(`failed to send through broker ${this.relay}`))
+        this.abort(new Error(`failed to send through broker ${this.relay}`))
         return
       }
       this.#sentEnd += length
@@ -149,30 +155,30 @@ export class Tunnel implements Wire {
   readonly #deliver = (): void => {
     while (this.#reader !== null && !this.#isPaused && this.#unread.length > 0) {
       const bytes = this.#unread[0]!
-      const count = bytes.copy(this.#reader.target())
+      const count = bytes.copy(this.#reader.nextBuffer())
       if (count === bytes.length) this.#unread.shift()
       else this.#unread[0] = bytes.subarray(count)
       this.#consumedEnd += count
-      this.#reader.filled(count)
+      this.#reader.onRead(count)
     }
     const reader = this.#reader
-    if (reader !== null && this.#loss !== null) {
+    if (reader !== null && this.#pendingClose !== null) {
       this.#reader = null
-      reader.closed(this.#loss.reason)
+      reader.onClose(this.#pendingClose.reason)
     }
     if (this.#isEnded || this.#consumedEnd - this.#reportedEnd < this.#windowBytes * ACK_FRACTION) return
     this.#reportedEnd = this.#consumedEnd
     if (!this.#options.send('ack', this.#consumedEnd))
-      this.lose(new Error(`failed to send through broker ${this.relay}`))
+      this.abort(new Error(`failed to send through broker ${this.relay}`))
   }
 
   #end(): void {
     if (this.#isEnded) return
-    const { send, ended } = this.#options
+    const { send, onEnded } = this.#options
     this.#isEnded = true
     this.bufferedBytes = 0
-    for (const { written } of this.#writes.splice(0)) this.#later(written)
+    for (const { written } of this.#writes.splice(0)) this.#defer(written)
     send('close', 0)
-    ended()
+    onEnded()
   }
 }

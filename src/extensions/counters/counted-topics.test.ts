@@ -1,30 +1,35 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { produce } from '../../../test/support/data-requests.ts'
-import { describedFetch } from '../../../test/support/described-fetch.ts'
-import { MemoryBroker } from '../../../test/support/memory-broker.ts'
-import { sayTo } from '../../../test/support/say.ts'
-import { Scrape } from '../../../test/support/scrape.ts'
-import type { WireClient } from '../../../test/support/wire-client.ts'
+import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { produce } from '../../../test/support/clients/data-requests.ts'
+import { openApiFetch } from '../../../test/support/clients/openapi-fetch.ts'
+import { runCli } from '../../../test/support/clients/run-cli.ts'
+import { Scrape } from '../../../test/support/clients/scrape.ts'
+import type { WireClient } from '../../../test/support/clients/wire-client.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { encodeBatch } from '../../protocol/records.ts'
-import { counters } from './system.ts'
+import { counterService } from './service.ts'
 
 let broker: MemoryBroker
 let client: WireClient
 beforeAll(async () => {
   await loadCompression()
-  broker = await MemoryBroker.hosting(counters.another())
+  broker = await MemoryBroker.withServices(counterService.clone())
   client = await broker.connect()
 })
 afterAll(() => broker.stop())
 
-const asked = describedFetch()
+const checkedFetch = openApiFetch()
 const COUNTED = { 'counter.enable': 'true' }
 
-/** Writes records, each a key and a value with a space between them. */
-function say(topic: string, words: readonly string[], compression: 'none' | 'gzip' = 'none', index = 0) {
-  const records = words.map((text) => {
+/** Produces one record for each `"key value"` string. */
+function produceEntries(
+  topic: string,
+  entries: readonly string[],
+  compression: 'none' | 'gzip' = 'none',
+  index = 0,
+) {
+  const records = entries.map((text) => {
     const [key, value] = text.split(' ')
     return { key: Buffer.from(key!), value: value === undefined ? null : Buffer.from(value) }
   })
@@ -32,79 +37,88 @@ function say(topic: string, words: readonly string[], compression: 'none' | 'gzi
 }
 
 async function read(path: string) {
-  const response = await asked(`${broker.httpUrl}/v1/counters/${path}`)
+  const response = await checkedFetch(`${broker.httpUrl}/v1/counters/${path}`)
   return (await response.json()) as { value?: string; as_of_offset?: number[]; lag_ms?: number }
 }
 
-/** The value once all is counted that was written before. */
-const valueIn = async (namespace: string, name: string) =>
+/** Returns a counter's value after all previously produced records have been counted. */
+const exactValue = async (namespace: string, name: string) =>
   (await read(`${namespace}/${name}?mode=exact`)).value
 
-it('the records of a topic that counts are added to counters, each once, also over a restart', async () => {
+it('counts each record of a counted topic exactly once, including across a restart', async () => {
   await broker.createTopic(client, 'views', COUNTED, 2)
-  expect(await say('views', ['home', 'home 5', 'about -2'])).toMatchObject({ errorCode: 0 })
+  expect(await produceEntries('views', ['home', 'home 5', 'about -2'])).toMatchObject({ errorCode: 0 })
   expect(
-    await say(
+    await produceEntries(
       'views',
       Array.from({ length: 2_000 }, () => 'home'),
       'gzip',
       1,
     ),
   ).toMatchObject({ errorCode: 0 })
-  expect(await valueIn('views', 'home')).toBe('2006')
-  expect(await valueIn('views', 'about')).toBe('-2')
+  expect(await exactValue('views', 'home')).toBe('2006')
+  expect(await exactValue('views', 'about')).toBe('-2')
   await broker.restart()
   client = await broker.connect()
-  await say('views', ['home'])
-  expect(await valueIn('views', 'home')).toBe('2007')
+  await produceEntries('views', ['home'])
+  expect(await exactValue('views', 'home')).toBe('2007')
 })
 
-it('a topic is counted on where records come after many had come together', async () => {
+it('keeps counting after a burst of records', async () => {
   await broker.createTopic(client, 'bursts', COUNTED)
   const burst = Array.from({ length: 1_000 }, () => 'home')
   for (const value of ['1000', '2000']) {
-    await say('bursts', burst)
-    expect(await valueIn('bursts', 'home')).toBe(value)
+    await produceEntries('bursts', burst)
+    expect(await exactValue('bursts', 'home')).toBe(value)
   }
 })
 
-it('a record that is no increment is refused, with all of its batch, and the answer says why', async () => {
+it('rejects a batch that contains an invalid increment, and reports the reason', async () => {
   await broker.createTopic(client, 'strict', COUNTED)
   for (const compression of ['none', 'gzip'] as const) {
-    const answer = await say('strict', ['home', 'home many', ' 1'], compression)
-    expect(answer).toMatchObject({ errorCode: ERROR_CODES.INVALID_RECORD, baseOffset: -1 })
-    expect(answer.errorMessage).toContain('counter.enable')
-    expect(answer.recordErrors.map(({ batchIndex }) => batchIndex)).toEqual([1, 2])
-    expect(answer.recordErrors[0]!.batchIndexErrorMessage).toContain('must be a 64-bit integer')
+    const response = await produceEntries('strict', ['home', 'home many', ' 1'], compression)
+    expect(response).toMatchObject({ errorCode: ERROR_CODES.INVALID_RECORD, baseOffset: -1 })
+    expect(response.errorMessage).toContain('counter.enable')
+    expect(response.recordErrors.map(({ batchIndex }) => batchIndex)).toEqual([1, 2])
+    expect(response.recordErrors[0]!.batchIndexErrorMessage).toContain('must be a 64-bit integer')
   }
 })
 
-it('a topic is counted from its beginning where that is switched on later, and not any more when it is off', async () => {
-  const set = (value: string) => sayTo(broker.port, `config set topic later counter.enable=${value}`)
+it('counts a topic from the beginning when counter.enable is set, and pauses while it is false', async () => {
+  const set = (value: string) => runCli(broker.port, `config set topic later counter.enable=${value}`)
   await broker.createTopic(client, 'later')
-  await say('later', ['home', 'home many', 'home 2'])
+  await produceEntries('later', ['home', 'home many', 'home 2'])
   expect((await set('true')).exitCode).toBe(0)
-  expect(await valueIn('later', 'home')).toBe('3')
-  const passedOver = async () =>
+  expect(await exactValue('later', 'home')).toBe('3')
+  const skippedCount = async () =>
     (await Scrape.of(broker.httpUrl)).value('millrace_counter_skipped_records_total', {})
-  expect(await passedOver()).toBe(1)
+  expect(await skippedCount()).toBe(1)
   await set('false')
-  await say('later', ['home', 'home many'])
-  expect(await valueIn('later', 'home')).toBe('3')
+  await produceEntries('later', ['home', 'home many'])
+  expect(await exactValue('later', 'home')).toBe('3')
   await set('true')
-  expect(await valueIn('later', 'home')).toBe('4')
-  expect(await passedOver()).toBe(2)
+  expect(await exactValue('later', 'home')).toBe('4')
+  expect(await skippedCount()).toBe(2)
 })
 
-it('additions of a topic are counted as if one came after the other, also where the sum has no room for all', async () => {
+it('applies increments in order and skips those that would overflow', async () => {
   await broker.createTopic(client, 'full', COUNTED)
   const max = '9223372036854775807'
-  await say('full', [`home ${max}`, 'about 1', 'home 1', 'home -2', 'home 1', 'home 1', 'about', 'about'])
-  expect(await valueIn('full', 'home')).toBe(max)
-  expect(await valueIn('full', 'about')).toBe('3')
+  await produceEntries('full', [
+    `home ${max}`,
+    'about 1',
+    'home 1',
+    'home -2',
+    'home 1',
+    'home 1',
+    'about',
+    'about',
+  ])
+  expect(await exactValue('full', 'home')).toBe(max)
+  expect(await exactValue('full', 'about')).toBe('3')
 })
 
-it('records tell of different elements, and add their number too', async () => {
+it('counts distinct counter.uniq headers as well as the increments', async () => {
   await broker.createTopic(client, 'pages', COUNTED)
   const recordOf = (...visitors: string[]) => ({
     key: Buffer.from('home'),
@@ -119,10 +133,10 @@ it('records tell of different elements, and add their number too', async () => {
     as_of_offset: [4],
     lag_ms: 0,
   })
-  expect(await valueIn('pages', 'home')).toBe('4')
+  expect(await exactValue('pages', 'home')).toBe('4')
 })
 
-it('records tell of items, which count as often as they add, and of values', async () => {
+it('tracks counter.topk items weighted by increment, and quantiles of counter.value', async () => {
   await broker.createTopic(client, 'orders', COUNTED)
   const order = (by: string, dish: string, price: string) => ({
     key: Buffer.from('lunch'),
@@ -146,7 +160,7 @@ it('records tell of items, which count as often as they add, and of values', asy
   expect(wrong.recordErrors[0]!.batchIndexErrorMessage).toContain('counter.value')
 })
 
-it('a record tells of a thousand items at most, and is passed over where it was there before', async () => {
+it('rejects a record with over 1,000 items, or skips it if it predates counter.enable', async () => {
   const recordOf = (count: number) => ({
     key: Buffer.from('home'),
     value: null,
@@ -159,14 +173,14 @@ it('a record tells of a thousand items at most, and is passed over where it was 
     (await produce(client, 'many', encodeBatch({ records: [recordOf(count)], compression: 'gzip' })))
       .errorCode
   await broker.createTopic(client, 'many')
-  // What such a record tells would be more than fits in a batch of the counters' log.
+  // The events for 60,000 items would not fit in one batch of the counter log.
   for (const count of [1, 60_000, 1_000]) expect(await write(count)).toBe(0)
-  await sayTo(broker.port, 'config set topic many counter.enable=true')
-  expect(await valueIn('many', 'home')).toBe('2')
+  await runCli(broker.port, 'config set topic many counter.enable=true')
+  expect(await exactValue('many', 'home')).toBe('2')
   expect(await write(1_001)).toBe(ERROR_CODES.INVALID_RECORD)
 })
 
-it('records with several headers are counted whole, also where more of them come than are taken together', async () => {
+it('counts every header of a record when a batch spans several digests', async () => {
   await broker.createTopic(client, 'crowd', COUNTED)
   const headers = [
     { key: 'counter.incr', value: Buffer.from('5') },
@@ -175,14 +189,14 @@ it('records with several headers are counted whole, also where more of them come
   ]
   const record = { key: Buffer.from('home'), value: null, headers }
   await produce(client, 'crowd', encodeBatch({ records: Array.from({ length: 5_000 }, () => record) }))
-  expect(await valueIn('crowd', 'home')).toBe('25000')
+  expect(await exactValue('crowd', 'home')).toBe('25000')
   expect(await read('crowd/home/top')).toMatchObject({ top: [{ item: 'soup', count: 25_000 }] })
   expect(await read('crowd/home/quantiles')).toMatchObject({ count: 5_000 })
 })
 
-it('a counter of a topic says how far that is counted', async () => {
+it('reports the offsets up to which a topic has been counted', async () => {
   await broker.createTopic(client, 'told', COUNTED, 3)
-  await say('told', ['home', 'home'], 'none', 1)
+  await produceEntries('told', ['home', 'home'], 'none', 1)
   expect(await read('told/home?mode=exact')).toEqual({
     name: 'home',
     value: '2',
@@ -191,8 +205,8 @@ it('a counter of a topic says how far that is counted', async () => {
   })
 })
 
-it('a broker without counters has no topic for them', async () => {
-  const idle = await MemoryBroker.hosting(counters.another())
+it('does not create the internal counter topic until a counter exists', async () => {
+  const idle = await MemoryBroker.withServices(counterService.clone())
   await idle.createTopic(await idle.connect(), 'plain')
   const path = '/v1/counters/plain'
   expect(await (await fetch(`${idle.httpUrl}${path}`)).json()).toEqual({ counters: [], next: null })

@@ -1,13 +1,10 @@
-import type { SystemMetric } from '../../machine/system/system-metric.ts'
+import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'
 
-/** The name of the metric of additions. */
-export const ADDITIONS = 'millrace_counter_increments_total'
-/** The name of the metric of records that were not counted. */
-export const PASSED_OVER = 'millrace_counter_skipped_records_total'
-/** The name of the metric of sketches. */
-export const SKETCHES = 'millrace_counter_sketches'
+export const INCREMENTS_METRIC = 'millrace_counter_increments_total'
+export const SKIPPED_RECORDS_METRIC = 'millrace_counter_skipped_records_total'
+export const SKETCHES_METRIC = 'millrace_counter_sketches'
 
-export const COUNTER_METRICS: readonly SystemMetric[] = [
+export const COUNTER_METRICS: readonly ServiceMetric[] = [
   {
     name: 'millrace_counters',
     type: 'gauge',
@@ -15,19 +12,19 @@ export const COUNTER_METRICS: readonly SystemMetric[] = [
     help: 'Number of counters in each counter namespace (a named group of counters).',
   },
   {
-    name: ADDITIONS,
+    name: INCREMENTS_METRIC,
     type: 'counter',
     labels: ['namespace'],
     help: 'Increments applied to counters.',
   },
   {
-    name: PASSED_OVER,
+    name: SKIPPED_RECORDS_METRIC,
     type: 'counter',
     labels: [],
     help: 'Records that were skipped because they are not valid counter increments, in topics that feed counters (counter.enable=true).',
   },
   {
-    name: SKETCHES,
+    name: SKETCHES_METRIC,
     type: 'gauge',
     labels: ['kind'],
     help: 'Probabilistic sketches (distinct count, top-k, quantile) that the counter service holds.',

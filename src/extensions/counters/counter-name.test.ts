@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
-import { partitionOfKey } from '../../machine/partition-of-key.ts'
-import { MACHINE_COUNT, MACHINE_KEYS, machineKeyOf } from './counter-name.ts'
+import { partitionOfKey } from '../../state-machine/partition-of-key.ts'
+import { COUNTER_MACHINE_KEYS, COUNTER_PARTITION_COUNT, counterMachineKey } from './counter-name.ts'
 
-it('each machine has a key of its own, and all have counters', () => {
-  const machines = MACHINE_KEYS.map((key) => partitionOfKey(key, MACHINE_COUNT))
-  expect(machines.toSorted()).toEqual(Array.from({ length: MACHINE_COUNT }, (_, index) => index))
-  const keys = new Set(Array.from({ length: 50 }, (_, index) => machineKeyOf('web', `page ${index}`)))
-  expect([...keys].toSorted()).toEqual(MACHINE_KEYS)
+it('has one routing key per state machine and spreads counters over all of them', () => {
+  const machines = COUNTER_MACHINE_KEYS.map((key) => partitionOfKey(key, COUNTER_PARTITION_COUNT))
+  expect(machines.toSorted()).toEqual(Array.from({ length: COUNTER_PARTITION_COUNT }, (_, index) => index))
+  const keys = new Set(Array.from({ length: 50 }, (_, index) => counterMachineKey('web', `page ${index}`)))
+  expect([...keys].toSorted()).toEqual(COUNTER_MACHINE_KEYS)
 })

@@ -1,27 +1,37 @@
-import { partitionOfKey } from '../../machine/partition-of-key.ts'
-import { COUNTER_NAME } from '../../protocol/increment.ts'
+import { partitionOfKey } from '../../state-machine/partition-of-key.ts'
+import { COUNTER_NAME } from '../formats/counter-increment.ts'
 
-/** As topics are named, since the namespace of what a topic counts is its name. */
-export const NAMESPACE = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/
-const NAMESPACE_FORM =
+/**
+ * Matches a valid counter namespace. The rules are those of topic names, because counters fed by a topic use
+ * its name as their namespace.
+ */
+export const COUNTER_NAMESPACE_PATTERN = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/
+const INVALID_NAMESPACE_MESSAGE =
   'a counter namespace must be a valid topic name: 1 to 249 letters, digits, dots, hyphens or underscores'
-export const COUNTER_NAME_FORM =
+export const INVALID_COUNTER_NAME_MESSAGE =
   'a counter name must have 1 to 200 valid Unicode characters, contain no control characters, and not be "." or ".."'
 
-/** The machines among which counters are shared out, for good: with another number they would change theirs. */
-export const MACHINE_COUNT = 4
-/** The key of each machine. */
-export const MACHINE_KEYS: readonly string[] = Array.from({ length: MACHINE_COUNT }, (_, index) =>
-  String(index),
+/**
+ * The number of partitions, each with one state machine, across which counters are sharded. Must never
+ * change, or existing counters would map to other partitions.
+ */
+export const COUNTER_PARTITION_COUNT = 4
+/** One routing key for each partition of the counter service. */
+export const COUNTER_MACHINE_KEYS: readonly string[] = Array.from(
+  { length: COUNTER_PARTITION_COUNT },
+  (_, index) => String(index),
 )
 
-/** The key of the machine that owns a counter: one does, so that the answer to an addition is exact. */
-export function machineKeyOf(namespace: string, name: string): string {
-  return MACHINE_KEYS[partitionOfKey(`${namespace}/${name}`, MACHINE_COUNT)]!
+/**
+ * Returns the routing key of the state machine that owns a counter. Each counter has a single owner, so an
+ * increment can return the exact new value.
+ */
+export function counterMachineKey(namespace: string, name: string): string {
+  return COUNTER_MACHINE_KEYS[partitionOfKey(`${namespace}/${name}`, COUNTER_PARTITION_COUNT)]!
 }
 
-/** The fault in the names of a counter, as a sentence; null: they may be ones. */
-export function nameFault(namespace: string, name?: string): string | null {
-  if (!NAMESPACE.test(namespace)) return NAMESPACE_FORM
-  return name === undefined || COUNTER_NAME.test(name) ? null : COUNTER_NAME_FORM
+/** Returns an error message if the namespace or counter name is invalid, or null if both are valid. */
+export function validateCounterName(namespace: string, name?: string): string | null {
+  if (!COUNTER_NAMESPACE_PATTERN.test(namespace)) return INVALID_NAMESPACE_MESSAGE
+  return name === undefined || COUNTER_NAME.test(name) ? null : INVALID_COUNTER_NAME_MESSAGE
 }

@@ -1,11 +1,11 @@
-import type { SystemMetric } from '../../machine/system/system-metric.ts'
+import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'
 
-/** The numbers that a machine of locks tells. */
+/** The metric values that a lock state machine reports. */
 export type LockCounts = Readonly<Record<'held' | 'waiting' | 'grants' | 'expired', number>>
 
-type Told = readonly [name: string, type: SystemMetric['type'], help: string]
+type MetricDefinition = readonly [name: string, type: ServiceMetric['type'], help: string]
 
-const TOLD: Readonly<Record<keyof LockCounts, Told>> = {
+const DEFINITIONS: Readonly<Record<keyof LockCounts, MetricDefinition>> = {
   held: [
     'millrace_locks_held',
     'gauge',
@@ -20,14 +20,16 @@ const TOLD: Readonly<Record<keyof LockCounts, Told>> = {
   ],
 }
 
-export const LOCK_METRICS: readonly SystemMetric[] = Object.values(TOLD).map(([name, type, help]) => ({
-  name,
-  type,
-  labels: [],
-  help,
-}))
+export const LOCK_METRICS: readonly ServiceMetric[] = Object.values(DEFINITIONS).map(
+  ([name, type, help]) => ({
+    name,
+    type,
+    labels: [],
+    help,
+  }),
+)
 
-/** The number that a metric tells. */
-export function countOf(metric: string): keyof LockCounts {
-  return (Object.keys(TOLD) as (keyof LockCounts)[]).find((count) => TOLD[count][0] === metric)!
+/** Returns the `LockCounts` field that holds the value of the named metric. */
+export function lockCountKey(metric: string): keyof LockCounts {
+  return (Object.keys(DEFINITIONS) as (keyof LockCounts)[]).find((count) => DEFINITIONS[count][0] === metric)!
 }

@@ -1,21 +1,21 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { describedFetch } from '../../../test/support/described-fetch.ts'
-import { MemoryBroker } from '../../../test/support/memory-broker.ts'
-import { Scrape } from '../../../test/support/scrape.ts'
-import { advanceUntilSettled } from '../../../test/support/turns.ts'
+import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { openApiFetch } from '../../../test/support/clients/openapi-fetch.ts'
+import { Scrape } from '../../../test/support/clients/scrape.ts'
+import { advanceUntilSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { rateLimiter } from './system.ts'
+import { rateLimiterService } from './service.ts'
 
 let broker: MemoryBroker
 beforeAll(async () => {
-  broker = await MemoryBroker.hosting(rateLimiter)
+  broker = await MemoryBroker.withServices(rateLimiterService)
 })
 afterAll(() => broker.stop())
 
-const asked = describedFetch()
+const checkedFetch = openApiFetch()
 
-async function ask(method: string, path: string, body?: unknown, of = broker) {
-  const response = await asked(`${of.httpUrl}/v1/${path}`, {
+async function send(method: string, path: string, body?: unknown, target = broker) {
+  const response = await checkedFetch(`${target.httpUrl}/v1/${path}`, {
     method,
     ...(body === undefined
       ? {}
@@ -28,27 +28,27 @@ async function ask(method: string, path: string, body?: unknown, of = broker) {
   }
 }
 
-const check = (body: unknown, of = broker) => ask('POST', 'limit-checks', body, of)
+const check = (body: unknown, target = broker) => send('POST', 'limit-checks', body, target)
 
-describe('limits over HTTP', () => {
-  it('are made, shown, changed and deleted', async () => {
+describe('rate limit HTTP API', () => {
+  it('creates, reads, updates and deletes a limit', async () => {
     const rule = { limit: 5, window: '1m' }
-    expect(await ask('PUT', 'limits/made', rule)).toMatchObject({
+    expect(await send('PUT', 'limits/made', rule)).toMatchObject({
       status: 201,
       body: { name: 'made', ...rule },
     })
-    expect(await ask('PUT', 'limits/made', { ...rule, limit: 6 })).toMatchObject({ status: 200 })
-    expect(await ask('GET', 'limits/made')).toMatchObject({ status: 200, body: { limit: 6, counts: {} } })
-    expect((await ask('GET', 'limits')).body).toMatchObject({ limits: [{ name: 'made' }] })
-    expect((await ask('GET', 'limits?domain=other')).body).toEqual({ limits: [] })
-    expect(await ask('DELETE', 'limits/made')).toMatchObject({ status: 200 })
-    expect(await ask('DELETE', 'limits/made')).toMatchObject({ status: 404 })
-    expect(await ask('GET', 'limits/made')).toMatchObject({ status: 404 })
+    expect(await send('PUT', 'limits/made', { ...rule, limit: 6 })).toMatchObject({ status: 200 })
+    expect(await send('GET', 'limits/made')).toMatchObject({ status: 200, body: { limit: 6, counts: {} } })
+    expect((await send('GET', 'limits')).body).toMatchObject({ limits: [{ name: 'made' }] })
+    expect((await send('GET', 'limits?domain=other')).body).toEqual({ limits: [] })
+    expect(await send('DELETE', 'limits/made')).toMatchObject({ status: 200 })
+    expect(await send('DELETE', 'limits/made')).toMatchObject({ status: 404 })
+    expect(await send('GET', 'limits/made')).toMatchObject({ status: 404 })
   })
 
-  it('accept leaky_bucket and sliding_window, and keep the name that was given', async () => {
-    const put = (name: string, rule: object) => ask('PUT', `limits/${name}?domain=aliases`, rule)
-    const use = async (name: string) => (await ask('POST', 'limit-checks?domain=aliases', { name })).status
+  it('accepts and preserves the aliases leaky_bucket and sliding_window', async () => {
+    const put = (name: string, rule: object) => send('PUT', `limits/${name}?domain=aliases`, rule)
+    const use = async (name: string) => (await send('POST', 'limit-checks?domain=aliases', { name })).status
     const leaky = { algorithm: 'leaky_bucket', limit: 2, window: '1h' }
     const sliding = { ...leaky, algorithm: 'sliding_window' }
     expect(await put('leaky', leaky)).toMatchObject({ status: 201, body: leaky })
@@ -101,19 +101,19 @@ describe('limits over HTTP', () => {
     ['limits/watch', { limit: 1, window: '1m' }, 'is reserved for GET /v1/limits/watch'],
     ['limits/__proto__', { limit: 1, window: '1m' }, 'the rate limit name must have 1 to 100 letters'],
     ['limits/a?domain=%20', { limit: 1, window: '1m' }, 'domain must have'],
-  ])('that are none are refused with what to do: %s %j', async (path, body, detail) => {
-    const answer = await ask('PUT', path, body)
-    expect(answer.status).toBe(400)
-    expect(answer.headers.get('content-type')).toContain('application/problem+json')
-    expect(answer.body['detail']).toContain(detail)
+  ])('rejects an invalid limit: %s %j', async (path, body, detail) => {
+    const response = await send('PUT', path, body)
+    expect(response.status).toBe(400)
+    expect(response.headers.get('content-type')).toContain('application/problem+json')
+    expect(response.body['detail']).toContain(detail)
   })
 })
 
-it('what limits do is told at /metrics', async () => {
-  await ask('PUT', 'limits/seen?domain=web', { limit: 2, window: '1h' })
-  await ask('PUT', 'limits/tried?domain=web', { limit: 1, window: '1h', shadow: true })
+it('exports per-limit metrics', async () => {
+  await send('PUT', 'limits/seen?domain=web', { limit: 2, window: '1h' })
+  await send('PUT', 'limits/tried?domain=web', { limit: 1, window: '1h', shadow: true })
   const levels = [{ name: 'seen', key: 'ann' }, { name: 'tried' }]
-  for (let count = 0; count < 3; count++) await ask('POST', 'limit-checks?domain=web', { levels })
+  for (let count = 0; count < 3; count++) await send('POST', 'limit-checks?domain=web', { levels })
   const scrape = await Scrape.of(broker.httpUrl)
   const valuesOf = (limit: string) =>
     [
@@ -128,34 +128,34 @@ it('what limits do is told at /metrics', async () => {
   expect(valuesOf('tried')).toEqual([1, 1, 0, 2, 1, 0])
 })
 
-it('the counts of all limits are told each second', async () => {
+it('streams the counts of all limits every second', async () => {
   const environment = new ManualEnvironment()
-  const inTime = <T>(promise: Promise<T>) => advanceUntilSettled(environment, promise)
-  const around = { environment, systems: [rateLimiter.another()] }
-  const other = await inTime(MemoryBroker.start({ 'http.listener': '127.0.0.1:0' }, around))
-  expect(await ask('GET', 'limits/watch', undefined, other)).toMatchObject({ status: 404 })
-  await inTime(ask('PUT', 'limits/seen', { limit: 2, window: '1d' }, other))
+  const withClock = <T>(promise: Promise<T>) => advanceUntilSettled(environment, promise)
+  const dependencies = { environment, services: [rateLimiterService.clone()] }
+  const otherBroker = await withClock(MemoryBroker.start({ 'http.listener': '127.0.0.1:0' }, dependencies))
+  expect(await send('GET', 'limits/watch', undefined, otherBroker)).toMatchObject({ status: 404 })
+  await withClock(send('PUT', 'limits/seen', { limit: 2, window: '1d' }, otherBroker))
   const startMs = environment.monotonicMs()
-  const response = await inTime(fetch(`${other.httpUrl}/v1/limits/watch`))
+  const response = await withClock(fetch(`${otherBroker.httpUrl}/v1/limits/watch`))
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
   const allowed = async (id: number): Promise<number> => {
-    const { value } = await inTime(reader.read())
+    const { value } = await withClock(reader.read())
     expect(environment.monotonicMs() - startMs).toBeGreaterThanOrEqual(id * 1_000)
-    const [, told] = new RegExp(`^id: ${id}\ndata: (.*)\n\n$`).exec(value!)!
-    const { limits } = JSON.parse(told!) as { limits: { name: string; counts: { allowed: number } }[] }
+    const [, data] = new RegExp(`^id: ${id}\ndata: (.*)\n\n$`).exec(value!)!
+    const { limits } = JSON.parse(data!) as { limits: { name: string; counts: { allowed: number } }[] }
     expect(limits).toMatchObject([{ name: 'seen', counts: { rejected: 0 } }])
     return limits[0]!.counts.allowed
   }
   expect(await allowed(0)).toBe(0)
-  await inTime(check({ name: 'seen' }, other))
+  await withClock(check({ name: 'seen' }, otherBroker))
   for (let id = 1; (await allowed(id)) === 0; ) id++
-  await inTime(other.stop())
+  await withClock(otherBroker.stop())
   expect((await reader.read().catch(() => ({ done: true }))).done).toBe(true)
 })
 
-describe('a check over HTTP', () => {
-  it('is answered with the headers of the IETF draft', async () => {
-    await ask('PUT', 'limits/login', { limit: 2, window: '1h', algorithm: 'sliding_log' })
+describe('POST /v1/limit-checks', () => {
+  it('returns the IETF draft RateLimit headers', async () => {
+    await send('PUT', 'limits/login', { limit: 2, window: '1h', algorithm: 'sliding_log' })
     const first = await check({ name: 'login', key: 'ann' })
     expect(first).toMatchObject({
       status: 200,
@@ -170,8 +170,8 @@ describe('a check over HTTP', () => {
     expect(Number(last.headers.get('retry-after'))).toBeGreaterThanOrEqual(Number(resetSeconds))
   })
 
-  it('may be many at a time', async () => {
-    await ask('PUT', 'limits/many', { limit: 600, window: '1h' })
+  it('accepts batches of 1 to 1,000 checks', async () => {
+    await send('PUT', 'limits/many', { limit: 600, window: '1h' })
     const { body } = await check(Array.from({ length: 1000 }, () => ({ name: 'many' })))
     const results = body['results'] as { allowed: boolean }[]
     expect(results.filter(({ allowed }) => allowed)).toHaveLength(600)
@@ -179,8 +179,8 @@ describe('a check over HTTP', () => {
     expect((await check(Array.from({ length: 1001 }, () => ({ name: 'many' })))).status).toBe(400)
   })
 
-  it('may be one of gubernator', async () => {
-    await ask('PUT', 'limits/requests_per_sec', { limit: 3, window: '1h', algorithm: 'fixed_window' })
+  it('accepts Gubernator requests', async () => {
+    await send('PUT', 'limits/requests_per_sec', { limit: 3, window: '1h', algorithm: 'fixed_window' })
     const request = {
       name: 'requests_per_sec',
       uniqueKey: 'account:12345',
@@ -196,8 +196,8 @@ describe('a check over HTTP', () => {
     ])
   })
 
-  it('of gubernator may name its behavior, as its own clients do', async () => {
-    await ask('PUT', 'limits/named', { limit: 3, window: '1h' })
+  it('accepts Gubernator behaviors by name', async () => {
+    await send('PUT', 'limits/named', { limit: 3, window: '1h' })
     const request = { name: 'named', unique_key: 'a', hits: 1 }
     const behaviors = ['GLOBAL', 'BATCHING', 'RESET_REMAINING', 'NO_BATCHING']
     const requests = behaviors.map((behavior) => ({ ...request, behavior }))
@@ -205,8 +205,8 @@ describe('a check over HTTP', () => {
     expect(responses.map(({ remaining }) => remaining)).toEqual(['2', '1', '3', '2'])
   })
 
-  it('of gubernator that is wrong keeps no other from being answered', async () => {
-    await ask('PUT', 'limits/apart', { limit: 3, window: '1h' })
+  it('reports an invalid Gubernator request without failing the rest of the batch', async () => {
+    await send('PUT', 'limits/apart', { limit: 3, window: '1h' })
     const request = { name: 'apart', unique_key: 'a', hits: 1 }
     const requests = [
       { name: 'apart' },
@@ -225,14 +225,14 @@ describe('a check over HTTP', () => {
     })
   })
 
-  it('of gubernator is answered with whole numbers, also where a number has no end', async () => {
-    await ask('PUT', 'limits/small', { limit: 3, window: '1h' })
-    await ask('PUT', 'limits/shadow', { limit: 3, window: '1h', shadow: true })
-    const asked = [
+  it('returns integers in Gubernator responses, even for infinite values', async () => {
+    await send('PUT', 'limits/small', { limit: 3, window: '1h' })
+    await send('PUT', 'limits/shadow', { limit: 3, window: '1h', shadow: true })
+    const requests = [
       { name: 'small', unique_key: 'a', hits: 4 },
       { name: 'shadow', unique_key: 'a', hits: 4 },
     ]
-    const { responses } = (await check({ requests: asked })).body as { responses: Record<string, string>[] }
+    const { responses } = (await check({ requests })).body as { responses: Record<string, string>[] }
     expect(responses.map(({ status }) => status)).toEqual(['OVER_LIMIT', 'UNDER_LIMIT'])
     for (const { limit, remaining, reset_time } of responses)
       for (const number of [limit, remaining, reset_time]) expect(number).toMatch(/^\d+$/)
@@ -242,17 +242,14 @@ describe('a check over HTTP', () => {
     { action: 'block', for: '1h' },
     { action: 'penalty', cost: 9 },
     { action: 'refund', cost: 1 },
-  ])(
-    'that does something else is answered with 200 when it is done, whatever is left: %j',
-    async (action) => {
-      await ask('PUT', 'limits/acted', { limit: 3, window: '1h' })
-      await check({ name: 'acted', action: 'penalty', cost: 9 })
-      expect(await check({ name: 'acted', ...action })).toMatchObject({ status: 200, body: { remaining: 0 } })
-    },
-  )
+  ])('returns 200 for an action regardless of the remaining quota: %j', async (action) => {
+    await send('PUT', 'limits/acted', { limit: 3, window: '1h' })
+    await check({ name: 'acted', action: 'penalty', cost: 9 })
+    expect(await check({ name: 'acted', ...action })).toMatchObject({ status: 200, body: { remaining: 0 } })
+  })
 
-  it('gives out places, and takes them back', async () => {
-    await ask('PUT', 'limits/jobs', { algorithm: 'concurrency', limit: 1, lease: '1m' })
+  it('acquires and releases concurrency slots', async () => {
+    await send('PUT', 'limits/jobs', { algorithm: 'concurrency', limit: 1, lease: '1m' })
     const { body } = await check({ name: 'jobs' })
     expect((await check({ name: 'jobs' })).status).toBe(429)
     await check({ name: 'jobs', action: 'release', lease: body['lease'] })
@@ -267,44 +264,49 @@ describe('a check over HTTP', () => {
     [{ name: 'login', action: 'block' }, 'the action "block" requires a "for" duration'],
     [{ levels: [{ key: 'a' }] }, 'levels must be an array'],
     [[{ name: 'login' }, 7], 'check at index 1: expected a JSON object'],
-  ])('that is none is refused with what to do: %j', async (body, detail) => {
-    const answer = await check(body)
-    expect(answer).toMatchObject({ status: 400 })
-    expect(answer.body['detail']).toContain(detail)
+  ])('rejects an invalid check: %j', async (body, detail) => {
+    const response = await check(body)
+    expect(response).toMatchObject({ status: 400 })
+    expect(response.body['detail']).toContain(detail)
   })
 
-  it('that is nested too deeply to be shown is refused as others are', async () => {
+  it('returns 400 for a value that is nested too deeply to print', async () => {
     const body = `{"name":${'['.repeat(20_000)}${']'.repeat(20_000)}}`
     const headers = { 'content-type': 'application/json' }
-    const refused = await fetch(`${broker.httpUrl}/v1/limit-checks`, { method: 'POST', body, headers })
-    expect(await refused.json()).toMatchObject({
+    const response = await fetch(`${broker.httpUrl}/v1/limit-checks`, { method: 'POST', body, headers })
+    expect(await response.json()).toMatchObject({
       status: 400,
       detail: expect.stringContaining('got a value that is nested too'),
     })
   })
 })
 
-it('limits and what was used of them outlive a restart', async () => {
+it('keeps limits and their usage across a restart', async () => {
   const environment = new ManualEnvironment()
-  const inTime = <T>(promise: Promise<T>) => advanceUntilSettled(environment, promise)
-  const around = { environment, systems: [rateLimiter.another()] }
-  const other = await inTime(MemoryBroker.start({ 'http.listener': '127.0.0.1:0' }, around))
+  const withClock = <T>(promise: Promise<T>) => advanceUntilSettled(environment, promise)
+  const dependencies = { environment, services: [rateLimiterService.clone()] }
+  const otherBroker = await withClock(MemoryBroker.start({ 'http.listener': '127.0.0.1:0' }, dependencies))
   const limit = { limit: 10, window: '1d', algorithm: 'fixed_window' }
-  expect(await inTime(ask('PUT', 'limits/kept', limit, other))).toMatchObject({ status: 201 })
-  await inTime(check({ name: 'kept', cost: 7 }, other))
+  expect(await withClock(send('PUT', 'limits/kept', limit, otherBroker))).toMatchObject({ status: 201 })
+  await withClock(check({ name: 'kept', cost: 7 }, otherBroker))
   environment.advance(1_000)
-  await inTime(other.restart())
-  expect(await inTime(check({ name: 'kept', cost: 0 }, other))).toMatchObject({ body: { remaining: 3 } })
-  await inTime(other.stop())
+  await withClock(otherBroker.restart())
+  expect(await withClock(check({ name: 'kept', cost: 0 }, otherBroker))).toMatchObject({
+    body: { remaining: 3 },
+  })
+  await withClock(otherBroker.stop())
 })
 
-it('brokers in one process have limits of their own, and no topic for them until there is one', async () => {
-  const system = rateLimiter.another()
-  const other = await MemoryBroker.hosting(system)
-  expect(await ask('GET', 'limits', undefined, other)).toMatchObject({ status: 200, body: { limits: [] } })
-  expect((await other.fileSystem.list('/data')).filter((name) => name.includes('limiter'))).toEqual([])
-  await ask('PUT', 'limits/mine', { limit: 1, window: '1m' })
-  expect(await ask('GET', 'limits/mine', undefined, other)).toMatchObject({ status: 404 })
-  expect(await ask('GET', 'limits/mine')).toMatchObject({ status: 200 })
-  await other.stop()
+it('isolates the limits of brokers in one process, and creates the internal topic lazily', async () => {
+  const service = rateLimiterService.clone()
+  const otherBroker = await MemoryBroker.withServices(service)
+  expect(await send('GET', 'limits', undefined, otherBroker)).toMatchObject({
+    status: 200,
+    body: { limits: [] },
+  })
+  expect((await otherBroker.fileSystem.list('/data')).filter((name) => name.includes('limiter'))).toEqual([])
+  await send('PUT', 'limits/mine', { limit: 1, window: '1m' })
+  expect(await send('GET', 'limits/mine', undefined, otherBroker)).toMatchObject({ status: 404 })
+  expect(await send('GET', 'limits/mine')).toMatchObject({ status: 200 })
+  await otherBroker.stop()
 })

@@ -1,41 +1,42 @@
-import type { Owner } from '../../base/owner.ts'
-import { TIME_FORM, timeOf } from '../../base/time-text.ts'
+import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../base/rfc3339.ts'
+import type { Owner } from '../../security/model/owner.ts'
 import type { DialectName } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
-import type { DstMode, Schedule } from './cron/schedule.ts'
-import { ScheduleFault } from './cron/schedule-fault.ts'
-import type { Zones } from './cron/zones.ts'
-import { type Dependencies, dependenciesOf } from './dag/dependencies.ts'
+import type { DstMode, ParsedSchedule } from './cron/parsed-schedule.ts'
+import { ScheduleError } from './cron/schedule-error.ts'
+import type { TimeZoneCache } from './cron/time-zone-cache.ts'
+import { dependenciesOf, type ScheduleDependencies } from './state/dag/dependencies.ts'
 
 /**
- * The ways to treat runs that could not be in time, since no broker was there:
+ * The policies for runs that were missed because no broker was available:
  *
- * - `fire_once`: the last of them runs.
- * - `fire_all`: each runs, in their order.
- * - `skip`: none does.
- * - `window`: each runs that is late by no more than `window_ms`.
+ * - `fire_once`: fire only the latest missed run.
+ * - `fire_all`: fire the missed runs in order.
+ * - `skip`: fire no missed run.
+ * - `window`: fire the missed runs that are at most `window_ms` late.
  */
 export const MISFIRE_POLICIES = ['fire_once', 'fire_all', 'skip', 'window'] as const
 type MisfirePolicy = (typeof MISFIRE_POLICIES)[number]
 
-/** The treatment of missed runs, as a client gives it. */
-export interface Misfire {
+/** How a schedule handles missed runs, with the field names of the HTTP API. */
+export interface MisfireSettings {
   readonly policy?: MisfirePolicy
   readonly window_ms?: number
-  /** The most that run; the newest do. */
+  /** The maximum number of missed runs to fire. The newest are chosen. */
   readonly max?: number
 }
 
 /**
- * The ways to treat a run that begins while another one of its schedule is not over, as Temporal has them:
+ * The policies for a run that is due while an earlier run of its schedule is unfinished. They match those of
+ * Temporal.
  *
- * - `skip`: it is left out.
- * - `buffer_one`: it begins when the other is over; further ones are left out.
- * - `buffer_all`: each begins when the one before is over.
- * - `cancel_other`: the worker of the other is told to stop, and it begins when that has.
- * - `terminate_other`: the other is over at once, and its worker is told that it has lost it.
- * - `allow_all`: it begins.
+ * - `skip`: skip the new run.
+ * - `buffer_one`: start the new run when the earlier run finishes, and skip further runs.
+ * - `buffer_all`: queue the runs and start them one at a time.
+ * - `cancel_other`: signal the earlier run's worker to stop, and start the new run when it has stopped.
+ * - `terminate_other`: end the earlier run immediately. Its worker loses the lease.
+ * - `allow_all`: start the new run concurrently.
  */
 export const OVERLAP_POLICIES = [
   'skip',
@@ -47,29 +48,35 @@ export const OVERLAP_POLICIES = [
 ] as const
 export type OverlapPolicy = (typeof OVERLAP_POLICIES)[number]
 
-/** The tries of a run that a worker does. */
-interface Retry {
-  /** The most tries, the first one among them. */
+/** The retry policy for schedule runs that a worker executes. */
+interface RunRetrySettings {
+  /** The maximum number of attempts, including the first. */
   readonly attempts?: number
-  /** The pause after the first try; it doubles with each, up to `delay_max_ms`. */
+  /** The delay before the first retry. It doubles with each retry, up to `delay_max_ms`. */
   readonly delay_ms?: number
   readonly delay_max_ms?: number
 }
 
-/** The record that a run writes to a topic, or that a webhook or a worker is given. One of `topic`, `webhook` and `worker` is there. */
-export interface Target {
+/**
+ * The destination and content of the record that each run of a schedule produces. Exactly one of `topic`,
+ * `webhook` and `worker` is set.
+ */
+export interface ScheduleTarget {
   readonly topic?: string
   readonly webhook?: string
   readonly worker?: string
-  /** With `topic`: whoever reads the record has so long to tell that the run is over, or that it still has it. */
+  /**
+   * The time within which the record's consumer must finish the run or renew its lease. Valid only with
+   * `topic`.
+   */
   readonly lease_ms?: number
   readonly key?: string | null
   readonly value?: string | null
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** A schedule as a client gives it, and is shown it again. */
-export interface Definition {
+/** A schedule as clients send and receive it over HTTP: when it runs and what each run does. */
+export interface ScheduleDefinition {
   readonly pattern: string
   readonly dialect?: DialectName
   readonly zone?: string
@@ -79,79 +86,93 @@ export interface Definition {
   readonly start?: string
   readonly end?: string
   readonly limit?: number
-  readonly misfire?: Misfire
-  readonly target: Target
+  readonly misfire?: MisfireSettings
+  readonly target: ScheduleTarget
   readonly overlap?: OverlapPolicy
-  /** Runs of a higher one are given to workers first; 0 to 9. */
+  /** From 0 to 9. Workers receive runs with a higher priority first. */
   readonly priority?: number
-  readonly retry?: Retry
-  /** The time in which a run has to be over, from when workers may have it. */
+  readonly retry?: RunRetrySettings
+  /** The time limit for a run, counted from when it becomes available to workers. */
   readonly deadline_ms?: number
-  /** The topic for runs that have failed for good. */
+  /** The topic for runs that have failed permanently. */
   readonly dead_letter?: string
-  readonly depends_on?: Dependencies
+  readonly depends_on?: ScheduleDependencies
 }
 
-/** A definition under its name, and the time before which its last run lies; null: there is no last one. */
-export interface NamedDefinition {
+/**
+ * A validated schedule definition with its name and owner. `endMs` is the exclusive end of its run times, or
+ * null if it never ends.
+ */
+export interface NamedSchedule {
   readonly id: string
-  readonly definition: Definition
+  readonly definition: ScheduleDefinition
   readonly endMs: number | null
   readonly owner?: Owner | undefined
 }
 
-/** The most bytes of a definition as JSON. */
+/** The maximum size of a schedule definition, serialized as JSON. */
 const DEFINITION_BYTES_MAX = 100_000
 
-/** Whether a run is over when somebody says so, and not when its record is written. */
-export function isWorked({ worker, lease_ms: leaseMs }: Target): boolean {
+/**
+ * Returns whether runs with this target are leased to a client that reports the outcome. Other runs complete
+ * when their record is written.
+ */
+export function requiresLease({ worker, lease_ms: leaseMs }: ScheduleTarget): boolean {
   return worker !== undefined || leaseMs !== undefined
 }
 
-/** Looks whether a definition can be one. Its limit is counted here, once, so that no machine has to. */
-export function readDefinition(
+/**
+ * Validates a schedule definition. Converts its run limit to an end time, so that the state machine never has
+ * to count the runs.
+ */
+export function validateSchedule(
   id: string,
-  definition: Definition,
-  zones: Zones,
-): NamedDefinition | ScheduleFault {
+  definition: ScheduleDefinition,
+  zones: TimeZoneCache,
+): NamedSchedule | ScheduleError {
   if (Buffer.byteLength(JSON.stringify(definition)) > DEFINITION_BYTES_MAX)
-    return new ScheduleFault(
+    return new ScheduleError(
       `the schedule definition exceeds the maximum of ${DEFINITION_BYTES_MAX} bytes of JSON`,
     )
-  const fault = targetFault(definition) ?? dependenciesFault(id, definition.depends_on)
-  if (fault !== null) return new ScheduleFault(fault)
+  const error = validateTarget(definition) ?? validateDependsOn(id, definition.depends_on)
+  if (error !== null) return new ScheduleError(error)
   const times = { start: definition.start, end: definition.end }
   for (const [name, text] of Object.entries(times))
-    if (text !== undefined && timeOf(text) === null)
-      return new ScheduleFault(`${name} must ${TIME_FORM}, got ${text}`)
-  const schedule = parse(id, definition, timeOf(definition.end), definition.limit, zones)
-  if (schedule instanceof ScheduleFault) return schedule
+    if (text !== undefined && parseRfc3339(text) === null)
+      return new ScheduleError(`${name} must ${TIMESTAMP_REQUIREMENT}, got ${text}`)
+  const schedule = parse(id, definition, parseRfc3339(definition.end), definition.limit, zones)
+  if (schedule instanceof ScheduleError) return schedule
   if (definition.depends_on !== undefined && schedule.timetable.kind !== 'manual')
-    return new ScheduleFault(
+    return new ScheduleError(
       'a schedule with depends_on runs after its dependencies, so its pattern must be @manually (no run times of its own)',
     )
   return { id, definition, endMs: schedule.endMs === Number.POSITIVE_INFINITY ? null : schedule.endMs }
 }
 
-/** The times of a definition that `readDefinition` has read. */
-export function timetableOf({ id, definition, endMs }: NamedDefinition, zones: Zones): Schedule {
+/** Parses the run times of a definition that `validateSchedule` has accepted. */
+export function parseStoredSchedule(
+  { id, definition, endMs }: NamedSchedule,
+  zones: TimeZoneCache,
+): ParsedSchedule {
   // A stored pattern keeps its meaning, even if it would be rejected as ambiguous today.
   const schedule = parse(id, { dialect: 'millrace', ...definition }, endMs, undefined, zones)
-  // Zones are renamed and given up now and then: what can't be read any more does not run.
-  return schedule instanceof ScheduleFault ? (parseSchedule('@manually', {}, zones) as Schedule) : schedule
+  // Time zones are occasionally renamed or removed. A schedule that no longer parses does not run.
+  return schedule instanceof ScheduleError
+    ? (parseSchedule('@manually', {}, zones) as ParsedSchedule)
+    : schedule
 }
 
-/** Whether two definitions have the same times. */
-export function isSameTiming(one: NamedDefinition, other: NamedDefinition): boolean {
-  const timing = ({ definition, endMs }: NamedDefinition) => {
+/** Returns whether two schedules agree in every setting that affects their run times. */
+export function isSameTiming(a: NamedSchedule, b: NamedSchedule): boolean {
+  const timing = ({ definition, endMs }: NamedSchedule) => {
     const { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude, start, end, limit } = definition
     return JSON.stringify([pattern, dialect, zone, dst, jitterMs, exclude, start, end, limit, endMs])
   }
-  return timing(one) === timing(other)
+  return timing(a) === timing(b)
 }
 
-/** The runs that come next, from `afterMs` on. */
-export function nextRuns(schedule: Schedule, afterMs: number, count: number): readonly number[] {
+/** Returns up to `count` scheduled times after `afterMs`, in Unix milliseconds. */
+export function nextRuns(schedule: ParsedSchedule, afterMs: number, count: number): readonly number[] {
   const found: number[] = []
   for (let at = nextRun(schedule, afterMs); at !== null && found.length < count; at = nextRun(schedule, at))
     found.push(at)
@@ -160,12 +181,12 @@ export function nextRuns(schedule: Schedule, afterMs: number, count: number): re
 
 function parse(
   id: string,
-  { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude, start }: Definition,
+  { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude, start }: ScheduleDefinition,
   endMs: number | null,
   limit: number | undefined,
-  zones: Zones,
-): Schedule | ScheduleFault {
-  const startMs = timeOf(start) ?? undefined
+  zones: TimeZoneCache,
+): ParsedSchedule | ScheduleError {
+  const startMs = parseRfc3339(start) ?? undefined
   const settings = {
     name: id,
     dialect,
@@ -180,29 +201,29 @@ function parse(
   return parseSchedule(pattern, settings, zones)
 }
 
-/** The members that are about workers. */
-const WORK_MEMBERS = ['overlap', 'priority', 'retry', 'deadline_ms'] as const
+/** The schedule fields that are valid only if runs are leased to a worker or consumer. */
+const LEASE_ONLY_FIELDS = ['overlap', 'priority', 'retry', 'deadline_ms'] as const
 
-function targetFault(definition: Definition): string | null {
+function validateTarget(definition: ScheduleDefinition): string | null {
   const { topic, webhook, worker, key, lease_ms: lease } = definition.target
-  if ([topic, webhook, worker].filter((one) => one !== undefined).length !== 1)
+  if ([topic, webhook, worker].filter((item) => item !== undefined).length !== 1)
     return "a schedule's target must have exactly one of topic, webhook and worker"
   if (webhook !== undefined && lease !== undefined)
     return 'in a schedule, target.lease_ms requires a topic target; a webhook uses its own retry policy'
   if (worker !== undefined && (key !== undefined || lease !== undefined))
     return `in a schedule, target.${key === undefined ? 'lease_ms' : 'key'} cannot be used with a worker target`
-  if (isWorked(definition.target)) return null
-  const member = WORK_MEMBERS.find((one) => definition[one] !== undefined)
-  return member === undefined
+  if (requiresLease(definition.target)) return null
+  const field = LEASE_ONLY_FIELDS.find((item) => definition[item] !== undefined)
+  return field === undefined
     ? null
-    : `the schedule field ${member} requires a target with worker or lease_ms, which makes a client report each run's outcome; other runs complete as soon as their record is written`
+    : `the schedule field ${field} requires a target with worker or lease_ms, which makes a client report each run's outcome; other runs complete as soon as their record is written`
 }
 
-function dependenciesFault(id: string, dependencies: Dependencies | undefined): string | null {
+function validateDependsOn(id: string, dependencies: ScheduleDependencies | undefined): string | null {
   if (dependencies === undefined) return null
   if ((dependencies.all === undefined) === (dependencies.any === undefined))
     return "a schedule's depends_on must have exactly one of all and any"
-  const ids = dependenciesOf(dependencies).map((one) => one.id)
+  const ids = dependenciesOf(dependencies).map((dependency) => dependency.id)
   return new Set(ids).size === ids.length
     ? null
     : `depends_on of ${id} lists the same schedule more than once`

@@ -1,23 +1,23 @@
 import { expect, it } from 'vitest'
 import type { HttpSender } from '../../base/http-sender.ts'
-import { Keyring } from '../../base/keyring.ts'
-import { keepCredentials, mapCredentials, REDACTED, redactingSender } from './credentials.ts'
-import type { Definition } from './definition.ts'
+import { Keyring } from '../../security/model/keyring.ts'
+import { mapCredentials, REDACTED, redactingSender, restoreRedactedCredentials } from './credentials.ts'
+import type { WebhookDefinition } from './definition.ts'
+import type { Webhook } from './state/commands.ts'
 import { WebhookCipher } from './webhook-cipher.ts'
-import type { Webhook } from './webhook-command.ts'
 
-const DEFINITION: Definition = {
+const DEFINITION: WebhookDefinition = {
   url: 'https://shop.example/hook?code=a%2Fb-query&code=second&bare-token&cGFkZGVk==',
   topics: ['orders'],
   headers: { Authorization: 'Bearer header/token', 'X-Shop': 'shop-token', 'Content-Type': 'text/csv' },
   tls: { certificate: 'certificate', key: 'private-key' },
 }
-const SHOWN = mapCredentials(DEFINITION, () => REDACTED)
-const keep = (update: Partial<Definition>) =>
-  keepCredentials({ ...SHOWN, ...update }, DEFINITION, (stored) => stored)
+const REDACTED_DEFINITION = mapCredentials(DEFINITION, () => REDACTED)
+const keep = (update: Partial<WebhookDefinition>) =>
+  restoreRedactedCredentials({ ...REDACTED_DEFINITION, ...update }, DEFINITION, (stored) => stored)
 
 it('redacts every query value, every non-standard header and the TLS key', () => {
-  expect(SHOWN).toEqual({
+  expect(REDACTED_DEFINITION).toEqual({
     url: 'https://shop.example/hook?code=[redacted]&code=[redacted]&[redacted]&[redacted]',
     topics: ['orders'],
     headers: { Authorization: REDACTED, 'X-Shop': REDACTED, 'Content-Type': 'text/csv' },
@@ -36,7 +36,7 @@ it('keeps redacted values for the same origin', () => {
   })
 })
 
-it.each<[Partial<Definition>, string]>([
+it.each<[Partial<WebhookDefinition>, string]>([
   [{ url: 'https://evil.example/hook' }, 'host or port has changed'],
   [{ url: 'https://shop.example@evil.example/hook' }, 'host or port has changed'],
   [{ url: 'https://shop.example:8443/hook' }, 'host or port has changed'],
@@ -53,10 +53,13 @@ it('binds ciphertext to the webhook, the field and the origin', () => {
   const cipher = new WebhookCipher(new Keyring([Buffer.alloc(32)]))
   const definition = cipher.encryptDefinition('shop', DEFINITION)
   const secrets = [{ secret: cipher.encryptSecret('shop', 'signing'), untilMs: null }]
-  const stored: Webhook = { id: 'shop', version: 1, definition, secrets, halt: null, failingSinceMs: null }
+  const stored: Webhook = { id: 'shop', version: 1, definition, secrets, pause: null, failingSinceMs: null }
   expect(JSON.stringify(stored)).not.toMatch(/-query|second|-token|cGFkZGVk|header\/|private-key|signing/)
   expect(cipher.decrypt(stored)).toMatchObject({ definition: DEFINITION, secrets: [{ secret: 'signing' }] })
-  const changed = (change: Partial<Definition>) => ({ ...stored, definition: { ...definition, ...change } })
+  const changed = (change: Partial<WebhookDefinition>) => ({
+    ...stored,
+    definition: { ...definition, ...change },
+  })
   expect(cipher.decrypt({ ...changed({}), id: 'other' })).toBeNull()
   expect(cipher.decrypt(changed({ url: 'https://evil.example/' }))).toBeNull()
   expect(cipher.decrypt(changed({ headers: { 'X-Echoed': definition.headers!['X-Shop']! } }))).toBeNull()
@@ -72,8 +75,12 @@ it.each([
   ['a correct truncated guess shop-to!', 'a correct truncated guess shop-to'],
 ])('redacts the response %s', async (body, expected) => {
   const inner: Partial<HttpSender> = {
-    send: async ({ answerBytesMax }) => ({ status: 400, headers: {}, body: body.slice(0, answerBytesMax) }),
+    send: async ({ responseBytesMax }) => ({
+      status: 400,
+      headers: {},
+      body: body.slice(0, responseBytesMax),
+    }),
   }
   const sender = redactingSender(inner as HttpSender, () => DEFINITION)
-  expect(await sender.send({ answerBytesMax: 33 } as never)).toMatchObject({ body: expected })
+  expect(await sender.send({ responseBytesMax: 33 } as never)).toMatchObject({ body: expected })
 })

@@ -1,24 +1,30 @@
 import type { HttpSender } from '../../base/http-sender.ts'
-import type { Definition } from './definition.ts'
+import type { WebhookDefinition } from './definition.ts'
 
-/** Replaces a credential in responses. In an update, it keeps the stored value. */
+/**
+ * The placeholder that replaces a credential in responses. Sending it in an update keeps the stored value.
+ */
 export const REDACTED = '[redacted]'
 
 /** The custom headers whose values are not credentials. Any other header might hold one. */
 const PUBLIC_HEADER = /^(?:accept|content-type|origin|user-agent)$/i
 const TLS_KEY = 'tls.key'
-/** Shorter values are not removed from a receiver's response, because they also occur in ordinary text. */
+/**
+ * Credentials shorter than this are not redacted from a receiver's response, because they also occur in
+ * ordinary text.
+ */
 const ECHO_LENGTH_MIN = 6
 
 /**
- * Applies `map` to each credential in a definition: header values, query values and the TLS key. Encryption and
- * redaction both use this function, so a new field with a credential needs to be added only here. `field` is a stable
- * name for the value, and is part of its encryption context. Returns the same object if no value changes.
+ * Applies `map` to each credential in a definition: header values, query values and the TLS key. Encryption
+ * and redaction both use this function, so a new field with a credential needs to be added only here. `field`
+ * is a stable name for the value, and is part of its encryption context. Returns the same object if no value
+ * changes.
  */
 export function mapCredentials(
-  definition: Definition,
+  definition: WebhookDefinition,
   map: (value: string, field: string) => string,
-): Definition {
+): WebhookDefinition {
   let isChanged = false
   const mapped = (value: string, field: string): string => {
     const result = map(value, field)
@@ -39,7 +45,9 @@ export function mapCredentials(
   return isChanged ? result : definition
 }
 
-/** A parameter without `=` is treated as a value without a name. */
+/**
+ * Applies `map` to each query value of a URL. A parameter without `=` is treated as a value without a name.
+ */
 function mapQuery(url: string, map: (value: string, field: string) => string): string {
   const start = url.indexOf('?') + 1
   if (start === 0) return url
@@ -58,8 +66,8 @@ function mapQuery(url: string, map: (value: string, field: string) => string): s
   return url.slice(0, start) + parameters.join('&')
 }
 
-/** The credentials of a definition by field. */
-export function credentialsOf(definition: Definition): ReadonlyMap<string, string> {
+/** Returns the credentials in a webhook definition, by field name. */
+export function credentialsOf(definition: WebhookDefinition): ReadonlyMap<string, string> {
   const credentials = new Map<string, string>()
   mapCredentials(definition, (value, field) => {
     credentials.set(field, value)
@@ -68,8 +76,10 @@ export function credentialsOf(definition: Definition): ReadonlyMap<string, strin
   return credentials
 }
 
-/** The scheme, host and port to which a webhook sends its credentials, or null if the URL is invalid. */
-export function originOf({ url }: Definition): string | null {
+/**
+ * Returns the scheme, host and port to which a webhook sends its credentials, or null if the URL is invalid.
+ */
+export function webhookOrigin({ url }: WebhookDefinition): string | null {
   try {
     return new URL(url).origin
   } catch {
@@ -78,32 +88,33 @@ export function originOf({ url }: Definition): string | null {
 }
 
 /**
- * Replaces the placeholders in an update with the stored values, and restores an omitted TLS key. Returns an error
- * message if a value cannot be kept. A client that may edit a webhook but does not know its credentials must not be
- * able to send them to a server that it controls, so they are kept only for the same origin and CA.
+ * Replaces the placeholders in an update with the stored values, and restores an omitted TLS key. Returns an
+ * error message if a value cannot be kept. A client that may edit a webhook but does not know its credentials
+ * must not be able to send them to a server that it controls, so they are kept only for the same origin and
+ * CA.
  *
- * @param decrypt returns the plaintext of a credential of `former`, or null
+ * @param decrypt returns the plaintext of a credential of `previous`, or null
  */
-export function keepCredentials(
-  update: Definition,
-  former: Definition | null,
+export function restoreRedactedCredentials(
+  update: WebhookDefinition,
+  previous: WebhookDefinition | null,
   decrypt: (stored: string, field: string) => string | null,
-): Definition | string {
+): WebhookDefinition | string {
   const { tls } = update
-  const certificate = former?.tls?.certificate
+  const certificate = previous?.tls?.certificate
   const isKeyOmitted = certificate !== undefined && tls?.certificate === certificate && tls.key === undefined
   // The order of the fields matters, because definitions are compared as JSON text.
-  const given = isKeyOmitted ? { ...update, tls: { certificate, key: REDACTED, ...tls } } : update
-  const stored = former === null ? new Map<string, string>() : credentialsOf(former)
-  const isSameOrigin = former !== null && originOf(update) === originOf(former)
-  const isSameCa = tls?.authority === former?.tls?.authority
-  let problem: string | null = null
-  const kept = mapCredentials(given, (value, field) => {
+  const input = isKeyOmitted ? { ...update, tls: { certificate, key: REDACTED, ...tls } } : update
+  const stored = previous === null ? new Map<string, string>() : credentialsOf(previous)
+  const isSameOrigin = previous !== null && webhookOrigin(update) === webhookOrigin(previous)
+  const isSameCa = tls?.authority === previous?.tls?.authority
+  let error: string | null = null
+  const restored = mapCredentials(input, (value, field) => {
     if (value !== REDACTED && value !== encodeURIComponent(REDACTED)) return value
     const ciphertext = stored.get(field)
     const plaintext = ciphertext === undefined ? null : decrypt(ciphertext, field)
     const reject = (reason: string): string => {
-      problem ??= `cannot keep the webhook's ${field}, because ${reason}: send the actual value`
+      error ??= `cannot keep the webhook's ${field}, because ${reason}: send the actual value`
       return value
     }
     if (ciphertext === undefined) return reject('no value is stored')
@@ -112,18 +123,19 @@ export function keepCredentials(
     if (!isSameCa && field !== TLS_KEY) return reject('tls.ca has changed')
     return plaintext ?? reject('this broker does not have the secrets key that encrypted it')
   })
-  return problem ?? kept
+  return error ?? restored
 }
 
 /**
- * Wraps a sender so that credentials that a receiver echoes in a response body are redacted. Those bodies are stored in
- * the attempt log and in dead letters. `definitionOf` returns the webhook's current definition, decrypted.
+ * Wraps a sender so that credentials that a receiver echoes in a response body are redacted. Those bodies are
+ * stored in the attempt log and in dead letters. `definitionOf` returns the webhook's current definition,
+ * decrypted.
  */
-export function redactingSender(sender: HttpSender, definitionOf: () => Definition): HttpSender {
-  let cachedFor: Definition | null = null
+export function redactingSender(sender: HttpSender, definitionOf: () => WebhookDefinition): HttpSender {
+  let cachedFor: WebhookDefinition | null = null
   let cached: readonly string[] = []
   return {
-    problemOf: (url) => sender.problemOf(url),
+    validateUrl: (url) => sender.validateUrl(url),
     close: () => sender.close(),
     send(request, pending) {
       const definition = definitionOf()
@@ -132,20 +144,20 @@ export function redactingSender(sender: HttpSender, definitionOf: () => Definiti
       const echoes = cached
       if (echoes.length === 0) return sender.send(request, pending)
       // Reading further shows whether the size limit falls inside a credential.
-      const answerBytesMax = request.answerBytesMax + Buffer.byteLength(echoes[0]!)
+      const responseBytesMax = request.responseBytesMax + Buffer.byteLength(echoes[0]!)
       return sender
-        .send({ ...request, answerBytesMax }, pending)
+        .send({ ...request, responseBytesMax }, pending)
         .then((response) =>
-          'fault' in response || response.body === ''
+          'error' in response || response.body === ''
             ? response
-            : { ...response, body: withoutEchoes(response.body, echoes, request.answerBytesMax) },
+            : { ...response, body: redactEchoes(response.body, echoes, request.responseBytesMax) },
         )
     },
   }
 }
 
-/** The forms in which a receiver is likely to repeat the credentials, longest first. */
-function echoesOf(definition: Definition): readonly string[] {
+/** Returns the encodings in which a receiver is likely to echo the credentials, longest first. */
+function echoesOf(definition: WebhookDefinition): readonly string[] {
   const echoes = new Set<string>()
   for (const [field, value] of credentialsOf(definition)) {
     if (field === TLS_KEY) continue
@@ -162,10 +174,11 @@ function echoesOf(definition: Definition): readonly string[] {
 }
 
 /**
- * Returns the first `bytesMax` bytes of a body, with every credential that starts there redacted. Only a whole credential
- * matches. If a prefix did, a client that can make the receiver quote its input could guess one character at a time.
+ * Returns the first `bytesMax` bytes of a body, with every credential that starts there redacted. Only a
+ * whole credential matches. If a prefix did, a client that can make the receiver quote its input could guess
+ * one character at a time.
  */
-function withoutEchoes(body: string, echoes: readonly string[], bytesMax: number): string {
+function redactEchoes(body: string, echoes: readonly string[], bytesMax: number): string {
   let end = Buffer.from(body).toString('utf8', 0, bytesMax).length
   const limit = end
   for (const echo of echoes) {

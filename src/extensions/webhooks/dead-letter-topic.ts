@@ -1,25 +1,31 @@
-import type { EffectRecord } from '../../machine/system/system-machine.ts'
-import { WEBHOOK_CALLS_TOPIC, WEBHOOK_HEADER } from '../../protocol/webhook-calls.ts'
-import type { Definition } from './definition.ts'
+import type { EffectRecord } from '../../state-machine/service/service-machine.ts'
+import { WEBHOOK_CALLS_TOPIC, WEBHOOK_ENDPOINT_HEADER } from '../formats/webhook-calls.ts'
+import type { WebhookDefinition } from './definition.ts'
 
-/** Ends the name of the topic for what is given up, where a webhook names none. */
-const SUFFIX = '.dlq'
+/** The suffix added to a source topic's name to form its default dead-letter topic. */
+const DEFAULT_SUFFIX = '.dlq'
 /** The prefix of Kafka Connect's dead-letter headers. */
-export const CONNECT = '__connect.errors.'
+export const CONNECT_HEADER_PREFIX = '__connect.errors.'
 
-/** The dead-letter topic for records of `source`. Calls from schedules use that of the first topic, which the owner may write to. */
-export function letterTopic(
-  { dead_letter: topic, topics }: Pick<Definition, 'topics' | 'dead_letter'>,
+/**
+ * Returns the dead-letter topic for records of the topic `source`. Records from the scheduler use the
+ * dead-letter topic of the webhook's first topic, which the owner may write to.
+ */
+export function webhookDeadLetterTopic(
+  { dead_letter: topic, topics }: Pick<WebhookDefinition, 'topics' | 'dead_letter'>,
   source: string,
 ): string {
-  return topic ?? (source === WEBHOOK_CALLS_TOPIC ? topics[0] : source) + SUFFIX
+  return topic ?? (source === WEBHOOK_CALLS_TOPIC ? topics[0] : source) + DEFAULT_SUFFIX
 }
 
-/** Returns the webhook and the source topic that a dead letter names, or null if the record is not a dead letter. */
-export function originOfLetter({
+/**
+ * Returns the webhook and the source topic that a dead letter names, or null if the record is not a dead
+ * letter.
+ */
+export function deadLetterOrigin({
   headers = [],
 }: EffectRecord): { readonly id: string; readonly topic: string } | null {
-  const id = headers.find(({ key }) => key === WEBHOOK_HEADER)
-  const topic = headers.find(({ key }) => key === `${CONNECT}topic`)
+  const id = headers.find(({ key }) => key === WEBHOOK_ENDPOINT_HEADER)
+  const topic = headers.find(({ key }) => key === `${CONNECT_HEADER_PREFIX}topic`)
   return id === undefined || topic === undefined ? null : { id: String(id.value), topic: String(topic.value) }
 }

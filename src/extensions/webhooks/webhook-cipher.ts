@@ -1,17 +1,20 @@
-import type { Keyring } from '../../base/keyring.ts'
-import { mapCredentials, originOf } from './credentials.ts'
-import type { Definition } from './definition.ts'
-import type { Webhook } from './webhook-command.ts'
+import type { Keyring } from '../../security/model/keyring.ts'
+import { mapCredentials, webhookOrigin } from './credentials.ts'
+import type { WebhookDefinition } from './definition.ts'
+import type { Webhook } from './state/commands.ts'
 
 /**
- * Encrypts and decrypts the secrets of webhooks. The state machine, its log and its stored responses only ever have
- * ciphertext. Each value is bound to its webhook and field. A credential that is sent to the receiver is also bound to
- * the receiver's origin, so editing the URL in a backup does not redirect it.
+ * Encrypts and decrypts the secrets of webhooks. The state machine, its log and its stored responses only
+ * ever have ciphertext. Each value is bound to its webhook and field. A credential that is sent to the
+ * receiver is also bound to the receiver's origin, so editing the URL in a backup does not redirect it.
  */
 export class WebhookCipher {
   readonly #keyring: Keyring
-  /** The worker detects a changed definition by its identity, so each one is decrypted only once. */
-  readonly #decrypted = new WeakMap<Definition, Definition>()
+  /**
+   * Caches decrypted definitions. The worker detects changes by object identity, so each definition must be
+   * decrypted only once.
+   */
+  readonly #decrypted = new WeakMap<WebhookDefinition, WebhookDefinition>()
 
   constructor(keyring: Keyring) {
     this.#keyring = keyring
@@ -21,26 +24,26 @@ export class WebhookCipher {
     return this.#keyring.encrypt(secret, contextOf(id, null, 'secret'))
   }
 
-  /** Returns null if the signing secret cannot be decrypted. */
+  /** Returns the plaintext of a signing secret, or null if it cannot be decrypted. */
   decryptSecret(id: string, stored: string): string | null {
     return this.#keyring.decrypt(stored, contextOf(id, null, 'secret'))
   }
 
-  encryptDefinition(id: string, definition: Definition): Definition {
-    const origin = originOf(definition)
+  encryptDefinition(id: string, definition: WebhookDefinition): WebhookDefinition {
+    const origin = webhookOrigin(definition)
     return mapCredentials(definition, (value, field) =>
       this.#keyring.encrypt(value, contextOf(id, origin, field)),
     )
   }
 
-  /** Returns null if this credential of the webhook's definition cannot be decrypted. */
+  /** Returns the plaintext of a credential in a webhook's definition, or null if it cannot be decrypted. */
   decryptCredential({ id, definition }: Webhook, stored: string, field: string): string | null {
-    return this.#keyring.decrypt(stored, contextOf(id, originOf(definition), field))
+    return this.#keyring.decrypt(stored, contextOf(id, webhookOrigin(definition), field))
   }
 
   /**
-   * Returns the webhook with plaintext secrets, or null if one that deliveries need cannot be decrypted. Previous
-   * signing secrets that cannot be decrypted are left out, so that a rotation repairs a webhook.
+   * Returns the webhook with plaintext secrets, or null if one that deliveries need cannot be decrypted.
+   * Previous signing secrets that cannot be decrypted are left out, so that a rotation repairs a webhook.
    */
   decrypt(webhook: Webhook): Webhook | null {
     const definition = this.#decrypted.get(webhook.definition) ?? this.#decryptDefinition(webhook)
@@ -55,7 +58,7 @@ export class WebhookCipher {
     return { ...webhook, definition, secrets }
   }
 
-  #decryptDefinition(webhook: Webhook): Definition | null {
+  #decryptDefinition(webhook: Webhook): WebhookDefinition | null {
     let isComplete = true
     const definition = mapCredentials(webhook.definition, (stored, field) => {
       const plaintext = this.decryptCredential(webhook, stored, field)

@@ -1,80 +1,96 @@
-import type { Evictable } from './admission.ts'
-import type { UserAccount } from './user-account.ts'
+import type { EvictableConnection } from './admission-control.ts'
+import type { UsageAccount } from './usage-account.ts'
 
-/** The memory that a new connection can always use to log in, whatever other unauthenticated connections hold. */
-const LOGIN_BYTES = 20 * 1024
+/**
+ * The request memory guaranteed to each new connection for authentication, even if other unauthenticated
+ * connections have used up their shared limit.
+ */
+const LOGIN_RESERVE_BYTES = 20 * 1024
 
-/** The limit that `ClientSlot.fits` checks. */
+/** The name of the broker config that limits request memory. `ClientSlot.fits` enforces this limit. */
 export const MEMORY_LIMIT_NAME = 'endpoint.request.memory.max.bytes'
 
-/** The listener of a connection: see `Endpoint`. */
+/** The admission control of the listener that accepted a connection. Implemented by `Endpoint`. */
 interface SlotOwner {
-  readonly unauthenticated: UserAccount
+  readonly unauthenticated: UsageAccount
   logIn(slot: ClientSlot, user: string): string | null
   remove(slot: ClientSlot): void
-  forgetIfUnused(account: UserAccount): void
-  rejected(limit: string, client: string, user: string | null): void
+  removeAccountIfUnused(account: UsageAccount): void
+  recordRejection(limit: string, client: string, user: string | null): void
 }
 
-/** One connection of the HTTP, Redis or gRPC listener. It counts for the user who last authenticated on it. */
-export class ClientSlot implements Evictable {
+/**
+ * Tracks the resources of one HTTP, Redis or gRPC connection, and charges them to the user who last
+ * authenticated on it.
+ */
+export class ClientSlot implements EvictableConnection {
   readonly endpoint: SlotOwner
   readonly host: string
-  /** Set by the endpoint. */
-  account: UserAccount
-  /** Closes the connection. Replace it when another socket takes the place of the accepted one. */
+  /** The account that the connection is charged to. `Endpoint` changes it on login. */
+  account: UsageAccount
+  /**
+   * Closes the connection. Reassign this callback if the accepted socket is replaced, for example by a TLS
+   * socket.
+   */
   close: () => void
-  idleSince: () => number | null = BUSY
+  idleSince: () => number | null = NEVER_IDLE
   isReleased = false
   #bytes = 0
   #pinnedBytes = 0
-  /** Created by the first `unlessClosed`. */
+  /** The resolvers of pending `unlessClosed` calls. Allocated on first use. */
   #waiters: Set<(result: undefined) => void> | null = null
 
-  constructor(endpoint: SlotOwner, host: string, account: UserAccount, close: () => void) {
+  constructor(endpoint: SlotOwner, host: string, account: UsageAccount, close: () => void) {
     this.endpoint = endpoint
     this.host = host
     this.account = account
     this.close = close
   }
 
-  /** Whether the user's share of request memory has space for `bytes` more. */
+  /** Returns whether the user's share of request memory can hold `bytes` more. */
   fits(bytes: number): boolean {
     return (
-      this.account.memory.fits(bytes) || (this.account.user === null && this.#bytes + bytes <= LOGIN_BYTES)
+      this.account.memory.fits(bytes) ||
+      (this.account.user === null && this.#bytes + bytes <= LOGIN_RESERVE_BYTES)
     )
   }
 
-  /** Counts request memory, even beyond the limit. A negative number frees it. */
+  /** Charges request memory to the user without checking the limit. A negative number frees memory. */
   add(bytes: number): void {
     if (this.isReleased) return
     this.#bytes += bytes
     this.account.memory.add(bytes)
   }
 
-  /** Counts `bytes` if they fit. Otherwise records the rejection and returns false. */
+  /**
+   * Charges request memory if it is within the user's limit. Otherwise records the rejection and returns
+   * false.
+   */
   reserve(bytes: number): boolean {
     const fits = this.fits(bytes)
     if (fits) this.add(bytes)
-    else this.rejected(MEMORY_LIMIT_NAME)
+    else this.recordRejection(MEMORY_LIMIT_NAME)
     return fits
   }
 
-  /** Keeps bytes that are already counted from being freed by `release`, because work goes on after a disconnect. */
+  /**
+   * Keeps already charged bytes charged after `release`, for work that continues after the client
+   * disconnects.
+   */
   pin(bytes: number): void {
     this.#pinnedBytes += bytes
     if (this.isReleased) this.account.memory.add(bytes)
   }
 
-  /** Ends a `pin`. */
+  /** Reverses `pin`. If the connection has already been released, this frees the bytes. */
   unpin(bytes: number): void {
     this.pin(-bytes)
-    if (this.isReleased) this.endpoint.forgetIfUnused(this.account)
+    if (this.isReleased) this.endpoint.removeAccountIfUnused(this.account)
   }
 
   /**
-   * Resolves like `work`, or to undefined when the connection is closed. The caller's request is then no longer
-   * retained. Use it for a login, because a failed one takes up to 10 s.
+   * Resolves to the result of `work`, or to undefined as soon as the connection closes, so that the caller's
+   * request can be garbage collected. Use it for logins, because a failed login takes up to 10 s.
    */
   unlessClosed<Result>(work: Promise<Result>): Promise<Result | undefined> {
     this.#waiters ??= new Set()
@@ -87,25 +103,27 @@ export class ClientSlot implements Evictable {
     for (const resolve of this.#waiters ?? []) resolve(undefined)
   }
 
-  /** Counts and logs a request or connection that was rejected because of this limit. */
-  rejected(limit: string): void {
-    this.endpoint.rejected(limit, this.host, this.account.user)
+  /** Counts and logs a request or connection that was rejected because the named limit was reached. */
+  recordRejection(limit: string): void {
+    this.endpoint.recordRejection(limit, this.host, this.account.user)
   }
 
   evict(limit: string): void {
-    this.rejected(limit)
+    this.recordRejection(limit)
     this.release()
     this.close()
   }
 
-  /** Moves the connection and its memory to another account. */
-  moveTo(account: UserAccount): void {
+  /** Transfers the connection and its charged memory to another user's account. */
+  moveTo(account: UsageAccount): void {
     this.account.memory.add(-this.#bytes)
     account.memory.add(this.#bytes)
     this.account = account
   }
 
-  /** Frees everything that is not pinned. Call it when the connection is closed. Idempotent. */
+  /**
+   * Frees the slot and all of its memory that is not pinned. Call it when the connection closes. Idempotent.
+   */
   release(): void {
     if (this.isReleased) return
     this.add(this.#pinnedBytes - this.#bytes)
@@ -115,9 +133,12 @@ export class ClientSlot implements Evictable {
   }
 }
 
-const BUSY = (): null => null
+const NEVER_IDLE = (): null => null
 
-/** Not a method, so that `work` does not retain the slot and its socket. */
+/**
+ * Wraps `work` in a promise that can be resolved early through `waiters`. This is not a method, so that
+ * `work` does not retain the slot and its socket.
+ */
 function interruptible<Result>(
   work: Promise<Result>,
   waiters: Set<(result: undefined) => void>,

@@ -3,7 +3,7 @@ import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { brokerOptions } from '../../broker/options/broker-option-table.ts'
-import { Admission, type AdmissionLimits, DEFAULT_LIMITS } from './admission.ts'
+import { AdmissionControl, type AdmissionLimits, DEFAULT_ADMISSION_LIMITS } from './admission-control.ts'
 import { Endpoint } from './endpoint.ts'
 
 function setUp(
@@ -12,14 +12,14 @@ function setUp(
   descriptors?: DescriptorBudget,
 ) {
   const environment = new ManualEnvironment()
-  const admission = new Admission(environment, limits)
+  const admission = new AdmissionControl(environment, limits)
   const logged: unknown[] = []
   const logger = { ...silentLogger, warn: (_message: string, fields: unknown) => void logged.push(fields) }
   const endpointOf = (name: Endpoint['name']) =>
     new Endpoint(
       name,
       { environment, logger, admission, descriptors },
-      { connectionsLimit: 'max', connectionsMax },
+      { connectionsLimitName: 'max', connectionsMax },
     )
   const [http, redis] = [endpointOf('http'), endpointOf('redis')]
   const closed: string[] = []
@@ -33,8 +33,8 @@ function setUp(
   return { http, redis, connect, closed, logged }
 }
 
-test('the default limits are those of the broker configs', () => {
-  for (const [name, value] of Object.entries(DEFAULT_LIMITS))
+test('the default limits match the broker config defaults', () => {
+  for (const [name, value] of Object.entries(DEFAULT_ADMISSION_LIMITS))
     expect(brokerOptions[name as keyof AdmissionLimits].default).toBe(String(value))
 })
 
@@ -58,7 +58,7 @@ test('on a full listener, a user displaces the user with the most connections, b
   expect(closed).toEqual(['1', '2'])
 })
 
-test('a user who takes all descriptors on one listener does not keep others from another', () => {
+test('a user who exhausts the descriptors on one listener does not lock others out of another', () => {
   const descriptors = new DescriptorBudget(8, { log: 0, connection: 0, other: 4 })
   const { redis, connect, closed } = setUp(100, {}, descriptors)
   const limits = Array.from({ length: 7 }, () => connect('mallory', 'mallory', redis).limit)

@@ -3,23 +3,34 @@ import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
-import { Admission, type EndpointState, type Evictable, type SlotHolder } from './admission.ts'
+import {
+  AdmissionControl,
+  type EndpointState,
+  type EvictableConnection,
+  type SlotHolder,
+} from './admission-control.ts'
 import { ClientSlot, MEMORY_LIMIT_NAME } from './client-slot.ts'
-import { UserAccount } from './user-account.ts'
+import { UsageAccount } from './usage-account.ts'
 
 /** The options that the HTTP, Redis and gRPC listeners have in common. */
 export interface EndpointOptions {
   readonly environment: Environment
   readonly logger: Logger
-  /** Each connection takes a descriptor of the kind `other`, never one that is reserved for logs or Kafka clients. */
+  /**
+   * The file descriptor budget. Each connection uses a descriptor from the `other` share, never one reserved
+   * for logs or Kafka clients.
+   */
   readonly descriptors?: DescriptorBudget | undefined
-  /** Shared by the listeners of a broker. Default: one with the default limits and no quotas. */
-  readonly admission?: Admission | undefined
+  /**
+   * The admission control shared by a broker's listeners. Default: a new instance with the default limits and
+   * no quotas.
+   */
+  readonly admission?: AdmissionControl | undefined
 }
 
 interface EndpointLimits {
   /** The name of the config that sets `connectionsMax`. */
-  readonly connectionsLimit: string
+  readonly connectionsLimitName: string
   /** The maximum number of authenticated connections. */
   readonly connectionsMax: number
   readonly waitingMax?: number
@@ -30,28 +41,28 @@ const USER_LIMIT_NAME = 'endpoint.max.connections.per.user'
 const FILE_LIMIT_NAME = 'ulimit -n'
 
 /**
- * The admission control of one listener. A connection starts in the pool of unauthenticated connections, where it can
- * displace only its own kind. It counts toward the listener's limit once it has authenticated. At that limit, it
- * displaces a connection of the user who has the most.
+ * Admission control for one listener. A connection starts in the unauthenticated pool, and can evict only
+ * other connections in that pool. After authentication it counts toward the listener's connection limit. At
+ * that limit, it evicts a connection of the user with the most connections.
  */
 export class Endpoint implements EndpointState {
   readonly name: EndpointState['name']
-  readonly admission: Admission
+  readonly admission: AdmissionControl
   readonly memory: ByteAccount
   readonly waiting: ByteAccount
   readonly waitingPerUserMax: number
-  readonly unauthenticated: UserAccount
+  readonly unauthenticated: UsageAccount
   readonly rejections = new Map<string, number>()
   connectionCount = 0
   readonly #limits: EndpointLimits
   readonly #descriptors: DescriptorBudget | undefined
   readonly #log: LogThrottle
   readonly #quotaLog: LogThrottle
-  readonly #accounts = new Map<string, UserAccount>()
+  readonly #accounts = new Map<string, UsageAccount>()
 
   constructor(name: Endpoint['name'], options: EndpointOptions, limits: EndpointLimits) {
     this.name = name
-    this.admission = options.admission ?? new Admission(options.environment)
+    this.admission = options.admission ?? new AdmissionControl(options.environment)
     this.#limits = limits
     this.#descriptors = options.descriptors
     this.#log = new LogThrottle(options.logger, options.environment)
@@ -59,128 +70,154 @@ export class Endpoint implements EndpointState {
     this.memory = new ByteAccount(this.admission.limits[MEMORY_LIMIT_NAME])
     this.waiting = new ByteAccount(limits.waitingMax ?? 0)
     this.waitingPerUserMax = limits.waitingPerUserMax ?? 0
-    this.unauthenticated = new UserAccount(this, null)
+    this.unauthenticated = new UsageAccount(this, null)
     this.admission.endpoints.push(this)
   }
 
-  /** Admits a new connection as unauthenticated. Returns null if no descriptor is left: the caller then closes it. */
+  /**
+   * Admits a new connection as unauthenticated. Returns null if no file descriptor is available; the caller
+   * must then close the connection.
+   */
   accept(host: string, close: () => void): ClientSlot | null {
     this.admission.acceptedCount++
-    if (!this.#takeDescriptor()) {
-      this.rejected(FILE_LIMIT_NAME, host, null)
+    if (!this.#acquireDescriptor()) {
+      this.recordRejection(FILE_LIMIT_NAME, host, null)
       return null
     }
     const slot = new ClientSlot(this, host, this.unauthenticated, close)
     this.unauthenticated.slots.add(slot)
-    this.admission.enterPool(slot)
+    this.admission.addUnauthenticated(slot)
     return slot
   }
 
-  /** Counts a connection for this user. Returns null, or the limit that forbids it: the caller then closes it. */
+  /**
+   * Assigns a connection to an authenticated user. Returns null on success. Otherwise returns the name of the
+   * exceeded limit, and the caller must close the connection.
+   */
   logIn(slot: ClientSlot, user: string): string | null {
     if (slot.account.user === user || slot.isReleased) return null
-    const limit = this.#makeSpace(this.#accounts.get(user), slot.account.user === null)
+    const limit = this.#ensureCapacity(this.#accounts.get(user), slot.account.user === null)
     if (limit !== null) {
-      this.rejected(limit, slot.host, user)
+      this.recordRejection(limit, slot.host, user)
       return limit
     }
-    const former = slot.account
+    const previous = slot.account
     this.#leaveAccount(slot)
-    const account = this.#accounts.get(user) ?? new UserAccount(this, user)
+    const account = this.#accounts.get(user) ?? new UsageAccount(this, user)
     this.#accounts.set(user, account)
     account.slots.add(slot)
     slot.moveTo(account)
-    if (former.user === null) account.queue.connected()
-    this.forgetIfUnused(former)
+    if (previous.user === null) account.queue.onConnection()
+    this.removeAccountIfUnused(previous)
     this.connectionCount++
     return null
   }
 
-  /** Called by `ClientSlot.release`. */
+  /**
+   * Removes a closed connection from its account and frees its file descriptor. Called by
+   * `ClientSlot.release`.
+   */
   remove(slot: ClientSlot): void {
     this.#leaveAccount(slot)
-    this.forgetIfUnused(slot.account)
+    this.removeAccountIfUnused(slot.account)
     this.#descriptors?.release('other')
   }
 
-  /** An account outlives its connections while their requests are in progress, so a reconnect does not reset its limits. */
-  forgetIfUnused(account: UserAccount): void {
+  /**
+   * Deletes an account that has no connections and no requests in progress. Requests keep an account alive,
+   * so that reconnecting does not reset a user's limits.
+   */
+  removeAccountIfUnused(account: UsageAccount): void {
     const { user, slots, memory, waitingCount } = account
     const isUnused = slots.size === 0 && memory.usedBytes === 0 && waitingCount === 0
     if (isUnused && user !== null && this.#accounts.get(user) === account) this.#accounts.delete(user)
   }
 
   /** Counts and logs a rejected request or a closed connection. */
-  rejected(limit: string, client: string, user: string | null): void {
+  recordRejection(limit: string, client: string, user: string | null): void {
     this.rejections.set(limit, (this.rejections.get(limit) ?? 0) + 1)
     const fields = { listener: this.name, limit, client, ...(user === null ? {} : { user }) }
     this.#log.log('warn', 'rejected a request or connection because a limit was reached', fields)
   }
 
-  logThrottled(quota: string, { user }: UserAccount): void {
+  logThrottled(quota: string, { user }: UsageAccount): void {
     this.#quotaLog.log('info', 'throttled a user', { listener: this.name, quota, user })
   }
 
   #leaveAccount(slot: ClientSlot): void {
     const { user, slots } = slot.account
     slots.delete(slot)
-    if (user === null) this.admission.leavePool(slot)
+    if (user === null) this.admission.removeUnauthenticated(slot)
     else this.connectionCount--
   }
 
-  #takeDescriptor(): boolean {
+  #acquireDescriptor(): boolean {
     const descriptors = this.#descriptors
-    if (descriptors === undefined || descriptors.take('other')) return true
-    // Users exceed their part only if logs or Kafka clients have since taken descriptors that were free.
-    const isUsersFault = this.admission.userConnectionCount > this.#userDescriptorsMax
-    const victim = isUsersFault ? victimOf(largestOf(this.admission.endpoints), true) : undefined
-    ;(victim ?? this.admission.poolVictim())?.evict(FILE_LIMIT_NAME)
-    return descriptors.take('other')
+    if (descriptors === undefined || descriptors.tryAcquire('other')) return true
+    // Authenticated connections exceed their share only if logs or Kafka clients have since acquired spare
+    // descriptors.
+    const hasUserOverflow = this.admission.userConnectionCount > this.#userDescriptorsMax
+    const victim = hasUserOverflow ? selectVictim(largestAccount(this.admission.endpoints), true) : undefined
+    ;(victim ?? this.admission.evictionCandidate())?.evict(FILE_LIMIT_NAME)
+    return descriptors.tryAcquire('other')
   }
 
-  /** Half of the guaranteed descriptors are kept from users, so that another user can always connect and log in. */
+  /**
+   * The maximum number of file descriptors for authenticated connections. Half of the guaranteed share is
+   * held back, so that a new user can always connect and log in.
+   */
   get #userDescriptorsMax(): number {
     const descriptors = this.#descriptors
     if (descriptors === undefined) return Number.POSITIVE_INFINITY
     return descriptors.limit('other') - Math.floor(descriptors.shares.other / 2)
   }
 
-  /** Closes a connection if that is needed for one more of this user. Returns the limit if none can be closed. */
-  #makeSpace(own: UserAccount | undefined, isNew: boolean): string | null {
-    const ownCount = own?.slots.size ?? 0
-    if (ownCount >= this.admission.limits[USER_LIMIT_NAME])
-      return evict(victimOf(own, false), USER_LIMIT_NAME)
+  /**
+   * Evicts a connection if the user could not otherwise add one. Returns null on success, or the name of the
+   * limit if nothing can be evicted.
+   */
+  #ensureCapacity(account: UsageAccount | undefined, isNew: boolean): string | null {
+    const userConnectionCount = account?.slots.size ?? 0
+    if (userConnectionCount >= this.admission.limits[USER_LIMIT_NAME])
+      return evict(selectVictim(account, false), USER_LIMIT_NAME)
     if (!isNew) return null
     const isFull = this.connectionCount >= this.#limits.connectionsMax
     if (!isFull && this.admission.userConnectionCount < this.#userDescriptorsMax) return null
-    const largest = largestOf(isFull ? [this] : this.admission.endpoints)
-    const isOtherLarger = largest !== undefined && largest.slots.size > ownCount + 1
+    const largest = largestAccount(isFull ? [this] : this.admission.endpoints)
+    const isOtherLarger = largest !== undefined && largest.slots.size > userConnectionCount + 1
     const victim = isOtherLarger
-      ? victimOf(largest, true)
-      : (victimOf(own, false) ?? (ownCount === 0 ? victimOf(largest, false) : undefined))
-    return evict(victim, isFull ? this.#limits.connectionsLimit : FILE_LIMIT_NAME)
+      ? selectVictim(largest, true)
+      : (selectVictim(account, false) ??
+        (userConnectionCount === 0 ? selectVictim(largest, false) : undefined))
+    return evict(victim, isFull ? this.#limits.connectionsLimitName : FILE_LIMIT_NAME)
   }
 
-  get accounts(): Iterable<UserAccount> {
+  get accounts(): Iterable<UsageAccount> {
     return this.#accounts.values()
   }
 }
 
-function evict(victim: Evictable | undefined, limit: string): string | null {
+function evict(victim: EvictableConnection | undefined, limit: string): string | null {
   victim?.evict(limit)
   return victim === undefined ? limit : null
 }
 
-function largestOf(endpoints: readonly EndpointState[]): SlotHolder | undefined {
+function largestAccount(endpoints: readonly EndpointState[]): SlotHolder | undefined {
   let largest: SlotHolder | undefined
   for (const { accounts } of endpoints)
     for (const account of accounts) if (account.slots.size > (largest?.slots.size ?? 0)) largest = account
   return largest
 }
 
-/** The longest-idle connection of a user. If none is idle and `mayBeBusy` is set, the oldest. */
-function victimOf(account: SlotHolder | undefined, mayBeBusy: boolean): Evictable | undefined {
-  let victim = mayBeBusy ? account?.slots.values().next().value : undefined
+/**
+ * Returns the user's longest-idle connection. If none is idle and `canEvictBusy` is set, returns the oldest
+ * connection.
+ */
+function selectVictim(
+  account: SlotHolder | undefined,
+  canEvictBusy: boolean,
+): EvictableConnection | undefined {
+  let victim = canEvictBusy ? account?.slots.values().next().value : undefined
   let earliest = Number.POSITIVE_INFINITY
   for (const slot of account?.slots ?? []) {
     const since = slot.idleSince()

@@ -2,23 +2,23 @@ import { expect, test } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { FairQueue, REQUEST_UNITS } from './fair-queue.ts'
 
-/** An event loop whose turns and clock the test advances. */
-class Loop extends ManualEnvironment {
+/** An event loop whose iterations and clock the test controls. */
+class ManualEventLoop extends ManualEnvironment {
   readonly scheduler = {
     environment: this,
     activeCount: 0,
     acceptedCount: 0,
     sparseUsedMs: 0,
-    sparseSliceMs: Number.NEGATIVE_INFINITY,
+    lastSparseSliceMs: Number.NEGATIVE_INFINITY,
   }
   #callbacks: (() => void)[] = []
 
-  override afterTurn(callback: () => void): void {
+  override defer(callback: () => void): void {
     this.#callbacks.push(callback)
   }
 
-  /** Runs turns, and returns the duration of each. */
-  turns(count: number, before = () => {}): number[] {
+  /** Runs `count` iterations and returns the duration of each. */
+  iterate(count: number, before = () => {}): number[] {
     return Array.from({ length: count }, () => {
       const startMs = this.monotonicMs()
       before()
@@ -27,7 +27,7 @@ class Loop extends ManualEnvironment {
     })
   }
 
-  /** A user with a backlog of requests that each take `costMs`. */
+  /** Creates a user with a backlog of requests that each take `costMs`. */
   flood(costMs: number, chargeTime = (_ms: number) => 0) {
     const user = { queue: new FairQueue(this.scheduler, chargeTime), usedMs: 0 }
     for (let count = 0; count < 10_000; count++)
@@ -39,50 +39,50 @@ class Loop extends ManualEnvironment {
   }
 }
 
-test("a request runs in the next turn, however long another user's backlog is", () => {
-  const loop = new Loop()
+test("a request runs in the next event loop iteration, however long another user's backlog is", () => {
+  const loop = new ManualEventLoop()
   loop.flood(0.25)
-  expect(Math.max(...loop.turns(20))).toBeLessThan(1.5)
+  expect(Math.max(...loop.iterate(20))).toBeLessThan(1.5)
   let hasRun = false
   new FairQueue(loop.scheduler, () => 0).submit(REQUEST_UNITS, () => {
     hasRun = true
   })
-  loop.turns(1)
+  loop.iterate(1)
   expect(hasRun).toBe(true)
 })
 
 test('users with cheap and with expensive requests get the same time', () => {
-  const loop = new Loop()
+  const loop = new ManualEventLoop()
   const [cheap, expensive] = [loop.flood(0.125), loop.flood(5)]
-  loop.turns(500)
+  loop.iterate(500)
   expect(cheap.usedMs / expensive.usedMs).toBeCloseTo(1, 0.7)
 })
 
 test('a quota suspends the queue for the time that it returns', () => {
-  const loop = new Loop()
+  const loop = new ManualEventLoop()
   const user = loop.flood(0.25, (ms) => (ms > 0 ? 100 : 0))
-  loop.turns(10)
+  loop.iterate(10)
   expect(user.usedMs).toBe(1)
-  expect(user.queue.take()).toBe(false)
+  expect(user.queue.tryAcquire()).toBe(false)
   loop.advance(100)
-  loop.turns(10)
+  loop.iterate(10)
   expect(user.usedMs).toBeGreaterThan(1)
   expect(user.usedMs).toBeLessThan(4)
 })
 
-test('turns are short while connections are being accepted', () => {
-  const loop = new Loop()
+test('event loop iterations are short while connections are being accepted', () => {
+  const loop = new ManualEventLoop()
   loop.flood(0.125)
-  expect(loop.turns(20).at(-1)).toBeGreaterThan(0.75)
+  expect(loop.iterate(20).at(-1)).toBeGreaterThan(0.75)
   const accept = () => {
     loop.scheduler.acceptedCount++
     loop.advance(0.125)
   }
-  expect(loop.turns(3, accept).at(-1)).toBe(0.25)
+  expect(loop.iterate(3, accept).at(-1)).toBe(0.25)
 })
 
 test('one slow request does not delay the next request of a user who was idle', () => {
-  const loop = new Loop()
+  const loop = new ManualEventLoop()
   loop.flood(0.25)
   const queue = new FairQueue(loop.scheduler, () => 0)
   let count = 0
@@ -91,21 +91,21 @@ test('one slow request does not delay the next request of a user who was idle', 
       loop.advance(costMs)
       count++
     })
-    loop.turns(1)
+    loop.iterate(1)
   }
   expect(count).toBe(3)
 })
 
-test('a run of small, expensive requests after large, cheap ones does not make a long turn', () => {
-  const loop = new Loop()
+test('small, expensive requests after large, cheap ones do not stall the event loop', () => {
+  const loop = new ManualEventLoop()
   const queue = new FairQueue(loop.scheduler, () => 0)
   for (let count = 0; count < 20; count++) queue.submit(400, () => loop.advance(0.5))
   for (let count = 0; count < 50; count++) queue.submit(REQUEST_UNITS, () => loop.advance(2))
-  expect(Math.max(...loop.turns(200))).toBeLessThan(10)
+  expect(Math.max(...loop.iterate(200))).toBeLessThan(10)
 })
 
-test('a user who sends little can use saved time beyond its share of a turn', () => {
-  const loop = new Loop()
+test('a light user can spend saved time beyond its share of an iteration', () => {
+  const loop = new ManualEventLoop()
   for (let count = 0; count < 3; count++) loop.flood(0.25)
   const queue = new FairQueue(loop.scheduler, () => 0)
   let count = 0
@@ -116,35 +116,36 @@ test('a user who sends little can use saved time beyond its share of a turn', ()
     })
   for (let warmUp = 0; warmUp < 3; warmUp++) {
     submit()
-    loop.turns(20)
+    loop.iterate(20)
   }
   for (let burst = 0; burst < 4; burst++) submit()
-  loop.turns(1)
+  loop.iterate(1)
   expect(count).toBe(7)
 })
 
-test('a flood makes shorter turns while a sparse queue is in use, and full ones afterwards', () => {
-  const loop = new Loop()
+test('a flood gets shorter time slices while a sparse queue is in use, and full ones afterwards', () => {
+  const loop = new ManualEventLoop()
   loop.flood(0.125)
-  const meanTurnMs = (before?: () => void) => loop.turns(100, before).reduce((sum, ms) => sum + ms) / 100
+  const meanIterationMs = (before?: () => void) =>
+    loop.iterate(100, before).reduce((sum, ms) => sum + ms) / 100
   const sparse = new FairQueue(loop.scheduler, () => 0)
   const request = () => sparse.submit(REQUEST_UNITS, () => {})
-  loop.turns(400, request)
-  expect(meanTurnMs(request)).toBeLessThan(0.2)
-  expect(meanTurnMs(request)).toBeGreaterThan(0.05)
+  loop.iterate(400, request)
+  expect(meanIterationMs(request)).toBeLessThan(0.2)
+  expect(meanIterationMs(request)).toBeGreaterThan(0.05)
   loop.advance(100)
-  expect(meanTurnMs()).toBeGreaterThan(0.9)
+  expect(meanIterationMs()).toBeGreaterThan(0.9)
 })
 
 test("a backlog yields to its own user's new connections, and not to another user's", () => {
-  const loop = new Loop()
+  const loop = new ManualEventLoop()
   const [fleet, other] = [loop.flood(0.125), loop.flood(0.125)]
-  loop.turns(200)
+  loop.iterate(200)
   fleet.usedMs = 0
   other.usedMs = 0
-  loop.turns(2_000, () => {
+  loop.iterate(2_000, () => {
     loop.scheduler.acceptedCount++
-    fleet.queue.connected()
+    fleet.queue.onConnection()
     loop.advance(0.125)
   })
   expect(other.usedMs).toBeGreaterThan(240)
@@ -153,12 +154,12 @@ test("a backlog yields to its own user's new connections, and not to another use
 })
 
 test('a heavy user who keeps its queue sparse gets less than twice the time of a bulk queue', () => {
-  const loop = new Loop()
+  const loop = new ManualEventLoop()
   const bulk = loop.flood(0.125)
   const queue = new FairQueue(loop.scheduler, () => 0)
-  const turnsMs = loop.turns(2_000, () => {
+  const iterationsMs = loop.iterate(2_000, () => {
     if (queue.hasBacklog) return
     for (let count = 0; count < 40; count++) queue.submit(REQUEST_UNITS, () => loop.advance(0.125))
   })
-  expect(bulk.usedMs).toBeGreaterThan(turnsMs.reduce((sum, ms) => sum + ms) / 3)
+  expect(bulk.usedMs).toBeGreaterThan(iterationsMs.reduce((sum, ms) => sum + ms) / 3)
 })

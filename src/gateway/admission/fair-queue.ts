@@ -1,37 +1,55 @@
 import type { Environment } from '../../base/environment.ts'
 
-/** The time in each turn of the event loop that all active queues share. */
-const TURN_MS = 1
-/** The work that all active queues may start in one turn, however cheap their earlier work was. */
-const TURN_UNITS = 1_000
-/** A longer slice was probably a garbage collection or a module load, and is not held against the queue. */
+/** The time that all active queues share in each event loop iteration. */
+const ITERATION_BUDGET_MS = 1
+/**
+ * The maximum work units that all active queues may start in one event loop iteration, however cheap their
+ * earlier work was.
+ */
+const ITERATION_UNITS_MAX = 1_000
+/**
+ * The maximum time debt of a queue. A longer overrun was probably caused by garbage collection or a module
+ * load, and is not charged.
+ */
 const DEBT_MS_MAX = 20
-/** The unused time that a queue saves, so that one slow slice does not delay a user who sends little. */
-const SAVED_MS_MAX = 20
-/** The estimate of the time per unit rises at once, and falls by at most this factor per slice. */
+/**
+ * The maximum unused time that a queue accumulates. This credit keeps one slow time slice from delaying a
+ * user with little traffic.
+ */
+const CREDIT_MS_MAX = 20
+/** The estimated time per work unit rises immediately, and decays by at most this factor per time slice. */
 const DECAY = 0.7
-/** The jobs that a slice may always start, if it has the units for them. */
+/** The number of jobs that a time slice may always start, provided it has enough work units. */
 const JOBS_MIN = 4
-/** A queue that has not been empty for this long is a bulk queue. Others are sparse, as in FQ-CoDel (RFC 8290). */
+/**
+ * A queue that has not been empty for this long is a bulk queue. Others are sparse, as in FQ-CoDel (RFC
+ * 8290).
+ */
 const BULK_AFTER_MS = 100
-/** While a bulk queue yields, it earns this part of the time that passes outside its slices. */
+/**
+ * The fraction of the time outside its own slices that a backlogged (bulk) queue earns as credit while it
+ * yields to other queues.
+ */
 const YIELD_SHARE = 1 / 5
 
-/** Work is estimated in units. One unit is a small Redis command, or this many bytes of a request or response. */
+/**
+ * The number of request or response bytes in one unit of work. `FairQueue` estimates cost in these units; a
+ * small Redis command costs one.
+ */
 export const UNIT_BYTES = 256
-/** The units of an HTTP request or a gRPC call, without its body. */
+/** The estimated scheduling cost of an HTTP request or gRPC call in work units, excluding its body. */
 export const REQUEST_UNITS = 16
 
-/** The state that the queues of all listeners share. */
-export interface Scheduler {
+/** The scheduling state shared by the per-user queues of all listeners. */
+export interface FairQueueScheduler {
   readonly environment: Environment
-  /** The number of queues that have a slice in this turn or the next. */
+  /** The number of queues with a time slice in the current or next event loop iteration. */
   activeCount: number
   /** The number of connections accepted so far. */
   acceptedCount: number
-  /** The monotonic time at which a slice last left its queue empty. */
-  sparseSliceMs: number
-  /** The total time that sparse queues have used. */
+  /** The monotonic time at which a time slice last ended with its queue empty. */
+  lastSparseSliceMs: number
+  /** The total time used by sparse queues, which are those without a lasting backlog. */
   sparseUsedMs: number
 }
 
@@ -42,19 +60,23 @@ interface Job {
 }
 
 /**
- * The requests of one user on one listener, scheduled by deficit round robin (Shreedhar and Varghese, 1995). Each
- * active queue gets an equal time slice in every turn of the event loop. A queue that overruns its slice skips turns
- * until the debt is paid. Those turns are short if no other queue has work, so a single user still gets all the time.
+ * The request queue of one user on one listener, scheduled by deficit round robin (Shreedhar and Varghese,
+ * 1995). Each active queue gets an equal time slice in every event loop iteration. A queue that overruns its
+ * slice skips iterations until the debt is paid. Those iterations are short if no other queue has work, so a
+ * single user still gets all the time.
  */
 export class FairQueue {
-  readonly #scheduler: Scheduler
+  readonly #scheduler: FairQueueScheduler
   readonly #chargeTime: (ms: number) => number
-  #first: Job | null = null
-  #last: Job | null = null
+  #head: Job | null = null
+  #tail: Job | null = null
   #creditMs = 0
-  #msPerUnit = TURN_MS / TURN_UNITS
+  #msPerUnit = ITERATION_BUDGET_MS / ITERATION_UNITS_MAX
   #unitsLeft = 0
-  /** Twice the jobs of the last slice. Units say little about a new kind of request, so their number must grow slowly. */
+  /**
+   * The job limit of the next time slice: twice the number of jobs in the last one. Cost estimates are
+   * unreliable for a new kind of request, so the count must grow gradually.
+   */
   #jobsMax = JOBS_MIN
   #usedUnits = 0
   #usedMs = 0
@@ -64,79 +86,93 @@ export class FairQueue {
   #acceptedCount = 0
   #sparseUsedMs = 0
   #hasNewConnection = false
-  #isPlanned = false
+  #isScheduled = false
   #isRunning = false
 
-  /** `chargeTime` receives the time of each slice, and returns how long a quota suspends the queue, in ms. */
-  constructor(scheduler: Scheduler, chargeTime: (ms: number) => number) {
+  /**
+   * @param chargeTime Receives the duration of each time slice, and returns how long a client quota suspends
+   * the queue. Both are in ms.
+   */
+  constructor(scheduler: FairQueueScheduler, chargeTime: (ms: number) => number) {
     this.#scheduler = scheduler
     this.#chargeTime = chargeTime
     if (chargeTime(0) === 0) this.#unitsLeft = REQUEST_UNITS * 4
   }
 
-  /** Whether the caller runs in a slice of this queue. */
+  /** Whether the caller is running inside a time slice of this queue. */
   get isRunning(): boolean {
     return this.#isRunning
   }
 
   /** Whether a job that is submitted now would wait for other jobs. */
   get hasBacklog(): boolean {
-    return this.#first !== null
+    return this.#head !== null
   }
 
-  /** Calls `run` in a slice of this queue, after all jobs that were submitted before. `run` must not throw. */
+  /** Queues `run` for a time slice, in FIFO order. `units` is its estimated cost. `run` must not throw. */
   submit(units: number, run: () => void): void {
     const job = { units, run, next: null }
-    if (this.#last === null) this.#first = job
-    else this.#last.next = job
-    this.#last = job
-    this.#plan()
+    if (this.#tail === null) this.#head = job
+    else this.#tail.next = job
+    this.#tail = job
+    this.#schedule()
   }
 
-  /** Takes one unit for work that the caller does at once. If it returns false, the caller must `submit` instead. */
-  take(): boolean {
-    if (this.#unitsLeft <= 0 || (this.#first !== null && !this.#isRunning)) return false
+  /**
+   * Acquires one work unit so that the caller can run immediately. If this returns false, the caller must use
+   * `submit` instead.
+   */
+  tryAcquire(): boolean {
+    if (this.#unitsLeft <= 0 || (this.#head !== null && !this.#isRunning)) return false
     this.spend(1)
     return true
   }
 
-  /** Counts work that turned out to be larger than estimated. */
+  /** Charges additional work units, for work that was larger than estimated. */
   spend(units: number): void {
     this.#unitsLeft -= units
     this.#usedUnits += units
   }
 
-  /** Counts the time of work that followed `take`. Must be called after such work. */
-  worked(ms: number): void {
+  /**
+   * Charges the duration of work that ran after a successful `tryAcquire`. Must be called after such work.
+   */
+  recordWorkTime(ms: number): void {
     if (this.#isRunning) return
     this.#usedMs += ms
-    this.#plan()
+    this.#schedule()
   }
 
-  /** Reports a new connection of this user. The user's backlog then yields to connections that wait to be accepted. */
-  connected(): void {
+  /**
+   * Reports a new connection of this user. The user's backlog then yields to connections that wait to be
+   * accepted.
+   */
+  onConnection(): void {
     this.#hasNewConnection = true
   }
 
-  /** Two callbacks, because promises and ticks run between them: the time of a slice includes what its jobs await. */
-  #plan(): void {
-    if (this.#isPlanned) return
-    this.#isPlanned = true
+  /**
+   * Schedules the next time slice. Start and end are separate callbacks, so that microtasks and `nextTick`
+   * callbacks run between them and count toward the slice.
+   */
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
     this.#scheduler.activeCount++
-    this.#scheduler.environment.afterTurn(this.#startSlice)
-    this.#scheduler.environment.afterTurn(this.#endSlice)
+    this.#scheduler.environment.defer(this.#startSlice)
+    this.#scheduler.environment.defer(this.#endSlice)
   }
 
   readonly #startSlice = (): void => {
     this.#startedMs = this.#scheduler.environment.monotonicMs()
     this.#isRunning = true
     let jobCount = 0
-    for (let job = this.#first; job !== null && this.#unitsLeft > 0; job = this.#first) {
+    for (let job = this.#head; job !== null && this.#unitsLeft > 0; job = this.#head) {
       if (jobCount === this.#jobsMax) break
       jobCount++
-      this.#first = job.next
+      this.#head = job.next
       job.next = null
-      if (this.#first === null) this.#last = null
+      if (this.#head === null) this.#tail = null
       this.spend(job.units)
       job.run()
     }
@@ -162,44 +198,52 @@ export class FairQueue {
 
   #refill(usedMs: number, outsideMs: number): void {
     const { activeCount, acceptedCount } = this.#scheduler
-    // libuv accepts one connection per turn. Turns must be short while clients connect, or a fleet would need minutes.
-    const turnMs = acceptedCount === this.#acceptedCount ? TURN_MS : Math.min(TURN_MS, outsideMs / 2)
+    // libuv accepts one connection per event loop iteration. Iterations must be short while clients connect,
+    // or a large fleet would need minutes.
+    const budgetMs =
+      acceptedCount === this.#acceptedCount
+        ? ITERATION_BUDGET_MS
+        : Math.min(ITERATION_BUDGET_MS, outsideMs / 2)
     this.#acceptedCount = acceptedCount
-    // Only a queue with saved time can use more than its share of a turn.
-    const sliceMs = Math.max(turnMs, Number.EPSILON)
-    const earnedMs = this.#earn(usedMs, outsideMs) / activeCount
-    this.#creditMs = Math.min(SAVED_MS_MAX, Math.max(-DEBT_MS_MAX, this.#creditMs - usedMs) + earnedMs)
-    const units = Math.min(Math.min(this.#creditMs, sliceMs) / this.#msPerUnit, TURN_UNITS / activeCount)
+    // Only a queue with accumulated credit can use more than its share of an iteration.
+    const sliceMs = Math.max(budgetMs, Number.EPSILON)
+    const earnedMs = this.#earnCredit(usedMs, outsideMs) / activeCount
+    this.#creditMs = Math.min(CREDIT_MS_MAX, Math.max(-DEBT_MS_MAX, this.#creditMs - usedMs) + earnedMs)
+    const units = Math.min(
+      Math.min(this.#creditMs, sliceMs) / this.#msPerUnit,
+      ITERATION_UNITS_MAX / activeCount,
+    )
     this.#unitsLeft = this.#creditMs > 0 ? Math.ceil(units) : 0
   }
 
   /**
-   * The time to share for the turn that just ended. A request needs several turns, and much of the work that a flood
-   * causes runs outside its slices. Bulk queues therefore yield while a sparse queue is in use, which shortens the turns.
+   * Returns the run time, in ms, that the active queues earned in the last event loop iteration. Backlogged
+   * queues earn less while a queue without a backlog is in use. This keeps iterations short for light
+   * clients, whose requests each take several iterations.
    */
-  #earn(usedMs: number, outsideMs: number): number {
+  #earnCredit(usedMs: number, outsideMs: number): number {
     const scheduler = this.#scheduler
     const nowMs = this.#endedMs
     const hasNewConnection = this.#hasNewConnection
     this.#hasNewConnection = false
-    this.#backlogSinceMs = this.#first === null ? null : (this.#backlogSinceMs ?? nowMs)
+    this.#backlogSinceMs = this.#head === null ? null : (this.#backlogSinceMs ?? nowMs)
     const isBulk = nowMs - (this.#backlogSinceMs ?? nowMs) >= BULK_AFTER_MS
     // A heavy user can keep its queue sparse, so bulk queues yield less the more time sparse queues use.
     const sparseMs = scheduler.sparseUsedMs - this.#sparseUsedMs
     if (!isBulk) scheduler.sparseUsedMs += usedMs
     this.#sparseUsedMs = scheduler.sparseUsedMs
-    if (this.#first === null) {
-      scheduler.sparseSliceMs = nowMs
-      return Math.max(TURN_MS, outsideMs)
+    if (this.#head === null) {
+      scheduler.lastSparseSliceMs = nowMs
+      return Math.max(ITERATION_BUDGET_MS, outsideMs)
     }
-    const yieldedMs = Math.min(TURN_MS, outsideMs * YIELD_SHARE + sparseMs)
+    const yieldedMs = Math.min(ITERATION_BUDGET_MS, outsideMs * YIELD_SHARE + sparseMs)
     if (hasNewConnection) return yieldedMs
-    const isYielding = isBulk && nowMs - scheduler.sparseSliceMs < BULK_AFTER_MS
-    return isYielding ? Math.max(TURN_MS * YIELD_SHARE, yieldedMs) : TURN_MS
+    const isYielding = isBulk && nowMs - scheduler.lastSparseSliceMs < BULK_AFTER_MS
+    return isYielding ? Math.max(ITERATION_BUDGET_MS * YIELD_SHARE, yieldedMs) : ITERATION_BUDGET_MS
   }
 
   readonly #continue = (): void => {
-    this.#isPlanned = false
-    if (this.#first !== null || this.#unitsLeft <= 0) this.#plan()
+    this.#isScheduled = false
+    if (this.#head !== null || this.#unitsLeft <= 0) this.#schedule()
   }
 }

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
-import type { HttpRoute } from '../../base/http-route.ts'
 import { VERSION } from '../../base/version.ts'
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
 
-/** The page may load code from this listener and call it, and nothing else. */
+/** Restricts the API reference page to loading code from, and sending requests to, this listener. */
 const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -15,7 +15,7 @@ const CONTENT_SECURITY_POLICY = [
   "frame-ancestors 'none'",
 ].join('; ')
 
-const PAGE = `<!doctype html>
+const PAGE_HTML = `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -30,7 +30,7 @@ const PAGE = `<!doctype html>
 `
 
 // Without `validatorUrl: null`, Swagger UI would send the document's URL to validator.swagger.io.
-const START = `SwaggerUIBundle({
+const START_SCRIPT = `SwaggerUIBundle({
   url: '/openapi.json',
   dom_id: '#reference',
   validatorUrl: null,
@@ -40,18 +40,18 @@ const START = `SwaggerUIBundle({
 })
 `
 
-const PUBLIC = { method: 'GET', needs: 'nothing', isPlain: true } as const
+const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing', isPlain: true } as const
 
-/** The routes of the interactive API reference at `/docs`: a page that runs Swagger UI, and its assets. */
+/** Returns the routes of the interactive API reference at `/docs`: a Swagger UI page and its assets. */
 export function apiReferenceRoutes(): readonly HttpRoute[] {
   return [
     {
-      ...PUBLIC,
+      ...PUBLIC_ROUTE,
       path: '/docs',
       operation: 'getDocs',
       summary: 'Open the interactive API reference',
       description: 'Returns a web page where you can browse this API and send requests to the broker.',
-      answers: {
+      responseSchemas: {
         200: {
           type: 'string',
           contentMediaType: 'text/html',
@@ -63,10 +63,10 @@ export function apiReferenceRoutes(): readonly HttpRoute[] {
         status: 200,
         contentType: 'text/html; charset=utf-8',
         headers: { 'content-security-policy': CONTENT_SECURITY_POLICY },
-        body: PAGE,
+        body: PAGE_HTML,
       }),
     },
-    assetRoute('start.js', 'text/javascript', async () => Buffer.from(START)),
+    assetRoute('start.js', 'text/javascript', async () => Buffer.from(START_SCRIPT)),
     assetRoute('swagger-ui-bundle.js', 'text/javascript', readSwaggerUi),
     assetRoute('swagger-ui.css', 'text/css', readSwaggerUi),
   ]
@@ -76,7 +76,7 @@ export function apiReferenceRoutes(): readonly HttpRoute[] {
 function assetRoute(name: string, mediaType: string, load: (name: string) => Promise<Buffer>): HttpRoute {
   let loading: Promise<Buffer> | null = null
   return {
-    ...PUBLIC,
+    ...PUBLIC_ROUTE,
     path: `/docs/${name}`,
     isUnlisted: true,
     async handle() {
@@ -94,7 +94,9 @@ function assetRoute(name: string, mediaType: string, load: (name: string) => Pro
   }
 }
 
-/** Reads a file that scripts/bundle.ts copied from swagger-ui-dist. `imports` in package.json maps the path. */
+/**
+ * Reads a file that scripts/bundle.ts copied from swagger-ui-dist. `imports` in package.json maps the path.
+ */
 async function readSwaggerUi(name: string): Promise<Buffer> {
   return readFile(createRequire(import.meta.url).resolve(`#swagger-ui/${name}`))
 }

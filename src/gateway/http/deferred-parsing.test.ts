@@ -1,12 +1,12 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
-import { until } from '../../../test/support/turns.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
-import { jsonAnswer } from '../../base/http-route.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { OPEN_ENTRY } from '../../base/rights.ts'
-import { Admission } from '../admission/admission.ts'
+import { jsonResponse } from '../../extensions/api/http-route.ts'
+import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
+import { AdmissionControl } from '../admission/admission-control.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
@@ -18,19 +18,19 @@ const head = (bodyBytes: number): string =>
 /** Opens a listener whose queue has one request, and runs no job until `resume` is called. */
 async function openWithBacklog() {
   let suspended: (() => void)[] | null = []
-  const afterTurn = (run: () => void) => void (suspended === null ? setImmediate(run) : suspended.push(run))
-  const admission = new Admission(Object.assign(Object.create(systemEnvironment), { afterTurn }), {
+  const defer = (run: () => void) => void (suspended === null ? setImmediate(run) : suspended.push(run))
+  const admission = new AdmissionControl(Object.assign(Object.create(systemEnvironment), { defer }), {
     'endpoint.request.memory.max.bytes': 2 * USER_BYTES_MAX,
   })
   const routes = new HttpRoutes()
   routes.add({
     method: 'POST',
     path: '/',
-    needs: 'admission',
-    handle: ({ body }) => jsonAnswer(200, body as object),
+    requires: 'authentication',
+    handle: ({ body }) => jsonResponse(200, body as object),
   })
   const listener = await HttpListener.open({
-    ...{ host: '127.0.0.1', port: 0, routes, admission, entry: OPEN_ENTRY, isLoadedAtOnce: true },
+    ...{ host: '127.0.0.1', port: 0, routes, admission, security: NO_LISTENER_AUTH, isRouterPreloaded: true },
     ...{ environment: systemEnvironment, logger: silentLogger },
     ...{ connectionsMax: 4, bodyBytesMax: 100_000, headerTimeoutMs: 10_000 },
   })

@@ -2,21 +2,21 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { expect, it, onTestFinished } from 'vitest'
-import { inlineStore, tlsMaterial, tlsOptions } from '../../../test/support/tls-material.ts'
-import { until } from '../../../test/support/turns.ts'
+import { inlineStore, tlsMaterial, tlsOptions } from '../../../test/support/data/tls-material.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
-import { jsonAnswer } from '../../base/http-route.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { OPEN_ENTRY } from '../../base/rights.ts'
-import { TlsGate } from '../../security/tls/tls-gate.ts'
+import { jsonResponse } from '../../extensions/api/http-route.ts'
+import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
+import { TlsTerminator } from '../../security/tls/tls-terminator.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
 const common = { environment: systemEnvironment, logger: silentLogger }
 
-async function openTls(): Promise<TlsGate> {
+async function openTls(): Promise<TlsTerminator> {
   const { server } = await tlsMaterial()
-  return TlsGate.open({ ...common, name: 'HTTPS', options: tlsOptions(inlineStore(server)) })
+  return TlsTerminator.open({ ...common, name: 'HTTPS', options: tlsOptions(inlineStore(server)) })
 }
 
 it.each([false, true])(
@@ -25,8 +25,8 @@ it.each([false, true])(
     let servedCount = 0
     const routes = new HttpRoutes()
     // The first response exceeds the kernel's socket buffers.
-    const handle = () => jsonAnswer(200, { text: 'x'.repeat(servedCount++ === 0 ? 12_000_000 : 1) })
-    routes.add({ method: 'POST', path: '/', needs: 'admission', handle })
+    const handle = () => jsonResponse(200, { text: 'x'.repeat(servedCount++ === 0 ? 12_000_000 : 1) })
+    routes.add({ method: 'POST', path: '/', requires: 'authentication', handle })
     const listener = await HttpListener.open({
       ...common,
       host: '127.0.0.1',
@@ -35,8 +35,8 @@ it.each([false, true])(
       connectionsMax: 4,
       bodyBytesMax: 1_000_000,
       headerTimeoutMs: 10_000,
-      entry: OPEN_ENTRY,
-      isLoadedAtOnce: true,
+      security: NO_LISTENER_AUTH,
+      isRouterPreloaded: true,
       encryption: isTls ? await openTls() : null,
     })
     onTestFinished(() => listener.close(0))

@@ -1,11 +1,11 @@
 import { once } from 'node:events'
 import { connect, Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { until } from '../../../test/support/turns.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
-import { type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { OPEN_ENTRY } from '../../base/rights.ts'
+import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
+import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
@@ -15,17 +15,17 @@ const clients: Socket[] = []
 
 beforeEach(async () => {
   const routes = new HttpRoutes()
-  routes.add(waits, {
+  routes.add(longPollRoute, {
     method: 'POST',
     path: '/',
-    needs: 'admission',
-    handle: () => jsonAnswer(200, {}),
+    requires: 'authentication',
+    handle: () => jsonResponse(200, {}),
   })
   routes.add({
     method: 'GET',
     path: '/',
-    needs: 'admission',
-    handle: () => jsonAnswer(200, {}),
+    requires: 'authentication',
+    handle: () => jsonResponse(200, {}),
   })
   listener = await HttpListener.open({
     host: '127.0.0.1',
@@ -36,8 +36,8 @@ beforeEach(async () => {
     connectionsMax: 4,
     bodyBytesMax: 1000,
     headerTimeoutMs: 10_000,
-    entry: OPEN_ENTRY,
-    isLoadedAtOnce: true,
+    security: NO_LISTENER_AUTH,
+    isRouterPreloaded: true,
   })
 })
 afterEach(async () => {
@@ -46,88 +46,88 @@ afterEach(async () => {
   await listener.close(0)
 })
 
-const waits: HttpRoute = {
+const longPollRoute: HttpRoute = {
   method: 'GET',
   path: '/waits',
-  needs: 'admission',
-  waits: true,
+  requires: 'authentication',
+  longPolls: true,
   handle: ({ aborted }) =>
     new Promise((resolve) => {
       waitingCount++
       aborted.addEventListener('abort', () => {
         waitingCount--
-        resolve(jsonAnswer(200, {}))
+        resolve(jsonResponse(200, {}))
       })
     }),
 }
 
-/** A client that has sent these requests. */
-function ask(path: string, count = 1): Socket {
+/** Opens a connection and pipelines `count` GET requests on it. */
+function sendGet(path: string, count = 1): Socket {
   const client = connect(listener.port, '127.0.0.1').on('error', () => {})
   clients.push(client)
   if (count > 0) client.write(`GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`.repeat(count))
   return client
 }
 
-async function answerTo(client: Socket): Promise<string> {
+async function readStatusLine(client: Socket): Promise<string> {
   const [bytes] = (await once(client, 'data')) as [Buffer]
   return bytes.toString('latin1').split('\r\n', 1)[0]!
 }
 
-describe('an HTTP port that has as many connections as it may have', () => {
-  it('serves who comes, and closes the connection that has been idle for longest', async () => {
+describe('HTTP listener at its connection limit', () => {
+  it('closes the longest-idle connection to serve a new client', async () => {
     const idle: Socket[] = []
     for (let count = 0; count < 4; count++) {
-      const client = ask('/')
-      expect(await answerTo(client)).toBe('HTTP/1.1 200 OK')
+      const client = sendGet('/')
+      expect(await readStatusLine(client)).toBe('HTTP/1.1 200 OK')
       idle.push(client)
     }
-    // The first is used again.
+    // Reuse the first connection, so that the second has been idle longest.
     idle[0]!.write('GET / HTTP/1.1\r\nhost: localhost\r\n\r\n')
     await once(idle[0]!, 'data')
     const closed = once(idle[1]!, 'close')
-    expect(await answerTo(ask('/'))).toBe('HTTP/1.1 200 OK')
+    expect(await readStatusLine(sendGet('/'))).toBe('HTTP/1.1 200 OK')
     await closed
     expect(idle.map(({ destroyed }) => destroyed)).toEqual([false, true, false, false])
   })
 
-  it('is not starved by clients that do not send the bodies they speak of', async () => {
+  it('is not starved by clients that never finish their request bodies', async () => {
     for (let count = 0; count < 8; count++)
-      ask('/', 0).write(
+      sendGet('/', 0).write(
         'POST / HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 9\r\n\r\n{',
       )
-    expect(await answerTo(ask('/'))).toBe('HTTP/1.1 200 OK')
+    expect(await readStatusLine(sendGet('/'))).toBe('HTTP/1.1 200 OK')
   })
 
-  it('is not starved by clients that may not wait and stay', async () => {
-    ask('/waits')
-    ask('/waits')
+  it('is not starved by clients that stay connected after a rejected long poll', async () => {
+    sendGet('/waits')
+    sendGet('/waits')
     await until(() => waitingCount === 2)
     for (let count = 0; count < 4; count++)
-      expect(await answerTo(ask('/waits'))).toBe('HTTP/1.1 503 Service Unavailable')
-    expect(await answerTo(ask('/'))).toBe('HTTP/1.1 200 OK')
+      expect(await readStatusLine(sendGet('/waits'))).toBe('HTTP/1.1 503 Service Unavailable')
+    expect(await readStatusLine(sendGet('/'))).toBe('HTTP/1.1 200 OK')
     expect(waitingCount).toBe(2)
   })
 })
 
-describe('requests that are sent without waiting for answers', () => {
-  it('wait no more when their client is gone', async () => {
+describe('HTTP pipelining', () => {
+  it('aborts all waiting requests when the client disconnects', async () => {
     for (let times = 0; times < 3; times++) {
-      const client = ask('/waits', 2)
+      const client = sendGet('/waits', 2)
       await until(() => waitingCount === 2)
       client.destroy()
       await until(() => waitingCount === 0)
     }
   })
 
-  it('are answered up to a hundred, and more end the connection', async () => {
-    const client = ask('/', 100)
+  it('serves up to 100 pipelined requests and closes the connection beyond that', async () => {
+    const client = sendGet('/', 100)
     let text = ''
     client.on('data', (bytes: Buffer) => {
       text += bytes.toString('latin1')
     })
     await until(() => text.split('HTTP/1.1 200 OK').length === 101)
-    const flood = ask('/', 1_000).resume()
+    const flood = sendGet('/', 1_000).resume()
     await once(flood, 'close')
   })
 })
@@ -135,9 +135,9 @@ describe('requests that are sent without waiting for answers', () => {
 it('closes a connection at the keep-alive timeout only if it has no request in progress', async () => {
   const timers = vi.spyOn(Socket.prototype, 'setTimeout')
   onTestFinished(() => timers.mockRestore())
-  const idle = ask('/')
+  const idle = sendGet('/')
   expect(String(await once(idle, 'data'))).toContain('Keep-Alive: timeout=75')
-  ask('/waits')
+  sendGet('/waits')
   await until(() => waitingCount === 1)
   expect(timers.mock.calls).toEqual([[76_000], [76_000]])
   const accepted = timers.mock.contexts as Socket[]

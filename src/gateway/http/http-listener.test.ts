@@ -3,84 +3,84 @@ import { connect } from 'node:net'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { afterEach, describe, expect, it } from 'vitest'
-import { keptLog } from '../../../test/support/kept-log.ts'
-import { until } from '../../../test/support/turns.ts'
+import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { AssertionError } from '../../base/assert.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { systemEnvironment } from '../../base/environment.ts'
-import { type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
-import { OPEN_ENTRY } from '../../base/rights.ts'
+import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
+import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
 import { HttpListener, type HttpListenerOptions } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
-import { httpProblem } from './problem.ts'
+import { httpProblemError } from './problem.ts'
 
 const opened: HttpListener[] = []
 afterEach(async () => {
   for (const listener of opened.splice(0)) await listener.close(0)
 })
 
-const { logger, lines } = keptLog('debug')
+const { logger, lines } = recordingLogger('debug')
 
-const PLAIN = { method: 'GET', isPlain: true, handle: () => jsonAnswer(200, { ok: true }) } as const
+const PLAIN = { method: 'GET', isPlain: true, handle: () => jsonResponse(200, { ok: true }) } as const
 const ROUTES: readonly HttpRoute[] = [
-  { ...PLAIN, path: '/metrics', needs: { operation: 'describe', type: 'cluster' } },
-  { ...PLAIN, path: '/health', needs: 'nothing' },
+  { ...PLAIN, path: '/metrics', requires: { operation: 'describe', type: 'cluster' } },
+  { ...PLAIN, path: '/health', requires: 'nothing' },
   {
     method: 'POST',
     path: '/echo/:name',
-    needs: 'admission',
+    requires: 'authentication',
     handle: ({ body, parameters, query, clientHost }) =>
-      jsonAnswer(200, { body: body ?? null, parameters, query, clientHost }),
+      jsonResponse(200, { body: body ?? null, parameters, query, clientHost }),
   },
   {
     method: 'GET',
     path: '/private',
-    needs: 'admission',
-    handle: () => jsonAnswer(200, { ok: true }),
+    requires: 'authentication',
+    handle: () => jsonResponse(200, { ok: true }),
   },
   {
     method: 'GET',
     path: '/refused',
-    needs: 'admission',
+    requires: 'authentication',
     handle: () => {
-      throw httpProblem('not-ready', 'come back later')
+      throw httpProblemError('not-ready', 'come back later')
     },
   },
   {
     method: 'GET',
     path: '/broken',
-    needs: 'admission',
+    requires: 'authentication',
     handle: () => Promise.reject(new TypeError('the disk is on fire')),
   },
   {
     method: 'GET',
     path: '/stream',
-    needs: 'admission',
+    requires: 'authentication',
     handle: () => ({ status: 200, contentType: 'text/plain', body: Readable.from(['a', 'b']) }),
   },
 ]
 
-async function open(more: Partial<HttpListenerOptions> = {}, routes = ROUTES): Promise<string> {
-  const all = new HttpRoutes()
-  all.add(...routes)
+async function open(overrides: Partial<HttpListenerOptions> = {}, routes = ROUTES): Promise<string> {
+  const router = new HttpRoutes()
+  router.add(...routes)
   const listener = await HttpListener.open({
     host: '127.0.0.1',
     port: 0,
-    routes: all,
+    routes: router,
     environment: systemEnvironment,
     logger,
     connectionsMax: 10,
     bodyBytesMax: 1000,
     headerTimeoutMs: 10_000,
-    entry: OPEN_ENTRY,
-    isLoadedAtOnce: false,
-    ...more,
+    security: NO_LISTENER_AUTH,
+    isRouterPreloaded: false,
+    ...overrides,
   })
   opened.push(listener)
   return `http://127.0.0.1:${listener.port}`
 }
 
-/** Sends these bytes and resolves to what comes back until the other side closes. */
+/** Sends raw bytes and returns everything received until the server closes the connection. */
 async function exchange(url: string, bytes: string): Promise<string> {
   const socket = connect(Number(new URL(url).port), '127.0.0.1')
   socket.on('error', () => {})
@@ -93,7 +93,7 @@ async function problemOf(response: Response) {
   return (await response.json()) as Record<string, unknown>
 }
 
-it('takes the descriptors of others, never those of clients, and closes whom there is none for', async () => {
+it('closes a new connection rather than use descriptors reserved for Kafka clients', async () => {
   const descriptors = new DescriptorBudget(4, { log: 1, connection: 2, other: 1 })
   const url = await open({ descriptors })
   const port = Number(new URL(url).port)
@@ -102,14 +102,14 @@ it('takes the descriptors of others, never those of clients, and closes whom the
   await until(() => descriptors.used('other') > 0)
   const second = connect(port, '127.0.0.1').resume()
   await once(second, 'close')
-  expect(descriptors.room('connection')).toBe(2)
+  expect(descriptors.available('connection')).toBe(2)
   first.destroy()
   await until(() => descriptors.used('other') === 0)
   expect((await fetch(`${url}/private`)).status).toBe(200)
 })
 
-describe('a route', () => {
-  it('is given parameters, query and JSON', async () => {
+describe('routing', () => {
+  it('passes path parameters, the query and the JSON body to the handler', async () => {
     const url = await open()
     const response = await fetch(`${url}/echo/it?a=1&a=2`, {
       method: 'POST',
@@ -124,24 +124,24 @@ describe('a route', () => {
     })
   })
 
-  it('that deletes is served though the type of a body is named and none is sent', async () => {
+  it('serves a DELETE with a Content-Type but no body', async () => {
     const route: HttpRoute = {
       method: 'DELETE',
       path: '/it',
-      needs: 'admission',
-      handle: () => jsonAnswer(200, {}),
+      requires: 'authentication',
+      handle: () => jsonResponse(200, {}),
     }
     const url = await open({}, [route])
     const headers = { 'content-type': 'application/json' }
     expect((await fetch(`${url}/it`, { method: 'DELETE', headers })).status).toBe(200)
   })
 
-  it('may answer by a stream', async () => {
+  it('streams a response body', async () => {
     const response = await fetch(`${await open()}/stream`)
     expect(await response.text()).toBe('ab')
   })
 
-  it('refuses by a problem with a name', async () => {
+  it('sends a thrown problem as an RFC 9457 response', async () => {
     const response = await fetch(`${await open()}/refused`)
     expect(response.status).toBe(503)
     expect(await problemOf(response)).toEqual({
@@ -152,7 +152,7 @@ describe('a route', () => {
     })
   })
 
-  it('that fails is told in the log with where, and to the client without', async () => {
+  it('logs an unexpected error with its stack and hides it from the client', async () => {
     const response = await fetch(`${await open()}/broken`)
     expect(await problemOf(response)).toMatchObject({
       status: 500,
@@ -163,17 +163,17 @@ describe('a route', () => {
     expect(line).toContain('http-listener.test')
   })
 
-  it('that meets a fault of ours ends the process', async () => {
+  it('rethrows an assertion failure as an uncaught exception', async () => {
     const route: HttpRoute = {
       method: 'GET',
       path: '/',
-      needs: 'admission',
+      requires: 'authentication',
       handle: () => {
         throw new AssertionError('impossible')
       },
     }
     const url = await open({}, [route])
-    const others = process.listeners('uncaughtException')
+    const savedListeners = process.listeners('uncaughtException')
     process.removeAllListeners('uncaughtException')
     const ended = once(process, 'uncaughtException')
     try {
@@ -181,11 +181,11 @@ describe('a route', () => {
       const [error] = await ended
       expect(error).toMatchObject({ message: 'impossible' })
     } finally {
-      for (const listener of others) process.on('uncaughtException', listener)
+      for (const listener of savedListeners) process.on('uncaughtException', listener)
     }
   })
 
-  it('is served only under an IP address or an allowed host name', async () => {
+  it('requires the Host header to be an IP address or an allowed name', async () => {
     const url = await open({ hostNames: ['Millrace', '*.svc'] })
     const get = (host: string) =>
       exchange(url, `GET /private HTTP/1.1\r\nhost: ${host}\r\nconnection: close\r\n\r\n`)
@@ -204,7 +204,7 @@ describe('a route', () => {
   })
 })
 
-describe('a request that a web page makes', () => {
+describe('browser requests', () => {
   const post = async (headers: Record<string, string>) => {
     const url = await open()
     const host = new URL(url).host
@@ -212,42 +212,42 @@ describe('a request that a web page makes', () => {
     return exchange(url, `POST /echo/it HTTP/1.1\r\n${lines.join('')}connection: close\r\n\r\n`)
   }
 
-  it('is refused where its origin is another, and where its name was made to lead here', async () => {
+  it('rejects cross-origin requests and DNS rebinding', async () => {
     for (const origin of ['http://evil.example', 'null', 'http://localhost:1'])
       expect(await post({ origin })).toMatch(/^HTTP\/1.1 403 .*problem:cross-origin/s)
     expect(await post({ host: 'evil.example', origin: 'http://evil.example' })).toMatch(/^HTTP\/1.1 403 /)
   })
 
-  it('is served where the page came from here', async () => {
+  it('serves same-origin requests', async () => {
     expect(await post({ host: 'localhost:9644', origin: 'http://localhost:9644' })).toMatch(/^HTTP\/1.1 200 /)
     expect(await post({ host: '[::1]:9644', origin: 'http://[::1]:9644' })).toMatch(/^HTTP\/1.1 200 /)
   })
 })
 
-describe('requests that wait', () => {
-  it('leave half of the connections to others', async () => {
-    const waits: HttpRoute = {
+describe('long polls', () => {
+  it('can use at most half of the connections', async () => {
+    const longPollRoute: HttpRoute = {
       method: 'GET',
       path: '/waits',
-      needs: 'admission',
-      waits: true,
+      requires: 'authentication',
+      longPolls: true,
       handle: ({ aborted }) =>
-        new Promise((resolve) => aborted.addEventListener('abort', () => resolve(jsonAnswer(200, {})))),
+        new Promise((resolve) => aborted.addEventListener('abort', () => resolve(jsonResponse(200, {})))),
     }
-    const url = await open({ connectionsMax: 4 }, [...ROUTES, waits])
-    const gone = new AbortController()
-    const waiting = [1, 2].map(() => fetch(`${url}/waits`, { signal: gone.signal }).catch(() => null))
-    const answers = async () => (await fetch(`${url}/waits`, { signal: AbortSignal.timeout(100) })).status
+    const url = await open({ connectionsMax: 4 }, [...ROUTES, longPollRoute])
+    const controller = new AbortController()
+    const waiting = [1, 2].map(() => fetch(`${url}/waits`, { signal: controller.signal }).catch(() => null))
+    const poll = async () => (await fetch(`${url}/waits`, { signal: AbortSignal.timeout(100) })).status
     let status = 0
-    while (status !== 503) status = await answers().catch(() => 0)
+    while (status !== 503) status = await poll().catch(() => 0)
     expect((await fetch(`${url}/private`)).status).toBe(200)
-    gone.abort()
+    controller.abort()
     await Promise.all(waiting)
   })
 })
 
-describe('what is not served', () => {
-  it('is answered by a problem: paths, methods, media types, bodies', async () => {
+describe('invalid requests', () => {
+  it('returns problem details for an invalid path, method, media type or body', async () => {
     const url = await open()
     const post = (body: string, type: string) =>
       fetch(`${url}/echo/it`, { method: 'POST', body, headers: { 'content-type': type } })
@@ -277,63 +277,65 @@ describe('what is not served', () => {
 
   it.each([
     ['garbage', '\x16\x03\x01 this is no HTTP\r\n\r\n', 400],
-    ['a head that is too large', `GET / HTTP/1.1\r\nx: ${'y'.repeat(20_000)}\r\n\r\n`, 431],
-  ])('is closed: %s', async (_what, bytes, status) => {
-    const answer = await exchange(await open(), bytes)
-    expect(answer).toMatch(new RegExp(`^HTTP/1.1 ${status} `))
-    expect(answer).toContain('"type":"urn:millrace:problem:bad-request"')
+    ['oversized headers', `GET / HTTP/1.1\r\nx: ${'y'.repeat(20_000)}\r\n\r\n`, 431],
+  ])('closes the connection after %s', async (_what, bytes, status) => {
+    const response = await exchange(await open(), bytes)
+    expect(response).toMatch(new RegExp(`^HTTP/1.1 ${status} `))
+    expect(response).toContain('"type":"urn:millrace:problem:bad-request"')
   })
 
-  it('is closed: a head that does not end', async () => {
+  it('closes the connection after the header timeout', async () => {
     const url = await open({ headerTimeoutMs: 100 })
     expect(await exchange(url, 'GET / HTTP/1.1\r\nx: ')).toMatch(/^HTTP\/1.1 408 /)
   })
 })
 
-describe('a listener that closes', () => {
-  it('ends what is idle at once, and what is not answered when its time is up', async () => {
-    let asked: () => void = () => {}
-    const isAsked = new Promise<void>((resolve) => {
-      asked = resolve
+describe('shutdown', () => {
+  it('aborts pending requests after the grace period', async () => {
+    let onRequest: () => void = () => {}
+    const requestReceived = new Promise<void>((resolve) => {
+      onRequest = resolve
     })
     const never: HttpRoute = {
       method: 'GET',
       path: '/never',
-      needs: 'admission',
+      requires: 'authentication',
       handle: ({ aborted }) => {
-        asked()
-        return new Promise((resolve) => aborted.addEventListener('abort', () => resolve(jsonAnswer(200, {}))))
+        onRequest()
+        return new Promise((resolve) =>
+          aborted.addEventListener('abort', () => resolve(jsonResponse(200, {}))),
+        )
       },
     }
     const url = await open({}, [never])
-    const answer = fetch(`${url}/never`).catch((error: unknown) => error)
-    await isAsked
+    const response = fetch(`${url}/never`).catch((error: unknown) => error)
+    await requestReceived
     await opened.pop()!.close(50)
-    expect(await answer).toBeInstanceOf(Error)
+    expect(await response).toBeInstanceOf(Error)
   })
 })
 
-it('serves the requests of one turn of the event loop together', async () => {
+it('handles the requests of one event loop iteration as a batch', async () => {
   const handled: string[] = []
   const handle: HttpRoute['handle'] = ({ query }) => {
     handled.push(query['n']!)
-    return jsonAnswer(200, {})
+    return jsonResponse(200, {})
   }
-  const ends: (() => void)[] = []
-  const environment = { ...systemEnvironment, afterTurn: (callback: () => void) => void ends.push(callback) }
+  const callbacks: (() => void)[] = []
+  const environment = { ...systemEnvironment, defer: (callback: () => void) => void callbacks.push(callback) }
   const route: HttpRoute = {
     method: 'GET',
     path: '/noted',
-    needs: 'admission',
+    requires: 'authentication',
     query: { n: {} },
     handle,
   }
-  const url = await open({ environment, isLoadedAtOnce: true }, [route])
+  const url = await open({ environment, isRouterPreloaded: true }, [route])
   const socket = connect(Number(new URL(url).port), '127.0.0.1')
   socket.write(['1', '2'].map((n) => `GET /noted?n=${n} HTTP/1.1\r\nhost: localhost\r\n\r\n`).join(''))
-  await until(() => ends.length > 0)
+  await until(() => callbacks.length > 0)
   expect(handled).toEqual([])
-  ends[0]!()
+  callbacks[0]!()
   await until(() => handled.length === 2)
   expect(handled).toEqual(['1', '2'])
   socket.destroy()

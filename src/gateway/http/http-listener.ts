@@ -1,40 +1,47 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
-import { ANONYMOUS } from '../../base/access.ts'
 import type { Encryption } from '../../base/encryption.ts'
-import { ProblemError } from '../../base/http-problem.ts'
-import type { HttpAnswer, HttpRoute } from '../../base/http-route.ts'
-import { plainHost } from '../../base/plain-host.ts'
-import { type Entry, rightsOf, sightOf } from '../../base/rights.ts'
-import { DEFAULT_LIMITS, LISTEN_BACKLOG } from '../admission/admission.ts'
+import { normalizeAddress } from '../../base/normalize-address.ts'
+import { ProblemError } from '../../extensions/api/http-problem.ts'
+import type { HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
+import { ANONYMOUS } from '../../security/model/access-control.ts'
+import {
+  createPermissionCheck,
+  createVisibilityCheck,
+  type ListenerAuth,
+} from '../../security/model/permissions.ts'
+import { DEFAULT_ADMISSION_LIMITS, LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
-import { BrowserCheck } from './browser-check.ts'
-import { EndedLogins } from './ended-logins.ts'
-import { Entrance } from './entrance.ts'
-import type { Framework } from './framework.ts'
+import type { FastifyRouter } from './fastify-router.ts'
+import { HttpAuthentication } from './http-authentication.ts'
 import { HttpConnection, type HttpExchange } from './http-connection.ts'
 import type { HttpRoutes } from './http-routes.ts'
-import { limitReached, problemAnswer } from './problem.ts'
-import { failed, serve } from './serving.ts'
+import { OriginGuard } from './origin-guard.ts'
+import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
+import { RevocationMonitor } from './revocation-monitor.ts'
+import { internalErrorResponse, serveRoute } from './serve-route.ts'
 
 export interface HttpListenerOptions extends EndpointOptions {
   readonly host: string
-  /** 0: one that is free. */
+  /** The port to listen on, or 0 for any free port. */
   readonly port: number
-  /** The routes that are there when the listener opens. */
+  /** The routes to serve. They must be registered before the listener opens. */
   readonly routes: HttpRoutes
-  /** Loads the framework before anybody can connect; else the first request that needs it does, and holds all others for 0.1 s. */
-  readonly isLoadedAtOnce: boolean
+  /**
+   * Whether to load Fastify while the listener opens. Otherwise the first request that needs it triggers the
+   * load, which delays all other requests by 0.1 s.
+   */
+  readonly isRouterPreloaded: boolean
   /** The maximum number of authenticated connections. */
   readonly connectionsMax: number
   readonly bodyBytesMax: number
-  /** The time for the head of a request; for all of it twice that. */
+  /** The time allowed to receive the request headers. The whole request may take twice as long. */
   readonly headerTimeoutMs: number
-  /** TLS, which is closed with the listener; null or none: what clients say is not encrypted. */
+  /** The TLS layer, which is closed with the listener. If null or omitted, connections are plaintext. */
   readonly encryption?: Encryption | null
-  readonly entry: Entry
-  /** The names that an unauthenticated client may use in the Host header: see `BrowserCheck`. */
+  readonly security: ListenerAuth
+  /** The names that an unauthenticated client may use in the Host header. See `OriginGuard`. */
   readonly hostNames?: readonly string[]
 }
 
@@ -44,27 +51,28 @@ const KEEP_ALIVE_MARGIN_MS = 1_000
 const TIMEOUT_CHECK_MS_MAX = 1000
 
 /**
- * One HTTP port: serves routes within the limits, and answers everything else with a problem of RFC 9457. Plain routes
- * are served as they are; for all others the framework is loaded.
+ * The HTTP server of a broker. It serves routes under admission control and reports errors as RFC 9457
+ * problems. Simple GET routes such as health checks are served directly; all others go through Fastify, which
+ * is loaded on demand.
  */
 export class HttpListener {
   readonly #options: HttpListenerOptions
   readonly #server: Server
-  readonly #plain: ReadonlyMap<string, HttpRoute>
+  readonly #directRoutes: ReadonlyMap<string, HttpRoute>
   readonly #endpoint: Endpoint
   readonly #connections = new Map<Socket, HttpConnection>()
-  /** The server's own listeners for new connections, which start to read requests. */
-  readonly #readers: readonly ((socket: Socket) => void)[]
-  readonly #entrance: Entrance
-  readonly #browserCheck: BrowserCheck
-  readonly #endedLogins: EndedLogins
-  #framework: Framework | null = null
-  #loading: Promise<Framework> | null = null
+  /** Node's original 'connection' event handlers, which attach the HTTP parser to a socket. */
+  readonly #connectionHandlers: readonly ((socket: Socket) => void)[]
+  readonly #authentication: HttpAuthentication
+  readonly #originGuard: OriginGuard
+  readonly #revocationMonitor: RevocationMonitor
+  #router: FastifyRouter | null = null
+  #loading: Promise<FastifyRouter> | null = null
   #isClosing = false
 
   private constructor(options: HttpListenerOptions) {
     this.#options = options
-    this.#plain = new Map(
+    this.#directRoutes = new Map(
       [...options.routes].filter((route) => route.isPlain).map((route) => [route.path, route]),
     )
     this.#server = createServer(
@@ -78,35 +86,37 @@ export class HttpListener {
         this.#connections.get(request.socket)?.receive(request, response, options.bodyBytesMax),
     )
     const { connectionsMax, admission } = options
-    const limits = admission?.limits ?? DEFAULT_LIMITS
-    // Requests that wait must leave connections to those that do not.
+    const limits = admission?.limits ?? DEFAULT_ADMISSION_LIMITS
+    // Long polls and streams must leave connections available for other requests.
     const waitingMax = Math.min(limits['http.max.waiting.requests'], Math.ceil(connectionsMax / 2))
     this.#endpoint = new Endpoint('http', options, {
-      connectionsLimit: 'http.max.connections',
+      connectionsLimitName: 'http.max.connections',
       connectionsMax,
       waitingMax,
       waitingPerUserMax: Math.min(limits['http.max.waiting.requests.per.user'], waitingMax),
     })
-    this.#entrance = new Entrance(options.entry)
+    this.#authentication = new HttpAuthentication(options.security)
     // A browser sends no credentials for a rebound name, and rejects the broker's certificate for it.
-    const isRebindable = options.entry.authenticator === null && !options.encryption
-    this.#browserCheck = new BrowserCheck(isRebindable ? (options.hostNames ?? []) : ['*'])
-    this.#endedLogins = new EndedLogins(options.environment, this.#entrance, () => this.#unanswered())
-    this.#server.on('clientError', refuse)
+    const isRebindable = options.security.authenticator === null && !options.encryption
+    this.#originGuard = new OriginGuard(isRebindable ? (options.hostNames ?? []) : ['*'])
+    this.#revocationMonitor = new RevocationMonitor(options.environment, this.#authentication, () =>
+      this.#pendingResponses(),
+    )
+    this.#server.on('clientError', handleClientError)
     this.#server.on('timeout', (socket: Socket) => this.#connections.get(socket)?.closeIfIdle())
-    this.#readers = this.#server.listeners('connection') as ((socket: Socket) => void)[]
+    this.#connectionHandlers = this.#server.listeners('connection') as ((socket: Socket) => void)[]
     this.#server.removeAllListeners('connection').on('connection', (socket: Socket) => this.#accept(socket))
   }
 
   /**
-   * Resolves when clients can connect; rejects with the system's error (EADDRINUSE and the like). `bound`: a server that has the
-   * port already, and is no more needed then.
+   * Starts listening. Rejects with the operating system's error, such as EADDRINUSE.
+   * @param boundServer A server that has already bound the port. The listener takes over its socket.
    */
-  static async open(options: HttpListenerOptions, bound?: NetServer): Promise<HttpListener> {
+  static async open(options: HttpListenerOptions, boundServer?: NetServer): Promise<HttpListener> {
     const listener = new HttpListener(options)
     try {
-      await listener.#listen(bound)
-      if (options.isLoadedAtOnce) await listener.#load()
+      await listener.#listen(boundServer)
+      if (options.isRouterPreloaded) await listener.#loadRouter()
       return listener
     } catch (error) {
       await listener.close(0)
@@ -114,11 +124,11 @@ export class HttpListener {
     }
   }
 
-  async #listen(bound?: NetServer): Promise<void> {
+  async #listen(boundServer?: NetServer): Promise<void> {
     const { host, port, logger } = this.#options
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', reject)
-      this.#server.listen(bound ?? { host, port }, LISTEN_BACKLOG, () => {
+      this.#server.listen(boundServer ?? { host, port }, LISTEN_BACKLOG, () => {
         this.#server.off('error', reject)
         resolve()
       })
@@ -128,43 +138,46 @@ export class HttpListener {
     )
   }
 
-  /** Serves a client that another server has accepted, and of whom nothing was read. */
-  take(socket: Socket): void {
+  /** Serves a connection that another server accepted. No bytes may have been read from it yet. */
+  adoptSocket(socket: Socket): void {
     this.#server.emit('connection', socket)
     socket.resume()
   }
 
-  /** The port as bound. */
+  /** The port that the listener is bound to. */
   get port(): number {
     const address = this.#server.address()
     return address === null || typeof address === 'string' ? 0 : address.port
   }
 
-  /** Accepts nobody any more. Resolves when what was asked is answered, or cut off after `deadlineMs`. */
-  async close(deadlineMs: number): Promise<void> {
+  /**
+   * Stops accepting connections and waits for pending responses. Closes any remaining connections after
+   * `timeoutMs`.
+   */
+  async close(timeoutMs: number): Promise<void> {
     this.#isClosing = true
     this.#options.encryption?.close()
-    const deadline = this.#options.environment.setTimer(deadlineMs, () => this.#server.closeAllConnections())
-    for (const response of this.#unanswered()) endConnection(response)
+    const deadline = this.#options.environment.setTimer(timeoutMs, () => this.#server.closeAllConnections())
+    for (const response of this.#pendingResponses()) disableKeepAlive(response)
     await new Promise<void>((resolve) => {
       this.#server.close(() => resolve())
       this.#server.closeIdleConnections()
     })
     deadline.cancel()
-    this.#endedLogins.close()
+    this.#revocationMonitor.close()
     await this.#loading?.then(
-      (framework) => framework.close(),
+      (router) => router.close(),
       () => {},
     )
   }
 
-  *#unanswered(): Generator<ServerResponse, void, undefined> {
-    for (const { unanswered } of this.#connections.values())
-      for (const { response } of unanswered) yield response
+  *#pendingResponses(): Generator<ServerResponse, void, undefined> {
+    for (const { pendingExchanges } of this.#connections.values())
+      for (const { response } of pendingExchanges) yield response
   }
 
   #accept(socket: Socket): void {
-    const slot = this.#endpoint.accept(plainHost(socket.remoteAddress), () => socket.destroy())
+    const slot = this.#endpoint.accept(normalizeAddress(socket.remoteAddress), () => socket.destroy())
     if (slot === null) {
       socket.destroy()
       return
@@ -172,109 +185,129 @@ export class HttpListener {
     socket.once('close', () => slot.release())
     const { encryption } = this.#options
     if (!encryption) this.#connect(socket, slot, null)
-    else encryption.welcome(socket, (client) => client && this.#connect(client.socket, slot, client.user))
+    else encryption.handshake(socket, (client) => client && this.#connect(client.socket, slot, client.user))
   }
 
-  /** `certified`: the user that the client's certificate names. */
-  #connect(socket: Socket, slot: ClientSlot, certified: string | null): void {
-    const user = this.#options.entry.authenticator === null ? (certified ?? ANONYMOUS.name) : null
+  /**
+   * Starts serving HTTP on an admitted socket. `certificateUser` is the user named in the client certificate,
+   * if any.
+   */
+  #connect(socket: Socket, slot: ClientSlot, certificateUser: string | null): void {
+    const user = this.#options.security.authenticator === null ? (certificateUser ?? ANONYMOUS.name) : null
     if (user !== null && this.#endpoint.logIn(slot, user) !== null) {
       socket.destroy()
       return
     }
-    if (certified !== null) this.#entrance.welcome(socket, certified)
+    if (certificateUser !== null) this.#authentication.setCertificateUser(socket, certificateUser)
     this.#connections.set(socket, new HttpConnection(socket, slot, this.#start))
     socket.once('close', () => this.#connections.delete(socket))
-    for (const read of this.#readers) read.call(this.#server, socket)
-    // Node pauses its parser while responses are backed up, and fails the request with "Parse Error: Paused" if more
-    // input reaches it. With a `data` listener, input passes through the stream, which holds it during a pause.
+    for (const handler of this.#connectionHandlers) handler.call(this.#server, socket)
+    // Node pauses its parser while responses are backed up, and fails the request with "Parse Error: Paused"
+    // if more input reaches it. With a `data` listener, input passes through the stream, which holds it
+    // during a pause.
     socket.on('data', () => {})
-    // Node would create a keep-alive timer after each response. With thousands of connections, these timers live long
-    // enough to reach the old generation. One timer per socket is enough, because every read and write restarts it.
+    // Node would create a keep-alive timer after each response. With thousands of connections, these timers
+    // live long enough to reach the old generation. One timer per socket is enough, because every read and
+    // write restarts it.
     socket.setTimeout(KEEP_ALIVE_MS + KEEP_ALIVE_MARGIN_MS)
     socket.setTimeout = () => socket
   }
 
   readonly #start = (exchange: HttpExchange): void => {
     const { connection, request, response } = exchange
-    if (this.#isClosing) endConnection(response)
+    if (this.#isClosing) disableKeepAlive(response)
     const { headers, method, url = '/' } = request
-    const route = method === 'GET' || method === 'HEAD' ? this.#plain.get(url.split('?', 1)[0]!) : undefined
-    const isPublic = route?.needs === 'nothing'
-    const refusal = isPublic ? null : this.#browserCheck.check(headers)
-    const login = refusal !== null || isPublic ? null : this.#entrance.admit(request, connection.slot)
-    if (login === null) this.#serve(exchange, route, refusal)
+    const route =
+      method === 'GET' || method === 'HEAD' ? this.#directRoutes.get(url.split('?', 1)[0]!) : undefined
+    const isPublic = route?.requires === 'nothing'
+    const rejection = isPublic ? null : this.#originGuard.check(headers)
+    const login =
+      rejection !== null || isPublic ? null : this.#authentication.authenticate(request, connection.slot)
+    if (login === null) this.#serve(exchange, route, rejection)
     else void this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure))
   }
 
-  /** Resolves to the error response, or to null in a time slice of the authenticated user. */
-  async #logIn(exchange: HttpExchange, login: Promise<HttpAnswer | null>): Promise<HttpAnswer | null> {
+  /**
+   * Completes authentication and assigns the connection to the user. Resolves to an error response, or to
+   * null in a time slice of that user.
+   */
+  async #logIn(exchange: HttpExchange, login: Promise<HttpResponse | null>): Promise<HttpResponse | null> {
     const { request, response, connection, bodyBytes } = exchange
     try {
-      const refusal = await login
-      if (refusal !== null) return refusal
+      const rejection = await login
+      if (rejection !== null) return rejection
     } catch (error) {
       return error instanceof ProblemError
-        ? error.answer
-        : failed(error, request.url ?? '/', this.#options.logger)
+        ? error.response
+        : internalErrorResponse(error, request.url ?? '/', this.#options.logger)
     }
-    this.#endedLogins.follow()
+    this.#revocationMonitor.scheduleCheck()
     const { authorization } = request.headers
     if (authorization === connection.authorization) return null
-    const limit = this.#endpoint.logIn(connection.slot, this.#entrance.principalOf(request).name)
+    const limit = this.#endpoint.logIn(connection.slot, this.#authentication.principalOf(request).name)
     if (limit !== null) {
-      endConnection(response)
-      return limitReached('too many connections', limit)
+      disableKeepAlive(response)
+      return limitReachedResponse('too many connections', limit)
     }
     connection.authorization = authorization
     await connection.slot.account.nextSlice(bodyBytes)
     return null
   }
 
-  #serve(exchange: HttpExchange, route: HttpRoute | undefined, refusal: HttpAnswer | null): void {
+  #serve(exchange: HttpExchange, route: HttpRoute | undefined, rejection: HttpResponse | null): void {
     const { connection, request, response } = exchange
     if (request.socket.destroyed) return
-    if (refusal !== null) send(response, refusal)
+    if (rejection !== null) send(response, rejection)
     else if (!connection.reserveBody(exchange))
-      send(response, limitReached('too many requests are in progress', MEMORY_LIMIT_NAME))
-    else if (route !== undefined) void this.#serveAsItIs(route, request, response)
-    else if (this.#framework !== null) this.#framework.serve(exchange)
-    else void this.#serveLater(exchange)
-    connection.started()
+      send(response, limitReachedResponse('too many requests are in progress', MEMORY_LIMIT_NAME))
+    else if (route !== undefined) void this.#serveDirectly(route, request, response)
+    else if (this.#router !== null) this.#router.serve(exchange)
+    else void this.#loadRouterAndServe(exchange)
+    connection.startNext()
   }
 
-  async #serveAsItIs(route: HttpRoute, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const gone = new AbortController()
-    response.once('close', () => gone.abort())
-    const principal = this.#entrance.principalOf(request)
-    const caller = { principal, clientHost: plainHost(request.socket.remoteAddress) }
-    const { authorizer } = this.#options.entry
-    const rights = { may: rightsOf(authorizer, caller), sees: sightOf(authorizer, caller) }
-    const asked = { ...caller, ...rights, parameters: {}, query: {}, body: undefined, aborted: gone.signal }
-    send(response, await serve(route, asked, this.#options.logger))
+  async #serveDirectly(route: HttpRoute, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const abortController = new AbortController()
+    response.once('close', () => abortController.abort())
+    const principal = this.#authentication.principalOf(request)
+    const caller = { principal, clientHost: normalizeAddress(request.socket.remoteAddress) }
+    const { authorizer } = this.#options.security
+    const permissions = {
+      isAllowed: createPermissionCheck(authorizer, caller),
+      isVisible: createVisibilityCheck(authorizer, caller),
+    }
+    const routeRequest = {
+      ...caller,
+      ...permissions,
+      parameters: {},
+      query: {},
+      body: undefined,
+      aborted: abortController.signal,
+    }
+    send(response, await serveRoute(route, routeRequest, this.#options.logger))
   }
 
-  async #serveLater(exchange: HttpExchange): Promise<void> {
+  async #loadRouterAndServe(exchange: HttpExchange): Promise<void> {
     const { request, response } = exchange
     try {
-      const framework = await this.#load()
-      framework.serve(exchange)
+      const router = await this.#loadRouter()
+      router.serve(exchange)
     } catch (error) {
-      send(response, failed(error, request.url ?? '/', this.#options.logger))
+      send(response, internalErrorResponse(error, request.url ?? '/', this.#options.logger))
     }
   }
 
-  async #load(): Promise<Framework> {
-    this.#loading ??= import('./framework.ts').then(({ openFramework }) =>
-      openFramework({ ...this.#options, entrance: this.#entrance }),
+  async #loadRouter(): Promise<FastifyRouter> {
+    this.#loading ??= import('./fastify-router.ts').then(({ createFastifyRouter }) =>
+      createFastifyRouter({ ...this.#options, authentication: this.#authentication }),
     )
-    this.#framework = await this.#loading
-    return this.#framework
+    this.#router = await this.#loading
+    return this.#router
   }
 }
 
-/** The answer to a plain route, or a refusal: never a stream. */
-function send(response: ServerResponse, { status, contentType, headers, body }: HttpAnswer): void {
+/** Sends a response without Fastify. The body must not be a stream. */
+function send(response: ServerResponse, { status, contentType, headers, body }: HttpResponse): void {
   // A cached buffer is shared between responses, so that slow clients do not each hold a copy.
   const bytes = typeof body === 'string' ? Buffer.from(body) : (body as Buffer)
   response
@@ -282,13 +315,16 @@ function send(response: ServerResponse, { status, contentType, headers, body }: 
     .end(bytes)
 }
 
-/** Has the connection end with this answer, where its head has not left yet. */
-function endConnection(response: ServerResponse): void {
+/** Sets `Connection: close` on the response, unless its headers have already been sent. */
+function disableKeepAlive(response: ServerResponse): void {
   if (!response.headersSent) response.setHeader('connection', 'close')
 }
 
-/** Answers input that is no HTTP, too large in its head, or too slow, if it can be answered, then closes. */
-function refuse(error: NodeJS.ErrnoException, socket: Socket): void {
+/**
+ * Responds to malformed HTTP, oversized headers or a request timeout if the socket is still writable, then
+ * closes it.
+ */
+function handleClientError(error: NodeJS.ErrnoException, socket: Socket): void {
   if (error.code === 'ECONNRESET' || socket.destroyed) return
   const [status, title] =
     error.code === 'ERR_HTTP_REQUEST_TIMEOUT'
@@ -296,7 +332,7 @@ function refuse(error: NodeJS.ErrnoException, socket: Socket): void {
       : error.code === 'HPE_HEADER_OVERFLOW'
         ? [431, 'Request Header Fields Too Large']
         : [400, 'Bad Request']
-  const { body } = problemAnswer('bad-request', error.message, { title, status })
+  const { body } = gatewayProblemResponse('bad-request', error.message, { title, status })
   const head = `HTTP/1.1 ${status} ${title}\r\ncontent-type: application/problem+json\r\nconnection: close\r\n`
   if (socket.writable)
     socket.write(`${head}content-length: ${Buffer.byteLength(String(body))}\r\n\r\n${String(body)}`)

@@ -1,6 +1,6 @@
-import type { HttpRoute } from '../../base/http-route.ts'
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
 
-/** The registry of routes, to which anybody may add before the listener opens. */
+/** The registry of HTTP routes. Components add their routes before the listener opens. */
 export class HttpRoutes {
   readonly #routes: HttpRoute[] = []
 

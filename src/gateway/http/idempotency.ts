@@ -1,20 +1,20 @@
 import { createHash } from 'node:crypto'
-import { ANONYMOUS, type Principal } from '../../base/access.ts'
-import type { HttpRoute, JsonSchema } from '../../base/http-route.ts'
-import type { IdempotencyKey } from '../../base/idempotency-key.ts'
-import { httpProblem } from './problem.ts'
+import type { HttpRoute, JsonSchema } from '../../extensions/api/http-route.ts'
+import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
+import { ANONYMOUS, type Principal } from '../../security/model/access-control.ts'
+import { httpProblemError } from './problem.ts'
 
-const KEY = /^[\x20-\x7e]{1,255}$/
+const KEY_PATTERN = /^[\x20-\x7e]{1,255}$/
 
-/** The header as the description of the API tells it. */
-export const IDEMPOTENCY_KEY: JsonSchema = {
+/** The OpenAPI schema of the `Idempotency-Key` request header. */
+export const IDEMPOTENCY_KEY_SCHEMA: JsonSchema = {
   type: 'string',
-  pattern: KEY.source,
+  pattern: KEY_PATTERN.source,
   description:
     'A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change.',
 }
 
-/** The parts of a request that its Idempotency-Key stands for. */
+/** The parts of an HTTP request needed to read its Idempotency-Key and compute its hash. */
 interface KeyedRequest {
   readonly url: string
   readonly body: unknown
@@ -22,24 +22,26 @@ interface KeyedRequest {
 }
 
 /**
- * The Idempotency-Key of a request, by which it is known when it comes again; null: it has none, or changes nothing.
- * @throws ProblemError where the route would carry it out again
+ * Returns the Idempotency-Key and a hash of the request, which together identify a retry. Returns null if the
+ * header is absent or the request is a GET.
+ * @throws ProblemError if the key is malformed or the route does not deduplicate retries
  */
-export function idempotencyOf(
+export function parseIdempotencyKey(
   route: HttpRoute,
   { url, body, headers }: KeyedRequest,
   principal: Principal,
 ): IdempotencyKey | null {
   const key = headers['idempotency-key']
   if (key === undefined || route.method === 'GET') return null
-  if (route.isDecidedOnce !== true)
-    throw httpProblem(
+  if (route.isIdempotent !== true)
+    throw httpProblemError(
       'bad-request',
       `${route.method} ${route.path} does not support Idempotency-Key: remove the header (retries are not deduplicated)`,
     )
-  if (typeof key !== 'string' || !KEY.test(key))
-    throw httpProblem('bad-request', 'Idempotency-Key must be 1 to 255 printable ASCII characters')
-  // An answer may have secrets in it: nobody else is given it.
+  if (typeof key !== 'string' || !KEY_PATTERN.test(key))
+    throw httpProblemError('bad-request', 'Idempotency-Key must be 1 to 255 printable ASCII characters')
+  // The hash includes the user, because a stored response may contain secrets and must not be replayed to
+  // another user.
   const sender = principal === ANONYMOUS ? [] : [principal.name]
   const request = JSON.stringify([route.method, url, body, ...sender])
   return { key, requestHash: createHash('sha256').update(request).digest('base64url') }

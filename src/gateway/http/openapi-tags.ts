@@ -1,5 +1,5 @@
 /** The description of each OpenAPI tag, in the order in which the API reference shows them. */
-export const TAGS: Readonly<Record<string, string>> = {
+export const OPENAPI_TAGS: Readonly<Record<string, string>> = {
   Records: 'Write records to topics and read them without a Kafka client.',
   Limits: 'Define rate limits and check requests against them.',
   Counters: 'Increment and query counters, unique counts, top items and quantiles.',

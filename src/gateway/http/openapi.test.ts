@@ -1,18 +1,18 @@
 import { expect, it } from 'vitest'
-import { httpRequest } from '../../../test/support/http-request.ts'
-import type { HttpRoute } from '../../base/http-route.ts'
+import { httpRequest } from '../../../test/support/fakes/http-request.ts'
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
 import { openApiRoute } from './openapi.ts'
 
 const request = httpRequest()
 const route: HttpRoute = {
   method: 'PUT',
   path: '/things/:name',
-  needs: 'admission',
+  requires: 'authentication',
   summary: 'Store a thing',
   example: { parameters: { name: 'a' }, request: { size: 1, title: 'not a schema name' } },
   query: { force: { type: 'boolean', default: false, description: 'Even so.' } },
   body: { type: 'object', properties: { size: { type: 'integer', minimum: 1 } } },
-  answers: { 204: { description: 'It is kept.' } },
+  responseSchemas: { 204: { description: 'It is kept.' } },
   handle: () => ({ status: 204, contentType: 'text/plain', body: '' }),
 }
 

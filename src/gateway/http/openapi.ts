@@ -1,10 +1,15 @@
-import { NOT_ALLOWED } from '../../base/http-problem.ts'
-import { DESCRIBED_AS, type HttpRoute, type JsonSchema, jsonAnswer } from '../../base/http-route.ts'
-import { CHANGED } from '../../base/http-version.ts'
 import { VERSION } from '../../base/version.ts'
-import { FENCE_HEADERS } from './fence.ts'
-import { IDEMPOTENCY_KEY } from './idempotency.ts'
-import { TAGS } from './openapi-tags.ts'
+import { PRECONDITION_FAILED } from '../../extensions/api/conditional-requests.ts'
+import { PERMISSION_DENIED } from '../../extensions/api/http-problem.ts'
+import {
+  type HttpRoute,
+  type JsonSchema,
+  jsonResponse,
+  OPENAPI_SCHEMA,
+} from '../../extensions/api/http-route.ts'
+import { FENCE_HEADERS } from './fencing-headers.ts'
+import { IDEMPOTENCY_KEY_SCHEMA } from './idempotency.ts'
+import { OPENAPI_TAGS } from './openapi-tags.ts'
 import { gatewayProblems } from './problem.ts'
 
 const PROBLEM: JsonSchema = {
@@ -34,17 +39,20 @@ const IF_NONE_MATCH: JsonSchema = {
   description:
     'Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412.',
 }
-const IF_CHANGED: JsonSchema = {
+const IF_NONE_MATCH_ON_READ: JsonSchema = {
   type: 'string',
   description: 'The ETag of your cached copy. The response is 304 if the resource has not changed.',
 }
 
-/** The route `/openapi.json`, which describes all routes that there are when it is asked, itself among them. */
+/**
+ * Returns the route `/openapi.json`, which describes all routes registered at the time of the request,
+ * including itself.
+ */
 export function openApiRoute(routes: Iterable<HttpRoute>): HttpRoute {
   return {
     method: 'GET',
     path: '/openapi.json',
-    needs: 'nothing',
+    requires: 'nothing',
     isPlain: true,
     operation: 'getOpenApi',
     summary: 'Get the OpenAPI document',
@@ -52,19 +60,19 @@ export function openApiRoute(routes: Iterable<HttpRoute>): HttpRoute {
     example: {
       response: { openapi: '3.1.0', info: { title: 'Millrace HTTP API', version: VERSION }, paths: {} },
     },
-    answers: { 200: { type: 'object', description: 'An OpenAPI 3.1 document.' } },
-    handle: () => jsonAnswer(200, openApiOf(routes)),
+    responseSchemas: { 200: { type: 'object', description: 'An OpenAPI 3.1 document.' } },
+    handle: () => jsonResponse(200, buildOpenApiDocument(routes)),
   }
 }
 
-/** The description of the API as an OpenAPI 3.1 document. */
-function openApiOf(routes: Iterable<HttpRoute>): object {
+/** Builds the OpenAPI 3.1 document for the given routes. */
+function buildOpenApiDocument(routes: Iterable<HttpRoute>): object {
   const schemas: Record<string, unknown> = {}
   const paths: Record<string, Record<string, object>> = {}
   for (const route of routes) {
     if (route.isUnlisted === true) continue
     const path = route.path.replace(/:(\w+)/g, '{$1}')
-    paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(route) }
+    paths[path] = { ...paths[path], [route.method.toLowerCase()]: describeOperation(route) }
   }
   return {
     openapi: '3.1.0',
@@ -76,11 +84,11 @@ function openApiOf(routes: Iterable<HttpRoute>): object {
         'Read and write records, use the built-in services (such as rate limits, locks and webhooks), and monitor a Millrace broker. Request bodies are JSON. Errors use the RFC 9457 problem details format (`application/problem+json`).',
     },
     servers: [{ url: '/' }],
-    // Not every listener asks who its clients are.
+    // The empty entry allows anonymous access, because authentication may be disabled.
     security: [{}, { basic: [] }, { bearer: [] }],
-    tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
-    'x-problem-types': [...gatewayProblems(), NOT_ALLOWED, CHANGED],
-    paths: referring(paths, schemas),
+    tags: Object.entries(OPENAPI_TAGS).map(([name, description]) => ({ name, description })),
+    'x-problem-types': [...gatewayProblems(), PERMISSION_DENIED, PRECONDITION_FAILED],
+    paths: extractSchemaRefs(paths, schemas),
     components: {
       schemas,
       securitySchemes: {
@@ -96,18 +104,18 @@ function openApiOf(routes: Iterable<HttpRoute>): object {
 }
 
 /**
- * A part of the document in which each schema with a title is a reference to the one of that name among `schemas`, and each number has
- * the format by which languages with several kinds of numbers choose one.
+ * Returns a copy of a document node in which every titled schema is moved to `schemas` and replaced by a
+ * `$ref`. Also adds a `format` to numeric schemas, so that code generators can choose a numeric type.
  */
-function referring(part: unknown, schemas: Record<string, unknown>): unknown {
-  if (Array.isArray(part)) return part.map((one) => referring(one, schemas))
-  if (typeof part !== 'object' || part === null) return part
-  const { [DESCRIBED_AS]: described } = part as JsonSchema
-  if (described !== undefined) return referring(described, schemas)
+function extractSchemaRefs(node: unknown, schemas: Record<string, unknown>): unknown {
+  if (Array.isArray(node)) return node.map((item) => extractSchemaRefs(item, schemas))
+  if (typeof node !== 'object' || node === null) return node
+  const { [OPENAPI_SCHEMA]: documentedSchema } = node as JsonSchema
+  if (documentedSchema !== undefined) return extractSchemaRefs(documentedSchema, schemas)
   const { title, ...rest } = Object.fromEntries(
-    Object.entries(part).map(([name, value]) => [
+    Object.entries(node).map(([name, value]) => [
       name,
-      name === 'example' ? value : referring(value, schemas),
+      name === 'example' ? value : extractSchemaRefs(value, schemas),
     ]),
   )
   const schema = { ...rest, ...formatOf(rest) }
@@ -122,27 +130,31 @@ function formatOf({ type, minimum, maximum }: JsonSchema): { readonly format?: s
   const types = [type].flat()
   if (types.includes('number')) return { format: 'double' }
   if (!types.includes('integer')) return {}
-  const isSmall = Number(minimum) >= -INT32_END && Number(maximum) < INT32_END
-  return { format: isSmall ? 'int32' : 'int64' }
+  const isInt32 = Number(minimum) >= -INT32_END && Number(maximum) < INT32_END
+  return { format: isInt32 ? 'int32' : 'int64' }
 }
 
-function operationOf(route: HttpRoute): object {
-  const { method, path, operation, group, summary, query = {}, body, answers = { 200: {} } } = route
+function describeOperation(route: HttpRoute): object {
+  const { method, path, operation, group, summary, query = {}, body, responseSchemas = { 200: {} } } = route
   const { isVersioned, isBodyOptional, example = {} } = route
-  const parameter = (place: 'path' | 'query' | 'header', name: string, schema: JsonSchema): object => ({
-    ...parameterOf(place, name, schema),
+  const parameter = (location: 'path' | 'query' | 'header', name: string, schema: JsonSchema): object => ({
+    ...describeParameter(location, name, schema),
     ...exampleOf(example.parameters?.[name]),
   })
-  const tagged = isVersioned === true && method !== 'DELETE' ? { headers: { ETag: ETAG } } : {}
-  const inPath = [...path.matchAll(/:(\w+)/g)].map(([, name]) => name!)
+  const etagHeader = isVersioned === true && method !== 'DELETE' ? { headers: { ETag: ETAG } } : {}
+  const pathParameters = [...path.matchAll(/:(\w+)/g)].map(([, name]) => name!)
   return {
     operationId: operation ?? operationIdOf(method, path),
     tags: [group ?? 'Broker'],
     ...(summary === undefined ? {} : { summary }),
-    description: [route.description, permissionOf(route)].filter((text) => text !== undefined).join('\n\n'),
-    ...(route.needs === 'nothing' ? { security: [] } : {}),
+    description: [route.description, describePermission(route)]
+      .filter((text) => text !== undefined)
+      .join('\n\n'),
+    ...(route.requires === 'nothing' ? { security: [] } : {}),
     parameters: [
-      ...inPath.map((name) => parameter('path', name, route.parameters?.[name] ?? { type: 'string' })),
+      ...pathParameters.map((name) =>
+        parameter('path', name, route.parameters?.[name] ?? { type: 'string' }),
+      ),
       ...Object.entries(query).map(([name, schema]) => parameter('query', name, schema)),
       ...Object.entries(headersOf(route)).map(([name, schema]) => parameter('header', name, schema)),
     ],
@@ -156,72 +168,77 @@ function operationOf(route: HttpRoute): object {
         }),
     responses: {
       ...Object.fromEntries(
-        Object.entries(answers).map(([status, schema]) => [
+        Object.entries(responseSchemas).map(([status, schema]) => [
           status,
-          { ...answerOf(route, Number(status), schema), ...tagged },
+          { ...describeResponse(route, Number(status), schema), ...etagHeader },
         ]),
       ),
       ...(isVersioned === true && method === 'GET'
         ? { 304: { description: 'The resource still has the ETag in `If-None-Match`.' } }
         : {}),
-      ...(route.needs === 'nothing'
+      ...(route.requires === 'nothing'
         ? {}
         : {
-            401: problemAs('Credentials are missing or invalid.'),
-            403: problemAs('The caller does not have permission for this operation.'),
+            401: describeProblem('Credentials are missing or invalid.'),
+            403: describeProblem('The caller does not have permission for this operation.'),
           }),
-      default: problemAs('Any other error.'),
+      default: describeProblem('Any other error.'),
     },
   }
 }
 
-/** The sentence that names the permission that a route requires, if the route declares one. */
-function permissionOf({ needs }: HttpRoute): string | undefined {
-  if (typeof needs !== 'object') return undefined
-  return `If authorization is enabled, requires the \`${needs.operation}\` permission on the ${needs.type}.`
+/** Returns a sentence that names the permission a route requires, or undefined if the route declares none. */
+function describePermission({ requires }: HttpRoute): string | undefined {
+  if (typeof requires !== 'object') return undefined
+  return `If authorization is enabled, requires the \`${requires.operation}\` permission on the ${requires.type}.`
 }
 
 function exampleOf(example: unknown): object {
   return example === undefined ? {} : { example }
 }
 
-function problemAs(description: string): object {
+function describeProblem(description: string): object {
   return { description, content: { 'application/problem+json': { schema: PROBLEM } } }
 }
 
-/** The headers that mean something to a route, by name. */
-function headersOf({ method, isDecidedOnce, isVersioned }: HttpRoute): Readonly<Record<string, JsonSchema>> {
+/** Returns the schemas of the request headers that a route supports, by header name. */
+function headersOf({ method, isIdempotent, isVersioned }: HttpRoute): Readonly<Record<string, JsonSchema>> {
   const isRead = method === 'GET'
   return {
-    ...(isDecidedOnce === true && !isRead ? { 'Idempotency-Key': IDEMPOTENCY_KEY, ...FENCE_HEADERS } : {}),
+    ...(isIdempotent === true && !isRead
+      ? { 'Idempotency-Key': IDEMPOTENCY_KEY_SCHEMA, ...FENCE_HEADERS }
+      : {}),
     ...(isVersioned === true && !isRead ? { 'If-Match': IF_MATCH } : {}),
-    ...(isVersioned === true ? { 'If-None-Match': isRead ? IF_CHANGED : IF_NONE_MATCH } : {}),
+    ...(isVersioned === true ? { 'If-None-Match': isRead ? IF_NONE_MATCH_ON_READ : IF_NONE_MATCH } : {}),
   }
 }
 
-function parameterOf(place: 'path' | 'query' | 'header', name: string, schema: JsonSchema): object {
+function describeParameter(location: 'path' | 'query' | 'header', name: string, schema: JsonSchema): object {
   const { description, ...rest } = schema
   return {
     name,
-    in: place,
-    ...(place === 'path' ? { required: true } : {}),
+    in: location,
+    ...(location === 'path' ? { required: true } : {}),
     ...(description === undefined ? {} : { description }),
     schema: rest,
   }
 }
 
-/** An answer without a shape is said to be there, and no more. */
-function answerOf({ responses, example }: HttpRoute, status: number, schema: JsonSchema): object {
+/**
+ * Builds an OpenAPI response object. If the schema has no type, the response gets a description but no
+ * content.
+ */
+function describeResponse({ responses, example }: HttpRoute, status: number, schema: JsonSchema): object {
   const { description, contentMediaType = 'application/json', ...rest } = schema
-  const shape = 'title' in rest ? { description, ...rest } : rest
-  const media = { schema: shape, ...exampleOf(status < 300 ? example?.response : undefined) }
+  const bodySchema = 'title' in rest ? { description, ...rest } : rest
+  const media = { schema: bodySchema, ...exampleOf(status < 300 ? example?.response : undefined) }
   return {
     description: responses?.[status] ?? description ?? 'Success',
     ...('type' in rest || 'anyOf' in rest ? { content: { [String(contentMediaType)]: media } } : {}),
   }
 }
 
-/** `getV1TopicsTopicRecords` for `GET /v1/topics/:topic/records`. */
+/** Derives a default operation ID, such as `getV1TopicsTopicRecords` for `GET /v1/topics/:topic/records`. */
 function operationIdOf(method: string, path: string): string {
   const words = path.split(/[^a-zA-Z0-9]+/).filter((word) => word !== '')
   return method.toLowerCase() + words.map((word) => word[0]!.toUpperCase() + word.slice(1)).join('')

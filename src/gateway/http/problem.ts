@@ -1,7 +1,10 @@
-import { ProblemError, type ProblemKind, problemOf } from '../../base/http-problem.ts'
-import type { HttpAnswer } from '../../base/http-route.ts'
+import { createProblemResponse, ProblemError, type ProblemKind } from '../../extensions/api/http-problem.ts'
+import type { HttpResponse } from '../../extensions/api/http-route.ts'
 
-/** The kinds of problem with a request, or with us. Part of each problem's type, so that programs can tell them apart. */
+/**
+ * The gateway's error types. Each name is part of the RFC 9457 `type` URI, which clients use to distinguish
+ * errors.
+ */
 export type ProblemName =
   | 'bad-request'
   | 'body-too-large'
@@ -51,28 +54,37 @@ const PROBLEMS: { readonly [Name in ProblemName]: readonly [status: number, titl
   'unsupported-media-type': [415, 'Unsupported media type'],
 }
 
-/** The gateway's own problem types, for the API reference. */
+/** Returns the gateway's RFC 9457 problem types, for the API reference. */
 export function gatewayProblems(): readonly ProblemKind[] {
   return Object.entries(PROBLEMS).map(([name, [status, title]]) => ({ name, status, title }))
 }
 
-/** The answer for a problem. `more`: members of its own. */
-export function problemAnswer(problem: ProblemName, detail: string, more: object = {}): HttpAnswer {
+/** Builds an RFC 9457 problem response. `extensions` holds additional fields for the body. */
+export function gatewayProblemResponse(
+  problem: ProblemName,
+  detail: string,
+  extensions: object = {},
+): HttpResponse {
   const [status, title] = PROBLEMS[problem]
-  return problemOf({ name: problem, status, title }, detail, more)
+  return createProblemResponse({ name: problem, status, title }, detail, extensions)
 }
 
-/** The error that a route throws where it has nothing better to say. */
-export function httpProblem(problem: ProblemName, detail: string): ProblemError {
-  return new ProblemError(problemAnswer(problem, detail))
+/** Creates an error that a route handler throws to respond with the given RFC 9457 problem. */
+export function httpProblemError(problem: ProblemName, detail: string): ProblemError {
+  return new ProblemError(gatewayProblemResponse(problem, detail))
 }
 
-/** The response to a request that exceeds a limit of the listener. It is not 429, which a rate limit check returns. */
-export function limitReached(
-  what: string,
+/**
+ * Builds the 503 response for a request that exceeds a listener limit. The status is not 429, because rate
+ * limit checks return that.
+ */
+export function limitReachedResponse(
+  reason: string,
   limit: string,
   problem: ProblemName = 'limit-reached',
-): HttpAnswer {
-  const answer = problemAnswer(problem, `${what} (${limit}): retry later, or raise that limit`, { limit })
-  return { ...answer, headers: { 'retry-after': '1' } }
+): HttpResponse {
+  const response = gatewayProblemResponse(problem, `${reason} (${limit}): retry later, or raise that limit`, {
+    limit,
+  })
+  return { ...response, headers: { 'retry-after': '1' } }
 }

@@ -1,82 +1,86 @@
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
-import { httpRequest } from '../../../test/support/http-request.ts'
-import { until } from '../../../test/support/turns.ts'
+import { httpRequest } from '../../../test/support/fakes/http-request.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import type { HttpAnswer, HttpRequest } from '../../base/http-route.ts'
+import type { HttpRequest, HttpResponse } from '../../extensions/api/http-route.ts'
 import { profileRoutes } from './profile-routes.ts'
 import { Profiler } from './profiler.ts'
 
-function rig() {
+function createFixture() {
   const environment = new ManualEnvironment()
   const routes = profileRoutes(new Profiler(environment))
-  const ask = async (name: string, more: Partial<HttpRequest> = {}): Promise<HttpAnswer> => {
+  const request = async (name: string, overrides: Partial<HttpRequest> = {}): Promise<HttpResponse> => {
     const route = routes.find(({ path }) => path === `/debug/profile/${name}`)!
-    return await route.handle(httpRequest(more))
+    return await route.handle(httpRequest(overrides))
   }
-  /** Moves the clock on once the profile has begun to wait for it. */
-  const pass = async (ms: number): Promise<void> => {
+  /** Waits until the profiler has set its timer, and then advances the clock. */
+  const advance = async (ms: number): Promise<void> => {
     await until(() => environment.pendingTimers > 0)
     environment.advance(ms)
   }
-  return { routes, ask, pass }
+  return { routes, request, advance }
 }
 
-test('a CPU profile is what DevTools opens, and takes as long as it is asked for', async () => {
-  const { ask, pass } = rig()
-  const asking = ask('cpu', { query: { seconds: '2.5' } })
-  await pass(2500)
-  const answer = await asking
-  expect(answer.status).toBe(200)
-  const profile = JSON.parse(String(answer.body)) as { nodes: unknown[]; startTime: number; endTime: number }
+test('records a CPU profile in DevTools format for the requested duration', async () => {
+  const { request, advance } = createFixture()
+  const pending = request('cpu', { query: { seconds: '2.5' } })
+  await advance(2500)
+  const response = await pending
+  expect(response.status).toBe(200)
+  const profile = JSON.parse(String(response.body)) as {
+    nodes: unknown[]
+    startTime: number
+    endTime: number
+  }
   expect(profile.nodes.length).toBeGreaterThan(0)
   expect(profile.endTime).toBeGreaterThan(profile.startTime)
-  expect(answer.headers).toEqual({ 'content-disposition': 'attachment; filename="millrace.cpuprofile"' })
+  expect(response.headers).toEqual({ 'content-disposition': 'attachment; filename="millrace.cpuprofile"' })
 })
 
-test('a heap profile tells who allocates', async () => {
-  const { ask, pass } = rig()
-  const asking = ask('heap')
-  await pass(10_000)
-  expect(JSON.parse(String((await asking).body))).toHaveProperty('head')
+test('records a heap allocation profile', async () => {
+  const { request, advance } = createFixture()
+  const pending = request('heap')
+  await advance(10_000)
+  expect(JSON.parse(String((await pending).body))).toHaveProperty('head')
 })
 
-test('one profile is taken at a time', async () => {
-  const { ask, pass } = rig()
-  const first = ask('cpu')
-  expect((await ask('cpu')).status).toBe(409)
-  expect((await ask('heap-snapshot')).status).toBe(409)
-  await pass(10_000)
+test('rejects concurrent profiles', async () => {
+  const { request, advance } = createFixture()
+  const first = request('cpu')
+  expect((await request('cpu')).status).toBe(409)
+  expect((await request('heap-snapshot')).status).toBe(409)
+  await advance(10_000)
   expect((await first).status).toBe(200)
-  const second = ask('cpu')
-  await pass(10_000)
+  const second = request('cpu')
+  await advance(10_000)
   expect((await second).status).toBe(200)
 })
 
-test('a client that goes away ends its profile', async () => {
-  const { ask, pass } = rig()
-  const gone = new AbortController()
-  const asking = ask('cpu', { aborted: gone.signal })
-  await pass(0)
-  gone.abort()
-  expect((await asking).status).toBe(200)
+test('stops profiling when the client disconnects', async () => {
+  const { request, advance } = createFixture()
+  const controller = new AbortController()
+  const pending = request('cpu', { aborted: controller.signal })
+  await advance(0)
+  controller.abort()
+  expect((await pending).status).toBe(200)
 })
 
-test.each(['0', '-1', '301', 'x', '1e3', ''])('seconds=%s is refused', async (seconds) => {
-  expect((await rig().ask('cpu', { query: { seconds } })).status).toBe(400)
+test.each(['0', '-1', '301', 'x', '1e3', ''])('rejects seconds=%s', async (seconds) => {
+  expect((await createFixture().request('cpu', { query: { seconds } })).status).toBe(400)
 })
 
-test('a heap snapshot is a stream', async () => {
-  const answer = await rig().ask('heap-snapshot')
-  const start = await text(answer.body as Readable)
+test('streams a heap snapshot', async () => {
+  const response = await createFixture().request('heap-snapshot')
+  const start = await text(response.body as Readable)
   expect(start.startsWith('{"snapshot":')).toBe(true)
 })
 
-test('a broker whose HTTP listener nobody has asked for takes no profiles', async () => {
-  const answers = profileRoutes(null).map(({ handle }) => handle(httpRequest()))
-  for (const answer of await Promise.all(answers))
-    expect(JSON.parse(String(answer.body))).toMatchObject({
+test('disables profiling unless the HTTP listener was configured explicitly', async () => {
+  const responses = profileRoutes(null).map(({ handle }) => handle(httpRequest()))
+  for (const response of await Promise.all(responses))
+    expect(JSON.parse(String(response.body))).toMatchObject({
       status: 403,
       detail: expect.stringContaining('--http'),
     })

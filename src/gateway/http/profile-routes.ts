@@ -1,10 +1,10 @@
-import type { HttpAnswer, HttpRequest, HttpRoute, JsonSchema } from '../../base/http-route.ts'
-import { problemAnswer } from './problem.ts'
+import type { HttpRequest, HttpResponse, HttpRoute, JsonSchema } from '../../extensions/api/http-route.ts'
+import { gatewayProblemResponse } from './problem.ts'
 import type { ProfileKind, Profiler } from './profiler.ts'
 
 const SECONDS_DEFAULT = 10
 const SECONDS_MAX = 300
-const MS_OF_SECOND = 1000
+const MS_PER_SECOND = 1000
 
 const SECONDS: JsonSchema = {
   type: 'number',
@@ -39,80 +39,87 @@ const DOCS = {
   },
 }
 
-type ProfileHandler = (profiler: Profiler, request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>
+type ProfileHandler = (profiler: Profiler, request: HttpRequest) => HttpResponse | Promise<HttpResponse>
 
-/** The routes `/debug/profile/...`. Without a profiler, they return an error that explains how to enable one. */
+/**
+ * Returns the routes under `/debug/profile/`. Without a profiler, they respond with an error that explains
+ * how to enable profiling.
+ */
 export function profileRoutes(profiler: Profiler | null): readonly HttpRoute[] {
   const route = (name: keyof typeof DOCS, handle: ProfileHandler): HttpRoute => ({
     method: 'GET',
     path: `/debug/profile/${name}`,
-    // There are secrets in the memory of a broker.
-    needs: { operation: 'alter', type: 'cluster' },
+    // Requires `alter`, because the broker's memory contains secrets.
+    requires: { operation: 'alter', type: 'cluster' },
     ...DOCS[name],
     ...(name === 'heap-snapshot' ? {} : { query: { seconds: SECONDS } }),
-    answers: {
+    responseSchemas: {
       200: {
         type: 'object',
         description:
           'The profile or heap snapshot, as a JSON file that Chrome DevTools and VS Code can open.',
       },
     },
-    handle: (request) => (profiler === null ? withoutProfiler() : handle(profiler, request)),
+    handle: (request) => (profiler === null ? disabledResponse() : handle(profiler, request)),
   })
   return [
-    route('cpu', (given, request) => take(given, 'cpu', request)),
-    route('heap', (given, request) => take(given, 'heap', request)),
-    route('heap-snapshot', snapshot),
+    route('cpu', (activeProfiler, request) => recordProfile(activeProfiler, 'cpu', request)),
+    route('heap', (activeProfiler, request) => recordProfile(activeProfiler, 'heap', request)),
+    route('heap-snapshot', takeHeapSnapshot),
   ]
 }
 
-async function take(profiler: Profiler, kind: ProfileKind, request: HttpRequest): Promise<HttpAnswer> {
+async function recordProfile(
+  profiler: Profiler,
+  kind: ProfileKind,
+  request: HttpRequest,
+): Promise<HttpResponse> {
   const { seconds = String(SECONDS_DEFAULT) } = request.query
-  const durationMs = /^\d+(\.\d+)?$/.test(seconds) ? Number(seconds) * MS_OF_SECOND : Number.NaN
-  if (!(durationMs > 0 && durationMs <= SECONDS_MAX * MS_OF_SECOND))
-    return problemAnswer(
+  const durationMs = /^\d+(\.\d+)?$/.test(seconds) ? Number(seconds) * MS_PER_SECOND : Number.NaN
+  if (!(durationMs > 0 && durationMs <= SECONDS_MAX * MS_PER_SECOND))
+    return gatewayProblemResponse(
       'bad-request',
       `the profile duration in seconds must be a number greater than 0 and at most ${SECONDS_MAX}`,
     )
-  if (profiler.isRunning) return busy()
+  if (profiler.isRunning) return busyResponse()
   const stop = (): void => profiler.stop()
   request.aborted.addEventListener('abort', stop)
-  const profile = await profiler.take(kind, durationMs)
+  const profile = await profiler.record(kind, durationMs)
   request.aborted.removeEventListener('abort', stop)
   return profile === null
-    ? busy()
+    ? busyResponse()
     : {
         status: 200,
         contentType: 'application/json',
-        headers: asFile(`millrace.${kind}profile`),
+        headers: attachmentHeaders(`millrace.${kind}profile`),
         body: profile,
       }
 }
 
-async function snapshot(profiler: Profiler): Promise<HttpAnswer> {
-  if (profiler.isRunning) return busy()
+async function takeHeapSnapshot(profiler: Profiler): Promise<HttpResponse> {
+  if (profiler.isRunning) return busyResponse()
   return {
     status: 200,
     contentType: 'application/json',
-    headers: asFile('millrace.heapsnapshot'),
+    headers: attachmentHeaders('millrace.heapsnapshot'),
     body: await profiler.heapSnapshot(),
   }
 }
 
-function withoutProfiler(): HttpAnswer {
-  return problemAnswer(
+function disabledResponse(): HttpResponse {
+  return gatewayProblemResponse(
     'not-enabled',
     'profiling is disabled: start the broker with --http 127.0.0.1:9644 to enable it',
   )
 }
 
-function busy(): HttpAnswer {
-  return problemAnswer(
+function busyResponse(): HttpResponse {
+  return gatewayProblemResponse(
     'profile-running',
     'the broker is already recording a profile: retry when it has finished',
   )
 }
 
-function asFile(name: string): Record<string, string> {
+function attachmentHeaders(name: string): Record<string, string> {
   return { 'content-disposition': `attachment; filename="${name}"` }
 }

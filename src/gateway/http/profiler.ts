@@ -2,16 +2,18 @@ import type { Session } from 'node:inspector'
 import type { Readable } from 'node:stream'
 import type { Environment } from '../../base/environment.ts'
 
-/** The two kinds of profiles that watch the process for a while. */
+/** The type of a sampling profile: CPU time or heap allocations. */
 export type ProfileKind = 'cpu' | 'heap'
 
 const HEAP_SAMPLE_BYTES = 32 * 1024
 
-/** Takes profiles of the process, in V8's formats: those that Chrome's DevTools and editors open. One at a time. */
+/**
+ * Records V8 profiles of this process, one at a time, in formats that Chrome DevTools and editors can open.
+ */
 export class Profiler {
   readonly #environment: Environment
   #isRunning = false
-  #end: (() => void) | null = null
+  #stopRecording: (() => void) | null = null
 
   constructor(environment: Environment) {
     this.#environment = environment
@@ -21,8 +23,11 @@ export class Profiler {
     return this.#isRunning
   }
 
-  /** Watches for that long, or until `stop`. Resolves to a .cpuprofile or a .heapprofile; null where one is being taken. */
-  async take(kind: ProfileKind, durationMs: number): Promise<string | null> {
+  /**
+   * Samples the process for `durationMs` or until `stop` is called. Resolves to the contents of a .cpuprofile
+   * or .heapprofile file, or to null if a profile is already running.
+   */
+  async record(kind: ProfileKind, durationMs: number): Promise<string | null> {
     if (this.#isRunning) return null
     this.#isRunning = true
     const { Session } = await import('node:inspector')
@@ -30,33 +35,36 @@ export class Profiler {
     session.connect()
     try {
       return kind === 'cpu'
-        ? await this.#takeCpu(session, durationMs)
-        : await this.#takeHeap(session, durationMs)
+        ? await this.#recordCpu(session, durationMs)
+        : await this.#recordHeap(session, durationMs)
     } finally {
       session.disconnect()
       this.#isRunning = false
     }
   }
 
-  /** The whole heap, as a .heapsnapshot. The process stands still until the stream begins, and needs memory for it. */
+  /**
+   * Returns the entire heap as a .heapsnapshot stream. This blocks the process until the stream starts, and
+   * needs extra memory.
+   */
   async heapSnapshot(): Promise<Readable> {
     const { getHeapSnapshot } = await import('node:v8')
     return getHeapSnapshot()
   }
 
-  /** Ends what is being taken: it is as long as it is. */
+  /** Stops the running profile early. `record` then resolves with the samples collected so far. */
   stop(): void {
-    this.#end?.()
+    this.#stopRecording?.()
   }
 
-  async #takeCpu(session: Session, durationMs: number): Promise<string> {
+  async #recordCpu(session: Session, durationMs: number): Promise<string> {
     await post(session, 'Profiler.enable')
     await post(session, 'Profiler.start')
     await this.#wait(durationMs)
     return JSON.stringify((await post<{ profile: unknown }>(session, 'Profiler.stop')).profile)
   }
 
-  async #takeHeap(session: Session, durationMs: number): Promise<string> {
+  async #recordHeap(session: Session, durationMs: number): Promise<string> {
     await post(session, 'HeapProfiler.startSampling', { samplingInterval: HEAP_SAMPLE_BYTES })
     await this.#wait(durationMs)
     return JSON.stringify((await post<{ profile: unknown }>(session, 'HeapProfiler.stopSampling')).profile)
@@ -65,12 +73,12 @@ export class Profiler {
   async #wait(durationMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
       const timer = this.#environment.setTimer(durationMs, resolve)
-      this.#end = () => {
+      this.#stopRecording = () => {
         timer.cancel()
         resolve()
       }
     })
-    this.#end = null
+    this.#stopRecording = null
   }
 }
 

@@ -1,19 +1,23 @@
 import { expect, it } from 'vitest'
 import { encodeBatch, type RecordHeader } from '../../protocol/records.ts'
-import { pageOf } from './record-page.ts'
+import { buildRecordPage } from './record-page.ts'
 
 function compressed(value: Buffer, headers: readonly RecordHeader[] = []): Buffer {
-  const records = [Buffer.from('small'), value].map((one) => ({
+  const records = [Buffer.from('small'), value].map((recordValue) => ({
     timestamp: 0,
     key: null,
-    value: one,
-    headers: one === value ? headers : [],
+    value: recordValue,
+    headers: recordValue === value ? headers : [],
   }))
   return encodeBatch({ records, compression: 'gzip' })
 }
 
 function read(bytes: Buffer, offset: number, recordsMax: number) {
-  return pageOf([{ topic: 't', partition: 0, bytes, aborted: null }], new Map([[0, offset]]), recordsMax)
+  return buildRecordPage(
+    [{ topic: 't', partition: 0, bytes, aborted: null }],
+    new Map([[0, offset]]),
+    recordsMax,
+  )
 }
 
 it('a page neither decodes the batches after its end nor retains a decompressed batch', async () => {
@@ -30,5 +34,5 @@ it.each([
 ])('a small batch whose record is huge as JSON because of its %s ends the page', async (_, batchOf) => {
   const batch = batchOf()
   expect((await read(batch, 0, 10)).next.get(0)).toBe(1)
-  await expect(read(batch, 1, 10)).rejects.toMatchObject({ answer: { status: 422 } })
+  await expect(read(batch, 1, 10)).rejects.toMatchObject({ response: { status: 422 } })
 })

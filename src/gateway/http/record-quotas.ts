@@ -1,12 +1,15 @@
-import { ProblemError } from '../../base/http-problem.ts'
-import type { Direction, UserTraffic } from '../../base/user-traffic.ts'
-import type { ConsumedRecord, OutgoingRecord } from '../../client/record.ts'
-import { problemAnswer } from './problem.ts'
+import type { TrafficDirection, UserTraffic } from '../../broker/model/user-traffic.ts'
+import { ProblemError } from '../../extensions/api/http-problem.ts'
+import type { ConsumedRecord, OutgoingRecord } from '../../sdk/kafka/record.ts'
+import { gatewayProblemResponse } from './problem.ts'
 
-/** About what a record takes in a batch in addition to its key, value and headers. */
+/** The approximate size of a record in a batch, excluding its key, value and headers. */
 const RECORD_OVERHEAD_BYTES = 8
 
-/** The size of records for `producer_byte_rate` and `consumer_byte_rate`: their uncompressed size in a batch. */
+/**
+ * Returns the bytes to charge to `producer_byte_rate` or `consumer_byte_rate`: the uncompressed size of the
+ * records in a batch.
+ */
 export function quotaBytesOf(records: readonly (OutgoingRecord | ConsumedRecord)[]): number {
   let bytes = 0
   for (const { key, value, headers = [] } of records) {
@@ -16,12 +19,18 @@ export function quotaBytesOf(records: readonly (OutgoingRecord | ConsumedRecord)
   return bytes
 }
 
-/** Throws the 429 response while the user is over a byte rate. As in Kafka, the request that exceeds it succeeds. */
-export function checkQuota(traffic: UserTraffic, direction: Direction): void {
+/**
+ * Throws a 429 `ProblemError` while the user is over a byte rate quota. As in Kafka, the request that first
+ * exceeds the quota succeeds.
+ */
+export function checkQuota(traffic: UserTraffic, direction: TrafficDirection): void {
   const throttle = traffic.throttle(direction)
   if (throttle === null) return
   const { quota, delayMs } = throttle
   const detail = `the client quota ${quota} is exceeded: retry in ${delayMs} ms`
-  const answer = problemAnswer('quota-exceeded', detail, { limit: quota, throttle_time_ms: delayMs })
-  throw new ProblemError({ ...answer, headers: { 'retry-after': String(Math.ceil(delayMs / 1000)) } })
+  const response = gatewayProblemResponse('quota-exceeded', detail, {
+    limit: quota,
+    throttle_time_ms: delayMs,
+  })
+  throw new ProblemError({ ...response, headers: { 'retry-after': String(Math.ceil(delayMs / 1000)) } })
 }

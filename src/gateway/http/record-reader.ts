@@ -1,88 +1,97 @@
-import type { UserTraffic } from '../../base/user-traffic.ts'
-import { BadAnswerError, KafkaError, throwOnError } from '../../client/client-error.ts'
-import type { Cluster } from '../../client/cluster.ts'
+import type { UserTraffic } from '../../broker/model/user-traffic.ts'
+import { InvalidResponseError, KafkaError, throwOnError } from '../../sdk/kafka/client-error.ts'
+import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import {
   type FetchEntry,
   type FetchOutcome,
   fetchOutcomes,
   fetchRequest,
   fetchVersionMax,
-} from '../../client/fetch-request.ts'
-import { partitionKey } from '../../client/position.ts'
-import { PAGE_BYTES_MAX, type Page, type Positions, pageOf } from './record-page.ts'
+} from '../../sdk/kafka/fetch-request.ts'
+import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
+import { buildRecordPage, type FetchedRecordPage, PAGE_BYTES_MAX, type ReadPositions } from './record-page.ts'
 import { quotaBytesOf } from './record-quotas.ts'
 
-/** The limits of a page. */
+/** The limits for reading one page of records. */
 export interface PageLimits {
   readonly recordsMax: number
-  /** The time that the first record may take to come; 0: what is there now. */
+  /** How long to wait for the first record. With 0, the read returns immediately. */
   readonly waitMs: number
-  /** Fires when nobody wants the page any more. */
+  /** Cancels the read, for example when the client disconnects. */
   readonly aborted: AbortSignal
   readonly traffic: UserTraffic
 }
 
-/** The bytes that all concurrent reads of one user fetch. Each read still gets at least one batch. */
+/** The fetch size shared by all concurrent reads of one user. Each read still gets at least one batch. */
 const USER_BYTES_MAX = 4 * PAGE_BYTES_MAX
 /** Starting a read may open a connection, which costs about as much as decoding this many bytes. */
-const START_BYTES = 64 * 1024
-const ANSWER_GRACE_MS = 10_000
-/** With several leaders the first record comes from one of them, while the others are asked for as long as this. */
-const WAIT_OF_SEVERAL_MS = 250
+const READ_START_COST_BYTES = 64 * 1024
+const RESPONSE_GRACE_MS = 10_000
+/**
+ * The maximum fetch wait if a read spans several leaders. A record from one leader is delayed until the other
+ * leaders respond.
+ */
+const MULTI_LEADER_WAIT_MS_MAX = 250
 
 /**
- * Reads committed records from the leaders of their partitions. Readers wait side by side, each with a connection of its own to a
- * leader, which the next one uses after it.
+ * Reads committed records from partition leaders. Each concurrent read has its own connection to a leader, so
+ * long polls do not block each other. Later reads reuse the connections.
  */
 export class RecordReader {
   readonly #cluster: Cluster
-  readonly #lanes = new Set<number>()
+  readonly #busyChannels = new Set<number>()
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
   }
 
-  /** Reads on from these positions. Throws ClientError. */
-  async read(topic: string, positions: Positions, limits: PageLimits): Promise<Page> {
+  /**
+   * Reads one page of records, starting at the given offsets.
+   * @throws ClientError if the fetch fails
+   */
+  async read(topic: string, positions: ReadPositions, limits: PageLimits): Promise<FetchedRecordPage> {
     const { environment } = this.#cluster
     const deadlineMs = environment.monotonicMs() + limits.waitMs
     const { traffic } = limits
-    await traffic.nextSlice(START_BYTES)
+    await traffic.nextSlice(READ_START_COST_BYTES)
     let next = positions
     for (;;) {
-      const leftMs = Math.max(0, deadlineMs - environment.monotonicMs())
-      const fetched = await this.#withLane((lane) =>
-        this.#cluster.retrying({ topics: [topic] }, () => this.#fetch(topic, next, leftMs, lane, limits)),
+      const remainingMs = Math.max(0, deadlineMs - environment.monotonicMs())
+      const fetched = await this.#withChannel((channel) =>
+        this.#cluster.withRetries({ topics: [topic] }, () =>
+          this.#fetch(topic, next, remainingMs, channel, limits),
+        ),
       )
       await traffic.nextSlice(fetched.reduce((sum, { bytes }) => sum + bytes.length, 0))
-      const page = await pageOf(fetched, next, limits.recordsMax)
+      const page = await buildRecordPage(fetched, next, limits.recordsMax)
       traffic.chargeBytes('consume', quotaBytesOf(page.records))
-      if (page.records.length > 0 || leftMs === 0 || limits.aborted.aborted) return page
+      if (page.records.length > 0 || remainingMs === 0 || limits.aborted.aborted) return page
       next = page.next
     }
   }
 
   /**
-   * Reserves one set of connections for `work`. A read must not hold it while it waits in its user's queue: other users
-   * would have to open new connections, each with a TLS handshake and a login.
+   * Reserves a channel (one connection per leader) for `work`. A read must not hold a channel while it waits
+   * in its user's queue: other users would have to open new connections, each with a TLS handshake and a
+   * login.
    */
-  async #withLane<Result>(work: (lane: number) => Promise<Result>): Promise<Result> {
-    let lane = 0
-    while (this.#lanes.has(lane)) lane++
-    this.#lanes.add(lane)
+  async #withChannel<Result>(work: (channel: number) => Promise<Result>): Promise<Result> {
+    let channel = 0
+    while (this.#busyChannels.has(channel)) channel++
+    this.#busyChannels.add(channel)
     try {
-      return await work(lane)
+      return await work(channel)
     } finally {
-      this.#lanes.delete(lane)
+      this.#busyChannels.delete(channel)
     }
   }
 
-  /** The outcomes of those partitions that have something. */
+  /** Fetches from all leaders in parallel, and returns the results of the partitions that have data. */
   async #fetch(
     topic: string,
-    positions: Positions,
+    positions: ReadPositions,
     waitMs: number,
-    lane: number,
+    channel: number,
     limits: PageLimits,
   ): Promise<readonly FetchOutcome[]> {
     if (limits.aborted.aborted) return []
@@ -93,41 +102,43 @@ export class RecordReader {
       const entry = { topic, topicId: id, partition, offset }
       byNode.set(nodeId, [...(byNode.get(nodeId) ?? []), entry])
     }
-    const maxWaitMs = byNode.size > 1 ? Math.min(waitMs, WAIT_OF_SEVERAL_MS) : waitMs
-    const asked = [...byNode].map(([nodeId, entries]) => this.#ask(nodeId, entries, maxWaitMs, lane, limits))
-    return (await Promise.all(asked)).flat()
+    const maxWaitMs = byNode.size > 1 ? Math.min(waitMs, MULTI_LEADER_WAIT_MS_MAX) : waitMs
+    const fetches = [...byNode].map(([nodeId, entries]) =>
+      this.#fetchFromBroker(nodeId, entries, maxWaitMs, channel, limits),
+    )
+    return (await Promise.all(fetches)).flat()
   }
 
-  async #ask(
+  async #fetchFromBroker(
     nodeId: number,
     entries: readonly FetchEntry[],
     maxWaitMs: number,
-    lane: number,
+    channel: number,
     { aborted, traffic }: PageLimits,
   ): Promise<readonly FetchOutcome[]> {
-    const connection = await this.#cluster.connection(nodeId, `fetch:${lane}`)
+    const connection = await this.#cluster.connection(nodeId, `fetch:${channel}`)
     if (aborted.aborted) return []
-    const end = (): void => connection.close()
-    aborted.addEventListener('abort', end, { once: true })
+    const closeConnection = (): void => connection.close()
+    aborted.addEventListener('abort', closeConnection, { once: true })
     const maxBytes = Math.min(PAGE_BYTES_MAX, Math.ceil(USER_BYTES_MAX / Math.max(1, traffic.waitingCount)))
     const limits = { maxWaitMs, minBytes: 1, maxBytes, partitionBytesMax: maxBytes }
     try {
-      const answer = await connection.request(
+      const response = await connection.request(
         'Fetch',
         fetchRequest(entries, { ...limits, isolationLevel: 1 }),
         {
-          timeoutMs: maxWaitMs + ANSWER_GRACE_MS,
+          timeoutMs: maxWaitMs + RESPONSE_GRACE_MS,
           versionMax: fetchVersionMax(entries),
         },
       )
-      throwOnError(answer.errorCode, 'fetch')
-      const outcomes = fetchOutcomes(entries, answer, 1)
+      throwOnError(response.errorCode, 'fetch')
+      const outcomes = fetchOutcomes(entries, response, 1)
       return entries.flatMap((entry) => outcomeOf(entry, outcomes))
     } catch (error) {
       if (aborted.aborted) return []
       throw error
     } finally {
-      aborted.removeEventListener('abort', end)
+      aborted.removeEventListener('abort', closeConnection)
     }
   }
 }
@@ -136,7 +147,7 @@ function outcomeOf(entry: FetchEntry, outcomes: ReadonlyMap<string, FetchOutcome
   const { topic, partition, offset } = entry
   const outcome = outcomes.get(partitionKey(topic, partition))
   if (outcome === undefined)
-    throw new BadAnswerError(`the broker's fetch response is missing partition ${topic} [${partition}]`)
+    throw new InvalidResponseError(`the broker's fetch response is missing partition ${topic} [${partition}]`)
   if (outcome.errorCode !== 0)
     throw new KafkaError(outcome.errorCode, `read ${topic} [${partition}] at offset ${offset}`)
   return outcome.bytes.length === 0 ? [] : [outcome]

@@ -1,11 +1,11 @@
-import { DESCRIBED_AS, type JsonSchema } from '../../base/http-route.ts'
+import { type JsonSchema, OPENAPI_SCHEMA } from '../../extensions/api/http-route.ts'
 
-/** The most records that are written by one request, or read by one. */
+/** The maximum number of records that one request can write or read. */
 const RECORDS_MAX = 1000
 const WAIT_SECONDS_MAX = 30
 
-/** The name of a topic in a path. */
-export const TOPIC: JsonSchema = {
+/** The schema of the topic name in a URL path. */
+export const TOPIC_PARAMETER: JsonSchema = {
   type: 'string',
   pattern: '^[a-zA-Z0-9._-]{1,249}$',
   description: 'The topic name.',
@@ -13,15 +13,15 @@ export const TOPIC: JsonSchema = {
 
 const PARTITION_NUMBER: JsonSchema = { type: 'integer', minimum: 0, maximum: 2 ** 31 - 1 }
 
-/** The number of a partition in a path. */
-export const PARTITION: JsonSchema = {
+/** The schema of the partition number in a URL path. */
+export const PARTITION_PARAMETER: JsonSchema = {
   ...PARTITION_NUMBER,
   description: 'The partition number, starting at 0.',
 }
 
 const BASE64 = '^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$'
 
-const ENCODED_WORDS = {
+const ENCODED_CONTENT_KEYWORDS = {
   properties: {
     base64: { type: 'string', pattern: BASE64, description: 'Binary data, encoded as base64.' },
     json: { description: 'Any JSON value. The broker stores it as JSON text.' },
@@ -30,22 +30,22 @@ const ENCODED_WORDS = {
   maxProperties: 1,
   additionalProperties: false,
 }
-const BYTES_DESCRIPTION =
+const CONTENT_DESCRIPTION =
   'A record key, value or header value: a string, null, `{"base64": "..."}` for binary data, or `{"json": ...}` for a JSON value.'
-const BYTES: JsonSchema = {
+const CONTENT: JsonSchema = {
   type: ['string', 'null', 'object'],
-  ...ENCODED_WORDS,
-  description: BYTES_DESCRIPTION,
-  [DESCRIBED_AS]: {
+  ...ENCODED_CONTENT_KEYWORDS,
+  description: CONTENT_DESCRIPTION,
+  [OPENAPI_SCHEMA]: {
     title: 'Content',
-    description: BYTES_DESCRIPTION,
+    description: CONTENT_DESCRIPTION,
     anyOf: [
       { type: 'string' },
       {
         title: 'EncodedContent',
         type: 'object',
         description: 'Binary data or a JSON value. Set exactly one field.',
-        ...ENCODED_WORDS,
+        ...ENCODED_CONTENT_KEYWORDS,
       },
       { type: 'null' },
     ],
@@ -56,24 +56,24 @@ const HEADER: JsonSchema = {
   title: 'NewHeader',
   type: 'object',
   required: ['key'],
-  properties: { key: { type: 'string' }, value: BYTES },
+  properties: { key: { type: 'string' }, value: CONTENT },
 }
 
-const RECORD_MEMBERS = {
-  key: BYTES,
-  value: BYTES,
+const RECORD_PROPERTIES = {
+  key: CONTENT,
+  value: CONTENT,
   headers: {
     type: ['array', 'object'],
     description:
       'Record headers: an object that maps names to values, or an array of `{key, value}` objects if names repeat.',
     items: HEADER,
-    additionalProperties: BYTES,
-    // Java has no name for a choice of which one is a map.
-    [DESCRIBED_AS]: {
+    additionalProperties: CONTENT,
+    // Documented as an array, because a generated Java client cannot name a union that includes a map.
+    [OPENAPI_SCHEMA]: {
       type: 'array',
       items: HEADER,
       description: 'Record headers. Names may repeat. An object that maps names to values is also accepted.',
-      'x-also': { type: 'object', additionalProperties: BYTES },
+      'x-also': { type: 'object', additionalProperties: CONTENT },
     },
   },
   partition: {
@@ -94,28 +94,31 @@ const RECORD_MEMBERS = {
   offset: { type: 'integer', description: 'Ignored. The broker assigns the offset.' },
 }
 
-const RECORD_WORDS = { required: ['value'], properties: RECORD_MEMBERS, additionalProperties: false }
+const RECORD_KEYWORDS = { required: ['value'], properties: RECORD_PROPERTIES, additionalProperties: false }
 const NEW_RECORD: JsonSchema = {
   title: 'NewRecord',
   type: 'object',
   description: 'A record to write.',
-  ...RECORD_WORDS,
+  ...RECORD_KEYWORDS,
 }
-const SEVERAL = { minItems: 1, maxItems: RECORDS_MAX, items: NEW_RECORD }
+const RECORD_ARRAY_KEYWORDS = { minItems: 1, maxItems: RECORDS_MAX, items: NEW_RECORD }
 
-/** One record, or an array of them: the words about members count for an object, those about items for an array. */
+/**
+ * The schema of a produce request body: one record or an array of records. JSON Schema applies the object
+ * keywords only to objects, and the array keywords only to arrays.
+ */
 export const RECORDS_TO_WRITE: JsonSchema = {
   type: ['object', 'array'],
-  ...RECORD_WORDS,
-  ...SEVERAL,
-  [DESCRIBED_AS]: {
+  ...RECORD_KEYWORDS,
+  ...RECORD_ARRAY_KEYWORDS,
+  [OPENAPI_SCHEMA]: {
     title: 'NewRecords',
     description: 'One record, or an array of up to 1,000 records.',
-    anyOf: [NEW_RECORD, { type: 'array', ...SEVERAL }],
+    anyOf: [NEW_RECORD, { type: 'array', ...RECORD_ARRAY_KEYWORDS }],
   },
 }
 
-/** Where records came to lie. */
+/** The schema of a produce response: the partition, offset and timestamp of each stored record. */
 export const RECEIPTS: JsonSchema = {
   title: 'Receipts',
   type: 'object',
@@ -142,7 +145,7 @@ export const RECEIPTS: JsonSchema = {
   },
 }
 
-const SHOWN_BYTES: JsonSchema = {
+const STORED_CONTENT: JsonSchema = {
   title: 'StoredContent',
   description:
     'A record key, value or header value: a string, null, or `{"base64": "..."}` if the bytes are not valid UTF-8.',
@@ -173,22 +176,22 @@ const RECORD: JsonSchema = {
       description:
         'The record timestamp, in milliseconds since the Unix epoch, or -1 if the producer set none.',
     },
-    key: SHOWN_BYTES,
-    value: SHOWN_BYTES,
+    key: STORED_CONTENT,
+    value: STORED_CONTENT,
     headers: {
       type: 'array',
       items: {
         title: 'StoredHeader',
         type: 'object',
         required: ['key', 'value'],
-        properties: { key: { type: 'string' }, value: SHOWN_BYTES },
+        properties: { key: { type: 'string' }, value: STORED_CONTENT },
       },
     },
   },
 }
 
-/** A page of records. */
-export const PAGE: JsonSchema = {
+/** The response schema for a page of records. */
+export const RECORD_PAGE: JsonSchema = {
   title: 'RecordPage',
   type: 'object',
   description: 'A page of records, ordered by offset within each partition.',
@@ -203,24 +206,24 @@ export const PAGE: JsonSchema = {
   },
 }
 
-/** Records as server-sent events. */
-export const WATCHED: JsonSchema = {
+/** The response schema for records streamed as server-sent events. */
+export const RECORD_STREAM: JsonSchema = {
   type: 'string',
   contentMediaType: 'text/event-stream',
   description:
     'A stream of server-sent events. Each `data` is one record as JSON, and each `id` is the cursor that follows that record.',
 }
 
-/** The place where reading all partitions begins. */
-export const CURSOR: JsonSchema = {
+/** The schema of the `cursor` query parameter, which sets the start position in all partitions of a topic. */
+export const RECORD_CURSOR: JsonSchema = {
   type: 'string',
   pattern: '^(?:earliest|latest|\\d{1,15}(?:\\.\\d{1,15})*)$',
   description:
     'Where to start reading the topic: the `next` value of the previous page, `earliest`, or `latest` for new records only.',
 }
 
-/** The query of whoever reads a page. */
-export const PAGE_QUERY: Readonly<Record<string, JsonSchema>> = {
+/** The schemas of the `limit` and `wait` query parameters for reading a page of records. */
+export const RECORD_PAGE_QUERY: Readonly<Record<string, JsonSchema>> = {
   limit: {
     type: 'integer',
     minimum: 1,

@@ -3,24 +3,27 @@ import { connect } from 'node:net'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, it, onTestFinished } from 'vitest'
-import { manual, until } from '../../../test/support/turns.ts'
-import type { Principal } from '../../base/access.ts'
+import { deferred, until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
-import { eventsAnswer } from '../../base/http-events.ts'
-import { type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { type Entry, OPEN_ENTRY } from '../../base/rights.ts'
-import { Admission } from '../admission/admission.ts'
+import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
+import { eventStreamResponse } from '../../extensions/api/server-sent-events.ts'
+import type { Principal } from '../../security/model/access-control.ts'
+import { type ListenerAuth, NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
+import { AdmissionControl } from '../admission/admission-control.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
 const USER_BYTES = 1_000_000
 
 /** Opens a listener with one route. `send` sends a request to it on a new connection. */
-async function listening(route: Omit<HttpRoute, 'path' | 'needs'>, entry: Entry = OPEN_ENTRY) {
+async function startListener(
+  route: Omit<HttpRoute, 'path' | 'requires'>,
+  entry: ListenerAuth = NO_LISTENER_AUTH,
+) {
   const routes = new HttpRoutes()
-  routes.add({ ...route, path: '/', needs: 'admission' })
-  const admission = new Admission(systemEnvironment, {
+  routes.add({ ...route, path: '/', requires: 'authentication' })
+  const admission = new AdmissionControl(systemEnvironment, {
     'endpoint.request.memory.max.bytes': 2 * USER_BYTES,
     'http.max.waiting.requests.per.user': 1,
   })
@@ -32,10 +35,10 @@ async function listening(route: Omit<HttpRoute, 'path' | 'needs'>, entry: Entry 
     connectionsMax: 100,
     bodyBytesMax: USER_BYTES,
     headerTimeoutMs: 10_000,
-    isLoadedAtOnce: true,
+    isRouterPreloaded: true,
     routes,
     admission,
-    entry,
+    security: entry,
   })
   onTestFinished(() => listener.close(0))
   const send = (body = '', authorization = 'none') => {
@@ -54,13 +57,13 @@ async function listening(route: Omit<HttpRoute, 'path' | 'needs'>, entry: Entry 
 }
 
 it('a request stays counted after its client disconnects, until its route ends', async () => {
-  const finish = manual<void>()
+  const finish = deferred<void>()
   let startedCount = 0
-  const { send, endpoint } = await listening({
+  const { send, endpoint } = await startListener({
     method: 'POST',
     handle: async () => {
       if (startedCount++ === 0) await finish.promise
-      return jsonAnswer(200, {})
+      return jsonResponse(200, {})
     },
   })
   const body = JSON.stringify('x'.repeat(0.6 * USER_BYTES))
@@ -77,15 +80,15 @@ it('a request stays counted after its client disconnects, until its route ends',
 })
 
 it('a stream stays counted after its client disconnects, until its source stops', async () => {
-  const finish = manual<null>()
+  const finish = deferred<null>()
   async function* events() {
     yield null
     yield await finish.promise
   }
-  const { send, endpoint } = await listening({
+  const { send, endpoint } = await startListener({
     method: 'GET',
-    waits: true,
-    handle: () => eventsAnswer(events()),
+    longPolls: true,
+    handle: () => eventStreamResponse(events()),
   })
   const { socket, status } = send()
   expect(await status).toBe(200)
@@ -99,10 +102,10 @@ it('a stream stays counted after its client disconnects, until its source stops'
 
 it('a body counts with the size of its parsed objects', async () => {
   let isStarted = false
-  const { send } = await listening({
+  const { send } = await startListener({
     method: 'POST',
     handle: () => {
-      if (isStarted) return jsonAnswer(200, {})
+      if (isStarted) return jsonResponse(200, {})
       isStarted = true
       return new Promise(() => {})
     },
@@ -117,10 +120,10 @@ it.each([
   ['POST', [200, 200, 'closed']],
 ] as const)('large responses to concurrent %s requests are limited', async (method, statuses) => {
   const finishes: (() => void)[] = []
-  const answer = jsonAnswer(200, { text: 'x'.repeat(1.1 * USER_BYTES) })
-  const { send } = await listening({
+  const response = jsonResponse(200, { text: 'x'.repeat(1.1 * USER_BYTES) })
+  const { send } = await startListener({
     method,
-    handle: () => new Promise((resolve) => finishes.push(() => resolve(answer))),
+    handle: () => new Promise((resolve) => finishes.push(() => resolve(response))),
   })
   const sent = statuses.map(() => send(method === 'GET' ? '' : '{}').status)
   await until(() => finishes.length === statuses.length)
@@ -138,8 +141,11 @@ it('a login that is delayed does not retain the requests of closed connections',
   }
   const logins: unknown[] = []
   const delayed = () => new Promise<Principal | null>((resolve) => logins.push(resolve))
-  const entry = { ...OPEN_ENTRY, authenticator: { byToken: delayed, byPassword: delayed } }
-  const { send, endpoint } = await listening({ method: 'POST', handle: () => jsonAnswer(200, {}) }, entry)
+  const entry = { ...NO_LISTENER_AUTH, authenticator: { verifyToken: delayed, verifyPassword: delayed } }
+  const { send, endpoint } = await startListener(
+    { method: 'POST', handle: () => jsonResponse(200, {}) },
+    entry,
+  )
   const beforeBytes = liveBytes()
   const sockets = Array.from({ length: 50 }, () => send('x'.repeat(15_000), 'Bearer wrong').socket)
   await until(() => logins.length === sockets.length)

@@ -1,62 +1,75 @@
-import { ANONYMOUS } from '../../base/access.ts'
-import type { RespCall } from '../../base/resp-command.ts'
+import type { RespCall } from '../../extensions/api/resp-command.ts'
+import { ANONYMOUS } from '../../security/model/access-control.ts'
 
-/** The most arguments of a command, its name among them. */
-export const WORDS_MAX = 1_024
-/** The longest argument, and the longest command. */
-export const WORD_BYTES_MAX = 64 * 1024
+/** The maximum number of arguments in a Redis command, including the command name. */
+export const RESP_ARGS_MAX = 1_024
+/** The maximum size of one argument of a Redis command. */
+export const RESP_ARG_BYTES_MAX = 64 * 1024
 const COMMAND_BYTES_MAX = 128 * 1024
-/** The longest line of words. */
-const LINE_BYTES_MAX = 4 * 1024
-/** A sign and the digits of a length, with room for some zeros. */
+/** The maximum size of an inline (plain text) command. */
+const INLINE_BYTES_MAX = 4 * 1024
+/** The maximum characters in a length prefix, allowing for a sign and some leading zeros. */
 const DIGITS_MAX = 12
 
-/** Not all of the command is there yet. */
-export const MORE = -1
-/** It is none, and nothing that follows can be read: `fault` says why. */
-export const FAULT = -2
+/** Returned by `CommandReader.read` if the command has not been received completely. */
+export const READ_INCOMPLETE = -1
+/**
+ * Returned by `CommandReader.read` on a protocol error, after which no further input can be parsed.
+ * `errorMessage` has the reason.
+ */
+export const READ_INVALID = -2
 
 const [LF, CR, SPACE, TAB, STAR, DOLLAR, MINUS, ZERO, NINE] = [10, 13, 32, 9, 42, 36, 45, 48, 57] as const
-/** The first words of HTTP that are no command, and a header that every browser sends. */
-const HTTP_WORD = /^(?:POST|PUT|HEAD|OPTIONS|DELETE|PATCH|CONNECT|TRACE|HOST:)$/
+/**
+ * Detects HTTP sent to the Redis port: the HTTP methods that are not Redis commands, and the Host header that
+ * every browser sends.
+ */
+const HTTP_TOKEN = /^(?:POST|PUT|HEAD|OPTIONS|DELETE|PATCH|CONNECT|TRACE|HOST:)$/
 
 /**
- * The reader of RESP's commands. Where the words of the last one lie is all that it keeps, so that one reader serves many connections:
+ * A zero-copy parser for RESP commands. It stores only the argument positions of the last command, so many
+ * connections can share one instance. It accepts two formats:
  *
- *     *2\r\n $4\r\nECHO\r\n $2\r\nhi\r\n      an array of words, each with its length
- *     ECHO hi\r\n                             the same as a line, as people type it
+ *     *2\r\n $4\r\nECHO\r\n $2\r\nhi\r\n      an array of bulk strings
+ *     ECHO hi\r\n                             an inline command
  */
 export class CommandReader implements RespCall {
-  readonly afterTurn: RespCall['afterTurn']
+  readonly defer: RespCall['defer']
   #bytes: Buffer = Buffer.alloc(0)
-  readonly #starts = new Int32Array(WORDS_MAX)
-  readonly #ends = new Int32Array(WORDS_MAX)
+  readonly #starts = new Int32Array(RESP_ARGS_MAX)
+  readonly #ends = new Int32Array(RESP_ARGS_MAX)
   #number = 0
-  /** The words of the last command; 0: it was empty, and is passed over. */
-  wordCount = 0
-  fault = ''
-  /** Set by the connection before it handles a command. */
+  /**
+   * The number of arguments in the last command, including its name. 0 for an empty command, which is
+   * skipped.
+   */
+  tokenCount = 0
+  errorMessage = ''
+  /** The authenticated user. The connection sets it before handling each command. */
   principal = ANONYMOUS
 
-  constructor(afterTurn: RespCall['afterTurn']) {
-    this.afterTurn = afterTurn
+  constructor(afterTurn: RespCall['defer']) {
+    this.defer = afterTurn
   }
 
-  /** Reads the command that begins at `start`. Returns where the next one begins, or MORE or FAULT. The bytes are borrowed until then. */
+  /**
+   * Parses the command at `start`. Returns the position of the next command, `READ_INCOMPLETE` or
+   * `READ_INVALID`. The reader borrows `bytes` until the next call.
+   */
   read(bytes: Buffer, start: number, end: number): number {
     this.#bytes = bytes
-    this.wordCount = 0
-    if (start >= end) return MORE
-    return bytes[start] === STAR ? this.#readArray(start, end) : this.#readLine(start, end)
+    this.tokenCount = 0
+    if (start >= end) return READ_INCOMPLETE
+    return bytes[start] === STAR ? this.#readArray(start, end) : this.#readInline(start, end)
   }
 
-  /** The name of the last command, in capitals. */
+  /** The name of the last parsed command, in upper case. */
   get name(): string {
     return this.#bytes.latin1Slice(this.#starts[0]!, this.#ends[0]!).toUpperCase()
   }
 
   get count(): number {
-    return this.wordCount - 1
+    return this.tokenCount - 1
   }
 
   text(index: number): string {
@@ -74,8 +87,8 @@ export class CommandReader implements RespCall {
     const from = isNegative ? start + 1 : start
     if (from === end) return null
     let value = 0
-    for (let at = from; at < end; at++) {
-      const digit = this.#bytes[at]! - ZERO
+    for (let position = from; position < end; position++) {
+      const digit = this.#bytes[position]! - ZERO
       if (digit < 0 || digit > 9) return null
       value = value * 10 + digit
       if (value > Number.MAX_SAFE_INTEGER) return null
@@ -84,81 +97,86 @@ export class CommandReader implements RespCall {
   }
 
   #readArray(start: number, end: number): number {
-    let at = this.#readNumber(start + 1, end)
-    if (at < 0) return at
+    let position = this.#readNumber(start + 1, end)
+    if (position < 0) return position
     const count = this.#number
-    if (count > WORDS_MAX)
-      return this.#refuse(`invalid multibulk length: the maximum is ${WORDS_MAX} arguments`)
+    if (count > RESP_ARGS_MAX)
+      return this.#fail(`invalid multibulk length: the maximum is ${RESP_ARGS_MAX} arguments`)
     for (let index = 0; index < count; index++) {
-      if (at >= end) return MORE
-      if (this.#bytes[at] !== DOLLAR) return this.#refuse("expected '$' and the length of an argument")
-      at = this.#readNumber(at + 1, end)
-      if (at < 0) return at
+      if (position >= end) return READ_INCOMPLETE
+      if (this.#bytes[position] !== DOLLAR) return this.#fail("expected '$' and the length of an argument")
+      position = this.#readNumber(position + 1, end)
+      if (position < 0) return position
       const length = this.#number
-      if (length < 0 || length > WORD_BYTES_MAX)
-        return this.#refuse(`invalid bulk length: the maximum is ${WORD_BYTES_MAX} bytes`)
-      this.#starts[index] = at
-      this.#ends[index] = at + length
-      at += length + 2
-      if (at - start > COMMAND_BYTES_MAX)
-        return this.#refuse(`command too large: the maximum is ${COMMAND_BYTES_MAX} bytes`)
-      if (at > end) return MORE
-      if (this.#bytes[at - 2] !== CR || this.#bytes[at - 1] !== LF)
-        return this.#refuse('an argument is longer than its declared length')
+      if (length < 0 || length > RESP_ARG_BYTES_MAX)
+        return this.#fail(`invalid bulk length: the maximum is ${RESP_ARG_BYTES_MAX} bytes`)
+      this.#starts[index] = position
+      this.#ends[index] = position + length
+      position += length + 2
+      if (position - start > COMMAND_BYTES_MAX)
+        return this.#fail(`command too large: the maximum is ${COMMAND_BYTES_MAX} bytes`)
+      if (position > end) return READ_INCOMPLETE
+      if (this.#bytes[position - 2] !== CR || this.#bytes[position - 1] !== LF)
+        return this.#fail('an argument is longer than its declared length')
     }
-    this.wordCount = Math.max(0, count)
-    return at
+    this.tokenCount = Math.max(0, count)
+    return position
   }
 
-  /** Reads a number and the end of its line to `#number`. Returns what lies behind. */
+  /**
+   * Parses a CRLF-terminated integer into `#number`. Returns the position after the CRLF, `READ_INCOMPLETE`
+   * or `READ_INVALID`.
+   */
   #readNumber(start: number, end: number): number {
     const bytes = this.#bytes
     const isNegative = start < end && bytes[start] === MINUS
     let value = 0
-    let at = isNegative ? start + 1 : start
-    for (; at < end && bytes[at] !== CR; at++) {
-      const byte = bytes[at]!
-      if (byte < ZERO || byte > NINE || at - start > DIGITS_MAX) return this.#refuse('invalid length')
+    let position = isNegative ? start + 1 : start
+    for (; position < end && bytes[position] !== CR; position++) {
+      const byte = bytes[position]!
+      if (byte < ZERO || byte > NINE || position - start > DIGITS_MAX) return this.#fail('invalid length')
       value = value * 10 + byte - ZERO
     }
-    if (at + 1 >= end) return MORE
-    if (bytes[at + 1] !== LF || at === start) return this.#refuse('invalid length')
+    if (position + 1 >= end) return READ_INCOMPLETE
+    if (bytes[position + 1] !== LF || position === start) return this.#fail('invalid length')
     this.#number = isNegative ? -value : value
-    return at + 2
+    return position + 2
   }
 
-  #readLine(start: number, end: number): number {
+  #readInline(start: number, end: number): number {
     const bytes = this.#bytes
     const first = bytes[start]!
-    // TLS begins with 22, and most of what is no text soon has such a byte too.
+    // Detect binary input. A TLS handshake starts with byte 22, and most other binary data soon has a control
+    // byte too.
     if (first < SPACE && first !== CR && first !== LF && first !== TAB)
-      return this.#refuse(
+      return this.#fail(
         "expected '*' but got binary data; check that the client uses RESP and that its TLS setting matches this port",
       )
-    const lineEnd = Math.min(end, start + LINE_BYTES_MAX)
-    let at = start
+    const lineEnd = Math.min(end, start + INLINE_BYTES_MAX)
+    let position = start
     let count = 0
-    for (let wordStart = -1; ; at++) {
-      if (at === lineEnd) return at === end ? MORE : this.#refuse('too big inline request')
-      const byte = bytes[at]!
+    for (let tokenStart = -1; ; position++) {
+      if (position === lineEnd)
+        return position === end ? READ_INCOMPLETE : this.#fail('too big inline request')
+      const byte = bytes[position]!
       const isSpace = byte === SPACE || byte === CR || byte === LF || byte === TAB
-      if (!isSpace && wordStart < 0) wordStart = at
-      if (isSpace && wordStart >= 0) {
-        if (count === WORDS_MAX) return this.#refuse('too big inline request')
-        this.#starts[count] = wordStart
-        this.#ends[count++] = at
-        wordStart = -1
+      if (!isSpace && tokenStart < 0) tokenStart = position
+      if (isSpace && tokenStart >= 0) {
+        if (count === RESP_ARGS_MAX) return this.#fail('too big inline request')
+        this.#starts[count] = tokenStart
+        this.#ends[count++] = position
+        tokenStart = -1
       }
       if (byte === LF) break
     }
-    this.wordCount = count
-    if (count > 0 && (HTTP_WORD.test(this.name) || this.text(count - 2).startsWith('HTTP/')))
-      return this.#refuse("received an HTTP request on the Redis port; use the broker's HTTP port")
-    return at + 1
+    this.tokenCount = count
+    if (count > 0 && (HTTP_TOKEN.test(this.name) || this.text(count - 2).startsWith('HTTP/')))
+      return this.#fail("received an HTTP request on the Redis port; use the broker's HTTP port")
+    return position + 1
   }
 
-  #refuse(fault: string): number {
-    this.fault = `Protocol error: ${fault}`
-    return FAULT
+  #fail(reason: string): number {
+    this.errorMessage = `Protocol error: ${reason}`
+    return READ_INVALID
   }
 }

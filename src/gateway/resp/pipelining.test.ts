@@ -1,49 +1,49 @@
 import { connect } from 'node:net'
 import { expect, it } from 'vitest'
-import { until } from '../../../test/support/turns.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import type { RespCommand } from '../../base/resp-command.ts'
-import { OPEN_ENTRY } from '../../base/rights.ts'
+import type { RespCommand } from '../../extensions/api/resp-command.ts'
+import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
 import { RespListener } from './resp-listener.ts'
 
 it.each([
-  // What is left of one turn, and all of the next.
-  { replyBytes: 0, inTurnMax: 2_000 },
-  { replyBytes: 4_096, inTurnMax: 120 },
+  // Each limit covers the rest of one event loop iteration and all of the next.
+  { replyBytes: 0, perIterationMax: 2_000 },
+  { replyBytes: 4_096, perIterationMax: 120 },
 ])(
-  'clients that send many commands at a time leave something of every turn to others, and are all answered: %j',
-  async ({ replyBytes, inTurnMax }) => {
-    let inTurn = 0
-    let most = 0
+  'runs all pipelined commands, but a limited number per event loop iteration: %j',
+  async ({ replyBytes, perIterationMax }) => {
+    let iterationCount = 0
+    let peakCount = 0
     let handledCount = 0
     const count: RespCommand = {
       name: 'COUNT',
       usage: '',
       summary: 'Counts itself',
-      needs: 'nothing',
+      requires: 'nothing',
       handle() {
         handledCount++
-        most = Math.max(most, ++inTurn)
+        peakCount = Math.max(peakCount, ++iterationCount)
         return 'x'.repeat(replyBytes)
       },
     }
-    const around = {
+    const dependencies = {
       environment: systemEnvironment,
       logger: silentLogger,
       commands: [count],
-      entry: OPEN_ENTRY,
+      security: NO_LISTENER_AUTH,
     }
-    const listener = await RespListener.open({ host: '127.0.0.1', port: 0, ...around })
+    const listener = await RespListener.open({ host: '127.0.0.1', port: 0, ...dependencies })
     const clients = Array.from({ length: 30 }, () => connect(listener.port, '127.0.0.1').resume())
     for (const client of clients) client.write('COUNT\r\n')
     await until(() => handledCount === 30)
     for (const client of clients) client.write('COUNT\r\n'.repeat(500))
     await until(() => {
-      inTurn = 0
+      iterationCount = 0
       return handledCount === 15_030
     })
-    expect(most).toBeLessThanOrEqual(inTurnMax)
+    expect(peakCount).toBeLessThanOrEqual(perIterationMax)
     for (const client of clients) client.destroy()
     await listener.close(0)
   },

@@ -1,48 +1,53 @@
 import type { Socket } from 'node:net'
-import type { Principal } from '../../base/access.ts'
 import { AssertionError } from '../../base/assert.ts'
-import { type DirectReader, readDirectly } from '../../base/direct-read.ts'
+import { type DirectReader, enableDirectRead } from '../../base/direct-read.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
-import { faultFields } from '../../base/logger.ts'
-import { plainHost } from '../../base/plain-host.ts'
-import { type RespValue, respError } from '../../base/resp-command.ts'
-import type { Entry } from '../../base/rights.ts'
+import { errorFields } from '../../base/logger.ts'
+import { normalizeAddress } from '../../base/normalize-address.ts'
+import { type RespValue, respError } from '../../extensions/api/resp-command.ts'
+import type { Principal } from '../../security/model/access-control.ts'
+import type { ListenerAuth } from '../../security/model/permissions.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { UNIT_BYTES } from '../admission/fair-queue.ts'
-import type { UserAccount } from '../admission/user-account.ts'
-import { type CommandReader, FAULT, MORE } from './command-reader.ts'
-import { type Protocol, replyOf } from './reply.ts'
+import type { UsageAccount } from '../admission/usage-account.ts'
+import { type CommandReader, READ_INCOMPLETE, READ_INVALID } from './command-reader.ts'
+import { encodeRespReply, type RespVersion } from './encode-reply.ts'
+import type { RespClient, RespCommandTable } from './resp-command-table.ts'
+import { RespInputBuffer } from './resp-input-buffer.ts'
 import { RespLogin } from './resp-login.ts'
-import type { RespClient, ServedCommands } from './served-commands.ts'
 import { controlsTransaction, RespTransaction } from './transaction.ts'
-import { UnreadInput } from './unread-input.ts'
 
-/** The commands of one client that are not answered; what follows is not read. */
-const UNDER_WAY_MAX = 1_000
-/** Bytes of replies above which no further command is handled in a turn, nor in the next ones while they are unsent. */
+/**
+ * The maximum number of commands awaiting a reply on one connection. At this limit, the connection stops
+ * reading.
+ */
+const PENDING_COMMANDS_MAX = 1_000
+/** Command processing pauses while a connection has more than this many bytes of unsent replies. */
 const UNSENT_BYTES_MAX = 64 * 1024
-/** The time for which a client may leave a command unfinished, or replies unread. */
+/** How long a client may leave a command incomplete or replies unread before it is disconnected. */
 const STALL_MS_MAX = 30_000
-/** The time in which a client has to say who it is, where it has to. */
+/** How long a client has to authenticate, if the listener requires authentication. */
 const LOGIN_MS_MAX = 10_000
-/** The time that a client has to close a connection that was ended here. */
+/** How long a client has to close its side of the connection after the broker has half-closed it. */
 const LINGER_MS_MAX = 5_000
 
 const COMMANDS_LIMIT_NAME = 'Redis commands in progress'
 const OVERLOADED = respError(`BUSY too many ${COMMANDS_LIMIT_NAME}; try again`)
-const FAILED = respError('ERR internal error while running the command; see the broker log for details')
+const INTERNAL_ERROR = respError(
+  'ERR internal error while running the command; see the broker log for details',
+)
 
-/** The parts that the connections of one listener share. */
-export interface RespSetting {
-  readonly commands: ServedCommands
+/** The dependencies shared by all connections of a Redis listener. */
+export interface RespConnectionContext {
+  readonly commands: RespCommandTable
   readonly reader: CommandReader
   readonly environment: Environment
-  /** The memory that every read goes to. What is to stay is copied before the next. */
+  /** The shared socket read buffer. Bytes that are still needed must be copied before the next read. */
   readonly scratch: Buffer
   readonly log: LogThrottle
   readonly idleMsMax: number
-  readonly entry: Entry
+  readonly security: ListenerAuth
 }
 
 interface NewClient {
@@ -52,357 +57,386 @@ interface NewClient {
   readonly slot: ClientSlot
 }
 
-/** A command whose reply has not left; null: it is not there yet. */
-interface Asked {
-  /** null: the one that there is when it is answered, which a login may change. */
-  readonly protocol: Protocol | null
+/** A command whose reply has not been sent. `reply` is null until the command completes. */
+interface PendingCommand {
+  /**
+   * The RESP version of the reply, or null to use the connection's version at completion, which HELLO with
+   * AUTH may change.
+   */
+  readonly protocol: RespVersion | null
   reply: string | null
-  /** The account in which it is counted until it has a reply. */
-  readonly account?: UserAccount
+  /** The user account that the command is charged to until it completes. */
+  readonly account?: UsageAccount
 }
 
 /**
- * The connection of a client of Redis. Commands are handled as they come, and answered in their order. What comes by one read, or is
- * answered in one turn, leaves by one write. It reads no further while too much is under way or unsent.
+ * One Redis client connection. Commands start as they arrive, and replies are sent in command order. Replies
+ * produced by one read or in one event loop iteration are batched into one write. Reading pauses while too
+ * many commands are pending or too many bytes are unsent.
  */
 export class RespConnection implements RespClient, DirectReader {
   readonly id: number
   readonly address: string
   readonly login: RespLogin
   readonly transaction = new RespTransaction()
-  protocol: Protocol = 2
+  protocol: RespVersion = 2
   name = ''
   library = ''
   libraryVersion = ''
   readonly #socket: Socket
   readonly #slot: ClientSlot
-  readonly #setting: RespSetting
+  readonly #context: RespConnectionContext
   readonly #onClosed: (connection: RespConnection) => void
-  readonly #input: UnreadInput
-  /** The commands from the first on that is not answered. */
-  #asked: Asked[] = []
-  /** Bytes of replies that wait for earlier ones. */
-  #heldBytes = 0
-  /** Replies that are to be written at the end of the turn, a character for each byte. */
+  readonly #input: RespInputBuffer
+  /** The oldest incomplete command and all commands after it, in order. */
+  #pending: PendingCommand[] = []
+  /** The size of completed replies that are queued behind an incomplete command. */
+  #queuedReplyBytes = 0
+  /** The replies for the next flush, as a latin1 string with one character per byte. */
   #output = ''
-  /** The bytes of unsent replies that are counted in the slot. */
-  #countedBytes = 0
+  /** The bytes of unsent replies that are charged to the user's request memory. */
+  #chargedBytes = 0
   #isFlushing = false
-  /** Whole commands were left for lack of room, or of time in this turn. */
-  #isHeld = false
-  #isGoingOn = false
-  /** Commands are handled. Once false, the connection ends when all is answered. */
-  #isOpen = true
+  /** Whether input was left unprocessed because of backpressure or because the user's time slice ran out. */
+  #hasDeferredInput = false
+  #isResumeScheduled = false
+  /**
+   * Whether new commands are processed. Once false, the connection ends after all pending replies are sent.
+   */
+  #isAcceptingCommands = true
   #isEnded = false
   #isClosed = false
   #isReading = false
-  #seenBytes = 0
-  #activeMs: number
-  /** When a look last found that its client need not say who it is, or that it came. */
-  #admittedMs: number
+  #transferredBytes = 0
+  #lastActiveMs: number
+  /**
+   * The last time that `checkProgress` found the client not needing to authenticate. Initially the time of
+   * connection.
+   */
+  #lastAuthenticatedMs: number
 
-  /** `accepted` is paused, of a server with `pauseOnConnect`. It is not to be used any more by the caller. */
+  /**
+   * @param accepted A paused socket from a server with `pauseOnConnect`. The connection takes ownership of
+   * it.
+   */
   constructor(
     accepted: Socket,
     { id, nowMs, principal, slot }: NewClient,
-    setting: RespSetting,
+    context: RespConnectionContext,
     onClosed: (connection: RespConnection) => void,
   ) {
     this.id = id
-    const host = plainHost(accepted.remoteAddress)
+    const host = normalizeAddress(accepted.remoteAddress)
     this.address = `${host}:${accepted.remotePort ?? 0}`
-    this.login = new RespLogin(setting.entry, slot, principal)
-    this.#activeMs = nowMs
-    this.#admittedMs = nowMs
-    this.#setting = setting
+    this.login = new RespLogin(context.security, slot, principal)
+    this.#lastActiveMs = nowMs
+    this.#lastAuthenticatedMs = nowMs
+    this.#context = context
     this.#onClosed = onClosed
     this.#slot = slot
     slot.close = () => this.destroy()
-    this.#input = new UnreadInput(slot)
-    const socket = readDirectly(accepted, this) ?? accepted
+    this.#input = new RespInputBuffer(slot)
+    const socket = enableDirectRead(accepted, this) ?? accepted
     this.#socket = socket
-    socket.on('data', (chunk: Buffer) => this.#contained(() => this.#take(chunk, chunk.length)))
-    socket.on('drain', () => this.#contained(() => this.#flush()))
+    socket.on('data', (chunk: Buffer) => this.#runGuarded(() => this.#onData(chunk, chunk.length)))
+    socket.on('drain', () => this.#runGuarded(() => this.#flush()))
     socket.on('end', () => {
       if (this.#isEnded) this.destroy()
       else this.end()
     })
     socket.on('error', () => this.destroy())
     socket.on('close', () => this.destroy())
-    this.#read(true)
+    this.#setReading(true)
   }
 
-  /** See DirectReader. */
-  target(): Buffer {
-    return this.#setting.scratch
+  /** Returns the buffer for the next socket read. See `DirectReader`. */
+  nextBuffer(): Buffer {
+    return this.#context.scratch
   }
 
-  filled(count: number): void {
-    this.#contained(() => this.#take(this.#setting.scratch, count))
+  onRead(count: number): void {
+    this.#runGuarded(() => this.#onData(this.#context.scratch, count))
   }
 
   quit(): void {
-    this.#isOpen = false
+    this.#isAcceptingCommands = false
   }
 
-  /** Handles no further command; closes when what has been asked is answered and sent. */
+  /** Stops processing commands, and closes the connection after all pending replies are sent. */
   end(): void {
-    this.#isOpen = false
+    this.#isAcceptingCommands = false
     this.#flush()
   }
 
-  /** Closes at once. What is under way goes on, and its replies are dropped. */
+  /** Closes the connection immediately. Commands in progress keep running, but their replies are dropped. */
   destroy(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#isOpen = false
+    this.#isAcceptingCommands = false
     this.#input.drop(this.#input.length)
     this.#output = ''
     this.#socket.destroy()
     this.#onClosed(this)
   }
 
-  /** Called now and then: closes a client that has been idle or has stood still for too long. */
+  /**
+   * Closes the connection if it has been unauthenticated, idle or stalled for too long. Called periodically.
+   */
   checkProgress(nowMs: number): void {
     // A first attempt may wait long for its password check. Further attempts do not extend the time.
-    const loginMsMax = this.login.isUnderWay && !this.login.hasFailed ? STALL_MS_MAX : LOGIN_MS_MAX
-    if (this.login.fault === null) this.#admittedMs = nowMs
-    else if (nowMs - this.#admittedMs >= loginMsMax) {
-      this.#tell('client did not authenticate in time')
+    const loginMsMax = this.login.isInProgress && !this.login.hasFailed ? STALL_MS_MAX : LOGIN_MS_MAX
+    if (this.login.authError === null) this.#lastAuthenticatedMs = nowMs
+    else if (nowMs - this.#lastAuthenticatedMs >= loginMsMax) {
+      this.#logDisconnect('client did not authenticate in time')
       this.destroy()
       return
     }
     const { bytesRead, bytesWritten, writableLength } = this.#socket
-    const seenBytes = bytesRead + bytesWritten - writableLength
-    const isWaiting = this.#asked.length > 0 && writableLength === 0
-    if (seenBytes !== this.#seenBytes || isWaiting) {
-      this.#seenBytes = seenBytes
-      this.#activeMs = nowMs
+    const transferredBytes = bytesRead + bytesWritten - writableLength
+    const isWaiting = this.#pending.length > 0 && writableLength === 0
+    if (transferredBytes !== this.#transferredBytes || isWaiting) {
+      this.#transferredBytes = transferredBytes
+      this.#lastActiveMs = nowMs
       return
     }
-    const stillMs = nowMs - this.#activeMs
+    const idleMs = nowMs - this.#lastActiveMs
     if (this.#isEnded) {
-      if (stillMs >= LINGER_MS_MAX) this.destroy()
+      if (idleMs >= LINGER_MS_MAX) this.destroy()
     } else if (writableLength > 0) {
-      if (stillMs < STALL_MS_MAX) return
-      this.#tell('client stopped reading replies')
+      if (idleMs < STALL_MS_MAX) return
+      this.#logDisconnect('client stopped reading replies')
       this.destroy()
     } else if (this.#input.length > 0) {
-      if (stillMs >= STALL_MS_MAX) this.#refuse('Protocol error: timed out waiting for the rest of a command')
-    } else if (stillMs >= this.#setting.idleMsMax) this.destroy()
+      if (idleMs >= STALL_MS_MAX)
+        this.#endWithError('Protocol error: timed out waiting for the rest of a command')
+    } else if (idleMs >= this.#context.idleMsMax) this.destroy()
   }
 
-  #take(bytes: Buffer, count: number): void {
-    if (!this.#isOpen) return
-    const { environment } = this.#setting
+  #onData(bytes: Buffer, count: number): void {
+    if (!this.#isAcceptingCommands) return
+    const { environment } = this.#context
     const { queue } = this.#slot.account
     const startedMs = environment.monotonicMs()
     const { length } = this.#input
     const start = length === 0 ? this.#handleAll(bytes, 0, count) : 0
-    if (start < count && this.#isOpen && !this.#input.append(bytes, start, count)) this.#outOfMemory()
+    if (start < count && this.#isAcceptingCommands && !this.#input.append(bytes, start, count))
+      this.#onMemoryLimit()
     if (length > 0) this.#handleInput()
     this.#flush()
-    queue.worked(environment.monotonicMs() - startedMs)
+    queue.recordWorkTime(environment.monotonicMs() - startedMs)
   }
 
-  #outOfMemory(): void {
-    this.#slot.rejected(MEMORY_LIMIT_NAME)
-    this.#refuse(
+  #onMemoryLimit(): void {
+    this.#slot.recordRejection(MEMORY_LIMIT_NAME)
+    this.#endWithError(
       `OOM too many commands and replies are buffered (${MEMORY_LIMIT_NAME}); reconnect and try again`,
     )
   }
 
   #handleInput(): void {
-    if (!this.#isOpen) return
+    if (!this.#isAcceptingCommands) return
     const position = this.#handleAll(this.#input.bytes, 0, this.#input.length)
-    this.#input.drop(this.#isOpen ? position : this.#input.length)
+    this.#input.drop(this.#isAcceptingCommands ? position : this.#input.length)
   }
 
-  get #mayProceed(): boolean {
-    const unsentBytes = this.#output.length + this.#heldBytes + this.#socket.writableLength
-    const hasRoom = this.#asked.length < UNDER_WAY_MAX && unsentBytes <= UNSENT_BYTES_MAX
-    return hasRoom && !this.login.isUnderWay
+  get #canProceed(): boolean {
+    const unsentBytes = this.#output.length + this.#queuedReplyBytes + this.#socket.writableLength
+    const hasCapacity = this.#pending.length < PENDING_COMMANDS_MAX && unsentBytes <= UNSENT_BYTES_MAX
+    return hasCapacity && !this.login.isInProgress
   }
 
-  /** Handles the commands that are there. Returns how far it came. */
+  /**
+   * Runs as many complete commands from the buffer as the limits allow. Returns the position of the first
+   * unprocessed byte.
+   */
   #handleAll(bytes: Buffer, start: number, end: number): number {
-    const { reader } = this.#setting
+    const { reader } = this.#context
     let position = start
-    this.#isHeld = false
-    while (position < end && this.#isOpen) {
-      if (!this.#mayProceed || !this.#slot.account.queue.take()) {
-        this.#isHeld = true
+    this.#hasDeferredInput = false
+    while (position < end && this.#isAcceptingCommands) {
+      if (!this.#canProceed || !this.#slot.account.queue.tryAcquire()) {
+        this.#hasDeferredInput = true
         return position
       }
       const next = reader.read(bytes, position, end)
-      if (next === MORE) return position
-      if (next === FAULT) {
-        this.#refuse(reader.fault)
+      if (next === READ_INCOMPLETE) return position
+      if (next === READ_INVALID) {
+        this.#endWithError(reader.errorMessage)
         return end
       }
       this.#slot.account.queue.spend(Math.floor((next - position) / UNIT_BYTES))
       position = next
-      if (reader.wordCount > 0) this.#handle()
+      if (reader.tokenCount > 0) this.#handle()
     }
-    return this.#isOpen ? position : end
+    return this.#isAcceptingCommands ? position : end
   }
 
-  /** Handles the command that was read last. */
+  /** Runs the most recently parsed command and queues its reply. */
   #handle(): void {
-    const reply = this.#ask()
+    const reply = this.#execute()
     if (!(reply instanceof Promise)) {
-      this.#answer(reply)
+      this.#queueReply(reply)
       return
     }
     const { account } = this.#slot
-    const asked: Asked = { protocol: this.login.isUnderWay ? null : this.protocol, reply: null, account }
-    this.#asked.push(asked)
+    const pending: PendingCommand = {
+      protocol: this.login.isInProgress ? null : this.protocol,
+      reply: null,
+      account,
+    }
+    this.#pending.push(pending)
     account.waiting.add(1)
     reply.then(
-      (value) => this.#contained(() => this.#answered(asked, value)),
-      (error: unknown) => this.#contained(() => this.#answered(asked, this.#failed(error))),
+      (value) => this.#runGuarded(() => this.#completeCommand(pending, value)),
+      (error: unknown) =>
+        this.#runGuarded(() => this.#completeCommand(pending, this.#internalErrorReply(error))),
     )
   }
 
-  #ask(): RespValue | Promise<RespValue> {
-    const { commands, reader } = this.#setting
+  #execute(): RespValue | Promise<RespValue> {
+    const { commands, reader } = this.#context
     const notQueued = this.transaction.reject(reader.name)
     if (notQueued !== null) return notQueued
     const command = commands.find(reader.name, reader.count)
     if ('sign' in command) return command
-    const { isForEverybody, needs } = command
-    const fault = isForEverybody === true ? null : this.login.fault
-    if (fault !== null) return fault
+    const { isAllowedBeforeAuth, requires } = command
+    const authError = isAllowedBeforeAuth === true ? null : this.login.authError
+    if (authError !== null) return authError
     if (!this.#slot.account.waiting.fits(1) && !controlsTransaction(reader.name)) {
-      this.#slot.rejected(COMMANDS_LIMIT_NAME)
+      this.#slot.recordRejection(COMMANDS_LIMIT_NAME)
       return OVERLOADED
     }
     reader.principal = this.login.principal
     try {
-      const refusal = needs === 'nothing' ? null : this.login.refusalOf(() => needs(reader))
-      return refusal ?? command.handle(reader, this)
+      const denial = requires === 'nothing' ? null : this.login.authorize(() => requires(reader))
+      return denial ?? command.handle(reader, this)
     } catch (error) {
-      return this.#failed(error)
+      return this.#internalErrorReply(error)
     }
   }
 
-  /** Answers behind all that was asked. */
-  #answer(value: RespValue): void {
-    const reply = replyOf(value, this.protocol)
+  /** Queues a reply behind the replies of all earlier commands. */
+  #queueReply(value: RespValue): void {
+    const reply = encodeRespReply(value, this.protocol)
     this.#slot.account.queue.spend(Math.floor(reply.length / UNIT_BYTES))
-    if (this.#asked.length === 0) this.#output += reply
+    if (this.#pending.length === 0) this.#output += reply
     else {
-      this.#asked.push({ protocol: this.protocol, reply })
-      this.#heldBytes += reply.length
+      this.#pending.push({ protocol: this.protocol, reply })
+      this.#queuedReplyBytes += reply.length
     }
   }
 
-  #answered(asked: Asked, value: RespValue): void {
-    const account = asked.account!
+  #completeCommand(pending: PendingCommand, value: RespValue): void {
+    const account = pending.account!
     account.waiting.add(-1)
-    if (account.slots.size === 0) this.#slot.endpoint.forgetIfUnused(account)
+    if (account.slots.size === 0) this.#slot.endpoint.removeAccountIfUnused(account)
     if (this.#isClosed) return
-    asked.reply = replyOf(value, asked.protocol ?? this.protocol)
-    this.#heldBytes += asked.reply.length
-    // Others are answered in the same turn, and all of that leaves together.
-    if (this.#isFlushing || this.#asked[0] !== asked) return
+    pending.reply = encodeRespReply(value, pending.protocol ?? this.protocol)
+    this.#queuedReplyBytes += pending.reply.length
+    // Flush in a microtask, so that replies that complete together share one write.
+    if (this.#isFlushing || this.#pending[0] !== pending) return
     this.#isFlushing = true
     queueMicrotask(() => {
       this.#isFlushing = false
-      this.#contained(() => {
-        this.#takeReplies()
+      this.#runGuarded(() => {
+        this.#collectReadyReplies()
         this.#flush()
       })
     })
   }
 
-  /** Moves the replies to the output before which none is missing. */
-  #takeReplies(): void {
+  /** Moves replies to the output buffer, up to the first incomplete command. */
+  #collectReadyReplies(): void {
     let count = 0
     for (
-      let reply = this.#asked[0]?.reply ?? null;
+      let reply = this.#pending[0]?.reply ?? null;
       reply !== null;
-      reply = this.#asked[++count]?.reply ?? null
+      reply = this.#pending[++count]?.reply ?? null
     ) {
       this.#output += reply
-      this.#heldBytes -= reply.length
+      this.#queuedReplyBytes -= reply.length
     }
-    if (count === this.#asked.length) this.#asked = []
-    else this.#asked.splice(0, count)
+    if (count === this.#pending.length) this.#pending = []
+    else this.#pending.splice(0, count)
   }
 
-  /** The reply to a command that has thrown. A fault of ours ends the process, here as everywhere. */
-  #failed(error: unknown): RespValue {
+  /**
+   * Logs a command's exception and returns the error reply. An `AssertionError` indicates a bug, and is
+   * rethrown to crash the process.
+   */
+  #internalErrorReply(error: unknown): RespValue {
     if (error instanceof AssertionError) throw error
-    this.#setting.log.log('error', 'Redis command failed with an internal error', faultFields(error))
-    return FAILED
+    this.#context.log.log('error', 'Redis command failed with an internal error', errorFields(error))
+    return INTERNAL_ERROR
   }
 
-  /** Does what one client has caused: where that throws, its connection is closed, and nobody else's. */
-  #contained(work: () => void): void {
+  /** Runs `work`, and closes only this connection if it throws. An `AssertionError` is rethrown. */
+  #runGuarded(work: () => void): void {
     try {
       work()
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      this.#setting.log.log('error', 'closed a Redis connection after an internal error', faultFields(error))
+      this.#context.log.log('error', 'closed a Redis connection after an internal error', errorFields(error))
       this.destroy()
     }
   }
 
-  /** Answers that nothing more can be read, and ends. */
-  #refuse(reason: string): void {
-    this.#tell(reason)
-    this.#answer(respError(reason.startsWith('Protocol') ? `ERR ${reason}` : reason))
+  /** Sends a final error reply and ends the connection. */
+  #endWithError(reason: string): void {
+    this.#logDisconnect(reason)
+    this.#queueReply(respError(reason.startsWith('Protocol') ? `ERR ${reason}` : reason))
     this.end()
   }
 
-  #tell(reason: string): void {
-    this.#setting.log.log('warn', 'disconnected a Redis client', { client: this.address, reason })
+  #logDisconnect(reason: string): void {
+    this.#context.log.log('warn', 'disconnected a Redis client', { client: this.address, reason })
   }
 
-  /** Sends what there is. */
+  /** Writes buffered replies, updates the memory accounting, and pauses or resumes reading. */
   #flush(): void {
     if (this.#isClosed || this.#isEnded) return
     if (this.#output !== '') {
       this.#socket.write(this.#output, 'latin1')
       this.#output = ''
     }
-    // The socket emits 'drain', which ends the counting, only above its high-water mark.
+    // Charge only above the socket's high-water mark, because only then does 'drain' fire to release the
+    // charge.
     const unsentBytes = this.#socket.writableNeedDrain ? this.#socket.writableLength : 0
-    const moreBytes = unsentBytes + this.#heldBytes - this.#countedBytes
-    if (!this.#slot.fits(moreBytes)) {
+    const additionalBytes = unsentBytes + this.#queuedReplyBytes - this.#chargedBytes
+    if (!this.#slot.fits(additionalBytes)) {
       this.#slot.evict(MEMORY_LIMIT_NAME)
       return
     }
-    this.#slot.add(moreBytes)
-    this.#countedBytes += moreBytes
-    if (this.#isHeld && this.#isOpen && this.#mayProceed) this.#goOnLater()
-    if (!this.#isOpen && !this.#isEnded && this.#asked.length === 0) {
+    this.#slot.add(additionalBytes)
+    this.#chargedBytes += additionalBytes
+    if (this.#hasDeferredInput && this.#isAcceptingCommands && this.#canProceed) this.#scheduleResume()
+    if (!this.#isAcceptingCommands && !this.#isEnded && this.#pending.length === 0) {
       this.#isEnded = true
       this.#input.drop(this.#input.length)
       this.#socket.end()
     }
-    // Once it is ended, whatever comes is dropped: the client hears the last reply only where nothing is left unread.
-    this.#read(this.#isOpen ? this.#mayProceed && !this.#isHeld : true)
+    // While closing, keep reading and discard the input. The client receives the last reply only if no input
+    // is left unread.
+    this.#setReading(this.#isAcceptingCommands ? this.#canProceed && !this.#hasDeferredInput : true)
   }
 
-  /** Goes on with what has waited for room, when others have had their turn. */
-  #goOnLater(): void {
-    if (this.#isGoingOn) return
-    this.#isGoingOn = true
+  /** Schedules the deferred input for the user's next time slice, so that other connections run first. */
+  #scheduleResume(): void {
+    if (this.#isResumeScheduled) return
+    this.#isResumeScheduled = true
     this.#slot.account.queue.submit(0, () => {
-      this.#isGoingOn = false
-      this.#contained(() => {
+      this.#isResumeScheduled = false
+      this.#runGuarded(() => {
         this.#handleInput()
         this.#flush()
       })
     })
   }
 
-  #read(wanted: boolean): void {
-    if (wanted === this.#isReading) return
-    this.#isReading = wanted
-    if (wanted) this.#socket.resume()
+  #setReading(isReading: boolean): void {
+    if (isReading === this.#isReading) return
+    this.#isReading = isReading
+    if (isReading) this.#socket.resume()
     else this.#socket.pause()
   }
 }

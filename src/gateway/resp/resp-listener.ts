@@ -1,84 +1,87 @@
 import { createServer, type Server, type Socket } from 'node:net'
-import { ANONYMOUS } from '../../base/access.ts'
-import type { EncryptedClient, Encryption } from '../../base/encryption.ts'
+import type { Encryption, TlsClient } from '../../base/encryption.ts'
 import type { Timer } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import { plainHost } from '../../base/plain-host.ts'
-import type { RespCommand } from '../../base/resp-command.ts'
-import type { Entry } from '../../base/rights.ts'
-import { LISTEN_BACKLOG } from '../admission/admission.ts'
+import { normalizeAddress } from '../../base/normalize-address.ts'
+import type { RespCommand } from '../../extensions/api/resp-command.ts'
+import { ANONYMOUS } from '../../security/model/access-control.ts'
+import type { ListenerAuth } from '../../security/model/permissions.ts'
+import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import type { ClientSlot } from '../admission/client-slot.ts'
 import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
-import { CLIENT_COMMANDS, serverInfo } from './client-commands.ts'
-import { commandCommand } from './command-command.ts'
 import { CommandReader } from './command-reader.ts'
-import { RespConnection, type RespSetting } from './resp-connection.ts'
-import { type ServedCommand, ServedCommands } from './served-commands.ts'
+import { CONNECTION_COMMANDS, serverInfo } from './connection-commands.ts'
+import { introspectionCommand } from './introspection-command.ts'
+import { RespCommandTable, type RespServerCommand } from './resp-command-table.ts'
+import { RespConnection, type RespConnectionContext } from './resp-connection.ts'
 import { TRANSACTION_COMMANDS } from './transaction-commands.ts'
 
 interface RespListenerOptions extends EndpointOptions {
   readonly host: string
-  /** 0: one that is free. */
+  /** The port to listen on, or 0 for any free port. */
   readonly port: number
-  /** The commands of systems. */
+  /** The Redis commands provided by the built-in services. */
   readonly commands: readonly RespCommand[]
   /** The maximum number of authenticated connections. */
   readonly connectionsMax?: number
   /** The maximum number of commands that await their result. One user can have half of them. */
-  readonly underWayMax?: number
-  readonly entry: Entry
-  /** TLS, which is closed with the listener; null or none: what clients say is not encrypted. */
+  readonly pendingCommandsMax?: number
+  readonly security: ListenerAuth
+  /** The TLS layer, which is closed with the listener. If null or omitted, connections are plaintext. */
   readonly encryption?: Encryption | null
 }
 
-/** As many as Redis takes. */
+/** The default connection limit, the same as in Redis. */
 const CONNECTIONS_MAX = 10_000
-const UNDER_WAY_MAX = 100_000
-/** Small, so that the commands of one read are over soon. */
-const READ_BYTES = 16 * 1024
-const SWEEP_MS = 5_000
-/** Pools keep connections that they seldom use. Who has gone without a word is found by the kernel's probes. */
+const PENDING_COMMANDS_MAX = 100_000
+/** The read buffer is small, so that processing the commands of one read takes little time. */
+const READ_BUFFER_BYTES = 16 * 1024
+const SWEEP_INTERVAL_MS = 5_000
+/**
+ * The idle timeout is long because client pools keep rarely used connections. TCP keepalive detects dead
+ * peers.
+ */
 const IDLE_MS_MAX = 3_600_000
 const KEEPALIVE_MS = 60_000
 
-/** The port for clients of Redis. */
+/** The TCP server for clients that use the Redis protocol (RESP). */
 export class RespListener {
   readonly #options: RespListenerOptions
   readonly #server: Server
   readonly #connections = new Set<RespConnection>()
-  readonly #setting: RespSetting
+  readonly #context: RespConnectionContext
   readonly #endpoint: Endpoint
   readonly #startMs: number
   #lastId = 0
   #sweepTimer: Timer | null = null
-  #whenEmpty: () => void = () => {}
+  #onAllClosed: () => void = () => {}
 
   private constructor(options: RespListenerOptions) {
     const { environment, logger, commands } = options
     this.#options = options
     this.#startMs = environment.monotonicMs()
-    const own = [
-      ...CLIENT_COMMANDS,
+    const builtInCommands = [
+      ...CONNECTION_COMMANDS,
       ...TRANSACTION_COMMANDS,
       this.#infoCommand(),
-      commandCommand(() => this.#setting.commands),
+      introspectionCommand(() => this.#context.commands),
     ]
-    const { connectionsMax = CONNECTIONS_MAX, underWayMax = UNDER_WAY_MAX } = options
+    const { connectionsMax = CONNECTIONS_MAX, pendingCommandsMax = PENDING_COMMANDS_MAX } = options
     this.#endpoint = new Endpoint('redis', options, {
-      connectionsLimit: 'resp.max.connections',
+      connectionsLimitName: 'resp.max.connections',
       connectionsMax,
-      waitingMax: underWayMax,
-      waitingPerUserMax: Math.ceil(underWayMax / 2),
+      waitingMax: pendingCommandsMax,
+      waitingPerUserMax: Math.ceil(pendingCommandsMax / 2),
     })
-    const afterTurn = (callback: () => void) => environment.afterTurn(callback)
-    this.#setting = {
-      commands: new ServedCommands([...commands, ...own]),
+    const afterTurn = (callback: () => void) => environment.defer(callback)
+    this.#context = {
+      commands: new RespCommandTable([...commands, ...builtInCommands]),
       reader: new CommandReader(afterTurn),
-      scratch: Buffer.allocUnsafeSlow(READ_BYTES),
+      scratch: Buffer.allocUnsafeSlow(READ_BUFFER_BYTES),
       log: new LogThrottle(logger, environment),
       idleMsMax: IDLE_MS_MAX,
       environment,
-      entry: options.entry,
+      security: options.security,
     }
     this.#server = createServer({
       allowHalfOpen: true,
@@ -90,7 +93,7 @@ export class RespListener {
     this.#server.on('connection', (socket) => this.#accept(socket))
   }
 
-  /** Resolves when clients can connect; rejects with the system's error (EADDRINUSE and the like). */
+  /** Starts listening. Rejects with the operating system's error, such as EADDRINUSE. */
   static async open(options: RespListenerOptions): Promise<RespListener> {
     const listener = new RespListener(options)
     const { host, port } = options
@@ -103,30 +106,33 @@ export class RespListener {
       })
     })
     server.on('error', ({ message }) =>
-      listener.#setting.log.log('error', 'failed to accept a Redis connection', { reason: message }),
+      listener.#context.log.log('error', 'failed to accept a Redis connection', { reason: message }),
     )
-    listener.#sweepLater()
+    listener.#scheduleSweep()
     return listener
   }
 
-  /** The port as bound. */
+  /** The port that the listener is bound to. */
   get port(): number {
     const address = this.#server.address()
     return address === null || typeof address === 'string' ? 0 : address.port
   }
 
-  /** Accepts nobody any more. Resolves when what was asked is answered, or cut off after `deadlineMs`. */
-  async close(deadlineMs: number): Promise<void> {
+  /**
+   * Stops accepting connections and waits for pending replies. Closes any remaining connections after
+   * `timeoutMs`.
+   */
+  async close(timeoutMs: number): Promise<void> {
     this.#sweepTimer?.cancel()
     this.#options.encryption?.close()
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()))
     for (const connection of [...this.#connections]) connection.end()
     if (this.#connections.size > 0) {
-      const deadline = this.#options.environment.setTimer(deadlineMs, () => {
+      const deadline = this.#options.environment.setTimer(timeoutMs, () => {
         for (const connection of [...this.#connections]) connection.destroy()
       })
       await new Promise<void>((resolve) => {
-        this.#whenEmpty = resolve
+        this.#onAllClosed = resolve
       })
       deadline.cancel()
     }
@@ -135,17 +141,19 @@ export class RespListener {
 
   #accept(socket: Socket): void {
     const { encryption } = this.#options
-    const slot = this.#endpoint.accept(plainHost(socket.remoteAddress), () => socket.destroy())
+    const slot = this.#endpoint.accept(normalizeAddress(socket.remoteAddress), () => socket.destroy())
     if (slot === null && encryption) socket.destroy()
     else if (slot === null) reject(socket)
     else if (!encryption) this.#connect({ socket, user: null }, slot)
     else
-      encryption.welcome(socket, (client) => (client === null ? slot.release() : this.#connect(client, slot)))
+      encryption.handshake(socket, (client) =>
+        client === null ? slot.release() : this.#connect(client, slot),
+      )
   }
 
-  #connect({ socket, user }: EncryptedClient, slot: ClientSlot): void {
-    const { entry, environment } = this.#options
-    const name = user ?? (entry.authenticator === null ? ANONYMOUS.name : null)
+  #connect({ socket, user }: TlsClient, slot: ClientSlot): void {
+    const { security, environment } = this.#options
+    const name = user ?? (security.authenticator === null ? ANONYMOUS.name : null)
     if (name !== null && this.#endpoint.logIn(slot, name) !== null) {
       socket.once('close', () => slot.release())
       reject(socket)
@@ -153,28 +161,28 @@ export class RespListener {
     }
     const principal = user === null ? ANONYMOUS : { name: user, scope: null }
     const client = { id: ++this.#lastId, nowMs: environment.monotonicMs(), principal, slot }
-    const connection = new RespConnection(socket, client, this.#setting, (gone) => {
-      this.#connections.delete(gone)
+    const connection = new RespConnection(socket, client, this.#context, (closed) => {
+      this.#connections.delete(closed)
       slot.release()
-      if (this.#connections.size === 0) this.#whenEmpty()
+      if (this.#connections.size === 0) this.#onAllClosed()
     })
     this.#connections.add(connection)
   }
 
-  #sweepLater(): void {
+  #scheduleSweep(): void {
     const { environment } = this.#options
-    this.#sweepTimer = environment.setTimer(SWEEP_MS, () => {
+    this.#sweepTimer = environment.setTimer(SWEEP_INTERVAL_MS, () => {
       for (const connection of [...this.#connections]) connection.checkProgress(environment.monotonicMs())
-      this.#sweepLater()
+      this.#scheduleSweep()
     })
   }
 
-  #infoCommand(): ServedCommand {
+  #infoCommand(): RespServerCommand {
     return {
       name: 'INFO',
       usage: '[section] ...',
       summary: 'Returns server and client information; the section argument is ignored',
-      needs: 'nothing',
+      requires: 'nothing',
       handle: () => {
         const uptimeMs = this.#options.environment.monotonicMs() - this.#startMs
         return serverInfo(this.port, uptimeMs, this.#connections.size)
@@ -183,7 +191,7 @@ export class RespListener {
   }
 }
 
-/** Clients recognize this error by its text. */
+/** Closes a connection with Redis's connection limit error. Clients match its exact text. */
 function reject(socket: Socket): void {
   socket.on('error', () => {})
   socket.end('-ERR max number of clients reached\r\n', () => socket.destroy())

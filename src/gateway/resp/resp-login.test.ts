@@ -2,11 +2,11 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { entryOf } from '../../../test/support/known-users.ts'
-import { until } from '../../../test/support/turns.ts'
+import { fakeAccessControl } from '../../../test/support/fakes/fake-access-control.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import type { RespCommand } from '../../base/resp-command.ts'
+import type { RespCommand } from '../../extensions/api/resp-command.ts'
 import { RespListener } from './resp-listener.ts'
 
 const NOAUTH = '-NOAUTH Authentication required.'
@@ -16,7 +16,7 @@ const get: RespCommand = {
   name: 'GET',
   usage: 'key',
   summary: 'Answers the key',
-  needs: (call) => [{ operation: 'read', type: 'counter', name: call.text(0) }],
+  requires: (call) => [{ operation: 'read', type: 'counter', name: call.text(0) }],
   handle: (call) => call.text(0),
 }
 
@@ -28,13 +28,13 @@ beforeAll(async () => {
     commands: [get],
     environment: systemEnvironment,
     logger: silentLogger,
-    entry: entryOf(new Set(['ann read counter web'])),
+    security: fakeAccessControl(new Set(['ann read counter web'])),
   })
 })
 afterAll(() => listener.close(0))
 
-/** The lines that are answered to these commands, which are sent together. */
-async function heardFor(...commands: readonly string[]): Promise<readonly string[]> {
+/** Pipelines the commands on a new connection and returns the reply lines. */
+async function repliesTo(...commands: readonly string[]): Promise<readonly string[]> {
   const socket = connect(listener.port, '127.0.0.1')
   socket.write([...commands, 'QUIT', ''].join('\r\n'))
   const lines = (await text(socket)).split('\r\n')
@@ -42,10 +42,10 @@ async function heardFor(...commands: readonly string[]): Promise<readonly string
   return lines
 }
 
-it('a client has to say who it is before anything else', async () => {
+it('requires authentication before other commands', async () => {
   for (const command of ['GET web', 'INFO', 'PING', 'COMMAND', 'CLIENT ID', 'HELLO 3', 'RESET'])
-    expect(await heardFor(command)).toEqual([NOAUTH])
-  expect(await heardFor('AUTH ann eve', 'AUTH token-eve', 'HELLO 3 AUTH eve eve', 'GET web')).toEqual([
+    expect(await repliesTo(command)).toEqual([NOAUTH])
+  expect(await repliesTo('AUTH ann eve', 'AUTH token-eve', 'HELLO 3 AUTH eve eve', 'GET web')).toEqual([
     WRONGPASS,
     WRONGPASS,
     WRONGPASS,
@@ -53,9 +53,9 @@ it('a client has to say who it is before anything else', async () => {
   ])
 })
 
-it('what a client sends behind its password waits until that was looked at', async () => {
-  const heard = await heardFor('AUTH ann ann', 'GET web', 'GET shop', 'AUTH token-ann', 'RESET', 'GET web')
-  expect(heard).toEqual([
+it('delays commands pipelined after AUTH until authentication completes', async () => {
+  const replies = await repliesTo('AUTH ann ann', 'GET web', 'GET shop', 'AUTH token-ann', 'RESET', 'GET web')
+  expect(replies).toEqual([
     '+OK',
     '$3',
     'web',
@@ -66,66 +66,69 @@ it('what a client sends behind its password waits until that was looked at', asy
   ])
 })
 
-it('a client that does not say who it is has 10 s for it', async () => {
+it('closes a connection that does not authenticate within 10 s', async () => {
   const environment = new ManualEnvironment()
-  const entry = entryOf(new Set(['ann read counter web']))
-  const around = { host: '127.0.0.1', port: 0, commands: [get], logger: silentLogger }
-  const hurried = await RespListener.open({ ...around, environment, entry })
-  const [stranger, ann] = [connect(hurried.port, '127.0.0.1'), connect(hurried.port, '127.0.0.1')]
-  stranger.write('PING\r\n')
+  const entry = fakeAccessControl(new Set(['ann read counter web']))
+  const dependencies = { host: '127.0.0.1', port: 0, commands: [get], logger: silentLogger }
+  const timedListener = await RespListener.open({ ...dependencies, environment, security: entry })
+  const [anonymous, ann] = [
+    connect(timedListener.port, '127.0.0.1'),
+    connect(timedListener.port, '127.0.0.1'),
+  ]
+  anonymous.write('PING\r\n')
   ann.write('AUTH ann ann\r\n')
-  for (const socket of [stranger, ann]) await once(socket, 'data')
+  for (const socket of [anonymous, ann]) await once(socket, 'data')
   environment.advance(5_000)
-  stranger.write('PING\r\n')
-  await once(stranger, 'data')
+  anonymous.write('PING\r\n')
+  await once(anonymous, 'data')
   environment.advance(5_000)
-  await once(stranger, 'close')
+  await once(anonymous, 'close')
   ann.write('GET web\r\n')
   expect(String((await once(ann, 'data'))[0])).toContain('web')
   ann.destroy()
-  await hurried.close(0)
+  await timedListener.close(0)
 })
 
 it('repeating a wrong password does not extend the time to log in', async () => {
   const environment = new ManualEnvironment()
   let attempts = 0
   const byToken = async () => (++attempts === 1 ? null : new Promise<null>(() => {}))
-  const { authenticator, authorizer } = entryOf(new Set())
-  const entry = { authenticator: { ...authenticator!, byToken }, authorizer }
-  const around = { host: '127.0.0.1', port: 0, commands: [get], logger: silentLogger }
-  const own = await RespListener.open({ ...around, environment, entry })
-  const socket = connect(own.port, '127.0.0.1').resume()
+  const { authenticator, authorizer } = fakeAccessControl(new Set())
+  const entry = { authenticator: { ...authenticator!, verifyToken: byToken }, authorizer }
+  const dependencies = { host: '127.0.0.1', port: 0, commands: [get], logger: silentLogger }
+  const timedListener = await RespListener.open({ ...dependencies, environment, security: entry })
+  const socket = connect(timedListener.port, '127.0.0.1').resume()
   socket.write('AUTH wrong\r\nAUTH wrong\r\n')
   await until(() => attempts === 2)
   environment.advance(10_000)
   await once(socket, 'close')
-  await own.close(0)
+  await timedListener.close(0)
 })
 
-it('a client has to say anew who it is when its key has ended', async () => {
-  let isOver = false
-  const { authenticator, authorizer } = entryOf(new Set(['ann read counter web']))
-  const byToken = async () => ({ name: 'ann', scope: null, isOver: () => isOver })
-  const around = { host: '127.0.0.1', port: 0, commands: [get], logger: silentLogger }
+it('requires authentication again after the API key is revoked', async () => {
+  let isRevoked = false
+  const { authenticator, authorizer } = fakeAccessControl(new Set(['ann read counter web']))
+  const byToken = async () => ({ name: 'ann', scope: null, isRevoked: () => isRevoked })
+  const dependencies = { host: '127.0.0.1', port: 0, commands: [get], logger: silentLogger }
   const environment = new ManualEnvironment()
-  const entry = { authenticator: { ...authenticator!, byToken }, authorizer }
-  const own = await RespListener.open({ ...around, environment, entry })
-  const socket = connect(own.port, '127.0.0.1')
-  const hear = async (command: string): Promise<string> => {
+  const entry = { authenticator: { ...authenticator!, verifyToken: byToken }, authorizer }
+  const timedListener = await RespListener.open({ ...dependencies, environment, security: entry })
+  const socket = connect(timedListener.port, '127.0.0.1')
+  const send = async (command: string): Promise<string> => {
     socket.write(`${command}\r\n`)
     return String((await once(socket, 'data'))[0]).trim()
   }
-  expect(await hear('AUTH mr_key')).toBe('+OK')
-  expect(await hear('GET web')).toContain('web')
-  isOver = true
-  expect(await hear('GET web')).toBe(NOAUTH)
+  expect(await send('AUTH mr_key')).toBe('+OK')
+  expect(await send('GET web')).toContain('web')
+  isRevoked = true
+  expect(await send('GET web')).toBe(NOAUTH)
   environment.advance(10_000)
   await once(socket, 'close')
-  await own.close(0)
+  await timedListener.close(0)
 })
 
-it('HELLO takes a name and a password, and is answered in the protocol that it chooses', async () => {
-  const heard = await heardFor('HELLO 3 AUTH ann ann SETNAME it', 'CLIENT GETNAME')
-  expect(heard[0]).toBe('%7')
-  expect(heard.slice(-2)).toEqual(['$2', 'it'])
+it('authenticates with HELLO and replies in the requested protocol version', async () => {
+  const replies = await repliesTo('HELLO 3 AUTH ann ann SETNAME it', 'CLIENT GETNAME')
+  expect(replies[0]).toBe('%7')
+  expect(replies.slice(-2)).toEqual(['$2', 'it'])
 })

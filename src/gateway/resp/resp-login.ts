@@ -1,98 +1,109 @@
-import { ANONYMOUS, type Caller, type Principal } from '../../base/access.ts'
-import { type RespLine, respError } from '../../base/resp-command.ts'
+import { type RespLine, respError } from '../../extensions/api/resp-command.ts'
+import { ANONYMOUS, type Caller, type Principal } from '../../security/model/access-control.ts'
 import {
-  type Entry,
-  lackingOf,
-  lackText,
-  MAY_ALL,
-  type May,
-  type Right,
-  rightsOf,
-} from '../../base/rights.ts'
+  ALLOW_ALL_CHECK,
+  createPermissionCheck,
+  findMissingPermission,
+  type ListenerAuth,
+  type Permission,
+  type PermissionCheck,
+  permissionDeniedMessage,
+} from '../../security/model/permissions.ts'
 import type { ClientSlot } from '../admission/client-slot.ts'
 
-/** Clients know these cases by their first words, and some by the whole text. */
+/** These errors use Redis's wording, because clients match the prefix or even the whole text. */
 const NOT_LOGGED_IN = respError('NOAUTH Authentication required.')
-const WRONG = respError('WRONGPASS invalid username-password pair or user is disabled.')
-/** Clients that were given a password for nothing know it by these words, and go on without. */
-const NO_PASSWORD = respError(
+const INVALID_CREDENTIALS = respError('WRONGPASS invalid username-password pair or user is disabled.')
+/**
+ * Clients that are configured with an unnecessary password match this wording and continue without
+ * authentication.
+ */
+const AUTH_DISABLED = respError(
   'ERR AUTH was called without any password configured for the default user: authentication is disabled on this listener',
 )
 
-/** The user as whom one client of Redis is served, and what it may do. */
+/** The authentication and authorization state of one Redis connection. */
 export class RespLogin implements Caller {
   readonly clientHost: string
-  readonly #entry: Entry
+  readonly #security: ListenerAuth
   readonly #slot: ClientSlot
-  /** The user of its certificate, or nobody. */
-  readonly #first: Principal
+  /** The user named in the client certificate, or the anonymous principal. */
+  readonly #initialPrincipal: Principal
   #principal: Principal
-  #may: May
-  /** It is being looked at who the client is: what it sends behind that waits. */
-  isUnderWay = false
+  #isAllowed: PermissionCheck
+  /** Whether credentials are being verified. Later commands wait until that finishes. */
+  isInProgress = false
   /** Whether the last login failed. */
   hasFailed = false
 
-  constructor(entry: Entry, slot: ClientSlot, first: Principal = ANONYMOUS) {
+  constructor(security: ListenerAuth, slot: ClientSlot, initialPrincipal: Principal = ANONYMOUS) {
     const clientHost = slot.host
     this.#slot = slot
     this.clientHost = clientHost
-    this.#entry = entry
-    this.#first = first
-    this.#principal = first
-    this.#may = rightsOf(entry.authorizer, { principal: first, clientHost })
+    this.#security = security
+    this.#initialPrincipal = initialPrincipal
+    this.#principal = initialPrincipal
+    this.#isAllowed = createPermissionCheck(security.authorizer, { principal: initialPrincipal, clientHost })
   }
 
   get principal(): Principal {
     return this.#principal
   }
 
-  get isKnown(): boolean {
+  get isAuthenticated(): boolean {
     return this.#principal !== ANONYMOUS
   }
 
-  /** The error for a command that is for users only; null: it may be looked at. */
-  get fault(): RespLine | null {
-    if (this.#entry.authenticator === null) return null
-    return this.isKnown && this.#principal.isOver?.() !== true ? null : NOT_LOGGED_IN
+  /** The NOAUTH error if the client must authenticate first, or null if it may run commands. */
+  get authError(): RespLine | null {
+    if (this.#security.authenticator === null) return null
+    return this.isAuthenticated && this.#principal.isRevoked?.() !== true ? null : NOT_LOGGED_IN
   }
 
-  /** The error where a right is lacking for a command; null: none is. */
-  refusalOf(rightsFor: () => Iterable<Right>): RespLine | null {
-    if (this.#may === MAY_ALL) return null
-    const lacking = lackingOf(this.#may, rightsFor())
-    return lacking === null ? null : respError(`NOPERM ${lackText(this, lacking)}`)
+  /**
+   * Returns a NOPERM error if the user is missing a required permission, or null if the command is allowed.
+   */
+  authorize(requiredPermissions: () => Iterable<Permission>): RespLine | null {
+    if (this.#isAllowed === ALLOW_ALL_CHECK) return null
+    const missing = findMissingPermission(this.#isAllowed, requiredPermissions())
+    return missing === null ? null : respError(`NOPERM ${permissionDeniedMessage(this, missing)}`)
   }
 
-  /** Takes a name and a password, or without a name a token or an API key. null: it is known who it is. */
+  /**
+   * Authenticates with a user name and password or, if `name` is null, with a JWT or API key. Resolves to an
+   * error reply, or to null on success.
+   */
   async logIn(name: string | null, secret: string): Promise<RespLine | null> {
-    const { authenticator } = this.#entry
-    if (authenticator === null) return NO_PASSWORD
-    this.isUnderWay = true
+    const { authenticator } = this.#security
+    if (authenticator === null) return AUTH_DISABLED
+    this.isInProgress = true
     try {
       const login =
         name === null
-          ? authenticator.byToken(secret, this.clientHost)
-          : authenticator.byPassword(name, secret, this.clientHost)
+          ? authenticator.verifyToken(secret, this.clientHost)
+          : authenticator.verifyPassword(name, secret, this.clientHost)
       const principal = (await this.#slot.unlessClosed(login)) ?? null
       this.hasFailed = principal === null
-      if (principal === null) return WRONG
+      if (principal === null) return INVALID_CREDENTIALS
       const limit = this.#slot.endpoint.logIn(this.#slot, principal.name)
       if (limit !== null) return respError(`ERR max number of clients reached (${limit})`)
-      this.#become(principal)
+      this.#setPrincipal(principal)
       return null
     } finally {
-      this.isUnderWay = false
+      this.isInProgress = false
     }
   }
 
-  /** Has it be who it was when it came. */
+  /** Restores the principal that the connection started with. */
   logOut(): void {
-    this.#become(this.#first)
+    this.#setPrincipal(this.#initialPrincipal)
   }
 
-  #become(principal: Principal): void {
+  #setPrincipal(principal: Principal): void {
     this.#principal = principal
-    this.#may = rightsOf(this.#entry.authorizer, { principal, clientHost: this.clientHost })
+    this.#isAllowed = createPermissionCheck(this.#security.authorizer, {
+      principal,
+      clientHost: this.clientHost,
+    })
   }
 }

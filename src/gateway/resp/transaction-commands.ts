@@ -1,16 +1,19 @@
-import { RESP_OK, respError } from '../../base/resp-command.ts'
-import type { ServedCommand } from './served-commands.ts'
+import { RESP_OK, respError } from '../../extensions/api/resp-command.ts'
+import type { RespServerCommand } from './resp-command-table.ts'
 
 const ABORTED = respError('EXECABORT Transaction discarded because of previous errors.')
 
-/** MULTI, EXEC and DISCARD. See `RespTransaction`. */
-export const TRANSACTION_COMMANDS: readonly ServedCommand[] = [
+/**
+ * The Redis commands MULTI, EXEC and DISCARD. They exist only to reject transactions safely; see
+ * `RespTransaction`.
+ */
+export const TRANSACTION_COMMANDS: readonly RespServerCommand[] = [
   {
     name: 'MULTI',
     usage: '',
     summary:
       'Starts a transaction, in which every command is rejected because transactions are not supported',
-    needs: 'nothing',
+    requires: 'nothing',
     handle(_call, { transaction }) {
       if (transaction.state !== 'none') return respError('ERR MULTI calls can not be nested')
       transaction.state = 'open'
@@ -21,7 +24,7 @@ export const TRANSACTION_COMMANDS: readonly ServedCommand[] = [
     name: 'EXEC',
     usage: '',
     summary: 'Ends a transaction, and returns EXECABORT unless it is empty',
-    needs: 'nothing',
+    requires: 'nothing',
     handle(_call, { transaction }) {
       const { state } = transaction
       transaction.state = 'none'
@@ -33,7 +36,7 @@ export const TRANSACTION_COMMANDS: readonly ServedCommand[] = [
     name: 'DISCARD',
     usage: '',
     summary: 'Ends a transaction without running it',
-    needs: 'nothing',
+    requires: 'nothing',
     handle(_call, { transaction }) {
       if (transaction.state === 'none') return respError('ERR DISCARD without MULTI')
       transaction.state = 'none'

@@ -1,4 +1,4 @@
-import { type RespLine, respError } from '../../base/resp-command.ts'
+import { type RespLine, respError } from '../../extensions/api/resp-command.ts'
 
 const NOT_QUEUED = respError(
   'ERR transactions are not supported, so the command was not run; disable MULTI/EXEC in your client',
@@ -7,14 +7,18 @@ const NOT_QUEUED = respError(
 /** The commands that Redis runs immediately between MULTI and EXEC. */
 const NEVER_QUEUED: ReadonlySet<string> = new Set(['MULTI', 'EXEC', 'DISCARD', 'RESET', 'QUIT'])
 
-/** Whether a command opens or ends a transaction. Load shedding must not reject it, or the commands after MULTI would run. */
+/**
+ * Returns whether a Redis command opens or ends a transaction. Load shedding must not reject such a command,
+ * or the commands after MULTI would run.
+ */
 export function controlsTransaction(name: string): boolean {
   return NEVER_QUEUED.has(name)
 }
 
 /**
- * The MULTI state of one connection. Transactions are not supported, but clients send a whole one without waiting for
- * replies. So MULTI succeeds, every command in it fails to queue, and EXEC aborts as it does in Redis after such an error.
+ * The MULTI state of one connection. Transactions are not supported, but clients send a whole one without
+ * waiting for replies. So MULTI succeeds, every command in it fails to queue, and EXEC aborts as it does in
+ * Redis after such an error.
  */
 export class RespTransaction {
   state: 'none' | 'open' | 'failed' = 'none'

@@ -9,54 +9,66 @@ import {
   type ServiceError,
   status,
 } from '@grpc/grpc-js'
-import { ANONYMOUS, type Caller, type Principal } from '../../base/access.ts'
 import { AssertionError } from '../../base/assert.ts'
-import { userOf } from '../../base/authorization-header.ts'
-import type { EncryptedClient, Encryption } from '../../base/encryption.ts'
-import type { GrpcMethod } from '../../base/grpc-method.ts'
-import { faultFields } from '../../base/logger.ts'
-import { plainHost } from '../../base/plain-host.ts'
-import { type Entry, lackingOf, lackText, MAY_ALL, rightsOf } from '../../base/rights.ts'
-import { LISTEN_BACKLOG } from '../admission/admission.ts'
+import type { Encryption, TlsClient } from '../../base/encryption.ts'
+import { errorFields } from '../../base/logger.ts'
+import { normalizeAddress } from '../../base/normalize-address.ts'
+import type { GrpcMethod } from '../../extensions/api/grpc-method.ts'
+import { ANONYMOUS, type Caller, type Principal } from '../../security/model/access-control.ts'
+import { authenticateHeader } from '../../security/model/authorization-header.ts'
+import {
+  ALLOW_ALL_CHECK,
+  createPermissionCheck,
+  findMissingPermission,
+  type ListenerAuth,
+  permissionDeniedMessage,
+} from '../../security/model/permissions.ts'
+import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
 
 interface RlsListenerOptions extends EndpointOptions {
   readonly host: string
-  /** 0: one that is free. */
+  /** The port to listen on, or 0 for any free port. */
   readonly port: number
   readonly methods: readonly GrpcMethod[]
   /** The maximum number of authenticated connections. */
   readonly connectionsMax?: number
-  readonly entry: Entry
-  /** TLS, which is closed with the listener; null or none: what clients say is not encrypted. */
+  readonly security: ListenerAuth
+  /** The TLS layer, which is closed with the listener. If null or omitted, connections are plaintext. */
   readonly encryption?: Encryption | null
 }
 
 interface Connection {
   readonly slot: ClientSlot
-  /** The user that the client's certificate names. */
-  readonly certified: Principal | undefined
+  /** The user named in the client certificate, if any. */
+  readonly certificatePrincipal: Principal | undefined
   isOverloaded?: true
 }
 
-/** Each worker thread of an Envoy has a connection of its own. */
+/** The default connection limit. It is high because each Envoy worker thread opens its own connection. */
 const CONNECTIONS_MAX = 10_000
-/** An estimate of the objects that Node and grpc-js create for a call. */
-const CALL_BYTES = 8 * 1024
-/** The calls of a connection that are under way; more wait at the client. */
+/** The estimated heap size of the objects that Node and grpc-js create for a call. */
+const CALL_OVERHEAD_BYTES = 8 * 1024
+/** The maximum number of concurrent calls per connection. Further calls wait in the client. */
 const CALLS_MAX = 1_000
-/** Envoy takes heads of 60 KiB, whose headers may be in several descriptors, and lets pass whatever it gets no answer for. */
+/**
+ * The maximum request size. It is generous because Envoy accepts 60 KiB of headers, may copy them into
+ * several descriptors, and fails open if a check gets no response.
+ */
 const REQUEST_BYTES_MAX = 1024 * 1024
-/** The time after which a silent client is asked whether it is still there. */
+/** The interval of the HTTP/2 keepalive pings that detect dead clients. */
 const KEEPALIVE_MS = 60_000
-/** The time that a connection gets to log in after its calls have exceeded the memory for unauthenticated clients. */
+/**
+ * The time that a connection gets to log in after its calls have exceeded the memory for unauthenticated
+ * clients.
+ */
 const LOGIN_GRACE_MS = 1_000
-const WHO =
+const CREDENTIALS_REQUIRED =
   'authentication required: set the authorization metadata to Basic credentials, or to Bearer with a JWT or API key'
 
-/** The gRPC port for Envoy's questions about rate limits. */
+/** The gRPC server for Envoy's rate limit service (RLS) protocol. */
 export class RlsListener {
   readonly #options: RlsListenerOptions
   readonly #grpc = new Server({
@@ -64,12 +76,12 @@ export class RlsListener {
     'grpc.max_concurrent_streams': CALLS_MAX,
     'grpc.keepalive_time_ms': KEEPALIVE_MS,
     'grpc.enable_channelz': 0,
-    interceptors: [(_method, call) => this.#metered(call)],
+    interceptors: [(_method, call) => this.#trackCallMemory(call)],
   })
   readonly #server: SocketServer
   readonly #sockets = new Set<Socket>()
   readonly #endpoint: Endpoint
-  /** By the address and port of the client. */
+  /** The open connections, by the client's `address:port`. */
   readonly #connections = new Map<string, Connection>()
 
   private constructor(options: RlsListenerOptions) {
@@ -77,23 +89,23 @@ export class RlsListener {
     const bytes = (message: Buffer): Buffer => message
     for (const method of options.methods)
       this.#grpc.register(method.path, this.#handlerOf(method), bytes, bytes, 'unary')
-    const connections = this.#grpc.createConnectionInjector(ServerCredentials.createInsecure())
+    const injector = this.#grpc.createConnectionInjector(ServerCredentials.createInsecure())
     this.#endpoint = new Endpoint('grpc', options, {
-      connectionsLimit: 'rls.max.connections',
+      connectionsLimitName: 'rls.max.connections',
       connectionsMax: options.connectionsMax ?? CONNECTIONS_MAX,
     })
     this.#server = createServer({ noDelay: true }, (accepted) => {
       const slot = this.#accept(accepted)
       if (slot === null) return
-      const connect = (client: EncryptedClient | null): void => {
-        if (client !== null && this.#connect(client, slot)) connections.injectConnection(client.socket)
+      const connect = (client: TlsClient | null): void => {
+        if (client !== null && this.#connect(client, slot)) injector.injectConnection(client.socket)
       }
-      if (options.encryption) options.encryption.welcome(accepted, connect)
+      if (options.encryption) options.encryption.handshake(accepted, connect)
       else connect({ socket: accepted, user: null })
     })
   }
 
-  /** Resolves when clients can connect; rejects with the system's error (EADDRINUSE and the like). */
+  /** Starts listening. Rejects with the operating system's error, such as EADDRINUSE. */
   static async open(options: RlsListenerOptions): Promise<RlsListener> {
     const listener = new RlsListener(options)
     const { host, port, logger } = options
@@ -111,16 +123,19 @@ export class RlsListener {
     return listener
   }
 
-  /** The port as bound. */
+  /** The port that the listener is bound to. */
   get port(): number {
     const address = this.#server.address()
     return address === null || typeof address === 'string' ? 0 : address.port
   }
 
-  /** Accepts nobody any more. Resolves when what was asked is answered, or cut off after `deadlineMs`. */
-  async close(deadlineMs: number): Promise<void> {
+  /**
+   * Stops accepting connections and waits for pending calls. Closes any remaining connections after
+   * `timeoutMs`.
+   */
+  async close(timeoutMs: number): Promise<void> {
     this.#options.encryption?.close()
-    const deadline = this.#options.environment.setTimer(deadlineMs, () => {
+    const deadline = this.#options.environment.setTimer(timeoutMs, () => {
       for (const socket of this.#sockets) socket.destroy()
     })
     await Promise.all([
@@ -131,7 +146,7 @@ export class RlsListener {
   }
 
   #accept(socket: Socket): ClientSlot | null {
-    const slot = this.#endpoint.accept(plainHost(socket.remoteAddress), () => socket.destroy())
+    const slot = this.#endpoint.accept(normalizeAddress(socket.remoteAddress), () => socket.destroy())
     if (slot === null) {
       socket.destroy()
       return null
@@ -144,15 +159,15 @@ export class RlsListener {
     return slot
   }
 
-  /** Returns false if the connection was closed because of a limit. */
-  #connect({ socket, user }: EncryptedClient, slot: ClientSlot): boolean {
-    const name = user ?? (this.#options.entry.authenticator === null ? ANONYMOUS.name : null)
+  /** Registers a new connection. Returns false if it was closed because of a connection limit. */
+  #connect({ socket, user }: TlsClient, slot: ClientSlot): boolean {
+    const name = user ?? (this.#options.security.authenticator === null ? ANONYMOUS.name : null)
     if (name !== null && this.#endpoint.logIn(slot, name) !== null) {
       socket.destroy()
       return false
     }
     const peer = `${socket.remoteAddress}:${socket.remotePort}`
-    const connection = { slot, certified: user === null ? undefined : { name: user, scope: null } }
+    const connection = { slot, certificatePrincipal: user === null ? undefined : { name: user, scope: null } }
     this.#connections.set(peer, connection)
     socket.once('close', () => {
       if (this.#connections.get(peer) === connection) this.#connections.delete(peer)
@@ -160,28 +175,31 @@ export class RlsListener {
     return true
   }
 
-  /** Counts the memory of a call until its message has arrived, from when on `#answer` counts it. */
-  #metered(call: ServerInterceptingCallInterface): ServerInterceptingCall {
+  /**
+   * Returns an interceptor that reserves memory for a call until its message has arrived. After that,
+   * `#handleCall` accounts for the memory.
+   */
+  #trackCallMemory(call: ServerInterceptingCallInterface): ServerInterceptingCall {
     const connection = this.#connections.get(call.getPeer())
     const slot = connection?.slot
-    let heldBytes = 0
+    let reservedBytes = 0
     const release = (): void => {
-      slot?.add(-heldBytes)
-      heldBytes = 0
+      slot?.add(-reservedBytes)
+      reservedBytes = 0
     }
-    const hold = (bytes: number): boolean => {
+    const reserve = (bytes: number): boolean => {
       const fits = slot?.reserve(bytes) === true
-      if (fits) heldBytes += bytes
-      else call.sendStatus(exhausted(MEMORY_LIMIT_NAME))
+      if (fits) reservedBytes += bytes
+      else call.sendStatus(resourceExhausted(MEMORY_LIMIT_NAME))
       return fits
     }
     return new ServerInterceptingCall(call, {
       start: (begin) =>
         begin({
           onReceiveMetadata: (metadata, next) => {
-            if (!hold(CALL_BYTES)) return connection && this.#overloaded(connection)
+            if (!reserve(CALL_OVERHEAD_BYTES)) return connection && this.#closeOverloaded(connection)
             // The size of a message that arrives slowly is not known, so the maximum is counted for it.
-            slot!.account.queue.submit(1, () => heldBytes > 0 && hold(REQUEST_BYTES_MAX))
+            slot!.account.queue.submit(1, () => reservedBytes > 0 && reserve(REQUEST_BYTES_MAX))
             next(metadata)
           },
           onReceiveHalfClose: (next) => {
@@ -194,13 +212,14 @@ export class RlsListener {
   }
 
   /**
-   * Closes a connection, because HTTP/2 cannot delay new streams, and rejecting them one by one would take time from other
-   * users. A new connection can first finish its login: other clients may have used the memory for unauthenticated ones.
+   * Closes a connection that exceeded the memory limit. HTTP/2 cannot delay new streams, and rejecting them
+   * individually would take time from other users. An unauthenticated connection gets a grace period to log
+   * in, because other clients may have used up the shared memory.
    */
-  #overloaded(connection: Connection): void {
+  #closeOverloaded(connection: Connection): void {
     const { slot } = connection
     const { environment } = this.#options
-    if (slot.account.user !== null) environment.afterTurn(() => slot.close())
+    if (slot.account.user !== null) environment.defer(() => slot.close())
     else if (connection.isOverloaded !== true) {
       connection.isOverloaded = true
       environment.setTimer(LOGIN_GRACE_MS, () => slot.account.user === null && slot.close())
@@ -209,20 +228,20 @@ export class RlsListener {
 
   #handlerOf(method: GrpcMethod): handleUnaryCall<Buffer, Buffer> {
     return (call, callback) => {
-      this.#answer(method, call).then(
-        (answer) => {
-          if (Buffer.isBuffer(answer)) callback(null, answer)
-          else callback(answer)
+      this.#handleCall(method, call).then(
+        (response) => {
+          if (Buffer.isBuffer(response)) callback(null, response)
+          else callback(response)
         },
         (error: unknown) => {
-          // A fault of ours ends the process, here as everywhere.
+          // A failed assertion indicates a bug and must crash the process.
           if (error instanceof AssertionError)
             queueMicrotask(() => {
               throw error
             })
           this.#options.logger.error('gRPC call failed with an internal error', {
             path: method.path,
-            ...faultFields(error),
+            ...errorFields(error),
           })
           callback({ code: status.INTERNAL, details: 'internal error; see the broker log for details' })
         },
@@ -230,27 +249,27 @@ export class RlsListener {
     }
   }
 
-  /** The answer of a method, or the status by which it is refused. */
-  async #answer(
+  /** Admits, authenticates and runs a call. Resolves to the response message or a gRPC error status. */
+  async #handleCall(
     method: GrpcMethod,
     call: ServerUnaryCall<Buffer, Buffer>,
   ): Promise<Buffer | Partial<ServiceError>> {
     const connection = this.#connections.get(call.getPeer())
     if (connection === undefined) return { code: status.UNAVAILABLE, details: 'the connection was closed' }
     const { slot } = connection
-    const bytes = CALL_BYTES + call.request.length
-    if (!slot.reserve(bytes)) return exhausted(MEMORY_LIMIT_NAME)
+    const bytes = CALL_OVERHEAD_BYTES + call.request.length
+    if (!slot.reserve(bytes)) return resourceExhausted(MEMORY_LIMIT_NAME)
     try {
       const { account } = slot
       const workBytes = REQUEST_UNITS * UNIT_BYTES + call.request.length
       await account.nextSlice(workBytes)
       if (call.cancelled) return { code: status.CANCELLED }
-      const principal = await this.#principalOf(call, connection)
-      if (principal === null) return { code: status.UNAUTHENTICATED, details: WHO }
+      const principal = await this.#authenticate(call, connection)
+      if (principal === null) return { code: status.UNAUTHENTICATED, details: CREDENTIALS_REQUIRED }
       const limit = this.#endpoint.logIn(slot, principal.name)
       if (limit !== null) {
-        this.#options.environment.afterTurn(slot.close)
-        return exhausted(limit)
+        this.#options.environment.defer(slot.close)
+        return resourceExhausted(limit)
       }
       if (slot.account !== account) await slot.account.nextSlice(workBytes)
       slot.pin(bytes)
@@ -267,29 +286,34 @@ export class RlsListener {
     call: ServerUnaryCall<Buffer, Buffer>,
     caller: Caller,
   ): Promise<Buffer | Partial<ServiceError>> {
-    const { authorizer } = this.#options.entry
-    const may = rightsOf(authorizer, caller)
-    const lacking = may === MAY_ALL ? null : lackingOf(may, method.needs(call.request))
-    if (lacking !== null) return { code: status.PERMISSION_DENIED, details: lackText(caller, lacking) }
-    const answer = await method.handle(call.request)
-    return typeof answer === 'string' ? { code: status.INVALID_ARGUMENT, details: answer } : answer
+    const { authorizer } = this.#options.security
+    const isAllowed = createPermissionCheck(authorizer, caller)
+    const missing =
+      isAllowed === ALLOW_ALL_CHECK ? null : findMissingPermission(isAllowed, method.requires(call.request))
+    if (missing !== null)
+      return { code: status.PERMISSION_DENIED, details: permissionDeniedMessage(caller, missing) }
+    const response = await method.handle(call.request)
+    return typeof response === 'string' ? { code: status.INVALID_ARGUMENT, details: response } : response
   }
 
-  /** The user that a call, or the certificate of its connection, shows; null: it has to show one. */
-  async #principalOf(
+  /**
+   * Resolves to the principal from the call's `authorization` metadata or the client certificate, or to null
+   * if authentication fails.
+   */
+  async #authenticate(
     call: ServerUnaryCall<Buffer, Buffer>,
-    { slot, certified: known }: Connection,
+    { slot, certificatePrincipal }: Connection,
   ): Promise<Principal | null> {
-    const { authenticator } = this.#options.entry
-    if (authenticator === null) return known ?? ANONYMOUS
+    const { authenticator } = this.#options.security
+    if (authenticator === null) return certificatePrincipal ?? ANONYMOUS
     const [header] = call.metadata.get('authorization')
-    const user = await slot.unlessClosed(userOf(header?.toString(), authenticator, slot.host))
+    const user = await slot.unlessClosed(authenticateHeader(header?.toString(), authenticator, slot.host))
     if (typeof user === 'object') return user
-    return user === 'missing' ? (known ?? null) : null
+    return user === 'missing' ? (certificatePrincipal ?? null) : null
   }
 }
 
-function exhausted(limit: string): { readonly code: status; readonly details: string } {
+function resourceExhausted(limit: string): { readonly code: status; readonly details: string } {
   return {
     code: status.RESOURCE_EXHAUSTED,
     details: `a limit was reached (${limit}): retry later, or raise it`,

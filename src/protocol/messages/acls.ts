@@ -1,4 +1,4 @@
-/** Access rules (KIP-140, KIP-290). */
+/** Schemas of the ACL APIs (KIP-140, KIP-290). */
 
 import { array, int8, int16, int32, message, string } from '../schema.ts'
 

@@ -1,4 +1,4 @@
-/** The metadata quorum and the features of the cluster (KIP-584, KIP-595, KIP-853). */
+/** Schemas of the metadata quorum and feature versioning APIs (KIP-584, KIP-595, KIP-853). */
 
 import { array, bool, int8, int16, int32, int64, message, string, uint16, uuid } from '../schema.ts'
 

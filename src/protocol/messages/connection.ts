@@ -1,6 +1,6 @@
 /**
- * The messages with which a connection starts: the headers of every message, ApiVersions (KIP-35, KIP-511, KIP-584) and
- * SASL (KIP-43, KIP-152).
+ * Schemas of the request and response headers, and of connection setup: ApiVersions (KIP-35, KIP-511,
+ * KIP-584) and SASL (KIP-43, KIP-152).
  */
 
 import { array, bool, bytes, int16, int32, int64, message, string } from '../schema.ts'

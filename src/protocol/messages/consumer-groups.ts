@@ -1,4 +1,4 @@
-/** Groups whose assignment the broker computes (KIP-848). */
+/** Schemas of the consumer group protocol with broker-side assignment (KIP-848). */
 
 import { array, bool, int8, int16, int32, message, string, struct, uuid } from '../schema.ts'
 

@@ -1,4 +1,7 @@
-/** The messages that classic consumers put into the opaque bytes of JoinGroup and SyncGroup, behind an int16 version. */
+/**
+ * Schemas of the payloads that classic consumers embed in JoinGroup and SyncGroup, each with an int16 version
+ * prefix.
+ */
 
 import { array, bytes, int32, message, string } from '../schema.ts'
 

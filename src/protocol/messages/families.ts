@@ -23,7 +23,7 @@ import * as topics from './topics.ts'
 import * as transactionRecords from './transaction-records.ts'
 import * as transactions from './transactions.ts'
 
-/** Every file of messages, by its name: the codecs are generated from them. */
+/** All message schema modules, by file name. This is the input of the codec generator. */
 export const FAMILIES = {
   acls,
   cluster,

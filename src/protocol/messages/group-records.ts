@@ -1,4 +1,7 @@
-/** The records of __consumer_offsets: int16 type and key, int16 version and value (KIP-848, KIP-915). */
+/**
+ * Schemas of the records in __consumer_offsets. Keys start with an int16 type, and values with an int16
+ * version (KIP-848, KIP-915).
+ */
 
 import { array, bytes, int8, int32, int64, message, string, struct, uuid } from '../schema.ts'
 

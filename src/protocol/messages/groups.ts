@@ -1,4 +1,6 @@
-/** Classic groups: joining, leaving and looking at them (KIP-345, KIP-394, KIP-559, KIP-699, KIP-800). */
+/**
+ * Schemas of the membership and admin APIs of classic groups (KIP-345, KIP-394, KIP-559, KIP-699, KIP-800).
+ */
 
 import { array, bool, bytes, int8, int16, int32, message, string } from '../schema.ts'
 

@@ -1,4 +1,4 @@
-/** The messages about where on disk partitions lie (KIP-113, KIP-827). */
+/** Schemas of the log directory APIs (KIP-113, KIP-827). */
 
 import { array, bool, int16, int32, int64, message, string } from '../schema.ts'
 

@@ -1,4 +1,4 @@
-/** The messages about where things are: brokers, topics, partitions and their leaders (KIP-700, KIP-966). */
+/** Schemas of the APIs that describe brokers, topics, partitions and leaders (KIP-700, KIP-966). */
 
 import { array, bool, int8, int16, int32, message, string, struct, uuid } from '../schema.ts'
 

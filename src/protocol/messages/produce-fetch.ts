@@ -1,5 +1,6 @@
 /**
- * The data plane: what is appended, read and looked up by time or epoch (KIP-98, KIP-227, KIP-320, KIP-516).
+ * Schemas of the data plane APIs: produce, fetch, offset lookup and record deletion (KIP-98, KIP-227,
+ * KIP-320, KIP-516).
  */
 
 import {

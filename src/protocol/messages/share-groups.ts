@@ -1,4 +1,7 @@
-/** Share groups: records handed out one by one and acknowledged (KIP-932, KIP-1206, KIP-1222). */
+/**
+ * Schemas of the share group APIs, which deliver and acknowledge records individually (KIP-932, KIP-1206,
+ * KIP-1222).
+ */
 
 import { array, bool, int8, int16, int32, int64, message, records, string, struct, uuid } from '../schema.ts'
 

@@ -1,4 +1,4 @@
-/** The records of the share coordinator about share partitions (KIP-932). */
+/** Schemas of the share coordinator APIs, which store the state of share partitions (KIP-932). */
 
 import { array, int8, int16, int32, int64, message, string, uuid } from '../schema.ts'
 

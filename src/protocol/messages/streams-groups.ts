@@ -1,4 +1,4 @@
-/** Groups of Kafka Streams (KIP-1071). */
+/** Schemas of the Kafka Streams group protocol (KIP-1071). */
 
 import { array, bool, int8, int16, int32, int64, message, string, struct, uint16 } from '../schema.ts'
 

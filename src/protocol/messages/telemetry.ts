@@ -1,4 +1,4 @@
-/** Metrics that clients push (KIP-714). */
+/** Schemas of the client telemetry APIs (KIP-714). */
 
 import { array, bool, bytes, int8, int16, int32, message, string, uuid } from '../schema.ts'
 

@@ -1,4 +1,7 @@
-/** Topics and the placing of their partitions (KIP-4, KIP-195, KIP-455, KIP-460). */
+/**
+ * Schemas of the topic administration, leader election and partition reassignment APIs (KIP-4, KIP-195,
+ * KIP-455, KIP-460).
+ */
 
 import { array, bool, int8, int16, int32, message, string, uuid } from '../schema.ts'
 

@@ -1,7 +1,7 @@
 import {
   clientProof,
-  ITERATIONS_MIN,
-  isSame,
+  constantTimeEquals,
+  SCRAM_ITERATIONS_MIN,
   type ScramMechanism,
   saltPassword,
   serverKeyOf,
@@ -10,95 +10,108 @@ import {
 import {
   type ClientFirst,
   clientFinalWithoutProof,
-  clientFirst,
-  readServerFinal,
-  readServerFirst,
+  createClientFirst,
+  parseServerFinal,
+  parseServerFirst,
 } from './messages.ts'
 
-/** The most times that a server may have a client hash its password: it is a second's work or two. */
+/**
+ * Maximum PBKDF2 iteration count that the client accepts from a server. This many take one to two seconds.
+ */
 const ITERATIONS_MAX = 1_000_000
 
-/** A server that does not keep to SCRAM, or does not know the password. */
+/** Thrown if the server violates the SCRAM protocol or cannot prove that it has the user's credentials. */
 export class ScramError extends Error {
   override readonly name = 'ScramError'
 }
 
 /**
- * A user's password at a client. What it is with the salt that servers have of it is kept, so that only the first connection pays for
- * the hashing.
+ * A client's SCRAM password. Caches the salted password, so that only the first connection pays for PBKDF2.
  */
 export class ScramPassword {
   readonly mechanism: ScramMechanism
   readonly #password: string
-  #salted: { readonly of: string; readonly result: Promise<Buffer> } | null = null
+  #cached: { readonly cacheKey: string; readonly result: Promise<Buffer> } | null = null
 
   constructor(mechanism: ScramMechanism, password: string) {
     this.mechanism = mechanism
     this.#password = password
   }
 
-  /** The salted password. */
+  /** Returns the salted password, from the cache if the salt and iteration count are unchanged. */
   salted(salt: Buffer, iterations: number): Promise<Buffer> {
-    const of = `${iterations} ${salt.toString('base64')}`
-    if (this.#salted?.of !== of) {
-      this.#salted = { of, result: saltPassword(this.mechanism, this.#password, salt, iterations) }
+    const cacheKey = `${iterations} ${salt.toString('base64')}`
+    if (this.#cached?.cacheKey !== cacheKey) {
+      this.#cached = { cacheKey, result: saltPassword(this.mechanism, this.#password, salt, iterations) }
     }
-    return this.#salted.result
+    return this.#cached.result
   }
 }
 
-/** The options of one login. */
-interface ScramLogin {
-  /** The name of the user, or the id of a delegation token, whose password is its HMAC in base64. */
+/** The inputs of one SCRAM authentication. */
+interface ScramClientOptions {
+  /** The user name, or a delegation token's ID. A token's password is its HMAC in base64. */
   readonly user: string
   readonly password: ScramPassword
-  /** Printable ASCII without commas, never used before: 18 random bytes in base64 will do. */
+  /** A fresh nonce of printable ASCII without commas, for example 18 random bytes in base64. */
   readonly nonce: string
   readonly isToken?: boolean
 }
 
 /**
- * A client's side of one login by SCRAM: `first` is sent, then the answer of `answer` to the server's first message, and the server's
- * last one goes to `check`. Errors: ScramError, after which the server is not to be trusted.
+ * The client side of one SCRAM exchange. Send `firstMessage`, pass the server's reply to `respond` and send
+ * the result, then pass the final reply to `verifyServerFinal`. After a ScramError, the server must not be
+ * trusted.
  */
 export class ScramClient {
-  /** The first message. */
-  readonly first: Buffer
-  readonly #login: ScramLogin
-  readonly #first: ClientFirst
-  #signature: Buffer | null = null
+  /** The SCRAM client-first message. */
+  readonly firstMessage: Buffer
+  readonly #options: ScramClientOptions
+  readonly #clientFirst: ClientFirst
+  #expectedSignature: Buffer | null = null
 
-  constructor(login: ScramLogin) {
-    this.#login = login
-    this.#first = clientFirst(login.user, login.nonce, login.isToken ?? false)
-    this.first = Buffer.from(this.#first.header + this.#first.bare)
+  constructor(options: ScramClientOptions) {
+    this.#options = options
+    this.#clientFirst = createClientFirst(options.user, options.nonce, options.isToken ?? false)
+    this.firstMessage = Buffer.from(this.#clientFirst.header + this.#clientFirst.bare)
   }
 
-  /** The answer to the server's first message. */
-  async answer(message: Buffer): Promise<Buffer> {
+  /**
+   * Validates the server-first message and returns the client-final message.
+   * @throws ScramError
+   */
+  async respond(message: Buffer): Promise<Buffer> {
     const serverText = message.toString()
-    const { password, nonce } = this.#login
-    const server = readServerFirst(message)
+    const { password, nonce } = this.#options
+    const server = parseServerFirst(message)
     if (server === null) throw new ScramError("the server's SCRAM response is malformed")
     if (!server.nonce.startsWith(nonce) || server.nonce.length === nonce.length)
       throw new ScramError("the server's SCRAM nonce does not match the client's")
-    if (server.iterations < ITERATIONS_MIN || server.iterations > ITERATIONS_MAX)
+    if (server.iterations < SCRAM_ITERATIONS_MIN || server.iterations > ITERATIONS_MAX)
       throw new ScramError(
-        `the server requested ${server.iterations} SCRAM iterations, outside the allowed range of ${ITERATIONS_MIN} to ${ITERATIONS_MAX}`,
+        `the server requested ${server.iterations} SCRAM iterations, outside the allowed range of ${SCRAM_ITERATIONS_MIN} to ${ITERATIONS_MAX}`,
       )
     const salted = await password.salted(server.salt, server.iterations)
-    const withoutProof = clientFinalWithoutProof(this.#first.header, server.nonce)
-    const authMessage = `${this.#first.bare},${serverText},${withoutProof}`
+    const withoutProof = clientFinalWithoutProof(this.#clientFirst.header, server.nonce)
+    const authMessage = `${this.#clientFirst.bare},${serverText},${withoutProof}`
     const { mechanism } = password
-    this.#signature = serverSignature(mechanism, serverKeyOf(mechanism, salted), authMessage)
+    this.#expectedSignature = serverSignature(mechanism, serverKeyOf(mechanism, salted), authMessage)
     const proof = clientProof(mechanism, salted, authMessage)
     return Buffer.from(`${withoutProof},p=${proof.toString('base64')}`)
   }
 
-  /** Checks that the server knows the password too, by its last message. */
-  check(message: Buffer): void {
-    const signature = readServerFinal(message)
-    if (this.#signature === null || signature === null || !isSame(signature, this.#signature))
+  /**
+   * Verifies the signature in the server-final message, which proves that the server has the user's
+   * credentials.
+   * @throws ScramError
+   */
+  verifyServerFinal(message: Buffer): void {
+    const signature = parseServerFinal(message)
+    if (
+      this.#expectedSignature === null ||
+      signature === null ||
+      !constantTimeEquals(signature, this.#expectedSignature)
+    )
       throw new ScramError("the server's SCRAM signature is invalid")
   }
 }

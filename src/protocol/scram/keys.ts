@@ -1,10 +1,13 @@
 import { createHash, createHmac, pbkdf2, pbkdf2Sync, timingSafeEqual } from 'node:crypto'
 
-/** The SCRAM mechanisms that Kafka has (RFC 7677). */
+/** The SCRAM mechanisms that Kafka supports (RFC 7677). */
 export const SCRAM_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 export type ScramMechanism = (typeof SCRAM_MECHANISMS)[number]
 
-/** The keys that a server has of a password: enough to check a client, and not enough to be one (RFC 5802, section 3). */
+/**
+ * The SCRAM credential that a server stores. It is enough to verify a client, but not to impersonate the
+ * client (RFC 5802, section 3).
+ */
 export interface ScramKeys {
   readonly salt: Buffer
   readonly iterations: number
@@ -17,21 +20,21 @@ const HASHES = {
   'SCRAM-SHA-512': { name: 'sha512', bytes: 64 },
 } as const satisfies Record<ScramMechanism, object>
 
-/** The fewest times that a password may be hashed (RFC 7677, section 4). Clients refuse fewer. */
-export const ITERATIONS_MIN = 4_096
+/** Minimum PBKDF2 iteration count (RFC 7677, section 4). Clients reject lower counts. */
+export const SCRAM_ITERATIONS_MIN = 4_096
 
 export function isScramMechanism(name: string): name is ScramMechanism {
   return (SCRAM_MECHANISMS as readonly string[]).includes(name)
 }
 
-/** The bytes of each key and of each proof. */
-export function keyBytesOf(mechanism: ScramMechanism): number {
+/** Returns the size of the mechanism's keys and proofs in bytes. */
+export function scramKeyBytes(mechanism: ScramMechanism): number {
   return HASHES[mechanism].bytes
 }
 
 /**
- * The salted password: PBKDF2, on a thread of Node's pool, for some milliseconds. The password is taken as its UTF-8, without
- * SASLprep, as Kafka and its clients do.
+ * Computes the SCRAM salted password with PBKDF2 on the thread pool, which takes a few milliseconds. Like
+ * Kafka and its clients, uses the password's UTF-8 bytes without SASLprep.
  */
 export function saltPassword(
   mechanism: ScramMechanism,
@@ -48,8 +51,8 @@ export function saltPassword(
   })
 }
 
-/** The salted password, made in the calling thread. */
-export function saltPasswordHere(
+/** Computes the SCRAM salted password with PBKDF2, blocking the calling thread. */
+export function saltPasswordSync(
   mechanism: ScramMechanism,
   password: string,
   salt: Uint8Array,
@@ -59,8 +62,8 @@ export function saltPasswordHere(
   return pbkdf2Sync(password, salt, iterations, bytes, name)
 }
 
-/** The keys that a server keeps of a salted password. */
-export function scramKeysOf(
+/** Derives the credential that a server stores from a salted password. */
+export function deriveScramKeys(
   mechanism: ScramMechanism,
   salted: Buffer,
   salt: Buffer,
@@ -70,25 +73,28 @@ export function scramKeysOf(
   return { salt, iterations, storedKey, serverKey: serverKeyOf(mechanism, salted) }
 }
 
-/** The client's proof that it knows the password: its key, hidden by a signature of everything that was said. */
+/** Computes the SCRAM ClientProof: the client key XORed with a signature of the exchanged messages. */
 export function clientProof(mechanism: ScramMechanism, salted: Buffer, authMessage: string): Buffer {
   const clientKey = clientKeyOf(mechanism, salted)
-  return exclusiveOr(clientKey, hmac(mechanism, storedKeyOf(mechanism, clientKey), authMessage))
+  return xor(clientKey, hmac(mechanism, storedKeyOf(mechanism, clientKey), authMessage))
 }
 
-/** Whether a client's proof was made with the password of these keys. Takes the same time for every proof of the right length. */
-export function isClientProof(
+/**
+ * Returns whether a SCRAM ClientProof matches `storedKey`. Runs in constant time for proofs of the correct
+ * length.
+ */
+export function isClientProofValid(
   mechanism: ScramMechanism,
   storedKey: Buffer,
   authMessage: string,
   proof: Buffer,
 ): boolean {
-  if (proof.length !== keyBytesOf(mechanism)) return false
-  const clientKey = exclusiveOr(proof, hmac(mechanism, storedKey, authMessage))
-  return isSame(storedKeyOf(mechanism, clientKey), storedKey)
+  if (proof.length !== scramKeyBytes(mechanism)) return false
+  const clientKey = xor(proof, hmac(mechanism, storedKey, authMessage))
+  return constantTimeEquals(storedKeyOf(mechanism, clientKey), storedKey)
 }
 
-/** The server's proof that it knows the password's keys. */
+/** Computes the SCRAM ServerSignature, which proves that the server has the user's credential. */
 export function serverSignature(mechanism: ScramMechanism, serverKey: Buffer, authMessage: string): Buffer {
   return hmac(mechanism, serverKey, authMessage)
 }
@@ -97,9 +103,9 @@ export function serverKeyOf(mechanism: ScramMechanism, salted: Buffer): Buffer {
   return hmac(mechanism, salted, 'Server Key')
 }
 
-/** Compares in a time that does not tell where they differ. */
-export function isSame(one: Buffer, other: Buffer): boolean {
-  return one.length === other.length && timingSafeEqual(one, other)
+/** Compares two buffers without revealing through timing at which byte they differ. */
+export function constantTimeEquals(a: Buffer, b: Buffer): boolean {
+  return a.length === b.length && timingSafeEqual(a, b)
 }
 
 function clientKeyOf(mechanism: ScramMechanism, salted: Buffer): Buffer {
@@ -114,8 +120,8 @@ function hmac(mechanism: ScramMechanism, key: Buffer, text: string): Buffer {
   return createHmac(HASHES[mechanism].name, key).update(text).digest()
 }
 
-function exclusiveOr(one: Buffer, other: Buffer): Buffer {
-  const result = Buffer.alloc(one.length)
-  for (let index = 0; index < one.length; index++) result[index] = one[index]! ^ other[index]!
+function xor(a: Buffer, b: Buffer): Buffer {
+  const result = Buffer.alloc(a.length)
+  for (let index = 0; index < a.length; index++) result[index] = a[index]! ^ b[index]!
   return result
 }

@@ -1,41 +1,42 @@
 /**
- * The four messages of SCRAM (RFC 5802, section 7), without channel binding:
+ * The four SCRAM messages (RFC 5802, section 7), without channel binding:
  *
  *     client first   n,[a=AUTHZID],n=USER,r=NONCE[,EXTENSION…]
  *     server first   r=NONCE+SERVERNONCE,s=SALT,i=ITERATIONS
- *     client final   c=BASE64 of the client's header,r=WHOLENONCE,p=PROOF
+ *     client final   c=BASE64 of the client's header,r=NONCE+SERVERNONCE,p=PROOF
  *     server final   v=SIGNATURE
  *
- * Both sides sign the text of the first three as it was sent, so messages are kept as they came. A message that can't be read is null.
+ * Both sides sign the exact text of the first three messages, so the original text is preserved. The parsers
+ * return null for a malformed message.
  */
 
-/** A client's first message. */
+/** A SCRAM client-first message. */
 export interface ClientFirst {
-  /** The beginning, which is sent again in the final message: `n,,`. */
+  /** The GS2 header, such as `n,,`, which the client repeats in its final message. */
   readonly header: string
-  /** The user as whom the client wants to act; null: as itself. */
+  /** The identity that the client requests to act as, or null to act as `user`. */
   readonly authorizationId: string | null
-  /** All that follows the header, which is signed. */
+  /** The message text after the GS2 header. Both sides sign this text. */
   readonly bare: string
   readonly user: string
   readonly nonce: string
-  /** The user is the id of a delegation token, and the password its HMAC (KIP-48). */
+  /** If true, `user` is a delegation token's ID and the password is the token's HMAC (KIP-48). */
   readonly isToken: boolean
 }
 
-/** A server's first message. */
+/** A SCRAM server-first message. */
 interface ServerFirst {
-  /** The client's nonce and the server's behind it. */
+  /** The client's nonce followed by the server's nonce. */
   readonly nonce: string
   readonly salt: Buffer
   readonly iterations: number
 }
 
-/** A client's last message. */
+/** A SCRAM client-final message. */
 interface ClientFinal {
   readonly header: string
   readonly nonce: string
-  /** All before the proof, which is signed. */
+  /** The message text before the proof. Both sides sign this text. */
   readonly withoutProof: string
   readonly proof: Buffer
 }
@@ -49,52 +50,52 @@ const CLIENT_FINAL =
 const SERVER_FINAL = /^v=([A-Za-z0-9+/]+={0,2})(?:,[A-Za-z]+=[^\0,]+)*$/
 const TOKEN_EXTENSION = 'tokenauth=true'
 
-/** The longest message that is read at all. Names and nonces are far shorter. */
+/** Longer messages are rejected without parsing. Real names and nonces are far shorter. */
 const MESSAGE_BYTES_MAX = 16_384
 
-/** The client's first message of a user, or of a delegation token. */
-export function clientFirst(user: string, nonce: string, isToken: boolean): ClientFirst {
+/** Builds the SCRAM client-first message for a user or a delegation token. */
+export function createClientFirst(user: string, nonce: string, isToken: boolean): ClientFirst {
   const escaped = user.replaceAll('=', '=3D').replaceAll(',', '=2C')
   const bare = `n=${escaped},r=${nonce}${isToken ? `,${TOKEN_EXTENSION}` : ''}`
   return { header: 'n,,', authorizationId: null, bare, user, nonce, isToken }
 }
 
-/** Reads a client's first message. */
-export function readClientFirst(message: Buffer): ClientFirst | null {
-  const match = matchOf(CLIENT_FIRST, message)
+/** Parses a SCRAM client-first message, or returns null if it is malformed. */
+export function parseClientFirst(message: Buffer): ClientFirst | null {
+  const match = matchMessage(CLIENT_FIRST, message)
   if (match === null) return null
   const [, header, authorizationId, bare, user, nonce, extensions] = match
   return {
     header: header!,
-    authorizationId: authorizationId === undefined ? null : unescaped(authorizationId),
+    authorizationId: authorizationId === undefined ? null : unescapeName(authorizationId),
     bare: bare!,
-    user: unescaped(user!),
+    user: unescapeName(user!),
     nonce: nonce!,
     isToken: extensions!.split(',').some((extension) => extension.toLowerCase() === TOKEN_EXTENSION),
   }
 }
 
-/** The text of a server's first message. */
-export function serverFirst({ nonce, salt, iterations }: ServerFirst): string {
+/** Returns the text of a SCRAM server-first message. */
+export function formatServerFirst({ nonce, salt, iterations }: ServerFirst): string {
   return `r=${nonce},s=${salt.toString('base64')},i=${iterations}`
 }
 
-/** Reads a server's first message. */
-export function readServerFirst(message: Buffer): ServerFirst | null {
-  const match = matchOf(SERVER_FIRST, message)
+/** Parses a SCRAM server-first message, or returns null if it is malformed. */
+export function parseServerFirst(message: Buffer): ServerFirst | null {
+  const match = matchMessage(SERVER_FIRST, message)
   if (match === null) return null
   const [, nonce, salt, iterations] = match
   return { nonce: nonce!, salt: Buffer.from(salt!, 'base64'), iterations: Number(iterations) }
 }
 
-/** The client's final message up to its proof, which is signed. */
+/** Returns the signed part of the SCRAM client-final message, which is everything before the proof. */
 export function clientFinalWithoutProof(header: string, nonce: string): string {
   return `c=${Buffer.from(header).toString('base64')},r=${nonce}`
 }
 
-/** Reads a client's last message. */
-export function readClientFinal(message: Buffer): ClientFinal | null {
-  const match = matchOf(CLIENT_FINAL, message)
+/** Parses a SCRAM client-final message, or returns null if it is malformed. */
+export function parseClientFinal(message: Buffer): ClientFinal | null {
+  const match = matchMessage(CLIENT_FINAL, message)
   if (match === null) return null
   const [, withoutProof, header, nonce, proof] = match
   return {
@@ -105,16 +106,19 @@ export function readClientFinal(message: Buffer): ClientFinal | null {
   }
 }
 
-/** The signature in a server's last message; null: it refuses, or can't be read. */
-export function readServerFinal(message: Buffer): Buffer | null {
-  const signature = matchOf(SERVER_FINAL, message)?.[1]
+/**
+ * Returns the signature in a SCRAM server-final message, or null if the message reports an error or is
+ * malformed.
+ */
+export function parseServerFinal(message: Buffer): Buffer | null {
+  const signature = matchMessage(SERVER_FINAL, message)?.[1]
   return signature === undefined ? null : Buffer.from(signature, 'base64')
 }
 
-function matchOf(pattern: RegExp, message: Buffer): RegExpExecArray | null {
+function matchMessage(pattern: RegExp, message: Buffer): RegExpExecArray | null {
   return message.length > MESSAGE_BYTES_MAX ? null : pattern.exec(message.toString())
 }
 
-function unescaped(name: string): string {
+function unescapeName(name: string): string {
   return name.replaceAll('=2C', ',').replaceAll('=3D', '=')
 }

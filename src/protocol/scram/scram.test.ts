@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { ScramClient, ScramError, ScramPassword } from './client.ts'
-import { isClientProof, saltPassword, scramKeysOf, serverSignature } from './keys.ts'
-import { clientFirst, readClientFinal, readClientFirst, serverFirst } from './messages.ts'
+import { deriveScramKeys, isClientProofValid, saltPassword, serverSignature } from './keys.ts'
+import { createClientFirst, formatServerFirst, parseClientFinal, parseClientFirst } from './messages.ts'
 
 /** The example of RFC 7677, section 3. */
 const RFC = {
@@ -13,41 +13,48 @@ const RFC = {
   serverFinal: 'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=',
 }
 
-function login(nonce = RFC.nonce, password = 'pencil'): ScramClient {
+function createClient(nonce = RFC.nonce, password = 'pencil'): ScramClient {
   return new ScramClient({ user: 'user', password: new ScramPassword('SCRAM-SHA-256', password), nonce })
 }
 
-describe('a client of SCRAM', () => {
-  it('says what the example of RFC 7677 says, and takes its answers', async () => {
-    const client = login()
-    expect(client.first.toString()).toBe(RFC.clientFirst)
-    expect((await client.answer(Buffer.from(RFC.serverFirst))).toString()).toBe(RFC.clientFinal)
-    expect(() => client.check(Buffer.from(RFC.serverFinal))).not.toThrow()
+describe('ScramClient', () => {
+  it('reproduces the example exchange of RFC 7677', async () => {
+    const client = createClient()
+    expect(client.firstMessage.toString()).toBe(RFC.clientFirst)
+    expect((await client.respond(Buffer.from(RFC.serverFirst))).toString()).toBe(RFC.clientFinal)
+    expect(() => client.verifyServerFinal(Buffer.from(RFC.serverFinal))).not.toThrow()
   })
 
-  it('refuses a server that does not know the password', async () => {
-    const client = login()
-    expect(() => client.check(Buffer.from(RFC.serverFinal))).toThrow(ScramError)
-    await client.answer(Buffer.from(RFC.serverFirst))
-    const others = ['v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95H4=', 'v=6rri', 'e=other-error', '', 'v=']
-    for (const other of others) expect(() => client.check(Buffer.from(other)), other).toThrow(ScramError)
+  it('rejects an invalid server signature', async () => {
+    const client = createClient()
+    expect(() => client.verifyServerFinal(Buffer.from(RFC.serverFinal))).toThrow(ScramError)
+    await client.respond(Buffer.from(RFC.serverFirst))
+    const invalidMessages = [
+      'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95H4=',
+      'v=6rri',
+      'e=other-error',
+      '',
+      'v=',
+    ]
+    for (const message of invalidMessages)
+      expect(() => client.verifyServerFinal(Buffer.from(message)), message).toThrow(ScramError)
   })
 
-  it('refuses a nonce that is not its own, few iterations, far too many, and what is no message', async () => {
-    const whole = 'r=rOprNGfwEbeRWgbNEkqO1,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096'
-    const others = [
-      whole.replace('O1', 'P1'),
-      whole.replace('O1', 'O'),
-      whole.replace('4096', '4095'),
-      whole.replace('4096', '999999999'),
-      whole.replace(',i=4096', ''),
+  it('rejects a mismatched nonce, an out-of-range iteration count and malformed messages', async () => {
+    const valid = 'r=rOprNGfwEbeRWgbNEkqO1,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096'
+    const invalidMessages = [
+      valid.replace('O1', 'P1'),
+      valid.replace('O1', 'O'),
+      valid.replace('4096', '4095'),
+      valid.replace('4096', '999999999'),
+      valid.replace(',i=4096', ''),
       '',
     ]
-    for (const other of others)
-      await expect(login().answer(Buffer.from(other)), other).rejects.toThrow(ScramError)
+    for (const message of invalidMessages)
+      await expect(createClient().respond(Buffer.from(message)), message).rejects.toThrow(ScramError)
   })
 
-  it('hashes its password once for the salt that servers have of it', async () => {
+  it('caches the salted password for the same salt and iteration count', async () => {
     const password = new ScramPassword('SCRAM-SHA-512', 'pencil')
     const salt = Buffer.from('salt')
     const salted = password.salted(salt, 4096)
@@ -57,30 +64,32 @@ describe('a client of SCRAM', () => {
   })
 })
 
-describe('the keys that a server has of a password', () => {
-  it('tell whether a client knows it, and show it that the server does', async () => {
+describe('SCRAM server keys', () => {
+  it('verify the client proof and produce the server signature', async () => {
     const salt = Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64')
     const salted = await saltPassword('SCRAM-SHA-256', 'pencil', salt, 4096)
-    const { storedKey, serverKey } = scramKeysOf('SCRAM-SHA-256', salted, salt, 4096)
-    const final = readClientFinal(Buffer.from(RFC.clientFinal))!
+    const { storedKey, serverKey } = deriveScramKeys('SCRAM-SHA-256', salted, salt, 4096)
+    const final = parseClientFinal(Buffer.from(RFC.clientFinal))!
     const authMessage = `${RFC.clientFirst.slice(3)},${RFC.serverFirst},${final.withoutProof}`
-    expect(isClientProof('SCRAM-SHA-256', storedKey, authMessage, final.proof)).toBe(true)
-    expect(isClientProof('SCRAM-SHA-256', storedKey, `${authMessage}x`, final.proof)).toBe(false)
-    expect(isClientProof('SCRAM-SHA-256', storedKey, authMessage, final.proof.subarray(1))).toBe(false)
+    expect(isClientProofValid('SCRAM-SHA-256', storedKey, authMessage, final.proof)).toBe(true)
+    expect(isClientProofValid('SCRAM-SHA-256', storedKey, `${authMessage}x`, final.proof)).toBe(false)
+    expect(isClientProofValid('SCRAM-SHA-256', storedKey, authMessage, final.proof.subarray(1))).toBe(false)
     const signature = serverSignature('SCRAM-SHA-256', serverKey, authMessage)
     expect(`v=${signature.toString('base64')}`).toBe(RFC.serverFinal)
   })
 })
 
-describe("a client's first message", () => {
-  it('has names with commas and equals signs', () => {
-    const { header, bare } = clientFirst('CN=a,O=b=2C', 'abc', true)
+describe('client-first-message', () => {
+  it('escapes commas and equals signs in the user name', () => {
+    const { header, bare } = createClientFirst('CN=a,O=b=2C', 'abc', true)
     expect(header + bare).toBe('n,,n=CN=3Da=2CO=3Db=3D2C,r=abc,tokenauth=true')
-    expect(readClientFirst(Buffer.from(header + bare))).toEqual(clientFirst('CN=a,O=b=2C', 'abc', true))
+    expect(parseClientFirst(Buffer.from(header + bare))).toEqual(
+      createClientFirst('CN=a,O=b=2C', 'abc', true),
+    )
   })
 
-  it('may name whom the client wants to be, and have extensions', () => {
-    expect(readClientFirst(Buffer.from('n,a=al=2Cice,m=x,n=bob,r=abc,foo=bar,Tokenauth=true'))).toEqual({
+  it('may contain an authorization ID and extensions', () => {
+    expect(parseClientFirst(Buffer.from('n,a=al=2Cice,m=x,n=bob,r=abc,foo=bar,Tokenauth=true'))).toEqual({
       header: 'n,a=al=2Cice,',
       authorizationId: 'al,ice',
       bare: 'm=x,n=bob,r=abc,foo=bar,Tokenauth=true',
@@ -90,8 +99,8 @@ describe("a client's first message", () => {
     })
   })
 
-  it('is refused with channel binding, without a nonce or a name, and with a name that is not escaped', () => {
-    const others = [
+  it('is rejected if it uses channel binding or has a missing or malformed name or nonce', () => {
+    const invalidMessages = [
       'y,,n=a,r=b',
       'p=tls-unique,,n=a,r=b',
       'n,,n=a',
@@ -104,14 +113,14 @@ describe("a client's first message", () => {
       `n,,n=${'a'.repeat(20_000)},r=b`,
       '',
     ]
-    for (const other of others) expect(readClientFirst(Buffer.from(other)), other).toBeNull()
+    for (const message of invalidMessages) expect(parseClientFirst(Buffer.from(message)), message).toBeNull()
   })
 })
 
-describe("a server's first message", () => {
-  it('is as in the example of RFC 7677', () => {
+describe('server-first-message', () => {
+  it('matches the example of RFC 7677', () => {
     const salt = Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64')
     const nonce = 'rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0'
-    expect(serverFirst({ nonce, salt, iterations: 4096 })).toBe(RFC.serverFirst)
+    expect(formatServerFirst({ nonce, salt, iterations: 4096 })).toBe(RFC.serverFirst)
   })
 })

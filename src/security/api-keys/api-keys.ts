@@ -1,150 +1,162 @@
 import { createHash } from 'node:crypto'
-import type { Principal } from '../../base/access.ts'
 import type { Environment } from '../../base/environment.ts'
-import { Lane } from '../../base/lane.ts'
-import type { ScopeRule } from '../../base/owner.ts'
-import type { AccessStore, Entry } from '../access-store.ts'
-import { inheritedLimits, mayOwn } from '../owned-entries.ts'
-import { scopeOf } from './key-scope.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { Principal } from '../model/access-control.ts'
+import type { ScopeRule } from '../model/owner.ts'
+import { inheritedLimits, isWithinOwnerLimits } from '../owned-credentials.ts'
+import type { SecurityEntry, SecurityStore } from '../security-store.ts'
+import { createApiKeyScope } from './key-scope.ts'
 
-/** Begins every key, so that programs which look for secrets in places where none should be can tell one. */
+/** The prefix of every API key, which lets secret scanners recognize leaked keys. */
 const PREFIX = 'mr_'
-const KEY = /^mr_[A-Za-z0-9_-]{43}$/
+const KEY_PATTERN = /^mr_[A-Za-z0-9_-]{43}$/
 const KEY_BYTES = 32
-/** The characters of a key's hash by which people name it. */
+/** The number of leading characters of a key's hash that form its public ID. */
 const ID_LENGTH = 12
 const TABLE = 'api-key'
 
-interface KeyTerms {
+interface ApiKeyAttributes {
   readonly owner: string
-  /** Says to people what the key is for. */
+  /** A human-readable description of the key's purpose. */
   readonly description: string
-  /** null: all that its owner may do. */
+  /** The permissions that the key is restricted to, or null for all of its owner's permissions. */
   readonly scope: readonly ScopeRule[] | null
 }
 
-/** An API key as it is shown: not the key itself, which nobody knows but its owner. Times are ms since 1970. */
-export interface ApiKey extends KeyTerms {
+/** The metadata of an API key, without the secret. Times are in ms since the Unix epoch. */
+export interface ApiKey extends ApiKeyAttributes {
   readonly id: string
   readonly createdMs: number
-  /** null: it has no end. */
+  /** The expiry time, or null if the key never expires. */
   readonly expiresMs: number | null
 }
 
-/** API keys (`mr_…`): secrets by which programs act for a user. Of each only the SHA-256 is kept, which is enough for 32 random bytes. */
+/**
+ * Creates, verifies and revokes API keys (`mr_…`), with which programs authenticate as a user. Only the
+ * SHA-256 hash of a key is stored, which is safe because a key has 32 random bytes.
+ */
 export class ApiKeys {
-  readonly #store: AccessStore
+  readonly #store: SecurityStore
   readonly #environment: Environment
-  readonly #principals = new WeakMap<Entry, Principal>()
-  /** One at a time, so that each is counted before the next. */
-  readonly #making = new Lane()
+  readonly #principals = new WeakMap<SecurityEntry, Principal>()
+  /** Serializes key creation, so that concurrent requests cannot exceed the per-user limit. */
+  readonly #creationQueue = new SerialQueue()
 
-  constructor(store: AccessStore, environment: Environment) {
+  constructor(store: SecurityStore, environment: Environment) {
     this.#store = store
     this.#environment = environment
-    // Its keys would count again for whoever is given the name later.
+    // Revoke a deleted user's keys. Otherwise they would be valid for a later user with the same name.
     store.subscribe((table, name) => {
-      if (table === 'user' && !store.entries('user').has(name)) void this.#revoke((key) => key.owner === name)
+      if (table === 'user' && !store.entries('user').has(name))
+        void this.#revokeMatching((key) => key.owner === name)
     })
   }
 
-  /** Whether a text has the form of an API key. */
+  /** Returns whether a string has the format of an API key. */
   static isKey(text: string): boolean {
-    return KEY.test(text)
+    return KEY_PATTERN.test(text)
   }
 
-  /** The user for whom a key acts, with what it may do of that; null: there is no such key, or its time is over. */
+  /**
+   * Returns the key's owner as a principal restricted to the key's scope, or null if the key is unknown or
+   * expired.
+   */
   principalOf(key: string): Principal | null {
-    const hash = KEY.test(key) ? hashOf(key) : ''
-    const entry = this.#currentEntry(hash)
+    const hash = KEY_PATTERN.test(key) ? hashOf(key) : ''
+    const entry = this.#validEntry(hash)
     if (entry === null) return null
-    const known = this.#principals.get(entry)
-    if (known !== undefined) return known
-    const { owner, scope } = termsOf(entry)
-    const isOver = (): boolean => this.#currentEntry(hash) === null
-    const principal = { name: owner, scope: scopeOf(scope), isOver }
+    const cached = this.#principals.get(entry)
+    if (cached !== undefined) return cached
+    const { owner, scope } = attributesOf(entry)
+    const isRevoked = (): boolean => this.#validEntry(hash) === null
+    const principal = { name: owner, scope: createApiKeyScope(scope), isRevoked }
     this.#principals.set(entry, principal)
     return principal
   }
 
-  /** The keys of the owners that `isListed` accepts, newest first. The scopes of other keys are not parsed. */
+  /**
+   * Returns the keys of the owners that `isListed` accepts, newest first. The scopes of other keys are not
+   * parsed.
+   */
   list(isListed: (owner: string) => boolean = () => true): readonly ApiKey[] {
     const entries = [...this.#store.entries(TABLE)].filter(([, entry]) => isListed(entry.get('owner') ?? ''))
     const keys = entries.map(([hash, entry]) => ({
       id: idOf(hash),
       createdMs: Number(entry.get('created')),
       expiresMs: expiryOf(entry),
-      ...termsOf(entry),
+      ...attributesOf(entry),
     }))
-    return keys.sort((one, other) => other.createdMs - one.createdMs)
+    return keys.sort((a, b) => b.createdMs - a.createdMs)
   }
 
   /**
-   * Makes a key, which counts for so long, or for ever. It is known here alone, and can't be shown again. null: its owner has as many as it may
-   * have; a text says why there can be none now.
+   * Creates an API key. A null `lifetimeMs` requests a key without expiry. The secret is returned only here
+   * and cannot be retrieved later. Resolves to null if the owner has reached the key limit, or to an error
+   * message if the key cannot be stored.
    */
   async create(
-    { lifetimeMs, ...terms }: KeyTerms & { readonly lifetimeMs: number | null },
+    { lifetimeMs, ...attributes }: ApiKeyAttributes & { readonly lifetimeMs: number | null },
     creator?: Principal,
-  ): Promise<{ readonly key: string; readonly shown: ApiKey } | string | null> {
+  ): Promise<{ readonly key: string; readonly metadata: ApiKey } | string | null> {
     const key = PREFIX + this.#environment.randomBytes(KEY_BYTES).toString('base64url')
     const hash = hashOf(key)
     const createdMs = this.#environment.wallMs()
-    const { owner, description, scope } = terms
+    const { owner, description, scope } = attributes
     const { expiresMsMax, preconditions } = inheritedLimits(this.#store, owner, creator)
     const endMs = Math.min(createdMs + (lifetimeMs ?? Number.POSITIVE_INFINITY), expiresMsMax)
     const expiresMs = Number.isFinite(endMs) ? endMs : null
-    const texts = {
+    const fields = {
       owner,
       description,
       created: String(createdMs),
       ...(expiresMs === null ? {} : { expires: String(expiresMs) }),
       ...(scope === null ? {} : { scope: JSON.stringify(scope) }),
     }
-    const change = { table: TABLE, name: hash, texts: Object.entries(texts), preconditions } as const
-    const refusals = await this.#making.run(async () => {
-      const hasRoom = (): boolean => mayOwn(this.#store.entries(TABLE), owner, change)
-      if (!hasRoom()) await this.#revoke((other) => other.owner === owner && isOver(other, createdMs))
-      return hasRoom() ? this.#store.change([change]) : null
+    const change = { table: TABLE, name: hash, fields: Object.entries(fields), preconditions } as const
+    const errors = await this.#creationQueue.run(async () => {
+      const hasCapacity = (): boolean => isWithinOwnerLimits(this.#store.entries(TABLE), owner, change)
+      if (!hasCapacity())
+        await this.#revokeMatching((existing) => existing.owner === owner && isExpired(existing, createdMs))
+      return hasCapacity() ? this.#store.change([change]) : null
     })
-    if (refusals === null) return null
-    if (typeof refusals[0] === 'string') return refusals[0]
-    return { key, shown: { id: idOf(hash), createdMs, expiresMs, ...terms } }
+    if (errors === null) return null
+    if (typeof errors[0] === 'string') return errors[0]
+    return { key, metadata: { id: idOf(hash), createdMs, expiresMs, ...attributes } }
   }
 
-  /** Ends a key, here and on all brokers. A text says why not; null: it is gone. */
+  /** Revokes a key on all brokers. Resolves to null on success, or to an error message. */
   revoke(id: string): Promise<string | null> {
-    return this.#revoke((key) => key.id === id)
+    return this.#revokeMatching((key) => key.id === id)
   }
 
-  /** The entry of a key that counts now; null: there is none. */
-  #currentEntry(hash: string): Entry | null {
+  /** Returns the stored entry for a key hash, or null if the key is unknown or expired. */
+  #validEntry(hash: string): SecurityEntry | null {
     const entry = this.#store.entries(TABLE).get(hash)
     if (entry === undefined) return null
     const expiresMs = expiryOf(entry)
     return expiresMs !== null && expiresMs <= this.#environment.wallMs() ? null : entry
   }
 
-  async #revoke(isMeant: (key: ApiKey) => boolean): Promise<string | null> {
+  async #revokeMatching(matches: (key: ApiKey) => boolean): Promise<string | null> {
     const ids = new Set(
       this.list()
-        .filter(isMeant)
+        .filter(matches)
         .map(({ id }) => id),
     )
     if (ids.size === 0) return null
     const entries = [...this.#store.entries(TABLE)].filter(([hash]) => ids.has(idOf(hash)))
-    const refusals = await this.#store.change(
+    const errors = await this.#store.change(
       entries.map(([name, entry]) => ({
         table: TABLE,
         name,
-        texts: [...entry.keys()].map((text) => [text, null]),
+        fields: [...entry.keys()].map((field) => [field, null]),
       })),
     )
-    return refusals.find((refusal) => refusal !== null) ?? null
+    return errors.find((error) => error !== null) ?? null
   }
 }
 
-function termsOf(entry: Entry): KeyTerms {
+function attributesOf(entry: SecurityEntry): ApiKeyAttributes {
   const scope = entry.get('scope')
   return {
     owner: entry.get('owner') ?? '',
@@ -153,11 +165,11 @@ function termsOf(entry: Entry): KeyTerms {
   }
 }
 
-function isOver({ expiresMs }: ApiKey, nowMs: number): boolean {
+function isExpired({ expiresMs }: ApiKey, nowMs: number): boolean {
   return expiresMs !== null && expiresMs <= nowMs
 }
 
-function expiryOf(entry: Entry): number | null {
+function expiryOf(entry: SecurityEntry): number | null {
   const expires = entry.get('expires')
   return expires === undefined ? null : Number(expires)
 }
@@ -166,7 +178,10 @@ function hashOf(key: string): string {
   return createHash('sha256').update(key).digest('base64url')
 }
 
-/** The id of a key, which people give to commands: with a dash in front it would be taken for an option. */
+/**
+ * Derives a key's public ID from its hash. A leading dash is replaced, because the CLI would parse the ID as
+ * an option.
+ */
 function idOf(hash: string): string {
   return hash.slice(0, ID_LENGTH).replace(/^-/, '_')
 }

@@ -1,25 +1,28 @@
-import type { Operation, ResourceType, Scope } from '../../base/access.ts'
-import type { ScopeRule } from '../../base/owner.ts'
-import { ALL_NAMES } from '../rules/access-rule.ts'
-import { needsExactName } from '../rules/protected-access.ts'
-import { bitOf, grantOf } from '../rules/rights.ts'
+import { ACL_WILDCARD } from '../acl/acl-binding.ts'
+import { aclGrantOf, operationBitOf } from '../acl/principal-acls.ts'
+import { requiresExactAcl } from '../acl/protected-topics.ts'
+import type { ApiKeyScope, Operation, ResourceType } from '../model/access-control.ts'
+import type { ScopeRule } from '../model/owner.ts'
 
-/** The scope of an API key that has all rights of its owner. */
-const WHOLE: Scope = { includes: () => true, includesAny: () => true }
+/** The scope of an API key that has all of its owner's permissions. */
+const UNRESTRICTED: ApiKeyScope = { includes: () => true, includesAny: () => true }
 
-/** The scope that rules describe, with the operations that others imply; null: all that the owner may do. */
-export function scopeOf(rules: readonly ScopeRule[] | null): Scope {
-  if (rules === null) return WHOLE
+/**
+ * Builds an API key's scope from its rules, including implied operations (`read` implies `describe`). If
+ * `rules` is null, the key has all of its owner's permissions.
+ */
+export function createApiKeyScope(rules: readonly ScopeRule[] | null): ApiKeyScope {
+  if (rules === null) return UNRESTRICTED
   const grants = rules.map((rule) => ({
     ...rule,
-    bits: grantOf(new Map([[`allow|${rule.operation}`, '']])).allowed,
+    bits: aclGrantOf(new Map([[`allow|${rule.operation}`, '']])).allowed,
   }))
   const includes = (operation: Operation, type: ResourceType, name: string | null): boolean =>
     grants.some(
       (grant) =>
         grant.type === type &&
-        (grant.bits & bitOf(operation)) !== 0 &&
-        (name === null || isOf(grant, name, needsExactName(operation, type, name))),
+        (grant.bits & operationBitOf(operation)) !== 0 &&
+        (name === null || matchesName(grant, name, requiresExactAcl(operation, type, name))),
     )
   return {
     includes,
@@ -27,8 +30,8 @@ export function scopeOf(rules: readonly ScopeRule[] | null): Scope {
   }
 }
 
-function isOf({ pattern, name: patternName }: ScopeRule, name: string, isExact: boolean): boolean {
+function matchesName({ pattern, name: patternName }: ScopeRule, name: string, isExact: boolean): boolean {
   if (isExact) return pattern === 'literal' && patternName === name
   if (pattern === 'prefixed') return name.startsWith(patternName)
-  return patternName === name || patternName === ALL_NAMES
+  return patternName === name || patternName === ACL_WILDCARD
 }

@@ -1,13 +1,24 @@
-import { ANONYMOUS, CLUSTER_NAME } from '../../base/access.ts'
-import { notAllowed, problemsOf } from '../../base/http-problem.ts'
-import { type HttpAnswer, type HttpRequest, type HttpRoute, jsonAnswer } from '../../base/http-route.ts'
-import type { ScopeRule } from '../../base/owner.ts'
+import { defineProblems, permissionDeniedResponse } from '../../extensions/api/http-problem.ts'
+import {
+  type HttpRequest,
+  type HttpResponse,
+  type HttpRoute,
+  jsonResponse,
+} from '../../extensions/api/http-route.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
+import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../model/access-control.ts'
+import type { ScopeRule } from '../model/owner.ts'
 import type { ApiKey, ApiKeys } from './api-keys.ts'
-import { DOCS } from './route-docs.ts'
-import { ID_PARAMETER, KEY, KEYS, MADE_KEY, NEW_KEY } from './shapes.ts'
+import { API_KEY_ROUTE_DOCS } from './route-docs.ts'
+import {
+  API_KEY_ID_PARAMETER,
+  API_KEY_LIST,
+  API_KEY_METADATA,
+  CREATED_API_KEY,
+  NEW_API_KEY,
+} from './schemas.ts'
 
-const problem = problemsOf({
+const problem = defineProblems({
   'bad-request': { status: 400, title: 'Invalid request' },
   'api-key-not-allowed': { status: 403, title: 'An API key cannot create API keys' },
   'not-found': { status: 404, title: 'API key not found' },
@@ -15,73 +26,81 @@ const problem = problemsOf({
   'not-ready': { status: 503, title: 'API keys are temporarily unavailable' },
 })
 
-interface NewKey {
+interface CreateKeyBody {
   readonly owner?: string
   readonly description: string
   readonly expires_in_ms?: number
   readonly scope?: readonly ScopeRule[]
 }
 
-// Everybody has a say about their own keys, and about those of others with rights on the cluster.
-const OF_ALL = { path: '/v1/api-keys', group: 'Access', needs: 'admission' } as const
+// Users manage their own keys. Managing other users' keys requires permissions on the cluster.
+const ROUTE_DEFAULTS = { path: '/v1/api-keys', group: 'Access', requires: 'authentication' } as const
 
-/** The API keys of a broker. */
-export interface KeyBook {
+/** The dependencies of the API key routes. */
+export interface ApiKeyRouteContext {
   readonly keys: ApiKeys
-  /** Told of each change; null: there is none. */
+  /** Records every change. Null if auditing is disabled. */
   readonly audit: AuditLog | null
 }
 
-/** The HTTP routes of API keys. `book` is asked for them at each request; null: the broker is not that far yet. */
-export function apiKeyRoutes(book: () => KeyBook | null): readonly HttpRoute[] {
+/**
+ * Returns the HTTP routes that manage API keys. `getContext` is called for each request, and returns null
+ * while the broker is starting.
+ */
+export function apiKeyRoutes(getContext: () => ApiKeyRouteContext | null): readonly HttpRoute[] {
   const handle =
-    (act: (book: KeyBook, request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>) =>
+    (handler: (context: ApiKeyRouteContext, request: HttpRequest) => HttpResponse | Promise<HttpResponse>) =>
     (request: HttpRequest) => {
-      const present = book()
-      return present === null
+      const context = getContext()
+      return context === null
         ? problem('not-ready', 'the broker is still starting; retry shortly')
-        : act(present, request)
+        : handler(context, request)
     }
   return [
     {
       method: 'GET',
-      ...OF_ALL,
+      ...ROUTE_DEFAULTS,
       operation: 'listApiKeys',
-      ...DOCS.listApiKeys,
-      answers: { 200: KEYS },
+      ...API_KEY_ROUTE_DOCS.listApiKeys,
+      responseSchemas: { 200: API_KEY_LIST },
       handle: handle(({ keys }, request) => {
-        const seesAll = request.sees('describe', 'cluster', CLUSTER_NAME)
-        const shown = keys.list((owner) => seesAll || isOwn(request, owner))
-        return jsonAnswer(200, { keys: shown.map(bodyOf) })
+        const canListAll = request.isVisible('describe', 'cluster', CLUSTER_RESOURCE_NAME)
+        const visible = keys.list((owner) => canListAll || isOwner(request, owner))
+        return jsonResponse(200, { keys: visible.map(apiKeyJson) })
       }),
     },
     {
       method: 'POST',
-      ...OF_ALL,
+      ...ROUTE_DEFAULTS,
       operation: 'createApiKey',
-      ...DOCS.createApiKey,
-      body: NEW_KEY,
+      ...API_KEY_ROUTE_DOCS.createApiKey,
+      body: NEW_API_KEY,
       isBodyOptional: true,
-      answers: { 201: MADE_KEY },
+      responseSchemas: { 201: CREATED_API_KEY },
       handle: handle(create),
     },
     {
       method: 'DELETE',
-      ...OF_ALL,
-      path: `${OF_ALL.path}/:id`,
-      parameters: ID_PARAMETER,
+      ...ROUTE_DEFAULTS,
+      path: `${ROUTE_DEFAULTS.path}/:id`,
+      parameters: API_KEY_ID_PARAMETER,
       operation: 'revokeApiKey',
-      ...DOCS.revokeApiKey,
-      answers: { 200: KEY },
+      ...API_KEY_ROUTE_DOCS.revokeApiKey,
+      responseSchemas: { 200: API_KEY_METADATA },
       handle: handle(revoke),
     },
   ]
 }
 
-async function create({ keys, audit }: KeyBook, request: HttpRequest): Promise<HttpAnswer> {
+async function create({ keys, audit }: ApiKeyRouteContext, request: HttpRequest): Promise<HttpResponse> {
   const { principal, body } = request
-  const { owner = principal.name, description, expires_in_ms: lifetimeMs, scope = null } = body as NewKey
-  // Else one that ends soon, or may do little, could make one that does not, or may do more.
+  const {
+    owner = principal.name,
+    description,
+    expires_in_ms: lifetimeMs,
+    scope = null,
+  } = body as CreateKeyBody
+  // Otherwise a short-lived or restricted key could create a key with a longer lifetime or more permissions.
   if (principal.scope !== null)
     return problem(
       'api-key-not-allowed',
@@ -92,43 +111,50 @@ async function create({ keys, audit }: KeyBook, request: HttpRequest): Promise<H
       'bad-request',
       'an API key cannot belong to ANONYMOUS; authenticate, or set "owner" to a user name',
     )
-  if (!isOwn(request, owner) && !mayChangeAll(request))
-    return notAllowed(request, { operation: 'alter', type: 'cluster', name: CLUSTER_NAME })
-  const made = await keys.create({ owner, description, lifetimeMs: lifetimeMs ?? null, scope }, principal)
-  if (made === null)
+  if (!isOwner(request, owner) && !canManageAllKeys(request))
+    return permissionDeniedResponse(request, {
+      operation: 'alter',
+      type: 'cluster',
+      name: CLUSTER_RESOURCE_NAME,
+    })
+  const created = await keys.create({ owner, description, lifetimeMs: lifetimeMs ?? null, scope }, principal)
+  if (created === null)
     return problem('too-many-keys', `user ${owner} has reached the API key limit; revoke unused keys first`)
-  if (typeof made === 'string') return problem('not-ready', made)
-  audit?.noteChange(request, 'createApiKey', [nameOf(made.shown)])
-  const answer = jsonAnswer(201, { ...bodyOf(made.shown), key: made.key })
-  return { ...answer, headers: { 'cache-control': 'no-store' } }
+  if (typeof created === 'string') return problem('not-ready', created)
+  audit?.recordChange(request, 'createApiKey', [auditNameOf(created.metadata)])
+  const response = jsonResponse(201, { ...apiKeyJson(created.metadata), key: created.key })
+  return { ...response, headers: { 'cache-control': 'no-store' } }
 }
 
-async function revoke({ keys, audit }: KeyBook, request: HttpRequest): Promise<HttpAnswer> {
+async function revoke({ keys, audit }: ApiKeyRouteContext, request: HttpRequest): Promise<HttpResponse> {
   const id = request.parameters['id']!
-  const key = keys.list().find((one) => one.id === id)
-  // Whether there is a key of somebody else is told to nobody.
-  if (key === undefined || (!isOwn(request, key.owner) && !mayChangeAll(request)))
+  const key = keys.list().find((candidate) => candidate.id === id)
+  // Do not reveal whether another user's key exists.
+  if (key === undefined || (!isOwner(request, key.owner) && !canManageAllKeys(request)))
     return problem('not-found', `API key ${id} does not exist, or you do not have permission to revoke it`)
-  audit?.noteChange(request, 'revokeApiKey', [nameOf(key)])
-  const refusal = await keys.revoke(id)
-  return refusal === null ? jsonAnswer(200, bodyOf(key)) : problem('not-ready', refusal)
+  audit?.recordChange(request, 'revokeApiKey', [auditNameOf(key)])
+  const error = await keys.revoke(id)
+  return error === null ? jsonResponse(200, apiKeyJson(key)) : problem('not-ready', error)
 }
 
-/** Whether the client is this user itself. A key of the user is not: whoever finds one must not see the others, nor end them. */
-function isOwn({ principal }: HttpRequest, owner: string): boolean {
+/**
+ * Returns whether the client authenticated as `owner` with something other than an API key. A leaked key must
+ * not be able to list or revoke its owner's other keys.
+ */
+function isOwner({ principal }: HttpRequest, owner: string): boolean {
   return principal !== ANONYMOUS && principal.scope === null && principal.name === owner
 }
 
-function mayChangeAll({ may }: HttpRequest): boolean {
-  return may('alter', 'cluster', CLUSTER_NAME)
+function canManageAllKeys({ isAllowed }: HttpRequest): boolean {
+  return isAllowed('alter', 'cluster', CLUSTER_RESOURCE_NAME)
 }
 
-/** A key as the audit log names it. */
-function nameOf({ id, owner }: ApiKey): string {
+/** Formats an API key's ID and owner for the audit log. */
+function auditNameOf({ id, owner }: ApiKey): string {
   return `${id} (owner ${owner})`
 }
 
-function bodyOf({ id, owner, description, createdMs, expiresMs, scope }: ApiKey): object {
+function apiKeyJson({ id, owner, description, createdMs, expiresMs, scope }: ApiKey): object {
   return {
     id,
     owner,

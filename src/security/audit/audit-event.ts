@@ -1,12 +1,12 @@
-import type { Caller, Operation, ResourceType } from '../../base/access.ts'
+import type { Caller, Operation, ResourceType } from '../model/access-control.ts'
 
-/** A client, as far as it is known when something is noted of it. */
-export interface Actor extends Caller {
-  /** The listener that it came by, where there are several of a kind. */
+/** The client that an audit event is attributed to. */
+export interface AuditActor extends Caller {
+  /** The listener that the client connected to, if there are several of the same kind. */
   readonly listenerName?: string
 }
 
-/** Somebody has said who they are, or tried to. */
+/** A successful or failed authentication attempt. */
 interface LoginEvent {
   readonly event: 'login'
   readonly allowed: boolean
@@ -14,7 +14,7 @@ interface LoginEvent {
   readonly reason?: string
 }
 
-/** Something that somebody did or was refused. */
+/** An event in the audit log: a login, an authorization decision or an administrative change. */
 export type AuditEvent =
   | LoginEvent
   /** Access to a resource. With `sample_rate` N, one in N such events is recorded. */
@@ -26,7 +26,10 @@ export type AuditEvent =
       readonly name: string
       readonly sample_rate?: number
     }
-  /** A request that changes topics, configs, rules, users and the like, and the names of the errors in its answer. */
+  /**
+   * A request that changes topics, configs, ACLs, users or similar. `errors` lists the error names in its
+   * response.
+   */
   | {
       readonly event: 'change'
       readonly allowed: boolean
@@ -35,38 +38,48 @@ export type AuditEvent =
       readonly errors?: readonly string[]
     }
 
-/** Names and users are cut to this length. */
+/** Resource and user names in audit records are truncated to this length. */
 const TEXT_LENGTH_MAX = 256
-/** Stands for names that were too many. No topic, nor anything of ours, can have it. */
-const MANY = '(others)'
+/**
+ * The placeholder for resource names that were omitted because there were too many. It is not a valid name
+ * for a topic or a service resource.
+ */
+const OMITTED_NAMES = '(others)'
 
-/** More names of one change are only counted. */
+/** The maximum number of resource names listed in one change event. Further names are only counted. */
 const NAMES_MAX = 100
 
-/** The beginning of a text that a client has chosen. */
-export function shortened(text: string): string {
+/** Truncates a client-supplied string to the maximum length allowed in audit records. */
+export function truncateAuditText(text: string): string {
   return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
 }
 
-/** The names of a change as a record has them. */
-export function shownNames(names: readonly string[]): readonly string[] {
-  const shown = names.slice(0, NAMES_MAX).map(shortened)
-  return names.length > NAMES_MAX ? [...shown, `and ${names.length - NAMES_MAX} more`] : shown
+/**
+ * Limits the number and length of the resource names in an audit record, and appends a count of the omitted
+ * names.
+ */
+export function truncateAuditNames(names: readonly string[]): readonly string[] {
+  const included = names.slice(0, NAMES_MAX).map(truncateAuditText)
+  return names.length > NAMES_MAX ? [...included, `and ${names.length - NAMES_MAX} more`] : included
 }
 
-/** The same event without what it was about. */
+/** Returns the event with its resource names replaced by a placeholder. */
 export function withoutNames(event: AuditEvent): AuditEvent {
-  if ('name' in event) return { ...event, name: MANY }
-  return 'names' in event ? { ...event, names: [MANY] } : event
+  if ('name' in event) return { ...event, name: OMITTED_NAMES }
+  return 'names' in event ? { ...event, names: [OMITTED_NAMES] } : event
 }
 
-/** The fields of a record about who did what. */
-export function fieldsOf(
-  { principal, clientHost: host, listenerName: listener }: Actor,
+/** Returns the JSON fields of an audit record for an actor and an event. */
+export function auditFieldsOf(
+  { principal, clientHost: host, listenerName: listener }: AuditActor,
   event: AuditEvent,
 ): object {
-  const who = { user: shortened(principal.name), host, ...(listener !== undefined && { listener }) }
-  if ('name' in event) return { ...who, ...event, name: shortened(event.name) }
-  if ('reason' in event) return { ...who, ...event, reason: shortened(event.reason) }
-  return { ...who, ...event }
+  const actorFields = {
+    user: truncateAuditText(principal.name),
+    host,
+    ...(listener !== undefined && { listener }),
+  }
+  if ('name' in event) return { ...actorFields, ...event, name: truncateAuditText(event.name) }
+  if ('reason' in event) return { ...actorFields, ...event, reason: truncateAuditText(event.reason) }
+  return { ...actorFields, ...event }
 }

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { BROKER, type Caller } from '../../base/access.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { BROKER_PRINCIPAL, type Caller } from '../model/access-control.ts'
 import { AccessCounters } from './access-counters.ts'
 import { AuditLog, type AuditRecord } from './audit-log.ts'
 
@@ -10,16 +10,16 @@ const ALICE: Caller = { principal: { name: 'alice', scope: null }, clientHost: '
 let environment: ManualEnvironment
 let audit: AuditLog
 let batches: (readonly AuditRecord[])[]
-let isUp: boolean
+let isWritable: boolean
 
 beforeEach(() => {
   environment = new ManualEnvironment()
   batches = []
-  isUp = true
+  isWritable = true
   audit = new AuditLog({
     write: (records) => {
       batches.push(records)
-      return Promise.resolve(isUp)
+      return Promise.resolve(isWritable)
     },
     nodeId: 1,
     sampleEvery: 10,
@@ -29,8 +29,8 @@ beforeEach(() => {
   })
 })
 
-/** Lets time go on by steps, between which promises settle. */
-async function pass(ms: number): Promise<void> {
+/** Advances the clock in steps and lets promises settle between them. */
+async function advance(ms: number): Promise<void> {
   for (let passed = 0; passed < ms; passed += 100) {
     environment.advance(100)
     for (let count = 0; count < 5; count++) await Promise.resolve()
@@ -41,13 +41,13 @@ function written(records: readonly AuditRecord[] = batches.flat()): Record<strin
   return records.map(({ value }) => JSON.parse(String(value)) as Record<string, unknown>)
 }
 
-describe('the audit log', () => {
-  it('has every change, and one of so many reads and writes', async () => {
+describe('AuditLog', () => {
+  it('records every change and samples data access', async () => {
     for (let count = 0; count < 25; count++) {
-      audit.decided(ALICE, 'alter', 'webhook', `hook-${count}`, true)
-      audit.decided(ALICE, 'read', 'topic', `topic-${count}`, true)
+      audit.recordDecision(ALICE, 'alter', 'webhook', `hook-${count}`, true)
+      audit.recordDecision(ALICE, 'read', 'topic', `topic-${count}`, true)
     }
-    await pass(100)
+    await advance(100)
     const events = written()
     expect(events.filter(({ operation }) => operation === 'alter')).toHaveLength(25)
     const reads = events.filter(({ operation }) => operation === 'read')
@@ -57,54 +57,54 @@ describe('the audit log', () => {
     ])
   })
 
-  it('has a refusal at once, and says a minute later how often it came again', async () => {
-    for (let count = 0; count < 1_000; count++) audit.decided(ALICE, 'read', 'topic', 'secret', false)
-    await pass(100)
+  it('records a denial immediately and its repeat count a minute later', async () => {
+    for (let count = 0; count < 1_000; count++) audit.recordDecision(ALICE, 'read', 'topic', 'secret', false)
+    await advance(100)
     expect(written()).toMatchObject([{ name: 'secret', allowed: false }])
-    await pass(61_000)
+    await advance(61_000)
     expect(written().slice(1)).toMatchObject([{ name: 'secret', allowed: false, repeats: 999 }])
   })
 
-  it('has room for what others are refused, however many names one client tries', async () => {
+  it("records other clients' denials while one client floods it with resource names", async () => {
     for (let count = 0; count < 50_000; count++)
-      audit.decided(ALICE, 'read', 'topic', `topic-${count}`, false)
+      audit.recordDecision(ALICE, 'read', 'topic', `topic-${count}`, false)
     const bob = { principal: { name: 'bob', scope: null }, clientHost: '10.0.0.2' }
-    audit.decided(bob, 'read', 'topic', 'secret', false)
-    await pass(1_000)
+    audit.recordDecision(bob, 'read', 'topic', 'secret', false)
+    await advance(1_000)
     const events = written()
     expect(events.length).toBeLessThan(1_000)
     expect(events.at(-1)).toMatchObject({ user: 'bob', name: 'secret' })
     expect(events.at(-2)).toMatchObject({ user: 'alice', name: '(others)' })
   })
 
-  it('has the logins of brokers, but not the accesses that they forward', async () => {
-    const broker = { principal: BROKER, clientHost: '10.0.0.2' }
-    audit.decided(broker, 'create', 'topic', 't', true)
-    audit.noteOnce(broker, { event: 'login', allowed: true, mechanism: 'X' })
-    await pass(1_000)
+  it('records broker logins, but not the requests that brokers forward', async () => {
+    const broker = { principal: BROKER_PRINCIPAL, clientHost: '10.0.0.2' }
+    audit.recordDecision(broker, 'create', 'topic', 't', true)
+    audit.recordDeduplicated(broker, { event: 'login', allowed: true, mechanism: 'X' })
+    await advance(1_000)
     expect(written()).toMatchObject([{ event: 'login', user: 'BROKER', host: '10.0.0.2' }])
   })
 
-  it('gives the same batch again until it is there, and then what came meanwhile', async () => {
-    isUp = false
-    audit.decided(ALICE, 'create', 'topic', 'one', true)
-    await pass(100)
-    audit.decided(ALICE, 'create', 'topic', 'two', true)
-    await pass(2_000)
+  it('retries a failed batch unchanged before writing newer events', async () => {
+    isWritable = false
+    audit.recordDecision(ALICE, 'create', 'topic', 'one', true)
+    await advance(100)
+    audit.recordDecision(ALICE, 'create', 'topic', 'two', true)
+    await advance(2_000)
     expect(batches.length).toBeGreaterThan(1)
     for (const batch of batches) expect(batch).toBe(batches[0])
-    isUp = true
+    isWritable = true
     batches = []
-    await pass(2_000)
+    await advance(2_000)
     expect(batches.map((batch) => written(batch).map(({ name }) => name))).toEqual([['one'], ['two']])
   })
 
-  it('has bounded memory, and tells how much is missing', async () => {
-    isUp = false
+  it('bounds its buffer and records the number of dropped events', async () => {
+    isWritable = false
     const name = 'n'.repeat(250)
-    for (let count = 0; count < 60_000; count++) audit.decided(ALICE, 'create', 'topic', name, true)
-    isUp = true
-    await pass(10_000)
+    for (let count = 0; count < 60_000; count++) audit.recordDecision(ALICE, 'create', 'topic', name, true)
+    isWritable = true
+    await advance(10_000)
     const events = written()
     const lost = events.filter(({ event }) => event === 'lost')
     expect(lost).toHaveLength(1)
@@ -112,9 +112,9 @@ describe('the audit log', () => {
     expect(events.length - 1 + Number(lost[0]!['count'])).toBe(60_000)
   })
 
-  it('writes what is left when it is closed', async () => {
-    audit.decided(ALICE, 'create', 'topic', 'one', true)
-    for (let count = 0; count < 3; count++) audit.decided(ALICE, 'read', 'topic', 'two', false)
+  it('flushes pending events on close', async () => {
+    audit.recordDecision(ALICE, 'create', 'topic', 'one', true)
+    for (let count = 0; count < 3; count++) audit.recordDecision(ALICE, 'read', 'topic', 'two', false)
     await audit.close()
     expect(written()).toMatchObject([{ name: 'one' }, { name: 'two' }, { name: 'two', repeats: 2 }])
     expect(environment.pendingTimers).toBe(0)

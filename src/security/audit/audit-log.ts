@@ -1,49 +1,64 @@
-import { BROKER, type Operation, type ResourceType } from '../../base/access.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { BROKER_PRINCIPAL, type Operation, type ResourceType } from '../model/access-control.ts'
 import type { AccessCounters } from './access-counters.ts'
-import { type Actor, type AuditEvent, fieldsOf, shownNames, withoutNames } from './audit-event.ts'
+import {
+  type AuditActor,
+  type AuditEvent,
+  auditFieldsOf,
+  truncateAuditNames,
+  withoutNames,
+} from './audit-event.ts'
 
-/** A record of the log: JSON, and its time, ms since 1970. */
+/** A record for the audit topic: a JSON value and its timestamp in ms since the Unix epoch. */
 export interface AuditRecord {
   readonly timestamp: number
   readonly value: Buffer
 }
 
-/** The port to the topic. False: they may be there or not, and the same ones are given again. Never rejects. */
-export type WriteAudit = (records: readonly AuditRecord[]) => Promise<boolean>
+/**
+ * Writes records to the audit topic. Resolves to false if they may not have been stored; the caller then
+ * retries the same batch. Never rejects.
+ */
+export type AuditWriter = (records: readonly AuditRecord[]) => Promise<boolean>
 
 interface AuditOptions {
-  readonly write: WriteAudit
+  readonly write: AuditWriter
   readonly nodeId: number
-  /** Of allowed reads and writes one of so many is noted; 0: none. */
+  /** The sampling rate N for allowed reads and writes: one in N is recorded. With 0, none are recorded. */
   readonly sampleEvery: number
   readonly environment: Environment
   readonly logger: Logger
   readonly counters: AccessCounters
 }
 
-/** Something that comes again and again, as a client that is refused and tries on. */
-interface Repeated {
+/** An event tracked for deduplication, such as the denial of a client that keeps retrying. */
+interface RepeatedEvent {
   readonly fields: object
-  /** How often it came since it was noted. */
-  times: number
+  /** The number of occurrences since the event was first recorded. */
+  repeatCount: number
 }
 
-const WAITING_BYTES_MAX = 16 * 1024 * 1024
+const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
 const BATCH_RECORDS_MAX = 1_000
 const FLUSH_MS = 100
 const RETRY_MS = 1_000
-/** Time in which the same thing is noted once, and then how often it came again. */
-const REPEATS_MS = 60_000
-/** The most characters of what may come again. */
-const REPEATED_LENGTH_MAX = 4 * 1024 * 1024
-/** The same for one client. What else it is refused is noted without names: it could have no room left for what others do. */
-const CLIENT_LENGTH_MAX = 64 * 1024
+/** Within this window, identical events are recorded once, followed by one record with their repeat count. */
+const DEDUP_WINDOW_MS = 60_000
+/** The maximum total characters of the events tracked for deduplication. */
+const DEDUP_LENGTH_MAX = 4 * 1024 * 1024
+/**
+ * One client's share of the deduplication table, in characters. Beyond it, the client's events are recorded
+ * without resource names, so that it cannot crowd out other clients.
+ */
+const DEDUP_LENGTH_PER_CLIENT_MAX = 64 * 1024
 const CLOSE_MS_MAX = 2_000
 
-/** The operations that change something. Each is noted, where others are sampled. */
-export const CHANGES: ReadonlySet<Operation> = new Set([
+/**
+ * The ACL operations that make administrative changes. They are always audited, whereas other allowed
+ * operations are sampled.
+ */
+export const ADMIN_OPERATIONS: ReadonlySet<Operation> = new Set([
   'create',
   'delete',
   'alter',
@@ -52,131 +67,151 @@ export const CHANGES: ReadonlySet<Operation> = new Set([
 ])
 
 /**
- * The log of who did what. Whoever notes something never waits, and nothing fails for the sake of it: records wait in bounded memory until
- * they are in the topic, and what has no room there is counted, and told by a record of its own.
+ * Writes security events to the audit topic. Recording never blocks or fails a request. Records wait in a
+ * bounded buffer until they are written. On overflow they are dropped, and a `lost` record reports how many.
  */
 export class AuditLog {
   readonly #options: AuditOptions
-  #waiting: AuditRecord[] = []
-  /** The batch that was given to the topic last, and may not be there. */
-  #sent: readonly AuditRecord[] = []
-  #waitingBytes = 0
-  #lost = 0
-  #untilSample: number
-  readonly #repeated = new Map<string, Repeated>()
-  #repeatedLength = 0
-  /** The part of it that each client has, by user and address. */
-  readonly #lengths = new Map<string, number>()
-  #repeats: Timer | null = null
-  #flushing: Timer | null = null
+  #buffered: AuditRecord[] = []
+  /** The batch whose write to the audit topic has not been confirmed yet. */
+  #inFlight: readonly AuditRecord[] = []
+  #bufferedBytes = 0
+  #droppedCount = 0
+  #sampleCountdown: number
+  readonly #dedupEvents = new Map<string, RepeatedEvent>()
+  #dedupLength = 0
+  /** Each client's share of `#dedupLength`, by user and address. */
+  readonly #dedupLengthByClient = new Map<string, number>()
+  #dedupTimer: Timer | null = null
+  #flushTimer: Timer | null = null
   #writing: Promise<void> | null = null
   #isClosed = false
 
   constructor(options: AuditOptions) {
     this.#options = options
-    this.#untilSample = options.sampleEvery
+    this.#sampleCountdown = options.sampleEvery
   }
 
-  /** Notes what was decided about a resource. Costs a subtraction where it is allowed and not the one that is noted. */
-  decided(actor: Actor, operation: Operation, type: ResourceType, name: string, allowed: boolean): void {
-    const isChange = CHANGES.has(operation)
-    if (allowed && !isChange && --this.#untilSample !== 0) return
+  /**
+   * Audits an authorization decision. An allowed access that is not sampled costs only a counter decrement.
+   */
+  recordDecision(
+    actor: AuditActor,
+    operation: Operation,
+    type: ResourceType,
+    name: string,
+    allowed: boolean,
+  ): void {
+    const isChange = ADMIN_OPERATIONS.has(operation)
+    if (allowed && !isChange && --this.#sampleCountdown !== 0) return
     const event = { event: 'access', allowed, operation, type, name } as const
-    if (!allowed) this.noteOnce(actor, event)
-    else if (isChange) this.note(actor, event)
+    if (!allowed) this.recordDeduplicated(actor, event)
+    else if (isChange) this.record(actor, event)
     else {
-      const every = this.#options.sampleEvery
-      this.#untilSample = every
-      this.note(actor, { ...event, sample_rate: every })
+      const sampleRate = this.#options.sampleEvery
+      this.#sampleCountdown = sampleRate
+      this.record(actor, { ...event, sample_rate: sampleRate })
     }
   }
 
-  /** Notes something each time. */
-  note(actor: Actor, event: AuditEvent): void {
-    if (!isForwarded(actor, event)) this.#add(fieldsOf(actor, event))
+  /** Records an event without sampling or deduplication. */
+  record(actor: AuditActor, event: AuditEvent): void {
+    if (!isForwarded(actor, event)) this.#add(auditFieldsOf(actor, event))
   }
 
-  /** Notes a change that was asked for by another protocol than Kafka's, and what it is about. */
-  noteChange(actor: Actor, api: string, names: readonly string[]): void {
-    this.note(actor, { event: 'change', allowed: true, api, names: shownNames(names) })
+  /**
+   * Records an administrative change requested outside the Kafka protocol, with the names of the affected
+   * resources.
+   */
+  recordChange(actor: AuditActor, api: string, names: readonly string[]): void {
+    this.record(actor, { event: 'change', allowed: true, api, names: truncateAuditNames(names) })
   }
 
-  /** Records a change to the audit topic's configs. It also goes to the broker's log, because a short retention deletes the event. */
-  noteOwnConfigs(actor: Actor, changes: readonly string[]): void {
-    this.noteChange(actor, 'AlterAuditConfigs', changes)
+  /**
+   * Records a change to the audit topic's configs. It also goes to the broker's log, because a short
+   * retention deletes the event.
+   */
+  recordAuditConfigChange(actor: AuditActor, changes: readonly string[]): void {
+    this.recordChange(actor, 'AlterAuditConfigs', changes)
     this.#options.logger.warn('audit log configs changed', {
       user: actor.principal.name,
       host: actor.clientHost,
-      configs: shownNames(changes).join(', '),
+      configs: truncateAuditNames(changes).join(', '),
     })
   }
 
-  /** Notes something at once, and what is the same in the next minute as one, with how often it came. */
-  noteOnce(actor: Actor, event: AuditEvent): void {
+  /**
+   * Records the first occurrence of an event immediately. Identical events within the next minute are merged
+   * into one record with a repeat count.
+   */
+  recordDeduplicated(actor: AuditActor, event: AuditEvent): void {
     if (isForwarded(actor, event)) return
     const client = `${actor.principal.name} ${actor.clientHost}`
-    const length = this.#lengths.get(client) ?? 0
-    const fields = fieldsOf(actor, length < CLIENT_LENGTH_MAX ? event : withoutNames(event))
+    const length = this.#dedupLengthByClient.get(client) ?? 0
+    const fields = auditFieldsOf(actor, length < DEDUP_LENGTH_PER_CLIENT_MAX ? event : withoutNames(event))
     const key = JSON.stringify(fields)
-    const repeated = this.#repeated.get(key)
-    if (repeated !== undefined) repeated.times++
-    else if (this.#repeatedLength + key.length > REPEATED_LENGTH_MAX) this.#lose()
+    const repeated = this.#dedupEvents.get(key)
+    if (repeated !== undefined) repeated.repeatCount++
+    else if (this.#dedupLength + key.length > DEDUP_LENGTH_MAX) this.#countDropped()
     else {
-      this.#repeatedLength += key.length
-      this.#lengths.set(client, length + key.length)
-      this.#repeated.set(key, { fields, times: 0 })
+      this.#dedupLength += key.length
+      this.#dedupLengthByClient.set(client, length + key.length)
+      this.#dedupEvents.set(key, { fields, repeatCount: 0 })
       this.#add(fields)
-      this.#repeats ??= this.#options.environment.setTimer(REPEATS_MS, () => this.#noteRepeated())
+      this.#dedupTimer ??= this.#options.environment.setTimer(DEDUP_WINDOW_MS, () =>
+        this.#flushRepeatCounts(),
+      )
     }
   }
 
-  /** Writes what is left, if that can be done soon. */
+  /** Flushes the buffered records, waiting at most 2 s. */
   async close(): Promise<void> {
-    this.#noteRepeated()
+    this.#flushRepeatCounts()
     this.#isClosed = true
-    this.#flushing?.cancel()
+    this.#flushTimer?.cancel()
     const { environment } = this.#options
     let timer: Timer | null = null
-    const late = new Promise<void>((resolve) => {
+    const timeout = new Promise<void>((resolve) => {
       timer = environment.setTimer(CLOSE_MS_MAX, resolve)
     })
-    await Promise.race([late, this.#writeAll()])
+    await Promise.race([timeout, this.#writeAll()])
     timer!.cancel()
   }
 
-  get #isLeft(): boolean {
-    return this.#waiting.length + this.#sent.length + this.#lost > 0
+  get #hasPending(): boolean {
+    return this.#buffered.length + this.#inFlight.length + this.#droppedCount > 0
   }
 
   async #writeAll(): Promise<void> {
     await this.#writing
-    while (this.#isLeft) if (!(await this.#writeSome())) return
+    while (this.#hasPending) if (!(await this.#writeBatch())) return
   }
 
-  #noteRepeated(): void {
-    this.#repeats?.cancel()
-    this.#repeats = null
-    const repeated = [...this.#repeated.values()]
-    this.#repeated.clear()
-    this.#repeatedLength = 0
-    this.#lengths.clear()
-    for (const { fields, times } of repeated) if (times > 0) this.#add({ ...fields, repeats: times })
+  #flushRepeatCounts(): void {
+    this.#dedupTimer?.cancel()
+    this.#dedupTimer = null
+    const repeated = [...this.#dedupEvents.values()]
+    this.#dedupEvents.clear()
+    this.#dedupLength = 0
+    this.#dedupLengthByClient.clear()
+    for (const { fields, repeatCount } of repeated)
+      if (repeatCount > 0) this.#add({ ...fields, repeats: repeatCount })
   }
 
   #add(fields: object): void {
     const record = this.#recordOf(fields)
-    if (this.#waitingBytes + record.value.length > WAITING_BYTES_MAX) this.#lose()
+    if (this.#bufferedBytes + record.value.length > BUFFERED_BYTES_MAX) this.#countDropped()
     else {
-      this.#waiting.push(record)
-      this.#waitingBytes += record.value.length
-      this.#flushLater(FLUSH_MS)
+      this.#buffered.push(record)
+      this.#bufferedBytes += record.value.length
+      this.#scheduleFlush(FLUSH_MS)
     }
   }
 
-  #lose(): void {
-    this.#lost++
+  #countDropped(): void {
+    this.#droppedCount++
     this.#options.counters.lostRecords++
-    this.#flushLater(FLUSH_MS)
+    this.#scheduleFlush(FLUSH_MS)
   }
 
   #recordOf(fields: object): AuditRecord {
@@ -188,43 +223,46 @@ export class AuditLog {
     }
   }
 
-  #flushLater(delayMs: number): void {
-    if (this.#isClosed || this.#flushing !== null || this.#writing !== null) return
-    this.#flushing = this.#options.environment.setTimer(delayMs, () => {
-      this.#flushing = null
-      this.#writing = this.#writeSome().then((isWritten) => {
+  #scheduleFlush(delayMs: number): void {
+    if (this.#isClosed || this.#flushTimer !== null || this.#writing !== null) return
+    this.#flushTimer = this.#options.environment.setTimer(delayMs, () => {
+      this.#flushTimer = null
+      this.#writing = this.#writeBatch().then((isWritten) => {
         this.#writing = null
-        if (this.#isLeft) this.#flushLater(isWritten ? 0 : RETRY_MS)
+        if (this.#hasPending) this.#scheduleFlush(isWritten ? 0 : RETRY_MS)
       })
     })
   }
 
-  /** Resolves to whether the oldest records are in the topic. */
-  async #writeSome(): Promise<boolean> {
-    if (this.#sent.length === 0) {
-      this.#tellLost()
-      this.#sent = this.#waiting.slice(0, BATCH_RECORDS_MAX)
-      this.#waiting = this.#waiting.slice(BATCH_RECORDS_MAX)
+  /** Writes the oldest batch to the audit topic. Resolves to true on success. */
+  async #writeBatch(): Promise<boolean> {
+    if (this.#inFlight.length === 0) {
+      this.#reportDropped()
+      this.#inFlight = this.#buffered.slice(0, BATCH_RECORDS_MAX)
+      this.#buffered = this.#buffered.slice(BATCH_RECORDS_MAX)
     }
-    if (!(await this.#options.write(this.#sent))) return false
-    for (const { value } of this.#sent) this.#waitingBytes -= value.length
-    this.#sent = []
+    if (!(await this.#options.write(this.#inFlight))) return false
+    for (const { value } of this.#inFlight) this.#bufferedBytes -= value.length
+    this.#inFlight = []
     return true
   }
 
-  /** Puts a record where others are missing. */
-  #tellLost(): void {
-    if (this.#lost === 0) return
-    const count = this.#lost
-    this.#lost = 0
+  /** Logs a warning and queues a `lost` record if any events have been dropped. */
+  #reportDropped(): void {
+    if (this.#droppedCount === 0) return
+    const count = this.#droppedCount
+    this.#droppedCount = 0
     this.#options.logger.warn('audit events were dropped because the audit buffer was full', { count })
-    const told = this.#recordOf({ event: 'lost', count })
-    this.#waiting.push(told)
-    this.#waitingBytes += told.value.length
+    const record = this.#recordOf({ event: 'lost', count })
+    this.#buffered.push(record)
+    this.#bufferedBytes += record.value.length
   }
 }
 
-/** A broker accesses resources for a user, and the broker that authorized that user has audited the access. */
-function isForwarded({ principal }: Actor, { event }: AuditEvent): boolean {
-  return principal === BROKER && event === 'access'
+/**
+ * Returns whether the event is a broker's access on behalf of a user. The broker that authorized the user has
+ * already audited that access.
+ */
+function isForwarded({ principal }: AuditActor, { event }: AuditEvent): boolean {
+  return principal === BROKER_PRINCIPAL && event === 'access'
 }

@@ -1,33 +1,38 @@
-import type { Authorizer, Caller, Operation, ResourceType } from '../../base/access.ts'
+import type { Authorizer, Caller, Operation, ResourceType } from '../model/access-control.ts'
 import type { AccessCounters } from './access-counters.ts'
-import { type AuditLog, CHANGES } from './audit-log.ts'
+import { ADMIN_OPERATIONS, type AuditLog } from './audit-log.ts'
 
-/** An authorizer whose decisions are counted and noted. */
+/** Wraps an authorizer to count its decisions and record them in the audit log. */
 export class AuditedAuthorizer implements Authorizer {
-  readonly silent: Authorizer
+  readonly unaudited: Authorizer
   readonly #counters: AccessCounters
-  /** null: there is none. */
+  /** The audit log, or null if auditing is disabled. */
   readonly #audit: AuditLog | null
-  /** Changes are noted elsewhere, with what they are. */
-  readonly #isForUse: boolean
+  /** Whether to skip auditing administrative operations, because the caller audits them in more detail. */
+  readonly #isAdminAuditSkipped: boolean
 
-  constructor(authorizer: Authorizer, counters: AccessCounters, audit: AuditLog | null, isForUse = false) {
-    this.silent = authorizer
+  constructor(
+    authorizer: Authorizer,
+    counters: AccessCounters,
+    audit: AuditLog | null,
+    isAdminAuditSkipped = false,
+  ) {
+    this.unaudited = authorizer
     this.#counters = counters
     this.#audit = audit
-    this.#isForUse = isForUse
+    this.#isAdminAuditSkipped = isAdminAuditSkipped
   }
 
   allows(caller: Caller, operation: Operation, type: ResourceType, name: string): boolean {
-    const isAllowed = this.silent.allows(caller, operation, type, name)
+    const isAllowed = this.unaudited.allows(caller, operation, type, name)
     if (isAllowed) this.#counters.allowed++
-    else this.#counters.refused++
-    if (this.#audit !== null && !(this.#isForUse && CHANGES.has(operation)))
-      this.#audit.decided(caller, operation, type, name, isAllowed)
+    else this.#counters.denied++
+    if (this.#audit !== null && !(this.#isAdminAuditSkipped && ADMIN_OPERATIONS.has(operation)))
+      this.#audit.recordDecision(caller, operation, type, name, isAllowed)
     return isAllowed
   }
 
   allowsAny(caller: Caller, operation: Operation, type: ResourceType): boolean {
-    return this.silent.allowsAny(caller, operation, type)
+    return this.unaudited.allowsAny(caller, operation, type)
   }
 }

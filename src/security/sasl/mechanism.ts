@@ -1,51 +1,61 @@
-import type { Principal } from '../../base/access.ts'
+import type { Principal } from '../model/access-control.ts'
 
-/** The answer of the server to one message of a client. */
+/** The server's response to one client message in a SASL exchange. */
 export type SaslStep =
-  /** The client is to answer these bytes. */
+  /** The exchange continues, and the client must respond to these bytes. */
   | { readonly kind: 'challenge'; readonly bytes: Buffer }
   | { readonly kind: 'authenticated'; readonly bytes: Buffer; readonly session: SaslSession }
-  /** `message`: as the client is told. Whether the user or the password is wrong does not show in it. */
-  | { readonly kind: 'refused'; readonly message: string }
+  /**
+   * Authentication failed. `message` is sent to the client, and does not reveal whether the user name or the
+   * password was wrong.
+   */
+  | { readonly kind: 'rejected'; readonly message: string }
 
-/** The facts that an authentication has shown. */
+/** The identity and restrictions established by a successful SASL authentication. */
 export interface SaslSession {
   readonly principal: Principal
-  /** The end of what has been shown, as that of a token, ms since 1970; null: it has none. */
-  readonly expiresMs: number | null
-  /** It was a delegation token: such a session can't have further ones. */
-  readonly isByToken: boolean
   /**
-   * Whether its user or delegation token has been deleted, or its cluster key rotated. A password change does not end a
-   * Kafka session.
+   * When the credential (such as a token) expires, in ms since the Unix epoch, or null if it does not expire.
+   */
+  readonly expiresMs: number | null
+  /**
+   * Whether the client authenticated with a delegation token. Such a session cannot create further tokens.
+   */
+  readonly isTokenAuthenticated: boolean
+  /**
+   * Returns whether the session's user or delegation token has been deleted, or its cluster key rotated. A
+   * password change does not end a Kafka session.
    */
   readonly isRevoked?: () => boolean
   /** The only Kafka APIs that the session may use. Default: all. */
   readonly apiKeys?: ReadonlySet<number>
 }
 
-/** The connection of a client that wants to authenticate. */
-export interface SaslClient {
-  /** The address, without a port. */
+/** The connection details that a SASL mechanism needs to authenticate a client. */
+export interface SaslClientInfo {
+  /** The client's IP address, without a port. */
   readonly clientHost: string
-  /** Bytes that only the two ends of an encrypted connection know (RFC 9266); none where it is not encrypted. */
+  /** The TLS channel binding value (RFC 9266). Empty on a plaintext connection. */
   readonly channelBinding: Buffer
 }
 
-/** One client on its way to be authenticated. */
+/** The server side of one SASL authentication attempt. */
 export interface SaslExchange {
-  /** Takes the next message, which is borrowed until the answer. Never rejects over what a client has sent. */
+  /**
+   * Processes the client's next message, which is borrowed until the result is ready. Invalid input produces
+   * a `rejected` step, never an exception.
+   */
   respond(message: Buffer): SaslStep | Promise<SaslStep>
   /**
-   * The name by which the client has come, be there such a user or not; null, and if not said: it has named none yet. A secret may stand in
-   * the place of the name.
+   * The user name that the client claimed, or null or undefined if it has sent none yet. The name is
+   * unverified, and may be a secret entered in the wrong field.
    */
   readonly user?: string | null
 }
 
-/** One way to authenticate (RFC 4422). */
+/** The server side of a SASL mechanism (RFC 4422). */
 export interface SaslMechanism {
-  /** As registered: `SCRAM-SHA-256`. */
+  /** The registered mechanism name, such as `SCRAM-SHA-256`. */
   readonly name: string
-  begin(client: SaslClient): SaslExchange
+  createExchange(client: SaslClientInfo): SaslExchange
 }

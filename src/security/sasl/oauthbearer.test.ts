@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import type { JwtVerdict } from '../jwt/jwt-checks.ts'
+import type { JwtValidationResult } from '../jwt/jwt-validator.ts'
 import type { SaslStep } from './mechanism.ts'
 import { OauthBearerMechanism } from './oauthbearer.ts'
 
 const EXPIRES_MS = 1_800_000_000_000
 
-/** Takes the token GOOD, which is alice's. */
+/** Accepts only the token GOOD, which authenticates alice. */
 const mechanism = new OauthBearerMechanism({
-  check: (token): Promise<JwtVerdict> =>
+  validate: (token): Promise<JwtValidationResult> =>
     Promise.resolve(
       token === 'GOOD'
         ? { isValid: true, user: 'alice', expiresMs: EXPIRES_MS }
@@ -15,9 +15,11 @@ const mechanism = new OauthBearerMechanism({
     ),
 })
 
-/** The answers to a client's messages, in which ^ stands for the separator. */
-async function answers(...messages: readonly string[]): Promise<SaslStep[]> {
-  const exchange = mechanism.begin()
+/**
+ * Runs a SASL exchange and returns the server's responses. In `messages`, ^ stands for the 0x01 separator.
+ */
+async function responsesTo(...messages: readonly string[]): Promise<SaslStep[]> {
+  const exchange = mechanism.createExchange()
   const steps: SaslStep[] = []
   for (const message of messages)
     steps.push(await exchange.respond(Buffer.from(message.replaceAll('^', '\x01'))))
@@ -30,29 +32,29 @@ describe('OAUTHBEARER', () => {
     'n,,^auth=bearer  GOOD^^',
     'n,a=alice,^auth=Bearer GOOD^^',
     'n,,^host=kafka.example^port=9093^auth=Bearer GOOD^trace=a b=c^^',
-  ])('takes a token in %s', async (message) => {
+  ])('accepts the token in %s', async (message) => {
     const session = {
       principal: { name: 'alice', scope: null, expiresMs: 1_800_000_000_000 },
       expiresMs: EXPIRES_MS,
-      isByToken: false,
+      isTokenAuthenticated: false,
     }
-    expect(await answers(message)).toEqual([{ kind: 'authenticated', bytes: Buffer.alloc(0), session }])
+    expect(await responsesTo(message)).toEqual([{ kind: 'authenticated', bytes: Buffer.alloc(0), session }])
   })
 
-  it('tells in a challenge that a token is refused, and ends when the client has heard it', async () => {
+  it('reports an invalid token in a challenge and fails after the next client message', async () => {
     const text = '{"status":"invalid_token"}'
-    expect(await answers('n,,^auth=Bearer BAD^^', '^')).toEqual([
+    expect(await responsesTo('n,,^auth=Bearer BAD^^', '^')).toEqual([
       { kind: 'challenge', bytes: Buffer.from(text) },
-      { kind: 'refused', message: text },
+      { kind: 'rejected', message: text },
     ])
-    const [, again] = await answers('n,,^auth=Bearer BAD^^', 'n,,^auth=Bearer GOOD^^')
-    expect(again).toEqual({ kind: 'refused', message: text })
+    const [, again] = await responsesTo('n,,^auth=Bearer BAD^^', 'n,,^auth=Bearer GOOD^^')
+    expect(again).toEqual({ kind: 'rejected', message: text })
   })
 
-  it('refuses to make somebody else of a client', async () => {
-    expect(await answers('n,a=b=2Cob,^auth=Bearer GOOD^^')).toEqual([
+  it("rejects an authorization ID that differs from the token's principal", async () => {
+    expect(await responsesTo('n,a=b=2Cob,^auth=Bearer GOOD^^')).toEqual([
       {
-        kind: 'refused',
+        kind: 'rejected',
         message:
           "Authentication failed: Client requested an authorization id (b,ob) that is different from the token's principal name (alice)",
       },
@@ -76,11 +78,11 @@ describe('OAUTHBEARER', () => {
     'n,a=,^auth=Bearer GOOD^^',
     'p=tls-unique,,^auth=Bearer GOOD^^',
     '^'.repeat(100_000),
-  ])('refuses what it cannot read: %#', async (message) => {
-    const steps = await answers(message)
+  ])('rejects malformed message %#', async (message) => {
+    const steps = await responsesTo(message)
     expect(steps).toMatchObject([
       {
-        kind: 'refused',
+        kind: 'rejected',
         message: expect.stringContaining('invalid credentials with SASL mechanism OAUTHBEARER'),
       },
     ])

@@ -1,55 +1,61 @@
-import type { SaslClient, SaslExchange, SaslMechanism, SaslSession, SaslStep } from './mechanism.ts'
-import { OTHER_AUTHORIZATION_ID, refused } from './refusals.ts'
+import type { SaslClientInfo, SaslExchange, SaslMechanism, SaslSession, SaslStep } from './mechanism.ts'
+import { AUTHORIZATION_ID_MISMATCH, saslRejection } from './rejections.ts'
 
-/** The port to users who say their password. */
-export interface Passwords {
-  /** Takes as long for an unknown user as for a wrong password. Clients of one address wait for each other, and not those of others. */
-  isPassword(user: string, password: string, clientHost: string): boolean | Promise<boolean>
-  /** The session of a client whose password `isPassword` has just accepted. */
+/** Verifies plaintext passwords and creates sessions for the authenticated users. */
+export interface PasswordAuthenticator {
+  /**
+   * Returns whether the password is correct. An unknown user takes as long as a wrong password. Checks are
+   * queued per client address, so that one address cannot starve others.
+   */
+  verifyPassword(user: string, password: string, clientHost: string): boolean | Promise<boolean>
+  /** Creates the session for a client whose password `verifyPassword` has just accepted. */
   passwordSession(user: string, password: string): SaslSession
 }
 
-/** The place for the name that a client says. */
-interface Named {
+/** Holds the user name that the client sent, before it is verified. */
+interface ClaimedUser {
   user: string | null
 }
 
-/** More parts than these are not counted. */
+/** Splitting a PLAIN message stops at this many parts. A valid message has three. */
 const PARTS_MAX = 4
 const NO_BYTES = Buffer.alloc(0)
 
-/** PLAIN (RFC 4616): one message with `AUTHZID NUL USER NUL PASSWORD`. The refusals have Kafka's words, which clients show. */
+/**
+ * SASL/PLAIN (RFC 4616): a single message of the form `AUTHZID NUL USER NUL PASSWORD`. Error messages match
+ * Kafka's, because clients display them.
+ */
 export class PlainMechanism implements SaslMechanism {
   readonly name = 'PLAIN'
-  readonly #passwords: Passwords
+  readonly #passwords: PasswordAuthenticator
 
-  constructor(passwords: Passwords) {
+  constructor(passwords: PasswordAuthenticator) {
     this.#passwords = passwords
   }
 
-  begin({ clientHost }: SaslClient): SaslExchange {
-    const exchange: SaslExchange & Named = {
+  createExchange({ clientHost }: SaslClientInfo): SaslExchange {
+    const exchange: SaslExchange & ClaimedUser = {
       user: null,
       respond: (message) => this.#respond(message, clientHost, exchange),
     }
     return exchange
   }
 
-  #respond(message: Buffer, clientHost: string, exchange: Named): SaslStep | Promise<SaslStep> {
+  #respond(message: Buffer, clientHost: string, exchange: ClaimedUser): SaslStep | Promise<SaslStep> {
     const parts = message.toString().split('\0', PARTS_MAX)
     if (parts.length !== 3)
-      return refused(`Invalid SASL/PLAIN response: expected 3 tokens, got ${parts.length}`)
+      return saslRejection(`Invalid SASL/PLAIN response: expected 3 tokens, got ${parts.length}`)
     const [authorizationId, user, password] = parts as [string, string, string]
-    if (user === '') return refused('Authentication failed: username not specified')
+    if (user === '') return saslRejection('Authentication failed: username not specified')
     exchange.user = user
-    if (password === '') return refused('Authentication failed: password not specified')
-    const step = (isRight: boolean): SaslStep => {
-      if (!isRight) return refused('Authentication failed: Invalid username or password')
-      if (authorizationId !== '' && authorizationId !== user) return OTHER_AUTHORIZATION_ID
+    if (password === '') return saslRejection('Authentication failed: password not specified')
+    const toStep = (isValid: boolean): SaslStep => {
+      if (!isValid) return saslRejection('Authentication failed: Invalid username or password')
+      if (authorizationId !== '' && authorizationId !== user) return AUTHORIZATION_ID_MISMATCH
       const session = this.#passwords.passwordSession(user, password)
       return { kind: 'authenticated', bytes: NO_BYTES, session }
     }
-    const isRight = this.#passwords.isPassword(user, password, clientHost)
-    return typeof isRight === 'boolean' ? step(isRight) : isRight.then(step)
+    const isValid = this.#passwords.verifyPassword(user, password, clientHost)
+    return typeof isValid === 'boolean' ? toStep(isValid) : isValid.then(toStep)
   }
 }

@@ -1,133 +1,141 @@
 import {
-  isClientProof,
+  isClientProofValid,
   type ScramKeys,
   type ScramMechanism,
   serverSignature,
 } from '../../protocol/scram/keys.ts'
 import {
   type ClientFirst,
-  readClientFinal,
-  readClientFirst,
-  serverFirst,
+  formatServerFirst,
+  parseClientFinal,
+  parseClientFirst,
 } from '../../protocol/scram/messages.ts'
 import type { SaslExchange, SaslMechanism, SaslSession, SaslStep } from './mechanism.ts'
-import { invalidCredentials, OTHER_AUTHORIZATION_ID } from './refusals.ts'
+import { AUTHORIZATION_ID_MISMATCH, invalidCredentials } from './rejections.ts'
 
-/** The port to the keys of users. */
+/** Provides the stored SCRAM credentials of users. */
 interface ScramUsers {
-  /** The session of a client that has just proved that it knows the user's password for this mechanism. */
+  /**
+   * Creates the session for a client that has just proved that it knows the user's password for this
+   * mechanism.
+   */
   scramSession(user: string, mechanism: ScramMechanism): SaslSession
-  /** The keys of a user, or for an unknown one such that no password has, the same ones each time. */
+  /**
+   * Returns the user's SCRAM keys. For an unknown user, returns deterministic fake keys that match no
+   * password.
+   */
   keysOrDecoy(user: string, mechanism: ScramMechanism): ScramKeys
-  /** Whether the user has these keys now. */
+  /** Returns whether these are still the user's SCRAM keys. */
   isCurrent(user: string, mechanism: ScramMechanism, keys: ScramKeys): boolean
 }
 
-/** A delegation token by which somebody logs in (KIP-48). */
-export interface LoginToken {
-  /** The keys of its password, which is its HMAC in base64. */
+/** The data needed to authenticate a client with a delegation token (KIP-48). */
+export interface TokenCredential {
+  /** The SCRAM keys derived from the token's password, which is its HMAC in base64. */
   readonly keys: ScramKeys
-  /** The name of the user who owns it, and whom it makes of a client. */
+  /** The token's owner, which is the user that the client authenticates as. */
   readonly owner: string
-  /** Ms since 1970. */
+  /** The token's expiry time, in ms since the Unix epoch. */
   readonly expiresMs: number
-  /** Whether the token has been removed or has expired since. It is called for every request. */
+  /** Returns whether the token has been deleted or has expired since login. Called for every request. */
   readonly isRevoked?: () => boolean
 }
 
-/** The port to delegation tokens: the one with this id; null: there is none now that can be used. */
-type LoginTokens = (tokenId: string, mechanism: ScramMechanism) => LoginToken | null
+/** Returns the credential of a delegation token, or null if the token is unknown or expired. */
+type TokenCredentialLookup = (tokenId: string, mechanism: ScramMechanism) => TokenCredential | null
 
-/** The ports of a SCRAM mechanism. */
-interface ScramPorts {
+interface ScramDependencies {
   readonly users: ScramUsers
-  readonly tokens: LoginTokens
+  readonly tokens: TokenCredentialLookup
   readonly randomBytes: (count: number) => Buffer
 }
 
 const NONCE_BYTES = 18
 
 /**
- * SCRAM-SHA-256 or -512 (RFC 5802, RFC 7677) without channel binding. An unknown user goes through the same steps as others, and is refused
- * in the last one; every refusal has the same words, which are Kafka's.
+ * SASL/SCRAM-SHA-256 and -512 (RFC 5802, RFC 7677), without channel binding. To prevent user enumeration, an
+ * unknown user is rejected only in the last step, with the same Kafka error message as for a wrong password.
  */
 export class ScramServer implements SaslMechanism {
   readonly name: ScramMechanism
-  readonly #ports: ScramPorts
+  readonly #dependencies: ScramDependencies
 
-  constructor(name: ScramMechanism, ports: ScramPorts) {
+  constructor(name: ScramMechanism, dependencies: ScramDependencies) {
     this.name = name
-    this.#ports = ports
+    this.#dependencies = dependencies
   }
 
-  begin(): SaslExchange {
-    return new ScramExchange(this.name, this.#ports)
+  createExchange(): SaslExchange {
+    return new ScramExchange(this.name, this.#dependencies)
   }
 }
 
-/** The state between the two messages of a client. */
+/** The server's state between the SCRAM client-first and client-final messages. */
 interface Challenge {
   readonly first: ClientFirst
   readonly nonce: string
-  /** The server's first message. */
+  /** The SCRAM server-first message. */
   readonly text: string
   readonly keys: ScramKeys
 }
 
 class ScramExchange implements SaslExchange {
   readonly #mechanism: ScramMechanism
-  readonly #ports: ScramPorts
+  readonly #dependencies: ScramDependencies
   #challenge: Challenge | null = null
   #user: string | null = null
 
-  constructor(mechanism: ScramMechanism, ports: ScramPorts) {
+  constructor(mechanism: ScramMechanism, dependencies: ScramDependencies) {
     this.#mechanism = mechanism
-    this.#ports = ports
+    this.#dependencies = dependencies
   }
 
-  /** Of a token that there is, its owner. */
+  /** The user name that the client sent or, for a valid delegation token ID, the token's owner. */
   get user(): string | null {
     return this.#user
   }
 
   respond(message: Buffer): SaslStep {
-    return this.#challenge === null ? this.#begin(message) : this.#finish(message, this.#challenge)
+    return this.#challenge === null
+      ? this.#handleClientFirst(message)
+      : this.#handleClientFinal(message, this.#challenge)
   }
 
-  #begin(message: Buffer): SaslStep {
-    const first = readClientFirst(message)
+  #handleClientFirst(message: Buffer): SaslStep {
+    const first = parseClientFirst(message)
     if (first === null) return invalidCredentials(this.#mechanism)
     this.#user = first.user
-    if (first.authorizationId !== null && first.authorizationId !== first.user) return OTHER_AUTHORIZATION_ID
-    const { users, tokens, randomBytes } = this.#ports
+    if (first.authorizationId !== null && first.authorizationId !== first.user)
+      return AUTHORIZATION_ID_MISMATCH
+    const { users, tokens, randomBytes } = this.#dependencies
     const token = first.isToken ? tokens(first.user, this.#mechanism) : null
     if (token !== null) this.#user = token.owner
     const keys = token?.keys ?? users.keysOrDecoy(first.user, this.#mechanism)
     const nonce = first.nonce + randomBytes(NONCE_BYTES).toString('base64')
-    const text = serverFirst({ nonce, salt: keys.salt, iterations: keys.iterations })
+    const text = formatServerFirst({ nonce, salt: keys.salt, iterations: keys.iterations })
     this.#challenge = { first, nonce, text, keys }
     return { kind: 'challenge', bytes: Buffer.from(text) }
   }
 
-  #finish(message: Buffer, { first, nonce, text, keys }: Challenge): SaslStep {
-    const final = readClientFinal(message)
-    const isRight =
+  #handleClientFinal(message: Buffer, { first, nonce, text, keys }: Challenge): SaslStep {
+    const final = parseClientFinal(message)
+    const isValid =
       final !== null &&
       final.header === first.header &&
-      // librdkafka before 2.6.1 says its own nonce once more before the whole one.
+      // librdkafka before 2.6.1 repeats the client nonce in front of the combined nonce.
       (final.nonce === nonce || final.nonce === first.nonce + nonce)
-    if (!isRight) return invalidCredentials(this.#mechanism)
+    if (!isValid) return invalidCredentials(this.#mechanism)
     const authMessage = `${first.bare},${text},${final.withoutProof}`
-    const isProven = isClientProof(this.#mechanism, keys.storedKey, authMessage, final.proof)
-    // Looked at again, since the user or the token may be gone by now.
+    const isProofValid = isClientProofValid(this.#mechanism, keys.storedKey, authMessage, final.proof)
+    // Check again, because the user or token may have been deleted since the first message.
     const session = this.#sessionOf(first, keys)
-    if (!isProven || session === null) return invalidCredentials(this.#mechanism)
+    if (!isProofValid || session === null) return invalidCredentials(this.#mechanism)
     const signature = serverSignature(this.#mechanism, keys.serverKey, authMessage)
     return { kind: 'authenticated', bytes: Buffer.from(`v=${signature.toString('base64')}`), session }
   }
 
   #sessionOf({ user, isToken }: ClientFirst, keys: ScramKeys): SaslSession | null {
-    const { users, tokens } = this.#ports
+    const { users, tokens } = this.#dependencies
     const mechanism = this.#mechanism
     if (!isToken) return users.isCurrent(user, mechanism, keys) ? users.scramSession(user, mechanism) : null
     const token = tokens(user, mechanism)
@@ -136,7 +144,7 @@ class ScramExchange implements SaslExchange {
     return {
       principal: { name: owner, scope: null },
       expiresMs,
-      isByToken: true,
+      isTokenAuthenticated: true,
       ...(isRevoked && { isRevoked }),
     }
   }

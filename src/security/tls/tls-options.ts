@@ -1,4 +1,4 @@
-/** The options of TLS by their names in Kafka, as one listener has them. */
+/** The TLS configs of one listener, under their Kafka names. */
 export interface TlsOptionValues {
   'ssl.keystore.type': string
   'ssl.keystore.location': string | null
@@ -16,12 +16,12 @@ export interface TlsOptionValues {
   'ssl.principal.mapping.rules': string
 }
 
-/** Reads the options of one listener, as they are now. */
+/** Provides the current values of one listener's TLS configs. */
 export interface TlsOptions {
   get<Name extends keyof TlsOptionValues>(name: Name): TlsOptionValues[Name]
 }
 
-/** The error of a certificate, a key or an option of TLS that cannot be used: `message` names the option and says what to do. */
+/** Thrown if a certificate, key or TLS config is unusable. The message names the config and the fix. */
 export class TlsError extends Error {
   override readonly name = 'TlsError'
 }

@@ -1,93 +1,106 @@
 import { createHash, createHmac } from 'node:crypto'
-import type { Principal } from '../../base/access.ts'
 import { type Environment, expiryMs, type Timer } from '../../base/environment.ts'
-import { Lane } from '../../base/lane.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import {
-  ITERATIONS_MIN,
+  deriveScramKeys,
+  SCRAM_ITERATIONS_MIN,
   type ScramKeys,
   type ScramMechanism,
   saltPassword,
-  scramKeysOf,
 } from '../../protocol/scram/keys.ts'
-import type { AccessStore, Entry, EntryChange } from '../access-store.ts'
-import { inheritedLimits, mayOwn } from '../owned-entries.ts'
-import type { LoginToken } from '../sasl/scram.ts'
-import { readKeysText } from '../users/keys-text.ts'
+import type { Principal } from '../model/access-control.ts'
+import { inheritedLimits, isWithinOwnerLimits } from '../owned-credentials.ts'
+import type { TokenCredential } from '../sasl/scram.ts'
+import type { SecurityEntry, SecurityEntryChange, SecurityStore } from '../security-store.ts'
+import { decodeScramKeys } from '../users/scram-keys-codec.ts'
 import {
   type DelegationToken,
   expiresMsOf,
-  expiryChange,
   readTokenEntry,
-  removal,
   tokenEntry,
+  tokenExpiryChange,
+  tokenRemoval,
 } from './token-entry.ts'
 
-/** The options delegation.token.*. */
+/** The values of the `delegation.token.*` broker configs. */
 interface TokenSettings {
-  /** Of it and its id the HMAC of a token is made: every broker needs the same one. */
+  /**
+   * The key from which each token's HMAC is derived, together with the token ID. It must be the same on all
+   * brokers.
+   */
   readonly secret: string
-  /** The time that a token has until it must be renewed, ms. */
+  /** How long a token stays valid before it must be renewed. */
   readonly expiryMs: number
   readonly lifetimeMsMax: number
-  readonly sweepMs: number
+  readonly sweepIntervalMs: number
 }
 
-/** A wish for a token. */
-interface TokenOrder {
+/** The parameters for creating a delegation token. */
+interface CreateTokenRequest {
   readonly owner: string
   readonly requester: string
   readonly renewers: readonly string[]
-  /** 0 and less stand for the longest that there is, ms. */
+  /** The requested maximum lifetime. Zero or less selects the configured maximum. */
   readonly lifetimeMs: number
 }
 
-/** The reasons why a token is not made or changed. */
-export type TokenRefusal =
+/** The reason why a delegation token could not be created, renewed or expired. */
+export type TokenRejection =
   | 'unknown'
   | 'expired'
-  /** The client is neither its owner nor one of its renewers. */
-  | 'not-theirs'
-  /** Its owner has as many as anybody may have. */
+  /** The client is neither the token's owner nor one of its renewers. */
+  | 'owner-mismatch'
+  /** The owner has reached the per-user token limit. */
   | 'too-many'
-  /** The metadata can't be changed now. */
+  /** The cluster metadata cannot be updated at present. */
   | 'unavailable'
 
 const ID_BYTES = 16
 const SALT_BYTES = 16
-/** Expired tokens are kept for this long, as another broker may know of a renewal that this one has yet to hear of. */
-const KEPT_MS = 600_000
+/**
+ * How long expired tokens are retained, because another broker may have committed a renewal that this broker
+ * has not seen yet.
+ */
+const EXPIRED_RETENTION_MS = 600_000
 
-/** The delegation tokens of the cluster (KIP-48): passwords for some days, by which whoever has one is its owner. */
+/**
+ * Manages the cluster's delegation tokens (KIP-48): short-lived credentials whose holder authenticates as the
+ * token's owner.
+ */
 export class DelegationTokens {
-  readonly #store: AccessStore
+  readonly #store: SecurityStore
   readonly #settings: TokenSettings
   readonly #environment: Environment
-  /** By a hash of their HMACs, so that the time of a search tells nothing of them. */
-  readonly #ids = new Map<string, string>()
-  /** One at a time: keys are made on the threads that the log needs for its files, and each token is counted before the next. */
-  readonly #making = new Lane()
-  #sweep: Timer
+  /** Token IDs, keyed by a hash of the token's HMAC so that lookup timing does not leak the HMAC. */
+  readonly #idsByHmacHash = new Map<string, string>()
+  /**
+   * Serializes token creation. Key derivation shares the thread pool with log I/O, and concurrent requests
+   * must not exceed the per-user limit.
+   */
+  readonly #creationQueue = new SerialQueue()
+  #sweepTimer: Timer
 
-  constructor(store: AccessStore, settings: TokenSettings, environment: Environment) {
+  constructor(store: SecurityStore, settings: TokenSettings, environment: Environment) {
     this.#store = store
     this.#settings = settings
     this.#environment = environment
-    for (const id of store.entries('delegation-token').keys()) this.#follow(id)
+    for (const id of store.entries('delegation-token').keys()) this.#updateIndex(id)
     store.subscribe((table, name) => {
-      if (table === 'delegation-token') this.#follow(name)
-      // They would let in whoever has them, and count for whoever is given the name later.
+      if (table === 'delegation-token') this.#updateIndex(name)
+      // Remove a deleted user's tokens. Otherwise they would stay valid, even for a later user with the same
+      // name.
       else if (table === 'user' && !store.entries('user').has(name))
-        this.#remove((entry) => entry.get('owner') === name)
+        this.#removeMatching((entry) => entry.get('owner') === name)
     })
-    this.#sweep = this.#sweepLater()
+    this.#sweepTimer = this.#scheduleSweep()
   }
 
   close(): void {
-    this.#sweep.cancel()
+    this.#sweepTimer.cancel()
   }
 
-  /** All that are there, also expired ones that nobody has removed yet. */
+  /** Yields all stored tokens, including expired tokens that have not been removed yet. */
   *all(): Generator<DelegationToken> {
     for (const [id, entry] of this.#store.entries('delegation-token')) {
       const token = readTokenEntry(id, entry)
@@ -95,17 +108,17 @@ export class DelegationTokens {
     }
   }
 
-  /** The secret of a token, which in base64 is the password to log in with. */
+  /** Returns a token's secret HMAC. Its base64 encoding is the SCRAM password. */
   hmacOf(id: string): Buffer {
     return createHmac('sha512', this.#settings.secret).update(id).digest()
   }
 
-  /** The keys by which somebody logs in with a token; null: there is none with this id, or it has expired. */
-  loginToken(id: string, mechanism: ScramMechanism): LoginToken | null {
+  /** Returns the SCRAM credential of a token, or null if the token is unknown or expired. */
+  credentialOf(id: string, mechanism: ScramMechanism): TokenCredential | null {
     const entry = this.#store.entries('delegation-token').get(id)
     const owner = entry?.get('owner')
     if (entry === undefined || owner === undefined) return null
-    const keys = readKeysText(mechanism, entry.get(mechanism))
+    const keys = decodeScramKeys(mechanism, entry.get(mechanism))
     const expiresMs = expiresMsOf(entry)
     if (keys === null || expiresMs <= this.#environment.wallMs()) return null
     const isRevoked = (): boolean => {
@@ -117,58 +130,67 @@ export class DelegationTokens {
     return { keys, owner, expiresMs, isRevoked }
   }
 
-  /** Makes a token, which can be used here when this resolves. */
+  /** Creates a delegation token. The token is usable on this broker once the promise resolves. */
   async create(
-    { owner, requester, renewers, lifetimeMs }: TokenOrder,
+    { owner, requester, renewers, lifetimeMs }: CreateTokenRequest,
     creator?: Principal,
-  ): Promise<DelegationToken | TokenRefusal> {
+  ): Promise<DelegationToken | TokenRejection> {
     const { expiryMs, lifetimeMsMax } = this.#settings
     const id = uuidToString(uuidFromRandom(this.#environment.randomBytes(ID_BYTES)))
     const { expiresMsMax, preconditions } = inheritedLimits(this.#store, owner, creator)
-    return this.#making.run(async () => {
+    return this.#creationQueue.run(async () => {
       const keys = {
-        'SCRAM-SHA-256': await this.#keysOf(id, 'SCRAM-SHA-256'),
-        'SCRAM-SHA-512': await this.#keysOf(id, 'SCRAM-SHA-512'),
+        'SCRAM-SHA-256': await this.#deriveKeys(id, 'SCRAM-SHA-256'),
+        'SCRAM-SHA-512': await this.#deriveKeys(id, 'SCRAM-SHA-512'),
       }
       const issuedMs = this.#environment.wallMs()
       const allowedMs = lifetimeMs > 0 ? Math.min(lifetimeMs, lifetimeMsMax) : lifetimeMsMax
-      const endsMs = Math.min(issuedMs + allowedMs, expiresMsMax)
-      const expiresMs = Math.min(issuedMs + expiryMs, endsMs)
-      const token = { id, owner, requester, renewers, issuedMs, expiresMs, endsMs }
+      const maxTimestampMs = Math.min(issuedMs + allowedMs, expiresMsMax)
+      const expiresMs = Math.min(issuedMs + expiryMs, maxTimestampMs)
+      const token = { id, owner, requester, renewers, issuedMs, expiresMs, maxTimestampMs }
       const entry = { ...tokenEntry(token, keys), preconditions }
-      if (!mayOwn(this.#store.entries('delegation-token'), owner, entry)) return 'too-many'
-      return (await this.#isDone(entry)) ? token : 'unavailable'
+      if (!isWithinOwnerLimits(this.#store.entries('delegation-token'), owner, entry)) return 'too-many'
+      return (await this.#tryCommit(entry)) ? token : 'unavailable'
     })
   }
 
-  /** Has a token live for so long from now, the usual time at most, for which 0 and less stand. Resolves with its new end, ms since 1970. */
-  async renew(hmac: Buffer, user: string, periodMs: number): Promise<number | TokenRefusal> {
-    const token = this.#tokenOf(hmac)
+  /**
+   * Renews a token for `periodMs` from now, capped at the configured renewal period. Zero or less selects
+   * that period. Resolves to the new expiry in ms since the Unix epoch, or to a rejection.
+   */
+  async renew(hmac: Buffer, user: string, periodMs: number): Promise<number | TokenRejection> {
+    const token = this.#findByHmac(hmac)
     if (token === null) return 'unknown'
-    // In this order, which is the other way round where a token is made to expire: as in Kafka.
+    // As in Kafka, renewal checks expiry before ownership, whereas `expire` checks ownership first.
     if (this.#hasExpired(token)) return 'expired'
-    if (!mayChange(token, user)) return 'not-theirs'
+    if (!isOwnerOrRenewer(token, user)) return 'owner-mismatch'
     const { expiryMs } = this.#settings
     return await this.#expireIn(token, periodMs > 0 ? Math.min(periodMs, expiryMs) : expiryMs)
   }
 
-  /** Has a token end so long from now; less than 0: at once, and it is gone. Resolves with its end, ms since 1970. */
-  async expire(hmac: Buffer, user: string, periodMs: number): Promise<number | TokenRefusal> {
-    const token = this.#tokenOf(hmac)
+  /**
+   * Sets a token to expire `periodMs` from now, or deletes it immediately if `periodMs` is negative. Resolves
+   * to the expiry in ms since the Unix epoch, or to a rejection.
+   */
+  async expire(hmac: Buffer, user: string, periodMs: number): Promise<number | TokenRejection> {
+    const token = this.#findByHmac(hmac)
     if (token === null) return 'unknown'
-    if (!mayChange(token, user)) return 'not-theirs'
+    if (!isOwnerOrRenewer(token, user)) return 'owner-mismatch'
     if (periodMs >= 0) return this.#hasExpired(token) ? 'expired' : await this.#expireIn(token, periodMs)
-    const change = removal(token.id, this.#store.entries('delegation-token').get(token.id)!)
-    return (await this.#isDone(change)) ? this.#environment.wallMs() : 'unavailable'
+    const change = tokenRemoval(token.id, this.#store.entries('delegation-token').get(token.id)!)
+    return (await this.#tryCommit(change)) ? this.#environment.wallMs() : 'unavailable'
   }
 
-  async #expireIn({ id, endsMs }: DelegationToken, periodMs: number): Promise<number | TokenRefusal> {
-    const expiresMs = Math.min(this.#environment.wallMs() + periodMs, endsMs)
-    return (await this.#isDone(expiryChange(id, expiresMs))) ? expiresMs : 'unavailable'
+  async #expireIn(
+    { id, maxTimestampMs }: DelegationToken,
+    periodMs: number,
+  ): Promise<number | TokenRejection> {
+    const expiresMs = Math.min(this.#environment.wallMs() + periodMs, maxTimestampMs)
+    return (await this.#tryCommit(tokenExpiryChange(id, expiresMs))) ? expiresMs : 'unavailable'
   }
 
-  #tokenOf(hmac: Buffer): DelegationToken | null {
-    const id = this.#ids.get(hashOf(hmac))
+  #findByHmac(hmac: Buffer): DelegationToken | null {
+    const id = this.#idsByHmacHash.get(hashOf(hmac))
     const entry = id === undefined ? undefined : this.#store.entries('delegation-token').get(id)
     return entry === undefined ? null : readTokenEntry(id!, entry)
   }
@@ -177,44 +199,46 @@ export class DelegationTokens {
     return expiresMs <= this.#environment.wallMs()
   }
 
-  async #isDone(change: EntryChange): Promise<boolean> {
-    const [refusal] = await this.#store.change([change])
-    return refusal === null
+  async #tryCommit(change: SecurityEntryChange): Promise<boolean> {
+    const [error] = await this.#store.change([change])
+    return error === null
   }
 
-  async #keysOf(id: string, mechanism: ScramMechanism): Promise<ScramKeys> {
+  async #deriveKeys(id: string, mechanism: ScramMechanism): Promise<ScramKeys> {
     const salt = this.#environment.randomBytes(SALT_BYTES)
     const password = this.hmacOf(id).toString('base64')
-    return scramKeysOf(
+    return deriveScramKeys(
       mechanism,
-      await saltPassword(mechanism, password, salt, ITERATIONS_MIN),
+      await saltPassword(mechanism, password, salt, SCRAM_ITERATIONS_MIN),
       salt,
-      ITERATIONS_MIN,
+      SCRAM_ITERATIONS_MIN,
     )
   }
 
-  #follow(id: string): void {
+  #updateIndex(id: string): void {
     const hash = hashOf(this.hmacOf(id))
-    if (this.#store.entries('delegation-token').has(id)) this.#ids.set(hash, id)
-    else this.#ids.delete(hash)
+    if (this.#store.entries('delegation-token').has(id)) this.#idsByHmacHash.set(hash, id)
+    else this.#idsByHmacHash.delete(hash)
   }
 
-  #sweepLater(): Timer {
-    return this.#environment.setTimer(this.#settings.sweepMs, () => {
-      this.#sweep = this.#sweepLater()
-      const beforeMs = expiryMs(this.#environment) - KEPT_MS
-      this.#remove((entry) => expiresMsOf(entry) < beforeMs)
+  #scheduleSweep(): Timer {
+    return this.#environment.setTimer(this.#settings.sweepIntervalMs, () => {
+      this.#sweepTimer = this.#scheduleSweep()
+      const cutoffMs = expiryMs(this.#environment) - EXPIRED_RETENTION_MS
+      this.#removeMatching((entry) => expiresMsOf(entry) < cutoffMs)
     })
   }
 
-  /** Every broker does it, and whoever comes later finds nothing to do. */
-  #remove(isMeant: (entry: Entry) => boolean): void {
-    const meant = [...this.#store.entries('delegation-token')].filter(([, entry]) => isMeant(entry))
-    if (meant.length > 0) void this.#store.change(meant.map(([id, entry]) => removal(id, entry)))
+  /**
+   * Deletes the matching tokens in the background. Every broker does this; repeated deletions have no effect.
+   */
+  #removeMatching(matches: (entry: SecurityEntry) => boolean): void {
+    const matching = [...this.#store.entries('delegation-token')].filter(([, entry]) => matches(entry))
+    if (matching.length > 0) void this.#store.change(matching.map(([id, entry]) => tokenRemoval(id, entry)))
   }
 }
 
-function mayChange({ owner, renewers }: DelegationToken, user: string): boolean {
+function isOwnerOrRenewer({ owner, renewers }: DelegationToken, user: string): boolean {
   return owner === user || renewers.includes(user)
 }
 

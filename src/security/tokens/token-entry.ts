@@ -1,63 +1,69 @@
 import { SCRAM_MECHANISMS, type ScramKeys, type ScramMechanism } from '../../protocol/scram/keys.ts'
-import type { Entry, EntryChange } from '../access-store.ts'
-import { keysText } from '../users/keys-text.ts'
-
-/** A delegation token as everybody may know it who may know of it (KIP-48). Users are names of principals of the type User. */
-export interface DelegationToken {
-  readonly id: string
-  /** The user that it makes of whoever logs in by it. */
-  readonly owner: string
-  readonly requester: string
-  /** Users who may renew and end it, beside its owner. */
-  readonly renewers: readonly string[]
-  /** Times are ms since 1970. */
-  readonly issuedMs: number
-  readonly expiresMs: number
-  /** No renewal goes beyond it. */
-  readonly endsMs: number
-}
-
-const EXPIRES = 'expires'
+import type { SecurityEntry, SecurityEntryChange } from '../security-store.ts'
+import { encodeScramKeys } from '../users/scram-keys-codec.ts'
 
 /**
- * The entry of a new token in the table `delegation-token`. Its HMAC is not there, only keys to check who logs in by it:
+ * The metadata of a delegation token (KIP-48), without its secret HMAC. User names omit the `User:` prefix.
+ */
+export interface DelegationToken {
+  readonly id: string
+  /** The user that the token's holder authenticates as. */
+  readonly owner: string
+  readonly requester: string
+  /** The users who may renew or expire the token, in addition to its owner. */
+  readonly renewers: readonly string[]
+  /** When the token was issued. All times are in ms since the Unix epoch. */
+  readonly issuedMs: number
+  readonly expiresMs: number
+  /** The time beyond which the token cannot be renewed. */
+  readonly maxTimestampMs: number
+}
+
+const EXPIRES_FIELD = 'expires'
+
+/**
+ * Returns the change that stores a new token in the `delegation-token` table. The HMAC is not stored, only
+ * the SCRAM keys that verify it. The fields are:
  *
- *     owner, requester   names
- *     renewers           names, as a list in JSON
- *     issued, expires, ends   ms since 1970
- *     SCRAM-SHA-…        the keys of the mechanism, as users have them
+ *     owner, requester        user names
+ *     renewers                user names, as a JSON array
+ *     issued, expires, ends   ms since the Unix epoch
+ *     SCRAM-SHA-…             the mechanism's keys, in the same format as for users
  */
 export function tokenEntry(
   token: DelegationToken,
   keys: Readonly<Record<ScramMechanism, ScramKeys>>,
-): EntryChange {
+): SecurityEntryChange {
   return {
     table: 'delegation-token',
     name: token.id,
-    texts: [
+    fields: [
       ['owner', token.owner],
       ['requester', token.requester],
       ['renewers', JSON.stringify(token.renewers)],
       ['issued', String(token.issuedMs)],
-      [EXPIRES, String(token.expiresMs)],
-      ['ends', String(token.endsMs)],
-      ...SCRAM_MECHANISMS.map((mechanism) => [mechanism, keysText(keys[mechanism])] as const),
+      [EXPIRES_FIELD, String(token.expiresMs)],
+      ['ends', String(token.maxTimestampMs)],
+      ...SCRAM_MECHANISMS.map((mechanism) => [mechanism, encodeScramKeys(keys[mechanism])] as const),
     ],
   }
 }
 
-/** The change that has a token expire at another time. */
-export function expiryChange(id: string, expiresMs: number): EntryChange {
-  return { table: 'delegation-token', name: id, texts: [[EXPIRES, String(expiresMs)]] }
+/** Returns the metadata change that sets a delegation token's expiry time. */
+export function tokenExpiryChange(id: string, expiresMs: number): SecurityEntryChange {
+  return { table: 'delegation-token', name: id, fields: [[EXPIRES_FIELD, String(expiresMs)]] }
 }
 
-/** The change by which a token is gone, with all that its entry has. */
-export function removal(id: string, entry: Entry): EntryChange {
-  return { table: 'delegation-token', name: id, texts: [...entry.keys()].map((name) => [name, null]) }
+/** Returns the metadata change that deletes a delegation token with all of its fields. */
+export function tokenRemoval(id: string, entry: SecurityEntry): SecurityEntryChange {
+  return { table: 'delegation-token', name: id, fields: [...entry.keys()].map((name) => [name, null]) }
 }
 
-/** The token of an entry; null: it was renewed while another broker removed it, and is only a rest of one. */
-export function readTokenEntry(id: string, entry: Entry): DelegationToken | null {
+/**
+ * Decodes a stored delegation token. Returns null for a partial entry, which remains if a renewal raced with
+ * a deletion on another broker.
+ */
+export function readTokenEntry(id: string, entry: SecurityEntry): DelegationToken | null {
   const owner = entry.get('owner')
   if (owner === undefined) return null
   return {
@@ -67,10 +73,10 @@ export function readTokenEntry(id: string, entry: Entry): DelegationToken | null
     renewers: JSON.parse(entry.get('renewers') ?? '[]') as string[],
     issuedMs: Number(entry.get('issued')),
     expiresMs: expiresMsOf(entry),
-    endsMs: Number(entry.get('ends')),
+    maxTimestampMs: Number(entry.get('ends')),
   }
 }
 
-export function expiresMsOf(entry: Entry): number {
-  return Number(entry.get(EXPIRES))
+export function expiresMsOf(entry: SecurityEntry): number {
+  return Number(entry.get(EXPIRES_FIELD))
 }

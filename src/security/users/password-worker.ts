@@ -1,14 +1,17 @@
 import { platform, setPriority } from 'node:os'
 import { parentPort } from 'node:worker_threads'
-import { saltPasswordHere } from '../../protocol/scram/keys.ts'
-import { type HashTask, READY } from './password-thread.ts'
+import { saltPasswordSync } from '../../protocol/scram/keys.ts'
+import { HASH_WORKER_READY, type HashTask } from './password-hasher.ts'
 
-/** The priority of the thread, as `nice` has it: it gets a tenth of what others have who want the same processor. */
+/**
+ * The `nice` value of the hashing thread. Under contention it gets about a tenth of a normal thread's CPU
+ * time.
+ */
 const NICENESS = 10
 
-// Elsewhere it would be that of the whole process.
+// On other platforms, this call would lower the priority of the whole process.
 if (platform() === 'linux') setPriority(0, NICENESS)
 parentPort?.on('message', ({ mechanism, password, salt, iterations }: HashTask) => {
-  parentPort?.postMessage(saltPasswordHere(mechanism, password, salt, iterations))
+  parentPort?.postMessage(saltPasswordSync(mechanism, password, salt, iterations))
 })
-parentPort?.postMessage(READY)
+parentPort?.postMessage(HASH_WORKER_READY)

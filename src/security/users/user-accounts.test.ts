@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { MemoryAccessStore } from '../../../test/support/memory-access-store.ts'
-import { scramKeys } from '../../../test/support/scram-user.ts'
+import { scramKeys } from '../../../test/support/data/scram-keys.ts'
+import { MemoryAccessStore } from '../../../test/support/fakes/memory-access-store.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ApiKeys } from '../api-keys/api-keys.ts'
-import { ConfiguredUsers } from './configured-users.ts'
-import { keysText, withAccountId } from './keys-text.ts'
-import { PasswordChecks } from './password-checks.ts'
+import { JaasUsers } from './jaas-users.ts'
+import { PasswordVerifier } from './password-verifier.ts'
+import { encodeScramKeys, withAccountId } from './scram-keys-codec.ts'
 import { UserAccounts } from './user-accounts.ts'
 
 const SHA_256 = 'SCRAM-SHA-256'
@@ -14,9 +14,9 @@ const SHA_512 = 'SCRAM-SHA-512'
 let store: MemoryAccessStore
 let accounts: UserAccounts
 
-/** Accounts of a broker that has just started. */
+/** Loads the accounts from the store, as a newly started broker does. */
 function newAccounts(): UserAccounts {
-  return new UserAccounts(store, new PasswordChecks(Buffer.alloc(32)), () => Buffer.alloc(32), Buffer.alloc)
+  return new UserAccounts(store, new PasswordVerifier(Buffer.alloc(32)), () => Buffer.alloc(32), Buffer.alloc)
 }
 
 beforeEach(() => {
@@ -24,8 +24,8 @@ beforeEach(() => {
   accounts = newAccounts()
 })
 
-describe('a user', () => {
-  it('has keys for each mechanism, which are found again', async () => {
+describe('user account', () => {
+  it('stores separate credentials for each SCRAM mechanism', async () => {
     const short = await scramKeys('one')
     const long = await scramKeys('two', SHA_512)
     const change = {
@@ -45,22 +45,22 @@ describe('a user', () => {
     expect([...accounts.names()]).toEqual([])
   })
 
-  it('is let in by its password, at once when that was seen before, and not by an old one', async () => {
+  it('caches a verified password and rejects it after a password change', async () => {
     await accounts.change([{ user: 'alice', keys: [[SHA_512, await scramKeys('old', SHA_512)]] }])
-    expect(accounts.isPassword('alice', 'old', 'host')).toBeInstanceOf(Promise)
-    expect(await accounts.isPassword('alice', 'old', 'host')).toBe(true)
-    expect(accounts.isPassword('alice', 'old', 'host')).toBe(true)
-    expect(await accounts.isPassword('alice', 'new', 'host')).toBe(false)
-    expect(await accounts.isPassword('bob', 'old', 'host')).toBe(false)
+    expect(accounts.verifyPassword('alice', 'old', 'host')).toBeInstanceOf(Promise)
+    expect(await accounts.verifyPassword('alice', 'old', 'host')).toBe(true)
+    expect(accounts.verifyPassword('alice', 'old', 'host')).toBe(true)
+    expect(await accounts.verifyPassword('alice', 'new', 'host')).toBe(false)
+    expect(await accounts.verifyPassword('bob', 'old', 'host')).toBe(false)
     await accounts.change([{ user: 'alice', keys: [[SHA_512, await scramKeys('new', SHA_512)]] }])
-    expect(await accounts.isPassword('alice', 'old', 'host')).toBe(false)
-    expect(await accounts.isPassword('alice', 'new', 'host')).toBe(true)
+    expect(await accounts.verifyPassword('alice', 'old', 'host')).toBe(false)
+    expect(await accounts.verifyPassword('alice', 'new', 'host')).toBe(true)
   })
 
-  it('takes its API keys along when it is deleted, also if nothing can be changed just then', async () => {
+  it('is deleted together with its API keys, even if later metadata writes fail', async () => {
     let isLast = false
     store.subscribe((table) => {
-      if (isLast && table === 'user') store.refusal = 'nobody leads'
+      if (isLast && table === 'user') store.rejection = 'nobody leads'
     })
     const keys = new ApiKeys(store, new ManualEnvironment())
     for (const user of ['alice', 'bob']) {
@@ -68,12 +68,12 @@ describe('a user', () => {
       const both = [[SHA_256, short] as const, [SHA_512, long] as const]
       await accounts.change([{ user, keys: both }])
     }
-    const terms = { description: '', lifetimeMs: null, scope: null }
-    const made = [
-      await keys.create({ ...terms, owner: 'alice' }),
-      await keys.create({ ...terms, owner: 'bob' }),
+    const options = { description: '', lifetimeMs: null, scope: null }
+    const created = [
+      await keys.create({ ...options, owner: 'alice' }),
+      await keys.create({ ...options, owner: 'bob' }),
     ]
-    const owners = () => made.map((one) => keys.principalOf((one as { readonly key: string }).key)?.name)
+    const owners = () => created.map((one) => keys.principalOf((one as { readonly key: string }).key)?.name)
     await accounts.change([{ user: 'alice', keys: [[SHA_256, null]] }])
     expect(owners()).toEqual(['alice', 'bob'])
     isLast = true
@@ -81,11 +81,11 @@ describe('a user', () => {
     expect(owners()).toEqual([undefined, 'bob'])
   })
 
-  it('is not let in when it was deleted while its password was hashed', async () => {
+  it('rejects a login if it is deleted while the password is being hashed', async () => {
     await accounts.change([{ user: 'alice', keys: [[SHA_256, await scramKeys('secret')]] }])
-    const isRight = accounts.isPassword('alice', 'secret', 'host')
+    const isMatch = accounts.verifyPassword('alice', 'secret', 'host')
     await accounts.change([{ user: 'alice', keys: [[SHA_256, null]] }])
-    expect(await isRight).toBe(false)
+    expect(await isMatch).toBe(false)
   })
 
   it('loses its sessions if a metadata snapshot replaces it with a new user of the same name', async () => {
@@ -94,20 +94,20 @@ describe('a user', () => {
     const keys = await scramKeys('second')
     await accounts.change([{ user: 'alice', keys: [[SHA_256, keys]] }])
     expect(session.isRevoked!()).toBe(false)
-    const texts = [[SHA_256, withAccountId(keysText(keys), 'another')]] as const
-    await store.change([{ table: 'user', name: 'alice', texts }])
+    const texts = [[SHA_256, withAccountId(encodeScramKeys(keys), 'another')]] as const
+    await store.change([{ table: 'user', name: 'alice', fields: texts }])
     expect(session.isRevoked!()).toBe(true)
     expect(accounts.scramSession('alice', SHA_256).isRevoked!()).toBe(false)
   })
 
-  it('hears why it can not be changed', async () => {
-    store.refusal = 'no room'
+  it('returns the reason for a rejected change', async () => {
+    store.rejection = 'no room'
     expect(await accounts.change([{ user: 'alice', keys: [[SHA_256, null]] }])).toEqual(['no room'])
   })
 })
 
-describe('somebody who is no user', () => {
-  it('has the same keys at each time and on every broker, which look like those of others', async () => {
+describe('unknown user', () => {
+  it('gets realistic decoy credentials that are stable across calls and brokers', async () => {
     const salt = Buffer.from('1a2b3c4d5e6f7g8h9i0jklmno')
     await accounts.change([{ user: 'alice', keys: [[SHA_256, await scramKeys('x', SHA_256, 8192, salt)]] }])
     const decoy = accounts.keysOrDecoy('bob', SHA_256)
@@ -120,14 +120,14 @@ describe('somebody who is no user', () => {
   })
 })
 
-describe('users of the configuration', () => {
-  it('are let in beside those of the cluster', async () => {
+describe('users from the JAAS config', () => {
+  it('can authenticate alongside the users stored in the cluster', async () => {
     await accounts.change([{ user: 'alice', keys: [[SHA_256, await scramKeys('one')]] }])
     const line = 'PlainLoginModule required username="admin" password="x" user_alice="two" user_bob="three";'
-    const users = new ConfiguredUsers(line, accounts, Buffer.alloc(32))
-    expect(users.isPassword('alice', 'two', 'host')).toBe(true)
-    expect(await users.isPassword('alice', 'one', 'host')).toBe(true)
-    expect(await users.isPassword('bob', 'two', 'host')).toBe(false)
-    expect(await users.isPassword('admin', 'x', 'host')).toBe(false)
+    const users = new JaasUsers(line, accounts, Buffer.alloc(32))
+    expect(users.verifyPassword('alice', 'two', 'host')).toBe(true)
+    expect(await users.verifyPassword('alice', 'one', 'host')).toBe(true)
+    expect(await users.verifyPassword('bob', 'two', 'host')).toBe(false)
+    expect(await users.verifyPassword('admin', 'x', 'host')).toBe(false)
   })
 })

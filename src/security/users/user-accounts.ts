@@ -1,60 +1,63 @@
 import { createHmac } from 'node:crypto'
 import {
-  ITERATIONS_MIN,
-  keyBytesOf,
+  SCRAM_ITERATIONS_MIN,
   SCRAM_MECHANISMS,
   type ScramKeys,
   type ScramMechanism,
+  scramKeyBytes,
 } from '../../protocol/scram/keys.ts'
-import type { AccessStore } from '../access-store.ts'
-import { removalsOf } from '../owned-entries.ts'
+import { ownedCredentialRemovals } from '../owned-credentials.ts'
 import type { SaslSession } from '../sasl/mechanism.ts'
-import type { Passwords } from '../sasl/plain.ts'
-import { accountIdOf, keysText, readKeysText, withAccountId } from './keys-text.ts'
-import type { PasswordChecks } from './password-checks.ts'
-import type { UserNames } from './tried-user.ts'
+import type { PasswordAuthenticator } from '../sasl/plain.ts'
+import type { SecurityStore } from '../security-store.ts'
+import type { UserNames } from './loggable-user-name.ts'
+import type { PasswordVerifier } from './password-verifier.ts'
+import { accountIdOf, decodeScramKeys, encodeScramKeys, withAccountId } from './scram-keys-codec.ts'
 
-/** New keys of one user, by mechanism; null takes them away. */
+/** An update to one user's SCRAM keys, by mechanism. A null value deletes that mechanism's keys. */
 export interface UserChange {
   readonly user: string
   readonly keys: readonly (readonly [ScramMechanism, ScramKeys | null])[]
 }
 
-/** Users that are looked at for one that a decoy can be like. */
-const MODELS_MAX = 100
+/** The maximum number of users scanned to find a template for decoy keys. */
+const TEMPLATE_SCAN_MAX = 100
 const SALT_BYTES = 16
 const ID_BYTES = 8
-const LETTERS = '0123456789abcdefghijklmnopqrstuvwxyz'
+const BASE36_DIGITS = '0123456789abcdefghijklmnopqrstuvwxyz'
 
 /**
- * The users of the cluster and the SCRAM keys that they have for each mechanism. For somebody who is not there it has decoys: keys of no
- * password, which are always the same for a name and look like those of others, so that nobody can ask who is a user.
+ * Manages the cluster's users and their SCRAM keys. To prevent user enumeration, unknown users get decoy
+ * keys, which match no password, are stable for each name, and resemble real keys.
  */
-export class UserAccounts implements Passwords, UserNames {
-  readonly #store: AccessStore
-  readonly #checks: PasswordChecks
+export class UserAccounts implements PasswordAuthenticator, UserNames {
+  readonly #store: SecurityStore
+  readonly #verifier: PasswordVerifier
   readonly #decoySecret: () => Buffer
   readonly #randomBytes: (count: number) => Buffer
-  /** Of users that are there, as far as they were asked about. */
-  readonly #deletions = new Map<string, { readonly accountId: string; isDone: boolean }>()
+  /** The deletion flags that sessions check, by user name. Created on demand, for existing users only. */
+  readonly #deletions = new Map<string, { readonly accountId: string; isDeleted: boolean }>()
 
-  /** `decoySecret`: the secret that decoys are made of, the same on all brokers. */
+  /**
+   * @param decoySecret Returns the secret from which decoy keys for unknown users are derived. It must be the
+   * same on all brokers.
+   */
   constructor(
-    store: AccessStore,
-    checks: PasswordChecks,
+    store: SecurityStore,
+    verifier: PasswordVerifier,
     decoySecret: () => Buffer,
     randomBytes: (count: number) => Buffer,
   ) {
     this.#randomBytes = randomBytes
     this.#store = store
-    this.#checks = checks
+    this.#verifier = verifier
     this.#decoySecret = decoySecret
     store.subscribe((table, name) => {
       if (table === 'user') this.#checkDeletion(name)
     })
   }
 
-  /** The names of all users. */
+  /** Returns the names of all users. */
   names(): Iterable<string> {
     return this.#store.entries('user').keys()
   }
@@ -69,12 +72,12 @@ export class UserAccounts implements Passwords, UserNames {
     return text === undefined ? null : accountIdOf(text)
   }
 
-  /** See Passwords. */
+  /** Creates the session for a client whose password `verifyPassword` has just accepted. */
   passwordSession(user: string): SaslSession {
-    return this.#sessionOf(user, () => this.#checkedBy(user))
+    return this.#sessionOf(user, () => this.#passwordMechanismOf(user))
   }
 
-  /** The session of a client that has just authenticated with SCRAM. */
+  /** Creates the session for a client that has just authenticated with SCRAM. */
   scramSession(user: string, mechanism: ScramMechanism): SaslSession {
     return this.#sessionOf(user, () => mechanism)
   }
@@ -82,121 +85,138 @@ export class UserAccounts implements Passwords, UserNames {
   #sessionOf(user: string, mechanismOf: () => ScramMechanism): SaslSession {
     const storedKeys = (): string => this.#store.entries('user').get(user)?.get(mechanismOf()) ?? ''
     const credential = { user, mechanism: mechanismOf(), keys: storedKeys() }
-    const isRevoked = this.#deletionOf(user)
-    const isOver = (): boolean => isRevoked() || storedKeys() !== credential.keys
-    const principal = { name: user, scope: null, isOver, credential }
-    return { principal, expiresMs: null, isByToken: false, isRevoked }
+    const isRevoked = this.#watchDeletion(user)
+    const isInvalidated = (): boolean => isRevoked() || storedKeys() !== credential.keys
+    const principal = { name: user, scope: null, isRevoked: isInvalidated, credential }
+    return { principal, expiresMs: null, isTokenAuthenticated: false, isRevoked }
   }
 
-  /** Returns a check of whether this user has been deleted since, even if a new user has the same name. */
-  #deletionOf(user: string): () => boolean {
+  /**
+   * Returns a function that reports whether this user has since been deleted, even if a new user has the same
+   * name.
+   */
+  #watchDeletion(user: string): () => boolean {
     const accountId = this.idOf(user)
     if (accountId === null) return () => true
-    const deletion = this.#deletions.get(user) ?? { accountId, isDone: false }
+    const deletion = this.#deletions.get(user) ?? { accountId, isDeleted: false }
     this.#deletions.set(user, deletion)
-    return () => deletion.isDone
+    return () => deletion.isDeleted
   }
 
-  /** Compares account ids, because a broker that catches up from a snapshot sees a deletion and a re-creation as one change. */
+  /**
+   * Revokes a user's sessions if the account was deleted. Compares account IDs, because a broker that catches
+   * up from a snapshot sees a deletion and a re-creation as one change.
+   */
   #checkDeletion(user: string): void {
     const deletion = this.#deletions.get(user)
     if (deletion === undefined || deletion.accountId === this.idOf(user)) return
-    deletion.isDone = true
+    deletion.isDeleted = true
     this.#deletions.delete(user)
   }
 
-  /** The keys of a user; null: it has none for this mechanism. */
+  /** Returns a user's SCRAM keys, or null if the user has none for this mechanism. */
   keysOf(user: string, mechanism: ScramMechanism): ScramKeys | null {
-    return readKeysText(mechanism, this.#store.entries('user').get(user)?.get(mechanism))
+    return decodeScramKeys(mechanism, this.#store.entries('user').get(user)?.get(mechanism))
   }
 
-  /** The keys of a user, or a decoy, which is made in any case: both are to take the same time. */
+  /**
+   * Returns a user's SCRAM keys, or decoy keys if there are none. The decoy is always computed, so that
+   * timing does not reveal whether the user exists.
+   */
   keysOrDecoy(user: string, mechanism: ScramMechanism): ScramKeys {
     const decoy = this.#decoyOf(user, mechanism)
     return this.keysOf(user, mechanism) ?? decoy
   }
 
   /**
-   * Whether this is the user's password now, by the keys for SCRAM-SHA-256 or, if it has none, for SCRAM-SHA-512. An unknown user takes as
-   * long as a wrong password. See Passwords.
+   * Verifies a password against the user's current SCRAM-SHA-256 keys or, if there are none, the
+   * SCRAM-SHA-512 keys. An unknown user takes as long as a wrong password.
    */
-  isPassword(user: string, password: string, clientHost: string): boolean | Promise<boolean> {
-    const mechanism = this.#checkedBy(user)
+  verifyPassword(user: string, password: string, clientHost: string): boolean | Promise<boolean> {
+    const mechanism = this.#passwordMechanismOf(user)
     const keys = this.keysOrDecoy(user, mechanism)
-    const isRight = this.#checks.isPasswordOf(mechanism, keys, password, clientHost)
-    if (typeof isRight === 'boolean') return isRight
-    return isRight.then((answer) => answer && this.isCurrent(user, mechanism, keys))
+    const isValid = this.#verifier.verify(mechanism, keys, password, clientHost)
+    if (typeof isValid === 'boolean') return isValid
+    return isValid.then((isMatch) => isMatch && this.isCurrent(user, mechanism, keys))
   }
 
-  /** Whether the user still has these keys, as it may not after a while. */
+  /** Returns whether these are still the user's keys. They can change while a login is in progress. */
   isCurrent(user: string, mechanism: ScramMechanism, keys: ScramKeys): boolean {
     const current = this.keysOf(user, mechanism)
     return current?.storedKey.equals(keys.storedKey) ?? false
   }
 
   /**
-   * Makes the changes, each by itself: null for each that was made, else why not, in words for whoever asked. What a user owns goes before it
-   * does: later there may be nobody who takes it away, and it would let in whoever has it.
+   * Applies each change independently. Each result is null on success, or an error message for the client. A
+   * user's API keys and delegation tokens are deleted before the user, so that a failure cannot leave valid
+   * orphaned credentials.
    */
   async change(changes: readonly UserChange[]): Promise<readonly (string | null)[]> {
     const deleted = changes.filter((change) => this.#isDeletion(change)).map(({ user }) => user)
-    const removals = removalsOf(this.#store, new Set(deleted))
-    const wanted = changes.map((change) => {
+    const removals = ownedCredentialRemovals(this.#store, new Set(deleted))
+    const updates = changes.map((change) => {
       const id = this.idOf(change.user) ?? this.#randomBytes(ID_BYTES).toString('hex')
-      const texts = change.keys.map(
-        ([mechanism, value]) => [mechanism, value && withAccountId(keysText(value), id)] as const,
+      const fields = change.keys.map(
+        ([mechanism, value]) => [mechanism, value && withAccountId(encodeScramKeys(value), id)] as const,
       )
-      return { table: 'user' as const, name: change.user, texts }
+      return { table: 'user' as const, name: change.user, fields }
     })
-    const refusals = await this.#store.change([...removals, ...wanted])
-    return refusals.slice(removals.length)
+    const errors = await this.#store.change([...removals, ...updates])
+    return errors.slice(removals.length)
   }
 
-  /** Whether this change takes the last keys of a user. */
+  /** Returns whether the change removes a user's last keys, which deletes the user. */
   #isDeletion({ user, keys }: UserChange): boolean {
-    const left = new Set(this.#store.entries('user').get(user)?.keys())
+    const remaining = new Set(this.#store.entries('user').get(user)?.keys())
     for (const [mechanism, value] of keys)
-      if (value === null) left.delete(mechanism)
-      else left.add(mechanism)
-    return this.has(user) && left.size === 0
+      if (value === null) remaining.delete(mechanism)
+      else remaining.add(mechanism)
+    return this.has(user) && remaining.size === 0
   }
 
-  #checkedBy(user: string): ScramMechanism {
-    const entry = this.#store.entries('user').get(user) ?? this.#someUser(() => true)
+  #passwordMechanismOf(user: string): ScramMechanism {
+    const entry = this.#store.entries('user').get(user) ?? this.#findTemplateUser(() => true)
     return SCRAM_MECHANISMS.find((mechanism) => entry?.has(mechanism)) ?? SCRAM_MECHANISMS[0]
   }
 
-  /** Keys that are like those of another user: as many iterations, and a salt of the same length and alphabet. */
+  /**
+   * Derives fake SCRAM keys that resemble a real user's: the same iteration count, salt length and salt
+   * alphabet.
+   */
   #decoyOf(user: string, mechanism: ScramMechanism): ScramKeys {
-    const text = this.#someUser((entry) => entry.has(mechanism))?.get(mechanism)
-    const model = readKeysText(mechanism, text)
+    const text = this.#findTemplateUser((entry) => entry.has(mechanism))?.get(mechanism)
+    const template = decodeScramKeys(mechanism, text)
     const bytes = createHmac('sha512', this.#decoySecret()).update(`decoy ${mechanism} ${user}`).digest()
-    const salt = bytes.subarray(0, model?.salt.length ?? SALT_BYTES)
-    // The keys are of no password, and nobody is let in by them if they were: `isCurrent` has the last word.
-    const key = bytes.subarray(-keyBytesOf(mechanism))
+    const salt = bytes.subarray(0, template?.salt.length ?? SALT_BYTES)
+    // No password matches these keys. Even if one did, `isCurrent` would reject the login.
+    const key = bytes.subarray(-scramKeyBytes(mechanism))
     return {
-      iterations: model?.iterations ?? ITERATIONS_MIN,
-      salt: model !== null && isOfLetters(model.salt) ? inLetters(salt) : salt,
+      iterations: template?.iterations ?? SCRAM_ITERATIONS_MIN,
+      salt: template !== null && isBase36(template.salt) ? toBase36(salt) : salt,
       storedKey: key,
       serverKey: key,
     }
   }
 
-  #someUser(isLike: (entry: ReadonlyMap<string, string>) => boolean): ReadonlyMap<string, string> | null {
-    let left = MODELS_MAX
+  #findTemplateUser(
+    matches: (entry: ReadonlyMap<string, string>) => boolean,
+  ): ReadonlyMap<string, string> | null {
+    let remaining = TEMPLATE_SCAN_MAX
     for (const entry of this.#store.entries('user').values()) {
-      if (isLike(entry)) return entry
-      if (--left === 0) break
+      if (matches(entry)) return entry
+      if (--remaining === 0) break
     }
     return null
   }
 }
 
-/** Whether a salt has only digits and small letters, as those that Java's clients make. */
-function isOfLetters(salt: Buffer): boolean {
-  return salt.length > 0 && salt.every((byte) => LETTERS.includes(String.fromCharCode(byte)))
+/**
+ * Returns whether a salt has only digits and lowercase letters, like the salts that Java clients generate.
+ */
+function isBase36(salt: Buffer): boolean {
+  return salt.length > 0 && salt.every((byte) => BASE36_DIGITS.includes(String.fromCharCode(byte)))
 }
 
-function inLetters(salt: Buffer): Buffer {
-  return Buffer.from(Array.from(salt, (byte) => LETTERS[byte % LETTERS.length]).join(''))
+function toBase36(salt: Buffer): Buffer {
+  return Buffer.from(Array.from(salt, (byte) => BASE36_DIGITS[byte % BASE36_DIGITS.length]).join(''))
 }

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import {
+  type CompactedLog,
   fill,
   flush,
-  kept,
-  lastOfKeys,
+  latestPerKey,
   NOW_MS,
-  type Opened,
   openCompacted,
-} from '../../../test/support/compacted-log.ts'
+  persistProgress,
+} from '../../../test/support/fixtures/compacted-log.ts'
 import {
   appendKeyed,
   appendMarker,
@@ -15,16 +15,19 @@ import {
   readCommitted,
   type SeenRecord,
   type Writer,
-} from '../../../test/support/compaction.ts'
-import { settled } from '../../../test/support/turns.ts'
+} from '../../../test/support/fixtures/compaction.ts'
+import { settled } from '../../../test/support/runtime/wait.ts'
 import type { DiskFault, DiskOperationKind } from '../files/memory-file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 
-/** The kinds of operations that a fault meets; `io` meets all, and `no-space` is `io` where nothing is written. */
-const MET = { io: null, 'no-space': 'write', short: 'write' } as const
+/**
+ * The kind of operation into which each fault is injected, or null for all. Outside writes, `no-space` acts
+ * like `io`.
+ */
+const AFFECTED_OPERATION = { io: null, 'no-space': 'write', short: 'write' } as const
 
-/** A log that has something of everything to compact. */
-async function uncompacted(): Promise<Opened> {
+/** Opens a log with duplicate keys and an aborted transaction. */
+async function openDirtyLog(): Promise<CompactedLog> {
   const opened = await openCompacted()
   const { log, producers } = opened
   const writer: Writer = { producerId: 9, sequence: 0, isTransactional: true }
@@ -37,13 +40,20 @@ async function uncompacted(): Promise<Opened> {
   return opened
 }
 
-/** Compacts a log, of which operation `failing` fails. Returns the kinds of the operations that there were. */
-async function compactUntil(opened: Opened, failing: number, fault: DiskFault): Promise<DiskOperationKind[]> {
+/**
+ * Runs a compaction in which disk operation number `faultIndex` fails. Returns the kinds of all attempted
+ * operations.
+ */
+async function compactWithFault(
+  opened: CompactedLog,
+  faultIndex: number,
+  fault: DiskFault,
+): Promise<DiskOperationKind[]> {
   const { log, producers, fileSystem } = opened
   const kinds: DiskOperationKind[] = []
-  fileSystem.onOperation = ({ kind }) => (kinds.push(kind) === failing + 1 ? fault : null)
+  fileSystem.onOperation = ({ kind }) => (kinds.push(kind) === faultIndex + 1 ? fault : null)
   try {
-    await compact(log, producers, kept(opened))
+    await compact(log, producers, persistProgress(opened))
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
   }
@@ -51,44 +61,45 @@ async function compactUntil(opened: Opened, failing: number, fault: DiskFault): 
   return kinds
 }
 
-/** Expects that a log which is opened again, twice, says the same as before, and can be compacted. */
-async function expectSame(
+/** Restarts twice. Checks each time that the log has the latest record of every key and can be compacted. */
+async function expectRecoverable(
   before: readonly SeenRecord[],
-  { log, fileSystem }: Opened,
-  ending: 'crash' | 'kill',
+  { log, fileSystem }: CompactedLog,
+  stopMode: 'crash' | 'kill',
 ): Promise<void> {
-  const all = new Map(before.map((record) => [record.offset, record]))
-  let next = fileSystem[ending]()
+  const byOffset = new Map(before.map((record) => [record.offset, record]))
+  let next = fileSystem[stopMode]()
   for (let start = 0; start < 2; start++) {
-    const again = await openCompacted(next)
-    expect(again.log.damage).toBeNull()
-    expect(again.log.endOffset).toBe(log.endOffset)
-    const found = await readCommitted(again.log, 300)
+    const restarted = await openCompacted(next)
+    expect(restarted.log.damage).toBeNull()
+    expect(restarted.log.endOffset).toBe(log.endOffset)
+    const found = await readCommitted(restarted.log, 300)
     const offsets = new Set(found.map(({ offset }) => offset))
-    expect(lastOfKeys(before).filter(({ offset }) => !offsets.has(offset))).toEqual([])
-    expect(found).toEqual(found.map(({ offset }) => all.get(offset)))
-    // What was interrupted can be done.
-    await compact(again.log, again.producers, kept(again))
-    expect(lastOfKeys(await readCommitted(again.log))).toEqual(lastOfKeys(before))
-    next = again.fileSystem[ending]()
+    expect(latestPerKey(before).filter(({ offset }) => !offsets.has(offset))).toEqual([])
+    expect(found).toEqual(found.map(({ offset }) => byOffset.get(offset)))
+    // The interrupted compaction can be repeated.
+    await compact(restarted.log, restarted.producers, persistProgress(restarted))
+    expect(latestPerKey(await readCommitted(restarted.log))).toEqual(latestPerKey(before))
+    next = restarted.fileSystem[stopMode]()
   }
 }
 
-describe('whatever operation of a compaction fails', () => {
+describe('compaction with a fault injected into each disk operation', () => {
   for (const fault of ['io', 'no-space', 'short'] as const) {
-    for (const ending of ['crash', 'kill'] as const) {
-      it(`the log says the same as before, or as after: ${fault}, then ${ending}`, async () => {
-        const attempt = async (failing: number): Promise<DiskOperationKind[]> => {
-          const opened = await uncompacted()
+    for (const stopMode of ['crash', 'kill'] as const) {
+      it(`preserves the latest record of every key: ${fault}, then ${stopMode}`, async () => {
+        const attempt = async (faultIndex: number): Promise<DiskOperationKind[]> => {
+          const opened = await openDirtyLog()
           const before = await readCommitted(opened.log)
-          const kinds = await compactUntil(opened, failing, fault)
-          await expectSame(before, opened, ending)
+          const kinds = await compactWithFault(opened, faultIndex, fault)
+          await expectRecoverable(before, opened, stopMode)
           return kinds
         }
         const kinds = await attempt(Number.POSITIVE_INFINITY)
         expect(kinds.length).toBeGreaterThan(20)
-        for (const [failing, kind] of kinds.entries())
-          if (MET[fault] === null || MET[fault] === kind) expect((await attempt(failing))[failing]).toBe(kind)
+        for (const [faultIndex, kind] of kinds.entries())
+          if (AFFECTED_OPERATION[fault] === null || AFFECTED_OPERATION[fault] === kind)
+            expect((await attempt(faultIndex))[faultIndex]).toBe(kind)
       })
     }
   }
@@ -96,7 +107,7 @@ describe('whatever operation of a compaction fails', () => {
 
 describe('a compaction that removes an abort marker, fails and is repeated', () => {
   /** The marker is due for removal, and a committed transaction of the same producer follows it. */
-  async function withExpiredMarker(): Promise<Opened> {
+  async function withExpiredMarker(): Promise<CompactedLog> {
     const opened = await openCompacted()
     const { log, producers } = opened
     const writer: Writer = { producerId: 9, sequence: 0, isTransactional: true }
@@ -107,20 +118,24 @@ describe('a compaction that removes an abort marker, fails and is repeated', () 
     for (let pass = 0; pass < 3; pass++) {
       fill(opened, 8, 1)
       await flush(opened)
-      if (pass < 2) await compact(log, producers, { ...kept(opened), nowMs: NOW_MS - 60_000 })
+      if (pass < 2) await compact(log, producers, { ...persistProgress(opened), nowMs: NOW_MS - 60_000 })
     }
     await settled()
     return opened
   }
 
   it('hides no committed record after a restart', async () => {
-    const kinds = await compactUntil(await withExpiredMarker(), Number.POSITIVE_INFINITY, 'no-descriptors')
-    for (const [failing, kind] of kinds.entries()) {
+    const kinds = await compactWithFault(
+      await withExpiredMarker(),
+      Number.POSITIVE_INFINITY,
+      'no-descriptors',
+    )
+    for (const [faultIndex, kind] of kinds.entries()) {
       if (kind !== 'open') continue
       const opened = await withExpiredMarker()
-      await compactUntil(opened, failing, 'no-descriptors')
-      await compact(opened.log, opened.producers, kept(opened))
-      expect(opened.log.abortedBetween(0, opened.log.endOffset)).toEqual([])
+      await compactWithFault(opened, faultIndex, 'no-descriptors')
+      await compact(opened.log, opened.producers, persistProgress(opened))
+      expect(opened.log.abortedTransactionsBetween(0, opened.log.endOffset)).toEqual([])
       await opened.directory.close()
       const { log } = await openCompacted(opened.fileSystem)
       expect((await readCommitted(log))[0]).toMatchObject({ value: 'committed' })
@@ -140,14 +155,15 @@ it('ignores the index entries that an interrupted compaction copied from a later
   fill(opened, 8, 1)
   await flush(opened)
   await settled()
-  // The index of the first two segments is merged, but they are never swapped. Later runs group them differently.
-  await log.batches.aborted.merge(0, log.batches.segments.list[2]!.baseOffset, [])
+  // The index of the first two segments is merged, but they are never swapped. Later runs group them
+  // differently.
+  await log.batches.transactionIndex.merge(0, log.batches.segments.list[2]!.baseOffset, [])
   for (let pass = 0; pass < 3; pass++) {
-    await compact(log, producers, { ...kept(opened), nowMs: NOW_MS + pass * 60_000 })
+    await compact(log, producers, { ...persistProgress(opened), nowMs: NOW_MS + pass * 60_000 })
     fill(opened, 8, 1)
     await flush(opened)
   }
-  expect(log.abortedBetween(0, log.endOffset)).toEqual([])
+  expect(log.abortedTransactionsBetween(0, log.endOffset)).toEqual([])
   await opened.directory.close()
   const records = await readCommitted((await openCompacted(fileSystem)).log)
   expect(records[1]).toMatchObject({ value: 'committed' })

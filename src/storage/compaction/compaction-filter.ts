@@ -1,4 +1,4 @@
-import { type BlockCodec, compress, PACKED_APART_BYTES_MIN } from '../../protocol/compression.ts'
+import { ASYNC_GZIP_BYTES_MIN, type CompressionCodec, compress } from '../../protocol/compression.ts'
 import {
   BATCH_HEADER_BYTES,
   batchAttributes,
@@ -18,81 +18,95 @@ import {
   batchProducerId,
   batchRecordCount,
   COMPRESSION_MASK,
-  checkBatchCrc,
   DELETE_HORIZON_BIT,
+  isBatchCrcValid,
   NO_TIMESTAMP,
   writeBatchHeader,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor, varlongBytes, writeVarint, writeVarlong } from '../../protocol/records.ts'
-import type { CompactionTransactions } from './compaction-transactions.ts'
-import type { KeyOffsets } from './key-offsets.ts'
+import type { CompactionTransactionTracker } from './compaction-transaction-tracker.ts'
+import type { OffsetMap } from './offset-map.ts'
 
 const OUTPUT_BYTES = 1048576
 
-/** Results of CompactionFilter.add beside positions: see there. */
-export const TO_BE_PACKED = -2
-export const TO_BE_CONTINUED = -3
+/** Result of `CompactionFilter.add`: the caller must gzip the retained records, then add the batch again. */
+export const NEEDS_COMPRESSION = -2
+export const BATCH_UNFINISHED = -3
 
-/** The budget of one turn of the event loop: a record's share is its own, and a byte of its key one. */
-export const SLICE_COST = 524288
+/**
+ * Work budget of compaction per event loop iteration. Each record costs `RECORD_COST` plus 1 per key byte.
+ */
+export const SLICE_COST_MAX = 524288
 const RECORD_COST = 64
 
-/** The cost of reading a record and hashing its key. */
+/** Estimates the work of reading the current record and hashing its key, in the units of `SLICE_COST_MAX`. */
 export function recordCost(cursor: RecordCursor): number {
   return RECORD_COST + Math.max(0, cursor.keyLength)
 }
 
-/** The records of a batch that stay; unfinished: they are not known yet. */
+/**
+ * Which records of a batch to retain. `unfinished` means that the work budget ran out before the end of the
+ * batch.
+ */
 type Selection = 'all' | 'some' | 'unfinished'
 
-interface CompactionRules {
-  readonly keys: KeyOffsets
-  /** The offset up to which the keys are known: records from there on stay. */
-  readonly keysEnd: number
+interface CompactionFilterOptions {
+  readonly offsetMap: OffsetMap
+  /**
+   * The exclusive end of the offset range that `offsetMap` covers. Records at or after this offset are always
+   * retained.
+   */
+  readonly mapEndOffset: number
   readonly nowMs: number
   readonly deleteRetentionMs: number
   /** Batches that end after this offset keep their tombstones and markers, even past the delete horizon. */
   readonly purgeEndMax: number
-  readonly transactions: CompactionTransactions
-  /** Whether the producer's state is read off this batch: then it stays, emptied if need be. */
+  readonly transactions: CompactionTransactionTracker
+  /**
+   * Returns whether this is its producer's last batch, whose header must be retained to rebuild the producer
+   * state.
+   */
   isLastOfProducer(buffer: Buffer, position: number): boolean
 }
 
 /**
- * The filter that compaction passes batches through. It keeps the last record of each key, tombstones and transaction
- * markers until their delete horizon (KIP-534: nowMs + delete.retention.ms of the pass that first saw that nothing else
- * is left to delete; it stands in the base timestamp), and nothing of aborted transactions. Batches keep their offsets,
- * epochs and sequences, and their bytes where every record stays.
+ * Filters record batches during log compaction. Retains the latest record of each key and drops aborted
+ * records.
+ *
+ * Tombstones and transaction markers are retained until their delete horizon (KIP-534). The first pass that
+ * finds nothing left for them to delete sets the horizon to `nowMs + delete.retention.ms`, stored as the
+ * batch's base timestamp. Offsets, epochs and sequence numbers never change. A batch that needs no change is
+ * copied byte for byte.
  */
 export class CompactionFilter {
-  /** The batches that stay, one behind the other; valid until `flushed`. */
+  /** The retained batches, concatenated. Valid until `clearOutput` is called. */
   output: Buffer = Buffer.allocUnsafe(OUTPUT_BYTES)
   outputBytes = 0
-  /** Offsets of the markers that are gone. */
+  /** Offsets of the transaction markers that were removed. */
   readonly droppedMarkers: number[] = []
-  /** The offset after the last tombstone or marker that was purged since `begin`, or 0. */
+  /** The offset after the last tombstone or marker that was purged since `startSegment`, or 0. */
   purgedEnd = 0
-  /** Whether any batch came out other than it went in. */
+  /** Whether any batch was modified or removed since `startSegment`. */
   isChanged = false
-  /** Records that are to be packed with gzip before their batch can be added again. */
-  toPack: Buffer | null = null
-  /** The records of `toPack`, packed. */
-  packed: Buffer | null = null
-  readonly #rules: CompactionRules
+  /** Records that the caller must gzip into `compressed` before it adds their batch again. */
+  pendingCompression: Buffer | null = null
+  /** The gzipped form of `pendingCompression`, set by the caller. */
+  compressed: Buffer | null = null
+  readonly #options: CompactionFilterOptions
   readonly #cursor: RecordCursor
   #starts = new Int32Array(1024)
   #ends = new Int32Array(1024)
   #timestamps = new Float64Array(1024)
-  /** Number of records that are kept of the batch being looked at, from its start. */
-  #keptCount = 0
-  #keptBytes = 0
-  /** Whether a batch has been looked at in part. */
-  #isWithin = false
+  /** The number of records retained so far from the current batch. */
+  #retainedCount = 0
+  #retainedBytes = 0
+  /** Whether the current batch is only partly processed. */
+  #isMidBatch = false
   #maxTimestamp = NO_TIMESTAMP
   #hasTombstone = false
 
-  constructor(rules: CompactionRules) {
-    this.#rules = rules
+  constructor(options: CompactionFilterOptions) {
+    this.#options = options
     this.#cursor = new RecordCursor(EMPTY_BATCH, 0)
   }
 
@@ -100,115 +114,124 @@ export class CompactionFilter {
     return this.outputBytes >= OUTPUT_BYTES
   }
 
-  /** The output has been written. */
-  flushed(): void {
+  /** Empties `output`. Call this after writing its contents to disk. */
+  clearOutput(): void {
     this.outputBytes = 0
   }
 
-  /** Begins another segment. */
-  begin(): void {
+  /** Resets the filter for a new output segment. */
+  startSegment(): void {
     this.outputBytes = 0
     this.isChanged = false
     this.purgedEnd = 0
-    this.#isWithin = false
+    this.#isMidBatch = false
     this.droppedMarkers.length = 0
   }
 
   /**
-   * Passes the batch at `position`. Where `isKept`, something of it stays, if only its header. Returns where in
-   * `output` it begins, −1 if it is gone, TO_BE_PACKED if `toPack` is to become `packed` first, which would hold the
-   * loop: then the same batch is added again. So it is after TO_BE_CONTINUED, which a batch of many records takes more than
-   * one turn of the event loop for; it may lie elsewhere then. `plain` is the batch without compression, where that has been made.
+   * Filters the batch at `position`. Returns its position in `output`, −1 if it was dropped, or one of:
+   * - `NEEDS_COMPRESSION`: gzip `pendingCompression` off the main thread, set `compressed`, and add the batch
+   *   again.
+   * - `BATCH_UNFINISHED`: yield to the event loop and add the batch again, possibly from another buffer.
+   * @param mustRetain Retain the batch header even if no record remains.
+   * @param decompressed The decompressed batch, if the caller has it.
    */
-  add(buffer: Buffer, position: number, isKept: boolean, plain: Buffer | null = null): number {
-    const { transactions, nowMs, deleteRetentionMs } = this.#rules
+  add(buffer: Buffer, position: number, mustRetain: boolean, decompressed: Buffer | null = null): number {
+    const { transactions, nowMs, deleteRetentionMs } = this.#options
     const isControl = batchIsControl(buffer, position)
-    const endsNothing = isControl && transactions.passMarker(buffer, position)
-    const isOver = isControl
-      ? endsNothing && this.#mayPurge(buffer, position)
+    const isOrphanMarker = isControl && transactions.onControlBatch(buffer, position)
+    const shouldDiscard = isControl
+      ? isOrphanMarker && this.#canPurge(buffer, position)
       : transactions.isAborted(buffer, position)
     // The header of a corrupt batch must not decide that the batch is removed.
-    if (!this.#isWithin && !checkBatchCrc(buffer, position)) return this.#copy(buffer, position)
-    const staysEmpty = isKept || this.#isLastOfProducer(buffer, position)
-    const selection = isOver ? 'some' : this.#select(buffer, position, isControl, plain)
-    if (selection === 'unfinished') return TO_BE_CONTINUED
+    if (!this.#isMidBatch && !isBatchCrcValid(buffer, position)) return this.#copy(buffer, position)
+    const mustRetainHeader = mustRetain || this.#isLastOfProducer(buffer, position)
+    const selection = shouldDiscard ? 'some' : this.#selectRecords(buffer, position, isControl, decompressed)
+    if (selection === 'unfinished') return BATCH_UNFINISHED
     if (selection === 'all') return this.#copy(buffer, position)
-    if (isOver) this.#keptCount = 0
-    if (isOver && isControl) this.purgedEnd = batchLastOffset(buffer, position) + 1
-    if (this.#keptCount === 0) {
+    if (shouldDiscard) this.#retainedCount = 0
+    if (shouldDiscard && isControl) this.purgedEnd = batchLastOffset(buffer, position) + 1
+    if (this.#retainedCount === 0) {
       if (isControl) this.droppedMarkers.push(batchLastOffset(buffer, position))
       this.isChanged = true
-      return staysEmpty ? this.#writeEmptied(buffer, position) : -1
+      return mustRetainHeader ? this.#writeEmptyBatch(buffer, position) : -1
     }
-    const needsHorizon = (endsNothing || this.#hasTombstone) && !batchHasDeleteHorizon(buffer, position)
-    if (!needsHorizon && this.#keptCount === batchRecordCount(buffer, position))
+    const needsHorizon = (isOrphanMarker || this.#hasTombstone) && !batchHasDeleteHorizon(buffer, position)
+    if (!needsHorizon && this.#retainedCount === batchRecordCount(buffer, position))
       return this.#copy(buffer, position)
     this.isChanged = true
-    return this.#writeThinned(buffer, position, needsHorizon ? nowMs + deleteRetentionMs : null)
+    return this.#writeFilteredBatch(buffer, position, needsHorizon ? nowMs + deleteRetentionMs : null)
   }
 
-  #mayPurge(buffer: Buffer, position: number): boolean {
-    const { nowMs, purgeEndMax } = this.#rules
+  #canPurge(buffer: Buffer, position: number): boolean {
+    const { nowMs, purgeEndMax } = this.#options
     return isPastHorizon(buffer, position, nowMs) && batchLastOffset(buffer, position) < purgeEndMax
   }
 
   #isLastOfProducer(buffer: Buffer, position: number): boolean {
-    return batchProducerId(buffer, position) >= 0 && this.#rules.isLastOfProducer(buffer, position)
+    return batchProducerId(buffer, position) >= 0 && this.#options.isLastOfProducer(buffer, position)
   }
 
-  /** Finds the records that stay: all where what is in it can't be believed. Unfinished: the rest is to be looked at later. */
-  #select(buffer: Buffer, position: number, isControl: boolean, plain: Buffer | null): Selection {
+  /**
+   * Selects the records to retain, resuming an unfinished batch. Returns `all` if the records are malformed.
+   */
+  #selectRecords(
+    buffer: Buffer,
+    position: number,
+    isControl: boolean,
+    decompressed: Buffer | null,
+  ): Selection {
     const cursor = this.#cursor
-    const keepsTombstones = !this.#mayPurge(buffer, position)
-    const [readable, at] = plain === null ? [buffer, position] : [plain, 0]
-    if (this.#isWithin) cursor.moved(readable, at)
+    const keepsTombstones = !this.#canPurge(buffer, position)
+    const [readable, at] = decompressed === null ? [buffer, position] : [decompressed, 0]
+    if (this.#isMidBatch) cursor.relocate(readable, at)
     else {
-      this.#keptCount = 0
-      this.#keptBytes = 0
+      this.#retainedCount = 0
+      this.#retainedBytes = 0
       this.#maxTimestamp = NO_TIMESTAMP
       this.#hasTombstone = false
       if (batchRecordCount(buffer, position) === 0) return 'some'
       cursor.reset(readable, at)
     }
-    let left = SLICE_COST
-    this.#isWithin = true
-    while (left > 0) {
+    let budget = SLICE_COST_MAX
+    this.#isMidBatch = true
+    while (budget > 0) {
       if (!cursor.next()) {
-        this.#isWithin = false
-        return cursor.fault === null ? 'some' : 'all'
+        this.#isMidBatch = false
+        return cursor.error === null ? 'some' : 'all'
       }
-      left -= recordCost(cursor)
-      if (!isControl && !this.#stays(keepsTombstones)) continue
+      budget -= recordCost(cursor)
+      if (!isControl && !this.#shouldRetainRecord(keepsTombstones)) continue
       if (!isControl && cursor.valueLength < 0) this.#hasTombstone = true
-      this.#keep()
+      this.#retainRecord()
     }
     return 'unfinished'
   }
 
-  #stays(keepsTombstones: boolean): boolean {
+  #shouldRetainRecord(keepsTombstones: boolean): boolean {
     const cursor = this.#cursor
-    const { keys, keysEnd } = this.#rules
-    if (cursor.offset >= keysEnd) return true
+    const { offsetMap, mapEndOffset } = this.#options
+    if (cursor.offset >= mapEndOffset) return true
     if (cursor.keyLength < 0) return false
     if (cursor.valueLength < 0 && !keepsTombstones) {
       this.purgedEnd = cursor.offset + 1
       return false
     }
-    return cursor.offset >= keys.offsetOf(cursor.bytes, cursor.keyPosition, cursor.keyLength)
+    return cursor.offset >= offsetMap.offsetOf(cursor.bytes, cursor.keyPosition, cursor.keyLength)
   }
 
-  #keep(): void {
+  #retainRecord(): void {
     const { recordPosition, recordEnd, timestamp, origin } = this.#cursor
-    const index = this.#keptCount++
+    const index = this.#retainedCount++
     if (index === this.#starts.length) {
-      this.#starts = doubled(this.#starts)
-      this.#ends = doubled(this.#ends)
-      this.#timestamps = doubled(this.#timestamps)
+      this.#starts = doubleCapacity(this.#starts)
+      this.#ends = doubleCapacity(this.#ends)
+      this.#timestamps = doubleCapacity(this.#timestamps)
     }
     this.#starts[index] = recordPosition - origin
     this.#ends[index] = recordEnd - origin
     this.#timestamps[index] = timestamp
-    this.#keptBytes += recordEnd - recordPosition
+    this.#retainedBytes += recordEnd - recordPosition
     if (timestamp > this.#maxTimestamp) this.#maxTimestamp = timestamp
   }
 
@@ -220,7 +243,7 @@ export class CompactionFilter {
     return at
   }
 
-  #writeEmptied(buffer: Buffer, position: number): number {
+  #writeEmptyBatch(buffer: Buffer, position: number): number {
     const at = this.#reserve(BATCH_HEADER_BYTES)
     const attributes = batchAttributes(buffer, position) & ~(COMPRESSION_MASK | DELETE_HORIZON_BIT)
     this.#writeHeader(buffer, position, at, BATCH_HEADER_BYTES, {
@@ -232,20 +255,20 @@ export class CompactionFilter {
     return at
   }
 
-  #writeThinned(buffer: Buffer, position: number, horizonMs: number | null): number {
+  #writeFilteredBatch(buffer: Buffer, position: number, horizonMs: number | null): number {
     const compression = batchCompression(buffer, position)
-    const isPlain = compression === 'none' || typeof compression === 'number'
-    // A timestamp delta may become longer, and with it the length before it.
-    const bodyBytesMax = this.#keptBytes + this.#keptCount * VARINT_BYTES_MAX * 2
-    const at = this.#reserve(BATCH_HEADER_BYTES + (isPlain ? bodyBytesMax : 0))
-    const body = isPlain ? this.output : Buffer.allocUnsafe(bodyBytesMax)
-    const bodyStart = isPlain ? at + BATCH_HEADER_BYTES : 0
+    const isUncompressed = compression === 'none' || typeof compression === 'number'
+    // A new base timestamp can lengthen two varints per record: the timestamp delta and the record length.
+    const bodyBytesMax = this.#retainedBytes + this.#retainedCount * VARINT_BYTES_MAX * 2
+    const at = this.#reserve(BATCH_HEADER_BYTES + (isUncompressed ? bodyBytesMax : 0))
+    const body = isUncompressed ? this.output : Buffer.allocUnsafe(bodyBytesMax)
+    const bodyStart = isUncompressed ? at + BATCH_HEADER_BYTES : 0
     const bodyEnd = this.#writeRecords(body, bodyStart, horizonMs)
     let bytes = BATCH_HEADER_BYTES + bodyEnd - bodyStart
     let target = at
-    if (!isPlain) {
-      const block = this.#pack(compression, body.subarray(0, bodyEnd))
-      if (block === null) return TO_BE_PACKED
+    if (!isUncompressed) {
+      const block = this.#compress(compression, body.subarray(0, bodyEnd))
+      if (block === null) return NEEDS_COMPRESSION
       bytes = BATCH_HEADER_BYTES + block.length
       target = this.#reserve(bytes)
       block.copy(this.output, target + BATCH_HEADER_BYTES)
@@ -257,26 +280,32 @@ export class CompactionFilter {
       maxTimestamp: batchHasLogAppendTime(buffer, position)
         ? batchMaxTimestamp(buffer, position)
         : this.#maxTimestamp,
-      recordCount: this.#keptCount,
+      recordCount: this.#retainedCount,
     })
     return target
   }
 
-  /** null: `toPack` has to be packed by another thread first. */
-  #pack(codec: BlockCodec, body: Buffer): Buffer | null {
-    const { packed } = this
-    this.packed = null
-    if (packed !== null) return packed
-    if (codec !== 'gzip' || body.length < PACKED_APART_BYTES_MIN) return compress(codec, body)
-    this.toPack = body
+  /**
+   * Returns the compressed records, or null if the caller must first gzip `pendingCompression` off the main
+   * thread.
+   */
+  #compress(codec: CompressionCodec, body: Buffer): Buffer | null {
+    const { compressed } = this
+    this.compressed = null
+    if (compressed !== null) return compressed
+    if (codec !== 'gzip' || body.length < ASYNC_GZIP_BYTES_MIN) return compress(codec, body)
+    this.pendingCompression = body
     return null
   }
 
-  /** The records that stay, with deltas from the horizon if there is a new one. Returns where they end. */
+  /**
+   * Writes the retained records and returns the end position. Rebases timestamp deltas on `horizonMs`, if
+   * given.
+   */
   #writeRecords(target: Buffer, start: number, horizonMs: number | null): number {
     const { bytes: source, origin } = this.#cursor
     let at = start
-    for (let index = 0; index < this.#keptCount; index++) {
+    for (let index = 0; index < this.#retainedCount; index++) {
       const recordStart = origin + this.#starts[index]!
       const recordEnd = origin + this.#ends[index]!
       if (horizonMs === null) {
@@ -301,7 +330,7 @@ export class CompactionFilter {
     position: number,
     at: number,
     bytes: number,
-    changed: { attributes: number; baseTimestamp: number; maxTimestamp: number; recordCount: number },
+    overrides: { attributes: number; baseTimestamp: number; maxTimestamp: number; recordCount: number },
   ): void {
     writeBatchHeader(this.output, at, at + bytes, {
       baseOffset: batchBaseOffset(buffer, position),
@@ -310,12 +339,12 @@ export class CompactionFilter {
       producerId: batchProducerId(buffer, position),
       producerEpoch: batchProducerEpoch(buffer, position),
       baseSequence: batchBaseSequence(buffer, position),
-      ...changed,
+      ...overrides,
     })
     this.outputBytes = at + bytes
   }
 
-  /** Room for so many bytes at the end of the output; returns where. */
+  /** Grows `output` to fit `bytes` more bytes, and returns the position to write at. */
   #reserve(bytes: number): number {
     const needed = this.outputBytes + bytes
     if (needed > this.output.length) {
@@ -331,12 +360,12 @@ const VARINT_BYTES_MAX = 10
 const EMPTY_BATCH = Buffer.alloc(BATCH_HEADER_BYTES)
 EMPTY_BATCH.writeInt32BE(BATCH_HEADER_BYTES - 12, 8)
 
-/** Whether the batch has a delete horizon that is over. */
+/** Returns whether the batch has a delete horizon that has passed. */
 function isPastHorizon(buffer: Buffer, position: number, nowMs: number): boolean {
   return batchHasDeleteHorizon(buffer, position) && batchBaseTimestamp(buffer, position) <= nowMs
 }
 
-function doubled<T extends Int32Array | Float64Array>(column: T): T {
+function doubleCapacity<T extends Int32Array | Float64Array>(column: T): T {
   const copy = new (column.constructor as new (length: number) => T)(column.length * 2)
   copy.set(column)
   return copy

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/property.ts'
+import fc from '../../../test/support/data/property.ts'
 import { SipHash128 } from './sip-hash.ts'
 
 /**
- * The results of the authors' reference for inputs of 0, 1, 2 … 63 bytes that count up from 0, under a key that does so
- * too; OpenSSL's SIPHASH says the same.
+ * The reference test vectors for inputs of 0 to 63 bytes. Both the key and the input are the bytes 0, 1, 2
+ * and so on. OpenSSL's SIPHASH gives the same results.
  */
-const RESULTS = `
+const TEST_VECTORS = `
 a3817f04ba25a8e66df67214c7550293
 da87c1d86b99af44347659119b22fc45
 8177228da4a45dc7fca38bdef60affe4
@@ -75,7 +75,7 @@ e3040c00eb28f15366ca73cbd872e740
   .trim()
   .split('\n')
 
-const COUNTING = Buffer.from(Array.from({ length: 64 }, (_, index) => index))
+const ASCENDING_BYTES = Buffer.from(Array.from({ length: 64 }, (_, index) => index))
 
 function hexOf(hash: SipHash128): string {
   const bytes = Buffer.alloc(16)
@@ -84,37 +84,37 @@ function hexOf(hash: SipHash128): string {
 }
 
 describe('SipHash128', () => {
-  it('gives what its authors say', () => {
-    const hash = new SipHash128(COUNTING.subarray(0, 16))
-    for (const [length, result] of RESULTS.entries()) {
-      hash.hash(COUNTING, 0, length)
+  it('matches the reference test vectors', () => {
+    const hash = new SipHash128(ASCENDING_BYTES.subarray(0, 16))
+    for (const [length, result] of TEST_VECTORS.entries()) {
+      hash.hash(ASCENDING_BYTES, 0, length)
       expect(hexOf(hash)).toBe(result)
     }
   })
 
-  it('looks at the bytes it is shown, wherever they lie, and at nothing else', () => {
-    const hash = new SipHash128(COUNTING.subarray(0, 16))
+  it('hashes only the given range of the buffer', () => {
+    const hash = new SipHash128(ASCENDING_BYTES.subarray(0, 16))
     fc.assert(
       fc.property(
         fc.nat(63),
         fc.uint8Array({ maxLength: 20 }),
         fc.uint8Array({ maxLength: 20 }),
         (length, before, after) => {
-          const bytes = Buffer.concat([before, COUNTING.subarray(0, length), after])
+          const bytes = Buffer.concat([before, ASCENDING_BYTES.subarray(0, length), after])
           hash.hash(bytes, before.length, length)
-          expect(hexOf(hash)).toBe(RESULTS[length])
+          expect(hexOf(hash)).toBe(TEST_VECTORS[length])
         },
       ),
     )
   })
 
-  it('is another under every key', () => {
+  it('depends on every bit of the key', () => {
     const results = new Set<string>()
     for (let bit = 0; bit < 128; bit++) {
-      const key = Buffer.from(COUNTING.subarray(0, 16))
+      const key = Buffer.from(ASCENDING_BYTES.subarray(0, 16))
       key[bit >> 3]! ^= 1 << (bit & 7)
       const hash = new SipHash128(key)
-      hash.hash(COUNTING, 0, 20)
+      hash.hash(ASCENDING_BYTES, 0, 20)
       results.add(hexOf(hash))
     }
     expect(results.size).toBe(128)

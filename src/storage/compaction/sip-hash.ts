@@ -1,34 +1,39 @@
 import { assert } from '../../base/assert.ts'
 
-/** Bytes of the secret that a hash is made with. */
+/** The length of a SipHash secret key. */
 export const SIP_KEY_BYTES = 16
 
 const COMPRESSION_ROUNDS = 2
 const FINALIZATION_ROUNDS = 4
 
 /**
- * SipHash-2-4 with 128 bits of result (Aumasson and Bernstein, "SipHash: a fast short-input PRF", and its authors'
- * reference code): who does not know the key can't find two inputs of one hash but by trying 2^64 of them, whatever they
- * have seen others do. 64-bit words are pairs of int32, low half first. A hash allocates nothing.
+ * SipHash-2-4 with 128-bit output (Aumasson and Bernstein, "SipHash: a fast short-input PRF", and their
+ * reference code). Without the key, finding a collision takes about 2^64 attempts. 64-bit words are stored as
+ * int32 pairs, low half first. Hashing allocates no memory.
  */
 export class SipHash128 {
-  /** The last result, as the reference writes it: bytes 0-3, 4-7, 8-11 and 12-15, each an int32 of little-endian bytes. */
+  /** `a` to `d` hold bytes 0-3, 4-7, 8-11 and 12-15 of the latest hash, each as a little-endian int32. */
   a = 0
   b = 0
   c = 0
   d = 0
-  /** v0 to v3 of the paper as they are before the first byte of input. */
+  /** The initial values of the state words v0 to v3. */
   readonly #initial: Int32Array
   readonly #state = new Int32Array(8)
 
-  /** `key`: 16 bytes that nobody else knows; borrowed. */
+  /** @param key A 16-byte secret. The buffer is not retained. */
   constructor(key: Buffer) {
     assert(key.length === SIP_KEY_BYTES, 'a SipHash key must be 16 bytes long')
-    const [low0, high0, low1, high1] = [word(key, 0), word(key, 4), word(key, 8), word(key, 12)]
+    const [low0, high0, low1, high1] = [
+      readWord(key, 0),
+      readWord(key, 4),
+      readWord(key, 8),
+      readWord(key, 12),
+    ]
     this.#initial = Int32Array.of(
       low0 ^ 0x70736575,
       high0 ^ 0x736f6d65,
-      // 0xee: what tells the result of 128 bits from the one of 64.
+      // 0xee distinguishes the 128-bit variant from the 64-bit variant.
       low1 ^ 0x6e646f6d ^ 0xee,
       high1 ^ 0x646f7261,
       low0 ^ 0x6e657261,
@@ -43,31 +48,39 @@ export class SipHash128 {
     const state = this.#state
     state.set(this.#initial)
     const wordsEnd = position + (length & ~7)
-    for (let at = position; at < wordsEnd; at += 8) absorb(state, word(bytes, at), word(bytes, at + 4))
+    for (let at = position; at < wordsEnd; at += 8)
+      absorb(state, readWord(bytes, at), readWord(bytes, at + 4))
     const end = position + length
-    absorb(state, partialWord(bytes, wordsEnd, end), partialWord(bytes, wordsEnd + 4, end) | (length << 24))
+    absorb(
+      state,
+      readPartialWord(bytes, wordsEnd, end),
+      readPartialWord(bytes, wordsEnd + 4, end) | (length << 24),
+    )
     state[4]! ^= 0xee
-    mix(state, FINALIZATION_ROUNDS)
+    sipRounds(state, FINALIZATION_ROUNDS)
     this.a = state[0]! ^ state[2]! ^ state[4]! ^ state[6]!
     this.b = state[1]! ^ state[3]! ^ state[5]! ^ state[7]!
     state[2]! ^= 0xdd
-    mix(state, FINALIZATION_ROUNDS)
+    sipRounds(state, FINALIZATION_ROUNDS)
     this.c = state[0]! ^ state[2]! ^ state[4]! ^ state[6]!
     this.d = state[1]! ^ state[3]! ^ state[5]! ^ state[7]!
   }
 }
 
-/** Hashes one word of the input. */
+/** Mixes one 64-bit input word into the state. */
 function absorb(state: Int32Array, low: number, high: number): void {
   state[6]! ^= low
   state[7]! ^= high
-  mix(state, COMPRESSION_ROUNDS)
+  sipRounds(state, COMPRESSION_ROUNDS)
   state[0]! ^= low
   state[1]! ^= high
 }
 
-/** SipRounds. Carries are worked out without a comparison: a branch on them would be guessed wrong every other time. */
-function mix(state: Int32Array, rounds: number): void {
+/**
+ * Applies SipRound `rounds` times. Carries are computed without branches, which would be mispredicted half
+ * the time.
+ */
+function sipRounds(state: Int32Array, rounds: number): void {
   let v0 = state[0]!
   let v0h = state[1]!
   let v1 = state[2]!
@@ -119,12 +132,12 @@ function mix(state: Int32Array, rounds: number): void {
   state[7] = v3h
 }
 
-function word(bytes: Buffer, at: number): number {
+function readWord(bytes: Buffer, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
 }
 
-/** The bytes of a word before `end`, zeros behind them. */
-function partialWord(bytes: Buffer, at: number, end: number): number {
+/** Reads a little-endian int32, treating bytes at or after `end` as zero. */
+function readPartialWord(bytes: Buffer, at: number, end: number): number {
   if (at >= end) return 0
   let value = bytes[at]!
   if (at + 1 < end) value |= bytes[at + 1]! << 8

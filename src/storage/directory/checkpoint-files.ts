@@ -2,18 +2,18 @@ import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { FormatError } from '../files/format-error.ts'
 
 /**
- * Kafka's small text files: their contents only. Parsing takes what Kafka and people write (carriage returns, blank
- * lines, more blanks than one) and throws FormatError on anything else.
+ * Parsers and formatters for Kafka's checkpoint and metadata text files. The parsers tolerate carriage
+ * returns, blank lines and extra spaces, and throw `FormatError` for any other deviation.
  */
 
-/** One line of recovery-point-, log-start-, replication- and cleaner-offset-checkpoint. */
+/** One line of a Kafka offset checkpoint file, such as `recovery-point-offset-checkpoint`. */
 interface CheckpointOffset {
   readonly topic: string
   readonly partition: number
   readonly offset: number
 }
 
-/** One line of leader-epoch-checkpoint: the epoch's first offset. */
+/** A leader epoch and its first offset: one line of `leader-epoch-checkpoint`. */
 export interface EpochStart {
   readonly epoch: number
   readonly startOffset: number
@@ -23,7 +23,7 @@ export interface EpochStart {
 export interface MetaProperties {
   readonly clusterId: string
   readonly nodeId: number
-  /** null in directories of Kafka before 3.7. */
+  /** Null if the file was written by Kafka before 3.7. */
   readonly directoryId: string | null
 }
 
@@ -31,38 +31,50 @@ const CHECKPOINT_VERSION = 0
 const PARTITION_METADATA_VERSION = 0
 const META_PROPERTIES_VERSION = 1
 
-/** Entries of an offset checkpoint, in the order of the lines. */
+/**
+ * Parses a Kafka offset checkpoint file and returns its entries in file order.
+ * @throws FormatError if the text is malformed.
+ */
 export function parseOffsetCheckpoint(text: string): CheckpointOffset[] {
-  return checkpointLines(text).map((line) => {
+  return parseCheckpointLines(text).map((line) => {
     const [topic, partition, offset, ...rest] = line.split(/\s+/)
-    if (topic === undefined || rest.length > 0) throw badLine(line)
-    return { topic, partition: wholeNumber(partition, line), offset: wholeNumber(offset, line) }
+    if (topic === undefined || rest.length > 0) throw badLineError(line)
+    return {
+      topic,
+      partition: parseNonNegativeInteger(partition, line),
+      offset: parseNonNegativeInteger(offset, line),
+    }
   })
 }
 
 export function formatOffsetCheckpoint(entries: readonly CheckpointOffset[]): string {
-  return formatCheckpoint(entries.map(offsetCheckpointLine))
+  return formatCheckpoint(entries.map(formatOffsetCheckpointLine))
 }
 
-/** A line of an offset checkpoint. */
-export function offsetCheckpointLine({ topic, partition, offset }: CheckpointOffset): string {
+export function formatOffsetCheckpointLine({ topic, partition, offset }: CheckpointOffset): string {
   return `${topic} ${partition} ${offset}`
 }
 
-/** Epochs in ascending order; their offsets never fall. */
+/**
+ * Parses a `leader-epoch-checkpoint` file.
+ * @throws FormatError if the text is malformed, epochs do not increase, or offsets decrease.
+ */
 export function parseLeaderEpochCheckpoint(text: string): EpochStart[] {
-  const epochs = checkpointLines(text).map((line) => {
+  const epochs = parseCheckpointLines(text).map((line) => {
     const [epoch, startOffset, ...rest] = line.split(/\s+/)
-    if (rest.length > 0) throw badLine(line)
-    return { epoch: wholeNumber(epoch, line), startOffset: wholeNumber(startOffset, line) }
+    if (rest.length > 0) throw badLineError(line)
+    return {
+      epoch: parseNonNegativeInteger(epoch, line),
+      startOffset: parseNonNegativeInteger(startOffset, line),
+    }
   })
   for (let index = 1; index < epochs.length; index++) {
-    const before = epochs[index - 1]!
+    const previous = epochs[index - 1]!
     const { epoch, startOffset } = epochs[index]!
-    if (epoch <= before.epoch || startOffset < before.startOffset)
+    if (epoch <= previous.epoch || startOffset < previous.startOffset)
       throw new FormatError(
         'bad-entry',
-        `leader epochs are out of order: epoch ${epoch} at offset ${startOffset} follows epoch ${before.epoch} at offset ${before.startOffset}`,
+        `leader epochs are out of order: epoch ${epoch} at offset ${startOffset} follows epoch ${previous.epoch} at offset ${previous.startOffset}`,
       )
   }
   return epochs
@@ -72,7 +84,10 @@ export function formatLeaderEpochCheckpoint(epochs: readonly EpochStart[]): stri
   return formatCheckpoint(epochs.map(({ epoch, startOffset }) => `${epoch} ${startOffset}`))
 }
 
-/** The topic id out of partition.metadata. */
+/**
+ * Parses a `partition.metadata` file and returns the topic ID.
+ * @throws FormatError if the text is malformed.
+ */
 export function parsePartitionMetadata(text: string): Uuid {
   const properties = parseProperties(text)
   requireVersion(properties, PARTITION_METADATA_VERSION)
@@ -85,7 +100,10 @@ export function formatPartitionMetadata(topicId: Uuid): string {
   return `version: ${PARTITION_METADATA_VERSION}\ntopic_id: ${uuidToString(topicId)}`
 }
 
-/** Reads `meta.properties`. Throws FormatError. */
+/**
+ * Parses a `meta.properties` file.
+ * @throws FormatError if the text is malformed.
+ */
 export function parseMetaProperties(text: string): MetaProperties {
   const properties = parseProperties(text)
   requireVersion(properties, META_PROPERTIES_VERSION)
@@ -94,21 +112,24 @@ export function parseMetaProperties(text: string): MetaProperties {
   const nodeId = properties.get('node.id')
   return {
     clusterId,
-    nodeId: wholeNumber(nodeId, `node.id=${nodeId ?? ''}`),
+    nodeId: parseNonNegativeInteger(nodeId, `node.id=${nodeId ?? ''}`),
     directoryId: properties.get('directory.id') ?? null,
   }
 }
 
-/** The text of `meta.properties`. `writtenMs` goes to a comment, as Java's properties have it. */
+/**
+ * Formats a `meta.properties` file. `writtenMs` becomes the date comment that Java properties files start
+ * with.
+ */
 export function formatMetaProperties(properties: MetaProperties, writtenMs: number): string {
-  const lines = ['#', `#${javaDate(writtenMs)}`, `cluster.id=${escapeProperty(properties.clusterId)}`]
+  const lines = ['#', `#${formatJavaDate(writtenMs)}`, `cluster.id=${escapeProperty(properties.clusterId)}`]
   if (properties.directoryId !== null) lines.push(`directory.id=${escapeProperty(properties.directoryId)}`)
   lines.push(`node.id=${properties.nodeId}`, `version=${META_PROPERTIES_VERSION}`)
   return `${lines.join('\n')}\n`
 }
 
-/** Lines of a checkpoint behind its version and its count, which must hold. */
-function checkpointLines(text: string): string[] {
+/** Validates a checkpoint file's version and entry count, and returns the entry lines. */
+function parseCheckpointLines(text: string): string[] {
   const lines = text
     .split('\n')
     .map((line) => line.trim())
@@ -116,9 +137,9 @@ function checkpointLines(text: string): string[] {
   const [version, count, ...entries] = lines
   if (version === undefined || count === undefined)
     throw new FormatError('truncated', 'the checkpoint file has no header')
-  if (wholeNumber(version, version) !== CHECKPOINT_VERSION)
+  if (parseNonNegativeInteger(version, version) !== CHECKPOINT_VERSION)
     throw new FormatError('bad-version', `unsupported checkpoint file version ${version}`)
-  if (wholeNumber(count, count) !== entries.length)
+  if (parseNonNegativeInteger(count, count) !== entries.length)
     throw new FormatError(
       'bad-count',
       `the checkpoint file has ${entries.length} entries, but its header declares ${count}`,
@@ -126,8 +147,8 @@ function checkpointLines(text: string): string[] {
   return entries
 }
 
-/** The first lines of an offset checkpoint of so many lines. */
-export function offsetCheckpointHead(count: number): string {
+/** Returns the version and entry count lines that start an offset checkpoint file. */
+export function formatOffsetCheckpointHeader(count: number): string {
   return `${CHECKPOINT_VERSION}\n${count}\n`
 }
 
@@ -135,14 +156,13 @@ function formatCheckpoint(lines: readonly string[]): string {
   return `${[CHECKPOINT_VERSION, lines.length, ...lines].join('\n')}\n`
 }
 
-/** A number ≥ 0 that is exact. */
-function wholeNumber(text: string | undefined, line: string): number {
+function parseNonNegativeInteger(text: string | undefined, line: string): number {
   const value = text !== undefined && /^\d{1,16}$/.test(text) ? Number(text) : -1
-  if (!Number.isSafeInteger(value) || value < 0) throw badLine(line)
+  if (!Number.isSafeInteger(value) || value < 0) throw badLineError(line)
   return value
 }
 
-function badLine(line: string): FormatError {
+function badLineError(line: string): FormatError {
   return new FormatError('bad-line', `unexpected line in the file: ${JSON.stringify(line.slice(0, 100))}`)
 }
 
@@ -152,14 +172,17 @@ function requireVersion(properties: ReadonlyMap<string, string>, version: number
   if (found !== String(version)) throw new FormatError('bad-version', `unsupported file version ${found}`)
 }
 
-/** Java properties: `key=value`, `key: value` or `key value`, comments by # or !, backslash escapes on one line. */
+/**
+ * Parses Java properties: `key=value`, `key: value` or `key value`, `#` and `!` comments, and backslash
+ * escapes. Line continuations are not supported.
+ */
 function parseProperties(text: string): Map<string, string> {
   const properties = new Map<string, string>()
   for (const raw of text.split(/\r?\n/)) {
     const line = raw.trim()
     if (line === '' || line.startsWith('#') || line.startsWith('!')) continue
     const match = /^((?:\\.|[^\\=:\s])+)\s*[=:\s]\s*(.*)$/.exec(line)
-    if (match === null) throw badLine(line)
+    if (match === null) throw badLineError(line)
     properties.set(unescapeProperty(match[1]!), unescapeProperty(match[2]!))
   }
   return properties
@@ -176,8 +199,8 @@ function escapeProperty(text: string): string {
 const WEEKDAYS = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat']
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
 
-/** `Tue Nov 24 05:58:11 UTC 2026`. */
-function javaDate(ms: number): string {
+/** Formats a timestamp as Java does, for example `Tue Nov 24 05:58:11 UTC 2026`. */
+function formatJavaDate(ms: number): string {
   const date = new Date(ms)
   const day = String(date.getUTCDate()).padStart(2, '0')
   const time = date.toISOString().slice(11, 19)

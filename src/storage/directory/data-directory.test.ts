@@ -4,32 +4,32 @@ import { describe, expect, it } from 'vitest'
 import {
   append,
   baseOffsets,
+  openAsLeader,
   openDirectory,
-  openLed,
   openTestLog,
   readAll,
   readBytes,
   startTerm,
   TOPIC_ID,
-} from '../../../test/support/storage.ts'
-import { testDirectory } from '../../../test/support/test-directory.ts'
-import { settled } from '../../../test/support/turns.ts'
+} from '../../../test/support/fixtures/storage.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
+import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { replicaIdOf } from '../../base/replica-id.ts'
 import { uuidToString } from '../../base/uuid.ts'
+import { replicaIdOf } from '../../raft/model/replica-id.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { nodeFileSystem } from '../files/node-file-system.ts'
 import { parseLeaderEpochCheckpoint, parseMetaProperties, parseOffsetCheckpoint } from './checkpoint-files.ts'
 
-function text(fileSystem: MemoryFileSystem, path: string): string {
+function readText(fileSystem: MemoryFileSystem, path: string): string {
   return fileSystem.peek(path).toString('utf8')
 }
 
-describe('whose directory it is', () => {
-  it('is written down once, in Kafka words', async () => {
+describe('DataDirectory identity', () => {
+  it('writes meta.properties once and keeps its IDs across restarts', async () => {
     const fileSystem = new MemoryFileSystem()
     const first = await openDirectory(fileSystem)
-    const meta = parseMetaProperties(text(fileSystem, '/data/meta.properties'))
+    const meta = parseMetaProperties(readText(fileSystem, '/data/meta.properties'))
     expect(meta).toEqual({
       clusterId: first.clusterId,
       nodeId: 1,
@@ -40,7 +40,7 @@ describe('whose directory it is', () => {
     expect([second.clusterId, second.directoryId]).toEqual([first.clusterId, first.directoryId])
   })
 
-  it('another node or another cluster is sent away', async () => {
+  it('rejects a different node ID or cluster ID', async () => {
     const fileSystem = new MemoryFileSystem()
     await (await openDirectory(fileSystem, { clusterId: 'ours' })).close()
     await expect(openDirectory(fileSystem, { nodeId: 2 })).rejects.toMatchObject({ fault: 'mismatch' })
@@ -50,16 +50,16 @@ describe('whose directory it is', () => {
     await (await openDirectory(fileSystem, { clusterId: 'ours' })).close()
   })
 
-  it('a broker of a cluster whose meta.properties is lost is told what to write into it', async () => {
+  it('explains how to restore the lost meta.properties of a cluster member', async () => {
     const fileSystem = new MemoryFileSystem()
     const directory = await openDirectory(fileSystem, { clusterId: 'ours', nodeId: 3 })
-    const own = uuidToString(directory.directoryId)
+    const directoryId = uuidToString(directory.directoryId)
     const replicaId = replicaIdOf(3, directory.directoryId, 1)
     const voters = [replicaId, '1']
     await directory.createPartition({ topic: 't', topicId: TOPIC_ID, partition: 0, replicaId, voters })
     await directory.close()
     await fileSystem.unlink('/data/meta.properties')
-    const message = expect.stringMatching(`node.id=3, directory.id=${own}, and the cluster.id`)
+    const message = expect.stringMatching(`node.id=3, directory.id=${directoryId}, and the cluster.id`)
     for (const nodeId of [1, 3])
       await expect(openDirectory(fileSystem, { nodeId })).rejects.toMatchObject({
         fault: 'mismatch',
@@ -67,7 +67,7 @@ describe('whose directory it is', () => {
       })
   })
 
-  it('a second process is sent away, and told who is there', async () => {
+  it('rejects a second process and reports the PID of the lock holder', async () => {
     const fileSystem = new MemoryFileSystem()
     const directory = await openDirectory(fileSystem, { processId: 4711 })
     await expect(openDirectory(fileSystem)).rejects.toMatchObject({
@@ -78,25 +78,25 @@ describe('whose directory it is', () => {
     await (await openDirectory(fileSystem)).close()
   })
 
-  it('gibberish in its files is damage, not a fresh start', async () => {
+  it('reports a malformed meta.properties as corrupt instead of reinitializing', async () => {
     const fileSystem = new MemoryFileSystem()
     fileSystem.poke('/data/meta.properties', 0, Buffer.from('gibberish'))
     await expect(openDirectory(fileSystem)).rejects.toMatchObject({ fault: 'corrupt' })
   })
 })
 
-describe('partitions', () => {
-  it('are made, found again, and made only once', async () => {
+describe('DataDirectory partitions', () => {
+  it('creates a partition durably and rejects duplicates', async () => {
     const fileSystem = new MemoryFileSystem()
     const directory = await openDirectory(fileSystem)
-    const wanted = { topic: 'a.b-c_1', topicId: TOPIC_ID, partition: 3, replicaId: '1', voters: ['1'] }
+    const spec = { topic: 'a.b-c_1', topicId: TOPIC_ID, partition: 3, replicaId: '1', voters: ['1'] }
     const [log, again] = await Promise.allSettled([
-      directory.createPartition(wanted),
-      directory.createPartition(wanted),
+      directory.createPartition(spec),
+      directory.createPartition(spec),
     ])
     expect(log.status).toBe('fulfilled')
     expect(again).toMatchObject({ status: 'rejected', reason: { fault: 'exists' } })
-    await expect(directory.createPartition(wanted)).rejects.toMatchObject({ fault: 'exists' })
+    await expect(directory.createPartition(spec)).rejects.toMatchObject({ fault: 'exists' })
     const next = await openDirectory(fileSystem.crash())
     expect([...next.logs.keys()]).toEqual(['a.b-c_1-3'])
     expect(next.get('a.b-c_1', 3)).toMatchObject({ topicId: TOPIC_ID, startOffset: 0, endOffset: 0 })
@@ -105,7 +105,7 @@ describe('partitions', () => {
     ])
   })
 
-  it('are deleted for good: also from a crash the moment after', async () => {
+  it('does not resurrect a deleted partition after a crash', async () => {
     const environment = new ManualEnvironment()
     const { fileSystem, directory, log } = await openTestLog({
       environment,
@@ -114,21 +114,21 @@ describe('partitions', () => {
     append(log)
     await log.flushAll()
     await directory.deletePartition(log)
-    expect([directory.logs.size, log.refusal()]).toEqual([0, 'closed'])
+    expect([directory.logs.size, log.appendRejection()]).toEqual([0, 'closed'])
     expect(
       (await fileSystem.list('/data')).filter((name) => /^t-0\.[0-9a-f]{32}-delete$/.test(name)).length,
     ).toBe(1)
     environment.advance(100)
     await settled()
     expect((await fileSystem.list('/data')).filter((name) => name.startsWith('t-0')).length).toBe(0)
-    const made = await directory.createPartition({
+    const created = await directory.createPartition({
       topic: 't',
       topicId: TOPIC_ID,
       partition: 0,
       replicaId: '1',
       voters: ['1'],
     })
-    expect(made.endOffset).toBe(0)
+    expect(created.endOffset).toBe(0)
     const next = await openDirectory(fileSystem.crash())
     expect(next.get('t', 0)!.endOffset).toBe(0)
   })
@@ -137,7 +137,7 @@ describe('partitions', () => {
     ['rename', 'no-space'],
     ['sync-directory', 'no-descriptors'],
     ['remove-directory', 'no-descriptors'],
-  ] as const)('are deleted as soon as there is what a %s lacks', async (kind, fault) => {
+  ] as const)('completes a deletion after %s fails from resource exhaustion', async (kind, fault) => {
     const environment = new ManualEnvironment()
     const { fileSystem, directory, log } = await openTestLog({
       environment,
@@ -158,7 +158,7 @@ describe('partitions', () => {
     expect((await openDirectory(fileSystem.crash())).logs.size).toBe(0)
   })
 
-  it('whose deletion is under way when the directory is closed are gone at the next start', async () => {
+  it('completes a deletion that is in progress on close', async () => {
     const { fileSystem, directory, log } = await openTestLog()
     append(log)
     await log.flushAll()
@@ -180,47 +180,47 @@ describe('partitions', () => {
     expect((await openDirectory(fileSystem.crash())).logs.size).toBe(0)
   })
 
-  it('that the journal knows and that are not there are damage', async () => {
+  it('marks a partition as damaged if it is in the journal but its directory is missing', async () => {
     const { fileSystem, directory } = await openTestLog()
     await directory.close()
     const next = fileSystem.kill()
     await next.removeDirectory('/data/t-0')
     const log = (await openDirectory(next)).get('t', 0)!
-    expect([log.refusal(), log.damage?.fault, await next.stat('/data/t-0')]).toEqual([
+    expect([log.appendRejection(), log.damage?.fault, await next.stat('/data/t-0')]).toEqual([
       'damaged',
       'missing',
       null,
     ])
   })
 
-  it('that are being made or deleted when the directory closes are waited for, and no others are begun', async () => {
+  it('waits on close for pending creations and deletions, and rejects new ones', async () => {
     const fileSystem = new MemoryFileSystem()
     const directory = await openDirectory(fileSystem)
-    const make = (partition: number) =>
+    const create = (partition: number) =>
       directory.createPartition({ topic: 't', topicId: TOPIC_ID, partition, replicaId: '1', voters: ['1'] })
-    const logs = [await make(0), await make(1)]
-    let goOn = () => {}
-    const held = new Promise<void>((resolve) => {
-      goOn = resolve
+    const logs = [await create(0), await create(1)]
+    let resume = () => {}
+    const gate = new Promise<void>((resolve) => {
+      resume = resolve
     })
-    fileSystem.delay = ({ kind }) => (kind === 'rename' ? held : Promise.resolve())
-    const changes = [directory.deletePartition(logs[0]!), make(2)]
+    fileSystem.delay = ({ kind }) => (kind === 'rename' ? gate : Promise.resolve())
+    const changes = [directory.deletePartition(logs[0]!), create(2)]
     await settled()
     const closed = directory.close()
     await settled()
     await expect(directory.deletePartition(logs[1]!)).rejects.toMatchObject({ fault: 'io' })
-    await expect(make(3)).rejects.toMatchObject({ fault: 'io' })
-    goOn()
+    await expect(create(3)).rejects.toMatchObject({ fault: 'io' })
+    resume()
     await closed
-    const [deleted, made] = await Promise.allSettled(changes)
-    expect([deleted!.status, made!.status, directory.failure]).toEqual(['fulfilled', 'rejected', null])
+    const [deleted, created] = await Promise.allSettled(changes)
+    expect([deleted!.status, created!.status, directory.failure]).toEqual(['fulfilled', 'rejected', null])
     fileSystem.delay = () => Promise.resolve()
     const again = await openDirectory(fileSystem.kill())
     expect([...again.logs.keys()]).toEqual(['t-1', 't-2'])
-    expect(again.journal.wasClosed).toBe(true)
+    expect(again.journal.wasCleanShutdown).toBe(true)
   })
 
-  it('with the longest of names live and die like others', async () => {
+  it('creates and deletes a partition with a 249-character topic name', async () => {
     const fileSystem = new MemoryFileSystem()
     const directory = await openDirectory(fileSystem)
     const topic = 'x'.repeat(249)
@@ -244,8 +244,8 @@ describe('partitions', () => {
   })
 })
 
-describe('what Kafka looks at', () => {
-  it('is exported at every checkpoint and at the end', async () => {
+describe('Kafka checkpoint files', () => {
+  it('are written at every checkpoint and on close', async () => {
     const environment = new ManualEnvironment()
     const { fileSystem, directory, log } = await openTestLog({ environment, checkpointMs: 1000 })
     for (let index = 0; index < 10; index++) append(log)
@@ -255,12 +255,12 @@ describe('what Kafka looks at', () => {
     await directory.journal.durable(startTerm(log, 6))
     environment.advance(1000)
     await settled()
-    const offsets = (name: string): unknown => parseOffsetCheckpoint(text(fileSystem, `/data/${name}`))
+    const offsets = (name: string): unknown => parseOffsetCheckpoint(readText(fileSystem, `/data/${name}`))
     const entry = (offset: number): unknown => [{ topic: 't', partition: 0, offset }]
     expect(offsets('recovery-point-offset-checkpoint')).toEqual(entry(10))
     expect(offsets('log-start-offset-checkpoint')).toEqual(entry(4))
     expect(offsets('replication-offset-checkpoint')).toEqual(entry(10))
-    expect(parseLeaderEpochCheckpoint(text(fileSystem, '/data/t-0/leader-epoch-checkpoint'))).toEqual([
+    expect(parseLeaderEpochCheckpoint(readText(fileSystem, '/data/t-0/leader-epoch-checkpoint'))).toEqual([
       { epoch: 1, startOffset: 0 },
     ])
     append(log)
@@ -269,12 +269,12 @@ describe('what Kafka looks at', () => {
   })
 })
 
-describe('on a real disk', () => {
-  it('everything works the same', async () => {
+describe('DataDirectory on a real disk', () => {
+  it('appends, reads, locks and reopens', async () => {
     const path = testDirectory()
     const config = { segmentBytesMax: 5000, indexIntervalBytes: 500 }
     let directory = await openDirectory(nodeFileSystem, { path, config })
-    const log = await openLed(directory)
+    const log = await openAsLeader(directory)
     const batches: Buffer[] = []
     for (let index = 0; index < 200; index++) {
       batches.push(append(log, { valueBytes: (index * 31) % 400 }))
@@ -287,7 +287,7 @@ describe('on a real disk', () => {
     await expect(openDirectory(nodeFileSystem, { path, config })).rejects.toMatchObject({ fault: 'locked' })
     await directory.close()
     directory = await openDirectory(nodeFileSystem, { path, config })
-    expect(directory.reports[0]!.outcome).toBe('clean')
+    expect(directory.recoveryReports[0]!.outcome).toBe('clean')
     const again = directory.get('t', 0)!
     expect((await readAll(again, 3000)).equals(Buffer.concat(batches))).toBe(true)
     const { bytes, isFromFile } = await readBytes(again, 150, 1000)
@@ -296,30 +296,30 @@ describe('on a real disk', () => {
   })
 })
 
-it.each(['cut', 'begun anew', 'cut on a full disk'])(
-  'a log may be deleted at any moment while it is %s',
-  async (how) => {
-    for (let turnCount = 0, isOver = false; !isOver; turnCount++) {
+it.each(['truncated', 'reset', 'truncated on a full disk'])(
+  'deletes a log safely at any point while it is being %s',
+  async (scenario) => {
+    for (let iterations = 0, isDone = false; !isDone; iterations++) {
       const fileSystem = new MemoryFileSystem()
       const directory = await openDirectory(fileSystem)
-      const wanted = { topic: 't', topicId: TOPIC_ID, partition: 0, replicaId: '1', voters: ['1', '2', '3'] }
-      const log = await directory.createPartition(wanted)
-      startTerm(log, 1, wanted.voters)
+      const spec = { topic: 't', topicId: TOPIC_ID, partition: 0, replicaId: '1', voters: ['1', '2', '3'] }
+      const log = await directory.createPartition(spec)
+      startTerm(log, 1, spec.voters)
       append(log, { records: 3 })
       await log.flushAll()
-      if (how === 'cut on a full disk') fileSystem.capacityBytes = fileSystem.usedBytes()
-      for (const _ of ['kept', 'cut off']) append(log, { records: 3 })
+      if (scenario === 'truncated on a full disk') fileSystem.capacityBytes = fileSystem.usedBytes()
+      for (const _ of ['kept', 'truncated']) append(log, { records: 3 })
       const mark = log.marks.last()
       const change =
-        how === 'begun anew'
+        scenario === 'reset'
           ? log.replica.resetTo(mark, 20)
           : log.replica.truncateTo({ term: 1, minor: 0, offset: 6 })
       const ended = change.catch(() => {})
-      await settled(turnCount)
-      isOver = !log.replica.isCutting || turnCount === 30
+      await settled(iterations)
+      isDone = !log.replica.isTruncating || iterations === 30
       await directory.deletePartition(log)
       await ended
-      expect(directory.failure, `after ${turnCount} turns`).toBeNull()
+      expect(directory.failure, `after ${iterations} event loop iterations`).toBeNull()
       await directory.close()
     }
   },

@@ -1,43 +1,54 @@
 import { assert } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { BLANK_MARK, type Mark } from '../../base/marks.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { BLANK_MARK, type Mark } from '../../raft/model/marks.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { boundedFileSystem } from '../files/bounded-file-system.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
-import { deletedPartitionName, parentOf, parsePartitionName, partitionName } from '../files/file-names.ts'
+import { DirectorySyncBatcher } from '../files/directory-sync-batcher.ts'
+import { type DiskSpaceLimits, DiskSpaceMonitor } from '../files/disk-space-monitor.ts'
+import { DiskStallMonitor, type MonitoredLog } from '../files/disk-stall-monitor.ts'
+import {
+  deletedPartitionName,
+  parentDirectory,
+  parsePartitionName,
+  partitionName,
+} from '../files/file-names.ts'
 import type { FileLock, FileSystem } from '../files/file-system.ts'
-import { inParallel } from '../files/in-parallel.ts'
-import { type FileSlots, OpenFiles, UNLIMITED_SLOTS } from '../files/open-files.ts'
-import { type RoomLimits, RoomWatch } from '../files/room-watch.ts'
-import { SharedSync } from '../files/shared-sync.ts'
-import { StallWatch, type WatchedLog } from '../files/stall-watch.ts'
-import { asStorageError, isLack, StorageError, unlessLack } from '../files/storage-error.ts'
+import { forEachConcurrently } from '../files/for-each-concurrently.ts'
+import { type FileDescriptorSlots, OpenFileCache, UNLIMITED_FILE_SLOTS } from '../files/open-file-cache.ts'
+import {
+  asStorageError,
+  ignoreResourceExhaustion,
+  isResourceExhaustion,
+  StorageError,
+} from '../files/storage-error.ts'
 import { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { watchedJournal } from '../journal/watched-journal.ts'
+import { createJournalStallAdapter } from '../journal/journal-stall-adapter.ts'
 import { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
 import { Segment } from '../log/segment.ts'
-import { SegmentCache } from '../log/segment-cache.ts'
-import { SegmentSummaries } from '../log/segment-summaries.ts'
+import { SegmentIndexCache } from '../log/segment-index-cache.ts'
+import { SegmentSummaryStore } from '../log/segment-summary-store.ts'
 import type { TailCache } from '../log/tail-cache.ts'
-import type { RecoveryReport } from '../recovery/log-opener.ts'
-import { DirectoryExports } from './directory-exports.ts'
-import { type DirectoryMeta, loadMeta } from './directory-meta.ts'
+import type { RecoveryReport } from '../recovery/log-loader.ts'
+import { checkDirectoryFormat, ensureFormatFile } from './directory-format.ts'
+import { type DirectoryIdentity, loadOrCreateIdentity } from './directory-identity.ts'
+import { KafkaCheckpointWriter } from './kafka-checkpoint-writer.ts'
 import { openLogs, reopenLog } from './open-logs.ts'
-import { PartitionChanges } from './partition-changes.ts'
-import { makePartitionDirectory } from './partition-directories.ts'
-import { refuseUnfinished } from './unfinished-restore.ts'
+import { createPartitionDirectory } from './partition-directories.ts'
+import { PartitionOperationTracker } from './partition-operation-tracker.ts'
+import { throwIfRestoreUnfinished } from './restore-marker.ts'
 
 const LOCK_NAME = '.lock'
-const CHECKPOINT_MS = 60000
+const CHECKPOINT_INTERVAL_MS = 60000
 const INDEX_BYTES_MAX = 67108864
-/** Files that are open at once beside those of segments: of each log there are some now and then. */
-const BESIDE_FILES_MAX = 32
+/** The limit on open files other than segments, such as indexes and snapshots, across all logs. */
+const AUXILIARY_FILES_MAX = 32
 
 export interface DataDirectoryOptions {
   readonly path: string
@@ -45,37 +56,40 @@ export interface DataDirectoryOptions {
   readonly environment: Environment
   readonly logger: Logger
   readonly nodeId: number
-  /** null: whatever cluster the directory belongs to; a new one where it belongs to none. */
+  /** The expected cluster ID. Null accepts the stored ID, or generates one for a new directory. */
   readonly clusterId: string | null
-  /** The id of a new directory; one of chance if not given. */
+  /** The ID to assign to a new data directory. Default: a random UUID. */
   readonly directoryId?: Uuid | undefined
-  /** Whether it is being made from a backup: else one whose restore was broken off is refused. */
+  /** Set while restoring a backup. Without it, opening a partly restored directory fails. */
   readonly isRestore?: boolean
-  /** Shown to whoever finds the directory locked. */
+  /** Written to the lock file, so that another process can report who holds the lock. */
   readonly processId?: number
   readonly tailCache: TailCache
   configOf(topic: string, partition: number): LogConfig
   hooksOf(topic: string, partition: number, topicId: Uuid): LogHooks
   readonly checkpointMs?: number
-  readonly roomLimits?: RoomLimits
-  /** The source of descriptors for log files; as many as are asked for if not given. */
-  readonly fileSlots?: FileSlots
+  readonly diskSpaceLimits?: DiskSpaceLimits
+  /** The file descriptor budget for segment files. Default: unlimited. */
+  readonly fileSlots?: FileDescriptorSlots
 }
 
-interface PartitionToCreate {
+interface CreatePartitionOptions {
   readonly topic: string
   readonly topicId: Uuid
   readonly partition: number
-  /** The name of this copy. */
+  /** The ID of the local replica. */
   readonly replicaId: ReplicaId
-  /** The voters, by the genesis mark; null: the copy begins blank, and a leader fills it. */
+  /**
+   * The initial Raft voters, or null for a replica that starts empty and receives its state from the leader.
+   */
   readonly voters: readonly ReplicaId[] | null
   readonly config?: LogConfig
 }
 
 /**
- * The data directory: all logs that a broker keeps in one place, the journal they share, and the directory's own files.
- * One process at a time: it is locked while open. When one of its files fails, all of it has (see DirectoryHealth).
+ * A broker's data directory: its partition logs, their shared Raft journal and the checkpoint files. A file
+ * lock excludes other processes. A fatal I/O error on any file fails the whole directory (see
+ * `DirectoryHealth`).
  */
 export class DataDirectory {
   readonly path: string
@@ -83,93 +97,101 @@ export class DataDirectory {
   readonly clusterId: string
   readonly directoryId: Uuid
   readonly journal: Journal
-  readonly reports: readonly RecoveryReport[]
-  /** Called once, synchronously, when the directory has failed: nothing in it is acknowledged any more. */
+  readonly recoveryReports: readonly RecoveryReport[]
+  /** Called once, synchronously, on a fatal I/O error. No write is acknowledged afterwards. */
   onFailure: ((failure: StorageError) => void) | null = null
   readonly #options: DataDirectoryOptions
   readonly #context: LogContext
   readonly #lock: FileLock
   readonly #logs: Map<string, Log>
-  readonly #exports: DirectoryExports
-  readonly #stalls: StallWatch
-  readonly #room: RoomWatch
-  /** Makes the names of partitions durable. */
-  readonly #names: SharedSync
-  readonly #changes: PartitionChanges
+  readonly #checkpointWriter: KafkaCheckpointWriter
+  readonly #stallMonitor: DiskStallMonitor
+  readonly #spaceMonitor: DiskSpaceMonitor
+  /** Fsyncs the data directory after a partition directory is created or renamed. */
+  readonly #directorySync: DirectorySyncBatcher
+  readonly #operations: PartitionOperationTracker
   #timer: Timer | null = null
   #checkpointing: Promise<void> | null = null
-  readonly #making = new Set<string>()
+  readonly #creating = new Set<string>()
   readonly #reopening = new Map<string, Promise<unknown>>()
   #isClosed = false
   #cleanedLsn = 0
-  /** The timers of the removal of deleted partitions' directories. */
-  readonly #removals = new Set<Timer>()
+  /** Timers for the delayed removal of deleted partitions' directories. */
+  readonly #removalTimers = new Set<Timer>()
 
   private constructor(
     options: DataDirectoryOptions,
-    meta: DirectoryMeta,
+    meta: DirectoryIdentity,
     context: LogContext,
     lock: FileLock,
-    opened: { logs: Map<string, Log>; reports: RecoveryReport[] },
+    opened: { logs: Map<string, Log>; recoveryReports: RecoveryReport[] },
   ) {
     this.path = options.path
     this.nodeId = options.nodeId
     this.clusterId = meta.clusterId
     this.directoryId = meta.directoryId
     this.journal = context.journal
-    this.reports = opened.reports
+    this.recoveryReports = opened.recoveryReports
     this.#options = options
     this.#context = context
     this.#lock = lock
     this.#logs = opened.logs
-    this.#names = new SharedSync(context.fileSystem, options.path)
-    this.#changes = new PartitionChanges(context)
-    this.#exports = new DirectoryExports(options.fileSystem, options.environment, options.path)
-    for (const { topic, partition, outcome } of opened.reports) {
+    this.#directorySync = new DirectorySyncBatcher(context.fileSystem, options.path)
+    this.#operations = new PartitionOperationTracker(context)
+    this.#checkpointWriter = new KafkaCheckpointWriter(options.fileSystem, options.environment, options.path)
+    for (const { topic, partition, outcome } of opened.recoveryReports) {
       const log = this.get(topic, partition)!
-      if (outcome === 'clean') this.#exports.isAsWritten(log)
-      else this.#exports.wasFound(log)
+      if (outcome === 'clean') this.#checkpointWriter.markEpochsCurrent(log)
+      else this.#checkpointWriter.markEpochsUnknown(log)
     }
     context.health.onFailure((failure) => {
       this.#timer?.cancel()
       options.logger.error('data directory failed', { path: failure.path, error: failure.message })
       this.onFailure?.(failure)
     })
-    this.#stalls = new StallWatch({ ...context, journal: watchedJournal(context) })
-    this.#stalls.start()
-    this.#room = new RoomWatch(context, this.path, options.roomLimits)
-    this.#armTimer()
+    this.#stallMonitor = new DiskStallMonitor({ ...context, journal: createJournalStallAdapter(context) })
+    this.#stallMonitor.start()
+    this.#spaceMonitor = new DiskSpaceMonitor(context, this.path, options.diskSpaceLimits)
+    this.#scheduleCheckpoint()
   }
 
   /**
-   * Opens a directory, made where there is none, with every log in it. Throws a StorageError: `locked` (the message
-   * names the holder's process), `mismatch` (it is another node's or another cluster's), `corrupt` (the journal can't
-   * be believed). A log that is damaged is opened as such and reported.
+   * Opens or creates a data directory and recovers all its logs. Corrupt logs are flagged and reported
+   * without throwing.
+   * @throws StorageError `locked` if another process holds the lock, `mismatch` if the directory belongs to
+   * another broker or cluster, `unsupported-format` if it has another format version, or `corrupt` if the
+   * Raft journal is corrupt.
    */
   static async open(options: DataDirectoryOptions): Promise<DataDirectory> {
     const { environment, logger, path } = options
-    const fileSystem = boundedFileSystem(options.fileSystem, BESIDE_FILES_MAX)
+    const fileSystem = boundedFileSystem(options.fileSystem, AUXILIARY_FILES_MAX)
+    await checkDirectoryFormat(fileSystem, path)
     await fileSystem.makeDirectory(path)
-    await fileSystem.syncDirectory(parentOf(path))
+    await fileSystem.syncDirectory(parentDirectory(path))
     const holder = `process ${options.processId ?? 'unknown'}`
     const lock = await fileSystem.lock(`${path}/${LOCK_NAME}`, `${holder}\n`)
     try {
-      if (options.isRestore !== true) await refuseUnfinished(fileSystem, path)
-      const meta = await loadMeta(options)
+      if (options.isRestore !== true) await throwIfRestoreUnfinished(fileSystem, path)
+      const meta = await loadOrCreateIdentity(options)
+      await ensureFormatFile(fileSystem, path)
       const health = new DirectoryHealth()
-      health.onFullness = (lack, log) => {
-        if (lack === null) logger.info('disk space is available again; accepting writes', { path })
-        else if (lack === 'no-space')
+      health.onExhaustionChange = (exhaustion, log) => {
+        if (exhaustion === null) logger.info('disk space is available again; accepting writes', { path })
+        else if (exhaustion === 'no-space')
           logger.error('disk is full; rejecting writes until space is freed', { path: log })
         else logger.error('out of file descriptors; rejecting writes (raise ulimit -n)', { path: log })
       }
       const journal = await Journal.open({ fileSystem, environment, health, directory: path })
-      const segmentCache = new SegmentCache({ indexBytesMax: INDEX_BYTES_MAX })
-      const openFiles = new OpenFiles(options.fileSystem, environment, options.fileSlots ?? UNLIMITED_SLOTS)
+      const segmentCache = new SegmentIndexCache({ indexBytesMax: INDEX_BYTES_MAX })
+      const openFiles = new OpenFileCache(
+        options.fileSystem,
+        environment,
+        options.fileSlots ?? UNLIMITED_FILE_SLOTS,
+      )
       const { tailCache } = options
       const context = {
         ...{ fileSystem, environment, logger, health, journal, tailCache, segmentCache, openFiles },
-        busyLogs: new Set<WatchedLog>(),
+        busyLogs: new Set<MonitoredLog>(),
       }
       const opened = await fileSystem.whileAlone(() => openLogs(options, context))
       if (health.failure !== null) throw health.failure
@@ -185,19 +207,19 @@ export class DataDirectory {
     return this.#logs
   }
 
-  /** The failure for which nothing in the directory may be believed any more, or null. */
+  /** The fatal I/O error that failed the data directory, or null if there was none. */
   get failure(): StorageError | null {
     return this.#context.health.failure
   }
 
-  /** Read only for others. */
+  /** The disk's failure, latency and free-space status. Callers must not modify it. */
   get health(): DirectoryHealth {
     return this.#context.health
   }
 
-  /** Times that a log has waited for the disk for more than 2 s. */
+  /** The number of times that a log has waited more than 2 s for the disk. */
   get slowCount(): number {
-    return this.#stalls.slowCount
+    return this.#stallMonitor.slowCount
   }
 
   get(topic: string, partition: number): Log | undefined {
@@ -205,53 +227,54 @@ export class DataDirectory {
   }
 
   /**
-   * Makes an empty log, whose genesis mark names the voters. Resolves when it would be found again after a crash;
-   * calls of one turn share the journal's sync. `exists` where there is one. Rejects when the directory closes meanwhile: the
-   * next start finds it, or nothing of it.
+   * Creates an empty partition log, and resolves once the creation is durable. Calls in the same event loop
+   * iteration share one journal fsync.
+   * @throws StorageError `exists` if the partition exists, or `io` if the directory closes meanwhile. In that
+   * case, the next startup finds either the complete partition or none.
    */
-  async createPartition(wanted: PartitionToCreate): Promise<Log> {
+  async createPartition(request: CreatePartitionOptions): Promise<Log> {
     const { fileSystem, journal, health } = this.#context
-    const { topic, topicId, partition, voters } = wanted
+    const { topic, topicId, partition, voters } = request
     const name = partitionName(topic, partition)
     const path = `${this.path}/${name}`
     if (parsePartitionName(name) === null)
       throw new StorageError('corrupt', this.path, `invalid partition name ${JSON.stringify(name)}`)
-    if (this.#logs.has(name) || this.#making.has(name)) {
+    if (this.#logs.has(name) || this.#creating.has(name)) {
       throw new StorageError('exists', path, 'the partition log already exists')
     }
     if (health.failure !== null) throw health.failure
-    this.#changes.refuseIfClosing(path)
+    this.#operations.throwIfClosing(path)
     const ref = journal.nextRef()
-    const genesis: Mark =
+    const initialMark: Mark =
       voters === null ? BLANK_MARK : { term: 0, minor: 0, startOffset: 0, voters, oldVoters: null }
-    this.#making.add(name)
+    this.#creating.add(name)
     try {
-      const lsn = await this.#changes.run(async () => {
-        await makePartitionDirectory(fileSystem, path, topicId)
-        await this.#names.sync()
-        const identity = { ref, topicId, topic, partition, replicaId: wanted.replicaId }
-        return journal.append({ type: 'create', ...identity, term: 0, startOffset: 0, marks: [genesis] })
+      const lsn = await this.#operations.run(async () => {
+        await createPartitionDirectory(fileSystem, path, topicId)
+        await this.#directorySync.sync()
+        const identity = { ref, topicId, topic, partition, replicaId: request.replicaId }
+        return journal.append({ type: 'create', ...identity, term: 0, startOffset: 0, marks: [initialMark] })
       })
       await journal.durable(lsn)
     } catch (error) {
       const failure = asStorageError(error, path)
-      if (!isLack(failure)) health.fail(failure)
+      if (!isResourceExhaustion(failure)) health.fail(failure)
       throw failure
     } finally {
-      this.#making.delete(name)
+      this.#creating.delete(name)
     }
-    this.#changes.refuseIfClosing(path)
-    const log = this.#openNew(path, journal.groups.get(ref)!, wanted)
+    this.#operations.throwIfClosing(path)
+    const log = this.#openNew(path, journal.groups.get(ref)!, request)
     this.#logs.set(name, log)
     return log
   }
 
-  #openNew(path: string, group: JournalGroup, wanted: PartitionToCreate): Log {
+  #openNew(path: string, group: JournalGroup, request: CreatePartitionOptions): Log {
     const { fileSystem, openFiles, environment } = this.#context
-    const { topic, topicId, partition } = wanted
+    const { topic, topicId, partition } = request
     const createdMs = environment.wallMs()
-    const config = wanted.config ?? this.#options.configOf(topic, partition)
-    const summaries = new SegmentSummaries(this.journal, group)
+    const config = request.config ?? this.#options.configOf(topic, partition)
+    const summaries = new SegmentSummaryStore(this.journal, group)
     const segment = new Segment({
       summaries,
       fileSystem,
@@ -261,10 +284,10 @@ export class DataDirectory {
       createdMs,
       jitterMs: 0,
       isOnDisk: false,
-      preallocatedBytes: config.preallocates ? config.segmentBytesMax : 0,
+      preallocatedBytes: config.shouldPreallocate ? config.segmentBytesMax : 0,
     })
     const hooks = this.#options.hooksOf(topic, partition, topicId)
-    hooks.restore(null, 0, new Turn(environment))
+    hooks.restore(null, 0, new TimeSlice(environment))
     return new Log(this.#context, {
       path,
       group,
@@ -278,19 +301,19 @@ export class DataDirectory {
   }
 
   /**
-   * Lets `repair` change the files of a damaged log, and resolves to the reopened log. A repair that runs out of space or
-   * file descriptors stays incomplete. Any other error fails the directory. @throws StorageError
+   * Lets `repair` change the files of a damaged log, and resolves to the reopened log. A repair that runs out
+   * of space or file descriptors stays incomplete. Any other error fails the directory. @throws StorageError
    */
   async reopenPartition(log: Log, repair: () => Promise<void>): Promise<Log> {
     const name = partitionName(log.topic, log.partition)
     assert(this.#logs.get(name) === log && log.damage !== null, 'only an open, damaged log can be reopened')
-    this.#changes.refuseIfClosing(log.path)
-    const reopening = this.#changes.run(async () => {
-      await repair().catch(unlessLack)
+    this.#operations.throwIfClosing(log.path)
+    const reopening = this.#operations.run(async () => {
+      await repair().catch(ignoreResourceExhaustion)
       await log.abandon()
       const reopened = await reopenLog(this.#options, this.#context, log)
       this.#logs.set(name, reopened)
-      this.#exports.wasFound(reopened)
+      this.#checkpointWriter.markEpochsUnknown(reopened)
       return this.journal.lastLsn
     })
     this.#reopening.set(name, reopening)
@@ -307,9 +330,9 @@ export class DataDirectory {
   }
 
   /**
-   * Ends a log and removes its files. Resolves when it would not be found again after a crash; the bytes go after
-   * file.delete.delay.ms, and readers that hold a part of them keep it until they are done. A directory that is closing
-   * deletes no more.
+   * Closes and deletes a partition log, and resolves once the deletion is durable. The files are removed
+   * after `file.delete.delay.ms`, and reads in progress can finish.
+   * @throws StorageError if the data directory is closing or the disk fails.
    */
   async deletePartition({ group }: Log): Promise<void> {
     const { fileSystem, environment, journal, health } = this.#context
@@ -317,50 +340,56 @@ export class DataDirectory {
     if (this.#reopening.has(name)) await this.#reopening.get(name)
     const log = this.#logs.get(name)
     assert(log?.group === group, 'a log must be open in this data directory to be deleted')
-    this.#changes.refuseIfClosing(log.path)
+    this.#operations.throwIfClosing(log.path)
     this.#logs.delete(name)
-    const unique = environment.randomBytes(16).toString('hex')
-    const target = `${this.path}/${deletedPartitionName(log.topic, log.partition, unique)}`
-    const lsn = await this.#changes.run(async () => {
+    const uniqueId = environment.randomBytes(16).toString('hex')
+    const target = `${this.path}/${deletedPartitionName(log.topic, log.partition, uniqueId)}`
+    const lsn = await this.#operations.run(async () => {
       await log.discard()
-      journal.forget(log.group.ref)
+      journal.unregisterClaim(log.group.ref)
       if (log.damage?.fault === 'missing')
-        await this.#changes.insist(() => fileSystem.makeDirectory(log.path), target)
-      // The name first: a directory that the journal no longer knows would be taken for one that comes from elsewhere.
-      await this.#changes.insist(() => fileSystem.rename(log.path, target), target)
-      await this.#changes.insist(() => this.#names.sync(), target)
+        await this.#operations.retryOnExhaustion(() => fileSystem.makeDirectory(log.path), target)
+      // Rename first: startup would import a partition directory that the journal no longer lists.
+      await this.#operations.retryOnExhaustion(() => fileSystem.rename(log.path, target), target)
+      await this.#operations.retryOnExhaustion(() => this.#directorySync.sync(), target)
       return journal.append({ type: 'delete', ref: log.group.ref })
     })
     await journal.durable(lsn)
-    // Lack of room is no reason to keep a log.
-    if (log.cleanedEnd !== null) await this.keepCleanedEnds().catch(() => {})
-    if (this.#changes.isClosing) return
+    // A full disk must not prevent the deletion.
+    if (log.cleanedEnd !== null) await this.persistCleanedEnds().catch(() => {})
+    if (this.#operations.isClosing) return
     const removal = environment.setTimer(health.deleteDelayMs(log.config.fileDeleteDelayMs), () => {
-      this.#removals.delete(removal)
-      // What can't be removed for a lack is at the next start.
-      const failed = (error: unknown): void => {
-        if (!isLack(error)) health.fail(asStorageError(error, target))
+      this.#removalTimers.delete(removal)
+      // After ENOSPC or EMFILE, the next startup removes the directory.
+      const onError = (error: unknown): void => {
+        if (!isResourceExhaustion(error)) health.fail(asStorageError(error, target))
       }
-      if (health.failure === null) fileSystem.removeDirectory(target).catch(failed)
+      if (health.failure === null) fileSystem.removeDirectory(target).catch(onError)
     })
-    this.#removals.add(removal)
+    this.#removalTimers.add(removal)
   }
 
-  /** Resolves when it is durable up to where each log has been compacted. What fails ends the directory. */
-  async keepCleanedEnds(): Promise<void> {
+  /**
+   * Durably stores the offset up to which each log is compacted.
+   * @throws StorageError on I/O errors. All but ENOSPC and EMFILE also fail the data directory.
+   */
+  async persistCleanedEnds(): Promise<void> {
     try {
       await this.#storeCleanedEnds()
     } catch (error) {
       const failure = asStorageError(error, this.path)
-      if (!isLack(failure)) this.#context.health.fail(failure)
+      if (!isResourceExhaustion(failure)) this.#context.health.fail(failure)
       throw failure
     }
   }
 
-  /** Stores how far each log is compacted: in Kafka's checkpoint file, and in the journal, which startup relies on. */
+  /**
+   * Stores how far each log is compacted: in Kafka's checkpoint file, and in the journal, which startup
+   * relies on.
+   */
   async #storeCleanedEnds(): Promise<void> {
     const { journal } = this
-    await this.#exports.writeCleaned(this.#logs.values())
+    await this.#checkpointWriter.writeCleanerCheckpoint(this.#logs.values())
     if (journal.isClosing) return
     for (const { group, cleanedEnd } of this.#logs.values())
       if (cleanedEnd !== null && cleanedEnd !== group.cleanedEnd)
@@ -368,14 +397,20 @@ export class DataDirectory {
     await journal.durableUnlessFull(this.#cleanedLsn)
   }
 
-  #armTimer(): void {
+  #scheduleCheckpoint(): void {
     if (this.#isClosed || this.failure !== null) return
-    this.#timer = this.#options.environment.setTimer(this.#options.checkpointMs ?? CHECKPOINT_MS, () => {
-      void this.checkpoint().finally(() => this.#armTimer())
-    })
+    this.#timer = this.#options.environment.setTimer(
+      this.#options.checkpointMs ?? CHECKPOINT_INTERVAL_MS,
+      () => {
+        void this.checkpoint().finally(() => this.#scheduleCheckpoint())
+      },
+    )
   }
 
-  /** Brings to the disk what makes a restart quick and what Kafka's tools look at. Never fails for lack of space. */
+  /**
+   * Checkpoints the logs and the Raft journal to speed up recovery, and updates Kafka's checkpoint files.
+   * Ignores ENOSPC.
+   */
   checkpoint(): Promise<void> {
     this.#checkpointing ??= this.#checkpoint().finally(() => {
       this.#checkpointing = null
@@ -385,26 +420,29 @@ export class DataDirectory {
 
   async #checkpoint(): Promise<void> {
     const { health, openFiles } = this.#context
-    const turn = new Turn(this.#options.environment)
-    await openFiles.closeUnused(turn)
+    const timeSlice = new TimeSlice(this.#options.environment)
+    await openFiles.closeUnused(timeSlice)
     try {
-      await inParallel([...this.#logs.values()], turn, (log) =>
-        log.isOpen ? this.#lookAfter(log) : log.checkpoint(),
+      await forEachConcurrently([...this.#logs.values()], timeSlice, (log) =>
+        log.isActiveFileOpen ? this.#verifyAndCheckpoint(log) : log.checkpoint(),
       )
-      await this.#exports.write(this.#logs.values())
+      await this.#checkpointWriter.write(this.#logs.values())
       await this.#storeCleanedEnds()
       await this.journal.checkpoint()
     } catch (error) {
       const failure = asStorageError(error, this.path)
-      // A log that was deleted meanwhile is nothing to worry about.
-      if (failure.fault !== 'missing' && !isLack(failure)) health.fail(failure)
+      // `missing` is harmless: a log was deleted during the checkpoint.
+      if (failure.fault !== 'missing' && !isResourceExhaustion(failure)) health.fail(failure)
     }
   }
 
-  /** A file that was removed while it is open takes what is written, and loses all of it when the process ends. */
-  async #lookAfter(log: Log): Promise<void> {
-    const isThere = await log.isActiveFileThere()
-    if (isThere || this.get(log.topic, log.partition) !== log) return log.checkpoint() ?? undefined
+  /**
+   * Checkpoints a log after verifying that its active segment file exists. Writes to an unlinked file
+   * succeed, but are lost when the process exits.
+   */
+  async #verifyAndCheckpoint(log: Log): Promise<void> {
+    const fileExists = await log.activeFileExists()
+    if (fileExists || this.get(log.topic, log.partition) !== log) return log.checkpoint() ?? undefined
     const failure = new StorageError('io', log.path, 'the active segment file was deleted by another process')
     if (log.replica.hasOtherVoters) throw failure
     this.#options.logger.error('records will be lost at shutdown: the partition has no other replica', {
@@ -413,33 +451,37 @@ export class DataDirectory {
     })
   }
 
-  /** Ends in order: every log complete, and the journal says so, so that the next start need not scan. */
+  /**
+   * Flushes and closes all logs, and records a clean shutdown so that the next startup can skip the recovery
+   * scan.
+   */
   async close(): Promise<void> {
-    if (this.#changes.isClosing) return
-    await this.#changes.close()
+    if (this.#operations.isClosing) return
+    await this.#operations.close()
     this.#timer?.cancel()
-    this.#stalls.close()
-    await this.#room.close()
-    // What they were to remove is removed at the next opening.
-    for (const removal of this.#removals) removal.cancel()
-    this.#removals.clear()
+    this.#stallMonitor.close()
+    await this.#spaceMonitor.close()
+    // The next startup removes these directories.
+    for (const removal of this.#removalTimers) removal.cancel()
+    this.#removalTimers.clear()
     await this.#checkpointing
     this.#isClosed = true
     const { health } = this.#context
-    const { onFullness } = health
-    // A log that is closed waits for no room: nobody has found any.
-    health.onFullness = (lack, log) => {
-      if (lack !== null) onFullness?.(lack, log)
+    const { onExhaustionChange } = health
+    // Closing a log clears its disk-full state. Do not log that as space becoming available.
+    health.onExhaustionChange = (exhaustion, log) => {
+      if (exhaustion !== null) onExhaustionChange?.(exhaustion, log)
     }
     try {
-      const turn = new Turn(this.#options.environment)
+      const timeSlice = new TimeSlice(this.#options.environment)
       await this.#context.fileSystem.whileAlone(async () => {
-        await inParallel([...this.#logs.values()], turn, (log) => log.close())
-        if (health.failure === null) await this.#exports.write(this.#logs.values()).catch(unlessLack)
+        await forEachConcurrently([...this.#logs.values()], timeSlice, (log) => log.close())
+        if (health.failure === null)
+          await this.#checkpointWriter.write(this.#logs.values()).catch(ignoreResourceExhaustion)
       })
-      // What is damaged must be looked at again next time.
-      const isWhole = [...this.#logs.values()].every((log) => log.damage === null)
-      await (isWhole ? this.journal.close() : this.journal.abandon())
+      // If a log is corrupt, do not record a clean shutdown, so that the next startup scans it again.
+      const isIntact = [...this.#logs.values()].every((log) => log.damage === null)
+      await (isIntact ? this.journal.close() : this.journal.abandon())
     } catch (error) {
       health.fail(asStorageError(error, this.path))
       for (const log of this.#logs.values()) await log.abandon()

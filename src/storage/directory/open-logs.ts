@@ -1,20 +1,20 @@
-import type { Mark } from '../../base/marks.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import type { Mark } from '../../raft/model/marks.ts'
 import { parsePartitionName, partitionName } from '../files/file-names.ts'
-import { inParallel } from '../files/in-parallel.ts'
+import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import type { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
-import { type FoundEpoch, openLog, type RecoveryReport } from '../recovery/log-opener.ts'
-import { Adoption } from './adoption.ts'
-import { loadCleaned } from './directory-exports.ts'
-import { settleMissing } from './partition-directories.ts'
+import { openLog, type RecoveryReport, type ScannedEpoch } from '../recovery/log-loader.ts'
+import { loadCleanerCheckpoint } from './kafka-checkpoint-writer.ts'
+import { KafkaFileReader } from './kafka-file-reader.ts'
+import { handleMissingPartitions } from './partition-directories.ts'
 
 const DELETED_DIRECTORY = /-delete$/
 
-interface OpenOptions {
+interface OpenLogsOptions {
   readonly path: string
   configOf(topic: string, partition: number): LogConfig
   hooksOf(topic: string, partition: number, topicId: Uuid): LogHooks
@@ -22,50 +22,64 @@ interface OpenOptions {
 
 /** Opens and recovers every log that the journal lists or the data directory contains. */
 export async function openLogs(
-  options: OpenOptions,
+  options: OpenLogsOptions,
   context: LogContext,
-): Promise<{ logs: Map<string, Log>; reports: RecoveryReport[] }> {
+): Promise<{ logs: Map<string, Log>; recoveryReports: RecoveryReport[] }> {
   const { fileSystem, journal } = context
-  const adoption = new Adoption(fileSystem, options.path)
+  const kafkaFiles = new KafkaFileReader(fileSystem, options.path)
   const logs = new Map<string, Log>()
   const reports: RecoveryReport[] = []
   const groups = new Map([...journal.groups.values()].map((group) => [nameOf(group), group]))
-  const all = await fileSystem.list(options.path)
-  const names = all.filter((name) => parsePartitionName(name) !== null)
-  const found = new Set(names)
-  const deleted = all.filter((name) => DELETED_DIRECTORY.test(name))
-  const missing = new Map([...groups].filter(([name]) => !found.has(name)))
-  const { recreated, offline } = await settleMissing(missing, deleted, { ...context, path: options.path })
+  const entries = await fileSystem.list(options.path)
+  const names = entries.filter((name) => parsePartitionName(name) !== null)
+  const present = new Set(names)
+  const deleted = entries.filter((name) => DELETED_DIRECTORY.test(name))
+  const missing = new Map([...groups].filter(([name]) => !present.has(name)))
+  const { recreated, offline } = await handleMissingPartitions(missing, deleted, {
+    ...context,
+    path: options.path,
+  })
   await journal.durable(journal.lastLsn)
   for (const name of deleted) await fileSystem.removeDirectory(`${options.path}/${name}`)
-  const cleanedEndOf = await loadCleaned(fileSystem, options.path)
+  const cleanedEndOf = await loadCleanerCheckpoint(fileSystem, options.path)
   const topicNames = new Map([...groups.values()].map(({ topicId, topic }) => [topicId, topic]))
-  await inParallel([...names, ...recreated, ...offline], new Turn(context.environment), async (name) => {
-    const known = groups.get(name) ?? null
-    if (known !== null && topicNames.size > 1) await adoption.checkOwner(name, known.topicId, topicNames)
-    // The checkpoint file has no checksum. Only an import uses its offset; an older log is compacted from the start.
-    const listed = cleanedEndOf(name)
-    const cleanedEnd = known === null ? listed : (known.cleanedEnd ?? (listed === null ? null : 0))
-    const opened = await openPartition(options, context, adoption, name, known, {
-      cleanedEnd,
-      purgedEnd: (known?.cleanedEnd ?? null) === null ? (listed ?? 0) : 0,
-      isMissing: offline.has(name),
-    })
-    if (opened === null) return
-    logs.set(name, opened.log)
-    reports.push(opened.report)
-  })
-  // Who adopts or repairs writes to the journal; nothing is served before that is durable.
+  await forEachConcurrently(
+    [...names, ...recreated, ...offline],
+    new TimeSlice(context.environment),
+    async (name) => {
+      const journalGroup = groups.get(name) ?? null
+      if (journalGroup !== null && topicNames.size > 1)
+        await kafkaFiles.checkOwner(name, journalGroup.topicId, topicNames)
+      // The checkpoint file has no checksum. Only an import uses its offset; an older log is compacted from
+      // the start.
+      const checkpointedEnd = cleanedEndOf(name)
+      const cleanedEnd =
+        journalGroup === null
+          ? checkpointedEnd
+          : (journalGroup.cleanedEnd ?? (checkpointedEnd === null ? null : 0))
+      const opened = await openPartition(options, context, kafkaFiles, name, journalGroup, {
+        cleanedEnd,
+        purgedEnd: (journalGroup?.cleanedEnd ?? null) === null ? (checkpointedEnd ?? 0) : 0,
+        isMissing: offline.has(name),
+      })
+      if (opened === null) return
+      logs.set(name, opened.log)
+      reports.push(opened.report)
+    },
+  )
+  // Imports and repairs append to the journal. Those records must be durable before any request is served.
   await journal.durable(journal.lastLsn)
-  return { logs, reports }
+  return { logs, recoveryReports: reports }
 }
 
-/** Opens a log of a running data directory again, as a restart would. The given log must have been abandoned. */
-export async function reopenLog(options: OpenOptions, context: LogContext, log: Log): Promise<Log> {
+/**
+ * Opens a log of a running data directory again, as a restart would. The given log must have been abandoned.
+ */
+export async function reopenLog(options: OpenLogsOptions, context: LogContext, log: Log): Promise<Log> {
   const { group, cleanedEnd } = log
-  const adoption = new Adoption(context.fileSystem, options.path)
+  const kafkaFiles = new KafkaFileReader(context.fileSystem, options.path)
   const state = { cleanedEnd, purgedEnd: 0, isMissing: false }
-  const opened = await openPartition(options, context, adoption, nameOf(group), group, state)
+  const opened = await openPartition(options, context, kafkaFiles, nameOf(group), group, state)
   await context.journal.durable(context.journal.lastLsn)
   return opened!.log
 }
@@ -75,39 +89,39 @@ function nameOf(group: JournalGroup): string {
 }
 
 async function openPartition(
-  options: OpenOptions,
+  options: OpenLogsOptions,
   context: LogContext,
-  adoption: Adoption,
+  kafkaFiles: KafkaFileReader,
   name: string,
-  known: JournalGroup | null,
+  journalGroup: JournalGroup | null,
   state: { readonly cleanedEnd: number | null; readonly purgedEnd: number; readonly isMissing: boolean },
 ): Promise<{ log: Log; report: RecoveryReport } | null> {
   const { journal } = context
   const path = `${options.path}/${name}`
   const { topic, partition } = parsePartitionName(name)!
-  const topicId = known?.topicId ?? (await adoption.topicIdOf(name))
+  const topicId = journalGroup?.topicId ?? (await kafkaFiles.readTopicId(name))
   if (topicId === null) return null
-  const isForeign = known === null
-  if (isForeign && !(await hasSegment(context, path))) {
-    // What a crash left of a creation that was never answered.
+  const isImport = journalGroup === null
+  if (isImport && !(await hasSegment(context, path))) {
+    // Left over from a crash during a partition creation that was never acknowledged.
     await context.fileSystem.removeDirectory(path)
     return null
   }
-  const epochs = isForeign ? await adoption.epochsOf(name) : []
+  const epochs = isImport ? await kafkaFiles.readLeaderEpochs(name) : []
   const opened = await openLog(context, {
     path,
     topic,
     partition,
     config: options.configOf(topic, partition),
     hooks: options.hooksOf(topic, partition, topicId),
-    group: known,
-    startOffset: isForeign ? await adoption.startOffsetOf(topic, partition) : null,
-    wasClosed: journal.wasClosed,
+    group: journalGroup,
+    startOffset: isImport ? await kafkaFiles.readStartOffset(topic, partition) : null,
+    wasCleanShutdown: journal.wasCleanShutdown,
     ...state,
-    adopt: (found, startOffset, endOffset) => {
+    registerImported: (scannedEpochs, startOffset, endOffset) => {
       const ref = journal.nextRef()
-      const later = epochs.filter((epoch) => epoch.epoch > (found.at(-1)?.epoch ?? -1))
-      const marks = marksOf([...found, ...later], startOffset, endOffset)
+      const laterEpochs = epochs.filter((epoch) => epoch.epoch > (scannedEpochs.at(-1)?.epoch ?? -1))
+      const marks = epochsToMarks([...scannedEpochs, ...laterEpochs], startOffset, endOffset)
       const identity = { ref, topicId, topic, partition, replicaId: '' }
       journal.append({ type: 'create', ...identity, term: marks.at(-1)!.term, startOffset, marks })
       return journal.groups.get(ref)!
@@ -115,7 +129,7 @@ async function openPartition(
   })
   logRecovery(context, opened.log, opened.report)
   const { endOffset } = opened.log
-  const recoveryPoint = isForeign ? await adoption.recoveryPointOf(name) : null
+  const recoveryPoint = isImport ? await kafkaFiles.readRecoveryPoint(name) : null
   if (recoveryPoint !== null && endOffset < recoveryPoint)
     context.logger.error(
       'an imported log ends before its recovery point; the last records are lost, and their offsets will be reused',
@@ -125,34 +139,38 @@ async function openPartition(
 }
 
 function logRecovery({ logger }: LogContext, log: Log, report: RecoveryReport): void {
-  const { topic, partition, fault, outcome, cutBytes: truncatedBytes } = report
+  const { topic, partition, error, outcome, truncatedBytes } = report
   const fields = { topic, partition, endOffset: report.endOffset, scannedBytes: report.scannedBytes }
   const action = log.replica.hasOtherVoters
     ? 'none: the records will be copied from another replica'
     : `stop the broker, then restore the files, or discard the lost records with 'millrace log repair ${log.path} --accept-loss'; or delete the topic`
-  for (const { baseOffset, endOffset } of log.corruptions.within(log.startOffset, log.endOffset))
+  for (const { baseOffset, endOffset } of log.corruptRanges.overlapping(log.startOffset, log.endOffset))
     logger.error('a segment file is missing or truncated; fetching its records returns CORRUPT_MESSAGE', {
       ...{ topic, partition, path: log.path, firstOffset: baseOffset, lastOffset: endOffset - 1, action },
     })
-  if (fault?.fault === 'missing')
+  if (error?.fault === 'missing')
     logger.error('partition directory is missing; the partition is offline', {
       topic,
       partition,
       path: log.path,
       action,
     })
-  else if (fault !== null)
-    logger.error('partition log is corrupt', { ...fields, error: fault.message, action })
-  else if (outcome === 'cut') logger.warn('truncated an incomplete log write', { ...fields, truncatedBytes })
-  else logger.debug('log opened', { ...fields, outcome: outcome === 'whole' ? 'intact' : outcome })
+  else if (error !== null)
+    logger.error('partition log is corrupt', { ...fields, error: error.message, action })
+  else if (outcome === 'truncated')
+    logger.warn('truncated an incomplete log write', { ...fields, truncatedBytes })
+  else logger.debug('log opened', { ...fields, outcome: outcome === 'intact' ? 'intact' : outcome })
 }
 
 async function hasSegment(context: LogContext, path: string): Promise<boolean> {
   return (await context.fileSystem.list(path)).some((name) => name.endsWith('.log'))
 }
 
-/** The epochs of a log that comes from Kafka, as marks that name nobody: a new term must say who decides. */
-function marksOf(epochs: readonly FoundEpoch[], startOffset: number, endOffset: number): Mark[] {
+/**
+ * Converts the leader epochs of an imported Kafka log to term marks. They list no voters, so a new term must
+ * set the voters.
+ */
+function epochsToMarks(epochs: readonly ScannedEpoch[], startOffset: number, endOffset: number): Mark[] {
   const marks = epochs.map(({ epoch, startOffset: start }) => ({
     term: epoch,
     minor: 0,

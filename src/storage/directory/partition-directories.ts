@@ -1,40 +1,49 @@
 import type { Logger } from '../../base/logger.ts'
-import { hasOtherVoters } from '../../base/marks.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { isDeletedName } from '../files/file-names.ts'
-import { type FileSystem, replaceFile } from '../files/file-system.ts'
+import { hasOtherVoters } from '../../raft/model/marks.ts'
+import { isDeletedPartitionName } from '../files/file-names.ts'
+import { type FileSystem, replaceFileAtomically } from '../files/file-system.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { formatPartitionMetadata } from './checkpoint-files.ts'
 
 const PARTITION_METADATA_NAME = 'partition.metadata'
 
-/** Makes the directory of a partition, with what Kafka's tools look for. Its own name is not durable yet. */
-export async function makePartitionDirectory(
+/**
+ * Creates a partition directory with Kafka's `partition.metadata` file. The caller must fsync the parent
+ * directory.
+ */
+export async function createPartitionDirectory(
   fileSystem: FileSystem,
   path: string,
   topicId: Uuid,
 ): Promise<void> {
   await fileSystem.makeDirectory(path)
-  await replaceFile(fileSystem, path, PARTITION_METADATA_NAME, Buffer.from(formatPartitionMetadata(topicId)))
+  await replaceFileAtomically(
+    fileSystem,
+    path,
+    PARTITION_METADATA_NAME,
+    Buffer.from(formatPartitionMetadata(topicId)),
+  )
 }
 
 /**
- * Handles the logs that the journal lists but whose directories are missing. An interrupted deletion is completed. A log
- * with other replicas is `recreated` empty, to be filled by its leader. The only copy of a log is `offline`: its directory
- * is not created, so that the operator can move the original back.
+ * Handles the partitions that the Raft journal lists but whose directories are missing. An interrupted
+ * deletion is completed. A partition with other replicas is `recreated` empty, to catch up from its leader.
+ * Any other partition goes `offline`: its directory is not created, so that the operator can move the
+ * original back.
  */
-export async function settleMissing(
+export async function handleMissingPartitions(
   missing: ReadonlyMap<string, JournalGroup>,
   deleted: readonly string[],
-  { path, fileSystem, journal, logger }: MissingFrom,
+  { path, fileSystem, journal, logger }: DirectoryContext,
 ): Promise<{ recreated: string[]; offline: Set<string> }> {
   const recreated: string[] = []
   const offline = new Set<string>()
   for (const [name, group] of missing) {
     const { ref, topic, partition, topicId } = group
     const directory = `${path}/${name}`
-    if (deleted.some((other) => isDeletedName(other, topic, partition))) {
+    if (deleted.some((deletedName) => isDeletedPartitionName(deletedName, topic, partition))) {
       journal.append({ type: 'delete', ref })
       continue
     }
@@ -45,14 +54,14 @@ export async function settleMissing(
     logger.error('partition directory is missing; its records will be fetched from other replicas', {
       path: directory,
     })
-    await makePartitionDirectory(fileSystem, directory, topicId)
+    await createPartitionDirectory(fileSystem, directory, topicId)
     recreated.push(name)
   }
   if (recreated.length > 0) await fileSystem.syncDirectory(path)
   return { recreated, offline }
 }
 
-interface MissingFrom {
+interface DirectoryContext {
   readonly path: string
   readonly fileSystem: FileSystem
   readonly journal: Journal

@@ -1,28 +1,28 @@
 import type { FileSystem, OpenFile } from './file-system.ts'
 
 /**
- * A file system of which no more than `filesMax` files are open at once, directories that are being synced counted; whoever
- * wants another waits for one to be closed. For what is opened, read or written, and closed: indexes, snapshots, checkpoints
- * of any number of logs. Who holds one for long makes it fewer for all.
+ * Wraps a file system so that at most `filesMax` files are open at once, including directories being fsynced.
+ * Further opens wait. Use it for briefly opened files such as indexes, snapshots and checkpoints: a file that
+ * stays open reduces the limit for all callers.
  */
 export function boundedFileSystem(fileSystem: FileSystem, filesMax: number): FileSystem {
-  const gate = new Gate(filesMax)
+  const semaphore = new Semaphore(filesMax)
   return {
     open: async (path, mode) => {
-      await gate.enter()
+      await semaphore.acquire()
       try {
-        return new CountedFile(await fileSystem.open(path, mode), () => gate.leave())
+        return new CountedFile(await fileSystem.open(path, mode), () => semaphore.release())
       } catch (error) {
-        gate.leave()
+        semaphore.release()
         throw error
       }
     },
     syncDirectory: async (path) => {
-      await gate.enter()
+      await semaphore.acquire()
       try {
         await fileSystem.syncDirectory(path)
       } finally {
-        gate.leave()
+        semaphore.release()
       }
     },
     rename: (from, to) => fileSystem.rename(from, to),
@@ -38,34 +38,34 @@ export function boundedFileSystem(fileSystem: FileSystem, filesMax: number): Fil
   }
 }
 
-/** Lets so many in at once, in the order they come. */
-class Gate {
-  #free: number
-  readonly #waiting: (() => void)[] = []
+/** A counting semaphore that serves waiters in FIFO order. */
+class Semaphore {
+  #permits: number
+  readonly #waiters: (() => void)[] = []
 
   constructor(count: number) {
-    this.#free = count
+    this.#permits = count
   }
 
-  async enter(): Promise<void> {
-    if (this.#free > 0) this.#free--
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
+  async acquire(): Promise<void> {
+    if (this.#permits > 0) this.#permits--
+    else await new Promise<void>((resolve) => this.#waiters.push(resolve))
   }
 
-  leave(): void {
-    const next = this.#waiting.shift()
-    if (next === undefined) this.#free++
+  release(): void {
+    const next = this.#waiters.shift()
+    if (next === undefined) this.#permits++
     else next()
   }
 }
 
 class CountedFile implements OpenFile {
   readonly #file: OpenFile
-  readonly #closed: () => void
+  readonly #onClose: () => void
 
-  constructor(file: OpenFile, closed: () => void) {
+  constructor(file: OpenFile, onClose: () => void) {
     this.#file = file
-    this.#closed = closed
+    this.#onClose = onClose
   }
 
   get fd(): number {
@@ -100,7 +100,7 @@ class CountedFile implements OpenFile {
     try {
       await this.#file.close()
     } finally {
-      this.#closed()
+      this.#onClose()
     }
   }
 }

@@ -1,63 +1,83 @@
-import type { Lack, StorageError } from './storage-error.ts'
+import type { ResourceExhaustion, StorageError } from './storage-error.ts'
 
 /**
- * The health of a log directory: whether what it says can still be believed. After the first failed write, sync, truncate
- * or rename it can't: the kernel may have dropped the pages and called them clean, and a second sync would lie. So
- * failure is for good, for every log of the directory, in the turn it is seen.
+ * The failure, latency and free-space status of a data directory.
+ *
+ * The first failed write, fsync, truncate or rename fails all logs in the directory, immediately and
+ * permanently. Retrying is unsafe: the kernel may have marked the unwritten pages clean, so a second fsync
+ * would falsely succeed.
  */
 export class DirectoryHealth {
   #failure: StorageError | null = null
   readonly #listeners = new Set<(failure: StorageError) => void>()
-  /** Logs that wait for room. */
-  readonly #full = new Map<string, Lack>()
-  /** Something has waited for the disk for so long that others had better lead (see StallWatch, who sets it). */
+  /** The logs whose writes are blocked by ENOSPC or EMFILE, by path. */
+  readonly #blockedLogs = new Map<string, ResourceExhaustion>()
+  /**
+   * Whether the disk is so slow that this broker should transfer its leaderships. Set by `DiskStallMonitor`.
+   */
   isSlow = false
-  /** The disk has not answered for so long that nothing more is taken until it does (see StallWatch, who sets it). */
+  /** Whether writes are rejected because the disk has stopped responding. Set by `DiskStallMonitor`. */
   isStalled = false
-  /** The room on the disk (see RoomWatch, who sets this and the next two). Little: no new replicas come here. Scarce: others had better lead. */
-  room: 'ample' | 'low' | 'scarce' = 'ample'
-  /** There is hardly any room, and nobody has taken over: producers are refused, and the broker's own logs go on. */
-  isShort = false
-  /** The last room is for the broker's own logs: followers of others take nothing. */
-  isReserveUsed = false
-  /** Called when the first log finds no room, and when the last one has room again. Set by the directory. */
-  onFullness: ((lack: Lack | null, log: string) => void) | null = null
+  /**
+   * The level of free disk space, set by `DiskSpaceMonitor`. At `low`, the broker gets no new replicas. At
+   * `critical`, it should also transfer its leaderships.
+   */
+  spaceLevel: 'normal' | 'low' | 'critical' = 'normal'
+  /**
+   * Whether disk space is still critical after the grace period for leadership transfers. Produce requests
+   * are then rejected, but internal topics stay writable.
+   */
+  isLowOnSpace = false
+  /**
+   * Whether the reserved disk space was released for internal topics. Followers of all other topics then stop
+   * appending.
+   */
+  isReserveReleased = false
+  /**
+   * Called when the first log is blocked by ENOSPC or EMFILE, and with null when the last blocked log
+   * recovers.
+   */
+  onExhaustionChange: ((exhaustion: ResourceExhaustion | null, logPath: string) => void) | null = null
 
   get failure(): StorageError | null {
     return this.#failure
   }
 
-  /** Whether a log waits for room on the disk. */
+  /** Whether any log is blocked by ENOSPC. */
   get isFull(): boolean {
-    for (const lack of this.#full.values()) if (lack === 'no-space') return true
+    for (const exhaustion of this.#blockedLogs.values()) if (exhaustion === 'no-space') return true
     return false
   }
 
-  /** Whether producers are refused for lack of room, of the last or of nearly the last. */
-  get refusesRecords(): boolean {
-    return this.isShort || this.isFull
+  /** Whether produce requests are rejected because the disk is full or nearly full. */
+  get isRejectingProduce(): boolean {
+    return this.isLowOnSpace || this.isFull
   }
 
-  /** The delay before the files of something deleted go: none while there is little room. */
-  deleteDelayMs(usualMs: number): number {
-    return this.room === 'ample' ? usualMs : 0
+  /** Returns the delay before deleted files are removed: `configuredMs`, or 0 if disk space is low. */
+  deleteDelayMs(configuredMs: number): number {
+    return this.spaceLevel === 'normal' ? configuredMs : 0
   }
 
-  /** Called once, synchronously, when the directory fails. Returns how to take it back. */
+  /**
+   * Registers a listener that is called once, synchronously, when the directory fails. Returns an unsubscribe
+   * function.
+   */
   onFailure(listener: (failure: StorageError) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  /** The log of that directory finds no room, or no descriptor, for what it has taken. */
-  foundFull(log: string, lack: Lack): void {
-    this.#full.set(log, lack)
-    if (this.#full.size === 1) this.onFullness?.(lack, log)
+  /** Records that a log cannot write its pending batches because of ENOSPC or EMFILE. */
+  reportExhaustion(logPath: string, exhaustion: ResourceExhaustion): void {
+    this.#blockedLogs.set(logPath, exhaustion)
+    if (this.#blockedLogs.size === 1) this.onExhaustionChange?.(exhaustion, logPath)
   }
 
-  /** Notes that a log has room again, or is closed. */
-  foundRoom(log: string): void {
-    if (this.#full.delete(log) && this.#full.size === 0) this.onFullness?.(null, log)
+  /** Records that a blocked log can write again or was closed. */
+  clearExhaustion(logPath: string): void {
+    if (this.#blockedLogs.delete(logPath) && this.#blockedLogs.size === 0)
+      this.onExhaustionChange?.(null, logPath)
   }
 
   fail(error: StorageError): void {

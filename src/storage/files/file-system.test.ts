@@ -1,10 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { testDirectory } from '../../../test/support/test-directory.ts'
-import { dropBytes, type FileSystem, readWhole, replaceFile, writeFully } from './file-system.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
+import {
+  dropBytes,
+  type FileSystem,
+  readFileIfExists,
+  replaceFileAtomically,
+  writeFully,
+} from './file-system.ts'
 import { MemoryFileSystem } from './memory-file-system.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 
-const SYSTEMS: [string, () => Promise<[FileSystem, string]>][] = [
+const IMPLEMENTATIONS: [string, () => Promise<[FileSystem, string]>][] = [
   [
     'in memory',
     async () => {
@@ -14,7 +20,7 @@ const SYSTEMS: [string, () => Promise<[FileSystem, string]>][] = [
     },
   ],
   [
-    'of the machine',
+    'on disk',
     async () => {
       const path = testDirectory()
       return [nodeFileSystem, path]
@@ -22,9 +28,9 @@ const SYSTEMS: [string, () => Promise<[FileSystem, string]>][] = [
   ],
 ]
 
-describe.each(SYSTEMS)('a file system %s', (_name, make) => {
-  it('reads back what was written, wherever it was put', async () => {
-    const [fileSystem, base] = await make()
+describe.each(IMPLEMENTATIONS)('FileSystem %s', (_name, create) => {
+  it('reads and writes at arbitrary positions', async () => {
+    const [fileSystem, base] = await create()
     const file = await fileSystem.open(`${base}/a`, 'create')
     await writeFully(file, [Buffer.from('hello '), Buffer.from('world')], 0)
     await writeFully(file, [Buffer.from('!')], 20)
@@ -40,28 +46,29 @@ describe.each(SYSTEMS)('a file system %s', (_name, make) => {
     await file.truncate(3)
     await file.truncate(5)
     await file.close()
-    expect(await readWhole(fileSystem, `${base}/a`)).toEqual(Buffer.from('hel\0\0'))
+    expect(await readFileIfExists(fileSystem, `${base}/a`)).toEqual(Buffer.from('hel\0\0'))
   })
 
-  it('opens what is there, and makes what is not, as the mode says', async () => {
-    const [fileSystem, base] = await make()
+  it('opens or creates a file according to the mode', async () => {
+    const [fileSystem, base] = await create()
     await expect(fileSystem.open(`${base}/a`, 'read')).rejects.toMatchObject({ fault: 'missing' })
     await expect(fileSystem.open(`${base}/a`, 'update')).rejects.toMatchObject({ fault: 'missing' })
     await (await fileSystem.open(`${base}/a`, 'create')).close()
     await expect(fileSystem.open(`${base}/a`, 'create')).rejects.toMatchObject({ fault: 'exists' })
     await (await fileSystem.open(`${base}/a`, 'append-or-create')).close()
     await expect(fileSystem.open(`${base}/none/a`, 'create')).rejects.toMatchObject({ fault: 'missing' })
-    expect(await readWhole(fileSystem, `${base}/b`)).toBeNull()
+    expect(await readFileIfExists(fileSystem, `${base}/b`)).toBeNull()
   })
 
-  it('names, renames and removes', async () => {
-    const [fileSystem, base] = await make()
+  it('creates, lists, renames and removes entries', async () => {
+    const [fileSystem, base] = await create()
     await fileSystem.makeDirectory(`${base}/x/y`)
     await fileSystem.makeDirectory(`${base}/x/y`)
-    for (const name of ['b', 'a', 'c']) await replaceFile(fileSystem, `${base}/x`, name, Buffer.from(name))
+    for (const name of ['b', 'a', 'c'])
+      await replaceFileAtomically(fileSystem, `${base}/x`, name, Buffer.from(name))
     expect(await fileSystem.list(`${base}/x`)).toEqual(['a', 'b', 'c', 'y'])
     await fileSystem.rename(`${base}/x/a`, `${base}/x/b`)
-    expect((await readWhole(fileSystem, `${base}/x/b`))!.toString()).toBe('a')
+    expect((await readFileIfExists(fileSystem, `${base}/x/b`))!.toString()).toBe('a')
     await fileSystem.unlink(`${base}/x/b`)
     await expect(fileSystem.unlink(`${base}/x/b`)).rejects.toMatchObject({ fault: 'missing' })
     await fileSystem.rename(`${base}/x`, `${base}/z`)
@@ -74,8 +81,8 @@ describe.each(SYSTEMS)('a file system %s', (_name, make) => {
     expect(await fileSystem.list(base)).toEqual([])
   })
 
-  it('keeps an open file readable when its name goes', async () => {
-    const [fileSystem, base] = await make()
+  it('keeps an open file readable after unlink', async () => {
+    const [fileSystem, base] = await create()
     const file = await fileSystem.open(`${base}/a`, 'create')
     await writeFully(file, [Buffer.from('kept')], 0)
     await fileSystem.unlink(`${base}/a`)
@@ -85,8 +92,8 @@ describe.each(SYSTEMS)('a file system %s', (_name, make) => {
     await file.close()
   })
 
-  it('lets one lock a file, and tells the next who has it', async () => {
-    const [fileSystem, base] = await make()
+  it('locks a file exclusively and reports the holder', async () => {
+    const [fileSystem, base] = await create()
     const lock = await fileSystem.lock(`${base}/.lock`, 'process 42\n')
     await expect(fileSystem.lock(`${base}/.lock`, 'process 43\n')).rejects.toMatchObject({
       fault: 'locked',
@@ -97,14 +104,14 @@ describe.each(SYSTEMS)('a file system %s', (_name, make) => {
     next.release()
   })
 
-  it('tells how much room there is', async () => {
-    const [fileSystem, base] = await make()
+  it('reports free disk space', async () => {
+    const [fileSystem, base] = await create()
     expect(await fileSystem.freeBytes(base)).toBeGreaterThan(0)
   })
 })
 
-describe('a power cut', () => {
-  it('leaves what was synced: bytes by file, names by directory', async () => {
+describe('simulated crash', () => {
+  it('keeps only synced file contents and synced directory entries', async () => {
     const fileSystem = new MemoryFileSystem()
     await fileSystem.makeDirectory('/d')
     await fileSystem.syncDirectory('/')
@@ -124,7 +131,7 @@ describe('a power cut', () => {
     expect(next.peek('/d/unsynced').length).toBe(0)
   })
 
-  it('keeps by chance what was not', async () => {
+  it('keeps a random subset of unsynced pages if given a random source', async () => {
     const outcomes = new Set<string>()
     for (let seed = 0; seed < 20; seed++) {
       const fileSystem = new MemoryFileSystem()
@@ -139,7 +146,7 @@ describe('a power cut', () => {
     expect(outcomes.size).toBeGreaterThan(2)
   })
 
-  it('ends the process: nothing that it began ever returns', async () => {
+  it('never completes the pending operations of a killed process', async () => {
     const fileSystem = new MemoryFileSystem()
     fileSystem.poke('/d/a', 0, Buffer.from('x'))
     const file = await fileSystem.open('/d/a', 'update')
@@ -154,8 +161,8 @@ describe('a power cut', () => {
   })
 })
 
-describe('injected faults', () => {
-  it('hit the operation they are meant for', async () => {
+describe('fault injection', () => {
+  it('affects only the selected operation', async () => {
     const fileSystem = new MemoryFileSystem()
     fileSystem.poke('/d/a', 0, Buffer.from('old'))
     fileSystem.onOperation = ({ index }) => (index === 1 ? 'io' : index === 2 ? 'short' : null)
@@ -167,7 +174,7 @@ describe('injected faults', () => {
     expect(fileSystem.peek('/d/a').toString()).toBe('new')
   })
 
-  it('a full disk takes what fits and then says so', async () => {
+  it('simulates a full disk with a short write followed by ENOSPC', async () => {
     const fileSystem = new MemoryFileSystem()
     await fileSystem.makeDirectory('/d')
     fileSystem.capacityBytes = 10
@@ -180,11 +187,11 @@ describe('injected faults', () => {
 })
 
 describe('dropBytes', () => {
-  it('leaves what a write of so many bytes did not take', () => {
+  it('returns the bytes that remain after a partial write', () => {
     const buffers = [Buffer.from('ab'), Buffer.from('cde'), Buffer.from('f')]
-    const left = [0, 1, 2, 4, 5, 6].map((count) =>
+    const remaining = [0, 1, 2, 4, 5, 6].map((count) =>
       Buffer.concat(dropBytes(buffers, count) as Buffer[]).toString(),
     )
-    expect(left).toEqual(['abcdef', 'bcdef', 'cdef', 'ef', 'f', ''])
+    expect(remaining).toEqual(['abcdef', 'bcdef', 'cdef', 'ef', 'f', ''])
   })
 })

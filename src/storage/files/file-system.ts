@@ -1,34 +1,43 @@
-import { isLack, StorageError } from './storage-error.ts'
+import { isResourceExhaustion, StorageError } from './storage-error.ts'
 
 /**
- * The disk, as a port. Every operation may throw a StorageError; none is retried here. Nothing survives a power cut
- * but what `sync` (a file's bytes and length) and `syncDirectory` (names in a directory) have returned for.
+ * The interface for disk access. Every operation may throw a `StorageError`, and none is retried. To survive
+ * a power failure, file contents and length need `OpenFile.sync`, and directory entries need `syncDirectory`.
  */
 export interface FileSystem {
   /**
-   * read: it must exist. update: it must exist, for reading and writing. create: must not exist. append-or-create:
-   * as update, made empty where there is none.
+   * Opens a file in one of these modes:
+   * - `read`: read-only. The file must exist.
+   * - `update`: read-write. The file must exist.
+   * - `create`: read-write. The file must not exist.
+   * - `append-or-create`: read-write. The file is created if it is missing.
    */
   open(path: string, mode: OpenMode): Promise<OpenFile>
   /** Replaces `to` if it exists. */
   rename(from: string, to: string): Promise<void>
   unlink(path: string): Promise<void>
-  /** Names in a directory, sorted. */
+  /** Returns the sorted names of a directory's entries. */
   list(path: string): Promise<string[]>
-  /** Makes it with its parents; fine when it is there. */
+  /** Creates a directory and any missing parents, like `mkdir -p`. */
   makeDirectory(path: string): Promise<void>
-  /** Removes a directory and what is in it; fine when it is not there. */
+  /** Removes a directory recursively. Succeeds if it does not exist. */
   removeDirectory(path: string): Promise<void>
-  /** null where there is nothing. */
+  /** Returns the metadata of a file or directory, or null if the path does not exist. */
   stat(path: string): Promise<FileStat | null>
   syncDirectory(path: string): Promise<void>
-  /** Bytes that an unprivileged writer may still take on the file system that holds `path`. */
+  /** Returns the space available to unprivileged users on the file system that contains `path`. */
   freeBytes(path: string): Promise<number>
-  /** Bytes of the file system that holds `path`, taken or not. */
+  /** Returns the total size of the file system that contains `path`. */
   totalBytes(path: string): Promise<number>
-  /** Takes the file's advisory lock, made where it is missing, and writes `content` into it. */
+  /**
+   * Takes an exclusive advisory lock on a file, creating it if needed, and writes `content` to it.
+   * @throws StorageError `locked` if the lock is already held.
+   */
   lock(path: string, content: string): Promise<FileLock>
-  /** Runs `work`, during which this thread serves nobody: what is quickly answered may then be asked in its own time. */
+  /**
+   * Runs `work` and lets fast file operations block the event loop meanwhile. Use it only while no requests
+   * are served, as during startup and shutdown.
+   */
   whileAlone<T>(work: () => Promise<T>): Promise<T>
 }
 
@@ -40,56 +49,64 @@ export interface FileStat {
   readonly modifiedMs: number
 }
 
-/** The lock of a file: held until released, or until the process ends. */
+/** An advisory file lock, held until it is released or the process exits. */
 export interface FileLock {
   release(): void
 }
 
-/** An open file. Positions are given with every operation; operations on one file may run side by side. */
+/** An open file with positional reads and writes. Operations may run concurrently. */
 export interface OpenFile {
-  /** Descriptor for sendfile(2), or -1 where there is none. */
+  /** The file descriptor for sendfile(2), or -1 if the file has none. */
   readonly fd: number
-  /** Fills `target` from `position` as far as the file goes; resolves to the bytes read. */
+  /** Reads from `position` until `target` is full or the file ends. Returns the number of bytes read. */
   read(target: Buffer, position: number): Promise<number>
-  /** Writes the buffers one behind the other; resolves to the bytes written, which may be fewer. */
+  /**
+   * Writes the buffers consecutively at `position`. Returns the number of bytes written, which may be fewer
+   * than requested.
+   */
   write(buffers: readonly Buffer[], position: number): Promise<number>
-  /** Writes as `write` does; what it has written is on stable storage then. Whatever was written before may not be. */
+  /**
+   * Like `write`, but the written bytes are durable on return. Earlier writes are not necessarily flushed.
+   */
   writeSynced(buffers: readonly Buffer[], position: number): Promise<number>
-  /** Returns when bytes and length are on stable storage (fdatasync). */
+  /** Flushes the file's contents and length to stable storage (fdatasync). */
   sync(): Promise<void>
   truncate(byteLength: number): Promise<void>
   byteLength(): Promise<number>
   close(): Promise<void>
 }
 
-/** Writes all of the buffers, continuing after short writes. One that makes no progress is an `io` error. `isSynced`: see writeSynced. */
+/**
+ * Writes all the buffers, continuing after short writes. With `shouldSync`, the bytes are durable on return.
+ * @throws StorageError if a write fails or makes no progress.
+ */
 export async function writeFully(
   file: OpenFile,
   buffers: readonly Buffer[],
   position: number,
-  isSynced = false,
+  shouldSync = false,
 ): Promise<void> {
-  let left = buffers
+  let remaining = buffers
   let at = position
-  while (left.length > 0) {
-    const written = await (isSynced ? file.writeSynced(left, at) : file.write(left, at))
+  while (remaining.length > 0) {
+    const written = await (shouldSync ? file.writeSynced(remaining, at) : file.write(remaining, at))
     at += written
-    left = dropBytes(left, written)
+    remaining = dropBytes(remaining, written)
   }
 }
 
-/** The buffers without their first `count` bytes. */
+/** Returns the buffers without their first `count` bytes. */
 export function dropBytes(buffers: readonly Buffer[], count: number): readonly Buffer[] {
   let index = 0
-  let left = count
-  while (index < buffers.length && left >= buffers[index]!.length) left -= buffers[index++]!.length
+  let remaining = count
+  while (index < buffers.length && remaining >= buffers[index]!.length) remaining -= buffers[index++]!.length
   const rest = buffers.slice(index)
-  if (left > 0) rest[0] = rest[0]!.subarray(left)
+  if (remaining > 0) rest[0] = rest[0]!.subarray(remaining)
   return rest
 }
 
-/** The file, to be read, or null where there is none. */
-export async function openIfThere(fileSystem: FileSystem, path: string): Promise<OpenFile | null> {
+/** Opens a file for reading, or returns null if it does not exist. */
+export async function openIfExists(fileSystem: FileSystem, path: string): Promise<OpenFile | null> {
   try {
     return await fileSystem.open(path, 'read')
   } catch (error) {
@@ -98,9 +115,9 @@ export async function openIfThere(fileSystem: FileSystem, path: string): Promise
   }
 }
 
-/** The whole file, or null where there is none. */
-export async function readWhole(fileSystem: FileSystem, path: string): Promise<Buffer | null> {
-  const file = await openIfThere(fileSystem, path)
+/** Reads an entire file, or returns null if it does not exist. */
+export async function readFileIfExists(fileSystem: FileSystem, path: string): Promise<Buffer | null> {
+  const file = await openIfExists(fileSystem, path)
   if (file === null) return null
   try {
     const content = Buffer.allocUnsafe(await file.byteLength())
@@ -111,40 +128,44 @@ export async function readWhole(fileSystem: FileSystem, path: string): Promise<B
   }
 }
 
-/** The content that a file is to have: bytes, or whoever writes them to the empty file. */
+/** The contents to write to a file: a buffer, or a callback that fills the empty file. */
 export type FileContent = Buffer | ((file: OpenFile) => Promise<void>)
 
 /**
- * Puts `content` in the place of a file so that a crash leaves the old or the new one: beside it, synced, renamed, the
- * directory synced. What is left of an interrupted attempt ends in `.tmp` and is overwritten by the next.
+ * Replaces a file so that a crash leaves either the old or the new contents. Writes and fsyncs `<name>.tmp`,
+ * renames it, and fsyncs the directory. A leftover `.tmp` file is overwritten.
  */
-export async function replaceFile(
+export async function replaceFileAtomically(
   fileSystem: FileSystem,
   directory: string,
   name: string,
   content: FileContent,
 ): Promise<void> {
   const path = `${directory}/${name}`
-  await writeSynced(fileSystem, `${path}.tmp`, content)
+  await writeFileAndSync(fileSystem, `${path}.tmp`, content)
   await fileSystem.rename(`${path}.tmp`, path)
   await fileSystem.syncDirectory(directory)
 }
 
 /**
- * Makes the names in a directory durable, for who tries again what lacked something: that is a descriptor then, without which
- * nothing was tried. Lack of space in a sync is a loss like any other.
+ * Fsyncs a directory, and converts ENOSPC to a fatal `io` error because a failed fsync must not be retried.
+ * EMFILE stays retryable, because the fsync never started.
  */
-export async function syncNames(fileSystem: FileSystem, directory: string): Promise<void> {
+export async function syncDirectoryStrict(fileSystem: FileSystem, directory: string): Promise<void> {
   try {
     await fileSystem.syncDirectory(directory)
   } catch (error) {
-    if (!isLack(error) || error.fault === 'no-descriptors') throw error
+    if (!isResourceExhaustion(error) || error.fault === 'no-descriptors') throw error
     throw new StorageError('io', error.path, error.message, { cause: error })
   }
 }
 
-/** Writes a file anew and syncs its bytes; its name is not yet durable. */
-export async function writeSynced(fileSystem: FileSystem, path: string, content: FileContent): Promise<void> {
+/** Creates or overwrites a file and fsyncs it. Does not fsync the parent directory. */
+export async function writeFileAndSync(
+  fileSystem: FileSystem,
+  path: string,
+  content: FileContent,
+): Promise<void> {
   const file = await fileSystem.open(path, 'append-or-create')
   try {
     await file.truncate(0)

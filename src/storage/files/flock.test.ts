@@ -1,8 +1,8 @@
 import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { loadPackagesExcept } from '../../../test/support/missing-packages.ts'
-import { testDirectory } from '../../../test/support/test-directory.ts'
+import { loadPackagesExcept } from '../../../test/support/fakes/missing-packages.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { bindFlock } from './flock.ts'
 
 const installed = bindFlock()

@@ -1,16 +1,20 @@
 /**
- * The faults in the bytes of a small file. truncated: they end too early. bad-version: a format that is not known.
- * bad-crc: damaged. bad-count: not as many entries as it says. bad-line, bad-entry: one that makes no sense.
+ * The reason why a checkpoint, metadata or snapshot file cannot be parsed.
+ * - `truncated`: the file ends too early.
+ * - `bad-version`: the format version is unknown.
+ * - `bad-crc`: the checksum does not match.
+ * - `bad-count`: the number of entries differs from the header.
+ * - `bad-line`, `bad-entry`: a line or entry is invalid.
  */
-export type FormatFault = 'truncated' | 'bad-version' | 'bad-crc' | 'bad-count' | 'bad-line' | 'bad-entry'
+export type FormatErrorCode = 'truncated' | 'bad-version' | 'bad-crc' | 'bad-count' | 'bad-line' | 'bad-entry'
 
-/** The error of a file that is not what its name says. Whoever read it knows the path. */
+/** Thrown by a parser if a file's contents are malformed. It has no path, which the caller must add. */
 export class FormatError extends Error {
   override readonly name = 'FormatError'
-  readonly fault: FormatFault
+  readonly code: FormatErrorCode
 
-  constructor(fault: FormatFault, message: string) {
+  constructor(code: FormatErrorCode, message: string) {
     super(message)
-    this.fault = fault
+    this.code = code
   }
 }

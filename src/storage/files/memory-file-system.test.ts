@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../test/support/seeded-random.ts'
+import { seededRandom } from '../../../test/support/data/seeded-random.ts'
 import { MemoryFileSystem } from './memory-file-system.ts'
 
-it('a power cut leaves what was renamed under one of its names', async () => {
+it('keeps either the old or the new name if power fails after an unsynced rename', async () => {
   const outcomes = new Set<string>()
   for (let seed = 0; seed < 20; seed++) {
     const fileSystem = new MemoryFileSystem()

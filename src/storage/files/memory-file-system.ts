@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-system.ts'
-import { StorageError, unlessLack } from './storage-error.ts'
+import { ignoreResourceExhaustion, StorageError } from './storage-error.ts'
 
 const PAGE_BYTES = 4096
 
@@ -34,49 +34,54 @@ export interface DiskOperation {
  */
 export type DiskFault = 'io' | 'no-space' | 'no-descriptors' | 'short'
 
-/** A file: what a process sees of it, and what a power cut would leave. */
+/**
+ * A simulated file, with both its page cache contents and the durable contents that survive a power failure.
+ */
 class Inode {
   content: Buffer = Buffer.alloc(0)
   byteLength = 0
   durable: Buffer = Buffer.alloc(0)
   durableLength = 0
-  /** Pages that differ from their durable form, with the change that made them so. */
+  /** Maps each dirty page to the version of the file that last modified it. */
   readonly dirty = new Map<number, number>()
   lockedBy: MemoryFileSystem | null = null
-  #changes = 0
+  #version = 0
 
   write(bytes: Buffer, position: number): void {
-    this.content = grown(this.content, position + bytes.length)
+    this.content = ensureCapacity(this.content, position + bytes.length)
     bytes.copy(this.content, position)
-    this.touch(position, position + bytes.length)
+    this.markDirty(position, position + bytes.length)
     this.byteLength = Math.max(this.byteLength, position + bytes.length)
   }
 
   truncate(byteLength: number): void {
-    this.content = grown(this.content, byteLength)
+    this.content = ensureCapacity(this.content, byteLength)
     if (byteLength < this.byteLength) this.content.fill(0, byteLength, this.byteLength)
-    this.touch(Math.min(byteLength, this.byteLength), Math.max(byteLength, this.byteLength))
+    this.markDirty(Math.min(byteLength, this.byteLength), Math.max(byteLength, this.byteLength))
     this.byteLength = byteLength
   }
 
-  touch(start: number, end: number): void {
-    this.#changes++
+  markDirty(start: number, end: number): void {
+    this.#version++
     for (let page = Math.floor(start / PAGE_BYTES); page * PAGE_BYTES < end; page++) {
-      this.dirty.set(page, this.#changes)
+      this.dirty.set(page, this.#version)
     }
   }
 
   persistPage(page: number, bytes: Buffer): void {
-    this.durable = grown(this.durable, (page + 1) * PAGE_BYTES)
+    this.durable = ensureCapacity(this.durable, (page + 1) * PAGE_BYTES)
     bytes.copy(this.durable, page * PAGE_BYTES)
   }
 
   page(page: number): Buffer {
-    this.content = grown(this.content, (page + 1) * PAGE_BYTES)
+    this.content = ensureCapacity(this.content, (page + 1) * PAGE_BYTES)
     return this.content.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES)
   }
 
-  /** Some pages, and the length, come to the disk. */
+  /**
+   * Simulates kernel writeback. `isWritten` decides whether each dirty page, and the file length, becomes
+   * durable.
+   */
   writeBack(isWritten: () => boolean): void {
     for (const page of [...this.dirty.keys()]) {
       if (!isWritten()) continue
@@ -87,13 +92,13 @@ class Inode {
   }
 
   /**
-   * Cuts the power: what is on the disk becomes what there is; `survives` decides for each unsynced page and for the
-   * length.
+   * Reverts the file to its durable contents. `survives` decides whether each dirty page, and the file
+   * length, is kept.
    */
-  powerCut(survives: () => boolean): void {
+  simulatePowerLoss(survives: () => boolean): void {
     for (const page of this.dirty.keys()) if (survives()) this.persistPage(page, this.page(page))
     if (survives()) this.durableLength = this.byteLength
-    this.durable = grown(this.durable, this.durableLength)
+    this.durable = ensureCapacity(this.durable, this.durableLength)
     this.durable.fill(0, this.durableLength)
     this.content = Buffer.from(this.durable)
     this.byteLength = this.durableLength
@@ -101,7 +106,7 @@ class Inode {
   }
 }
 
-function grown(buffer: Buffer, byteLength: number): Buffer {
+function ensureCapacity(buffer: Buffer, byteLength: number): Buffer {
   if (buffer.length >= byteLength) return buffer
   const larger = Buffer.alloc(Math.max(byteLength, buffer.length * 2, PAGE_BYTES))
   buffer.copy(larger)
@@ -110,20 +115,23 @@ function grown(buffer: Buffer, byteLength: number): Buffer {
 
 type Directory = Map<string, Inode | Directory>
 
-/** A directory's names as they are, and as they were when it was last synced. */
-class Tree {
+/**
+ * The simulated directory hierarchy, with each directory's current entries and its entries as of the last
+ * fsync.
+ */
+class DirectoryTree {
   readonly root: Directory = new Map()
   readonly synced = new Map<Directory, Directory>()
 
   directory(path: string): Directory | null {
-    let at: Directory = this.root
+    let current: Directory = this.root
     for (const name of path.split('/')) {
       if (name === '') continue
-      const next = at.get(name)
+      const next = current.get(name)
       if (!(next instanceof Map)) return null
-      at = next
+      current = next
     }
-    return at
+    return current
   }
 
   lookup(path: string): Inode | Directory | null {
@@ -132,26 +140,29 @@ class Tree {
   }
 
   split(path: string): [Directory | null, string] {
-    const cut = path.lastIndexOf('/')
-    return [this.directory(path.slice(0, Math.max(0, cut))), path.slice(cut + 1)]
+    const slashIndex = path.lastIndexOf('/')
+    return [this.directory(path.slice(0, Math.max(0, slashIndex))), path.slice(slashIndex + 1)]
   }
 
-  /** A file system with a journal has both names of a rename as they were, or both as they are. By name, whether it is done. */
-  #renames(directory: Directory, synced: Directory, survives: () => boolean): Map<string, boolean> {
-    const before = new Map([...synced].map(([name, entry]) => [entry, name]))
+  /**
+   * Decides which unsynced renames survive a power failure, by file name. The old and new name share one
+   * outcome, because renames are atomic on a journaling file system.
+   */
+  #resolveRenames(directory: Directory, synced: Directory, survives: () => boolean): Map<string, boolean> {
+    const syncedNames = new Map([...synced].map(([name, entry]) => [entry, name]))
     const renamed = new Map<string, boolean>()
     for (const [name, entry] of directory) {
-      const old = before.get(entry)
-      if (old === undefined || old === name || directory.get(old) === entry) continue
+      const oldName = syncedNames.get(entry)
+      if (oldName === undefined || oldName === name || directory.get(oldName) === entry) continue
       const isDone = survives()
-      renamed.set(name, isDone).set(old, isDone)
+      renamed.set(name, isDone).set(oldName, isDone)
     }
     return renamed
   }
 
-  powerCut(directory: Directory, survives: () => boolean): void {
+  simulatePowerLoss(directory: Directory, survives: () => boolean): void {
     const synced: Directory = this.synced.get(directory) ?? new Map()
-    const renamed = this.#renames(directory, synced, survives)
+    const renamed = this.#resolveRenames(directory, synced, survives)
     for (const name of new Set([...directory.keys(), ...synced.keys()])) {
       const durable = synced.get(name)
       if (directory.get(name) === durable || (renamed.get(name) ?? survives())) continue
@@ -159,8 +170,8 @@ class Tree {
       else directory.set(name, durable)
     }
     for (const entry of directory.values()) {
-      if (entry instanceof Map) this.powerCut(entry, survives)
-      else entry.powerCut(survives)
+      if (entry instanceof Map) this.simulatePowerLoss(entry, survives)
+      else entry.simulatePowerLoss(survives)
     }
     this.synced.set(directory, new Map(directory))
   }
@@ -181,11 +192,14 @@ export class MemoryFileSystem implements FileSystem {
   /** Awaited in every operation, to simulate latency. Default: one microtask. */
   delay: (operation: DiskOperation) => Promise<void> = () => Promise.resolve()
   operationCount = 0
-  readonly #tree: Tree
-  #alive = true
+  readonly #tree: DirectoryTree
+  #isAlive = true
 
-  constructor(tree: unknown = new Tree()) {
-    assert(tree instanceof Tree, 'an in-memory file system must start empty or as a copy of another one')
+  constructor(tree: unknown = new DirectoryTree()) {
+    assert(
+      tree instanceof DirectoryTree,
+      'an in-memory file system must start empty or as a copy of another one',
+    )
     this.#tree = tree
   }
 
@@ -195,7 +209,7 @@ export class MemoryFileSystem implements FileSystem {
    * broker.
    */
   crash(random?: () => number): MemoryFileSystem {
-    this.#tree.powerCut(this.#tree.root, random === undefined ? () => false : () => random() < 0.5)
+    this.#tree.simulatePowerLoss(this.#tree.root, random === undefined ? () => false : () => random() < 0.5)
     return this.kill()
   }
 
@@ -213,7 +227,7 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Simulates `kill -9`, which keeps all written data. Returns the file system for the next broker. */
   kill(): MemoryFileSystem {
-    this.#alive = false
+    this.#isAlive = false
     const next = new MemoryFileSystem(this.#tree)
     next.capacityBytes = this.capacityBytes
     next.foreignBytes = this.foreignBytes
@@ -228,17 +242,17 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Durably overwrites bytes in a file, to corrupt it or set up a fixture. Creates missing paths. */
   poke(path: string, position: number, bytes: Buffer): void {
-    this.#makePath(path.slice(0, path.lastIndexOf('/')))
+    this.#createDirectories(path.slice(0, path.lastIndexOf('/')))
     const [parent, name] = this.#tree.split(path)
     if (!parent!.has(name)) parent!.set(name, new Inode())
     const inode = this.#inode(path)
     inode.write(bytes, position)
-    inode.powerCut(() => true)
-    let at = this.#tree.root
+    inode.simulatePowerLoss(() => true)
+    let current = this.#tree.root
     for (const part of path.split('/')) {
-      this.#tree.synced.set(at, new Map(at))
-      const next = at.get(part)
-      if (next instanceof Map) at = next
+      this.#tree.synced.set(current, new Map(current))
+      const next = current.get(part)
+      if (next instanceof Map) current = next
     }
   }
 
@@ -261,10 +275,10 @@ export class MemoryFileSystem implements FileSystem {
   async open(path: string, mode: OpenMode): Promise<OpenFile> {
     await this.enter('open', path)
     const [parent, name] = this.#tree.split(path)
-    const found = parent?.get(name)
-    if (parent === null || found instanceof Map) throw new StorageError('missing', path, 'no such directory')
-    if (mode === 'create' && found !== undefined) throw new StorageError('exists', path, 'file exists')
-    if (found !== undefined) return new MemoryFile(this, path, found)
+    const entry = parent?.get(name)
+    if (parent === null || entry instanceof Map) throw new StorageError('missing', path, 'no such directory')
+    if (mode === 'create' && entry !== undefined) throw new StorageError('exists', path, 'file exists')
+    if (entry !== undefined) return new MemoryFile(this, path, entry)
     if (mode === 'read' || mode === 'update') throw new StorageError('missing', path, 'no such file')
     const inode = new Inode()
     parent.set(name, inode)
@@ -296,7 +310,7 @@ export class MemoryFileSystem implements FileSystem {
 
   async makeDirectory(path: string): Promise<void> {
     await this.enter('make-directory', path)
-    this.#makePath(path)
+    this.#createDirectories(path)
   }
 
   async removeDirectory(path: string): Promise<void> {
@@ -343,7 +357,7 @@ export class MemoryFileSystem implements FileSystem {
     }
     inode.lockedBy = this
     const bytes = Buffer.from(content)
-    await file.write([bytes], 0).catch(unlessLack)
+    await file.write([bytes], 0).catch(ignoreResourceExhaustion)
     await file.truncate(bytes.length)
     return {
       release: () => {
@@ -353,14 +367,14 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   get isAlive(): boolean {
-    return this.#alive
+    return this.#isAlive
   }
 
   /** Counts and delays an operation, and throws any injected fault. Returns true for a short write. */
   async enter(kind: DiskOperationKind, path: string): Promise<boolean> {
     const operation = { kind, path, index: this.operationCount++ }
     await this.delay(operation)
-    if (!this.#alive) await new Promise<never>(() => {})
+    if (!this.#isAlive) await new Promise<never>(() => {})
     const fault = this.onOperation?.(operation) ?? null
     if (fault === 'io')
       throw new StorageError(kind === 'read' ? 'unreadable' : 'io', path, `injected failure of ${kind}`)
@@ -375,31 +389,31 @@ export class MemoryFileSystem implements FileSystem {
     return entry
   }
 
-  #makePath(path: string): void {
-    let at = this.#tree.root
+  #createDirectories(path: string): void {
+    let current = this.#tree.root
     for (const name of path.split('/')) {
       if (name === '') continue
-      let next = at.get(name)
+      let next = current.get(name)
       if (next === undefined) {
         next = new Map()
-        at.set(name, next)
+        current.set(name, next)
       }
       if (!(next instanceof Map))
         throw new StorageError('exists', path, 'a component of the path is a file, not a directory')
-      at = next
+      current = next
     }
   }
 }
 
 class MemoryFile implements OpenFile {
   readonly fd = -1
-  readonly #system: MemoryFileSystem
+  readonly #fileSystem: MemoryFileSystem
   readonly #path: string
   readonly #inode: Inode
   #isOpen = true
 
-  constructor(system: MemoryFileSystem, path: string, inode: Inode) {
-    this.#system = system
+  constructor(fileSystem: MemoryFileSystem, path: string, inode: Inode) {
+    this.#fileSystem = fileSystem
     this.#path = path
     this.#inode = inode
   }
@@ -415,9 +429,9 @@ class MemoryFile implements OpenFile {
     let bytesMax = buffers.reduce((sum, buffer) => sum + buffer.length, 0)
     if (isShort && bytesMax > 1) bytesMax >>= 1
     const growth = position + bytesMax - this.#inode.byteLength
-    const room = this.#system.availableBytes()
-    if (growth > room) {
-      bytesMax -= growth - Math.max(0, room)
+    const availableBytes = this.#fileSystem.availableBytes()
+    if (growth > availableBytes) {
+      bytesMax -= growth - Math.max(0, availableBytes)
       if (bytesMax <= 0) throw new StorageError('no-space', this.#path, 'the disk is full')
     }
     let written = 0
@@ -429,7 +443,7 @@ class MemoryFile implements OpenFile {
     return written
   }
 
-  /** Two operations, either of which may fail. */
+  /** Counts as a write and a sync, so a fault can be injected into either. */
   async writeSynced(buffers: readonly Buffer[], position: number): Promise<number> {
     const written = await this.write(buffers, position)
     await this.sync()
@@ -440,21 +454,23 @@ class MemoryFile implements OpenFile {
     const inode = this.#inode
     const { byteLength } = inode
     const pages = Buffer.allocUnsafe(inode.dirty.size * PAGE_BYTES)
-    const taken = [...inode.dirty].map(([page, change], index) => {
+    const dirtyPages = [...inode.dirty].map(([page, version], index) => {
       const bytes = pages.subarray(index * PAGE_BYTES, (index + 1) * PAGE_BYTES)
       inode.page(page).copy(bytes)
-      return { page, change, bytes }
+      return { page, version, bytes }
     })
     try {
       await this.#enter('sync')
     } catch (error) {
-      // As Linux does it: what was to be written is taken for written from then on, and readers still get it.
-      for (const { page, change } of taken) if (inode.dirty.get(page) === change) inode.dirty.delete(page)
+      // Like Linux, mark the pages clean after a failed fsync. Reads still return the data, but it is not
+      // durable.
+      for (const { page, version } of dirtyPages)
+        if (inode.dirty.get(page) === version) inode.dirty.delete(page)
       throw error
     }
-    for (const { page, change, bytes } of taken) {
+    for (const { page, version, bytes } of dirtyPages) {
       inode.persistPage(page, bytes)
-      if (inode.dirty.get(page) === change) inode.dirty.delete(page)
+      if (inode.dirty.get(page) === version) inode.dirty.delete(page)
     }
     inode.durableLength = byteLength
   }
@@ -476,6 +492,6 @@ class MemoryFile implements OpenFile {
 
   #enter(kind: DiskOperationKind): Promise<boolean> {
     assert(this.#isOpen, `${kind} of ${this.#path} after it was closed`)
-    return this.#system.enter(kind, this.#path)
+    return this.#fileSystem.enter(kind, this.#path)
   }
 }

@@ -1,32 +1,32 @@
 import { readdirSync, readlinkSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { testDirectory } from '../../../test/support/test-directory.ts'
-import { nextTurn } from '../../../test/support/turns.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
+import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 
 const directory = testDirectory()
 
-it('of thousands of calls that end while the event loop is busy few are told in one turn of it', async () => {
-  let endedCount = 0
+it('spreads a backlog of completions over several event loop iterations', async () => {
+  let completedCount = 0
   const calls = Array.from({ length: 5000 }, async () => {
     await nodeFileSystem.stat(directory)
-    endedCount++
+    completedCount++
   })
   for (let busy = 0; busy < 20_000; busy++) statSync(directory)
-  let toldMax = 0
-  while (endedCount < calls.length) {
-    const before = endedCount
+  let completionsPerIterationMax = 0
+  while (completedCount < calls.length) {
+    const before = completedCount
     await nextTurn()
-    toldMax = Math.max(toldMax, endedCount - before)
+    completionsPerIterationMax = Math.max(completionsPerIterationMax, completedCount - before)
   }
-  expect(toldMax).toBeLessThan(500)
+  expect(completionsPerIterationMax).toBeLessThan(500)
   await Promise.all(calls)
 })
 
-it('what is written synced, over and over, is in the file, whose descriptors are all given back', async () => {
+it('stores repeated synced writes and releases all descriptors on close', async () => {
   const path = join(directory, 'synced')
-  const openCount = () => readdirSync('/proc/self/fd').filter((fd) => linkOf(fd) === path).length
+  const openCount = () => readdirSync('/proc/self/fd').filter((fd) => pathOfDescriptor(fd) === path).length
   const file = await nodeFileSystem.open(path, 'create')
   for (let index = 0; index < 40; index++)
     expect(await file.writeSynced([Buffer.of(index), Buffer.of(0)], 2 * index)).toBe(2)
@@ -37,7 +37,7 @@ it('what is written synced, over and over, is in the file, whose descriptors are
   expect(openCount()).toBe(0)
 })
 
-it('what the broker writes is for nobody else on the machine', async () => {
+it('creates files and directories with owner-only permissions', async () => {
   const path = join(directory, 'own')
   await (await nodeFileSystem.open(path, 'create')).close()
   expect(statSync(path).mode & 0o077).toBe(0)
@@ -46,8 +46,8 @@ it('what the broker writes is for nobody else on the machine', async () => {
   expect(statSync(join(directory, 'above')).mode & 0o777).toBe(0o777 & ~process.umask())
 })
 
-/** The file behind a descriptor of this process; null: it is closed already. */
-function linkOf(fd: string): string | null {
+/** Returns the path of a file descriptor of this process, or null if it is already closed. */
+function pathOfDescriptor(fd: string): string | null {
   try {
     return readlinkSync(`/proc/self/fd/${fd}`)
   } catch {
@@ -55,12 +55,12 @@ function linkOf(fd: string): string | null {
   }
 }
 
-it('what fails at once or later makes room for those that wait', async () => {
-  const lost = Array.from({ length: 1000 }, (_, index) =>
+it('runs queued calls after synchronous and asynchronous failures', async () => {
+  const failedOpens = Array.from({ length: 1000 }, (_, index) =>
     nodeFileSystem
       .open(index % 2 === 0 ? join(directory, 'missing') : 'a name with a \0', 'read')
       .catch((error: Error) => error),
   )
-  for (const outcome of await Promise.all(lost)) expect(outcome).toBeInstanceOf(Error)
+  for (const outcome of await Promise.all(failedOpens)) expect(outcome).toBeInstanceOf(Error)
   expect((await nodeFileSystem.stat(directory))?.isDirectory).toBe(true)
 })

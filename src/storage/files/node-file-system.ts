@@ -1,20 +1,20 @@
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
 import { systemEnvironment } from '../../base/environment.ts'
+import { BlockingIoPolicy } from './blocking-io-policy.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-system.ts'
 import { bindFlock, type TryLock } from './flock.ts'
-import { ShortCalls } from './short-calls.ts'
 import { StorageError } from './storage-error.ts'
 
 /** Bound on first use, so that commands that lock no directory load no native package. */
 let tryLock: TryLock | undefined
 
-/** Files are for their owner alone: there are keys and passwords of others in them, and records. */
-const OWNERS_MODE = 0o600
-/** The same of directories: names of topics tell something too. */
-const OWNERS_DIRECTORY_MODE = 0o700
-/** The permissions of what is above them, of which the process has its own mind (umask). */
-const USUAL_DIRECTORY_MODE = 0o777
+/** Files are owner-only, because they contain records, keys and passwords. */
+const PRIVATE_FILE_MODE = 0o600
+/** Directories are owner-only, because their entries reveal topic names. */
+const PRIVATE_DIRECTORY_MODE = 0o700
+/** The mode of implicitly created parent directories, restricted only by the umask. */
+const PARENT_DIRECTORY_MODE = 0o777
 
 const FLAGS: Record<OpenMode, number> = {
   read: fs.constants.O_RDONLY,
@@ -23,9 +23,9 @@ const FLAGS: Record<OpenMode, number> = {
   'append-or-create': fs.constants.O_RDWR | fs.constants.O_CREAT,
 }
 
-function translate(error: NodeJS.ErrnoException, path: string): StorageError {
+function translateErrno(error: NodeJS.ErrnoException, path: string): StorageError {
   const code = error.code
-  const fault =
+  const storageCode =
     code === 'ENOSPC' || code === 'EDQUOT'
       ? 'no-space'
       : code === 'EEXIST'
@@ -35,89 +35,96 @@ function translate(error: NodeJS.ErrnoException, path: string): StorageError {
           : code === 'EMFILE' || code === 'ENFILE'
             ? 'no-descriptors'
             : 'io'
-  return new StorageError(fault, path, error.message, { cause: error })
+  return new StorageError(storageCode, path, error.message, { cause: error })
 }
 
 type Callback<T> = (error: NodeJS.ErrnoException | null, value: T) => void
 
 /**
- * Calls that the thread pool has at a time; the others wait here. What has ended while the event loop was busy is told in one
- * turn of it: without this, where thousands of logs are written to at once, each turn would be as long as the one before it let
- * it become.
+ * The limit on concurrent thread pool calls. Further calls are queued. Node delivers all pending completions
+ * in one event loop iteration, so without a limit, writing to thousands of logs would cause one long
+ * iteration after another.
  */
-const CALLS_MAX = 128
-let callCount = 0
-/** The calls that wait, in the order in which they came. Those before `startedCount` have been started. */
-let waiting: (() => void)[] = []
+const IN_FLIGHT_CALLS_MAX = 128
+let inFlightCount = 0
+/** FIFO queue of calls. The entries before `startedCount` have already started. */
+let queuedCalls: (() => void)[] = []
 let startedCount = 0
 
-const shortCalls = new ShortCalls()
-/** Bytes that are read or written by a short call. */
-const SHORT_BYTES = 65536
+const blockingPolicy = new BlockingIoPolicy()
+/** The largest read or write that may run as a blocking call. */
+const BLOCKING_IO_BYTES_MAX = 65536
 
-/** Makes a call on the thread pool, which fails with our error; `here` is the same where short calls are made here. */
-function run<T = void>(path: string, start: (done: Callback<T>) => void, here?: () => T): Promise<T> {
-  if (here !== undefined && shortCalls.isNextHere()) return runHere(path, here)
+/**
+ * Runs a file operation on the thread pool and converts its error to a `StorageError`. Uses the equivalent
+ * `blockingCall` instead if `BlockingIoPolicy` allows it.
+ */
+function run<T = void>(path: string, start: (done: Callback<T>) => void, blockingCall?: () => T): Promise<T> {
+  if (blockingCall !== undefined && blockingPolicy.shouldBlock()) return runBlocking(path, blockingCall)
   return new Promise((resolve, reject) => {
-    const begin = (): void => {
+    const submit = (): void => {
       try {
         start((error, value) => {
-          ended()
-          if (error) reject(translate(error, path))
+          onCallFinished()
+          if (error) reject(translateErrno(error, path))
           else resolve(value)
         })
       } catch (error) {
-        ended()
+        onCallFinished()
         reject(error)
       }
     }
-    if (callCount < CALLS_MAX) {
-      callCount++
-      begin()
-    } else waiting.push(begin)
+    if (inFlightCount < IN_FLIGHT_CALLS_MAX) {
+      inFlightCount++
+      submit()
+    } else queuedCalls.push(submit)
   })
 }
 
-async function runHere<T>(path: string, call: () => T): Promise<T> {
+async function runBlocking<T>(path: string, call: () => T): Promise<T> {
   const startMs = systemEnvironment.monotonicMs()
   try {
     return call()
   } catch (error) {
-    throw translate(error as NodeJS.ErrnoException, path)
+    throw translateErrno(error as NodeJS.ErrnoException, path)
   } finally {
-    shortCalls.took(systemEnvironment.monotonicMs() - startMs)
+    blockingPolicy.recordDuration(systemEnvironment.monotonicMs() - startMs)
   }
 }
 
-/** A call has ended: the one that has waited for longest takes its place. */
-function ended(): void {
-  const next = waiting[startedCount]
+/** Starts the oldest queued call, if there is one. */
+function onCallFinished(): void {
+  const next = queuedCalls[startedCount]
   if (next === undefined) {
-    callCount--
+    inFlightCount--
     return
   }
   startedCount++
-  if (startedCount * 2 > waiting.length) {
-    waiting = waiting.slice(startedCount)
+  if (startedCount * 2 > queuedCalls.length) {
+    queuedCalls = queuedCalls.slice(startedCount)
     startedCount = 0
   }
   next()
 }
 
 /**
- * A write that is synced by the call that makes it spares a second trip through the thread pool, and takes a descriptor of its own. So
- * files have one that are written so often, and not too many of them; all others are written and then synced.
+ * The number of synced writes after which a file gets an O_DSYNC descriptor. That saves one thread pool round
+ * trip per write but costs a descriptor, so at most `DSYNC_FILES_MAX` files get one. Other files use write
+ * and fdatasync.
  */
-const SYNCED_WRITES_MIN = 16
-const SYNCED_FILES_MAX = 64
-let syncedCount = 0
+const DSYNC_WRITES_MIN = 16
+const DSYNC_FILES_MAX = 64
+let dsyncFileCount = 0
 
-/** Raw descriptors: a FileHandle costs several times as much a call, and sendfile wants the number. */
+/**
+ * An open file backed by a raw descriptor. Node's `FileHandle` costs several times more per call, and
+ * sendfile(2) needs the descriptor.
+ */
 class NodeFile implements OpenFile {
   readonly fd: number
   readonly #path: string
   #syncedWrites = 0
-  #syncedFd: number | null = null
+  #dsyncFd: number | null = null
 
   constructor(fd: number, path: string) {
     this.fd = fd
@@ -127,19 +134,21 @@ class NodeFile implements OpenFile {
   async read(target: Buffer, position: number): Promise<number> {
     let count = 0
     while (count < target.length) {
-      const left = target.length - count
-      const step = await run<number>(
+      const remaining = target.length - count
+      const bytesRead = await run<number>(
         this.#path,
-        (done) => fs.read(this.fd, target, count, left, position + count, done),
-        left > SHORT_BYTES ? undefined : () => fs.readSync(this.fd, target, count, left, position + count),
+        (done) => fs.read(this.fd, target, count, remaining, position + count, done),
+        remaining > BLOCKING_IO_BYTES_MAX
+          ? undefined
+          : () => fs.readSync(this.fd, target, count, remaining, position + count),
       ).catch((error: StorageError) => {
         const { fault, path, message } = error
         throw fault === 'io'
           ? new StorageError('unreadable', path, message, { position, cause: error })
           : error
       })
-      if (step === 0) break
-      count += step
+      if (bytesRead === 0) break
+      count += bytesRead
     }
     return count
   }
@@ -149,11 +158,11 @@ class NodeFile implements OpenFile {
       buffers.length === 1
         ? await this.#writeOne(buffers[0]!, position)
         : await run<number>(this.#path, (done) => fs.writev(this.fd, buffers as Buffer[], position, done))
-    return this.#progress(written, buffers, position)
+    return this.#checkProgress(written, buffers, position)
   }
 
-  /** @throws StorageError where a write would be continued for ever */
-  #progress(written: number, buffers: readonly Buffer[], position: number): number {
+  /** @throws StorageError if a non-empty write wrote no bytes, because the caller would retry forever. */
+  #checkProgress(written: number, buffers: readonly Buffer[], position: number): number {
     if (written === 0 && buffers.some((buffer) => buffer.length > 0)) {
       throw new StorageError('io', this.#path, 'a disk write made no progress', { position })
     }
@@ -164,14 +173,14 @@ class NodeFile implements OpenFile {
     return run<number>(
       this.#path,
       (done) => fs.write(this.fd, buffer, 0, buffer.length, position, done),
-      buffer.length > SHORT_BYTES
+      buffer.length > BLOCKING_IO_BYTES_MAX
         ? undefined
         : () => fs.writeSync(this.fd, buffer, 0, buffer.length, position),
     )
   }
 
   async writeSynced(buffers: readonly Buffer[], position: number): Promise<number> {
-    const fd = this.#syncedFd ?? (await this.#openSynced())
+    const fd = this.#dsyncFd ?? (await this.#openDsync())
     if (fd === null) {
       const written = await this.write(buffers, position)
       await this.sync()
@@ -180,19 +189,21 @@ class NodeFile implements OpenFile {
     const written = await run<number>(this.#path, (done) =>
       fs.writev(fd, buffers as Buffer[], position, done),
     )
-    return this.#progress(written, buffers, position)
+    return this.#checkProgress(written, buffers, position)
   }
 
-  /** Opens the same file once more, so that what is written there is synced by the same call; null: it is not to be had. */
-  async #openSynced(): Promise<number | null> {
-    if (++this.#syncedWrites % SYNCED_WRITES_MIN !== 0 || syncedCount >= SYNCED_FILES_MAX) return null
-    syncedCount++
-    // By its descriptor: its name may be another by now.
+  /**
+   * Opens a second descriptor with O_DSYNC. Returns null if the file does not qualify yet or the open fails.
+   */
+  async #openDsync(): Promise<number | null> {
+    if (++this.#syncedWrites % DSYNC_WRITES_MIN !== 0 || dsyncFileCount >= DSYNC_FILES_MAX) return null
+    dsyncFileCount++
+    // Reopen through /proc, because the file may have been renamed.
     const flags = fs.constants.O_WRONLY | fs.constants.O_DSYNC
     const path = `/proc/self/fd/${this.fd}`
-    this.#syncedFd = await run<number>(path, (done) => fs.open(path, flags, done)).catch(() => null)
-    if (this.#syncedFd === null) syncedCount--
-    return this.#syncedFd
+    this.#dsyncFd = await run<number>(path, (done) => fs.open(path, flags, done)).catch(() => null)
+    if (this.#dsyncFd === null) dsyncFileCount--
+    return this.#dsyncFd
   }
 
   sync(): Promise<void> {
@@ -203,7 +214,8 @@ class NodeFile implements OpenFile {
     return run(
       this.#path,
       (done) => fs.ftruncate(this.fd, byteLength, done as fs.NoParamCallback),
-      // What is made empty is small, or was just made; what is cut may have many blocks to be freed.
+      // Only small or new files are truncated to zero. Other truncations may free many blocks and must not
+      // block.
       byteLength > 0 ? undefined : () => fs.ftruncateSync(this.fd, 0),
     )
   }
@@ -213,11 +225,11 @@ class NodeFile implements OpenFile {
   }
 
   async close(): Promise<void> {
-    const syncedFd = this.#syncedFd
-    if (syncedFd !== null) {
-      this.#syncedFd = null
-      syncedCount--
-      await run(this.#path, (done) => fs.close(syncedFd, done as fs.NoParamCallback))
+    const dsyncFd = this.#dsyncFd
+    if (dsyncFd !== null) {
+      this.#dsyncFd = null
+      dsyncFileCount--
+      await run(this.#path, (done) => fs.close(dsyncFd, done as fs.NoParamCallback))
     }
     await run(
       this.#path,
@@ -227,8 +239,11 @@ class NodeFile implements OpenFile {
   }
 }
 
-/** Makes a directory with what is missing above it. Node's own mkdir may never return where there can be no directories. */
-async function makeDirectories(path: string, mode: number): Promise<void> {
+/**
+ * Creates a directory and any missing parents. Node's recursive mkdir can hang on a file system that does not
+ * allow new directories.
+ */
+async function createDirectories(path: string, mode: number): Promise<void> {
   try {
     await run<void>(path, (done) => fs.mkdir(path, mode, done as fs.NoParamCallback))
   } catch (error) {
@@ -237,18 +252,18 @@ async function makeDirectories(path: string, mode: number): Promise<void> {
     const parent = dirname(path)
     if (error.fault !== 'missing' || parent === path || (await nodeFileSystem.stat(parent)) !== null)
       throw error
-    await makeDirectories(parent, USUAL_DIRECTORY_MODE)
-    await makeDirectories(path, mode)
+    await createDirectories(parent, PARENT_DIRECTORY_MODE)
+    await createDirectories(path, mode)
   }
 }
 
-/** Over what is there, so that a full disk has room for it. Who holds the lock is said as far as there is. */
-function writeHolder(fd: number, content: string): void {
+/** Writes the lock holder's description in place, so that it needs no new disk space. Ignores ENOSPC. */
+function writeLockHolder(fd: number, content: string): void {
   try {
     const byteLength = fs.writeSync(fd, content, 0)
     fs.ftruncateSync(fd, byteLength)
   } catch (error) {
-    if (translate(error as NodeJS.ErrnoException, '').fault === 'no-space') return
+    if (translateErrno(error as NodeJS.ErrnoException, '').fault === 'no-space') return
     fs.closeSync(fd)
     throw error
   }
@@ -257,13 +272,13 @@ function writeHolder(fd: number, content: string): void {
 async function openFile(path: string, flags: number): Promise<OpenFile> {
   const fd = await run<number>(
     path,
-    (done) => fs.open(path, flags, OWNERS_MODE, done),
-    () => fs.openSync(path, flags, OWNERS_MODE),
+    (done) => fs.open(path, flags, PRIVATE_FILE_MODE, done),
+    () => fs.openSync(path, flags, PRIVATE_FILE_MODE),
   )
   return new NodeFile(fd, path)
 }
 
-/** The most bytes of a lock file that an error shows. */
+/** How much of a lock file an error message may quote. */
 const HOLDER_BYTES_MAX = 512
 
 async function lockFile(path: string, flags: number, content: string): Promise<FileLock> {
@@ -275,11 +290,13 @@ async function lockFile(path: string, flags: number, content: string): Promise<F
     fs.closeSync(fd)
     throw new StorageError('locked', path, `in use by ${holder === '' ? 'another process' : holder}`)
   }
-  writeHolder(fd, content)
+  writeLockHolder(fd, content)
   return { release: () => fs.closeSync(fd) }
 }
 
-/** The machine's files, through Node's thread pool. Rename, unlink and sync see no retry. */
+/**
+ * The `FileSystem` for the real disk, using Node's thread pool. Rename, unlink and fsync are never retried.
+ */
 export const nodeFileSystem: FileSystem = {
   open: (path, mode) => openFile(path, FLAGS[mode]),
 
@@ -301,7 +318,7 @@ export const nodeFileSystem: FileSystem = {
     return names.sort()
   },
 
-  makeDirectory: (path) => makeDirectories(path, OWNERS_DIRECTORY_MODE),
+  makeDirectory: (path) => createDirectories(path, PRIVATE_DIRECTORY_MODE),
 
   removeDirectory: (path) =>
     run(path, (done) => fs.rm(path, { recursive: true, force: true }, done as fs.NoParamCallback)),
@@ -345,36 +362,36 @@ export const nodeFileSystem: FileSystem = {
 
   lock: (path, content) => lockFile(path, FLAGS['append-or-create'], content),
 
-  whileAlone: (work) => shortCalls.whileAlone(work),
+  whileAlone: (work) => blockingPolicy.allowBlocking(work),
 }
 
 /**
- * The files below `root`, for a directory that an attacker may be able to write to. It follows no symbolic link below
- * `root`, and opens no device or FIFO: those fail with `corrupt`. Node has no openat(2), so a folder that becomes a link
+ * Returns a file system for a directory that an attacker may be able to write to. Below `root`, symbolic
+ * links, devices and FIFOs fail with `corrupt`. Node has no openat(2), so a directory that becomes a link
  * between the check and the operation is not detected.
  */
 export function confinedFileSystem(root: string): FileSystem {
   const flagsOf = (mode: OpenMode): number => FLAGS[mode] | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK
-  async function checked(path: string, kind: 'file' | 'directory'): Promise<string> {
+  async function validatePath(path: string, kind: 'file' | 'directory'): Promise<string> {
     if (!path.startsWith(`${root}/`)) return path
-    await checked(dirname(path), 'directory')
+    await validatePath(dirname(path), 'directory')
     const stats = await run<fs.Stats>(path, (done) => fs.lstat(path, done)).catch((error: StorageError) => {
       if (error.fault !== 'missing') throw error
     })
     if (stats === undefined || (kind === 'file' ? stats.isFile() : stats.isDirectory())) return path
     throw new StorageError('corrupt', path, `expected a regular ${kind}, not a symbolic link or special file`)
   }
-  const inCheckedFolder = (path: string) => checked(dirname(path), 'directory').then(() => path)
+  const validateParent = (path: string) => validatePath(dirname(path), 'directory').then(() => path)
   return {
     ...nodeFileSystem,
-    open: async (path, mode) => openFile(await checked(path, 'file'), flagsOf(mode)),
+    open: async (path, mode) => openFile(await validatePath(path, 'file'), flagsOf(mode)),
     lock: async (path, content) =>
-      lockFile(await checked(path, 'file'), flagsOf('append-or-create'), content),
-    rename: async (from, to) => nodeFileSystem.rename(await inCheckedFolder(from), await inCheckedFolder(to)),
-    unlink: async (path) => nodeFileSystem.unlink(await inCheckedFolder(path)),
-    stat: async (path) => nodeFileSystem.stat(await inCheckedFolder(path)),
-    list: async (path) => nodeFileSystem.list(await checked(path, 'directory')),
-    makeDirectory: async (path) => nodeFileSystem.makeDirectory(await checked(path, 'directory')),
-    removeDirectory: async (path) => nodeFileSystem.removeDirectory(await checked(path, 'directory')),
+      lockFile(await validatePath(path, 'file'), flagsOf('append-or-create'), content),
+    rename: async (from, to) => nodeFileSystem.rename(await validateParent(from), await validateParent(to)),
+    unlink: async (path) => nodeFileSystem.unlink(await validateParent(path)),
+    stat: async (path) => nodeFileSystem.stat(await validateParent(path)),
+    list: async (path) => nodeFileSystem.list(await validatePath(path, 'directory')),
+    makeDirectory: async (path) => nodeFileSystem.makeDirectory(await validatePath(path, 'directory')),
+    removeDirectory: async (path) => nodeFileSystem.removeDirectory(await validatePath(path, 'directory')),
   }
 }

@@ -10,9 +10,10 @@ import { AssertionError } from '../../base/assert.ts'
  * - `corrupt`: acknowledged data or the structure of a file is damaged.
  * - `locked`: another process is using the data directory.
  * - `mismatch`: the data directory belongs to a different broker or cluster.
+ * - `unsupported-format`: the data directory has another format version. It must not be repaired.
  * - `exists`, `missing`: a file unexpectedly exists, or does not exist.
  */
-export type StorageFault =
+export type StorageErrorCode =
   | 'io'
   | 'no-space'
   | 'no-descriptors'
@@ -20,6 +21,7 @@ export type StorageFault =
   | 'corrupt'
   | 'locked'
   | 'mismatch'
+  | 'unsupported-format'
   | 'exists'
   | 'missing'
 
@@ -29,43 +31,57 @@ export type StorageFault =
  */
 export class StorageError extends Error {
   override readonly name = 'StorageError'
-  readonly fault: StorageFault
+  readonly fault: StorageErrorCode
   readonly path: string
   readonly position: number | null
 
   constructor(
-    fault: StorageFault,
+    fault: StorageErrorCode,
     path: string,
-    what: string,
+    message: string,
     options: { position?: number; cause?: unknown } = {},
   ) {
-    const place = options.position === undefined ? path : `${path} at byte ${options.position}`
-    super(`${place}: ${what}`, options.cause === undefined ? {} : { cause: options.cause })
+    const location = options.position === undefined ? path : `${path} at byte ${options.position}`
+    super(`${location}: ${message}`, options.cause === undefined ? {} : { cause: options.cause })
     this.fault = fault
     this.path = path
     this.position = options.position ?? null
   }
 }
 
-/** Whether a file does not give what it should: whoever asked for that part of it is told, the others go on. */
-export function isUnreadable(error: unknown): error is StorageError {
+/**
+ * Returns whether `error` reports corrupt data or a failed read. Such an error affects only the reader of
+ * that data.
+ */
+export function isCorruptOrUnreadable(error: unknown): error is StorageError {
   return error instanceof StorageError && (error.fault === 'corrupt' || error.fault === 'unreadable')
 }
 
-/** The lack that kept an operation from doing anything, and that may be over another time. */
-export type Lack = 'no-space' | 'no-descriptors'
+/** The codes of temporary storage errors: out of disk space (ENOSPC) or out of file descriptors (EMFILE). */
+export type ResourceExhaustion = 'no-space' | 'no-descriptors'
 
-/** Whether an error is a lack of room or descriptors, so that nothing was done: it may be asked for again. */
-export function isLack(error: unknown): error is StorageError & { readonly fault: Lack } {
+/**
+ * Returns whether an operation ran out of disk space or file descriptors. It then had no effect and can be
+ * retried.
+ */
+export function isResourceExhaustion(
+  error: unknown,
+): error is StorageError & { readonly fault: ResourceExhaustion } {
   return error instanceof StorageError && (error.fault === 'no-space' || error.fault === 'no-descriptors')
 }
 
-/** Ignores a lack of room or descriptors, for what can be made anew at any time. Throws any other. */
-export function unlessLack(error: unknown): void {
-  if (!isLack(error)) throw error
+/**
+ * Rethrows `error` unless it is ENOSPC or EMFILE. Use it as a `catch` handler when writing files that can be
+ * rebuilt.
+ */
+export function ignoreResourceExhaustion(error: unknown): void {
+  if (!isResourceExhaustion(error)) throw error
 }
 
-/** The error as a StorageError, whatever was thrown; a broken assertion is no fault of a disk, and goes on. */
+/**
+ * Wraps a thrown value in an `io` `StorageError`, unless it already is a `StorageError`. Rethrows an
+ * `AssertionError`, which indicates a bug and not a disk failure.
+ */
 export function asStorageError(error: unknown, path: string): StorageError {
   if (error instanceof AssertionError) throw error
   if (error instanceof StorageError) return error

@@ -3,61 +3,67 @@ import {
   BATCH_MAGIC,
   batchBytes,
   batchMagic,
-  checkBatchCrc,
-  checkBatchShape,
+  isBatchCrcValid,
+  validateBatchHeader,
 } from '../../protocol/record-batch.ts'
 import type { OpenFile } from '../files/file-system.ts'
 
 const CHUNK_BYTES = 1048576
 
-/** A batch of a file: whole in `buffer` at `position`, borrowed until the next is asked for. */
+/**
+ * A record batch read from a segment file, at `position` in `buffer`. The buffer is valid only until the next
+ * batch is read.
+ */
 export interface DumpedBatch {
   readonly buffer: Buffer
   readonly position: number
   readonly filePosition: number
-  /** Whether the CRC fits. */
+  /** Whether the batch passes its CRC check. */
   readonly isValid: boolean
 }
 
-/** The fault at which a file could not be read on, and its place. */
-interface DumpFault {
+/** The position at which a segment file could not be parsed further, and the reason. */
+interface DumpError {
   readonly filePosition: number
-  readonly what: string
+  readonly message: string
 }
 
-/** Goes through the batches of a file as they are, valid or not, and ends with what can't be read on, or null. */
-export async function* batchesOf(file: OpenFile): AsyncGenerator<DumpedBatch, DumpFault | null> {
+/**
+ * Yields each batch of a segment file, including batches with a bad CRC. Returns the error that stopped
+ * parsing, or null at the end of the file.
+ */
+export async function* dumpBatches(file: OpenFile): AsyncGenerator<DumpedBatch, DumpError | null> {
   const fileBytes = await file.byteLength()
   let chunk = Buffer.allocUnsafe(Math.max(1, Math.min(CHUNK_BYTES, fileBytes)))
   let at = 0
   while (at < fileBytes) {
     const count = await file.read(chunk.subarray(0, Math.min(chunk.length, fileBytes - at)), at)
-    let inChunk = 0
-    let needed = BATCH_HEADER_BYTES
-    while (inChunk + BATCH_HEADER_BYTES <= count) {
-      needed = batchBytes(chunk, inChunk)
-      if (batchMagic(chunk, inChunk) !== BATCH_MAGIC || needed < BATCH_HEADER_BYTES)
-        return { filePosition: at + inChunk, what: 'no record batch starts at this position' }
-      if (at + inChunk + needed > fileBytes)
-        return { filePosition: at + inChunk, what: 'the file ends in the middle of this batch' }
-      if (inChunk + needed > count) break
-      const isShaped = checkBatchShape(chunk, inChunk, count) === null
-      if (!isShaped) return { filePosition: at + inChunk, what: 'the batch header is invalid' }
+    let chunkPosition = 0
+    let neededBytes = BATCH_HEADER_BYTES
+    while (chunkPosition + BATCH_HEADER_BYTES <= count) {
+      neededBytes = batchBytes(chunk, chunkPosition)
+      if (batchMagic(chunk, chunkPosition) !== BATCH_MAGIC || neededBytes < BATCH_HEADER_BYTES)
+        return { filePosition: at + chunkPosition, message: 'no record batch starts at this position' }
+      if (at + chunkPosition + neededBytes > fileBytes)
+        return { filePosition: at + chunkPosition, message: 'the file ends in the middle of this batch' }
+      if (chunkPosition + neededBytes > count) break
+      const isWellFormed = validateBatchHeader(chunk, chunkPosition, count) === null
+      if (!isWellFormed) return { filePosition: at + chunkPosition, message: 'the batch header is invalid' }
       yield {
         buffer: chunk,
-        position: inChunk,
-        filePosition: at + inChunk,
-        isValid: checkBatchCrc(chunk, inChunk),
+        position: chunkPosition,
+        filePosition: at + chunkPosition,
+        isValid: isBatchCrcValid(chunk, chunkPosition),
       }
-      inChunk += needed
-      needed = BATCH_HEADER_BYTES
+      chunkPosition += neededBytes
+      neededBytes = BATCH_HEADER_BYTES
     }
-    at += inChunk
-    if (at >= fileBytes || inChunk > 0) continue
-    if (needed <= count) return { filePosition: at, what: 'the file ends in the middle of a batch' }
+    at += chunkPosition
+    if (at >= fileBytes || chunkPosition > 0) continue
+    if (neededBytes <= count) return { filePosition: at, message: 'the file ends in the middle of a batch' }
     if (fileBytes - at < BATCH_HEADER_BYTES)
-      return { filePosition: at, what: 'the file ends in the middle of a batch' }
-    chunk = Buffer.allocUnsafe(needed)
+      return { filePosition: at, message: 'the file ends in the middle of a batch' }
+    chunk = Buffer.allocUnsafe(neededBytes)
   }
   return null
 }

@@ -1,56 +1,71 @@
 /**
- * The kinds of findings of an inspection. damaged: something that counted is gone, or is not what it was. torn: the end
- * of a write that did not finish; nothing of it was acknowledged. stale: a file that is made anew from the log, and can't
- * be used as it is. note: nothing is wrong, and it is worth knowing.
+ * The category of a `millrace log check` finding.
+ * - `damaged`: durable data is missing or corrupt.
+ * - `torn`: a write is incomplete, and none of it was acknowledged.
+ * - `stale`: a derived file is unusable, but can be rebuilt from the log.
+ * - `note`: informational only.
  */
 export type FindingKind = 'damaged' | 'torn' | 'stale' | 'note'
 
 /**
- * The remedies that lose nothing that counts. cut: the file ends at `position`, what lay behind is kept in a file beside
- * it. set-aside: the whole file gets another name. rebuild-indexes: both indexes of the log file are made anew, up to
- * `position`. remove: the file goes.
+ * A file repair that loses no acknowledged data.
+ * - `truncate`: truncates the file at `position`, and saves the removed bytes to a separate file.
+ * - `quarantine`: renames the file so that the broker ignores it.
+ * - `rebuild-indexes`: rebuilds the segment's offset and time indexes up to `position`.
+ * - `remove`: deletes the file.
  */
-export type Remedy =
-  | { readonly action: 'cut'; readonly path: string; readonly position: number; readonly byteLength: number }
-  | { readonly action: 'set-aside'; readonly path: string }
+export type RepairAction =
+  | {
+      readonly action: 'truncate'
+      readonly path: string
+      readonly position: number
+      readonly byteLength: number
+    }
+  | { readonly action: 'quarantine'; readonly path: string }
   | { readonly action: 'rebuild-indexes'; readonly path: string; readonly position: number }
   | { readonly action: 'remove'; readonly path: string }
 
-/** One thing that an inspection came upon. */
+/** An issue that `millrace log check` found in a file, with the repairs that would fix it. */
 export interface Finding {
   readonly kind: FindingKind
   readonly path: string
-  /** The byte where it is, where there is one. */
+  /** The byte position of the issue in the file, or null if it has none. */
   readonly position: number | null
-  readonly what: string
-  readonly remedies: readonly Remedy[]
+  readonly message: string
+  readonly repairs: readonly RepairAction[]
 }
 
-/** Findings of one file beyond this number are only counted. */
+/** Further findings for the same file are omitted, unless they have a repair. */
 const FINDINGS_PER_FILE_MAX = 20
 
-/** A collector of findings. */
-export class Findings {
+/** Collects the findings of an offline log check, and limits how many are reported per file. */
+export class FindingCollector {
   readonly list: Finding[] = []
   readonly #counts = new Map<string, number>()
 
   add(
     kind: FindingKind,
     path: string,
-    what: string,
-    more: { readonly position?: number; readonly remedies?: readonly Remedy[] } = {},
+    message: string,
+    details: { readonly position?: number; readonly repairs?: readonly RepairAction[] } = {},
   ): void {
     const count = (this.#counts.get(path) ?? 0) + 1
     this.#counts.set(path, count)
-    if (count <= FINDINGS_PER_FILE_MAX || (more.remedies?.length ?? 0) > 0)
-      this.list.push({ kind, path, what, position: more.position ?? null, remedies: more.remedies ?? [] })
+    if (count <= FINDINGS_PER_FILE_MAX || (details.repairs?.length ?? 0) > 0)
+      this.list.push({
+        kind,
+        path,
+        message,
+        position: details.position ?? null,
+        repairs: details.repairs ?? [],
+      })
     else if (count === FINDINGS_PER_FILE_MAX + 1)
       this.list.push({
         kind,
         path,
-        what: 'further findings for this file are omitted',
+        message: 'further findings for this file are omitted',
         position: null,
-        remedies: [],
+        repairs: [],
       })
   }
 }

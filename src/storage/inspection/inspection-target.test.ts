@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest'
-import { openDirectory, openLed } from '../../../test/support/storage.ts'
+import { openAsLeader, openDirectory } from '../../../test/support/fixtures/storage.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
-import { inspectionTarget } from './inspection-target.ts'
+import { resolveInspectionTarget } from './inspection-target.ts'
 
-it('the directory of a partition without a record is that of a partition, too', async () => {
+it('recognizes the directory of an empty partition', async () => {
   const fileSystem = new MemoryFileSystem()
   const directory = await openDirectory(fileSystem)
-  await openLed(directory)
+  await openAsLeader(directory)
   await directory.close()
-  expect(await inspectionTarget(fileSystem, '/data/t-0')).toMatchObject({
+  expect(await resolveInspectionTarget(fileSystem, '/data/t-0')).toMatchObject({
     directory: '/data',
-    isWholeDirectory: false,
+    isDataDirectory: false,
     partitions: [{ topic: 't', partition: 0 }],
   })
 })

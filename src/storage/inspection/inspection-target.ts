@@ -1,15 +1,18 @@
 import {
   JOURNAL_NAME,
   JOURNAL_SNAPSHOT_NAME,
-  offsetOfName,
-  parentOf,
+  parentDirectory,
+  parseFileOffset,
   parsePartitionName,
 } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { loadJournal } from '../journal/journal-loader.ts'
 
-/** A partition's directory. `onlySegment`: of this segment alone. */
+/**
+ * A partition directory to inspect. If `onlySegment` is set, only the segment with that base offset is
+ * inspected.
+ */
 export interface PartitionTarget {
   readonly path: string
   readonly topic: string
@@ -17,46 +20,49 @@ export interface PartitionTarget {
   readonly onlySegment: number | null
 }
 
-/** The partitions that a path means. */
+/** The data directory and partitions that the path argument of a `millrace log` command refers to. */
 export interface InspectionTarget {
-  /** The data directory that it is, or lies in; null where there is none around it. */
+  /** The data directory that is or contains the path, or null if the path is outside any data directory. */
   readonly directory: string | null
-  /** Whether the directory's own files are meant too. */
-  readonly isWholeDirectory: boolean
+  /** Whether the path is the data directory itself, so that its top-level files are inspected too. */
+  readonly isDataDirectory: boolean
   readonly partitions: readonly PartitionTarget[]
 }
 
-const DIRECTORY_MARKS = ['meta.properties', JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME, '.lock']
+const DATA_DIRECTORY_FILES = ['meta.properties', JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME, '.lock']
 
 /**
- * Finds out what is to be inspected: a data directory, a partition's directory in one or alone, or a `.log` file.
- * Throws StorageError: `missing`, and `mismatch` for what is none of these.
+ * Resolves the path of a data directory, partition directory or `.log` file to the partitions to inspect.
+ * @throws StorageError `missing` if the path does not exist, or `mismatch` if it is any other kind of path.
  */
-export async function inspectionTarget(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
-  const clean = path.length > 1 ? path.replace(/\/+$/, '') : path
-  const stat = await fileSystem.stat(clean)
-  if (stat === null) return ofMissing(fileSystem, clean)
-  if (!stat.isDirectory) return ofSegment(fileSystem, clean)
-  const names = await fileSystem.list(clean)
-  const asPartition = parsePartitionName(baseName(clean))
-  // A partition without a record has no log file yet.
+export async function resolveInspectionTarget(
+  fileSystem: FileSystem,
+  path: string,
+): Promise<InspectionTarget> {
+  const normalized = path.length > 1 ? path.replace(/\/+$/, '') : path
+  const stat = await fileSystem.stat(normalized)
+  if (stat === null) return resolveMissingPath(fileSystem, normalized)
+  if (!stat.isDirectory) return resolveSegment(fileSystem, normalized)
+  const names = await fileSystem.list(normalized)
+  const asPartition = parsePartitionName(baseName(normalized))
+  // An empty partition has no segment file yet.
   if (asPartition !== null && names.some((name) => name.endsWith('.log') || name === 'partition.metadata'))
-    return ofPartition(fileSystem, clean, asPartition, null)
+    return resolvePartition(fileSystem, normalized, asPartition, null)
   const partitions: PartitionTarget[] = []
   for (const name of names) {
     const parsed = parsePartitionName(name)
-    if (parsed === null || (await fileSystem.stat(`${clean}/${name}`))?.isDirectory !== true) continue
-    partitions.push({ path: `${clean}/${name}`, ...parsed, onlySegment: null })
+    if (parsed === null || (await fileSystem.stat(`${normalized}/${name}`))?.isDirectory !== true) continue
+    partitions.push({ path: `${normalized}/${name}`, ...parsed, onlySegment: null })
   }
-  if (partitions.length === 0 && !names.some((name) => DIRECTORY_MARKS.includes(name)))
-    throw new StorageError('mismatch', clean, 'not a data directory or a partition directory')
-  return { directory: clean, isWholeDirectory: true, partitions }
+  if (partitions.length === 0 && !names.some((name) => DATA_DIRECTORY_FILES.includes(name)))
+    throw new StorageError('mismatch', normalized, 'not a data directory or a partition directory')
+  return { directory: normalized, isDataDirectory: true, partitions }
 }
 
 /** A path that does not exist is still a target if the journal next to it lists a partition of that name. */
-async function ofMissing(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
+async function resolveMissingPath(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
   const parsed = parsePartitionName(baseName(path))
-  const directory = parentOf(path)
+  const directory = parentDirectory(path)
   if (parsed !== null && (await fileSystem.stat(`${directory}/${JOURNAL_NAME}`)) !== null) {
     const { groups } = await loadJournal(fileSystem, directory)
     if (
@@ -64,41 +70,41 @@ async function ofMissing(fileSystem: FileSystem, path: string): Promise<Inspecti
         ({ topic, partition }) => topic === parsed.topic && partition === parsed.partition,
       )
     )
-      return ofPartition(fileSystem, path, parsed, null)
+      return resolvePartition(fileSystem, path, parsed, null)
   }
   throw new StorageError('missing', path, 'no such file or directory')
 }
 
-async function ofSegment(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
-  const baseOffset = offsetOfName(baseName(path), '.log')
+async function resolveSegment(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
+  const baseOffset = parseFileOffset(baseName(path), '.log')
   if (baseOffset === null)
     throw new StorageError(
       'mismatch',
       path,
       'not a segment file: expected a name of the form <20 digits>.log',
     )
-  const directory = parentOf(path)
+  const directory = parentDirectory(path)
   const parsed = parsePartitionName(baseName(directory)) ?? { topic: baseName(directory), partition: 0 }
-  return ofPartition(fileSystem, directory, parsed, baseOffset)
+  return resolvePartition(fileSystem, directory, parsed, baseOffset)
 }
 
-async function ofPartition(
+async function resolvePartition(
   fileSystem: FileSystem,
   path: string,
   parsed: { topic: string; partition: number },
   onlySegment: number | null,
 ): Promise<InspectionTarget> {
-  const around = parentOf(path)
-  const names = await fileSystem.list(around).catch((): string[] => [])
-  const isIn = names.includes(JOURNAL_NAME) || names.includes('meta.properties')
+  const parent = parentDirectory(path)
+  const names = await fileSystem.list(parent).catch((): string[] => [])
+  const isInDataDirectory = names.includes(JOURNAL_NAME) || names.includes('meta.properties')
   return {
-    directory: isIn ? around : null,
-    isWholeDirectory: false,
+    directory: isInDataDirectory ? parent : null,
+    isDataDirectory: false,
     partitions: [{ path, ...parsed, onlySegment }],
   }
 }
 
-/** The last part of a path. */
+/** Returns the last component of a path. */
 export function baseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1)
 }

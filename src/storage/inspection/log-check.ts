@@ -1,26 +1,30 @@
 import { parseMetaProperties, parseOffsetCheckpoint } from '../directory/checkpoint-files.ts'
-import { ADDRESS_BOOK_NAME, isDeletedName, JOURNAL_NAME, partitionName } from '../files/file-names.ts'
-import { type FileSystem, readWhole } from '../files/file-system.ts'
+import {
+  ADDRESS_BOOK_NAME,
+  isDeletedPartitionName,
+  JOURNAL_NAME,
+  partitionName,
+} from '../files/file-names.ts'
+import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
 import { FormatError } from '../files/format-error.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { type LoadedJournal, loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { type Finding, Findings } from './finding.ts'
-import { type InspectionTarget, inspectionTarget } from './inspection-target.ts'
-import { othersOf } from './only-copy.ts'
-import { type CheckTally, checkPartition } from './partition-check.ts'
+import { type Finding, FindingCollector } from './finding.ts'
+import { otherVotersOf } from './force-single-voter.ts'
+import { type InspectionTarget, resolveInspectionTarget } from './inspection-target.ts'
+import { checkPartition, type LogCheckCounts } from './partition-check.ts'
 
-/** The report of a check. */
-export interface CheckReport extends Readonly<CheckTally> {
+/** The result of `checkLog`: the issues found and the amount of data scanned. */
+export interface LogCheckReport extends Readonly<LogCheckCounts> {
   readonly directory: string | null
   readonly partitions: number
   readonly findings: readonly Finding[]
 }
 
-/** Options of a check. */
-interface CheckOptions {
-  /** Whether every record of every batch is read too, decompressed. */
-  readonly readsRecords: boolean
+interface LogCheckOptions {
+  /** Whether to also decompress and decode every record. */
+  readonly shouldDecodeRecords: boolean
   onProgress?(doneBytes: number, totalBytes: number): void
 }
 
@@ -34,34 +38,38 @@ const CHECKPOINTS = [
 ]
 
 /**
- * Checks all that lies under a path (a data directory, a partition's directory, a `.log` file) and changes nothing. No
- * other process may be writing there: see lockOf. Damage is in the report; throws StorageError where the disk fails, or
- * where the path is none of these.
+ * Verifies a data directory, partition directory or `.log` file without modifying it, and reports any
+ * corruption as findings. No other process may be writing to the directory.
+ * @throws StorageError on I/O errors, or if `path` is any other kind of path.
  */
 export async function checkLog(
   fileSystem: FileSystem,
   path: string,
-  options: CheckOptions,
-): Promise<CheckReport> {
-  const findings = new Findings()
-  const target = await withoutMissing(fileSystem, await inspectionTarget(fileSystem, path), findings)
-  const tally: CheckTally = { segments: 0, batches: 0, records: 0, bytes: 0 }
+  options: LogCheckOptions,
+): Promise<LogCheckReport> {
+  const findings = new FindingCollector()
+  const target = await excludeMissingPartition(
+    fileSystem,
+    await resolveInspectionTarget(fileSystem, path),
+    findings,
+  )
+  const counts: LogCheckCounts = { segments: 0, batches: 0, records: 0, bytes: 0 }
   const journal = await readJournal(fileSystem, target, findings)
   const groups = new Map<string, JournalGroup>()
   for (const group of journal?.groups.values() ?? [])
     groups.set(partitionName(group.topic, group.partition), group)
-  if (target.isWholeDirectory) await checkDirectoryFiles(fileSystem, target, groups, journal, findings)
-  const totalBytes = await logBytes(fileSystem, target)
+  if (target.isDataDirectory) await checkDirectoryFiles(fileSystem, target, groups, journal, findings)
+  const totalBytes = await totalSegmentBytes(fileSystem, target)
   let doneBytes = 0
   for (const partition of target.partitions) {
     const group = groups.get(partitionName(partition.topic, partition.partition)) ?? null
     await checkPartition(partition, {
       fileSystem,
       findings,
-      tally,
+      counts,
       group,
-      wasClosed: journal?.wasClosed === true,
-      readsRecords: options.readsRecords,
+      wasCleanShutdown: journal?.wasCleanShutdown === true,
+      shouldDecodeRecords: options.shouldDecodeRecords,
       onBytes(byteCount) {
         doneBytes += byteCount
         options.onProgress?.(doneBytes, totalBytes)
@@ -71,16 +79,16 @@ export async function checkLog(
   return {
     directory: target.directory,
     partitions: target.partitions.length,
-    ...tally,
+    ...counts,
     findings: findings.list,
   }
 }
 
 /** Reports a partition that was named explicitly but has no directory, and removes it from the target. */
-async function withoutMissing(
+async function excludeMissingPartition(
   fileSystem: FileSystem,
   target: InspectionTarget,
-  findings: Findings,
+  findings: FindingCollector,
 ): Promise<InspectionTarget> {
   const [first] = target.partitions
   if (first === undefined || (await fileSystem.stat(first.path)) !== null) return target
@@ -88,11 +96,11 @@ async function withoutMissing(
   return { ...target, partitions: [] }
 }
 
-/** null: there is none, or it can't be believed. */
+/** Loads the Raft journal and reports its issues. Returns null if it is missing or corrupt. */
 async function readJournal(
   fileSystem: FileSystem,
-  { directory, isWholeDirectory }: InspectionTarget,
-  findings: Findings,
+  { directory, isDataDirectory }: InspectionTarget,
+  findings: FindingCollector,
 ): Promise<LoadedJournal | null> {
   if (directory === null) return null
   const names = await fileSystem.list(directory)
@@ -103,7 +111,7 @@ async function readJournal(
         `${directory}/${JOURNAL_NAME}`,
         'the journal (Raft state file) of this cluster member is missing',
       )
-    else if (isWholeDirectory)
+    else if (isDataDirectory)
       findings.add(
         'note',
         directory,
@@ -113,28 +121,28 @@ async function readJournal(
   }
   try {
     const journal = await loadJournal(fileSystem, directory)
-    if (journal.hasTornEnd && isWholeDirectory)
+    if (journal.hasTornTail && isDataDirectory)
       findings.add(
         'torn',
         `${directory}/${JOURNAL_NAME}`,
         'incomplete write; the broker will truncate it at its next start',
         {
-          position: journal.end,
+          position: journal.endPosition,
         },
       )
     return journal
   } catch (error) {
     if (!(error instanceof StorageError) || error.fault !== 'corrupt') throw error
     const position = error.position === null ? {} : { position: error.position }
-    findings.add('damaged', error.path, withoutPlace(error), position)
+    findings.add('damaged', error.path, messageWithoutLocation(error), position)
     return null
   }
 }
 
-/** The message of a StorageError begins with its place, which a finding has apart. */
-function withoutPlace(error: StorageError): string {
-  const place = error.position === null ? `${error.path}: ` : `${error.path} at byte ${error.position}: `
-  return error.message.startsWith(place) ? error.message.slice(place.length) : error.message
+/** Strips the path and position from an error message, because a finding has separate fields for them. */
+function messageWithoutLocation(error: StorageError): string {
+  const prefix = error.position === null ? `${error.path}: ` : `${error.path} at byte ${error.position}: `
+  return error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message
 }
 
 async function checkDirectoryFiles(
@@ -142,7 +150,7 @@ async function checkDirectoryFiles(
   target: InspectionTarget,
   groups: ReadonlyMap<string, JournalGroup>,
   journal: LoadedJournal | null,
-  findings: Findings,
+  findings: FindingCollector,
 ): Promise<void> {
   const directory = target.directory!
   await checkFormat(fileSystem, `${directory}/meta.properties`, 'damaged', parseMetaProperties, findings)
@@ -151,9 +159,14 @@ async function checkDirectoryFiles(
   const present = new Set(target.partitions.map(({ topic, partition }) => partitionName(topic, partition)))
   const deleted = (await fileSystem.list(directory)).filter((name) => name.endsWith('-delete'))
   for (const [name, group] of groups)
-    if (!present.has(name) && !deleted.some((other) => isDeletedName(other, group.topic, group.partition)))
+    if (
+      !present.has(name) &&
+      !deleted.some((deletedName) => isDeletedPartitionName(deletedName, group.topic, group.partition))
+    )
       findings.add(
-        (group.claim?.offset ?? 0) > group.startOffset || othersOf(group).length === 0 ? 'damaged' : 'note',
+        (group.claim?.offset ?? 0) > group.startOffset || otherVotersOf(group).length === 0
+          ? 'damaged'
+          : 'note',
         `${directory}/${name}`,
         MISSING_DIRECTORY,
       )
@@ -172,20 +185,20 @@ async function checkFormat(
   path: string,
   kind: 'damaged' | 'stale',
   parse: (text: string) => unknown,
-  findings: Findings,
+  findings: FindingCollector,
 ): Promise<void> {
-  const bytes = await readWhole(fileSystem, path)
+  const bytes = await readFileIfExists(fileSystem, path)
   if (bytes === null) return
   try {
     parse(bytes.toString('utf8'))
   } catch (error) {
     if (!(error instanceof FormatError)) throw error
-    const remedies = kind === 'stale' ? [{ action: 'remove' as const, path }] : []
-    findings.add(kind, path, error.message, { remedies })
+    const repairs = kind === 'stale' ? [{ action: 'remove' as const, path }] : []
+    findings.add(kind, path, error.message, { repairs })
   }
 }
 
-async function logBytes(fileSystem: FileSystem, target: InspectionTarget): Promise<number> {
+async function totalSegmentBytes(fileSystem: FileSystem, target: InspectionTarget): Promise<number> {
   let total = 0
   for (const { path } of target.partitions)
     for (const name of await fileSystem.list(path))

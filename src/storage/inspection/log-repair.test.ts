@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { append, openDirectory, openTestLog } from '../../../test/support/storage.ts'
-import { applyRemedy } from './log-repair.ts'
+import { append, openDirectory, openTestLog } from '../../../test/support/fixtures/storage.ts'
+import { applyRepair } from './log-repair.ts'
 
-it('indexes that a repair has made anew know the latest record of a segment that others follow', async () => {
+it('includes the max timestamp of a closed segment in its rebuilt time index', async () => {
   const config = { segmentBytesMax: 17_000 }
   const { fileSystem, directory, log } = await openTestLog({ config })
   for (let index = 0; index < 20; index++) append(log, { timestamp: 1_000_000 + index, valueBytes: 2000 })
@@ -10,9 +10,11 @@ it('indexes that a repair has made anew know the latest record of a segment that
   const path = `/data/t-0/${'0'.repeat(20)}`
   const timeIndex = fileSystem.peek(`${path}.timeindex`)
   const position = fileSystem.peek(`${path}.log`).length
-  await applyRemedy(fileSystem, { action: 'rebuild-indexes', path: `${path}.log`, position })
+  await applyRepair(fileSystem, { action: 'rebuild-indexes', path: `${path}.log`, position })
   expect(fileSystem.peek(`${path}.timeindex`)).toEqual(timeIndex)
-  const again = (await openDirectory(fileSystem, { config })).get('t', 0)!
+  const restarted = (await openDirectory(fileSystem, { config })).get('t', 0)!
   for (let offset = 0; offset < 20; offset++)
-    expect(await again.offsetForTimestamp(1_000_000 + offset, again.endOffset)).toMatchObject({ offset })
+    expect(await restarted.offsetForTimestamp(1_000_000 + offset, restarted.endOffset)).toMatchObject({
+      offset,
+    })
 })

@@ -1,68 +1,71 @@
 import { systemEnvironment } from '../../base/environment.ts'
-import { offsetOfName, parentOf } from '../files/file-names.ts'
+import { parentDirectory, parseFileOffset } from '../files/file-names.ts'
 import { type FileSystem, writeFully } from '../files/file-system.ts'
-import { OpenFiles, UNLIMITED_SLOTS } from '../files/open-files.ts'
+import { OpenFileCache, UNLIMITED_FILE_SLOTS } from '../files/open-file-cache.ts'
 import { DEFAULT_LOG_CONFIG } from '../log/log-config.ts'
 import { Segment } from '../log/segment.ts'
-import type { Finding, Remedy } from './finding.ts'
+import type { Finding, RepairAction } from './finding.ts'
 import { baseName } from './inspection-target.ts'
 
 const COPY_BYTES = 1048576
-const SET_ASIDE_SUFFIX = '.torn'
+const QUARANTINE_SUFFIX = '.torn'
 
-/** The remedies for these findings, in the order in which they are to be done, each once. */
-export function remediesOf(findings: readonly Finding[]): Remedy[] {
+/** Returns the repairs for the findings, without duplicates and in the order in which to apply them. */
+export function collectRepairs(findings: readonly Finding[]): RepairAction[] {
   const seen = new Set<string>()
-  const remedies: Remedy[] = []
-  for (const remedy of findings.flatMap((finding) => finding.remedies)) {
-    const key = `${remedy.action} ${remedy.path}`
+  const repairs: RepairAction[] = []
+  for (const repair of findings.flatMap((finding) => finding.repairs)) {
+    const key = `${repair.action} ${repair.path}`
     if (seen.has(key)) continue
     seen.add(key)
-    remedies.push(remedy)
+    repairs.push(repair)
   }
-  return remedies
-}
-
-/** Where the bytes that a remedy takes out of the log are kept; null where it takes none. */
-export function keptAt(remedy: Remedy): string | null {
-  if (remedy.action === 'cut')
-    return `${remedy.path.slice(0, -'.log'.length)}.${remedy.position}${SET_ASIDE_SUFFIX}`
-  return remedy.action === 'set-aside' ? `${remedy.path}${SET_ASIDE_SUFFIX}` : null
+  return repairs
 }
 
 /**
- * Applies a remedy, durably; whoever calls holds the directory's lock. A crash on the way leaves a log that the same
- * check finds the same things in: bytes are cut only once their copy is on the disk.
+ * Returns the file in which a repair saves the bytes that it removes from the log, or null if it removes
+ * none.
  */
-export async function applyRemedy(fileSystem: FileSystem, remedy: Remedy): Promise<void> {
-  const directory = parentOf(remedy.path)
-  switch (remedy.action) {
-    case 'cut':
-      await cutFile(fileSystem, directory, remedy.path, remedy.position, keptAt(remedy)!)
+export function savedDataPath(repair: RepairAction): string | null {
+  if (repair.action === 'truncate')
+    return `${repair.path.slice(0, -'.log'.length)}.${repair.position}${QUARANTINE_SUFFIX}`
+  return repair.action === 'quarantine' ? `${repair.path}${QUARANTINE_SUFFIX}` : null
+}
+
+/**
+ * Applies a repair durably. The caller must hold the data directory lock. It is safe to check and repair
+ * again after a crash, because bytes are truncated only after their copy is durable.
+ */
+export async function applyRepair(fileSystem: FileSystem, repair: RepairAction): Promise<void> {
+  const directory = parentDirectory(repair.path)
+  switch (repair.action) {
+    case 'truncate':
+      await saveTailAndTruncate(fileSystem, directory, repair.path, repair.position, savedDataPath(repair)!)
       break
-    case 'set-aside':
-      await fileSystem.rename(remedy.path, keptAt(remedy)!)
+    case 'quarantine':
+      await fileSystem.rename(repair.path, savedDataPath(repair)!)
       break
     case 'rebuild-indexes':
-      await rebuildIndexes(fileSystem, directory, remedy.path, remedy.position)
+      await rebuildIndexes(fileSystem, directory, repair.path, repair.position)
       break
     case 'remove':
-      await fileSystem.unlink(remedy.path)
+      await fileSystem.unlink(repair.path)
       break
   }
   await fileSystem.syncDirectory(directory)
 }
 
-async function cutFile(
+async function saveTailAndTruncate(
   fileSystem: FileSystem,
   directory: string,
   path: string,
   position: number,
-  kept: string,
+  savedPath: string,
 ): Promise<void> {
   const file = await fileSystem.open(path, 'update')
   try {
-    const copy = await fileSystem.open(kept, 'append-or-create')
+    const copy = await fileSystem.open(savedPath, 'append-or-create')
     try {
       await copy.truncate(0)
       const end = await file.byteLength()
@@ -91,9 +94,9 @@ async function rebuildIndexes(
 ): Promise<void> {
   const segment = new Segment({
     fileSystem,
-    openFiles: new OpenFiles(fileSystem, systemEnvironment, UNLIMITED_SLOTS),
+    openFiles: new OpenFileCache(fileSystem, systemEnvironment, UNLIMITED_FILE_SLOTS),
     directory,
-    baseOffset: offsetOfName(baseName(path), '.log')!,
+    baseOffset: parseFileOffset(baseName(path), '.log')!,
     createdMs: 0,
     jitterMs: 0,
     isOnDisk: true,
@@ -102,7 +105,7 @@ async function rebuildIndexes(
   })
   try {
     await segment.rebuild(position, DEFAULT_LOG_CONFIG.indexIntervalBytes)
-    // Others may follow it: then nobody looks whether they are complete.
+    // Write complete indexes: startup does not check them for completeness if later segments exist.
     await segment.seal(true)
   } finally {
     segment.file.closeFile()

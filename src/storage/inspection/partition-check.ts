@@ -1,4 +1,3 @@
-import type { LogPosition } from '../../base/log-position.ts'
 import {
   batchBaseOffset,
   batchBytes,
@@ -7,36 +6,39 @@ import {
   batchNextOffset,
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
-import { checkRecords } from '../../protocol/records.ts'
-import { offsetName, offsetOfName } from '../files/file-names.ts'
+import { findRecordFormatError } from '../../protocol/records.ts'
+import type { LogPosition } from '../../raft/model/log-position.ts'
+import { formatFileOffset, parseFileOffset } from '../files/file-names.ts'
 import type { FileSystem, OpenFile } from '../files/file-system.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { isRoomFrom, scanSegment, searchBeyond } from '../recovery/log-scan.ts'
-import { judgeScan, type ScanFault } from '../recovery/recovery-table.ts'
-import type { Findings, Remedy } from './finding.ts'
-import { IndexCheck } from './index-check.ts'
+import { decideRecovery, type ScanErrorKind } from '../recovery/recovery-decision.ts'
+import { findValidBatches, isZeroFilledFrom, scanSegment } from '../recovery/segment-scan.ts'
+import { checkAuxiliaryFiles } from './auxiliary-file-check.ts'
+import type { FindingCollector, RepairAction } from './finding.ts'
+import { IndexChecker } from './index-checker.ts'
 import type { PartitionTarget } from './inspection-target.ts'
-import { checkSideFiles } from './side-file-check.ts'
 
-/** The counts of what a check has read. */
-export interface CheckTally {
+/** The amount of data that an offline log check has scanned. */
+export interface LogCheckCounts {
   segments: number
   batches: number
   records: number
   bytes: number
 }
 
-/** Options of the check of a partition. */
 interface PartitionCheckOptions {
   readonly fileSystem: FileSystem
-  readonly findings: Findings
-  readonly tally: CheckTally
-  /** The journal's entry of the partition; null where there is no journal, or no such entry. */
+  readonly findings: FindingCollector
+  readonly counts: LogCheckCounts
+  /**
+   * The partition's state in the Raft journal, or null if there is no journal or it does not list the
+   * partition.
+   */
   readonly group: JournalGroup | null
-  readonly wasClosed: boolean
-  /** Whether every record in the batches is read too, decompressed. */
-  readonly readsRecords: boolean
-  /** Told after each stretch of a file. */
+  readonly wasCleanShutdown: boolean
+  /** Whether to also decompress and decode every record. */
+  readonly shouldDecodeRecords: boolean
+  /** Progress callback, called with the number of bytes scanned since the previous call. */
   onBytes(byteCount: number): void
 }
 
@@ -46,7 +48,7 @@ interface SegmentFile {
   readonly byteLength: number
 }
 
-const FAULT_TEXT: Readonly<Record<ScanFault, string>> = {
+const SCAN_ERROR_MESSAGES: Readonly<Record<ScanErrorKind, string>> = {
   truncated: 'the file ends in the middle of a batch',
   zeros: 'found zeros instead of a record batch',
   'bad-shape': 'found invalid data instead of a record batch',
@@ -56,30 +58,36 @@ const FAULT_TEXT: Readonly<Record<ScanFault, string>> = {
   unreadable: 'the disk returned a read error',
   'cut-off': 'the batch is left over from a log truncation',
 }
-/** Faults of a batch whose length can be believed, or is worth a try: what follows can be looked at. */
-const SKIPPABLE = new Set<ScanFault>(['bad-crc', 'bad-offset'])
+/**
+ * Errors after which the batch's length field is probably still valid, so the scan can skip to the next
+ * batch.
+ */
+const SKIPPABLE_ERRORS = new Set<ScanErrorKind>(['bad-crc', 'bad-offset'])
 
-/** Checks every file of a partition. Returns the offset behind what is whole from the start. */
+/**
+ * Verifies every file of a partition and adds issues to `options.findings`. Returns the end offset of the
+ * log's intact prefix.
+ */
 export async function checkPartition(
   target: PartitionTarget,
   options: PartitionCheckOptions,
 ): Promise<number> {
-  const check = new PartitionCheck(target, options)
-  return check.run()
+  const checker = new PartitionChecker(target, options)
+  return checker.run()
 }
 
-class PartitionCheck {
+class PartitionChecker {
   readonly #target: PartitionTarget
   readonly #options: PartitionCheckOptions
   #segments: SegmentFile[] = []
-  /** The offset behind the last batch of the prefix that is whole. */
+  /** The end offset of the log's intact prefix. */
   #endOffset = 0
   #nextOffset = 0
   #lastEpoch = -1
-  #hasFault = false
-  /** Whether the previous segment had a fault, which has been reported already. */
-  #wasSegmentBroken = false
-  #saidEpoch = false
+  #hasError = false
+  /** Whether the previous segment had an error, which has already been reported. */
+  #wasSegmentCorrupt = false
+  #hasReportedEpoch = false
 
   constructor(target: PartitionTarget, options: PartitionCheckOptions) {
     this.#target = target
@@ -101,14 +109,14 @@ class PartitionCheck {
       )
     for (let index = 0; index < this.#segments.length; index++) await this.#checkSegment(index)
     if (onlySegment !== null) return this.#endOffset
-    if (!this.#hasFault) this.#judgeEnd()
-    await checkSideFiles({
+    if (!this.#hasError) this.#checkEndOffset()
+    await checkAuxiliaryFiles({
       fileSystem,
       findings,
       path,
       group,
       endOffset: this.#endOffset,
-      hasFault: this.#hasFault,
+      hasSegmentError: this.#hasError,
     })
     return this.#endOffset
   }
@@ -117,24 +125,24 @@ class PartitionCheck {
     const { fileSystem } = this.#options
     const { path, onlySegment } = this.#target
     for (const name of await fileSystem.list(path)) {
-      const baseOffset = offsetOfName(name, '.log')
+      const baseOffset = parseFileOffset(name, '.log')
       if (baseOffset === null || (onlySegment !== null && baseOffset !== onlySegment)) continue
       const stat = await fileSystem.stat(`${path}/${name}`)
       this.#segments.push({
         baseOffset,
-        path: `${path}/${offsetName(baseOffset)}`,
+        path: `${path}/${formatFileOffset(baseOffset)}`,
         byteLength: stat!.byteLength,
       })
     }
   }
 
   async #checkSegment(index: number): Promise<void> {
-    const { fileSystem, findings, tally } = this.#options
+    const { fileSystem, findings, counts } = this.#options
     const segment = this.#segments[index]!
     const logPath = `${segment.path}.log`
-    tally.segments++
+    counts.segments++
     if (segment.baseOffset < this.#nextOffset) {
-      this.#hasFault = true
+      this.#hasError = true
       findings.add(
         'damaged',
         logPath,
@@ -146,13 +154,13 @@ class PartitionCheck {
     this.#nextOffset = segment.baseOffset
     const file = await fileSystem.open(logPath, 'read')
     try {
-      const indexes = await IndexCheck.open(fileSystem, segment.path, {
+      const indexes = await IndexChecker.open(fileSystem, segment.path, {
         ...segment,
         isActive: index === this.#segments.length - 1,
       })
-      const isWhole = await this.#readSegment(index, file, indexes)
-      this.#wasSegmentBroken = !isWhole
-      if (!isWhole) return
+      const isIntact = await this.#readSegment(index, file, indexes)
+      this.#wasSegmentCorrupt = !isIntact
+      if (!isIntact) return
       indexes.finish()
       this.#reportIndexes(segment, indexes)
     } finally {
@@ -166,7 +174,7 @@ class PartitionCheck {
     const range = `from offset ${this.#nextOffset} to ${baseOffset - 1}`
     if (group === null)
       findings.add('note', logPath, `no records ${range} (caused by compaction or by a lost segment file)`)
-    else if (baseOffset > group.startOffset && !this.#wasSegmentBroken)
+    else if (baseOffset > group.startOffset && !this.#wasSegmentCorrupt)
       findings.add(
         'damaged',
         logPath,
@@ -174,63 +182,64 @@ class PartitionCheck {
       )
   }
 
-  #reportIndexes(segment: SegmentFile, indexes: IndexCheck): void {
-    const remedy: Remedy = {
+  #reportIndexes(segment: SegmentFile, indexes: IndexChecker): void {
+    const repair: RepairAction = {
       action: 'rebuild-indexes',
       path: `${segment.path}.log`,
       position: segment.byteLength,
     }
-    for (const [index, { path, position, what }] of indexes.faults.entries())
-      this.#options.findings.add('stale', path, what, { position, remedies: index === 0 ? [remedy] : [] })
+    for (const [index, { path, position, message }] of indexes.errors.entries())
+      this.#options.findings.add('stale', path, message, { position, repairs: index === 0 ? [repair] : [] })
   }
 
-  /** Reads a file, and goes on over what is broken where that can be. Returns whether all of it is whole. */
-  async #readSegment(index: number, file: OpenFile, indexes: IndexCheck): Promise<boolean> {
+  /** Scans a segment, skipping corrupt batches if possible. Returns whether the segment is intact. */
+  async #readSegment(index: number, file: OpenFile, indexes: IndexChecker): Promise<boolean> {
     const segment = this.#segments[index]!
     let at = 0
-    let isWhole = true
+    let isIntact = true
     while (at < segment.byteLength) {
       let filePosition = at
-      const found = await scanSegment(file, at, segment.byteLength, {
+      const result = await scanSegment(file, at, segment.byteLength, {
         expectedOffset: this.#nextOffset,
         allowsGaps: true,
         endOffset: this.#segments[index + 1]?.baseOffset,
-        epochFits: () => true,
-        rewrites: false,
-        accept: (buffer, position) => {
-          this.#accept(segment, buffer, position, filePosition)
+        isEpochValid: () => true,
+        shouldRewrite: false,
+        onValidBatch: (buffer, position) => {
+          this.#onValidBatch(segment, buffer, position, filePosition)
           indexes.visit(buffer, position, filePosition)
           filePosition += batchBytes(buffer, position)
         },
       })
-      this.#options.onBytes(found.position - at)
-      if (found.fault === null) return isWhole
+      this.#options.onBytes(result.position - at)
+      if (result.error === null) return isIntact
       const isLast = index === this.#segments.length - 1
-      const mayBeRoom = found.fault === 'zeros' && isLast
-      if (mayBeRoom && (await isRoomFrom(file, found.position, segment.byteLength))) return isWhole
-      isWhole = false
-      const byteLength = await this.#settle(index, file, found.position, found.fault)
+      const mayBePreallocated = result.error === 'zeros' && isLast
+      if (mayBePreallocated && (await isZeroFilledFrom(file, result.position, segment.byteLength)))
+        return isIntact
+      isIntact = false
+      const byteLength = await this.#reportScanError(index, file, result.position, result.error)
       if (byteLength === 0) return false
-      at = found.position + byteLength
+      at = result.position + byteLength
     }
-    return isWhole
+    return isIntact
   }
 
-  #accept(segment: SegmentFile, buffer: Buffer, position: number, filePosition: number): void {
-    const { tally, findings, readsRecords } = this.#options
-    tally.batches++
-    tally.records += batchRecordCount(buffer, position)
-    tally.bytes += batchBytes(buffer, position)
+  #onValidBatch(segment: SegmentFile, buffer: Buffer, position: number, filePosition: number): void {
+    const { counts, findings, shouldDecodeRecords } = this.#options
+    counts.batches++
+    counts.records += batchRecordCount(buffer, position)
+    counts.bytes += batchBytes(buffer, position)
     this.#nextOffset = batchNextOffset(buffer, position)
-    if (!this.#hasFault) this.#endOffset = Math.max(this.#endOffset, this.#nextOffset)
+    if (!this.#hasError) this.#endOffset = Math.max(this.#endOffset, this.#nextOffset)
     this.#checkEpoch(segment, buffer, position, filePosition)
-    if (!readsRecords || batchIsControl(buffer, position)) return
-    const fault = checkRecords(buffer, position)
-    if (fault === null) return
+    if (!shouldDecodeRecords || batchIsControl(buffer, position)) return
+    const error = findRecordFormatError(buffer, position)
+    if (error === null) return
     findings.add(
       'damaged',
       `${segment.path}.log`,
-      `the batch at offset ${batchBaseOffset(buffer, position)} has a valid CRC, but its records cannot be decoded: ${fault}`,
+      `the batch at offset ${batchBaseOffset(buffer, position)} has a valid CRC, but its records cannot be decoded: ${error}`,
       { position: filePosition },
     )
   }
@@ -241,64 +250,84 @@ class PartitionCheck {
     const base = batchBaseOffset(buffer, position)
     const expected =
       group !== null && base >= group.marks.first().startOffset ? group.marks.termAt(base) : null
-    const what =
+    const message =
       expected !== null && epoch !== expected
         ? `the batch at offset ${base} has leader epoch ${epoch}, but the journal (Raft state file) expects ${expected}`
         : epoch < this.#lastEpoch
           ? `the batch at offset ${base} has leader epoch ${epoch}, lower than the previous batch's ${this.#lastEpoch}`
           : null
     this.#lastEpoch = Math.max(this.#lastEpoch, epoch)
-    if (what === null || this.#saidEpoch) return
-    this.#saidEpoch = true
-    findings.add('damaged', `${segment.path}.log`, what, { position: filePosition })
+    if (message === null || this.#hasReportedEpoch) return
+    this.#hasReportedEpoch = true
+    findings.add('damaged', `${segment.path}.log`, message, { position: filePosition })
   }
 
-  /** Reports what a broken place is. Returns how many bytes to go on behind, or 0. */
-  async #settle(index: number, file: OpenFile, position: number, fault: ScanFault): Promise<number> {
-    const { findings } = this.#options
-    const segment = this.#segments[index]!
-    const logPath = `${segment.path}.log`
-    const isFirst = !this.#hasFault
-    this.#hasFault = true
-    const verdict = isFirst ? await this.#judge(index, file, position, fault) : null
-    if (verdict?.kind === 'cut') {
-      findings.add('torn', logPath, `${FAULT_TEXT[fault]}: incomplete write`, {
-        position,
-        remedies: this.#cutRemedies(index, position),
-      })
-      return 0
-    }
-    const reason = verdict?.kind === 'damaged' ? ` (${verdict.reason})` : ''
-    const place = this.#nextOffset > 0 ? `after offset ${this.#nextOffset - 1}` : 'in the first batch'
-    findings.add('damaged', logPath, `${FAULT_TEXT[fault]}, ${place}${reason}`, { position })
-    return SKIPPABLE.has(fault) ? skippedBytes(file, position, segment.byteLength) : 0
-  }
-
-  async #judge(
+  /**
+   * Reports a scan error as a torn write or as corruption. Returns the number of bytes to skip, or 0 to stop
+   * scanning the segment.
+   */
+  async #reportScanError(
     index: number,
     file: OpenFile,
     position: number,
-    fault: ScanFault,
-  ): Promise<ReturnType<typeof judgeScan>> {
-    const { fileSystem, group, wasClosed } = this.#options
-    const beyond = await searchBeyond(file, position, this.#segments[index]!.byteLength, this.#nextOffset)
-    let { validBeyond, hasZeroBlock } = beyond
+    error: ScanErrorKind,
+  ): Promise<number> {
+    const { findings } = this.#options
+    const segment = this.#segments[index]!
+    const logPath = `${segment.path}.log`
+    const isFirst = !this.#hasError
+    this.#hasError = true
+    const decision = isFirst ? await this.#classifyScanError(index, file, position, error) : null
+    if (decision?.kind === 'truncate') {
+      findings.add('torn', logPath, `${SCAN_ERROR_MESSAGES[error]}: incomplete write`, {
+        position,
+        repairs: this.#truncationRepairs(index, position),
+      })
+      return 0
+    }
+    const reason = decision?.kind === 'damaged' ? ` (${decision.reason})` : ''
+    const location = this.#nextOffset > 0 ? `after offset ${this.#nextOffset - 1}` : 'in the first batch'
+    findings.add('damaged', logPath, `${SCAN_ERROR_MESSAGES[error]}, ${location}${reason}`, { position })
+    return SKIPPABLE_ERRORS.has(error) ? readBatchLength(file, position, segment.byteLength) : 0
+  }
+
+  async #classifyScanError(
+    index: number,
+    file: OpenFile,
+    position: number,
+    error: ScanErrorKind,
+  ): Promise<ReturnType<typeof decideRecovery>> {
+    const { fileSystem, group, wasCleanShutdown } = this.#options
+    const afterError = await findValidBatches(
+      file,
+      position,
+      this.#segments[index]!.byteLength,
+      this.#nextOffset,
+    )
+    let { lastValidEndOffset, hasZeroBlock } = afterError
     for (const later of this.#segments.slice(index + 1)) {
-      const other = await fileSystem.open(`${later.path}.log`, 'read')
-      const found = await searchBeyond(other, 0, later.byteLength, this.#nextOffset).finally(() =>
-        other.close(),
+      const laterFile = await fileSystem.open(`${later.path}.log`, 'read')
+      const result = await findValidBatches(laterFile, 0, later.byteLength, this.#nextOffset).finally(() =>
+        laterFile.close(),
       )
-      if (found.validBeyond === null) continue
-      validBeyond = Math.max(validBeyond ?? 0, found.validBeyond)
+      if (result.lastValidEndOffset === null) continue
+      lastValidEndOffset = Math.max(lastValidEndOffset ?? 0, result.lastValidEndOffset)
       hasZeroBlock = false
     }
     const claim = group?.claim ?? null
-    const isClosed = wasClosed && group !== null
-    return judgeScan({ end: this.#end(), fault, validBeyond, hasZeroBlock, claim, wasClosed: isClosed })
+    const isClean = wasCleanShutdown && group !== null
+    return decideRecovery({
+      end: this.#validEndPosition(),
+      error,
+      lastValidEndOffset,
+      hasZeroBlock,
+      claim,
+      wasCleanShutdown: isClean,
+    })
   }
 
-  /** The end of the whole prefix, as the scan at a start names it. */
-  #end(): LogPosition {
+  /** Returns the Raft log position at the end of the intact prefix, as startup recovery would compute it. */
+  #validEndPosition(): LogPosition {
     const { group } = this.#options
     const offset = this.#nextOffset
     if (group === null) return { term: 0, minor: 0, offset }
@@ -308,26 +337,28 @@ class PartitionCheck {
     return { term, minor, offset }
   }
 
-  #cutRemedies(index: number, position: number): Remedy[] {
-    const remedies: Remedy[] = this.#segments
+  #truncationRepairs(index: number, position: number): RepairAction[] {
+    const repairs: RepairAction[] = this.#segments
       .slice(index + 1)
-      .map(({ path }) => ({ action: 'set-aside', path: `${path}.log` }))
+      .map(({ path }) => ({ action: 'quarantine', path: `${path}.log` }))
     const { path, byteLength } = this.#segments[index]!
     const logPath = `${path}.log`
-    if (position === 0 && index > 0) return [...remedies, { action: 'set-aside', path: logPath }]
+    if (position === 0 && index > 0) return [...repairs, { action: 'quarantine', path: logPath }]
     return [
-      ...remedies,
-      { action: 'cut', path: logPath, position, byteLength: byteLength - position },
+      ...repairs,
+      { action: 'truncate', path: logPath, position, byteLength: byteLength - position },
       { action: 'rebuild-indexes', path: logPath, position },
     ]
   }
 
-  /** The files end where the prefix does: is that as far as this replica has promised? */
-  #judgeEnd(): void {
+  /**
+   * Reports data loss if the log ends before the offset that this replica may have acknowledged as durable.
+   */
+  #checkEndOffset(): void {
     const { group, findings } = this.#options
     const claim = group?.claim ?? null
     if (claim === null || claim.offset <= this.#endOffset) return
-    this.#hasFault = true
+    this.#hasError = true
     findings.add(
       'damaged',
       this.#target.path,
@@ -336,8 +367,11 @@ class PartitionCheck {
   }
 }
 
-/** Length that the batch at `position` gives itself, or 0 where it leads out of the file. */
-async function skippedBytes(file: OpenFile, position: number, fileBytes: number): Promise<number> {
+/**
+ * Returns the size that the batch at `position` declares, or 0 if the size is invalid or extends past the end
+ * of the file.
+ */
+async function readBatchLength(file: OpenFile, position: number, fileBytes: number): Promise<number> {
   const head = Buffer.alloc(12)
   if ((await file.read(head, position)) < head.length) return 0
   const byteLength = batchBytes(head, 0)

@@ -1,21 +1,30 @@
 import { crc32c } from '../../protocol/crc32c.ts'
-import { offsetName, offsetOfName } from '../files/file-names.ts'
-import { type FileSystem, readWhole } from '../files/file-system.ts'
-import { isUnreadable } from '../files/storage-error.ts'
+import { formatFileOffset, parseFileOffset } from '../files/file-names.ts'
+import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
+import { isCorruptOrUnreadable } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { readSnapshot, snapshotsAmong } from '../log/snapshot-files.ts'
-import { type AbortedTransaction, decodeAborted, TRANSACTION_INDEX_SUFFIX } from '../log/transaction-index.ts'
+import { parseSnapshotOffsets, readSnapshotFile } from '../log/snapshot-files.ts'
+import {
+  type AbortedTransaction,
+  decodeAbortedTransactions,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../log/transaction-index.ts'
 import { readProducerSnapshot } from '../producers/producer-snapshot.ts'
-import type { InterruptedPart } from './transaction-scan.ts'
+import type { InterruptedTransactionPart } from './transaction-scanner.ts'
 
 /** The outcome of a transaction whose marker may be lost. `unknown` is treated as `aborted`. */
-export type Outcome = 'committed' | 'aborted' | 'unknown'
+export type RecoveredTransactionOutcome = 'committed' | 'aborted' | 'unknown'
 
-/** A part of a transaction with its outcome. */
-export interface DecidedPart extends InterruptedPart {
-  readonly outcome: Outcome
-  /** Whether the batches must be rewritten, because the producer's next marker would not give them that outcome. */
-  readonly isRewritten: boolean
+/**
+ * Surviving batches of a transaction in a corrupt log, with the commit or abort outcome inferred for them.
+ */
+export interface ResolvedTransactionPart extends InterruptedTransactionPart {
+  readonly outcome: RecoveredTransactionOutcome
+  /**
+   * Whether the batches must be rewritten, because the producer's next marker would not give them that
+   * outcome.
+   */
+  readonly needsRewrite: boolean
 }
 
 interface Evidence {
@@ -23,20 +32,24 @@ interface Evidence {
   readonly snapshots: readonly { readonly offset: number; readonly open: ReadonlyMap<number, number> }[]
   /** The entries of all `.txnindex` files that match their checksum. */
   readonly aborted: readonly AbortedTransaction[]
-  /** For a segment's base offset, the offset up to which the `.txnindex` files from that segment on are all intact. */
+  /**
+   * For a segment's base offset, the offset up to which the `.txnindex` files from that segment on are all
+   * intact.
+   */
   readonly verifiedEnds: ReadonlyMap<number, number>
 }
 
 /**
- * Determines the outcomes of transactions whose marker may be lost (ADR 44). Parts that provably stayed open across all
- * lost ranges are omitted: their own marker decides them. `path` is the partition's directory. @throws StorageError
+ * Determines the outcomes of transactions whose marker may be lost (ADR 44). Parts that provably stayed open
+ * across all lost ranges are omitted: their own marker decides them. `path` is the partition's directory.
+ * @throws StorageError
  */
-export async function decideOutcomes(
+export async function resolveTransactionOutcomes(
   fileSystem: FileSystem,
   path: string,
   group: JournalGroup,
-  parts: readonly InterruptedPart[],
-): Promise<DecidedPart[]> {
+  parts: readonly InterruptedTransactionPart[],
+): Promise<ResolvedTransactionPart[]> {
   if (parts.length === 0) return []
   const names = await fileSystem.list(path)
   const evidence = {
@@ -46,18 +59,22 @@ export async function decideOutcomes(
   return parts.flatMap((part) => {
     const outcome = outcomeOf(part, evidence)
     if (outcome === null) return []
-    return { ...part, outcome, isRewritten: part.isNextCommit !== (outcome === 'committed') }
+    return { ...part, outcome, needsRewrite: part.isNextCommit !== (outcome === 'committed') }
   })
 }
 
-function outcomeOf(part: InterruptedPart, { snapshots, aborted, verifiedEnds }: Evidence): Outcome | null {
+function outcomeOf(
+  part: InterruptedTransactionPart,
+  { snapshots, aborted, verifiedEnds }: Evidence,
+): RecoveredTransactionOutcome | null {
   const { producerId, firstOffset, lastOffset, gapEnd } = part
   const abort = aborted.find(
-    (one) => one.producerId === producerId && one.firstOffset <= lastOffset && firstOffset < one.lastOffset,
+    (entry) =>
+      entry.producerId === producerId && entry.firstOffset <= lastOffset && firstOffset < entry.lastOffset,
   )
   if (abort !== undefined) return abort.lastOffset >= gapEnd ? null : 'aborted'
   const verifiedEnd = verifiedEnds.get(part.batches[0]!.segment) ?? 0
-  let outcome: Outcome = 'unknown'
+  let outcome: RecoveredTransactionOutcome = 'unknown'
   for (const { offset, open } of snapshots) {
     if (offset <= lastOffset) continue
     const isOpen = (open.get(producerId) ?? Number.POSITIVE_INFINITY) <= lastOffset
@@ -74,12 +91,15 @@ async function readSnapshots(
   names: readonly string[],
 ): Promise<Evidence['snapshots']> {
   const snapshots = []
-  for (const offset of snapshotsAmong(names)) {
-    const bytes = await readSnapshot(fileSystem, path, offset)
+  for (const offset of parseSnapshotOffsets(names)) {
+    const bytes = await readSnapshotFile(fileSystem, path, offset)
     const entries = bytes === null ? null : readProducerSnapshot(bytes, offset)
     if (!Array.isArray(entries)) continue
     const open = entries.filter(({ transactionFirstOffset }) => transactionFirstOffset >= 0)
-    snapshots.push({ offset, open: new Map(open.map((one) => [one.producerId, one.transactionFirstOffset])) })
+    snapshots.push({
+      offset,
+      open: new Map(open.map((entry) => [entry.producerId, entry.transactionFirstOffset])),
+    })
   }
   return snapshots
 }
@@ -90,16 +110,16 @@ async function readIndexes(
   names: readonly string[],
   { segments, txnIndexCrcs }: JournalGroup,
 ): Promise<Omit<Evidence, 'snapshots'>> {
-  const files = names.flatMap((name) => offsetOfName(name, '.log') ?? [])
+  const files = names.flatMap((name) => parseFileOffset(name, '.log') ?? [])
   const newestFirst = [...new Set([...files, ...segments.keys(), ...txnIndexCrcs.keys()])].sort(
     (a, b) => b - a,
   )
   const aborted: AbortedTransaction[][] = []
   const verifiedEnds = new Map<number, number>()
   for (const base of newestFirst) {
-    const bytes = await readIndex(fileSystem, `${path}/${offsetName(base)}${TRANSACTION_INDEX_SUFFIX}`)
+    const bytes = await readIndex(fileSystem, `${path}/${formatFileOffset(base)}${TRANSACTION_INDEX_SUFFIX}`)
     if (bytes === null || crc32c(bytes, 0, bytes.length) !== (txnIndexCrcs.get(base) ?? 0)) continue
-    aborted.push(decodeAborted(bytes, base))
+    aborted.push(decodeAbortedTransactions(bytes, base))
     const end = segments.get(base)?.closed?.endOffset
     if (end !== undefined) verifiedEnds.set(base, verifiedEnds.get(end) ?? end)
     else if (base === newestFirst[0]) verifiedEnds.set(base, Number.POSITIVE_INFINITY)
@@ -107,12 +127,12 @@ async function readIndexes(
   return { aborted: aborted.flat(), verifiedEnds }
 }
 
-/** A missing file is empty. Resolves to null if the disk cannot read the file. */
+/** Reads a transaction index file. Returns an empty buffer if it is missing, or null if it is unreadable. */
 async function readIndex(fileSystem: FileSystem, path: string): Promise<Buffer | null> {
   try {
-    return (await readWhole(fileSystem, path)) ?? Buffer.alloc(0)
+    return (await readFileIfExists(fileSystem, path)) ?? Buffer.alloc(0)
   } catch (error) {
-    if (isUnreadable(error)) return null
+    if (isCorruptOrUnreadable(error)) return null
     throw error
   }
 }

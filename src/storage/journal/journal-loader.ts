@@ -1,55 +1,60 @@
 import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
-import { type FileSystem, readWhole } from '../files/file-system.ts'
+import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
-import { applyRecord, decodeFrame, type JournalGroup } from './journal-record.ts'
-import { decodeSnapshot } from './journal-snapshot.ts'
+import { applyJournalRecord, decodeJournalFrame, type JournalGroup } from './journal-record.ts'
+import { decodeJournalSnapshot } from './journal-snapshot.ts'
 import { readLsnFile } from './lsn-file.ts'
 
+/** The state recovered from the Raft journal, and the file position at which writing continues. */
 export interface LoadedJournal {
   readonly groups: Map<number, JournalGroup>
   readonly lastLsn: number
   readonly nextRef: number
-  readonly wasClosed: boolean
-  /** The position behind the last whole frame of the current journal. */
-  readonly end: number
-  /** Whether something else than zeros follows. */
-  readonly hasTornEnd: boolean
-  /** Frames that may not have been synced when they were last written, and where they start. */
+  readonly wasCleanShutdown: boolean
+  /** The byte position after the last valid frame in the current journal file. */
+  readonly endPosition: number
+  /** Whether non-zero bytes from an interrupted write follow the last valid frame. */
+  readonly hasTornTail: boolean
+  /**
+   * The byte position at which `tail` starts. `tail` holds the frames of the last write, which may not be
+   * fsynced.
+   */
   readonly syncedEnd: number
   readonly tail: Buffer
 }
 
-/** Frames of one journal file up to its torn end. */
-interface ReadFile {
-  readonly end: number
-  readonly hasTornEnd: boolean
-  readonly lastStart: number
+/** The extent of the valid frames in one journal file. */
+interface FileReplayResult {
+  readonly endPosition: number
+  readonly hasTornTail: boolean
+  readonly lastWritePosition: number
 }
 
-interface State {
+interface ReplayState {
   groups: Map<number, JournalGroup>
   lsn: number
   nextRef: number
-  wasClosed: boolean
+  wasCleanShutdown: boolean
 }
 
 /**
- * Reads snapshot and journals of a directory. The generation before is looked at where the newest can't be read or
- * was being replaced. Changes nothing on the disk.
+ * Reads the Raft journal of a data directory: loads the snapshot, then replays the journal files. The `.old`
+ * files cover a newest snapshot that is corrupt or was being replaced. Does not write to disk.
+ * @throws StorageError `corrupt` if durable records are missing or invalid
  */
 export async function loadJournal(fileSystem: FileSystem, directory: string): Promise<LoadedJournal> {
-  // Read first, because a running broker advances both files.
+  // Read `raft.lsn` before the journal, because a running broker advances both files.
   const lsnMin = await readLsnFile(fileSystem, directory)
   const [snapshot, oldSnapshot, journal, oldJournal] = await Promise.all(
     [JOURNAL_SNAPSHOT_NAME, `${JOURNAL_SNAPSHOT_NAME}.old`, JOURNAL_NAME, `${JOURNAL_NAME}.old`].map((name) =>
-      readWhole(fileSystem, `${directory}/${name}`),
+      readFileIfExists(fileSystem, `${directory}/${name}`),
     ),
   )
-  const state = baseState(directory, snapshot!, oldSnapshot!)
+  const state = stateFromSnapshot(directory, snapshot!, oldSnapshot!)
   const path = `${directory}/${JOURNAL_NAME}`
-  if (oldJournal !== null) readFrames(oldJournal!, `${path}.old`, state)
+  if (oldJournal !== null) replayFrames(oldJournal!, `${path}.old`, state)
   const bytes = journal ?? Buffer.alloc(0)
-  const read = readFrames(bytes, path, state)
+  const replayed = replayFrames(bytes, path, state)
   for (const { marks } of state.groups.values()) marks.dropEmptyTerms()
   const exists = journal !== null || state.lsn > 0
   if (exists && state.lsn < lsnMin)
@@ -62,20 +67,24 @@ export async function loadJournal(fileSystem: FileSystem, directory: string): Pr
     groups: state.groups,
     lastLsn: state.lsn,
     nextRef: state.nextRef,
-    wasClosed: state.wasClosed,
-    end: read.end,
-    hasTornEnd: read.hasTornEnd,
-    syncedEnd: read.lastStart,
-    tail: Buffer.from(bytes.subarray(read.lastStart, read.end)),
+    wasCleanShutdown: state.wasCleanShutdown,
+    endPosition: replayed.endPosition,
+    hasTornTail: replayed.hasTornTail,
+    syncedEnd: replayed.lastWritePosition,
+    tail: Buffer.from(bytes.subarray(replayed.lastWritePosition, replayed.endPosition)),
   }
 }
 
-function baseState(directory: string, snapshot: Buffer | null, oldSnapshot: Buffer | null): State {
+function stateFromSnapshot(
+  directory: string,
+  snapshot: Buffer | null,
+  oldSnapshot: Buffer | null,
+): ReplayState {
   for (const bytes of [snapshot, oldSnapshot]) {
-    const decoded = bytes === null ? null : decodeSnapshot(bytes)
+    const decoded = bytes === null ? null : decodeJournalSnapshot(bytes)
     if (decoded === null) continue
     const { groups, lsn, nextRef } = decoded
-    return { groups, lsn, nextRef, wasClosed: false }
+    return { groups, lsn, nextRef, wasCleanShutdown: false }
   }
   if (snapshot !== null || oldSnapshot !== null) {
     throw new StorageError(
@@ -84,19 +93,19 @@ function baseState(directory: string, snapshot: Buffer | null, oldSnapshot: Buff
       'all journal snapshots are corrupt (the journal stores Raft state)',
     )
   }
-  return { groups: new Map(), lsn: 0, nextRef: 1, wasClosed: false }
+  return { groups: new Map(), lsn: 0, nextRef: 1, wasCleanShutdown: false }
 }
 
-function readFrames(bytes: Buffer, path: string, state: State): ReadFile {
+function replayFrames(bytes: Buffer, path: string, state: ReplayState): FileReplayResult {
   let at = 0
-  let lastStart = 0
+  let lastWritePosition = 0
   let syncedLsn = -1
   for (;;) {
-    const frame = decodeFrame(bytes, at)
+    const frame = decodeJournalFrame(bytes, at)
     if (frame === null) break
     if (frame.syncedLsn !== syncedLsn) {
       syncedLsn = frame.syncedLsn
-      lastStart = at
+      lastWritePosition = at
     }
     if (frame.lsn > state.lsn + 1) {
       throw new StorageError(
@@ -109,41 +118,42 @@ function readFrames(bytes: Buffer, path: string, state: State): ReadFile {
       )
     }
     if (frame.lsn === state.lsn + 1) {
-      applyRecord(state.groups, frame.record)
+      applyJournalRecord(state.groups, frame.record)
       state.lsn = frame.lsn
-      state.wasClosed = frame.record.type === 'clean'
+      state.wasCleanShutdown = frame.record.type === 'clean'
       if (frame.record.type === 'create') state.nextRef = Math.max(state.nextRef, frame.record.ref + 1)
     }
     at += frame.byteLength
   }
-  const hasTornEnd = !isZero(bytes, at)
-  if (hasTornEnd) refuseDamage(bytes, at, path, state.lsn)
-  return { end: at, hasTornEnd, lastStart }
+  const hasTornTail = !isZeroFrom(bytes, at)
+  if (hasTornTail) checkNoSyncedFrameLost(bytes, at, path, state.lsn)
+  return { endPosition: at, hasTornTail, lastWritePosition }
 }
 
-function isZero(bytes: Buffer, from: number): boolean {
+function isZeroFrom(bytes: Buffer, from: number): boolean {
   const { length } = bytes
-  // Each byte is as the one before it.
+  // All bytes are zero if the first is zero and each byte equals the previous byte.
   return (
     from === length || (bytes[from] === 0 && bytes.compare(bytes, from, length - 1, from + 1, length) === 0)
   )
 }
 
 /**
- * A frame behind the broken one was written either with it, before any of them was synced (a torn write), or after it
- * had been synced: then something that counted is gone.
+ * Distinguishes a torn write from corruption by searching for valid frames after an invalid frame. Frames
+ * from the same unsynced write are harmless.
+ * @throws StorageError `corrupt` if a later frame shows that the invalid frame had already been fsynced
  */
-function refuseDamage(bytes: Buffer, brokenAt: number, path: string, lastLsn: number): void {
-  for (let at = brokenAt + 1; at < bytes.length; at++) {
+function checkNoSyncedFrameLost(bytes: Buffer, invalidPosition: number, path: string, lastLsn: number): void {
+  for (let at = invalidPosition + 1; at < bytes.length; at++) {
     if (bytes[at] === 0 && bytes[at + 1] === 0 && bytes[at + 2] === 0 && bytes[at + 3] === 0) continue
-    const frame = decodeFrame(bytes, at)
+    const frame = decodeJournalFrame(bytes, at)
     if (frame === null || frame.syncedLsn <= lastLsn) continue
     throw new StorageError(
       'corrupt',
       path,
       `a Raft state journal record that was already fsynced is corrupt; the next valid record has sequence number ${frame.lsn}`,
       {
-        position: brokenAt,
+        position: invalidPosition,
       },
     )
   }

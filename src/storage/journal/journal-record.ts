@@ -1,18 +1,18 @@
 import { Packr } from 'msgpackr'
 import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.ts'
-import { comparePositions, type LogPosition } from '../../base/log-position.ts'
-import { type Mark, Marks } from '../../base/marks.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
-import { type SegmentSummary, summaryFields, summaryOf } from './segment-summary.ts'
+import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
+import { type Mark, Marks } from '../../raft/model/marks.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { decodeSegmentSummary, encodeSegmentSummary, type SegmentSummary } from './segment-summary.ts'
 
 /**
- * The state of one replicated log in the journal. Changed by records alone, the same way when they are made and when they
- * are read again.
+ * The persistent state of one Raft group (one partition replica) in the Raft journal. The state changes only
+ * by applying journal records, in the same way at runtime and during replay.
  */
 export interface JournalGroup {
-  /** Short name of the group within its journal; never used twice. */
+  /** The numeric ID of the group within this journal. IDs are never reused. */
   readonly ref: number
   readonly topicId: Uuid
   readonly topic: string
@@ -23,17 +23,33 @@ export interface JournalGroup {
   votedFor: ReplicaId | null
   readonly marks: Marks
   startOffset: number
-  /** Whether files of before a reset may still be there: nothing in them counts. */
+  /**
+   * Whether a log reset is unfinished. Any remaining segment files predate the reset and must be discarded.
+   */
   isResetting: boolean
-  /** Offset of a cut that the files may not have followed yet: nothing behind it counts. null: they have. */
-  cutOffset: number | null
-  /** Whether there may be batches without records: they stand for what compaction has left out elsewhere. */
+  /**
+   * The offset of a truncation that may not have reached the segment files yet, or null if none is pending.
+   * Batches from this offset on are invalid.
+   */
+  pendingTruncationOffset: number | null
+  /**
+   * Whether the log may contain empty batches, which fill offset gaps left by compaction on another replica.
+   */
   hasGaps: boolean
-  /** Compaction, here or on the source of this copy, may have purged tombstones or transaction markers below this offset. */
+  /**
+   * Compaction, on this replica or the replica it was copied from, may have purged tombstones or transaction
+   * markers below this offset.
+   */
   purgedEnd: number
-  /** The claim of this replica: the log position that it has said, or may have said, that it holds durably. null: nothing. */
+  /**
+   * The durability claim: the highest log position that this replica may have acknowledged as durable, or
+   * null if there is none.
+   */
   claim: LogPosition | null
-  /** Offset from which on a start has found records broken or missing; null: of no damage is known. */
+  /**
+   * The first offset at which startup recovery found corrupt or missing records, or null if no damage is
+   * known.
+   */
   damagedFrom: number | null
   /** The summaries of the segments, by base offset. */
   readonly segments: Map<number, SegmentSummary>
@@ -43,7 +59,7 @@ export interface JournalGroup {
   cleanedEnd: number | null
 }
 
-/** One record of the journal, about the group `ref`. */
+/** One entry of the Raft journal: a state change of the Raft group whose ID is `ref`. */
 export type JournalRecord =
   | {
       readonly type: 'create'
@@ -63,25 +79,29 @@ export type JournalRecord =
       readonly votedFor: ReplicaId | null
     }
   /**
-   * A mark at the end of the log. It lowers no claim: what was said to be held still is. `dropsEmpty`: the mark before it
-   * has no batch and is of a group of one, which has committed it, so that nobody will ever compare it: it goes.
+   * Appends a term mark (a Raft entry without records) to the log. Never lowers the durability claim. With
+   * `dropsEmpty`, the new mark replaces the previous mark. That is safe if the previous mark has no batches
+   * and a single voter committed it, because no replica will ever compare it.
    */
   | { readonly type: 'mark'; readonly ref: number; readonly mark: Mark; readonly dropsEmpty: boolean }
   /**
-   * Cuts to `keep` and appends, as one: a crash sees both or neither. `cutsBatches`: files are to follow, and log-start says
-   * that they have. `keepsClaim`: what lay behind is missing; otherwise it conflicts, and may be forgotten.
+   * Atomically truncates the log to `keep` and appends term marks.
+   * - `truncatesBatches`: the segment files must be truncated too. A later 'log-start' record confirms that.
+   * - `keepsClaim`: the removed entries were lost, so the durability claim stays. Otherwise they conflicted
+   *   with the leader's log, and the claim is lowered.
    */
   | {
       readonly type: 'marks'
       readonly ref: number
       readonly keep: LogPosition
       readonly append: readonly Mark[]
-      readonly cutsBatches: boolean
+      readonly truncatesBatches: boolean
       readonly keepsClaim: boolean
     }
   /**
-   * Everything before is dropped; the log starts, empty, at `startOffset` under `mark`. log-start says that it is done.
-   * `keepsClaim`: the log lacked something that it had once, and still does.
+   * Empties the log and restarts it at `startOffset` in the term of `mark`. A later 'log-start' record
+   * confirms that the old files are deleted. `keepsClaim` retains the durability claim of a log that is still
+   * missing lost records.
    */
   | {
       readonly type: 'reset'
@@ -90,13 +110,19 @@ export type JournalRecord =
       readonly startOffset: number
       readonly keepsClaim: boolean
     }
-  /** The log starts at `startOffset`, and its files are what the journal says. */
+  /**
+   * Sets the log start offset, and confirms that any pending truncation or reset has reached the segment
+   * files.
+   */
   | { readonly type: 'log-start'; readonly ref: number; readonly startOffset: number }
   | { readonly type: 'replica-id'; readonly ref: number; readonly replicaId: ReplicaId }
   | { readonly type: 'gaps'; readonly ref: number }
   | { readonly type: 'purged'; readonly ref: number; readonly endOffset: number }
   | { readonly type: 'claim'; readonly ref: number; readonly position: LogPosition }
-  /** Records from an offset on are broken or missing, which `claim` says are owed; or (null) they have been brought back. */
+  /**
+   * Records that the log is corrupt or incomplete from offset `from`, and must be restored up to `claim`. A
+   * null `from` means that the log was repaired.
+   */
   | {
       readonly type: 'damage'
       readonly ref: number
@@ -114,18 +140,25 @@ export type JournalRecord =
   | { readonly type: 'txn-index'; readonly ref: number; readonly baseOffset: number; readonly crc: number }
   | { readonly type: 'cleaned'; readonly ref: number; readonly endOffset: number }
   | { readonly type: 'delete'; readonly ref: number }
-  /** The process ended in order: nothing was written after this. */
+  /** Marks a clean shutdown: the process wrote nothing after this record. */
   | { readonly type: 'clean'; readonly ref: 0 }
 
 /**
- * A frame: length uint32 (of what follows the CRC) · CRC-32C uint32 (of the same) · LSN int64 · how far the LSN is
- * behind which all was synced when this frame was written, uint32 · group uint32 · type uint8 · body (msgpack array).
- * Its size has no limit, because the record that adopts a Kafka log lists every leader epoch of that log.
+ * The size of a journal frame without its body. A frame consists of:
+ * - uint32: length of the bytes after the CRC
+ * - uint32: CRC-32C of those bytes
+ * - int64: log sequence number (LSN)
+ * - uint32: this LSN minus the last fsynced LSN at the time of writing
+ * - uint32: group ID
+ * - uint8: record type
+ * - the body, a MessagePack array
+ *
+ * Frames have no size limit, because the record that imports a Kafka log lists all of its leader epochs.
  */
 const FRAME_HEADER_BYTES = 25
-const LENGTH_BYTES = 8
+const LENGTH_AND_CRC_BYTES = 8
 
-const TYPES = [
+const RECORD_TYPES = [
   'create',
   'hard-state',
   'marks',
@@ -144,13 +177,16 @@ const TYPES = [
   'replica-id',
 ] as const
 
-/** The MessagePack encoder of all bodies, in the journal and in its snapshots. */
-export const packr = new Packr({ useRecords: false, structuredClone: false })
+/** The MessagePack codec for Raft journal records and snapshots. */
+export const journalPackr = new Packr({ useRecords: false, structuredClone: false })
 
-/** A replica in the journal: once voters were the numbers of their nodes. */
+/** A replica ID as stored in the journal. Older releases stored numeric node IDs. */
 type StoredReplicaId = ReplicaId | number
 
-/** A mark in the journal: term, minor, start offset, voters, and those before them while they change. */
+/**
+ * The stored form of a Raft term mark: term, number within the term, start offset, voters, and the previous
+ * voters during a membership change.
+ */
 export type MarkFields = [
   number,
   number,
@@ -159,12 +195,12 @@ export type MarkFields = [
   readonly StoredReplicaId[] | null,
 ]
 
-export function markFields(mark: Mark): MarkFields {
+export function encodeMarkFields(mark: Mark): MarkFields {
   return [mark.term, mark.minor, mark.startOffset, mark.voters, mark.oldVoters]
 }
 
-/** The mark that `markFields` has made these of, in this release or one before. */
-export function markOf([term, minor, startOffset, voters, oldVoters]: MarkFields): Mark {
+/** Decodes a Raft term mark stored by `encodeMarkFields` in this or an earlier release. */
+export function decodeMarkFields([term, minor, startOffset, voters, oldVoters]: MarkFields): Mark {
   return {
     term,
     minor,
@@ -174,36 +210,36 @@ export function markOf([term, minor, startOffset, voters, oldVoters]: MarkFields
   }
 }
 
-/** The name of a replica; before they had names there were ids that nobody else knew. */
-export function replicaIdOf(stored: unknown): ReplicaId {
+/** Decodes a stored replica ID. Returns '' for the local, non-string IDs that older releases stored. */
+export function decodeReplicaId(stored: unknown): ReplicaId {
   return typeof stored === 'string' ? stored : ''
 }
 
-export function votedForOf(stored: unknown): ReplicaId | null {
+export function decodeVotedFor(stored: unknown): ReplicaId | null {
   return stored === null ? null : String(stored)
 }
 
-export function positionOf([term, minor, offset]: [number, number, number]): LogPosition {
+export function decodeLogPosition([term, minor, offset]: [number, number, number]): LogPosition {
   return { term, minor, offset }
 }
 
-function bodyOf(record: JournalRecord): unknown[] {
+function encodeBody(record: JournalRecord): unknown[] {
   switch (record.type) {
     case 'create': {
       const { topicId, topic, partition, replicaId, term, startOffset, marks } = record
       const ids = [Buffer.from(topicId, 'latin1'), replicaId]
-      return [...ids, topic, partition, term, startOffset, marks.map(markFields)]
+      return [...ids, topic, partition, term, startOffset, marks.map(encodeMarkFields)]
     }
     case 'hard-state':
       return [record.term, record.votedFor]
     case 'mark':
-      return [markFields(record.mark), record.dropsEmpty]
+      return [encodeMarkFields(record.mark), record.dropsEmpty]
     case 'marks': {
-      const { keep, append, cutsBatches, keepsClaim } = record
-      return [keep.term, keep.minor, keep.offset, append.map(markFields), cutsBatches, keepsClaim]
+      const { keep, append, truncatesBatches, keepsClaim } = record
+      return [keep.term, keep.minor, keep.offset, append.map(encodeMarkFields), truncatesBatches, keepsClaim]
     }
     case 'reset':
-      return [markFields(record.mark), record.startOffset, record.keepsClaim]
+      return [encodeMarkFields(record.mark), record.startOffset, record.keepsClaim]
     case 'damage':
       return [record.from, record.claim.term, record.claim.minor, record.claim.offset]
     case 'log-start':
@@ -215,7 +251,7 @@ function bodyOf(record: JournalRecord): unknown[] {
     case 'claim':
       return [record.position.term, record.position.minor, record.position.offset]
     case 'segment':
-      return [record.baseOffset, ...(record.summary === null ? [] : summaryFields(record.summary))]
+      return [record.baseOffset, ...(record.summary === null ? [] : encodeSegmentSummary(record.summary))]
     case 'txn-index':
       return [record.baseOffset, record.crc]
     case 'cleaned':
@@ -227,45 +263,49 @@ function bodyOf(record: JournalRecord): unknown[] {
   }
 }
 
-/** The frame of a record. `unsyncedCount` is the number of LSNs, this one included, that were not yet synced. */
-export function encodeFrame(record: JournalRecord, lsn: number, unsyncedCount: number): Buffer {
-  const body = packr.pack(bodyOf(record))
+/**
+ * Encodes a Raft journal record as a checksummed frame. `unsyncedCount` is the number of records that are not
+ * fsynced yet, including this record.
+ */
+export function encodeJournalFrame(record: JournalRecord, lsn: number, unsyncedCount: number): Buffer {
+  const body = journalPackr.pack(encodeBody(record))
   const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + body.length)
-  writeInt32(frame, 0, frame.length - LENGTH_BYTES)
+  writeInt32(frame, 0, frame.length - LENGTH_AND_CRC_BYTES)
   writeInt64(frame, 8, lsn)
   writeInt32(frame, 16, unsyncedCount)
   writeInt32(frame, 20, record.ref)
-  frame[24] = TYPES.indexOf(record.type)
+  frame[24] = RECORD_TYPES.indexOf(record.type)
   body.copy(frame, FRAME_HEADER_BYTES)
-  writeInt32(frame, 4, crc32c(frame, LENGTH_BYTES, frame.length))
+  writeInt32(frame, 4, crc32c(frame, LENGTH_AND_CRC_BYTES, frame.length))
   return frame
 }
 
 interface JournalFrame {
   readonly lsn: number
-  /** The LSN up to and with which everything was synced when the frame was written. */
+  /** The highest log sequence number that had been fsynced when this frame was written. */
   readonly syncedLsn: number
   readonly byteLength: number
   readonly record: JournalRecord
 }
 
-/** The frame at `position`, or null where there is no whole one. */
-export function decodeFrame(bytes: Buffer, position: number): JournalFrame | null {
+/** Decodes the Raft journal frame at byte `position`. Returns null if the frame is incomplete or corrupt. */
+export function decodeJournalFrame(bytes: Buffer, position: number): JournalFrame | null {
   if (position + FRAME_HEADER_BYTES > bytes.length) return null
-  const byteLength = readInt32(bytes, position) + LENGTH_BYTES
+  const byteLength = readInt32(bytes, position) + LENGTH_AND_CRC_BYTES
   if (byteLength < FRAME_HEADER_BYTES) return null
   const end = position + byteLength
-  if (end > bytes.length || bytes[position + 24]! >= TYPES.length) return null
-  if (crc32c(bytes, position + LENGTH_BYTES, end) !== readInt32(bytes, position + 4) >>> 0) return null
+  if (end > bytes.length || bytes[position + 24]! >= RECORD_TYPES.length) return null
+  if (crc32c(bytes, position + LENGTH_AND_CRC_BYTES, end) !== readInt32(bytes, position + 4) >>> 0)
+    return null
   const lsn = readInt64(bytes, position + 8)
   const syncedLsn = lsn - (readInt32(bytes, position + 16) >>> 0)
   const ref = readInt32(bytes, position + 20) >>> 0
-  const body = packr.unpack(bytes.subarray(position + FRAME_HEADER_BYTES, end)) as unknown[]
-  return { lsn, syncedLsn, byteLength, record: recordOf(TYPES[bytes[position + 24]!]!, ref, body) }
+  const body = journalPackr.unpack(bytes.subarray(position + FRAME_HEADER_BYTES, end)) as unknown[]
+  return { lsn, syncedLsn, byteLength, record: decodeBody(RECORD_TYPES[bytes[position + 24]!]!, ref, body) }
 }
 
-/** The CRC has vouched for the body: it is what bodyOf made. */
-function recordOf(type: JournalRecord['type'], ref: number, body: unknown[]): JournalRecord {
+/** Decodes the output of `encodeBody`. Needs no validation, because the frame has passed its CRC check. */
+function decodeBody(type: JournalRecord['type'], ref: number, body: unknown[]): JournalRecord {
   const numbers = body as number[]
   switch (type) {
     case 'create':
@@ -273,44 +313,44 @@ function recordOf(type: JournalRecord['type'], ref: number, body: unknown[]): Jo
         type,
         ref,
         topicId: (body[0] as Buffer).toString('latin1') as Uuid,
-        replicaId: replicaIdOf(body[1]),
+        replicaId: decodeReplicaId(body[1]),
         topic: body[2] as string,
         partition: numbers[3]!,
         term: numbers[4]!,
         startOffset: numbers[5]!,
-        marks: (body[6] as MarkFields[]).map(markOf),
+        marks: (body[6] as MarkFields[]).map(decodeMarkFields),
       }
     case 'hard-state':
-      return { type, ref, term: numbers[0]!, votedFor: votedForOf(body[1]) }
+      return { type, ref, term: numbers[0]!, votedFor: decodeVotedFor(body[1]) }
     case 'mark':
-      return { type, ref, mark: markOf(body[0] as MarkFields), dropsEmpty: body[1] as boolean }
+      return { type, ref, mark: decodeMarkFields(body[0] as MarkFields), dropsEmpty: body[1] as boolean }
     case 'marks': {
-      const keep = positionOf([numbers[0]!, numbers[1]!, numbers[2]!])
-      const append = (body[3] as MarkFields[]).map(markOf)
-      return { type, ref, keep, append, cutsBatches: body[4] === true, keepsClaim: body[5] === true }
+      const keep = decodeLogPosition([numbers[0]!, numbers[1]!, numbers[2]!])
+      const append = (body[3] as MarkFields[]).map(decodeMarkFields)
+      return { type, ref, keep, append, truncatesBatches: body[4] === true, keepsClaim: body[5] === true }
     }
     case 'reset': {
-      const mark = markOf(body[0] as MarkFields)
+      const mark = decodeMarkFields(body[0] as MarkFields)
       return { type, ref, mark, startOffset: numbers[1]!, keepsClaim: body[2] === true }
     }
     case 'damage': {
-      const claim = positionOf([numbers[1]!, numbers[2]!, numbers[3]!])
+      const claim = decodeLogPosition([numbers[1]!, numbers[2]!, numbers[3]!])
       return { type, ref, from: body[0] as number | null, claim }
     }
     case 'log-start':
       return { type, ref, startOffset: numbers[0]! }
     case 'replica-id':
-      return { type, ref, replicaId: replicaIdOf(body[0]) }
+      return { type, ref, replicaId: decodeReplicaId(body[0]) }
     case 'purged':
       return { type, ref, endOffset: numbers[0]! }
     case 'claim':
-      return { type, ref, position: positionOf([numbers[0]!, numbers[1]!, numbers[2]!]) }
+      return { type, ref, position: decodeLogPosition([numbers[0]!, numbers[1]!, numbers[2]!]) }
     case 'segment':
       return {
         type,
         ref,
         baseOffset: numbers[0]!,
-        summary: body.length > 1 ? summaryOf(numbers.slice(1)) : null,
+        summary: body.length > 1 ? decodeSegmentSummary(numbers.slice(1)) : null,
       }
     case 'txn-index':
       return { type, ref, baseOffset: numbers[0]!, crc: numbers[1]! }
@@ -324,8 +364,8 @@ function recordOf(type: JournalRecord['type'], ref: number, body: unknown[]): Jo
   }
 }
 
-/** Brings the groups to what they are with `record`. Records of a group that is gone say nothing. */
-export function applyRecord(groups: Map<number, JournalGroup>, record: JournalRecord): void {
+/** Applies a Raft journal record to the in-memory group states. Ignores records of deleted groups. */
+export function applyJournalRecord(groups: Map<number, JournalGroup>, record: JournalRecord): void {
   if (record.type === 'create') {
     const { ref, topicId, topic, partition, replicaId, term, startOffset } = record
     const marks = new Marks(record.marks)
@@ -340,7 +380,7 @@ export function applyRecord(groups: Map<number, JournalGroup>, record: JournalRe
       marks,
       startOffset,
       isResetting: false,
-      cutOffset: null,
+      pendingTruncationOffset: null,
       hasGaps: false,
       purgedEnd: 0,
       claim: null,
@@ -369,27 +409,27 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
     case 'marks':
       group.marks.truncateTo(record.keep)
       for (const mark of record.append) group.marks.append(mark)
-      if (record.cutsBatches) group.cutOffset = record.keep.offset
+      if (record.truncatesBatches) group.pendingTruncationOffset = record.keep.offset
       group.purgedEnd = Math.min(group.purgedEnd, record.keep.offset)
-      // What conflicts was never committed: it may be forgotten.
+      // Conflicting entries were never committed, so the claim need not cover them.
       if (!record.keepsClaim && group.claim !== null && comparePositions(record.keep, group.claim) < 0)
         group.claim = record.keep
       if (group.damagedFrom !== null && record.keep.offset <= group.damagedFrom) group.damagedFrom = null
       return
     case 'reset':
-      group.marks.restart(record.mark)
+      group.marks.resetTo(record.mark)
       group.startOffset = record.startOffset
       group.isResetting = true
       group.purgedEnd = 0
-      group.cutOffset = null
+      group.pendingTruncationOffset = null
       group.damagedFrom = null
       if (!record.keepsClaim) group.claim = null
-      claim(group, { term: record.mark.term, minor: record.mark.minor, offset: record.startOffset })
+      raiseClaim(group, { term: record.mark.term, minor: record.mark.minor, offset: record.startOffset })
       return
     case 'log-start':
       group.startOffset = record.startOffset
       group.isResetting = false
-      group.cutOffset = null
+      group.pendingTruncationOffset = null
       group.marks.trimBelow(record.startOffset)
       return
     case 'replica-id':
@@ -402,11 +442,11 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
       group.purgedEnd = record.endOffset
       return
     case 'claim':
-      claim(group, record.position)
+      raiseClaim(group, record.position)
       return
     case 'damage':
       group.damagedFrom = record.from
-      claim(group, record.claim)
+      raiseClaim(group, record.claim)
       return
     case 'segment':
       if (record.summary === null) group.segments.delete(record.baseOffset)
@@ -425,7 +465,10 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
   }
 }
 
-/** A log that ends before what was claimed still owes it: a claim goes down by a cut or a reset alone. */
-function claim(group: JournalGroup, position: LogPosition): void {
+/**
+ * Raises the group's durability claim (its highest acknowledged position) to `position`. Only a truncation or
+ * reset lowers a claim, so a log that ends before its claim is known to have lost records.
+ */
+function raiseClaim(group: JournalGroup, position: LogPosition): void {
   if (group.claim === null || comparePositions(position, group.claim) > 0) group.claim = position
 }

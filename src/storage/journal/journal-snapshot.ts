@@ -1,89 +1,101 @@
 import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.ts'
-import { Marks } from '../../base/marks.ts'
-import type { Turn } from '../../base/turn.ts'
+import type { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
+import { Marks } from '../../raft/model/marks.ts'
 import {
+  decodeLogPosition,
+  decodeMarkFields,
+  decodeReplicaId,
+  decodeVotedFor,
+  encodeMarkFields,
   type JournalGroup,
+  journalPackr,
   type MarkFields,
-  markFields,
-  markOf,
-  packr,
-  positionOf,
-  replicaIdOf,
-  votedForOf,
 } from './journal-record.ts'
-import { summaryFields, summaryOf } from './segment-summary.ts'
+import { decodeSegmentSummary, encodeSegmentSummary } from './segment-summary.ts'
 
 /**
- * The format of a snapshot, all groups as one file: `MRS1` · LSN int64 · length uint32 · CRC-32C uint32 (of LSN and body)
- * · next group uint32 · body (msgpack array).
+ * The first bytes of a journal snapshot, the file that holds the state of all Raft groups. Layout: `MRS1` ·
+ * LSN int64 · length uint32 · CRC-32C uint32 (of LSN and body) · next group ID uint32 · body (MessagePack
+ * array).
  */
 const SNAPSHOT_MAGIC = 'MRS1'
 const SNAPSHOT_HEADER_BYTES = 24
-/** A msgpack array whose length follows as uint32. */
+/** The MessagePack type byte of an array with a uint32 length. */
 const ARRAY_32 = 0xdd
 const ARRAY_32_BYTES = 5
-/** The number of groups and segment summaries to encode between two clock checks: a fraction of a millisecond. */
-const SLICE_GROUPS = 128
+/**
+ * The number of groups and segment summaries to encode between two clock checks: a fraction of a millisecond.
+ */
+const SLICE_ROWS = 128
 
 /**
- * A snapshot of all groups as they are when it is begun, encoded in turns of the event loop. Whoever is about to change a group
- * says so before, and it is encoded as it is: so what is changed meanwhile is not in it.
+ * Encodes a point-in-time snapshot of all Raft groups across several event loop iterations. The journal calls
+ * `beforeChange` before modifying a group, so changes made after construction are not in the snapshot.
  */
-export class GroupsSnapshot {
+export class JournalSnapshotEncoder {
   readonly #groups: ReadonlyMap<number, JournalGroup>
   readonly #lsn: number
   readonly #nextRef: number
   readonly #parts: Buffer[] = []
-  /** Groups that were encoded before it was their turn. */
-  readonly #before = new Set<number>()
+  /** The IDs of the groups that are already in the snapshot, or must stay out of it. */
+  readonly #encodedRefs = new Set<number>()
   #count = 0
   #isDone = false
 
-  /** `lsn`: of the last record that the groups know of. Groups from `nextRef` on are yet to come. */
+  /**
+   * `lsn` is the sequence number of the last record applied to `groups`. Groups with an ID of `nextRef` or
+   * higher are newer than the snapshot.
+   */
   constructor(groups: ReadonlyMap<number, JournalGroup>, lsn: number, nextRef: number) {
     this.#groups = groups
     this.#lsn = lsn
     this.#nextRef = nextRef
   }
 
-  /** The group is about to be changed, made or deleted. */
-  changing(ref: number): void {
-    if (this.#isDone || this.#before.has(ref)) return
-    this.#before.add(ref)
+  /**
+   * Captures a group's current state in the snapshot. Call it before the group is changed, created or
+   * deleted.
+   */
+  beforeChange(ref: number): void {
+    if (this.#isDone || this.#encodedRefs.has(ref)) return
+    this.#encodedRefs.add(ref)
     const group = this.#groups.get(ref)
-    if (group !== undefined) this.#add([group])
+    if (group !== undefined) this.#encodeGroups([group])
   }
 
-  /** Encodes what is left, in turns, and resolves to the whole file. Once. */
-  async encode(turn: Turn): Promise<Buffer> {
+  /**
+   * Encodes the remaining groups, yielding to the event loop regularly, and resolves to the file's bytes.
+   * Call it only once.
+   */
+  async encode(timeSlice: TimeSlice): Promise<Buffer> {
     let slice: JournalGroup[] = []
     let sliceRows = 0
     for (const group of this.#groups.values()) {
-      if (group.ref >= this.#nextRef || this.#before.has(group.ref)) continue
-      this.#before.add(group.ref)
+      if (group.ref >= this.#nextRef || this.#encodedRefs.has(group.ref)) continue
+      this.#encodedRefs.add(group.ref)
       slice.push(group)
       sliceRows += 1 + group.segments.size
-      if (sliceRows < SLICE_GROUPS) continue
+      if (sliceRows < SLICE_ROWS) continue
       sliceRows = 0
-      this.#add(slice)
+      this.#encodeGroups(slice)
       slice = []
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
     }
-    this.#add(slice)
+    this.#encodeGroups(slice)
     this.#isDone = true
-    return this.#joined()
+    return this.#assembleFile()
   }
 
-  #add(groups: readonly JournalGroup[]): void {
+  #encodeGroups(groups: readonly JournalGroup[]): void {
     if (groups.length === 0) return
     this.#count += groups.length
-    const packed = packr.pack(groups.map(rowOf))
-    this.#parts.push(Buffer.from(packed.subarray(arrayHeadBytes(packed))))
+    const encoded = journalPackr.pack(groups.map(groupToRow))
+    this.#parts.push(Buffer.from(encoded.subarray(arrayHeaderBytes(encoded))))
   }
 
-  #joined(): Buffer {
+  #assembleFile(): Buffer {
     const bodyBytes = this.#parts.reduce((sum, part) => sum + part.length, ARRAY_32_BYTES)
     const bytes = Buffer.allocUnsafe(SNAPSHOT_HEADER_BYTES + bodyBytes)
     bytes.write(SNAPSHOT_MAGIC, 0, 'latin1')
@@ -99,14 +111,14 @@ export class GroupsSnapshot {
   }
 }
 
-/** Bytes of an array's head in msgpack. */
-function arrayHeadBytes(packed: Buffer): number {
-  const first = packed[0]!
+/** Returns the header size of an encoded MessagePack array. */
+function arrayHeaderBytes(encoded: Buffer): number {
+  const first = encoded[0]!
   if (first < 0xa0) return 1
   return first === ARRAY_32 ? ARRAY_32_BYTES : 3
 }
 
-function rowOf(group: JournalGroup): unknown[] {
+function groupToRow(group: JournalGroup): unknown[] {
   return [
     group.ref,
     Buffer.from(group.topicId, 'latin1'),
@@ -115,15 +127,15 @@ function rowOf(group: JournalGroup): unknown[] {
     group.replicaId,
     group.term,
     group.votedFor,
-    group.marks.list().map(markFields),
+    group.marks.list().map(encodeMarkFields),
     group.startOffset,
     group.isResetting,
     group.claim === null ? null : [group.claim.term, group.claim.minor, group.claim.offset],
     group.damagedFrom,
-    group.cutOffset,
+    group.pendingTruncationOffset,
     group.hasGaps,
     group.purgedEnd,
-    Array.from(group.segments, ([baseOffset, summary]) => [baseOffset, ...summaryFields(summary)]),
+    Array.from(group.segments, ([baseOffset, summary]) => [baseOffset, ...encodeSegmentSummary(summary)]),
     [...group.txnIndexCrcs],
     group.cleanedEnd,
   ]
@@ -139,13 +151,13 @@ interface JournalSnapshot {
   readonly groups: Map<number, JournalGroup>
 }
 
-/** The snapshot in these bytes; null where they are no whole one. */
-export function decodeSnapshot(bytes: Buffer): JournalSnapshot | null {
+/** Decodes a Raft journal snapshot file. Returns null if the file is incomplete or corrupt. */
+export function decodeJournalSnapshot(bytes: Buffer): JournalSnapshot | null {
   if (bytes.length < SNAPSHOT_HEADER_BYTES || bytes.toString('latin1', 0, 4) !== SNAPSHOT_MAGIC) return null
   if (readInt32(bytes, 12) !== bytes.length - SNAPSHOT_HEADER_BYTES) return null
   if (readInt32(bytes, 16) >>> 0 !== snapshotCrc(bytes)) return null
   const groups = new Map<number, JournalGroup>()
-  for (const row of packr.unpack(bytes.subarray(SNAPSHOT_HEADER_BYTES)) as unknown[][]) {
+  for (const row of journalPackr.unpack(bytes.subarray(SNAPSHOT_HEADER_BYTES)) as unknown[][]) {
     const claim = row[10] as [number, number, number] | null
     const segments = (row[15] ?? []) as number[][]
     groups.set(row[0] as number, {
@@ -153,18 +165,18 @@ export function decodeSnapshot(bytes: Buffer): JournalSnapshot | null {
       topicId: (row[1] as Buffer).toString('latin1') as Uuid,
       topic: row[2] as string,
       partition: row[3] as number,
-      replicaId: replicaIdOf(row[4]),
+      replicaId: decodeReplicaId(row[4]),
       term: row[5] as number,
-      votedFor: votedForOf(row[6]),
-      marks: new Marks((row[7] as MarkFields[]).map(markOf)),
+      votedFor: decodeVotedFor(row[6]),
+      marks: new Marks((row[7] as MarkFields[]).map(decodeMarkFields)),
       startOffset: row[8] as number,
       isResetting: row[9] as boolean,
-      claim: claim === null ? null : positionOf(claim),
+      claim: claim === null ? null : decodeLogPosition(claim),
       damagedFrom: (row[11] as number | null | undefined) ?? null,
-      cutOffset: (row[12] as number | null | undefined) ?? null,
+      pendingTruncationOffset: (row[12] as number | null | undefined) ?? null,
       hasGaps: row[13] === true,
       purgedEnd: (row[14] as number | undefined) ?? 0,
-      segments: new Map(segments.map((fields) => [fields[0]!, summaryOf(fields.slice(1))])),
+      segments: new Map(segments.map((fields) => [fields[0]!, decodeSegmentSummary(fields.slice(1))])),
       txnIndexCrcs: new Map((row[16] ?? []) as [number, number][]),
       cleanedEnd: (row[17] ?? null) as number | null,
     })

@@ -1,24 +1,46 @@
 import { assert } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
-import type { LogPosition } from '../../base/log-position.ts'
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import type { LogPosition } from '../../raft/model/log-position.ts'
 import type { DirectoryHealth } from '../files/directory-health.ts'
 import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
-import { type FileSystem, type OpenFile, syncNames, writeFully, writeSynced } from '../files/file-system.ts'
-import { untilNothingLacks } from '../files/lack-retry.ts'
-import { asStorageError, isLack, StorageError, unlessLack } from '../files/storage-error.ts'
+import {
+  type FileSystem,
+  type OpenFile,
+  syncDirectoryStrict,
+  writeFileAndSync,
+  writeFully,
+} from '../files/file-system.ts'
+import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
+import {
+  asStorageError,
+  ignoreResourceExhaustion,
+  isResourceExhaustion,
+  StorageError,
+} from '../files/storage-error.ts'
 import { loadJournal } from './journal-loader.ts'
-import { applyRecord, encodeFrame, type JournalGroup, type JournalRecord } from './journal-record.ts'
-import { GroupsSnapshot } from './journal-snapshot.ts'
+import {
+  applyJournalRecord,
+  encodeJournalFrame,
+  type JournalGroup,
+  type JournalRecord,
+} from './journal-record.ts'
+import { JournalSnapshotEncoder } from './journal-snapshot.ts'
 import { removeLsnFile, writeLsnFile } from './lsn-file.ts'
 
-/** The file grows by zeros written ahead: syncing what lies inside a file is cheaper than syncing a longer one. */
-const ROOM_BYTES = 262144
-/** Bytes of the file that are always there, if the disk has them: what a start and a stop on a full disk have to say fits. */
-const ROOM_BYTES_MIN = 131072
+/**
+ * The journal file is extended with this many zeros at a time, because fsync is cheaper if the file size does
+ * not change.
+ */
+const PREALLOCATE_BYTES = 262144
+/**
+ * The preallocated space to keep free in the file, so that startup and shutdown can write their records on a
+ * full disk.
+ */
+const HEADROOM_BYTES_MIN = 131072
 const COMPACT_BYTES = 8388608
-const CLAIM_MS = 1000
-const CLAIM_BYTES = 67108864
+const CLAIM_FLUSH_MS = 1000
+const CLAIM_FLUSH_BYTES = 67108864
 /** How long `raft.lsn` may lag behind the journal. Startup cannot detect the loss of newer records. */
 const CHECKPOINT_MS = 250
 
@@ -27,72 +49,76 @@ interface JournalOptions {
   readonly environment: Environment
   readonly health: DirectoryHealth
   readonly directory: string
-  /** Bytes of frames from which the journal is folded into a snapshot. */
+  /** The journal size, in bytes, at which the journal is compacted into a snapshot. Default: 8 MiB. */
   readonly compactBytes?: number
 }
 
 /**
- * The journal of a data directory: the memory of all its replicated logs, their terms, votes, marks, starts and claims,
- * in one file, so that any number of changes made in one turn cost one sync. A record takes effect in memory at once; it
- * survives a crash when `durable(lsn)` resolves.
+ * The Raft journal: a write-ahead log for the Raft state of all partitions in a data directory. It stores
+ * terms, votes, term marks, log start offsets and durability claims in one file, so concurrent changes share
+ * one fsync.
+ *
+ * Each record gets a log sequence number (LSN). A record takes effect in memory immediately, and survives a
+ * crash once `durable(lsn)` resolves.
  */
 export class Journal {
   readonly #options: JournalOptions
   readonly #groups: Map<number, JournalGroup>
-  readonly #wasClosed: boolean
+  readonly #wasCleanShutdown: boolean
   #nextRef: number
   #lastLsn: number
   #durableLsn: number
   #file: OpenFile
-  #end: number
-  #roomEnd: number
-  /** Bytes of frames from which it is folded. */
-  #compactAt: number
+  #endPosition: number
+  #allocatedBytes: number
+  /** The journal size that triggers the next compaction. */
+  #compactAtBytes: number
   #queue: { record: JournalRecord; lsn: number }[] = []
-  /** The snapshot that is being made, of the groups as they were. */
-  #snapshot: GroupsSnapshot | null = null
-  #isBusy = false
+  /** The snapshot that is being encoded, if any. */
+  #snapshot: JournalSnapshotEncoder | null = null
+  #isWriting = false
   #isClosing = false
   #isClosed = false
-  #waiting: {
+  #waiters: {
     lsn: number
     resolve: () => void
     reject: (error: StorageError) => void
     rejectsIfFull?: boolean
   }[] = []
-  /** The lack of disk space or file descriptors that blocks the current write, if any. */
-  #lack: StorageError | null = null
+  /** The out-of-space or out-of-file-descriptors error that blocks the current write, if any. */
+  #exhaustionError: StorageError | null = null
   #checkpointLsn = -1
   #checkpointTimer: Timer | null = null
   #checkpointing: Promise<void> | null = null
-  readonly #idle: (() => void)[] = []
-  readonly #claims = new Map<number, () => LogPosition>()
-  readonly #claimable = new Set<number>()
-  #claimableBytes = 0
+  readonly #idleWaiters: (() => void)[] = []
+  readonly #claimProviders = new Map<number, () => LogPosition>()
+  readonly #dirtyClaimRefs = new Set<number>()
+  #unclaimedBytes = 0
   #claimTimer: Timer | null = null
 
   private constructor(
     options: JournalOptions,
     file: OpenFile,
     loaded: Awaited<ReturnType<typeof loadJournal>>,
-    roomEnd: number,
+    allocatedBytes: number,
   ) {
     this.#options = options
     this.#file = file
     this.#groups = loaded.groups
-    this.#wasClosed = loaded.wasClosed
+    this.#wasCleanShutdown = loaded.wasCleanShutdown
     this.#nextRef = loaded.nextRef
     this.#lastLsn = loaded.lastLsn
     this.#durableLsn = loaded.lastLsn
-    this.#end = loaded.end
-    this.#roomEnd = roomEnd
-    this.#compactAt = this.#compactBytes
-    options.health.onFailure((error) => this.#failed(error))
+    this.#endPosition = loaded.endPosition
+    this.#allocatedBytes = allocatedBytes
+    this.#compactAtBytes = this.#compactBytes
+    options.health.onFailure((error) => this.#rejectWaiters(error))
   }
 
   /**
-   * Loads the journal of a directory, or begins one. What an interrupted write left at its end is cut off; damage
-   * before that is a StorageError `corrupt` that names the place: the directory is not to be used.
+   * Opens or creates the Raft journal of a data directory, and truncates a torn write at its end.
+   * @throws StorageError `corrupt`, with the location, if earlier records are damaged. The directory must not
+   * be used then.
    */
   static async open(options: JournalOptions): Promise<Journal> {
     const { fileSystem, directory } = options
@@ -100,10 +126,10 @@ export class Journal {
     if (loaded.lastLsn === 0) await removeLsnFile(fileSystem, directory)
     const file = await fileSystem.open(`${directory}/${JOURNAL_NAME}`, 'append-or-create')
     const byteLength = await file.byteLength()
-    // The remains of a torn write would be taken for damage behind the next one.
-    if (loaded.hasTornEnd) await file.truncate(loaded.end)
-    const journal = new Journal(options, file, loaded, loaded.hasTornEnd ? loaded.end : byteLength)
-    // What was read may only be in the page cache.
+    // Left in place, the torn bytes could be mistaken for corruption after the next write.
+    if (loaded.hasTornTail) await file.truncate(loaded.endPosition)
+    const journal = new Journal(options, file, loaded, loaded.hasTornTail ? loaded.endPosition : byteLength)
+    // The last frames may exist only in the page cache.
     await journal.#rewriteTail(loaded.syncedEnd, loaded.tail)
     await fileSystem.syncDirectory(directory)
     return journal
@@ -114,14 +140,14 @@ export class Journal {
     await this.#file.sync()
   }
 
-  /** Every group, by its ref. */
+  /** The state of every Raft group, by group ID. */
   get groups(): ReadonlyMap<number, JournalGroup> {
     return this.#groups
   }
 
-  /** Whether the last thing that was said was goodbye. */
-  get wasClosed(): boolean {
-    return this.#wasClosed
+  /** Whether the journal ended with a clean-shutdown record when it was opened. */
+  get wasCleanShutdown(): boolean {
+    return this.#wasCleanShutdown
   }
 
   get path(): string {
@@ -141,93 +167,105 @@ export class Journal {
     return this.#lastLsn
   }
 
-  /** Bytes of frames since the last snapshot. */
+  /** The number of bytes written since the last snapshot. */
   get byteLength(): number {
-    return this.#end
+    return this.#endPosition
   }
 
   nextRef(): number {
     return this.#nextRef++
   }
 
-  /** Applies a record and queues it. Returns the LSN that makes it, and all before it, durable. */
+  /**
+   * Applies a record in memory and queues it for writing. Returns its log sequence number, to pass to
+   * `durable`.
+   */
   append(record: JournalRecord): number {
     assert(!this.#isClosed, 'cannot append to a closed Raft state journal')
-    const lsn = this.#take(record)
-    this.#wake()
+    const lsn = this.#applyAndEnqueue(record)
+    this.#maybeStartWriting()
     return lsn
   }
 
-  #take(record: JournalRecord): number {
-    this.#snapshot?.changing(record.ref)
-    applyRecord(this.#groups, record)
+  #applyAndEnqueue(record: JournalRecord): number {
+    this.#snapshot?.beforeChange(record.ref)
+    applyJournalRecord(this.#groups, record)
     const lsn = ++this.#lastLsn
     this.#queue.push({ record, lsn })
     return lsn
   }
 
-  /** Resolves when everything up to `lsn` is on stable storage; rejects when the directory fails. */
+  /** Resolves when all records up to `lsn` are fsynced. Rejects if the data directory fails. */
   durable(lsn: number): Promise<void> {
     if (lsn <= this.#durableLsn) return Promise.resolve()
     const failure = this.#options.health.failure
     if (failure !== null) return Promise.reject(failure)
-    return new Promise((resolve, reject) => this.#waiting.push({ lsn, resolve, reject }))
+    return new Promise((resolve, reject) => this.#waiters.push({ lsn, resolve, reject }))
   }
 
-  /** Like `durable`, but rejects instead of waiting if the journal lacks disk space or a file descriptor. */
+  /** Like `durable`, but rejects instead of waiting if disk space or file descriptors are exhausted. */
   durableUnlessFull(lsn: number): Promise<void> {
     if (lsn <= this.#durableLsn) return Promise.resolve()
-    const failure = this.#options.health.failure ?? this.#lack
+    const failure = this.#options.health.failure ?? this.#exhaustionError
     if (failure !== null) return Promise.reject(failure)
-    return new Promise((resolve, reject) => this.#waiting.push({ lsn, resolve, reject, rejectsIfFull: true }))
+    return new Promise((resolve, reject) => this.#waiters.push({ lsn, resolve, reject, rejectsIfFull: true }))
   }
 
-  /** Calls back, synchronously, when everything up to `lsn` is on stable storage; never when the directory fails. */
+  /**
+   * Calls `callback` synchronously as soon as all records up to `lsn` are fsynced. Never calls it if the data
+   * directory fails first.
+   */
   whenDurable(lsn: number, callback: () => void): void {
     if (lsn <= this.#durableLsn) callback()
-    else this.#waiting.push({ lsn, resolve: callback, reject: () => {} })
+    else this.#waiters.push({ lsn, resolve: callback, reject: () => {} })
   }
 
-  /** Registers a function that gives a group's claim when the journal writes: what its log then holds durably. */
-  registerClaim(ref: number, position: () => LogPosition): void {
-    this.#claims.set(ref, position)
+  /**
+   * Registers a function that returns the durable position of a group's log. The journal calls it to update
+   * the group's durability claim.
+   */
+  registerClaim(ref: number, getPosition: () => LogPosition): void {
+    this.#claimProviders.set(ref, getPosition)
   }
 
-  forget(ref: number): void {
-    this.#claims.delete(ref)
-    this.#claimable.delete(ref)
+  unregisterClaim(ref: number): void {
+    this.#claimProviders.delete(ref)
+    this.#dirtyClaimRefs.delete(ref)
   }
 
-  /** `bytes` more of a group's log are durable: its claim rides with the next write, or soon makes one. */
-  claimMoved(ref: number, bytes: number): void {
+  /**
+   * Reports that `bytes` more bytes of a group's log are durable. The new durability claim is stored with the
+   * next journal write, or when a time or size threshold is reached.
+   */
+  scheduleClaimUpdate(ref: number, bytes: number): void {
     if (this.#isClosing) return
-    this.#claimable.add(ref)
-    this.#claimableBytes += bytes
-    if (this.#claimableBytes >= CLAIM_BYTES) this.writeClaims()
+    this.#dirtyClaimRefs.add(ref)
+    this.#unclaimedBytes += bytes
+    if (this.#unclaimedBytes >= CLAIM_FLUSH_BYTES) this.writeClaims()
     else
-      this.#claimTimer ??= this.#options.environment.setTimer(CLAIM_MS, () => {
+      this.#claimTimer ??= this.#options.environment.setTimer(CLAIM_FLUSH_MS, () => {
         this.#claimTimer = null
         this.writeClaims()
       })
   }
 
-  /** Queues the claims that have moved. */
+  /** Queues a journal record for each durability claim that has changed. */
   writeClaims(): void {
     this.#claimTimer?.cancel()
     this.#claimTimer = null
     if (this.#isClosed || this.#options.health.failure !== null) return
     this.#queueClaims()
-    this.#wake()
+    this.#maybeStartWriting()
   }
 
   #queueClaims(): void {
-    this.#claimableBytes = 0
-    for (const ref of this.#claimable) {
-      const position = this.#claims.get(ref)?.()
+    this.#unclaimedBytes = 0
+    for (const ref of this.#dirtyClaimRefs) {
+      const position = this.#claimProviders.get(ref)?.()
       if (position === undefined || !this.#groups.has(ref)) continue
-      this.#take({ type: 'claim', ref, position })
+      this.#applyAndEnqueue({ type: 'claim', ref, position })
     }
-    this.#claimable.clear()
+    this.#dirtyClaimRefs.clear()
   }
 
   /** Stores the durable LSN in a separate file, so that startup detects a truncated or outdated journal. */
@@ -238,100 +276,106 @@ export class Journal {
     this.#checkpointLsn = lsn
   }
 
-  #checkpointLater(): void {
+  #scheduleCheckpoint(): void {
     if (this.#isClosing || this.#checkpointTimer !== null) return
     const { environment, health } = this.#options
     this.#checkpointTimer = environment.setTimer(CHECKPOINT_MS, async () => {
       if (health.failure !== null) return
       const lsn = this.#durableLsn
       this.#checkpointing = this.checkpoint().catch((error: unknown) => {
-        if (!isLack(error)) health.fail(asStorageError(error, this.path))
+        if (!isResourceExhaustion(error)) health.fail(asStorageError(error, this.path))
       })
       await this.#checkpointing
       this.#checkpointTimer = null
-      if (this.#durableLsn > lsn) this.#checkpointLater()
+      if (this.#durableLsn > lsn) this.#scheduleCheckpoint()
     })
   }
 
-  /** Closes the journal, so that the logs need no scan at the next start. Everything else has been closed before. */
+  /**
+   * Records a clean shutdown, so that the next startup need not scan the logs, and closes the journal. Close
+   * all logs first.
+   */
   async close(): Promise<void> {
     this.#claimTimer?.cancel()
     this.#checkpointTimer?.cancel()
     this.#isClosing = true
     if (this.#options.health.failure === null) {
       this.#queueClaims()
-      await this.durable(this.append({ type: 'clean', ref: 0 })).catch(unlessLack)
+      await this.durable(this.append({ type: 'clean', ref: 0 })).catch(ignoreResourceExhaustion)
       await this.#checkpointing
-      await this.checkpoint().catch(unlessLack)
+      await this.checkpoint().catch(ignoreResourceExhaustion)
     }
     await this.abandon()
   }
 
-  /** Ends without a goodbye. */
+  /** Closes the journal without recording a clean shutdown. */
   async abandon(): Promise<void> {
     this.#isClosed = true
     this.#isClosing = true
     this.#claimTimer?.cancel()
     this.#checkpointTimer?.cancel()
     await this.#checkpointing
-    while (this.#isBusy) await new Promise<void>((resolve) => this.#idle.push(resolve))
+    while (this.#isWriting) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve))
     await this.#file.close()
   }
 
-  #wake(): void {
-    if (this.#isBusy || this.#queue.length === 0 || this.#isClosed) return
+  #maybeStartWriting(): void {
+    if (this.#isWriting || this.#queue.length === 0 || this.#isClosed) return
     if (this.#options.health.failure !== null) return
-    this.#isBusy = true
-    void this.#run()
+    this.#isWriting = true
+    void this.#writeLoop()
   }
 
-  async #run(): Promise<void> {
-    // The rest of this turn's records join the first write.
+  async #writeLoop(): Promise<void> {
+    // Let the records that are appended in the same tick join the first write.
     await Promise.resolve()
     try {
       while (this.#queue.length > 0 && this.#options.health.failure === null) {
-        await this.#writeGroup()
-        if (this.#end >= this.#compactAt && !this.#isClosing) await this.#compact()
+        await this.#writeQueued()
+        if (this.#endPosition >= this.#compactAtBytes && !this.#isClosing) await this.#compact()
       }
     } catch (error) {
       const failure = asStorageError(error, `${this.#options.directory}/${JOURNAL_NAME}`)
-      if (isLack(failure)) this.#gaveUp(failure)
+      if (isResourceExhaustion(failure)) this.#abortClose(failure)
       else this.#options.health.fail(failure)
     }
-    this.#isBusy = false
-    for (const wake of this.#idle.splice(0)) wake()
-    this.#wake()
+    this.#isWriting = false
+    for (const wake of this.#idleWaiters.splice(0)) wake()
+    this.#maybeStartWriting()
   }
 
-  /** Gives up the last record, for which there is no room: the next start finds the journal not closed, and scans the logs. */
-  #gaveUp(failure: StorageError): void {
+  /** Stops trying to write the clean-shutdown record on a full disk. The next startup will scan the logs. */
+  #abortClose(failure: StorageError): void {
     this.#isClosed = true
-    this.#failed(failure)
+    this.#rejectWaiters(failure)
   }
 
-  async #writeGroup(): Promise<void> {
-    if (this.#claimable.size > 0 && !this.#isClosed && this.#queue[0]!.record.type !== 'clean')
+  async #writeQueued(): Promise<void> {
+    if (this.#dirtyClaimRefs.size > 0 && !this.#isClosed && this.#queue[0]!.record.type !== 'clean')
       this.#queueClaims()
-    const group = this.#queue
+    const queued = this.#queue
     this.#queue = []
-    const lastLsn = group.at(-1)!.lsn
-    const frames = group.map(({ record, lsn }) => encodeFrame(record, lsn, lsn - this.#durableLsn))
+    const lastLsn = queued.at(-1)!.lsn
+    const frames = queued.map(({ record, lsn }) => encodeJournalFrame(record, lsn, lsn - this.#durableLsn))
     const bytes = frames.reduce((sum, frame) => sum + frame.length, 0)
     const joined = Buffer.allocUnsafe(bytes)
     let at = 0
     for (const frame of frames) at += frame.copy(joined, at)
-    await this.#withRoom(async () => {
-      await this.#makeRoom(this.#end + bytes)
-      await writeFully(this.#file, [joined], this.#end)
+    await this.#retryWhileExhausted(async () => {
+      await this.#preallocate(this.#endPosition + bytes)
+      await writeFully(this.#file, [joined], this.#endPosition)
     })
     await this.#sync()
-    this.#end += bytes
+    this.#endPosition += bytes
     this.#durableLsn = lastLsn
-    this.#checkpointLater()
-    this.#settle()
+    this.#scheduleCheckpoint()
+    this.#resolveWaiters()
   }
 
-  /** Lack of space in a sync is a loss like any other: what was written is not known to be on the disk. */
+  /**
+   * Fsyncs the journal file. Every failure is fatal, even ENOSPC, because the written data may not have
+   * reached the disk.
+   */
   async #sync(): Promise<void> {
     try {
       await this.#file.sync()
@@ -341,105 +385,110 @@ export class Journal {
     }
   }
 
-  async #makeRoom(end: number): Promise<void> {
-    if (end + ROOM_BYTES_MIN <= this.#roomEnd) return
-    const zeros = Buffer.alloc(Math.max(ROOM_BYTES, end - this.#roomEnd))
+  async #preallocate(end: number): Promise<void> {
+    if (end + HEADROOM_BYTES_MIN <= this.#allocatedBytes) return
+    const zeros = Buffer.alloc(Math.max(PREALLOCATE_BYTES, end - this.#allocatedBytes))
     try {
-      await writeFully(this.#file, [zeros], this.#roomEnd)
-      this.#roomEnd += zeros.length
+      await writeFully(this.#file, [zeros], this.#allocatedBytes)
+      this.#allocatedBytes += zeros.length
     } catch (error) {
-      if (end > this.#roomEnd || !isLack(error)) throw error
+      if (end > this.#allocatedBytes || !isResourceExhaustion(error)) throw error
     }
   }
 
-  /** Repeats `write`, from the start, until there is room, or a descriptor, for it. */
-  #withRoom(write: () => Promise<void>): Promise<void> {
-    return untilNothingLacks(
+  /**
+   * Retries `write` from the beginning while it fails because disk space or file descriptors are exhausted.
+   */
+  #retryWhileExhausted(write: () => Promise<void>): Promise<void> {
+    return retryOnExhaustion(
       this.#options.environment,
-      () => this.#attempt(write),
+      () => this.#tryWrite(write),
       () => this.#isClosing,
     )
   }
 
-  async #attempt(write: () => Promise<void>): Promise<void> {
+  async #tryWrite(write: () => Promise<void>): Promise<void> {
     try {
       await write()
-      this.#lack = null
+      this.#exhaustionError = null
     } catch (error) {
-      if (isLack(error)) {
-        this.#lack = error
-        for (const waiter of this.#waiting) if (waiter.rejectsIfFull) waiter.reject(error)
-        this.#waiting = this.#waiting.filter((waiter) => !waiter.rejectsIfFull)
+      if (isResourceExhaustion(error)) {
+        this.#exhaustionError = error
+        for (const waiter of this.#waiters) if (waiter.rejectsIfFull) waiter.reject(error)
+        this.#waiters = this.#waiters.filter((waiter) => !waiter.rejectsIfFull)
       }
       throw error
     }
   }
 
-  #settle(): void {
-    const done = this.#waiting.filter((waiter) => waiter.lsn <= this.#durableLsn)
-    this.#waiting = this.#waiting.filter((waiter) => waiter.lsn > this.#durableLsn)
+  #resolveWaiters(): void {
+    const done = this.#waiters.filter((waiter) => waiter.lsn <= this.#durableLsn)
+    this.#waiters = this.#waiters.filter((waiter) => waiter.lsn > this.#durableLsn)
     for (const waiter of done) waiter.resolve()
   }
 
-  #failed(error: StorageError): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const waiter of waiting) waiter.reject(error)
+  #rejectWaiters(error: StorageError): void {
+    const waiters = this.#waiters
+    this.#waiters = []
+    for (const waiter of waiters) waiter.reject(error)
   }
 
   /**
-   * Folds everything durable into a snapshot and begins the journal anew. Of both the generation before is kept: at
-   * any moment of a crash one snapshot and the journals behind it tell the whole.
+   * Writes all state to a snapshot and starts an empty journal file. The previous snapshot and journal are
+   * kept, so after a crash at any point one snapshot and the journals after it hold the complete state.
    */
   async #compact(): Promise<void> {
     const { fileSystem, directory } = this.#options
-    // Records that are queued are applied already: the snapshot is what makes them durable.
+    // Queued records are already applied, so the snapshot makes them durable.
     const snapshotLsn = this.#lastLsn
     const bytes = await this.#encodeSnapshot()
     const snapshotPath = `${directory}/${JOURNAL_SNAPSHOT_NAME}`
     const journalPath = `${directory}/${JOURNAL_NAME}`
-    const file = await this.#prepare(bytes)
-    // The journal goes on as it is until there is room for it to be folded.
+    const file = await this.#writeTemporaryFiles(bytes)
+    // Keep using the current file until there is enough disk space to compact it.
     if (file === null) return
-    const rename = (from: string, to: string) => this.#withRoom(() => fileSystem.rename(from, to))
+    const rename = (from: string, to: string) => this.#retryWhileExhausted(() => fileSystem.rename(from, to))
     if ((await fileSystem.stat(snapshotPath)) !== null) await rename(snapshotPath, `${snapshotPath}.old`)
     await rename(`${snapshotPath}.tmp`, snapshotPath)
-    await this.#withRoom(() => syncNames(fileSystem, directory))
+    await this.#retryWhileExhausted(() => syncDirectoryStrict(fileSystem, directory))
     await rename(journalPath, `${journalPath}.old`)
     await rename(`${journalPath}.tmp`, journalPath)
-    await this.#withRoom(() => syncNames(fileSystem, directory))
+    await this.#retryWhileExhausted(() => syncDirectoryStrict(fileSystem, directory))
     await this.#file.close()
     this.#file = file
-    this.#end = 0
-    this.#roomEnd = ROOM_BYTES
-    this.#compactAt = this.#compactBytes
+    this.#endPosition = 0
+    this.#allocatedBytes = PREALLOCATE_BYTES
+    this.#compactAtBytes = this.#compactBytes
     this.#queue = this.#queue.filter(({ lsn }) => lsn > snapshotLsn)
     this.#durableLsn = snapshotLsn
-    this.#settle()
+    this.#resolveWaiters()
   }
 
   async #encodeSnapshot(): Promise<Buffer> {
-    this.#snapshot = new GroupsSnapshot(this.#groups, this.#lastLsn, this.#nextRef)
-    const bytes = await this.#snapshot.encode(new Turn(this.#options.environment))
+    this.#snapshot = new JournalSnapshotEncoder(this.#groups, this.#lastLsn, this.#nextRef)
+    const bytes = await this.#snapshot.encode(new TimeSlice(this.#options.environment))
     this.#snapshot = null
     return bytes
   }
 
-  /** Writes the snapshot, and an empty journal, under names of their own. null: there is no room for them. */
-  async #prepare(snapshot: Buffer): Promise<OpenFile | null> {
+  /**
+   * Writes the snapshot and an empty journal as `.tmp` files. Resolves to the open journal file, or null if
+   * disk space or file descriptors are exhausted.
+   */
+  async #writeTemporaryFiles(snapshot: Buffer): Promise<OpenFile | null> {
     const { fileSystem, directory } = this.#options
     let file: OpenFile | null = null
     try {
-      await writeSynced(fileSystem, `${directory}/${JOURNAL_SNAPSHOT_NAME}.tmp`, snapshot)
+      await writeFileAndSync(fileSystem, `${directory}/${JOURNAL_SNAPSHOT_NAME}.tmp`, snapshot)
       file = await fileSystem.open(`${directory}/${JOURNAL_NAME}.tmp`, 'append-or-create')
       await file.truncate(0)
-      await writeFully(file, [Buffer.alloc(ROOM_BYTES)], 0)
+      await writeFully(file, [Buffer.alloc(PREALLOCATE_BYTES)], 0)
       await file.sync()
       return file
     } catch (error) {
       await file?.close()
-      if (!isLack(error)) throw error
-      this.#compactAt = this.#end + this.#compactBytes / 8
+      if (!isResourceExhaustion(error)) throw error
+      this.#compactAtBytes = this.#endPosition + this.#compactBytes / 8
       return null
     }
   }

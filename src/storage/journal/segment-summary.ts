@@ -1,19 +1,20 @@
 /**
- * The journal's description of a segment, by which startup verifies the segment's files without reading its batches.
- * Kafka's index formats have no checksum, and a segment file does not record where it should end.
+ * The sizes and checksums of a segment's files, stored in the Raft journal. Startup uses them to verify the
+ * files without reading the batches. Kafka's index formats have no checksum, and a segment file does not
+ * record its expected size.
  */
 export interface SegmentSummary {
   /** The length of the `.index` file when it was last written, and the CRC-32C of those bytes. */
   readonly indexBytes: number
   readonly indexCrc: number
-  /** The same for the `.timeindex` file. */
+  /** The length of the `.timeindex` file when it was last written, and the CRC-32C of those bytes. */
   readonly timeIndexBytes: number
   readonly timeIndexCrc: number
-  /** null while the segment is active. */
+  /** The segment's final size, end offset and largest timestamp, or null while the segment is active. */
   readonly closed: ClosedSegment | null
 }
 
-/** The contents of a segment that receives no more batches. */
+/** The final size, end offset and largest timestamp of a segment that has been rolled. */
 export interface ClosedSegment {
   readonly byteLength: number
   readonly endOffset: number
@@ -21,20 +22,28 @@ export interface ClosedSegment {
   readonly maxTimestampOffset: number
 }
 
-/** Encodes a summary for the journal: four numbers for the indexes, and four more if the segment is closed. */
-export function summaryFields(summary: SegmentSummary): number[] {
+/**
+ * Encodes a summary for the journal: four numbers for the indexes, and four more if the segment is closed.
+ */
+export function encodeSegmentSummary(summary: SegmentSummary): number[] {
   const { indexBytes, indexCrc, timeIndexBytes, timeIndexCrc, closed } = summary
   const fields = [indexBytes, indexCrc, timeIndexBytes, timeIndexCrc]
   if (closed === null) return fields
   return [...fields, closed.byteLength, closed.endOffset, closed.maxTimestamp, closed.maxTimestampOffset]
 }
 
-/** Decodes the result of `summaryFields`. */
-export function summaryOf(fields: readonly number[]): SegmentSummary {
-  const at = (index: number): number => fields[index]!
+/** Decodes the result of `encodeSegmentSummary`. */
+export function decodeSegmentSummary(fields: readonly number[]): SegmentSummary {
+  const field = (index: number): number => fields[index]!
   const closed =
     fields.length > 4
-      ? { byteLength: at(4), endOffset: at(5), maxTimestamp: at(6), maxTimestampOffset: at(7) }
+      ? { byteLength: field(4), endOffset: field(5), maxTimestamp: field(6), maxTimestampOffset: field(7) }
       : null
-  return { indexBytes: at(0), indexCrc: at(1), timeIndexBytes: at(2), timeIndexCrc: at(3), closed }
+  return {
+    indexBytes: field(0),
+    indexCrc: field(1),
+    timeIndexBytes: field(2),
+    timeIndexCrc: field(3),
+    closed,
+  }
 }

@@ -4,8 +4,8 @@ import type { FileSystem } from '../files/file-system.ts'
 import type { Segment } from './segment.ts'
 
 /** A queued write of one batch. */
-export interface Entry {
-  /** null: only the segment is to be made, or it is written. */
+export interface QueuedBatchWrite {
+  /** The batch, or null if it has been written or the entry only creates the segment file. */
   buffer: Buffer | null
   readonly segment: Segment
   readonly position: number
@@ -17,15 +17,18 @@ export interface AppenderOptions {
   readonly fileSystem: FileSystem
   readonly environment: Environment
   readonly health: DirectoryHealth
-  /** The log's directory, synced when a file was made in it. */
+  /** The log's directory, which is fsynced after a segment file is created. */
   readonly directory: string
   readonly segment: Segment
   readonly endOffset: number
-  isCached(): boolean
-  /** Whether somebody waits for what is written, before it is durable. */
-  isWrittenAwaited(): boolean
-  /** `from` is complete and synced, `to` comes next: the time for what belongs between them. */
+  isCachedMode(): boolean
+  /** Returns whether any caller is waiting for batches to be written, as opposed to fsynced. */
+  hasWriteWaiters(): boolean
+  /**
+   * Called during a roll, after segment `from` is fully written and fsynced, and before the file of `to` is
+   * created.
+   */
   onRoll(from: Segment, to: Segment): Promise<void>
-  /** Written or durable end moved, or fullness changed. */
+  /** Called when the written or durable end offset advances, or when writes become blocked or unblocked. */
   onProgress(): void
 }

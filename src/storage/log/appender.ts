@@ -1,57 +1,69 @@
 import { assert } from '../../base/assert.ts'
 import type { Timer } from '../../base/environment.ts'
 import { writeFully } from '../files/file-system.ts'
-import { LACK_RETRY_MS } from '../files/lack-retry.ts'
-import { asStorageError, isLack, type Lack, StorageError } from '../files/storage-error.ts'
-import type { AppenderOptions, Entry } from './appender-types.ts'
-import { Flushes } from './flushes.ts'
+import { EXHAUSTION_RETRY_MS } from '../files/retry-on-exhaustion.ts'
+import {
+  asStorageError,
+  isResourceExhaustion,
+  type ResourceExhaustion,
+  StorageError,
+} from '../files/storage-error.ts'
+import type { AppenderOptions, QueuedBatchWrite } from './appender-types.ts'
+import { FlushWaiters } from './flush-waiters.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentFile } from './segment-file.ts'
 
-/** Bounds of one write: IOV_MAX of Linux, and less than the 2 MiB from which on the page cache takes huge pages (bench/where-the-time-goes.md). */
+/**
+ * The limits of one vectored write: Linux's IOV_MAX, and a size below the 2 MiB at which the page cache uses
+ * huge pages (bench/where-the-time-goes.md).
+ */
 const GROUP_BATCHES_MAX = 1024
 const GROUP_BYTES_MAX = 1048576
-/** Smallest write that is made while a sync runs: less waits for it to end, and grows into one write, which is synced with it where that does. */
+/**
+ * The smallest write that may start during an fsync. Less data waits for the fsync to finish and accumulates
+ * into one write. A write below this size may be combined with its fsync.
+ */
 const OVERLAP_BYTES_MIN = 65536
-/** The time, and the bytes, after which a sync follows in the cached mode. */
+/** In `cached` durability mode, a background fsync starts after this time or after `CACHED_SYNC_BYTES`. */
 const CACHED_SYNC_MS = 100
 const CACHED_SYNC_BYTES = 262144
 
 /**
- * Group commit of one log: what is queued while the disk is busy goes out as one write and, by policy, one sync. The
- * buffers are borrowed until written. When the disk is full, or descriptors have run out, the file is cut back to whole
- * batches, nothing queued is lost, and writing goes on when there is room again; any other failure ends the directory (see DirectoryHealth).
+ * Writes one log's batches with group commit: batches queued while the disk is busy share one write and,
+ * depending on the durability mode, one fsync. Callers must not modify a buffer until it is written.
+ *
+ * If disk space or file descriptors run out, the file is truncated to the last complete batch, and the queued
+ * writes are retried later. Any other error fails the data directory (see `DirectoryHealth`).
  */
 export class Appender {
-  /** Made durable since the start. Read only for others. */
+  /** The bytes fsynced since the log was opened. Read-only outside this class. */
   syncedBytes = 0
-  /** Appended and not yet written. Read only for others. */
+  /** The bytes appended but not yet written. Read-only outside this class. */
   queuedBytes = 0
   readonly #options: AppenderOptions
-  #queue: Entry[] = []
+  #queue: QueuedBatchWrite[] = []
   #head = 0
   #writtenEnd: number
   #durableEnd: number
-  /** Segment that is being written, and how far. */
+  /** The segment that is being written. */
   #segment: Segment
   #writtenPosition: number
-  /** The file of the segment; null between one that is complete and the next. */
+  /** The current segment's file, or null during a roll. */
   #file: SegmentFile | null
   #unsyncedBytes = 0
-  #nameUnsynced = false
-  /** Raised when the end goes back: results of operations that were under way then don't count. */
+  #needsDirectorySync = false
+  /** Incremented by each truncation, so that the results of I/O that was in flight are discarded. */
   #generation = 0
   #isWriting = false
   #isSyncing = false
-  #pauses = 0
-  /** The lack that is waited for before anything more is written. */
-  #lack: Lack | null = null
+  #pauseCount = 0
+  #exhaustion: ResourceExhaustion | null = null
   #isClosed = false
   #syncTimer: Timer | null = null
   #probeTimer: Timer | null = null
-  readonly #idle: (() => void)[] = []
-  #whenFull: (() => void)[] = []
-  readonly #flushes = new Flushes()
+  readonly #operationWaiters: (() => void)[] = []
+  #exhaustionWaiters: (() => void)[] = []
+  readonly #flushWaiters = new FlushWaiters()
 
   constructor(options: AppenderOptions) {
     this.#options = options
@@ -70,17 +82,20 @@ export class Appender {
     return this.#durableEnd
   }
 
-  /** The lack that is waited for before anything more is written: room, or a descriptor; null: none. */
-  get lack(): Lack | null {
-    return this.#lack
+  /**
+   * The exhausted resource (disk space or file descriptors) that blocks writes, or null if writes are not
+   * blocked.
+   */
+  get exhaustion(): ResourceExhaustion | null {
+    return this.#exhaustion
   }
 
-  /** Segment that is being written: those before it are complete. */
+  /** The segment that is being written. All earlier segments are fully written. */
   get segment(): Segment {
     return this.#segment
   }
 
-  /** Bytes of `segment` that are in its file. */
+  /** Returns how many bytes of `segment` have been written to its file. */
   writtenBytes(segment: Segment): number {
     if (segment === this.#segment) return this.#writtenPosition
     return segment.baseOffset < this.#segment.baseOffset ? segment.byteLength : 0
@@ -89,159 +104,177 @@ export class Appender {
   enqueue(buffer: Buffer, segment: Segment, position: number, endOffset: number): void {
     this.queuedBytes += buffer.length
     this.#push(buffer, segment, position, endOffset)
-    this.#wake()
+    this.#maybeStartIo()
   }
 
-  /** Queues the making of a segment that has no batch yet. */
+  /** Queues the creation of an empty segment's file. */
   enqueueSegment(segment: Segment): void {
     this.#push(null, segment, 0, segment.baseOffset)
-    this.#wake()
+    this.#maybeStartIo()
   }
 
   #push(buffer: Buffer | null, segment: Segment, position: number, endOffset: number): void {
     this.#queue.push({ buffer, segment, position, endOffset })
   }
 
-  /** Starts what is queued; for the owner to call once when the log is set up. */
+  /** Starts writing queued batches. Call it once, after the log is initialized. */
   start(): void {
-    this.#wake()
+    this.#maybeStartIo()
   }
 
-  /** Resolves when everything queued so far, or what lies before `endOffset`, is on stable storage. */
+  /** Resolves when all batches below `endOffset` are fsynced. Default: everything queued so far. */
   flush(endOffset: number = this.#lastQueuedEnd()): Promise<void> {
     const failure = this.#options.health.failure
     if (failure !== null) return Promise.reject(failure)
     if (this.#isFlushed(endOffset)) return Promise.resolve()
-    if (this.#isClosed) return Promise.reject(this.#closedUnwritten())
-    const flushed = this.#flushes.add(endOffset)
-    this.#wake()
+    if (this.#isClosed) return Promise.reject(this.#closedError())
+    const flushed = this.#flushWaiters.add(endOffset)
+    this.#maybeStartIo()
     return flushed
   }
 
   #isFlushed(endOffset: number): boolean {
-    return this.#durableEnd >= endOffset && this.#head === this.#queue.length && !this.#nameUnsynced
+    return this.#durableEnd >= endOffset && this.#head === this.#queue.length && !this.#needsDirectorySync
   }
 
   #lastQueuedEnd(): number {
     return this.#queue.at(-1)?.endOffset ?? this.#writtenEnd
   }
 
-  /** Resolves when nothing is under way; nothing starts until as many `resume`s. */
+  /**
+   * Suspends writing and resolves when no write or fsync is in flight. Each call needs a matching `resume`.
+   */
   async pause(): Promise<void> {
-    this.#pauses++
-    while (this.#isWriting || this.#isSyncing) await this.#somethingEnds()
+    this.#pauseCount++
+    while (this.#isWriting || this.#isSyncing) await this.#waitForOperation()
   }
 
-  #somethingEnds(): Promise<void> {
-    return new Promise((resolve) => this.#idle.push(resolve))
+  #waitForOperation(): Promise<void> {
+    return new Promise((resolve) => this.#operationWaiters.push(resolve))
   }
 
   resume(): void {
-    assert(this.#pauses > 0, 'log writes were resumed more often than they were paused')
-    this.#pauses--
-    this.#wake()
+    assert(this.#pauseCount > 0, 'log writes were resumed more often than they were paused')
+    this.#pauseCount--
+    this.#maybeStartIo()
   }
 
-  /** The log ends at `endOffset` from now on: nothing behind it counts, whatever is still under way. */
-  cut(endOffset: number): void {
+  /**
+   * Lowers the end offset in memory: drops queued batches beyond `endOffset` and ignores the results of I/O
+   * in flight.
+   */
+  truncateTo(endOffset: number): void {
     this.#generation++
-    const kept = this.#queue.slice(this.#head).filter((entry) => entry.endOffset <= endOffset)
-    this.#queue = kept
+    const remaining = this.#queue.slice(this.#head).filter((entry) => entry.endOffset <= endOffset)
+    this.#queue = remaining
     this.#head = 0
-    this.queuedBytes = kept.reduce((sum, entry) => sum + (entry.buffer?.length ?? 0), 0)
+    this.queuedBytes = remaining.reduce((sum, entry) => sum + (entry.buffer?.length ?? 0), 0)
     this.#writtenEnd = Math.min(this.#writtenEnd, endOffset)
     this.#durableEnd = Math.min(this.#durableEnd, endOffset)
-    this.#flushes.cut(endOffset)
+    this.#flushWaiters.truncateTo(endOffset)
   }
 
-  /** Resolves when nothing is queued any more: all is in the files, or the log is closed or failed. */
-  async drained(): Promise<void> {
-    while (this.#isQueued) await this.#somethingEnds()
+  /** Resolves when all queued batches are written, or the log is closed or has failed. */
+  async drain(): Promise<void> {
+    while (this.#hasQueuedWrites) await this.#waitForOperation()
   }
 
-  /** Waits as `drained` does, and resolves to true; to false as soon as there is no room for what is queued. */
-  async drainedUnlessFull(): Promise<boolean> {
-    while (this.#isQueued && this.#lack === null) await this.#somethingEnds()
-    return !this.#isQueued
+  /**
+   * Like `drain`, but resolves to false as soon as disk space or file descriptors run out, and to true
+   * otherwise.
+   */
+  async drainUnlessFull(): Promise<boolean> {
+    while (this.#hasQueuedWrites && this.#exhaustion === null) await this.#waitForOperation()
+    return !this.#hasQueuedWrites
   }
 
-  get #isQueued(): boolean {
+  get #hasQueuedWrites(): boolean {
     return this.#head < this.#queue.length && !this.#isClosed && this.#options.health.failure === null
   }
 
-  /** Waits as `flush` of all that is queued does, and resolves to true; to false as soon as there is no room for it. */
-  flushed(): Promise<boolean> {
-    if (this.#lack !== null) return Promise.resolve(false)
-    // Whoever has nothing to wait for leaves nothing behind that would be called some day.
+  /**
+   * Resolves to true when all queued batches are fsynced, or to false as soon as disk space or file
+   * descriptors run out.
+   */
+  flushUnlessFull(): Promise<boolean> {
+    if (this.#exhaustion !== null) return Promise.resolve(false)
+    // Return early to avoid registering a waiter that nothing would remove.
     if (this.#isFlushed(this.#lastQueuedEnd()) && this.#options.health.failure === null)
       return Promise.resolve(true)
-    const full = new Promise<boolean>((resolve) => this.#whenFull.push(() => resolve(false)))
+    const full = new Promise<boolean>((resolve) => this.#exhaustionWaiters.push(() => resolve(false)))
     return Promise.race([this.flush().then(() => true), full])
   }
 
-  /** Cuts the files to the log's new end, which is that of `segment`, while paused and drained. */
-  async cutFiles(segment: Segment, endOffset: number): Promise<void> {
-    assert(this.#pauses > 0 && !this.#isWriting && !this.#isSyncing, 'log truncated during a write')
+  /**
+   * Truncates the files of `segment`, the log's new last segment, to its in-memory size. The appender must be
+   * drained and paused.
+   */
+  async truncateFiles(segment: Segment, endOffset: number): Promise<void> {
+    assert(this.#pauseCount > 0 && !this.#isWriting && !this.#isSyncing, 'log truncated during a write')
     if (!segment.isOnDisk && segment !== this.#segment) {
-      // The one before is whole, and is completed as for any other roll before this one is made.
+      // The previous segment needs no truncation. A normal roll seals it before this segment's file is
+      // created.
       this.#writtenEnd = endOffset
       return this.#push(null, segment, 0, endOffset)
     }
     if (segment.isOnDisk) {
-      await segment.cutFiles()
+      await segment.truncateFiles()
       await segment.file.sync()
-      if (this.#nameUnsynced) await this.#options.fileSystem.syncDirectory(this.#options.directory)
+      if (this.#needsDirectorySync) await this.#options.fileSystem.syncDirectory(this.#options.directory)
     }
-    this.#restart(segment, endOffset)
+    this.#resetPositions(segment, endOffset)
   }
 
-  #restart(segment: Segment, endOffset: number): void {
+  #resetPositions(segment: Segment, endOffset: number): void {
     this.#segment = segment
-    this.#needFile(segment.file)
+    this.#setCurrentFile(segment.file)
     this.#writtenPosition = segment.byteLength
     this.#writtenEnd = endOffset
     this.#durableEnd = endOffset
     this.#unsyncedBytes = 0
-    this.#nameUnsynced = false
+    this.#needsDirectorySync = false
   }
 
-  /** Continues in `next`, while paused. The batches that are queued for the current segment move there through `add`. */
-  continueIn(next: Segment, add: (batch: Buffer) => number): void {
+  /**
+   * Switches writing to segment `next`, and moves the current segment's queued batches there. `add` returns
+   * each batch's new position. The appender must be paused.
+   */
+  redirectTo(next: Segment, add: (batch: Buffer) => number): void {
     this.#queue = this.#queue.slice(this.#head).map((entry) => {
       if (entry.segment !== this.#segment) return entry
       return { ...entry, segment: next, position: entry.buffer === null ? 0 : add(entry.buffer) }
     })
     this.#head = 0
     this.#segment = next
-    this.#needFile(next.file)
+    this.#setCurrentFile(next.file)
     this.#writtenPosition = 0
   }
 
-  /** Starts over with an empty segment, while paused: nothing of before counts. */
-  startOver(segment: Segment): void {
-    this.cut(-1)
-    this.#restart(segment, segment.baseOffset)
+  /** Discards all queued writes and continues in the empty `segment`. The appender must be paused. */
+  reset(segment: Segment): void {
+    this.truncateTo(-1)
+    this.#resetPositions(segment, segment.baseOffset)
   }
 
-  /** Closes the appender: nothing is written any more; what is queued is dropped. Resolves when nothing is under way. */
+  /** Stops writing and drops the queued batches. Resolves when no I/O is in flight. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#options.health.foundRoom(this.#options.directory)
+    this.#options.health.clearExhaustion(this.#options.directory)
     this.#cancelTimers()
-    for (const wake of this.#idle.splice(0)) wake()
+    for (const wake of this.#operationWaiters.splice(0)) wake()
     await this.pause()
-    if (this.#flushes.count > 0) this.#flushes.reject(this.#closedUnwritten())
+    if (this.#flushWaiters.count > 0) this.#flushWaiters.rejectAll(this.#closedError())
   }
 
-  #closedUnwritten(): StorageError {
+  #closedError(): StorageError {
     return new StorageError('io', this.#options.directory, 'the log was closed before the batch was written')
   }
 
-  /** The directory has failed: nobody need wait any longer. */
-  failed(error: StorageError): void {
+  /** Rejects pending flushes and wakes all other waiters after the data directory has failed. */
+  handleDirectoryFailure(error: StorageError): void {
     this.#cancelTimers()
-    this.#flushes.reject(error)
-    for (const wake of this.#idle.splice(0)) wake()
+    this.#flushWaiters.rejectAll(error)
+    for (const wake of this.#operationWaiters.splice(0)) wake()
   }
 
   #cancelTimers(): void {
@@ -250,44 +283,44 @@ export class Appender {
   }
 
   get #isStopped(): boolean {
-    return this.#pauses > 0 || this.#isClosed || this.#options.health.failure !== null
+    return this.#pauseCount > 0 || this.#isClosed || this.#options.health.failure !== null
   }
 
-  /** Starts a write and a sync where there is something for them and none is running. */
-  #wake(): void {
+  /** Starts a write or an fsync if one is needed and none is running. */
+  #maybeStartIo(): void {
     if (this.#file !== null) this.#file.isInUse = !this.#isIdle
     // On a full disk, a flush still syncs the batches that were written.
-    const syncsOnly =
-      this.#lack === 'no-space' && this.#flushes.count > 0 && this.#durableEnd < this.#writtenEnd
-    if (this.#isStopped || (this.#lack !== null && !syncsOnly)) return
-    if (!syncsOnly && !this.#isWriting && this.#head < this.#queue.length && this.#mayWrite()) {
+    const isSyncOnly =
+      this.#exhaustion === 'no-space' && this.#flushWaiters.count > 0 && this.#durableEnd < this.#writtenEnd
+    if (this.#isStopped || (this.#exhaustion !== null && !isSyncOnly)) return
+    if (!isSyncOnly && !this.#isWriting && this.#head < this.#queue.length && this.#canWrite()) {
       this.#isWriting = true
       void this.#writeGroups()
     }
-    if (!this.#isSyncing && !this.#isWriting && this.#mustSync()) this.#startSync()
+    if (!this.#isSyncing && !this.#isWriting && this.#shouldSync()) this.#startSync()
   }
 
-  /** The file that is not to be closed while there is something to do. */
-  #needFile(file: SegmentFile | null): void {
+  /** Sets the file to keep open while writes or fsyncs are pending, and releases the previous file. */
+  #setCurrentFile(file: SegmentFile | null): void {
     if (this.#file !== null) this.#file.isInUse = false
     this.#file = file
     if (file !== null) file.isInUse = !this.#isIdle
   }
 
-  /** Whether nothing is to be written or synced: the file is not needed. */
+  /** Whether nothing remains to be written or fsynced, so that the file may be closed. */
   get #isIdle(): boolean {
     if (this.#isClosed) return true
     if (this.#head < this.#queue.length || this.#isWriting || this.#isSyncing) return false
-    return this.#durableEnd >= this.#writtenEnd && !this.#nameUnsynced
+    return this.#durableEnd >= this.#writtenEnd && !this.#needsDirectorySync
   }
 
-  #mayWrite(): boolean {
-    return !this.#isSyncing || this.queuedBytes >= OVERLAP_BYTES_MIN || this.#options.isCached()
+  #canWrite(): boolean {
+    return !this.#isSyncing || this.queuedBytes >= OVERLAP_BYTES_MIN || this.#options.isCachedMode()
   }
 
-  #mustSync(): boolean {
-    if (this.#durableEnd >= this.#writtenEnd && !this.#nameUnsynced) return false
-    if (!this.#options.isCached() || this.#flushes.count > 0) return true
+  #shouldSync(): boolean {
+    if (this.#durableEnd >= this.#writtenEnd && !this.#needsDirectorySync) return false
+    if (!this.#options.isCachedMode() || this.#flushWaiters.count > 0) return true
     if (this.#unsyncedBytes >= CACHED_SYNC_BYTES) return true
     this.#syncTimer ??= this.#options.environment.setTimer(CACHED_SYNC_MS, () => {
       this.#syncTimer = null
@@ -297,39 +330,42 @@ export class Appender {
   }
 
   async #writeGroups(): Promise<void> {
-    // The rest of this turn's batches join the first group.
+    // Let the batches that are appended in the same tick join the first write.
     await Promise.resolve()
     try {
-      while (!this.#isStopped && this.#head < this.#queue.length && this.#mayWrite()) {
+      while (!this.#isStopped && this.#head < this.#queue.length && this.#canWrite()) {
         const entry = this.#queue[this.#head]!
         if (entry.segment !== this.#segment || !entry.segment.isOnDisk)
-          await this.#changeSegment(entry.segment)
+          await this.#switchSegment(entry.segment)
         else await this.#writeGroup(entry.segment)
-        if (!this.#isSyncing && this.#mustSync()) this.#startSync()
+        if (!this.#isSyncing && this.#shouldSync()) this.#startSync()
       }
     } catch (error) {
-      await this.#writeFailed(asStorageError(error, this.#segment.logPath))
+      await this.#handleWriteError(asStorageError(error, this.#segment.logPath))
     }
     this.#isWriting = false
-    this.#settle()
+    this.#finishOperation()
   }
 
-  /** Completes the segment before, and makes the file of the next: both are durable before a batch is. */
-  async #changeSegment(next: Segment): Promise<void> {
+  /**
+   * Seals the current segment and creates the file of `next`. Both steps become durable before any batch in
+   * `next` does.
+   */
+  async #switchSegment(next: Segment): Promise<void> {
     const generation = this.#generation
     if (next !== this.#segment) {
-      while (this.#isSyncing) await this.#somethingEnds()
+      while (this.#isSyncing) await this.#waitForOperation()
       await this.#sync()
       if (generation !== this.#generation || this.#isStopped) return
       await this.#options.onRoll(this.#segment, next)
-      this.#needFile(null)
+      this.#setCurrentFile(null)
     }
     await next.file.use(async () => {})
-    // Also if the log was cut meanwhile: the file is there now, and may come to be needed.
-    this.#nameUnsynced = true
+    // Set this even after a concurrent truncation: the file now exists and may be used later.
+    this.#needsDirectorySync = true
     if (generation !== this.#generation) return
     this.#segment = next
-    this.#needFile(next.file)
+    this.#setCurrentFile(next.file)
     this.#writtenPosition = 0
     while (this.#head < this.#queue.length && this.#queue[this.#head]!.buffer === null) this.#head++
     this.#shrinkQueue()
@@ -351,11 +387,12 @@ export class Appender {
       endOffset = entry.endOffset
     }
     const generation = this.#generation
-    const isSynced = this.#writesSynced(bytes)
+    const isSynced = this.#shouldSyncOnWrite(bytes)
     await segment.file.use((file) => writeFully(file, buffers, this.#writtenPosition, isSynced))
     if (generation !== this.#generation) return
-    // A written entry lets its request frame go, however long the queue stays.
-    for (let spent = this.#head; spent < index; spent++) this.#queue[spent]!.buffer = null
+    // Drop the written buffers now, so that a long queue does not retain their request frames.
+    for (let writtenIndex = this.#head; writtenIndex < index; writtenIndex++)
+      this.#queue[writtenIndex]!.buffer = null
     this.#head = index
     this.#shrinkQueue()
     this.queuedBytes -= bytes
@@ -366,14 +403,21 @@ export class Appender {
       this.syncedBytes += bytes
     } else this.#unsyncedBytes += bytes
     this.#options.onProgress()
-    this.#settleFlushes()
+    this.#resolveFlushes()
   }
 
-  /** Whether a group is to be durable as soon as it is written: a small one, with nothing unsynced before it. */
-  #writesSynced(bytes: number): boolean {
-    const isAlone = this.#durableEnd === this.#writtenEnd && !this.#isSyncing && !this.#nameUnsynced
+  /**
+   * Returns whether to write and fsync in one call. That applies to a small write with no unsynced data
+   * before it.
+   */
+  #shouldSyncOnWrite(bytes: number): boolean {
+    const isFullySynced =
+      this.#durableEnd === this.#writtenEnd && !this.#isSyncing && !this.#needsDirectorySync
     return (
-      isAlone && bytes < OVERLAP_BYTES_MIN && !this.#options.isCached() && !this.#options.isWrittenAwaited()
+      isFullySynced &&
+      bytes < OVERLAP_BYTES_MIN &&
+      !this.#options.isCachedMode() &&
+      !this.#options.hasWriteWaiters()
     )
   }
 
@@ -397,55 +441,56 @@ export class Appender {
   async #runSync(): Promise<void> {
     try {
       do await this.#sync()
-      while (!this.#isStopped && !this.#isWriting && this.#head === this.#queue.length && this.#mustSync())
+      while (!this.#isStopped && !this.#isWriting && this.#head === this.#queue.length && this.#shouldSync())
     } catch (error) {
-      if (isLack(error)) this.#wait(error.fault)
+      if (isResourceExhaustion(error)) this.#blockWrites(error.fault)
       else this.#options.health.fail(asStorageError(error, this.#segment.logPath))
     }
     this.#isSyncing = false
-    this.#settle()
+    this.#finishOperation()
   }
 
-  /** Makes durable what is written now. A failure is not to be tried again. */
+  /** Fsyncs everything written so far. A failed fsync must not be retried, so it fails the data directory. */
   async #sync(): Promise<void> {
     const segment = this.#segment
     if (!segment.isOnDisk) return
     const generation = this.#generation
     const endOffset = this.#writtenEnd
-    const isNew = this.#nameUnsynced
+    const needsDirectorySync = this.#needsDirectorySync
     const bytes = this.#unsyncedBytes
     try {
       await segment.file.sync()
-      if (isNew) await this.#options.fileSystem.syncDirectory(this.#options.directory)
+      if (needsDirectorySync) await this.#options.fileSystem.syncDirectory(this.#options.directory)
     } catch (error) {
-      // Without a descriptor nothing was tried. Lack of space in a sync is a loss like any other.
-      if (isLack(error) && error.fault === 'no-descriptors') throw error
+      // Without a file descriptor, the fsync was never attempted. ENOSPC from fsync may mean lost data, like
+      // any other error.
+      if (isResourceExhaustion(error) && error.fault === 'no-descriptors') throw error
       const failure = asStorageError(error, segment.logPath)
       this.#options.health.fail(new StorageError('io', failure.path, failure.message, { cause: error }))
       return
     }
     if (generation !== this.#generation) return
-    if (isNew && segment === this.#segment) this.#nameUnsynced = false
+    if (needsDirectorySync && segment === this.#segment) this.#needsDirectorySync = false
     this.#unsyncedBytes -= bytes
     this.syncedBytes += bytes
-    // A write that was synced by itself may have ended meanwhile.
-    if (this.#durableEnd >= endOffset) return this.#settleFlushes()
+    // A combined write and fsync may have advanced the durable end in the meantime.
+    if (this.#durableEnd >= endOffset) return this.#resolveFlushes()
     this.#durableEnd = endOffset
     this.#options.onProgress()
-    this.#settleFlushes()
+    this.#resolveFlushes()
   }
 
-  #settleFlushes(): void {
-    if (this.#flushes.settle(this.#durableEnd)) this.#whenFull = []
+  #resolveFlushes(): void {
+    if (this.#flushWaiters.resolveUpTo(this.#durableEnd)) this.#exhaustionWaiters = []
   }
 
-  #settle(): void {
-    for (const wake of this.#idle.splice(0)) wake()
-    this.#wake()
+  #finishOperation(): void {
+    for (const wake of this.#operationWaiters.splice(0)) wake()
+    this.#maybeStartIo()
   }
 
-  async #writeFailed(error: StorageError): Promise<void> {
-    if (!isLack(error)) {
+  async #handleWriteError(error: StorageError): Promise<void> {
+    if (!isResourceExhaustion(error)) {
       this.#options.health.fail(error)
       return
     }
@@ -458,30 +503,30 @@ export class Appender {
       this.#options.health.fail(asStorageError(cause, segment.logPath))
       return
     }
-    this.#wait(error.fault)
+    this.#blockWrites(error.fault)
   }
 
-  #wait(lack: Lack): void {
-    this.#lack = lack
-    for (const found of this.#whenFull.splice(0)) found()
-    this.#options.health.foundFull(this.#options.directory, lack)
+  #blockWrites(exhaustion: ResourceExhaustion): void {
+    this.#exhaustion = exhaustion
+    for (const notify of this.#exhaustionWaiters.splice(0)) notify()
+    this.#options.health.reportExhaustion(this.#options.directory, exhaustion)
     this.#options.onProgress()
-    this.#probe()
+    this.#scheduleProbe()
   }
 
-  /** Looks from time to time whether there is room again. */
-  #probe(): void {
+  /** Polls the free disk space, and resumes writing once the queued batches fit. */
+  #scheduleProbe(): void {
     this.#probeTimer?.cancel()
-    this.#probeTimer = this.#options.environment.setTimer(LACK_RETRY_MS, () => {
+    this.#probeTimer = this.#options.environment.setTimer(EXHAUSTION_RETRY_MS, () => {
       this.#probeTimer = null
       void this.#options.fileSystem.freeBytes(this.#options.directory).then(
         (bytes) => {
           if (this.#isClosed || this.#options.health.failure !== null) return
-          if (bytes <= this.queuedBytes && this.#lack === 'no-space') return this.#probe()
-          this.#lack = null
-          this.#options.health.foundRoom(this.#options.directory)
+          if (bytes <= this.queuedBytes && this.#exhaustion === 'no-space') return this.#scheduleProbe()
+          this.#exhaustion = null
+          this.#options.health.clearExhaustion(this.#options.directory)
           this.#options.onProgress()
-          this.#wake()
+          this.#maybeStartIo()
         },
         (error) => this.#options.health.fail(asStorageError(error, this.#options.directory)),
       )

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest'
-import { batchBytes, batchIsControl, checkBatchCrc } from '../../protocol/record-batch.ts'
+import { batchBytes, batchIsControl, isBatchCrcValid } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { writeFully } from '../files/file-system.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
-import { walkBatches, walkOutlines } from './batch-walk.ts'
+import { walkBatches, walkHeadersAndMarkers } from './batch-walk.ts'
 
 const PATH = '/log'
 
-/** A file of batches of these sizes; -1 is a control batch. */
+/** Writes a file with one batch per value size. A size of -1 writes a control batch. */
 async function fileOf(sizes: readonly number[]) {
   const fileSystem = new MemoryFileSystem()
   const file = await fileSystem.open(PATH, 'create')
@@ -32,21 +32,21 @@ async function fileOf(sizes: readonly number[]) {
   return { file: counting, byteLength: await file.byteLength(), readBytes: () => readBytes }
 }
 
-async function seenBy(walk: typeof walkBatches, sizes: readonly number[]) {
+async function runWalk(walk: typeof walkBatches, sizes: readonly number[]) {
   const { file, byteLength, readBytes } = await fileOf(sizes)
   const seen: number[] = []
-  let wholeControls = 0
+  let intactControlCount = 0
   const end = await walk(file, PATH, 0, byteLength, (buffer, position, filePosition) => {
     seen.push(filePosition, batchBytes(buffer, position))
-    if (batchIsControl(buffer, position) && checkBatchCrc(buffer, position)) wholeControls++
+    if (batchIsControl(buffer, position) && isBatchCrcValid(buffer, position)) intactControlCount++
     return true
   })
   expect(end).toBe(byteLength)
-  return { seen, wholeControls, readBytes: readBytes(), byteLength }
+  return { seen, intactControlCount, readBytes: readBytes(), byteLength }
 }
 
-// Control batches fall on and around the ends of what is read at once, 4 KiB and 256 KiB.
-const MIXTURES: readonly (readonly number[])[] = [
+// Control batches fall on and around the read chunk boundaries at 4 KiB and 256 KiB.
+const BATCH_SIZE_CASES: readonly (readonly number[])[] = [
   [10, -1, 10, -1],
   Array.from({ length: 4000 }, (_, index) => (index % 7 === 0 ? -1 : index % 90)),
   [100_000, -1, 50_000, 3_900, -1, 100_000, 100_000, -1, 20, 300_000, -1, 10],
@@ -56,25 +56,25 @@ const MIXTURES: readonly (readonly number[])[] = [
   ),
 ]
 
-it.each(MIXTURES.map((sizes, index) => [index, sizes] as const))(
-  'outlines show every batch that there is, control batches whole (%i)',
+it.each(BATCH_SIZE_CASES.map((sizes, index) => [index, sizes] as const))(
+  'walkHeadersAndMarkers visits every batch and reads control batches in full (%i)',
   async (_, sizes) => {
-    const whole = await seenBy(walkBatches, sizes)
-    const outlines = await seenBy(walkOutlines, sizes)
-    expect(outlines.seen).toEqual(whole.seen)
-    expect(outlines.wholeControls).toBe(sizes.filter((size) => size < 0).length)
+    const fullWalk = await runWalk(walkBatches, sizes)
+    const headerWalk = await runWalk(walkHeadersAndMarkers, sizes)
+    expect(headerWalk.seen).toEqual(fullWalk.seen)
+    expect(headerWalk.intactControlCount).toBe(sizes.filter((size) => size < 0).length)
   },
 )
 
-it('what lies between the headers of large batches is not read', async () => {
-  const { readBytes, byteLength } = await seenBy(walkOutlines, Array(100).fill(100_000))
+it('walkHeadersAndMarkers skips the payloads of large batches', async () => {
+  const { readBytes, byteLength } = await runWalk(walkHeadersAndMarkers, Array(100).fill(100_000))
   expect(readBytes).toBeLessThan(byteLength / 10)
 })
 
-it('a file that ends in a batch is said to be damaged there', async () => {
-  for (const walk of [walkBatches, walkOutlines]) {
+it('reports a file that ends within a batch as corrupt', async () => {
+  for (const walk of [walkBatches, walkHeadersAndMarkers]) {
     const { file, byteLength } = await fileOf([100, 200])
-    const cut = walk(file, PATH, 0, byteLength - 1, () => true)
-    await expect(cut).rejects.toMatchObject({ fault: 'corrupt' })
+    const truncatedWalk = walk(file, PATH, 0, byteLength - 1, () => true)
+    await expect(truncatedWalk).rejects.toMatchObject({ fault: 'corrupt' })
   }
 })

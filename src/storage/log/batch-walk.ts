@@ -1,4 +1,4 @@
-import { codecLoading } from '../../protocol/compression.ts'
+import { loadCodecIfNeeded } from '../../protocol/compression.ts'
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -7,29 +7,34 @@ import {
   batchIsControl,
   batchLastOffsetDelta,
   batchMagic,
-  checkBatchCrc,
+  isBatchCrcValid,
 } from '../../protocol/record-batch.ts'
 import type { OpenFile } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 
-/** Bytes that headers are looked up in at once. */
+/** The read size for scanning batch headers. */
 const HEADER_CHUNK_BYTES = 65536
-/** Bytes that whole batches are read in at once, which is what one turn of the event loop has to deal with. */
+/** The read size for scanning complete batches. It bounds the work per event loop iteration. */
 const WALK_CHUNK_BYTES = 262144
-/** Smallest batch of which it is less work to ask for its header alone than to read what lies between two. */
+/** The batch size from which reading each header separately is cheaper than reading the file sequentially. */
 const LARGE_BATCH_BYTES = 32768
-/** Bytes that are read for the header of a large batch. */
-const OUTLINE_CHUNK_BYTES = 4096
-/** Chunks that wait for the next walk: at a start there are thousands, some at a time. */
-const spareChunks: Buffer[] = []
-const SPARE_CHUNKS_MAX = 16
+/** The read size for the header of a large batch. */
+const LARGE_BATCH_READ_BYTES = 4096
+/** Reusable read buffers. Startup scans thousands of files, a few at a time. */
+const chunkPool: Buffer[] = []
+const POOLED_CHUNKS_MAX = 16
 
-/** `buffer` at `position` holds a batch (or its header), which lies at `filePosition`. Return false to stop. */
+/**
+ * Receives a batch, or only its header, at `position` in `buffer`. `filePosition` is its position in the
+ * segment file. Return false to stop.
+ */
 type BatchVisitor = (buffer: Buffer, position: number, filePosition: number) => boolean
 
 /**
- * Goes through the headers of the batches in `[start, end)`, which are known to be whole, and skips their bodies.
- * Only BATCH_HEADER_BYTES of each may be looked at. Resolves to the position of the batch it stopped at, or `end`.
+ * Visits the header of each batch in the byte range `[start, end)`, which must contain complete batches. The
+ * visitor may read only BATCH_HEADER_BYTES of each. Resolves to the position of the batch at which the
+ * visitor stopped, or to `end`.
+ * @throws StorageError `corrupt` if a header is invalid or the file is too short
  */
 export async function walkHeaders(
   file: OpenFile,
@@ -43,20 +48,24 @@ export async function walkHeaders(
   const chunk = Buffer.allocUnsafe(Math.min(chunkBytes, end - start))
   let at = start
   while (at < end) {
-    const count = await file.read(chunk.subarray(0, Math.min(chunk.length, end - at)), at)
-    let inChunk = 0
-    while (at < end && inChunk + BATCH_HEADER_BYTES <= count) {
-      const bytes = checkedBatchBytes(chunk, inChunk, at, end, path)
-      if (!visit(chunk, inChunk, at)) return at
+    const bytesRead = await file.read(chunk.subarray(0, Math.min(chunk.length, end - at)), at)
+    let chunkPosition = 0
+    while (at < end && chunkPosition + BATCH_HEADER_BYTES <= bytesRead) {
+      const bytes = checkedBatchBytes(chunk, chunkPosition, at, end, path)
+      if (!visit(chunk, chunkPosition, at)) return at
       at += bytes
-      inChunk += bytes
+      chunkPosition += bytes
     }
-    if (inChunk === 0) throw endsInBatch(path, at)
+    if (chunkPosition === 0) throw incompleteBatchError(path, at)
   }
   return end
 }
 
-/** As walkHeaders, with every batch whole in memory and its codec loaded; one larger than a chunk is read by itself. */
+/**
+ * Visits each complete batch in the byte range `[start, end)`, after loading its compression codec. A batch
+ * larger than the read buffer is read separately. Resolves to the position at which the visitor stopped, or
+ * to `end`.
+ */
 export async function walkBatches(
   file: OpenFile,
   path: string,
@@ -67,34 +76,40 @@ export async function walkBatches(
   return await walk(file, path, start, end, visit, true)
 }
 
-/** Like `walkBatches`, but throws StorageError `corrupt` at a batch that fails its CRC check. Use it to derive state. */
+/**
+ * Like `walkBatches`, but throws StorageError `corrupt` at a batch that fails its CRC check. Use it to derive
+ * state.
+ */
 export const walkVerifiedBatches: typeof walkBatches = (file, path, start, end, visit) =>
   walk(
     file,
     path,
     start,
     end,
-    verified(path, visit, () => true),
+    withCrcCheck(path, visit, () => true),
     true,
   )
 
-/** Like `walkOutlines`, but throws StorageError `corrupt` at a control batch that fails its CRC check. */
-export const walkVerifiedOutlines: typeof walkBatches = (file, path, start, end, visit) =>
-  walk(file, path, start, end, verified(path, visit, batchIsControl), false)
+/**
+ * Like `walkHeadersAndMarkers`, but throws StorageError `corrupt` at a control batch that fails its CRC
+ * check.
+ */
+export const walkHeadersAndVerifiedMarkers: typeof walkBatches = (file, path, start, end, visit) =>
+  walk(file, path, start, end, withCrcCheck(path, visit, batchIsControl), false)
 
-function verified(path: string, visit: BatchVisitor, isChecked: typeof batchIsControl): BatchVisitor {
+function withCrcCheck(path: string, visit: BatchVisitor, shouldCheck: typeof batchIsControl): BatchVisitor {
   return (buffer, at, position) => {
-    if (isChecked(buffer, at) && !checkBatchCrc(buffer, at))
+    if (shouldCheck(buffer, at) && !isBatchCrcValid(buffer, at))
       throw new StorageError('corrupt', path, 'the batch fails its CRC check', { position })
     return visit(buffer, at, position)
   }
 }
 
 /**
- * As walkBatches, but only control batches are whole: of the others the header alone may be looked at. Where batches are
- * large what lies between their headers is not read.
+ * Like `walkBatches`, but only control batches (transaction markers) are complete. The visitor may read only
+ * the header of other batches. The bodies of large batches are not read from disk.
  */
-export async function walkOutlines(
+export async function walkHeadersAndMarkers(
   file: OpenFile,
   path: string,
   start: number,
@@ -110,61 +125,70 @@ async function walk(
   start: number,
   end: number,
   visit: BatchVisitor,
-  isWhole: boolean,
+  readsAllBodies: boolean,
 ): Promise<number> {
-  const ordinary = spareChunks.pop() ?? Buffer.allocUnsafeSlow(WALK_CHUNK_BYTES)
-  let chunk = ordinary
-  let askedBytes = chunk.length
+  const pooledChunk = chunkPool.pop() ?? Buffer.allocUnsafeSlow(WALK_CHUNK_BYTES)
+  let chunk = pooledChunk
+  let nextReadBytes = chunk.length
   let at = start
   try {
     while (at < end) {
-      if (end - at < BATCH_HEADER_BYTES) throw endsInBatch(path, at)
-      const asked = Math.min(askedBytes, end - at)
-      const count = await file.read(chunk.subarray(0, asked), at)
-      let inChunk = 0
+      if (end - at < BATCH_HEADER_BYTES) throw incompleteBatchError(path, at)
+      const requestedBytes = Math.min(nextReadBytes, end - at)
+      const bytesRead = await file.read(chunk.subarray(0, requestedBytes), at)
+      let chunkPosition = 0
       let bytes = BATCH_HEADER_BYTES
-      while (at < end && inChunk + BATCH_HEADER_BYTES <= count) {
-        bytes = checkedBatchBytes(chunk, inChunk, at, end, path)
-        const isNeeded = isWhole || batchIsControl(chunk, inChunk)
-        if (isNeeded && inChunk + bytes > count) break
-        const loading = isWhole ? codecLoading(batchCompression(chunk, inChunk)) : null
+      while (at < end && chunkPosition + BATCH_HEADER_BYTES <= bytesRead) {
+        bytes = checkedBatchBytes(chunk, chunkPosition, at, end, path)
+        const needsBody = readsAllBodies || batchIsControl(chunk, chunkPosition)
+        if (needsBody && chunkPosition + bytes > bytesRead) break
+        const loading = readsAllBodies ? loadCodecIfNeeded(batchCompression(chunk, chunkPosition)) : null
         if (loading !== null) await loading
-        if (!visit(chunk, inChunk, at)) return at
+        if (!visit(chunk, chunkPosition, at)) return at
         at += bytes
-        inChunk += bytes
+        chunkPosition += bytes
       }
-      if (inChunk > 0) {
-        askedBytes = !isWhole && bytes >= LARGE_BATCH_BYTES ? OUTLINE_CHUNK_BYTES : chunk.length
+      if (chunkPosition > 0) {
+        nextReadBytes = !readsAllBodies && bytes >= LARGE_BATCH_BYTES ? LARGE_BATCH_READ_BYTES : chunk.length
         continue
       }
-      if (count < asked || bytes <= count) throw endsInBatch(path, at)
+      if (bytesRead < requestedBytes || bytes <= bytesRead) throw incompleteBatchError(path, at)
       if (bytes > chunk.length) chunk = Buffer.allocUnsafe(bytes)
-      askedBytes = bytes
+      nextReadBytes = bytes
     }
     return end
   } finally {
-    if (spareChunks.length < SPARE_CHUNKS_MAX) spareChunks.push(ordinary)
+    if (chunkPool.length < POOLED_CHUNKS_MAX) chunkPool.push(pooledChunk)
   }
 }
 
-/** The bytes from `start` to before `end`, which whole batches are known to be. Throws StorageError `corrupt` where they are not all there. */
+/**
+ * Reads the byte range `[start, end)` of a segment file.
+ * @throws StorageError `corrupt` if the file ends before `end`
+ */
 export async function readExactly(file: OpenFile, path: string, start: number, end: number): Promise<Buffer> {
   const bytes = Buffer.allocUnsafe(end - start)
-  if ((await file.read(bytes, start)) < bytes.length) throw endsInBatch(path, start)
+  if ((await file.read(bytes, start)) < bytes.length) throw incompleteBatchError(path, start)
   return bytes
 }
 
-function endsInBatch(path: string, at: number): StorageError {
+function incompleteBatchError(path: string, at: number): StorageError {
   return new StorageError('corrupt', path, 'the file ends in the middle of a batch', { position: at })
 }
 
-function checkedBatchBytes(chunk: Buffer, inChunk: number, at: number, end: number, path: string): number {
-  const bytes = batchBytes(chunk, inChunk)
+function checkedBatchBytes(
+  chunk: Buffer,
+  chunkPosition: number,
+  at: number,
+  end: number,
+  path: string,
+): number {
+  const bytes = batchBytes(chunk, chunkPosition)
   if (
-    batchMagic(chunk, inChunk) !== BATCH_MAGIC ||
+    batchMagic(chunk, chunkPosition) !== BATCH_MAGIC ||
     bytes < BATCH_HEADER_BYTES ||
     at + bytes > end ||
-    batchLastOffsetDelta(chunk, inChunk) < 0
+    batchLastOffsetDelta(chunk, chunkPosition) < 0
   ) {
     throw new StorageError('corrupt', path, 'found invalid data instead of a record batch', { position: at })
   }

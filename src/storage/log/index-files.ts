@@ -1,6 +1,6 @@
 import { crc32c } from '../../protocol/crc32c.ts'
-import { type FileSystem, readWhole, writeFully, writeSynced } from '../files/file-system.ts'
-import { isLack, isUnreadable } from '../files/storage-error.ts'
+import { type FileSystem, readFileIfExists, writeFileAndSync, writeFully } from '../files/file-system.ts'
+import { isCorruptOrUnreadable, isResourceExhaustion } from '../files/storage-error.ts'
 import type { ClosedSegment, SegmentSummary } from '../journal/segment-summary.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex, TIME_ENTRY_BYTES, TimeIndex } from './sparse-index.ts'
 
@@ -14,42 +14,45 @@ interface IndexFile {
 }
 
 /**
- * The index files of one segment, `<base offset>.index` and `.timeindex`, one change at a time. They are a cache of what
- * the log file says: where there is no room for them there are none, rather than some that end too early.
+ * Reads and writes the `.index` and `.timeindex` files of one segment. Callers must serialize changes. The
+ * files can be rebuilt from the `.log` file, so on a full disk they are deleted rather than left incomplete.
  */
 export class IndexFiles {
   readonly #fileSystem: FileSystem
-  readonly #offsets: IndexFile
-  readonly #times: IndexFile
-  /** Whether there is one of them, or may be. */
-  #areThere: boolean
+  readonly #offsetIndexFile: IndexFile
+  readonly #timeIndexFile: IndexFile
+  /** Whether either index file may exist on disk. */
+  #mayExist: boolean
 
-  constructor(fileSystem: FileSystem, segmentPath: string, areThere: boolean) {
+  constructor(fileSystem: FileSystem, segmentPath: string, mayExist: boolean) {
     this.#fileSystem = fileSystem
-    this.#areThere = areThere
-    this.#offsets = { path: `${segmentPath}.index`, byteLength: 0, crc: 0 }
-    this.#times = { path: `${segmentPath}.timeindex`, byteLength: 0, crc: 0 }
+    this.#mayExist = mayExist
+    this.#offsetIndexFile = { path: `${segmentPath}.index`, byteLength: 0, crc: 0 }
+    this.#timeIndexFile = { path: `${segmentPath}.timeindex`, byteLength: 0, crc: 0 }
   }
 
-  get areThere(): boolean {
-    return this.#areThere
+  get mayExist(): boolean {
+    return this.#mayExist
   }
 
-  /** The summary that describes the files as they were last written. */
+  /** Returns the sizes and checksums of the index files as they were last written. */
   summary(closed: ClosedSegment | null): SegmentSummary {
-    const { byteLength: indexBytes, crc: indexCrc } = this.#offsets
-    const { byteLength: timeIndexBytes, crc: timeIndexCrc } = this.#times
+    const { byteLength: indexBytes, crc: indexCrc } = this.#offsetIndexFile
+    const { byteLength: timeIndexBytes, crc: timeIndexCrc } = this.#timeIndexFile
     return { indexBytes, indexCrc, timeIndexBytes, timeIndexCrc, closed }
   }
 
-  /** Reads the entries that `summary` covers. Resolves to null if a file is missing, unreadable or fails its checksum. */
+  /**
+   * Reads the entries that `summary` covers. Resolves to null if a file is missing, unreadable or fails its
+   * checksum.
+   */
   async load(
     summary: SegmentSummary,
     segmentBytes: number,
   ): Promise<{ offsetIndex: OffsetIndex; timeIndex: TimeIndex } | null> {
     const [offsetBytes, timeBytes] = await Promise.all([
-      this.#readVerified(this.#offsets, summary.indexBytes, summary.indexCrc),
-      this.#readVerified(this.#times, summary.timeIndexBytes, summary.timeIndexCrc),
+      this.#readVerified(this.#offsetIndexFile, summary.indexBytes, summary.indexCrc),
+      this.#readVerified(this.#timeIndexFile, summary.timeIndexBytes, summary.timeIndexCrc),
     ])
     if (offsetBytes === null || timeBytes === null) return null
     const offsetIndex = OffsetIndex.decode(offsetBytes.subarray(0, summary.indexBytes), segmentBytes)
@@ -61,8 +64,8 @@ export class IndexFiles {
   }
 
   async #readVerified(source: IndexFile, byteLength: number, crc: number): Promise<Buffer | null> {
-    const bytes = await readWhole(this.#fileSystem, source.path).catch((error: unknown) => {
-      if (isUnreadable(error)) return null
+    const bytes = await readFileIfExists(this.#fileSystem, source.path).catch((error: unknown) => {
+      if (isCorruptOrUnreadable(error)) return null
       throw error
     })
     if (bytes === null || bytes.length < byteLength || crc32c(bytes, 0, byteLength) !== crc) return null
@@ -71,51 +74,65 @@ export class IndexFiles {
     return bytes
   }
 
-  /** Adds the entries that the files do not have; of an index that is not in memory, nothing. Not synced. */
+  /**
+   * Appends the entries that the files do not have yet, without fsync. Skips an index that is null (not
+   * loaded).
+   */
   async append(offsetIndex: OffsetIndex | null, timeIndex: TimeIndex | null): Promise<void> {
-    await this.#append(this.#offsets, offsetIndex, OFFSET_ENTRY_BYTES, false)
-    await this.#append(this.#times, timeIndex, TIME_ENTRY_BYTES, false)
+    await this.#append(this.#offsetIndexFile, offsetIndex, OFFSET_ENTRY_BYTES, false)
+    await this.#append(this.#timeIndexFile, timeIndex, TIME_ENTRY_BYTES, false)
   }
 
-  /** Appends as `append` does, and syncs; where there is no room for both, neither is left. */
-  async complete(offsetIndex: OffsetIndex | null, timeIndex: TimeIndex | null): Promise<void> {
+  /**
+   * Appends the remaining entries and fsyncs both files. Deletes both if disk space or file descriptors run
+   * out.
+   */
+  async appendAndSync(offsetIndex: OffsetIndex | null, timeIndex: TimeIndex | null): Promise<void> {
     try {
-      await this.#append(this.#offsets, offsetIndex, OFFSET_ENTRY_BYTES, true)
-      await this.#append(this.#times, timeIndex, TIME_ENTRY_BYTES, true)
+      await this.#append(this.#offsetIndexFile, offsetIndex, OFFSET_ENTRY_BYTES, true)
+      await this.#append(this.#timeIndexFile, timeIndex, TIME_ENTRY_BYTES, true)
     } catch (error) {
-      if (!isLack(error)) throw error
-      await this.#remove(this.#offsets, offsetIndex)
-      await this.#remove(this.#times, timeIndex)
+      if (!isResourceExhaustion(error)) throw error
+      await this.#remove(this.#offsetIndexFile, offsetIndex)
+      await this.#remove(this.#timeIndexFile, timeIndex)
     }
   }
 
-  /** Puts whole indexes in the place of the files, so that a crash leaves the old or the new one. Resolves to false if the disk is full. */
+  /**
+   * Atomically replaces each index file with the complete in-memory index. Resolves to false if disk space or
+   * file descriptors run out.
+   */
   async replace(offsetIndex: OffsetIndex | null, timeIndex: TimeIndex | null): Promise<boolean> {
     try {
-      await this.#replace(this.#offsets, offsetIndex, OFFSET_ENTRY_BYTES)
-      await this.#replace(this.#times, timeIndex, TIME_ENTRY_BYTES)
+      await this.#replace(this.#offsetIndexFile, offsetIndex, OFFSET_ENTRY_BYTES)
+      await this.#replace(this.#timeIndexFile, timeIndex, TIME_ENTRY_BYTES)
       return true
     } catch (error) {
-      if (!isLack(error)) throw error
+      if (!isResourceExhaustion(error)) throw error
       return false
     }
   }
 
-  async #append(target: IndexFile, index: Index | null, entryBytes: number, syncs: boolean): Promise<void> {
+  async #append(
+    target: IndexFile,
+    index: Index | null,
+    entryBytes: number,
+    shouldSync: boolean,
+  ): Promise<void> {
     if (index === null) return
     const { count, persistedCount } = index
-    if (count === persistedCount && index.fileBytes === count * entryBytes && !syncs) return
+    if (count === persistedCount && index.fileBytes === count * entryBytes && !shouldSync) return
     const bytes = index.encode(persistedCount)
     const isExtended = persistedCount > 0 && target.byteLength === persistedCount * entryBytes
-    const covered = isExtended || persistedCount === 0 ? bytes : index.encode(0)
-    const crc = crc32c(covered, 0, covered.length, isExtended ? target.crc : 0)
-    this.#areThere = true
+    const checksummedBytes = isExtended || persistedCount === 0 ? bytes : index.encode(0)
+    const crc = crc32c(checksummedBytes, 0, checksummedBytes.length, isExtended ? target.crc : 0)
+    this.#mayExist = true
     const file = await this.#fileSystem.open(target.path, 'append-or-create')
     try {
       if (index.fileBytes !== persistedCount * entryBytes) await file.truncate(persistedCount * entryBytes)
       if (bytes.length > 0) await writeFully(file, [bytes], persistedCount * entryBytes)
-      if (syncs) await file.sync()
-      // A truncation may have come in between: then fewer entries than were written are the index's.
+      if (shouldSync) await file.sync()
+      // After a concurrent truncation, the index has fewer entries than were written.
       if (index.persistedCount === persistedCount) index.persistedCount = Math.min(count, index.count)
       index.fileBytes = count * entryBytes
       target.byteLength = count * entryBytes
@@ -131,10 +148,10 @@ export class IndexFiles {
   async #replace(target: IndexFile, index: Index | null, entryBytes: number): Promise<void> {
     if (index === null) return
     const { count } = index
-    this.#areThere = true
+    this.#mayExist = true
     const { path } = target
     const bytes = index.encode(0)
-    await writeSynced(this.#fileSystem, `${path}.tmp`, bytes)
+    await writeFileAndSync(this.#fileSystem, `${path}.tmp`, bytes)
     await this.#fileSystem.rename(`${path}.tmp`, path)
     target.byteLength = bytes.length
     target.crc = crc32c(bytes, 0, bytes.length)

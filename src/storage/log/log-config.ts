@@ -1,22 +1,37 @@
-/** The part of a topic's configuration that its log goes by. Names and meaning are Kafka's; −1 is "no limit". */
+/**
+ * The topic settings that apply to a partition's log. They have the same meaning as in Kafka; -1 means no
+ * limit.
+ */
 export interface LogConfig {
-  /** A batch that would make the segment larger starts a new one. */
+  /** `segment.bytes`: the log rolls before a batch that would make the segment larger than this. */
   readonly segmentBytesMax: number
-  /** A batch whose timestamp is this much later than the segment's first starts a new one. */
+  /** `segment.ms`: the log rolls before a batch that is this much newer than the segment's first batch. */
   readonly segmentMs: number
-  /** The jitter that is taken off `segmentMs`, up to this much, by chance per segment, so that logs don't all roll at once. */
+  /**
+   * The maximum random time subtracted from `segmentMs` for each segment, so that logs do not all roll at
+   * once.
+   */
   readonly segmentJitterMs: number
   readonly indexIntervalBytes: number
   readonly segmentIndexBytesMax: number
   readonly retentionMs: number
   readonly retentionBytes: number
-  /** How long a deleted segment's files stay under the name `.deleted`. */
+  /** How long a deleted segment's `*.deleted` files are kept before they are removed. */
   readonly fileDeleteDelayMs: number
-  /** Whether the file of a new segment gets its largest length at once; it is cut to its end when nothing more comes. */
-  readonly preallocates: boolean
-  /** Whether cleanup.policy has `delete`: without it only the log start moves segments out. */
-  readonly deletes: boolean
-  /** fsync: durable means on stable storage. cached: written is enough, and the fsync follows in the background. */
+  /**
+   * Whether a new segment file is created at its maximum size. The file is trimmed when the segment is
+   * sealed.
+   */
+  readonly shouldPreallocate: boolean
+  /**
+   * Whether `cleanup.policy` includes `delete`. If not, segments are deleted only when the log start offset
+   * passes them.
+   */
+  readonly hasDeletePolicy: boolean
+  /**
+   * When a batch may be acknowledged: after fsync (`fsync`), or after the write, with fsync in the background
+   * (`cached`).
+   */
   readonly durability: 'fsync' | 'cached'
 }
 
@@ -29,7 +44,7 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
   retentionMs: 604800000,
   retentionBytes: -1,
   fileDeleteDelayMs: 60000,
-  preallocates: false,
-  deletes: true,
+  shouldPreallocate: false,
+  hasDeletePolicy: true,
   durability: 'fsync',
 }

@@ -1,48 +1,65 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { Turn } from '../../base/turn.ts'
+import type { TimeSlice } from '../../base/time-slice.ts'
 import type { DirectoryHealth } from '../files/directory-health.ts'
+import type { MonitoredLog } from '../files/disk-stall-monitor.ts'
 import type { FileSystem, OpenFile } from '../files/file-system.ts'
-import type { OpenFiles } from '../files/open-files.ts'
-import type { WatchedLog } from '../files/stall-watch.ts'
+import type { OpenFileCache } from '../files/open-file-cache.ts'
 import type { StorageError } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import type { LogConfig } from './log-config.ts'
 import type { Segment } from './segment.ts'
-import type { SegmentCache } from './segment-cache.ts'
-import type { SegmentSummaries } from './segment-summaries.ts'
+import type { SegmentIndexCache } from './segment-index-cache.ts'
+import type { SegmentSummaryStore } from './segment-summary-store.ts'
 import type { TailCache } from './tail-cache.ts'
 import type { AbortedTransaction } from './transaction-index.ts'
 
-/** A snapshot that was taken and is yet to be written: what happens afterwards is not in it. */
-export interface TakenSnapshot {
-  /** Writes it from the start of an empty file on, piece by piece: the event loop is held for no longer than one takes. */
+/**
+ * A point-in-time snapshot of producer state that has not been written to disk yet. Later changes do not
+ * affect it.
+ */
+export interface PendingSnapshot {
+  /** Writes the snapshot to an empty file, in chunks so that the event loop is not blocked for long. */
   writeTo(file: OpenFile): Promise<void>
-  /** Releases the snapshot: it is written, or won't be, and what it holds may be changed. */
+  /** Releases the captured state for modification. Call it after the snapshot is written or discarded. */
   release(): void
 }
 
-/** The hooks by which the owner of a log derives state from its batches, kept beside it as snapshots (producer state). */
+/**
+ * Callbacks through which a log's owner derives producer state from the batches, and saves and restores
+ * snapshots of that state.
+ */
 export interface LogHooks {
   /**
-   * Newest snapshot first: false asks for the one before, and is the answer to one that knows of anything at or behind the
-   * `offset` that it was taken at. null: there is none, begin empty at `offset`, at once. Keeps no turn of the event loop for long.
+   * Restores the state from a snapshot taken at `offset`, without blocking the event loop for long. Snapshots
+   * are offered newest first. Return false to get an older snapshot, as required if this snapshot refers to
+   * `offset` or later. If `snapshot` is null, synchronously start with empty state at `offset`.
    */
-  restore(snapshot: Buffer | null, offset: number, turn: Turn): boolean | Promise<boolean>
-  /** The header of the next batch, or a control batch whole, at open. Bytes are borrowed. Returns the transaction that it has aborted, if it has. */
+  restore(snapshot: Buffer | null, offset: number, timeSlice: TimeSlice): boolean | Promise<boolean>
+  /**
+   * Applies the next batch during replay. Only the header is available, except for control batches, and only
+   * during the call. Returns the transaction that the batch aborts, or null.
+   */
   visit(buffer: Buffer, position: number): AbortedTransaction | null
-  /** State of everything below `offset`, in no time to speak of; null where there is nothing to keep. */
-  takeSnapshot(offset: number): TakenSnapshot | null
+  /**
+   * Captures the state of all batches below `offset`, and must be fast. Returns null if there is no state to
+   * save.
+   */
+  takeSnapshot(offset: number): PendingSnapshot | null
 }
 
 /**
- * Why a log takes no batch now. full, no-descriptors, stalled: room on the disk, a descriptor, or the disk's answer is waited
- * for. damaged: records are missing.
+ * The reason why a log currently rejects appends.
+ * - `full`, `no-descriptors`: disk space or file descriptors are exhausted.
+ * - `stalled`: the disk is not responding.
+ * - `failed`: the data directory has failed.
+ * - `damaged`: records are corrupt or missing.
+ * - `closed`: the log is closed.
  */
-export type LogRefusal = 'full' | 'no-descriptors' | 'stalled' | 'failed' | 'damaged' | 'closed'
+export type AppendRejection = 'full' | 'no-descriptors' | 'stalled' | 'failed' | 'damaged' | 'closed'
 
-/** The parts that all logs of a directory share. */
+/** The dependencies shared by all logs of a data directory. */
 export interface LogContext {
   readonly fileSystem: FileSystem
   readonly environment: Environment
@@ -50,22 +67,25 @@ export interface LogContext {
   readonly health: DirectoryHealth
   readonly journal: Journal
   readonly tailCache: TailCache
-  readonly segmentCache: SegmentCache
-  readonly openFiles: OpenFiles
-  /** Logs that have been appended to, until somebody has seen that all of it is durable, or they are closed. */
-  readonly busyLogs: Set<WatchedLog>
+  readonly segmentCache: SegmentIndexCache
+  readonly openFiles: OpenFileCache
+  /**
+   * The logs with recent appends, for disk stall detection. A log is removed when it is found fully durable,
+   * or is closed.
+   */
+  readonly busyLogs: Set<MonitoredLog>
 }
 
-/** The result of opening a log. */
+/** The recovered state from which a `Log` is constructed. */
 export interface OpenedLog {
   readonly path: string
   readonly group: JournalGroup
-  /** The segments, at least one; the last takes appends. */
+  /** The segments, oldest first. There is at least one, and the last is the active segment. */
   readonly segments: Segment[]
-  readonly summaries: SegmentSummaries
+  readonly summaries: SegmentSummaryStore
   readonly config: LogConfig
   readonly hooks: LogHooks
   readonly damage: StorageError | null
-  /** The offset up to which it has been compacted; null: never. */
+  /** The offset up to which the log has been compacted, or null if it never was. */
   readonly cleanedEnd: number | null
 }

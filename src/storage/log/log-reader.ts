@@ -10,51 +10,64 @@ import {
   batchProducerId,
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
-import { firstRecordAtOrAfter, maxTimestampRecord, type TimedOffset } from '../../protocol/records.ts'
-import type { SharedFile } from '../files/shared-file.ts'
-import { isUnreadable, StorageError } from '../files/storage-error.ts'
+import { firstRecordAtOrAfter, maxTimestampRecord, type OffsetAndTimestamp } from '../../protocol/records.ts'
+import type { RefCountedFile } from '../files/ref-counted-file.ts'
+import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
 import { readExactly, walkHeaders } from './batch-walk.ts'
-import { BoundaryRing } from './boundary-ring.ts'
-import { bytesRead, emptyRead, type LogRead, OUT_OF_RANGE, regionRead } from './log-read.ts'
-import { checkComplete } from './missing-records.ts'
-import { OffsetOrder } from './offset-order.ts'
 import {
-  type Boundary,
+  bufferReadResult,
+  emptyReadResult,
+  type LogReadResult,
+  OUT_OF_RANGE,
+  regionReadResult,
+} from './log-read-result.ts'
+import { checkSegmentComplete } from './missing-records.ts'
+import { OffsetOrderValidator } from './offset-order-validator.ts'
+import {
+  type BatchBoundary,
+  type BatchLocation,
   checkNoOverlap,
-  type EndSearch,
-  type FoundBatch,
   findIndexedEnd,
   findVerifiedEnd,
   LOOKUP_CHUNK_BYTES,
-} from './read-end.ts'
+  type ReadEndSearch,
+} from './read-end-search.ts'
+import { ReadPositionCache } from './read-position-cache.ts'
+import { decompressIfExpensive, readSegmentBatch } from './read-segment-batch.ts'
 import type { Segment } from './segment.ts'
-import type { SegmentCache } from './segment-cache.ts'
+import type { SegmentIndexCache } from './segment-index-cache.ts'
 import type { OffsetIndex } from './sparse-index.ts'
-import type { CachedRun } from './tail-cache.ts'
-import { readBatch, unpackedForLoop } from './whole-batch.ts'
+import type { LogTailCache } from './tail-cache.ts'
 
-/** The most bytes in memory that go out from there; beyond it sendfile from the page cache is cheaper. */
-const SLICED_BYTES_MAX = 65536
-const SLICES_MAX = 64
-/** The most bytes that are read ahead of an answer, but for one batch, of a file that the disk did not give once. */
-const SUSPECT_BYTES_MAX = 1048576
+/** The largest read that is served from memory. For larger reads, sendfile from the page cache is cheaper. */
+const MEMORY_READ_BYTES_MAX = 65536
+const MEMORY_READ_BATCHES_MAX = 64
+/**
+ * The size limit of a read from a file that has had a read error, since such reads are buffered in memory. A
+ * single batch may exceed it.
+ */
+const BUFFERED_READ_BYTES_MAX = 1048576
 
-export interface FoundRecord extends TimedOffset {
+/** The offset, timestamp and leader epoch of a record that was looked up by timestamp. */
+export interface TimestampLookupResult extends OffsetAndTimestamp {
   readonly leaderEpoch: number
 }
 
-/** The parts of a log that reading needs. */
+/** The log state that `LogReader` needs. */
 interface ReadableLog {
   readonly startOffset: number
   readonly endOffset: number
   readonly writtenEndOffset: number
-  /** The offset up to which the log was compacted, if it ever was: there may be batches without records. */
+  /**
+   * The offset up to which the log was compacted, or null if it never was. A compacted log may contain empty
+   * batches.
+   */
   readonly cleanedEnd: number | null
   readonly config: { readonly indexIntervalBytes: number }
   writtenBytes(segment: Segment): number
 }
 
-/** Index of the segment that `offset` falls into: the last one that does not start behind it. */
+/** Returns the index of the last segment whose base offset is at or below `offset`, or 0 if there is none. */
 export function segmentIndexOf(segments: readonly Segment[], offset: number): number {
   let low = 0
   let high = segments.length
@@ -67,26 +80,31 @@ export function segmentIndexOf(segments: readonly Segment[], offset: number): nu
 }
 
 /**
- * The reader of a log: finds where offsets lie. At the tail, and for a reader that goes on where the last read ended, it
- * answers from memory; otherwise it looks at headers around an index entry.
+ * Locates batches in a log by offset or timestamp. Tail reads and sequential reads are resolved from memory
+ * if possible. Other reads scan the batch headers from the nearest index entry.
  */
 export class LogReader {
   readonly #log: ReadableLog
   readonly #segments: readonly Segment[]
-  readonly #run: CachedRun
-  readonly #cache: SegmentCache
-  readonly #ring = new BoundaryRing()
+  readonly #tailCache: LogTailCache
+  readonly #segmentCache: SegmentIndexCache
+  readonly #positionCache = new ReadPositionCache()
 
-  constructor(log: ReadableLog, segments: readonly Segment[], run: CachedRun, cache: SegmentCache) {
+  constructor(
+    log: ReadableLog,
+    segments: readonly Segment[],
+    tailCache: LogTailCache,
+    segmentCache: SegmentIndexCache,
+  ) {
     this.#log = log
     this.#segments = segments
-    this.#run = run
-    this.#cache = cache
+    this.#tailCache = tailCache
+    this.#segmentCache = segmentCache
   }
 
-  /** Boundaries may have changed: the log was cut. */
-  forget(): void {
-    this.#ring.clear()
+  /** Clears the cached file positions, which a truncation invalidates. */
+  clearPositionCache(): void {
+    this.#positionCache.clear()
   }
 
   /** Makes later reads verify the offsets of all batches written so far. See `findVerifiedEnd`. */
@@ -94,39 +112,49 @@ export class LogReader {
     for (const segment of this.#segments) segment.recentBytes = 0
   }
 
-  /** `skips`: the batches that the answer does not begin with. */
+  /**
+   * Reads batches from `fromOffset`; see `Log.read`. Leading batches that match `shouldSkip` are left out.
+   */
   read(
     fromOffset: number,
     maxBytes: number,
     limitOffset: number,
     atLeastOneBatch: boolean,
-    skips: BatchFilter = isEmptied,
-  ): LogRead | Promise<LogRead> {
+    shouldSkip: BatchSkipPredicate = isEmptyBatch,
+  ): LogReadResult | Promise<LogReadResult> {
     const log = this.#log
     if (fromOffset < log.startOffset || fromOffset > log.endOffset) return OUT_OF_RANGE
-    const limit = Math.min(limitOffset, log.writtenEndOffset)
-    if (fromOffset >= limit) return emptyRead(fromOffset)
+    const readEndOffset = Math.min(limitOffset, log.writtenEndOffset)
+    if (fromOffset >= readEndOffset) return emptyReadResult(fromOffset)
     return (
-      this.#readCached(fromOffset, maxBytes, limit, atLeastOneBatch) ??
-      this.#readIndexed(fromOffset, maxBytes, limit) ??
-      this.#readSlowly(fromOffset, maxBytes, limit, atLeastOneBatch, skips)
+      this.#readCached(fromOffset, maxBytes, readEndOffset, atLeastOneBatch) ??
+      this.#readIndexed(fromOffset, maxBytes, readEndOffset) ??
+      this.#readFromDisk(fromOffset, maxBytes, readEndOffset, atLeastOneBatch, shouldSkip)
     )
   }
 
-  #readCached(fromOffset: number, maxBytes: number, limit: number, atLeastOneBatch: boolean): LogRead | null {
-    const run = this.#run
-    const from = run.find(fromOffset)
+  #readCached(
+    fromOffset: number,
+    maxBytes: number,
+    limitOffset: number,
+    atLeastOneBatch: boolean,
+  ): LogReadResult | null {
+    const tailCache = this.#tailCache
+    const from = tailCache.find(fromOffset)
     if (from < 0) return null
-    const first = run.at(from)
-    if (first.segment.file.isSuspect) return null
-    let end = run.endWithin(from, limit, first.position + maxBytes)
+    const first = tailCache.at(from)
+    if (first.segment.file.hasHadReadError) return null
+    let end = tailCache.endIndexWithin(from, limitOffset, first.position + maxBytes)
     if (end === from) {
-      if (!atLeastOneBatch || first.endOffset > limit) return emptyRead(fromOffset)
+      if (!atLeastOneBatch || first.endOffset > limitOffset) return emptyReadResult(fromOffset)
       end = from + 1
     }
-    const last = run.at(end - 1)
+    const last = tailCache.at(end - 1)
     const byteLength = last.position + last.byteLength - first.position
-    const parts = end - from <= SLICES_MAX && byteLength <= SLICED_BYTES_MAX ? this.#slices(from, end) : null
+    const parts =
+      end - from <= MEMORY_READ_BATCHES_MAX && byteLength <= MEMORY_READ_BYTES_MAX
+        ? this.#cachedBuffers(from, end)
+        : null
     if (parts === null && first.segment.file.shared === null) return null
     const source: ByteSource =
       parts === null
@@ -135,105 +163,111 @@ export class LogReader {
     return { source, endOffset: last.endOffset }
   }
 
-  #slices(from: number, end: number): BytePart[] | null {
+  #cachedBuffers(from: number, end: number): BytePart[] | null {
     const parts: BytePart[] = []
     for (let index = from; index < end; index++) {
-      const { bytes } = this.#run.at(index)
+      const { bytes } = this.#tailCache.at(index)
       if (bytes === null) return null
       parts.push(bytes)
     }
     return parts
   }
 
-  /** Answers if start and end of the read are boundaries that are known. */
-  #readIndexed(fromOffset: number, maxBytes: number, limit: number): LogRead | null {
-    // What it knows of boundaries does not say whether an emptied batch lies there (E17).
+  /** Serves a read without I/O if its start and end positions are known in memory. Otherwise returns null. */
+  #readIndexed(fromOffset: number, maxBytes: number, limitOffset: number): LogReadResult | null {
+    // Cached positions do not show whether compaction has emptied the batch there (E17).
     if (this.#log.cleanedEnd !== null) return null
     const segment = this.#segmentOf(fromOffset)
     const { offsetIndex } = segment
-    const { shared, isSuspect } = segment.file
-    if (offsetIndex === null || shared === null || isSuspect) return null
-    const start = this.#knownStart(segment, offsetIndex, fromOffset)
+    const { shared, hasHadReadError } = segment.file
+    if (offsetIndex === null || shared === null || hasHadReadError) return null
+    const start = this.#cachedStartPosition(segment, offsetIndex, fromOffset)
     if (start < 0 || !segment.isRecent(start)) return null
     this.#touch(segment)
-    const limitPosition = this.#knownLimit(segment, offsetIndex, limit)
+    const limitPosition = this.#cachedLimitPosition(segment, offsetIndex, limitOffset)
     if (limitPosition > start && limitPosition - start <= maxBytes) {
-      return regionRead(shared, start, limitPosition, Math.min(limit, segment.endOffset))
+      return regionReadResult(shared, start, limitPosition, Math.min(limitOffset, segment.endOffset))
     }
-    // Where the limit is what ends the read, an entry before it would be too early.
+    // If the offset limit ends the read, stopping at an earlier index entry would return too little.
     if (start + maxBytes >= this.#log.writtenBytes(segment)) return null
     const entry = offsetIndex.floorByPosition(start + maxBytes)
-    if (entry < 0 || offsetIndex.positionAt(entry) <= start || offsetIndex.baseAt(entry) < 0) return null
-    if (segment.baseOffset + offsetIndex.lastAt(entry) >= limit) return null
-    const endOffset = segment.baseOffset + offsetIndex.baseAt(entry)
+    if (entry < 0 || offsetIndex.positionAt(entry) <= start || offsetIndex.baseOffsetAt(entry) < 0)
+      return null
+    if (segment.baseOffset + offsetIndex.lastOffsetAt(entry) >= limitOffset) return null
+    const endOffset = segment.baseOffset + offsetIndex.baseOffsetAt(entry)
     const end = offsetIndex.positionAt(entry)
-    this.#ring.remember(segment, endOffset, end)
-    return regionRead(shared, start, end, endOffset)
+    this.#positionCache.add(segment, endOffset, end)
+    return regionReadResult(shared, start, end, endOffset)
   }
 
-  #knownStart(segment: Segment, index: OffsetIndex, offset: number): number {
+  #cachedStartPosition(segment: Segment, index: OffsetIndex, offset: number): number {
     if (offset === segment.baseOffset) return 0
-    const position = this.#ring.find(segment, offset)
-    return position >= 0 ? position : index.positionOfBatchWith(offset - segment.baseOffset)
+    const position = this.#positionCache.find(segment, offset)
+    return position >= 0 ? position : index.positionOfBatchContaining(offset - segment.baseOffset)
   }
 
-  /** The position where what may be read of the segment ends, or −1. */
-  #knownLimit(segment: Segment, index: OffsetIndex, limit: number): number {
+  /**
+   * Returns the file position at which `limitOffset` ends a read of the segment, or -1 if that needs I/O to
+   * find.
+   */
+  #cachedLimitPosition(segment: Segment, index: OffsetIndex, limitOffset: number): number {
     const log = this.#log
-    if (limit === log.writtenEndOffset || limit >= segment.endOffset) return log.writtenBytes(segment)
-    const cached = this.#run.find(limit)
+    if (limitOffset === log.writtenEndOffset || limitOffset >= segment.endOffset)
+      return log.writtenBytes(segment)
+    const cached = this.#tailCache.find(limitOffset)
     if (cached >= 0) {
-      const batch = this.#run.at(cached)
-      if (batch.segment === segment && batch.baseOffset === limit) return batch.position
+      const batch = this.#tailCache.at(cached)
+      if (batch.segment === segment && batch.baseOffset === limitOffset) return batch.position
     }
-    const remembered = this.#ring.find(segment, limit)
-    return remembered >= 0 ? remembered : index.positionOfBatchFrom(limit - segment.baseOffset)
+    const position = this.#positionCache.find(segment, limitOffset)
+    return position >= 0 ? position : index.positionOfBatchStartingAt(limitOffset - segment.baseOffset)
   }
 
-  async #readSlowly(
+  async #readFromDisk(
     fromOffset: number,
     maxBytes: number,
-    limit: number,
+    limitOffset: number,
     atLeastOneBatch: boolean,
-    skips: BatchFilter,
-  ): Promise<LogRead> {
+    shouldSkip: BatchSkipPredicate,
+  ): Promise<LogReadResult> {
     let offset = fromOffset
     for (;;) {
       if (offset < this.#log.startOffset) return OUT_OF_RANGE
       const segment = this.#segmentOf(offset)
       const read = await this.#withSegment(segment, (shared) =>
-        this.#readSegment(segment, shared, offset, maxBytes, limit, atLeastOneBatch, skips),
+        this.#readSegment(segment, shared, offset, maxBytes, limitOffset, atLeastOneBatch, shouldSkip),
       )
-      if (read === 'gone') continue
-      if (read !== 'behind') return read
-      // Replaced meanwhile: what takes its place may go further.
+      if (read === 'deleted') continue
+      if (read !== 'past-end') return read
+      // The segment was replaced during the read, and its replacement may cover more offsets.
       if (!this.#segments.includes(segment)) continue
-      // Nothing of this segment is left from `offset` on: there is a gap before the next.
-      checkComplete(segment)
+      // The segment has no records at or after `offset`, so there is a gap before the next segment.
+      checkSegmentComplete(segment)
       this.#checkGap(segment, offset, segment.byteLength)
       const next = this.#segments[segmentIndexOf(this.#segments, offset) + 1]
-      if (next === undefined || next.baseOffset >= limit) return emptyRead(fromOffset)
+      if (next === undefined || next.baseOffset >= limitOffset) return emptyReadResult(fromOffset)
       offset = next.baseOffset
     }
   }
 
   async #readSegment(
     segment: Segment,
-    shared: SharedFile,
+    shared: RefCountedFile,
     offset: number,
     maxBytes: number,
-    limit: number,
+    limitOffset: number,
     atLeastOneBatch: boolean,
-    skips: BatchFilter,
-  ): Promise<LogRead | 'behind'> {
+    shouldSkip: BatchSkipPredicate,
+  ): Promise<LogReadResult | 'past-end'> {
     const fileEnd = this.#log.writtenBytes(segment)
-    const bytesMax = segment.file.isSuspect ? Math.min(maxBytes, SUSPECT_BYTES_MAX) : maxBytes
-    const found = await this.#findBatch(segment, shared, offset, fileEnd, skips)
-    if (found === null) return 'behind'
+    const bytesMax = segment.file.hasHadReadError ? Math.min(maxBytes, BUFFERED_READ_BYTES_MAX) : maxBytes
+    const found = await this.#findBatch(segment, shared, offset, fileEnd, shouldSkip)
+    if (found === null) return 'past-end'
     if (found.baseOffset > offset) this.#checkGap(segment, offset, found.position)
-    if (found.baseOffset >= limit) return emptyRead(offset)
-    // A limit lies between two batches: this one's last offset is not what it was. Whoever heard of nothing here would go on behind the limit.
-    if (found.endOffset > limit)
+    if (found.baseOffset >= limitOffset) return emptyReadResult(offset)
+    // The limit is always a batch boundary, so this batch's last offset is corrupt. An empty result would
+    // make the caller skip ahead to the limit.
+    if (found.endOffset > limitOffset)
       throw new StorageError(
         'corrupt',
         segment.logPath,
@@ -243,18 +277,21 @@ export class LogReader {
         },
       )
     if (found.byteLength > bytesMax) {
-      if (!atLeastOneBatch) return emptyRead(offset)
-      this.#ring.remember(segment, found.endOffset, found.position + found.byteLength)
-      return this.#lend(segment, shared, found, found.position + found.byteLength, found.endOffset)
+      if (!atLeastOneBatch) return emptyReadResult(offset)
+      this.#positionCache.add(segment, found.endOffset, found.position + found.byteLength)
+      return this.#createResult(segment, shared, found, found.position + found.byteLength, found.endOffset)
     }
-    const search = { first: found, positionMax: found.position + bytesMax, fileEnd, limit }
+    const search = { first: found, positionMax: found.position + bytesMax, fileEnd, limitOffset }
     const end = await this.#findEnd(segment, shared, search)
-    this.#ring.remember(segment, found.baseOffset, found.position)
-    this.#ring.remember(segment, end.offset, end.position)
-    return this.#lend(segment, shared, found, end.position, end.offset)
+    this.#positionCache.add(segment, found.baseOffset, found.position)
+    this.#positionCache.add(segment, end.offset, end.position)
+    return this.#createResult(segment, shared, found, end.position, end.offset)
   }
 
-  /** Compaction leaves gaps, and nothing else does: in a log that was never compacted a file is gone, or part of one. */
+  /**
+   * Throws StorageError `corrupt` for an offset gap in a log that was never compacted. Such a gap means that
+   * file data was lost.
+   */
   #checkGap(segment: Segment, offset: number, position: number): void {
     if (this.#log.cleanedEnd !== null) return
     throw new StorageError('corrupt', segment.logPath, `records starting at offset ${offset} are missing`, {
@@ -262,41 +299,51 @@ export class LogReader {
     })
   }
 
-  /** The bytes from `first` on, which of a file that the disk did not give once are in memory before they are promised. */
-  async #lend(
+  /**
+   * Creates the read result for the bytes from batch `first` to position `end`. Normally that is a file
+   * region. If the file has had a read error, the bytes are read now, so that an error surfaces before the
+   * response is sent.
+   */
+  async #createResult(
     segment: Segment,
-    shared: SharedFile,
-    first: FoundBatch,
+    shared: RefCountedFile,
+    first: BatchLocation,
     end: number,
     endOffset: number,
-  ): Promise<LogRead> {
+  ): Promise<LogReadResult> {
     const { position } = first
-    if (!segment.file.isSuspect) return regionRead(shared, position, end, endOffset)
+    if (!segment.file.hasHadReadError) return regionReadResult(shared, position, end, endOffset)
     const firstEnd = position + first.byteLength
     try {
-      return bytesRead(await readExactly(shared.file, segment.logPath, position, end), endOffset)
+      return bufferReadResult(await readExactly(shared.file, segment.logPath, position, end), endOffset)
     } catch (error) {
-      if (!isUnreadable(error) || end === firstEnd) throw error
-      return bytesRead(await readExactly(shared.file, segment.logPath, position, firstEnd), first.endOffset)
+      if (!isCorruptOrUnreadable(error) || end === firstEnd) throw error
+      return bufferReadResult(
+        await readExactly(shared.file, segment.logPath, position, firstEnd),
+        first.endOffset,
+      )
     }
   }
 
-  /** The batch that holds `offset`, or the first behind it in the segment, of those that `skips` leaves; null where there is none. */
+  /**
+   * Finds the segment's first batch that contains or follows `offset` and does not match `shouldSkip`.
+   * Resolves to null if there is none.
+   */
   async #findBatch(
     segment: Segment,
-    shared: SharedFile,
+    shared: RefCountedFile,
     offset: number,
     fileEnd: number,
-    skips: BatchFilter | null = null,
-  ): Promise<FoundBatch | null> {
+    shouldSkip: BatchSkipPredicate | null = null,
+  ): Promise<BatchLocation | null> {
     const index = segment.offsetIndex
     const entry = index?.floorByOffset(offset - segment.baseOffset) ?? -1
     const from = entry < 0 ? 0 : index!.positionAt(entry)
-    const order = new OffsetOrder(
+    const order = new OffsetOrderValidator(
       segment,
-      entry < 0 ? segment.baseOffset : segment.baseOffset + index!.lastAt(entry),
+      entry < 0 ? segment.baseOffset : segment.baseOffset + index!.lastOffsetAt(entry),
     )
-    let found: FoundBatch | null = null
+    let found: BatchLocation | null = null
     await walkHeaders(
       shared.file,
       segment.logPath,
@@ -305,7 +352,7 @@ export class LogReader {
       (buffer, at, position) => {
         order.check(buffer, at, position)
         if (batchLastOffset(buffer, at) < offset) return true
-        if (skips?.(buffer, at, offset)) return true
+        if (shouldSkip?.(buffer, at, offset)) return true
         found = {
           position,
           byteLength: batchBytes(buffer, at),
@@ -320,51 +367,65 @@ export class LogReader {
     return found
   }
 
-  /** The last batch boundary up to `positionMax` and `limit`, at least behind `first`. */
-  #findEnd(segment: Segment, shared: SharedFile, search: EndSearch): Boundary | Promise<Boundary> {
-    const { first, positionMax, limit } = search
+  /**
+   * Finds the last batch boundary within the size and offset limits of `search`. The first batch is always
+   * included.
+   */
+  #findEnd(
+    segment: Segment,
+    shared: RefCountedFile,
+    search: ReadEndSearch,
+  ): BatchBoundary | Promise<BatchBoundary> {
+    const { first, positionMax, limitOffset } = search
     if (!segment.isRecent(first.position))
       return findVerifiedEnd(segment, shared.file, search, this.#log.cleanedEnd !== null)
-    const known = segment.offsetIndex === null ? -1 : this.#knownLimit(segment, segment.offsetIndex, limit)
-    if (known > first.position && known <= positionMax)
-      return { offset: Math.min(limit, segment.endOffset), position: known }
+    const limitPosition =
+      segment.offsetIndex === null ? -1 : this.#cachedLimitPosition(segment, segment.offsetIndex, limitOffset)
+    if (limitPosition > first.position && limitPosition <= positionMax)
+      return { offset: Math.min(limitOffset, segment.endOffset), position: limitPosition }
     return findIndexedEnd(segment, shared.file, search)
   }
 
-  /** Position of the batch that holds `offset`, or of the first behind it; the end where there is none. */
+  /**
+   * Resolves to the file position of the first batch that contains or follows `offset`, or to the end of the
+   * file if there is none.
+   */
   async batchPosition(segment: Segment, offset: number): Promise<number> {
     if (offset === segment.baseOffset) return 0
     const position = await this.#withSegment(segment, async (shared) => {
       const fileEnd = this.#log.writtenBytes(segment)
       return (await this.#findBatch(segment, shared, offset, fileEnd))?.position ?? fileEnd
     })
-    if (position === 'gone') throw new StorageError('missing', segment.logPath, 'the segment was deleted')
+    if (position === 'deleted') throw new StorageError('missing', segment.logPath, 'the segment was deleted')
     return position
   }
 
-  /** The first record that is not before `timestampMs` (E13), below `limit`. */
-  async offsetForTimestamp(timestampMs: number, limit: number): Promise<FoundRecord | null> {
+  /**
+   * Finds the first record with a timestamp at or after `timestampMs` (E13). Resolves to null if there is
+   * none below `limitOffset`.
+   */
+  async offsetForTimestamp(timestampMs: number, limitOffset: number): Promise<TimestampLookupResult | null> {
     for (const segment of [...this.#segments]) {
       if (segment.maxTimestamp < timestampMs) continue
-      if (segment.baseOffset >= limit) return null
+      if (segment.baseOffset >= limitOffset) return null
       const found = await this.#withSegment(segment, (shared) =>
         this.#findTimestamp(segment, shared, timestampMs),
       )
-      if (found === null) checkComplete(segment)
-      if (found === 'gone' || found === null) continue
-      return found.offset < limit ? found : null
+      if (found === null) checkSegmentComplete(segment)
+      if (found === 'deleted' || found === null) continue
+      return found.offset < limitOffset ? found : null
     }
     return null
   }
 
   async #findTimestamp(
     segment: Segment,
-    shared: SharedFile,
+    shared: RefCountedFile,
     timestampMs: number,
-  ): Promise<FoundRecord | null> {
+  ): Promise<TimestampLookupResult | null> {
     const entry = segment.timeIndex?.floorByTimestamp(timestampMs) ?? -1
-    const near = entry < 0 ? -1 : segment.timeIndex!.offsetAt(entry)
-    const offsetEntry = segment.offsetIndex?.floorByOffset(near) ?? -1
+    const relativeOffset = entry < 0 ? -1 : segment.timeIndex!.offsetAt(entry)
+    const offsetEntry = segment.offsetIndex?.floorByOffset(relativeOffset) ?? -1
     let from = offsetEntry < 0 ? 0 : segment.offsetIndex!.positionAt(offsetEntry)
     const fileEnd = this.#log.writtenBytes(segment)
     while (from < fileEnd) {
@@ -376,20 +437,23 @@ export class LogReader {
         (buffer, position) => batchMaxTimestamp(buffer, position) < timestampMs,
       )
       if (at >= fileEnd) return null
-      const batch = await readBatch(segment, shared, at)
-      const plain = await unpackedForLoop(batch)
+      const batch = await readSegmentBatch(segment, shared, at)
+      const readableBatch = await decompressIfExpensive(batch)
       const record =
-        plain === null
+        readableBatch === null
           ? { offset: Math.max(this.#log.startOffset, batchBaseOffset(batch, 0)), timestamp: timestampMs }
-          : firstRecordAtOrAfter(plain, 0, timestampMs, this.#log.startOffset)
+          : firstRecordAtOrAfter(readableBatch, 0, timestampMs, this.#log.startOffset)
       if (record !== null) return { ...record, leaderEpoch: batchLeaderEpoch(batch, 0) }
       from = at + batch.length
     }
     return null
   }
 
-  /** The first record with the largest timestamp of all (E13), if below `limit`. */
-  async maxTimestampOffset(limit: number): Promise<FoundRecord | null> {
+  /**
+   * Finds the first record with the log's largest timestamp (E13). Resolves to null unless that record is
+   * below `limitOffset`.
+   */
+  async maxTimestampOffset(limitOffset: number): Promise<TimestampLookupResult | null> {
     let latest: Segment | null = null
     for (const segment of this.#segments) {
       if (segment.maxTimestamp >= 0 && segment.maxTimestamp > (latest?.maxTimestamp ?? -1)) latest = segment
@@ -400,24 +464,30 @@ export class LogReader {
     const found = await this.#withSegment(segment, async (shared) => {
       const batch = await this.#findBatch(segment, shared, offset, this.#log.writtenBytes(segment))
       if (batch === null) return null
-      const bytes = await readBatch(segment, shared, batch.position)
-      const plain = await unpackedForLoop(bytes)
+      const bytes = await readSegmentBatch(segment, shared, batch.position)
+      const readableBatch = await decompressIfExpensive(bytes)
       const record =
-        plain === null
+        readableBatch === null
           ? { offset: batchNextOffset(bytes, 0) - 1, timestamp: batchMaxTimestamp(bytes, 0) }
-          : maxTimestampRecord(plain, 0)
+          : maxTimestampRecord(readableBatch, 0)
       return record === null ? null : { ...record, leaderEpoch: batchLeaderEpoch(bytes, 0) }
     })
-    return found === 'gone' || found === null || found.offset >= limit ? null : found
+    return found === 'deleted' || found === null || found.offset >= limitOffset ? null : found
   }
 
-  /** Runs `use` with file and indexes at hand. 'gone': the segment was deleted before it could be opened. */
-  async #withSegment<T>(segment: Segment, use: (shared: SharedFile) => Promise<T>): Promise<T | 'gone'> {
-    let shared: SharedFile
+  /**
+   * Runs `use` with the segment's file open and its indexes loaded. Resolves to 'deleted' if the segment was
+   * deleted before it could be opened.
+   */
+  async #withSegment<T>(
+    segment: Segment,
+    use: (shared: RefCountedFile) => Promise<T>,
+  ): Promise<T | 'deleted'> {
+    let shared: RefCountedFile
     try {
-      shared = await segment.file.hold()
+      shared = await segment.file.acquire()
     } catch (error) {
-      if (!this.#segments.includes(segment)) return 'gone'
+      if (!this.#segments.includes(segment)) return 'deleted'
       throw error
     }
     try {
@@ -431,18 +501,22 @@ export class LogReader {
     }
   }
 
-  /** Loads the indexes of a segment. A broken file has none: what lies before the break is found by its headers. */
+  /**
+   * Loads a segment's indexes if possible. A corrupt segment stays unindexed, and the batches before the
+   * corruption are found by scanning headers.
+   */
   async #loadIndexes(segment: Segment): Promise<void> {
     try {
       await segment.loadIndexes(this.#log.config.indexIntervalBytes)
     } catch (error) {
-      if (!isUnreadable(error)) throw error
+      if (!isCorruptOrUnreadable(error)) throw error
     }
   }
 
   #touch(segment: Segment): void {
     const segments = this.#segments
-    if (segment !== segments[segments.length - 1] && segments.includes(segment)) this.#cache.touch(segment)
+    if (segment !== segments[segments.length - 1] && segments.includes(segment))
+      this.#segmentCache.touch(segment)
   }
 
   #segmentOf(offset: number): Segment {
@@ -451,16 +525,20 @@ export class LogReader {
   }
 }
 
-/** A choice among the batches that a read from `offset` comes upon. */
-export type BatchFilter = (buffer: Buffer, at: number, offset: number) => boolean
+/** Returns true if a read from `offset` should skip the batch at position `at` in `buffer`. */
+export type BatchSkipPredicate = (buffer: Buffer, at: number, offset: number) => boolean
 
-/** A reader never gets a batch without records alone (E17). One that has bytes for some is damaged, and no reason to go on behind it. */
-const isEmptied: BatchFilter = (buffer, at) =>
+/**
+ * Matches batches without records, which a consumer must never receive alone (E17). A batch with a record
+ * count of 0 but a non-empty body is corrupt, and must not be skipped.
+ */
+const isEmptyBatch: BatchSkipPredicate = (buffer, at) =>
   batchRecordCount(buffer, at) === 0 && batchBytes(buffer, at) === BATCH_HEADER_BYTES
 
 /**
- * A replica gets what an emptied batch says of its producer. One that fills a gap says nothing, and may begin before the end of that
- * replica's log.
+ * Matches the empty batches that replication skips: they only fill an offset gap, and may start before the
+ * follower's log end. Empty batches that carry producer state are still replicated.
  */
-export const isFilling: BatchFilter = (buffer, at, offset) =>
-  isEmptied(buffer, at, offset) && (batchProducerId(buffer, at) < 0 || batchBaseOffset(buffer, at) < offset)
+export const isGapFillerBatch: BatchSkipPredicate = (buffer, at, offset) =>
+  isEmptyBatch(buffer, at, offset) &&
+  (batchProducerId(buffer, at) < 0 || batchBaseOffset(buffer, at) < offset)

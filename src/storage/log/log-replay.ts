@@ -3,44 +3,47 @@ import { StorageError } from '../files/storage-error.ts'
 import type { walkBatches } from './batch-walk.ts'
 import type { LogBatches } from './log-batches.ts'
 import { segmentIndexOf } from './log-reader.ts'
-import { checkComplete } from './missing-records.ts'
-import { OffsetOrder } from './offset-order.ts'
+import { checkSegmentComplete } from './missing-records.ts'
+import { OffsetOrderValidator } from './offset-order-validator.ts'
 import type { Segment } from './segment.ts'
 
-/** A function that is called for each batch of a replay, whole, at `position`; the bytes are borrowed during the call. */
+/** Receives each replayed batch at `position` in `buffer`. The bytes are valid only during the call. */
 export type ReplayVisitor = (buffer: Buffer, position: number) => void
 
 /**
- * Replays the batches from the one that holds `offset` up to `limit`, in order, and as much of them as `walk` reads;
- * others run after every chunk read. Throws StorageError `corrupt` if records are missing or out of order.
+ * Visits a log's batches in order, from the batch that contains `offset` up to `limitOffset`. `walk`
+ * determines how much of each batch is read. Yields to the event loop after each chunk.
+ * @throws StorageError `corrupt` if records are missing or out of order
  */
 export async function replayBatches(
   batches: LogBatches,
   offset: number,
-  limit: number,
+  limitOffset: number,
   visit: ReplayVisitor,
   walk: typeof walkBatches,
 ): Promise<void> {
   const segments = batches.segments.list
-  let next = offset
-  while (next < limit) {
-    const segment = segments[segmentIndexOf(segments, next)]!
+  let nextOffset = offset
+  while (nextOffset < limitOffset) {
+    const segment = segments[segmentIndexOf(segments, nextOffset)]!
     try {
-      await replaySegment(batches, segment, next, limit, visit, walk)
+      await replaySegment(batches, segment, nextOffset, limitOffset, visit, walk)
     } catch (error) {
-      // Deleted or compacted before it could be opened.
-      if (!isMissing(error) || segments.includes(segment)) throw error
-      next = Math.max(next, segments[0]!.baseOffset)
+      // Continue if the segment was deleted or compacted before it could be opened.
+      if (!isMissingFileError(error) || segments.includes(segment)) throw error
+      nextOffset = Math.max(nextOffset, segments[0]!.baseOffset)
       continue
     }
     const index = segments.indexOf(segment)
     if (index === segments.length - 1) return
-    // Compacted or deleted meanwhile, but it was seen to its end: on with what follows.
-    next = index < 0 ? Math.max(segment.endOffset, segments[0]!.baseOffset) : segments[index + 1]!.baseOffset
+    // If the segment was compacted or deleted during the replay, it was still read in full. Continue after
+    // its end.
+    nextOffset =
+      index < 0 ? Math.max(segment.endOffset, segments[0]!.baseOffset) : segments[index + 1]!.baseOffset
   }
 }
 
-function isMissing(error: unknown): boolean {
+function isMissingFileError(error: unknown): boolean {
   return error instanceof StorageError && error.fault === 'missing'
 }
 
@@ -48,22 +51,22 @@ async function replaySegment(
   batches: LogBatches,
   segment: Segment,
   offset: number,
-  limit: number,
+  limitOffset: number,
   visit: ReplayVisitor,
   walk: typeof walkBatches,
 ): Promise<void> {
-  checkComplete(segment)
-  const shared = await segment.file.hold()
+  checkSegmentComplete(segment)
+  const shared = await segment.file.acquire()
   try {
     const start = await batches.reader.batchPosition(segment, offset)
-    const order = new OffsetOrder(segment)
-    const each = (buffer: Buffer, position: number, filePosition: number): boolean => {
+    const order = new OffsetOrderValidator(segment)
+    const visitInOrder = (buffer: Buffer, position: number, filePosition: number): boolean => {
       order.check(buffer, position, filePosition)
-      if (batchBaseOffset(buffer, position) >= limit) return false
+      if (batchBaseOffset(buffer, position) >= limitOffset) return false
       visit(buffer, position)
       return true
     }
-    await walk(shared.file, segment.logPath, start, batches.writtenBytes(segment), each)
+    await walk(shared.file, segment.logPath, start, batches.writtenBytes(segment), visitInOrder)
   } finally {
     shared.release()
   }

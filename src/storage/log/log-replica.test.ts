@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { appendKeyed } from '../../../test/support/compaction.ts'
+import { appendKeyed } from '../../../test/support/fixtures/compaction.ts'
 import {
   append,
   baseOffsets,
@@ -8,23 +8,23 @@ import {
   readAll,
   readBytes,
   startTerm,
-} from '../../../test/support/storage.ts'
-import { settled } from '../../../test/support/turns.ts'
+} from '../../../test/support/fixtures/storage.ts'
+import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { producerHooks } from '../../broker/partition/producer-hooks.ts'
+import { createProducerHooks } from '../../broker/partition/producer-hooks.ts'
 import type { DataDirectory } from '../directory/data-directory.ts'
 import { TailCache } from './tail-cache.ts'
 
 const SMALL_SEGMENTS = { segmentBytesMax: 1000 }
 
-/** Everything that is claimed now is on stable storage. */
-function claimed({ journal }: DataDirectory): Promise<void> {
+/** Writes the current durability claims to the journal and waits for the fsync. */
+function persistClaims({ journal }: DataDirectory): Promise<void> {
   journal.writeClaims()
   return journal.durable(journal.lastLsn)
 }
 
 describe('terms and truncation', () => {
-  it('E15: tells where epochs end', async () => {
+  it('E15: returns the end offset of a leader epoch', async () => {
     const { log } = await openTestLog()
     append(log)
     startTerm(log, 4)
@@ -37,22 +37,22 @@ describe('terms and truncation', () => {
     expect(log.endOffsetForEpoch(5)).toEqual({ epoch: -1, endOffset: -1 })
   })
 
-  it('acknowledges a mark only when it is on the disk', async () => {
+  it('acknowledges a term mark only once it is durable', async () => {
     const { log, directory } = await openTestLog()
     append(log)
     await log.flushAll()
-    expect(log.replica.held()).toEqual({ term: 1, minor: 0, offset: 1 })
+    expect(log.replica.durablePosition()).toEqual({ term: 1, minor: 0, offset: 1 })
     const lsn = startTerm(log, 2)
     expect(log.replica.position()).toEqual({ term: 2, minor: 0, offset: 1 })
-    expect(log.replica.held()).toEqual({ term: 1, minor: 0, offset: 1 })
-    let told = false
-    log.onProgress = () => (told = true)
+    expect(log.replica.durablePosition()).toEqual({ term: 1, minor: 0, offset: 1 })
+    let wasNotified = false
+    log.onProgress = () => (wasNotified = true)
     await directory.journal.durable(lsn)
-    expect(log.replica.held()).toEqual({ term: 2, minor: 0, offset: 1 })
-    expect(told).toBe(true)
+    expect(log.replica.durablePosition()).toEqual({ term: 2, minor: 0, offset: 1 })
+    expect(wasNotified).toBe(true)
   })
 
-  it('is cut at a position, and goes on from there', async () => {
+  it('truncates to a position and appends from there', async () => {
     for (const capacity of [0, 1048576]) {
       const { log, fileSystem, directory } = await openTestLog({
         config: { ...SMALL_SEGMENTS, indexIntervalBytes: 200 },
@@ -66,21 +66,21 @@ describe('terms and truncation', () => {
       for (let offset = 20; offset < 40; offset++) await readBytes(log, offset, 100)
       const position = { term: 1, minor: 0, offset: 25 }
       const mark = { term: 7, minor: 0, startOffset: 25, voters: ['1'], oldVoters: null }
-      const cutting = log.replica.truncateTo(position, [mark])
+      const truncation = log.replica.truncateTo(position, [mark])
       expect([log.endOffset, log.writtenEndOffset <= 25, log.marks.last().term]).toEqual([25, true, 7])
-      await cutting
+      await truncation
       append(log)
       append(log, { records: 10 })
       await log.flushAll()
       expect(baseOffsets(await readAll(log))).toEqual(Array.from({ length: 27 }, (_, index) => index))
       expect(baseOffsets((await readBytes(log, 28, 1000)).bytes)).toEqual([26])
-      const again = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
-      expect(again.replica.position()).toEqual({ term: 7, minor: 0, offset: 36 })
+      const restarted = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
+      expect(restarted.replica.position()).toEqual({ term: 7, minor: 0, offset: 36 })
     }
   })
 
-  it('is read while it is cut, and shows nothing of what goes', async () => {
-    for (const [capacity, kept] of [0, 1048576].flatMap((bytes) =>
+  it('never serves removed records during a truncation', async () => {
+    for (const [capacity, truncateOffset] of [0, 1048576].flatMap((bytes) =>
       [0, 1, 5, 9].map((end) => [bytes, end] as const),
     )) {
       const { log } = await openTestLog({
@@ -89,43 +89,54 @@ describe('terms and truncation', () => {
       })
       for (let index = 0; index < 10; index++) append(log)
       await log.flushAll()
-      let isCut = false
-      const cutting = log.replica.truncateTo({ term: 1, minor: 0, offset: kept }).then(() => {
-        isCut = true
+      let isTruncated = false
+      const truncation = log.replica.truncateTo({ term: 1, minor: 0, offset: truncateOffset }).then(() => {
+        isTruncated = true
       })
-      for (let from = 0; !isCut; from = (from + 1) % 10) {
-        const { bytes, endOffset } = await readBytes(log, Math.min(from, kept), 1_000_000, kept)
+      for (let from = 0; !isTruncated; from = (from + 1) % 10) {
+        const { bytes, endOffset } = await readBytes(
+          log,
+          Math.min(from, truncateOffset),
+          1_000_000,
+          truncateOffset,
+        )
         expect(Math.max(endOffset, ...baseOffsets(bytes).map((offset) => offset + 1))).toBeLessThanOrEqual(
-          kept,
+          truncateOffset,
         )
       }
-      await cutting
+      await truncation
     }
   })
 
-  it('forgets damage to what is cut off: what comes in its place is read', async () => {
+  it('clears corrupt ranges above the truncation offset', async () => {
     const { log } = await openTestLog()
     for (let count = 0; count < 3; count++) append(log)
     await log.flushAll()
-    log.corruptions.add({ baseOffset: 1, endOffset: 2 })
-    log.replica.stickAt(1)
-    expect([log.corruptions.readEnd(1), log.replica.isStuck]).toEqual([1, true])
+    log.corruptRanges.add({ baseOffset: 1, endOffset: 2 })
+    log.replica.setUnreadableOffset(1)
+    expect([log.corruptRanges.readableEndOffset(1), log.replica.hasUnreadableEntries]).toEqual([1, true])
     await log.replica.truncateTo({ term: 1, minor: 0, offset: 1 })
     append(log)
-    expect([log.corruptions.readEnd(1), log.replica.isStuck]).toEqual([Number.POSITIVE_INFINITY, false])
+    expect([log.corruptRanges.readableEndOffset(1), log.replica.hasUnreadableEntries]).toEqual([
+      Number.POSITIVE_INFINITY,
+      false,
+    ])
   })
 
-  it('forgets damage that reaches beyond a cut from there on alone', async () => {
+  it('keeps the part of a corrupt range below the truncation offset', async () => {
     const { log } = await openTestLog()
     for (let count = 0; count < 3; count++) append(log)
     await log.flushAll()
-    log.corruptions.add({ baseOffset: 1, endOffset: 3 })
+    log.corruptRanges.add({ baseOffset: 1, endOffset: 3 })
     await log.replica.truncateTo({ term: 1, minor: 0, offset: 2 })
     append(log)
-    expect([log.corruptions.readEnd(1), log.corruptions.readEnd(2)]).toEqual([1, Number.POSITIVE_INFINITY])
+    expect([log.corruptRanges.readableEndOffset(1), log.corruptRanges.readableEndOffset(2)]).toEqual([
+      1,
+      Number.POSITIVE_INFINITY,
+    ])
   })
 
-  it('is cut while writes are under way: what they finish does not count', async () => {
+  it('discards in-flight writes above the truncation offset', async () => {
     const { log, fileSystem } = await openTestLog()
     append(log)
     await log.flushAll()
@@ -137,11 +148,11 @@ describe('terms and truncation', () => {
     expect([log.endOffset, log.durableEndOffset]).toEqual([2, 2])
     append(log)
     await log.flushAll()
-    const again = (await openDirectory(fileSystem.crash())).get('t', 0)!
-    expect(baseOffsets(await readAll(again))).toEqual([0, 1, 2])
+    const restarted = (await openDirectory(fileSystem.crash())).get('t', 0)!
+    expect(baseOffsets(await readAll(restarted))).toEqual([0, 1, 2])
   })
 
-  it('is durable as far as it was said to be, where it is cut and then synced by each write', async () => {
+  it('ignores a stale background fsync after a truncation and a switch to fsync mode', async () => {
     const environment = new ManualEnvironment()
     const { log, fileSystem } = await openTestLog({ environment, config: { durability: 'cached' } })
     append(log)
@@ -150,18 +161,18 @@ describe('terms and truncation', () => {
     await settled()
     await log.replica.truncateTo({ term: 1, minor: 0, offset: 1 })
     log.config = { ...log.config, durability: 'fsync' }
-    log.isWrittenAwaited = () => false
+    log.hasWriteWaiters = () => false
     const ends: number[] = []
     log.onProgress = () => ends.push(log.durableEndOffset)
-    const held: (() => void)[] = []
-    fileSystem.delay = () => new Promise((resolve) => held.push(resolve))
+    const blocked: (() => void)[] = []
+    fileSystem.delay = () => new Promise((resolve) => blocked.push(resolve))
     append(log)
     await settled()
     environment.advance(100)
     await settled()
-    // The sync that was meant for what is gone ends last.
-    const late = held.splice(1)
-    for (; held.length > 0; await settled()) held.shift()!()
+    // The fsync for the truncated records completes last.
+    const late = blocked.splice(1)
+    for (; blocked.length > 0; await settled()) blocked.shift()!()
     fileSystem.delay = () => Promise.resolve()
     for (const end of late) end()
     await settled()
@@ -170,8 +181,8 @@ describe('terms and truncation', () => {
   })
 
   for (const durability of ['fsync', 'cached'] as const) {
-    it(`G5: is cut where a segment begins that has no file yet, behind what is whole (${durability})`, async () => {
-      const { producers, hooks } = producerHooks()
+    it(`G5: keeps producer state when truncating to a segment that has no file yet (${durability})`, async () => {
+      const { producers, hooks } = createProducerHooks()
       const config = { ...SMALL_SEGMENTS, durability }
       const { fileSystem, log } = await openTestLog({ config, hooksOf: () => hooks })
       const writer = { producerId: 7, sequence: 0, isTransactional: false }
@@ -179,60 +190,60 @@ describe('terms and truncation', () => {
       while (log.segmentCount === 1) appendKeyed(log, producers, [{ key: null, value: 'y'.repeat(40) }])
       const end = log.endOffset - 1
       await log.replica.truncateTo({ ...log.replica.position(), offset: end })
-      // In the cached mode nothing has been synced, and nothing may be said to be.
+      // Cached mode has not fsynced yet, so the log must report nothing as durable.
       if (durability === 'cached') expect(log.durableEndOffset).toBe(0)
       await log.flushAll()
       expect(log.durableEndOffset).toBe(end)
       log.highWatermark = end
       await log.advanceStartTo(end)
-      const again = producerHooks()
-      const directory = await openDirectory(fileSystem.crash(), { config, hooksOf: () => again.hooks })
+      const restarted = createProducerHooks()
+      const directory = await openDirectory(fileSystem.crash(), { config, hooksOf: () => restarted.hooks })
       expect(directory.get('t', 0)).toMatchObject({ damage: null, startOffset: end, endOffset: end })
-      expect([...again.producers.snapshot()]).toMatchObject([
+      expect([...restarted.producers.entries()]).toMatchObject([
         { producerId: 7, lastSequence: 0, lastOffset: 0 },
       ])
     })
   }
 
-  for (const how of ['kill', 'crash'] as const)
-    it(`is cut whole or not at all, whenever a ${how} comes between`, async () => {
+  for (const stopMode of ['kill', 'crash'] as const)
+    it(`truncates atomically if a ${stopMode} interrupts any disk operation`, async () => {
       const ends = new Set<number>()
       for (let stopAt = 0, isDone = false; !isDone; stopAt++) {
         const { fileSystem, directory, log } = await openTestLog({ config: SMALL_SEGMENTS })
         for (let index = 0; index < 30; index++) append(log)
         await log.flushAll()
-        await claimed(directory)
-        let left = stopAt
-        fileSystem.delay = () => (left-- > 0 ? Promise.resolve() : new Promise(() => {}))
+        await persistClaims(directory)
+        let operationsLeft = stopAt
+        fileSystem.delay = () => (operationsLeft-- > 0 ? Promise.resolve() : new Promise(() => {}))
         const mark = { term: 2, minor: 0, startOffset: 7, voters: ['1'], oldVoters: null }
         void log.replica
           .truncateTo({ ...log.replica.position(), offset: 7 }, [mark])
           .then(() => (isDone = true))
-        while (left >= 0 && !isDone) await new Promise(setImmediate)
-        const next = how === 'kill' ? fileSystem.kill() : fileSystem.crash()
-        const again = (await openDirectory(next, { config: SMALL_SEGMENTS })).get('t', 0)!
-        expect(again.damage).toBeNull()
-        expect(again.marks.last().term).toBe(again.endOffset === 7 ? 2 : 1)
-        ends.add(again.endOffset)
-        append(again)
-        await again.flushAll()
-        expect((await readAll(again)).length).toBeGreaterThan(0)
+        while (operationsLeft >= 0 && !isDone) await new Promise(setImmediate)
+        const next = stopMode === 'kill' ? fileSystem.kill() : fileSystem.crash()
+        const restarted = (await openDirectory(next, { config: SMALL_SEGMENTS })).get('t', 0)!
+        expect(restarted.damage).toBeNull()
+        expect(restarted.marks.last().term).toBe(restarted.endOffset === 7 ? 2 : 1)
+        ends.add(restarted.endOffset)
+        append(restarted)
+        await restarted.flushAll()
+        expect((await readAll(restarted)).length).toBeGreaterThan(0)
       }
       expect([...ends].sort()).toEqual([30, 7])
     })
 
-  it('what is appended behind a cut, or a new start, is there after a power cut', async () => {
-    for (const startsOver of [true, false]) {
+  it('keeps records appended after a truncation or reset across a power failure', async () => {
+    for (const isReset of [true, false]) {
       const { fileSystem, log } = await openTestLog({ config: SMALL_SEGMENTS })
       for (let index = 0; index < 30; index++) append(log)
       await log.flushAll()
-      const mark = { term: 2, minor: 0, startOffset: startsOver ? 90 : 7, voters: ['1'], oldVoters: null }
-      if (startsOver) await log.replica.resetTo(mark, 90)
+      const mark = { term: 2, minor: 0, startOffset: isReset ? 90 : 7, voters: ['1'], oldVoters: null }
+      if (isReset) await log.replica.resetTo(mark, 90)
       else await log.replica.truncateTo({ ...log.replica.position(), offset: 7 }, [mark])
       append(log)
       await log.flushAll()
-      const again = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
-      expect(again.endOffset).toBe(log.endOffset)
+      const restarted = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
+      expect(restarted.endOffset).toBe(log.endOffset)
     }
   })
 
@@ -248,31 +259,31 @@ describe('terms and truncation', () => {
           ? log.replica.resetTo(mark, offset)
           : log.replica.truncateTo({ ...log.replica.position(), offset }, [mark])
       for (let step = 0; step < steps; step++) await Promise.resolve()
-      isDone = !log.replica.isCutting
+      isDone = !log.replica.isTruncating
       await Promise.all([directory.checkpoint(), changed])
       append(log)
       await log.flushAll()
-      const reopened = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
-      expect(reopened.endOffset).toBe(offset + 1)
+      const reopen = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
+      expect(reopen.endOffset).toBe(offset + 1)
     }
   })
 
-  it('claims a mark that is durable later than what lies before it', async () => {
+  it('advances the durability claim when a term mark becomes durable after the preceding records', async () => {
     const { directory, log } = await openTestLog()
     append(log)
     await log.flushAll()
-    await claimed(directory)
+    await persistClaims(directory)
     await directory.journal.durable(startTerm(log, 2, ['1', '2', '3']))
-    await claimed(directory)
+    await persistClaims(directory)
     expect(log.replica.claim).toEqual({ term: 2, minor: 0, offset: 1 })
   })
 
-  it('a damaged log owes the term of what lies behind the damage, also where that was not claimed yet', async () => {
+  it('raises the durability claim to the term and offset of valid batches found after corruption', async () => {
     const { fileSystem, directory, log } = await openTestLog()
     const { length } = append(log)
     append(log)
     await log.flushAll()
-    await claimed(directory)
+    await persistClaims(directory)
     append(log)
     await log.flushAll()
     await directory.journal.durable(startTerm(log, 2))
@@ -283,15 +294,15 @@ describe('terms and truncation', () => {
     const { replica } = (await openDirectory(next)).get('t', 0)!
     const claim = { term: 2, minor: 0, offset: 4 }
     expect([replica.endOffset, replica.claim]).toEqual([2, claim])
-    await replica.cutDamage()
+    await replica.truncateDamage()
     expect([replica.position(), replica.claim]).toEqual([{ term: 1, minor: 0, offset: 2 }, claim])
   })
 
-  it('a damaged log that is cut to be filled again, or starts over, still owes what it has claimed', async () => {
+  it('keeps the durability claim when a corrupt log is truncated or reset for repair', async () => {
     const { fileSystem, directory, log } = await openTestLog()
     const sizes = Array.from({ length: 20 }, () => append(log).length)
     await log.flushAll()
-    await claimed(directory)
+    await persistClaims(directory)
     const next = fileSystem.kill()
     const at = sizes.slice(0, 10).reduce((sum, size) => sum + size, 0)
     const path = '/data/t-0/00000000000000000000.log'
@@ -300,34 +311,34 @@ describe('terms and truncation', () => {
     const { replica } = (await openDirectory(next)).get('t', 0)!
     expect([replica.endOffset, replica.claim]).toEqual([10, claim])
     expect(replica.damage).not.toBeNull()
-    await replica.cutDamage()
+    await replica.truncateDamage()
     expect([replica.damage, replica.position().offset, replica.claim]).toEqual([null, 10, claim])
     await replica.resetTo({ term: 1, minor: 0, startOffset: 0, voters: [], oldVoters: null }, 15)
     expect([replica.endOffset, replica.claim]).toEqual([15, claim])
     const later = next.crash()
-    const again = (await openDirectory(later)).get('t', 0)!
-    expect([again.damage === null, again.replica.claim]).toEqual([false, claim])
-    await again.replica.cutDamage()
-    for (let index = 0; index < 5; index++) append(again)
-    await again.flushAll()
-    const whole = (await openDirectory(later.crash())).get('t', 0)!
-    expect([whole.damage, whole.endOffset]).toEqual([null, 20])
+    const restarted = (await openDirectory(later)).get('t', 0)!
+    expect([restarted.damage === null, restarted.replica.claim]).toEqual([false, claim])
+    await restarted.replica.truncateDamage()
+    for (let index = 0; index < 5; index++) append(restarted)
+    await restarted.flushAll()
+    const repaired = (await openDirectory(later.crash())).get('t', 0)!
+    expect([repaired.damage, repaired.endOffset]).toEqual([null, 20])
   })
 
-  it('starts over in the middle of a batch, of which the rest is read', async () => {
+  it('resets to an offset within a batch and serves that batch', async () => {
     const { fileSystem, log } = await openTestLog()
     await log.replica.resetTo({ term: 1, minor: 0, startOffset: 0, voters: ['1'], oldVoters: null }, 55)
     append(log, { baseOffset: 50, records: 10 })
     append(log)
     await log.flushAll()
-    expect([log.startOffset, log.endOffset, log.replica.held().offset]).toEqual([55, 61, 61])
+    expect([log.startOffset, log.endOffset, log.replica.durablePosition().offset]).toEqual([55, 61, 61])
     expect(baseOffsets((await readBytes(log, 55)).bytes)).toEqual([50, 60])
-    const again = (await openDirectory(fileSystem.crash())).get('t', 0)!
-    expect([again.damage, again.startOffset, again.endOffset]).toEqual([null, 55, 61])
-    expect(baseOffsets((await readBytes(again, 55)).bytes)).toEqual([50, 60])
+    const restarted = (await openDirectory(fileSystem.crash())).get('t', 0)!
+    expect([restarted.damage, restarted.startOffset, restarted.endOffset]).toEqual([null, 55, 61])
+    expect(baseOffsets((await readBytes(restarted, 55)).bytes)).toEqual([50, 60])
   })
 
-  it('starts over at another place', async () => {
+  it('resets to a new offset and term', async () => {
     const { log, fileSystem } = await openTestLog({ config: SMALL_SEGMENTS })
     for (let index = 0; index < 30; index++) append(log)
     await log.flushAll()
@@ -339,8 +350,8 @@ describe('terms and truncation', () => {
     append(log)
     await log.flushAll()
     expect(baseOffsets(await readAll(log))).toEqual([100])
-    const again = (await openDirectory(fileSystem.crash())).get('t', 0)!
-    expect([again.startOffset, again.endOffset, again.marks.count]).toEqual([100, 101, 1])
-    expect(again.marks.last()).toMatchObject({ term: 5, minor: 2, oldVoters: ['1'] })
+    const restarted = (await openDirectory(fileSystem.crash())).get('t', 0)!
+    expect([restarted.startOffset, restarted.endOffset, restarted.marks.count]).toEqual([100, 101, 1])
+    expect(restarted.marks.last()).toMatchObject({ term: 5, minor: 2, oldVoters: ['1'] })
   })
 })

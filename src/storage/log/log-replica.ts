@@ -1,45 +1,48 @@
 import { assert } from '../../base/assert.ts'
-import { comparePositions, type LogPosition } from '../../base/log-position.ts'
-import { hasOtherVoters, type Mark, type Marks } from '../../base/marks.ts'
-import type { ReplicaId } from '../../base/replica-id.ts'
-import { isOwnTopic } from '../files/file-names.ts'
+import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
+import { hasOtherVoters, type Mark, type Marks } from '../../raft/model/marks.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { hasInternalTopicPrefix } from '../files/file-names.ts'
 import { StorageError } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
+import { DurabilityClaimTracker } from './durability-claim-tracker.ts'
 import type { LogBatches } from './log-batches.ts'
-import { LogClaim } from './log-claim.ts'
-import { LogMarks } from './log-marks.ts'
+import { TermMarkWriter } from './term-mark-writer.ts'
 
 /**
- * One replica's log in its Raft group: its term and vote, the marks between its batches, what it may claim to hold, and
- * how it is cut to what a leader has. All of this is a matter of the journal, which is told first: the batches follow.
- * What is between the marks comes in through `Log.append`.
+ * The Raft storage of one partition replica: its term and vote, its term marks (entries without records), its
+ * durable position, and truncation to match the leader. Every change goes to the Raft journal before the
+ * segment files. Batches are appended through `Log.append`.
  */
 export class LogReplica {
   readonly #journal: Journal
   readonly #group: JournalGroup
   readonly #batches: LogBatches
-  readonly #marks: LogMarks
-  readonly #claim: LogClaim
+  readonly #markWriter: TermMarkWriter
+  readonly #claimTracker: DurabilityClaimTracker
   readonly #onProgress: () => void
-  readonly #restore: () => Promise<void>
+  readonly #restoreState: () => Promise<void>
   #damage: StorageError | null
-  /** The file whose records could not be replayed, so that the state derived from them is unknown. Null if there is none. */
+  /**
+   * The file whose records could not be replayed, so that the state derived from them is unknown. Null if
+   * there is none.
+   */
   #unreadablePath: string | null = null
   #isYielding = false
   #durableStartOffset: number
-  /** See `stickAt`; null: there was nothing like that. */
-  #stuckAt: number | null = null
+  /** The offset of a corrupt batch that followers need, or null if there is none. */
+  #unreadableOffset: number | null = null
 
   /**
-   * `onProgress` is called, synchronously, when `held` or anything that the batches tell of may have changed; `restore` when
-   * the log was cut: what follows from its batches is made anew.
+   * `onProgress` is called synchronously when the log's written or durable position, or its writability, may
+   * have changed. `restoreState` is called after a truncation to rebuild the state derived from the batches.
    */
   constructor(options: {
     readonly batches: LogBatches
     readonly damage: StorageError | null
     readonly onProgress: () => void
-    readonly restore: () => Promise<void>
+    readonly restoreState: () => Promise<void>
   }) {
     const { batches, damage } = options
     const { group } = batches
@@ -50,10 +53,10 @@ export class LogReplica {
     this.#damage = damage
     this.#durableStartOffset = group.startOffset
     this.#onProgress = options.onProgress
-    this.#restore = options.restore
-    this.#marks = new LogMarks(journal, group, () => this.progressed())
-    this.#claim = new LogClaim(journal, group, () => this.#durablePosition())
-    if (damage === null) this.#claim.register()
+    this.#restoreState = options.restoreState
+    this.#markWriter = new TermMarkWriter(journal, group, () => this.handleProgress())
+    this.#claimTracker = new DurabilityClaimTracker(journal, group, () => this.#syncedPosition())
+    if (damage === null) this.#claimTracker.register()
   }
 
   /** The ID of this replica; '' for an imported log until `assignId` is called. */
@@ -61,29 +64,36 @@ export class LogReplica {
     return this.#group.replicaId
   }
 
-  /** Stores the ID of an imported log, so that offline tools can distinguish this replica from the other voters. */
+  /**
+   * Stores the ID of an imported log, so that offline tools can distinguish this replica from the other
+   * voters.
+   */
   assignId(replicaId: ReplicaId): void {
     this.#journal.append({ type: 'replica-id', ref: this.#group.ref, replicaId })
   }
 
-  /** Whether other replicas decide on the log too. */
+  /** Whether the Raft group has voters other than this replica. */
   get hasOtherVoters(): boolean {
     return hasOtherVoters(this.#group.marks.last(), this.id)
   }
 
   /**
-   * The damage of a log whose files miss some of what they once had; null: they are whole, though it may still owe what it
-   * claims. Until it is cut it takes nothing.
+   * The error that describes corrupt or missing data in the log's files, or null if the files are intact. A
+   * damaged log rejects appends until it is truncated. An intact log may still end before its durability
+   * claim.
    */
   get damage(): StorageError | null {
     return this.#damage
   }
 
-  /** Records that a replay or a truncation could not read the log. The log rejects appends until `cutDamage` is called. */
-  foundDamaged(fault: StorageError): void {
-    this.#unreadablePath = fault.path
-    this.#damage ??= fault
-    this.#journal.forget(this.#group.ref)
+  /**
+   * Records that a replay or a truncation could not read the log. The log rejects appends until
+   * `truncateDamage` is called.
+   */
+  markDamaged(error: StorageError): void {
+    this.#unreadablePath = error.path
+    this.#damage ??= error
+    this.#journal.unregisterClaim(this.#group.ref)
   }
 
   /** Whether damage prevented the producer state and the aborted transactions from being restored. */
@@ -95,7 +105,10 @@ export class LogReplica {
     return { term: this.#group.term, votedFor: this.#group.votedFor }
   }
 
-  /** Read only for others. */
+  /**
+   * The log's term marks: the Raft entries that start a term or change the voters. Callers must not modify
+   * them.
+   */
   get marks(): Marks {
     return this.#group.marks
   }
@@ -109,118 +122,145 @@ export class LogReplica {
     return this.#durableStartOffset
   }
 
-  /** Next offset to be given; counts what is queued. */
+  /** The log end offset, including batches that are queued but not yet written. */
   get endOffset(): number {
     return this.#batches.endOffset
   }
 
-  /** The log position up to which this replica may have said that it holds the log; null: it never said so. */
+  /**
+   * The highest log position that this replica may have acknowledged as durable, or null if there is none.
+   */
   get claim(): LogPosition | null {
     return this.#group.claim
   }
 
-  /** Whether a cut is not on stable storage yet: until then nothing may be added. */
-  get isCutting(): boolean {
-    return this.#batches.isCutting
+  /** Whether a truncation or reset is not durable yet. Nothing may be appended until it is. */
+  get isTruncating(): boolean {
+    return this.#batches.isTruncating
   }
 
-  /** Whether no batches are taken for now: the disk lacks room or a descriptor, or does not answer. */
-  get isRefusing(): boolean {
-    const { isReserveUsed } = this.#batches.context.health
-    return !this.acceptsMarks || (isReserveUsed && !isOwnTopic(this.#group.topic))
+  /**
+   * Whether batches are currently rejected, because disk space or file descriptors are exhausted or the disk
+   * is stalled.
+   */
+  get isRejecting(): boolean {
+    const { isReserveReleased } = this.#batches.context.health
+    return !this.acceptsMarks || (isReserveReleased && !hasInternalTopicPrefix(this.#group.topic))
   }
 
-  /** Whether no write is blocked. Marks go to the journal, which may use the reserved disk space. */
+  /**
+   * Whether term marks can be appended, which is true unless a write is blocked. Marks go to the Raft
+   * journal, which may use the reserved disk space.
+   */
   get acceptsMarks(): boolean {
     const { appender, context } = this.#batches
-    return appender.lack === null && !context.health.isStalled
+    return appender.exhaustion === null && !context.health.isStalled
   }
 
-  /** Whether another replica is to lead: the directory has failed, or its owner has said so. */
-  get isYielding(): boolean {
+  /**
+   * Whether this replica should give up leadership, because the data directory has failed or the log's owner
+   * requested it.
+   */
+  get isYieldingLeadership(): boolean {
     return this.#isYielding || this.#batches.context.health.failure !== null
   }
 
-  /** Set while the disk is not well, and that of another replica is. */
-  set isYielding(isYielding: boolean) {
+  /** Set to true while this replica's disk is unhealthy and another replica's disk is healthy. */
+  set isYieldingLeadership(isYielding: boolean) {
     this.#isYielding = isYielding
   }
 
-  /** Whether the log is damaged, or followers need an uncommitted batch that is corrupt. Another replica must lead. */
-  get isStuck(): boolean {
+  /**
+   * Whether the log is damaged, or followers need an uncommitted batch that is corrupt. Another replica must
+   * lead.
+   */
+  get hasUnreadableEntries(): boolean {
     if (this.#damage !== null) return true
     const { endOffset, highWatermark } = this.#batches
-    return this.#stuckAt !== null && highWatermark <= this.#stuckAt && this.#stuckAt < endOffset
+    return (
+      this.#unreadableOffset !== null &&
+      highWatermark <= this.#unreadableOffset &&
+      this.#unreadableOffset < endOffset
+    )
   }
 
-  /** Notes that others can't go on without the batch at `offset`, which is damaged; null: they may. It counts until that is committed, or cut off. */
-  stickAt(offset: number | null): void {
-    this.#stuckAt = offset
+  /**
+   * Records that followers need the corrupt batch at `offset`; null clears the condition. It also ends when
+   * that offset is committed or truncated.
+   */
+  setUnreadableOffset(offset: number | null): void {
+    this.#unreadableOffset = offset
   }
 
-  /** The log position of the end, with what is queued. */
+  /** Returns the Raft position of the log end, including queued batches. */
   position(): LogPosition {
     return this.#group.marks.position(this.#batches.endOffset)
   }
 
   /**
-   * The log position up to which this replica may say that it holds marks and batches: they are on stable storage or, in the
-   * cached mode, written.
+   * Returns the highest log position that this replica may acknowledge. Everything up to it is fsynced or, in
+   * `cached` durability mode, written.
    */
-  held(): LogPosition {
+  durablePosition(): LogPosition {
     const { writtenEndOffset, config } = this.#batches
-    return config.durability === 'cached' ? this.#heldUpTo(writtenEndOffset) : this.#durablePosition()
+    return config.durability === 'cached' ? this.#positionUpTo(writtenEndOffset) : this.#syncedPosition()
   }
 
-  #durablePosition(): LogPosition {
-    return this.#heldUpTo(this.#batches.durableEndOffset)
+  #syncedPosition(): LogPosition {
+    return this.#positionUpTo(this.#batches.durableEndOffset)
   }
 
-  #heldUpTo(batchesEnd: number): LogPosition {
-    return this.#marks.durablePosition(batchesEnd, this.#batches.endOffset)
+  #positionUpTo(batchesEnd: number): LogPosition {
+    return this.#markWriter.durablePosition(batchesEnd, this.#batches.endOffset)
   }
 
-  /** Term and vote; returns the LSN behind which they are durable. */
+  /** Stores the Raft term and vote. Returns the journal sequence number to await for durability. */
   setHardState(state: { readonly term: number; readonly votedFor: ReplicaId | null }): number {
     const { term, votedFor } = state
-    const before = this.#group
-    assert(term >= before.term, 'the Raft term must not decrease')
+    const current = this.#group
+    assert(term >= current.term, 'the Raft term must not decrease')
     assert(
-      term > before.term || (before.votedFor ?? votedFor) === votedFor,
+      term > current.term || (current.votedFor ?? votedFor) === votedFor,
       'a replica must vote at most once per Raft term',
     )
-    return this.#journal.append({ type: 'hard-state', ref: before.ref, term, votedFor })
+    return this.#journal.append({ type: 'hard-state', ref: current.ref, term, votedFor })
   }
 
-  /** Puts a mark at the end of the log, this replica's own or its leader's; returns the LSN behind which it is durable. */
-  appendMark(mark: Mark, isOwn = true): number {
-    const { endOffset, isCutting } = this.#batches
+  /**
+   * Appends a term mark that this replica (`isLocal`) or its leader created. Returns the journal sequence
+   * number to await for durability.
+   */
+  appendMark(mark: Mark, isLocal = true): number {
+    const { endOffset, isTruncating } = this.#batches
     assert(
-      mark.startOffset === endOffset && !isCutting,
+      mark.startOffset === endOffset && !isTruncating,
       'a new Raft term marker must start at the end of the log',
     )
     assert(this.#damage === null, 'cannot add a Raft term marker to a corrupt log')
-    return this.#marks.append(mark, isOwn)
+    return this.#markWriter.append(mark, isLocal)
   }
 
-  /** Claims what is before `position`: the replica has said that it holds it, whatever it has now. */
-  owe(position: LogPosition): void {
+  /**
+   * Records that this replica may have acknowledged the log up to `position`, even if the log is now shorter.
+   */
+  raiseClaim(position: LogPosition): void {
     this.#journal.append({ type: 'claim', ref: this.#group.ref, position })
   }
 
   /**
-   * Cuts the log to the prefix that `position` names, behind which there is something that conflicts with what is committed, and
-   * appends `marks` there, in one journal record (a crash sees all of it or nothing). Ends and marks have changed when this
-   * returns; until it resolves, when the cut is on stable storage, nothing else may be asked of the log.
+   * Removes the conflicting entries after `position` and appends `marks`, atomically in one journal record.
+   * The end offset and term marks change synchronously. Do not use the log until the promise resolves, which
+   * means that the truncation is durable.
    *
-   * @throws StorageError if the log could not be read earlier. Its segments may be half truncated, so use `cutDamage`.
+   * @throws StorageError if the log could not be read earlier. Its segments may be half truncated, so use
+   * `truncateDamage`.
    */
   async truncateTo(position: LogPosition, marks: readonly Mark[] = []): Promise<void> {
     if (this.isStateLost) throw this.#damage
-    const { endOffset, highWatermark, isCutting } = this.#batches
+    const { endOffset, highWatermark, isTruncating } = this.#batches
     const { offset } = position
     assert(
-      !isCutting && this.#group.marks.contains(position, endOffset),
+      !isTruncating && this.#group.marks.contains(position, endOffset),
       'a log must be truncated at a position that it contains',
     )
     assert(offset >= highWatermark, 'committed records must not be truncated')
@@ -228,48 +268,52 @@ export class LogReplica {
       marks.every((mark) => mark.startOffset === offset),
       'new Raft term markers must start at the truncation offset',
     )
-    const cutsBatches = offset < endOffset || this.#damage !== null
-    const lsn = this.#marks.cut(position, marks, { cutsBatches, keepsClaim: false })
-    if (cutsBatches) await this.#cutBatches(offset, lsn)
+    const truncatesBatches = offset < endOffset || this.#damage !== null
+    const lsn = this.#markWriter.truncateAndAppend(position, marks, { truncatesBatches, keepsClaim: false })
+    if (truncatesBatches) await this.#truncateBatches(offset, lsn)
     else await this.#journal.durable(lsn)
   }
 
   /**
-   * Truncates a damaged log to an intact prefix, so that a leader can fill it again. The prefix may be empty. Everything
-   * that the log had stays claimed. Resolves like `truncateTo`.
+   * Truncates a damaged log to an intact, possibly empty prefix, so that the leader can replicate the rest
+   * again. The durability claim still covers the removed records. Resolves when the truncation is durable.
    */
-  async cutDamage(): Promise<void> {
+  async truncateDamage(): Promise<void> {
     assert(
-      this.#damage !== null && !this.#batches.isCutting,
+      this.#damage !== null && !this.#batches.isTruncating,
       'a log must be corrupt before its corrupt tail is truncated',
     )
     // A truncation can find earlier damage. Each round shortens the log.
-    while (this.#damage !== null) await this.#cutToIntactEnd()
+    while (this.#damage !== null) await this.#truncateToIntactEnd()
   }
 
-  async #cutToIntactEnd(): Promise<void> {
+  async #truncateToIntactEnd(): Promise<void> {
     const { marks, ref, startOffset } = this.#group
     const { cleanedEnd } = this.#batches
     const endOffset = this.#intactEnd()
-    // Such a log may hold more than it has claimed yet.
-    if (this.#unreadablePath !== null) this.owe(this.position())
+    // A log that was found unreadable after recovery may extend beyond its stored claim.
+    if (this.#unreadablePath !== null) this.raiseClaim(this.position())
     this.#batches.highWatermark = startOffset
     if (cleanedEnd !== null) {
-      // The records from the leader have not been compacted here. The journal records that before the truncation.
+      // The records from the leader have not been compacted here. The journal records that before the
+      // truncation.
       this.#batches.cleanedEnd = Math.min(cleanedEnd, endOffset ?? startOffset)
       this.#journal.append({ type: 'cleaned', ref, endOffset: this.#batches.cleanedEnd })
     }
     if (endOffset === null) {
-      const lsn = this.#marks.reset(marks.first(), startOffset, true)
-      await this.#batches.startOver(startOffset, lsn, () => this.#filesFollowed())
+      const lsn = this.#markWriter.reset(marks.first(), startOffset, true)
+      await this.#batches.resetTo(startOffset, lsn, () => this.#finishTruncation())
       return
     }
     const { term, minor } = marks.at(marks.indexAt(endOffset))
     const keep = { term, minor, offset: endOffset }
-    await this.#cutBatches(endOffset, this.#marks.cut(keep, [], { cutsBatches: true, keepsClaim: true }))
+    await this.#truncateBatches(
+      endOffset,
+      this.#markWriter.truncateAndAppend(keep, [], { truncatesBatches: true, keepsClaim: true }),
+    )
   }
 
-  /** The end of the prefix that a damaged log keeps, or null if it keeps nothing. */
+  /** Returns the end offset of the prefix that a damaged log can keep, or null if it can keep nothing. */
   #intactEnd(): number | null {
     const { endOffset, startOffset, segments } = this.#batches
     if (segments.list[0]!.baseOffset > startOffset || endOffset < startOffset) return null
@@ -278,62 +322,72 @@ export class LogReplica {
     return base !== undefined && base > startOffset && base < endOffset ? base : null
   }
 
-  /** Empties an intact log, or truncates a damaged one like `cutDamage`. Everything that the log had stays claimed. */
-  async drop(): Promise<void> {
+  /**
+   * Empties an intact log, or truncates a damaged log like `truncateDamage`, so that it is replicated again.
+   * The durability claim still covers the removed records.
+   */
+  async discardForResync(): Promise<void> {
     const reason = 'the log is being discarded and replicated again'
-    if (this.#damage === null) this.foundDamaged(new StorageError('corrupt', this.#batches.path, reason))
-    await this.cutDamage()
+    if (this.#damage === null) this.markDamaged(new StorageError('corrupt', this.#batches.path, reason))
+    await this.truncateDamage()
   }
 
-  #cutBatches(offset: number, lsn: number): Promise<void> {
-    const whenCut = (): Promise<void> => this.#filesFollowed()
-    return this.#batches.cutTo(offset, lsn, whenCut, (fault) => this.foundDamaged(fault))
+  #truncateBatches(offset: number, lsn: number): Promise<void> {
+    const afterTruncation = (): Promise<void> => this.#finishTruncation()
+    return this.#batches.truncateTo(offset, lsn, afterTruncation, (error) => this.markDamaged(error))
   }
 
-  /** Drops everything: the log is empty and starts at `startOffset` under `mark` (a replica that is sent a newer start). */
+  /**
+   * Empties the log and restarts it at `startOffset` in the term of `mark`. Used when the leader sends a
+   * follower a newer log start.
+   */
   async resetTo(mark: Mark, startOffset: number): Promise<void> {
     assert(
-      !this.#batches.isCutting && startOffset >= mark.startOffset,
+      !this.#batches.isTruncating && startOffset >= mark.startOffset,
       'the log start offset must not precede its Raft term marker',
     )
     const { claim } = this
-    const isOwing = claim !== null && comparePositions(this.position(), claim) < 0
-    const lsn = this.#marks.reset(mark, startOffset, isOwing)
-    await this.#batches.startOver(startOffset, lsn, () => this.#filesFollowed())
+    const isBehindClaim = claim !== null && comparePositions(this.position(), claim) < 0
+    const lsn = this.#markWriter.reset(mark, startOffset, isBehindClaim)
+    await this.#batches.resetTo(startOffset, lsn, () => this.#finishTruncation())
   }
 
-  /** The files are what the journal says. What is appended counts from when the journal has that: a start would drop it before. */
-  async #filesFollowed(): Promise<void> {
+  /**
+   * Records in the journal that the files have been truncated, then rebuilds the producer state. Appends must
+   * wait for that record, or recovery would repeat the truncation and drop them.
+   */
+  async #finishTruncation(): Promise<void> {
     if (this.#damage !== null) await this.#batches.segments.removeUnlisted()
     const { ref, startOffset } = this.#group
-    if (this.#damage !== null) this.#claim.register()
+    if (this.#damage !== null) this.#claimTracker.register()
     this.#damage = null
     this.#unreadablePath = null
-    if (this.#stuckAt !== null && this.#stuckAt >= this.endOffset) this.#stuckAt = null
+    if (this.#unreadableOffset !== null && this.#unreadableOffset >= this.endOffset)
+      this.#unreadableOffset = null
     // Shutdown does not wait for a truncation. Without the following record, the next start repeats it.
     if (this.#journal.isClosing) return
     await this.#journal.durable(this.#journal.append({ type: 'log-start', ref, startOffset }))
     this.#durableStartOffset = startOffset
-    await this.#restore()
+    await this.#restoreState()
   }
 
-  /** Moves the start of the log up to `offset`, if it lies before. Resolves when no crash takes it back below that. */
-  async moveStart(offset: number): Promise<void> {
-    assert(!this.#batches.isCutting, 'the log start offset must not change during truncation')
-    await this.#marks.moveStart(offset)
+  /** Raises the log start offset to `offset`, if that is higher. Resolves when the change is durable. */
+  async advanceStartOffset(offset: number): Promise<void> {
+    assert(!this.#batches.isTruncating, 'the log start offset must not change during truncation')
+    await this.#markWriter.advanceStartOffset(offset)
     if (offset <= this.#durableStartOffset) return
     this.#durableStartOffset = offset
     this.#onProgress()
   }
 
-  /** Updates the claim when the batches say that they are further, or were cut. */
-  progressed(): void {
-    this.#claim.moved(this.#batches.appender.syncedBytes)
+  /** Updates the durability claim and notifies the log's owner after a write, fsync or truncation. */
+  handleProgress(): void {
+    this.#claimTracker.update(this.#batches.appender.syncedBytes)
     this.#onProgress()
   }
 
-  /** Makes the last claim: nothing more comes. */
-  complete(): void {
-    this.#claim.complete(this.#batches.durableEndOffset)
+  /** Schedules the journal record of the final durable position before the log closes. */
+  updateClaimOnClose(): void {
+    this.#claimTracker.updateOnClose(this.#batches.durableEndOffset)
   }
 }

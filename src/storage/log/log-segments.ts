@@ -1,46 +1,60 @@
 import type { Timer } from '../../base/environment.ts'
-import { offsetOfName } from '../files/file-names.ts'
-import { syncNames } from '../files/file-system.ts'
-import { untilNothingLacks } from '../files/lack-retry.ts'
-import { asStorageError, isLack } from '../files/storage-error.ts'
-import { markSegmentDeleted, unlinkDeletedSegment } from './deleted-segment.ts'
+import { parseFileOffset } from '../files/file-names.ts'
+import { syncDirectoryStrict } from '../files/file-system.ts'
+import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
+import { asStorageError, isResourceExhaustion } from '../files/storage-error.ts'
 import type { LogConfig } from './log-config.ts'
 import type { LogContext } from './log-context.ts'
-import { checkComplete } from './missing-records.ts'
-import type { RetainedSegment } from './retention.ts'
+import { checkSegmentComplete } from './missing-records.ts'
+import type { SegmentRetentionInfo } from './retention.ts'
 import { Segment } from './segment.ts'
-import type { SegmentSummaries } from './segment-summaries.ts'
-import { decideSwap, finishSwap } from './segment-swaps.ts'
+import { markSegmentDeleted, unlinkDeletedSegment } from './segment-deletion.ts'
+import type { SegmentSummaryStore } from './segment-summary-store.ts'
+import { commitSwap, finishSwap } from './segment-swaps.ts'
 
-/** Segments that compaction has made one of. */
+/** A request to replace adjacent segments with one new segment, after compaction or repair. */
 interface SegmentSwap {
-  /** Neighbours. */
-  readonly old: readonly Segment[]
-  /** The new segment, as a pinned file with the suffix `.cleaned`; it has the base offset of the first old one. */
-  readonly fresh: Segment
-  /** The time for which the old files stay for those who read them. */
+  /** The adjacent segments to replace. */
+  readonly oldSegments: readonly Segment[]
+  /**
+   * The replacement, whose file is pinned open and has the suffix `.cleaned`. It has the base offset of the
+   * first old segment.
+   */
+  readonly newSegment: Segment
+  /** How long the old files are kept for reads in progress. */
   readonly deleteDelayMs: number
-  /** Runs when nothing can come in between any more, and may lack room: nothing has changed then. */
-  before(): Promise<void>
-  /** Called in the same turn in which readers start to see the new segment. */
-  swapped?(): void
-  /** The broker stops: what lacks room is left to the next start. */
+  /**
+   * Runs just before the swap, while other file changes are excluded. If it fails on a full disk, the swap
+   * does not happen.
+   */
+  beforeSwap(): Promise<void>
+  /** Called synchronously when the new segment becomes visible to readers. */
+  onSwapped?(): void
+  /**
+   * Returns whether the broker is shutting down. Steps blocked by a full disk are then left to the next
+   * startup.
+   */
   isStopped(): boolean
 }
 
-/** The segments of one log, oldest first, at least one; the last takes appends. */
+/**
+ * The segments of one log, oldest first. There is always at least one, and the last is the active segment.
+ */
 export class LogSegments {
   readonly list: Segment[]
   readonly #context: LogContext
   readonly #directory: string
-  readonly #summaries: SegmentSummaries
-  /** The change of files that is under way. */
-  #changing: Promise<unknown> = Promise.resolve()
+  readonly #summaries: SegmentSummaryStore
+  /** Resolves when the last queued file change has finished. */
+  #pendingChange: Promise<unknown> = Promise.resolve()
   #isClosed = false
-  /** The timers of the removal of deleted segments' files; what is cancelled is done at the next opening. */
-  readonly #removals = new Set<Timer>()
+  /**
+   * The timers that remove the files of deleted segments. If cancelled, the files are removed when the log is
+   * next opened.
+   */
+  readonly #unlinkTimers = new Set<Timer>()
 
-  constructor(context: LogContext, directory: string, segments: Segment[], summaries: SegmentSummaries) {
+  constructor(context: LogContext, directory: string, segments: Segment[], summaries: SegmentSummaryStore) {
     this.#summaries = summaries
     this.#context = context
     this.#directory = directory
@@ -55,10 +69,10 @@ export class LogSegments {
     return this.list[this.list.length - 1]!
   }
 
-  /** Changes of files come one after the other, so that each finds the names as they were left. */
-  #exclusive<T>(change: () => Promise<T>): Promise<T> {
-    const done = this.#changing.then(change)
-    this.#changing = done.catch(() => {})
+  /** Runs file changes one at a time, so that each sees a consistent directory. */
+  #runExclusive<T>(change: () => Promise<T>): Promise<T> {
+    const done = this.#pendingChange.then(change)
+    this.#pendingChange = done.catch(() => {})
     return done
   }
 
@@ -70,7 +84,7 @@ export class LogSegments {
     return this.list.reduce((sum, segment) => sum + segment.byteLength, 0)
   }
 
-  /** Puts a new segment, which has no file yet, at `index`. Default: at the end. */
+  /** Inserts a new segment, which has no file yet, at `index`. Default: at the end. */
   add(baseOffset: number, config: LogConfig, index = this.list.length): Segment {
     const { fileSystem, openFiles, environment } = this.#context
     const jitterMsMax = Math.min(config.segmentJitterMs, config.segmentMs)
@@ -83,49 +97,49 @@ export class LogSegments {
       jitterMs: Math.floor(environment.random() * jitterMsMax),
       isOnDisk: false,
       summaries: this.#summaries,
-      preallocatedBytes: config.preallocates ? config.segmentBytesMax : 0,
+      preallocatedBytes: config.shouldPreallocate ? config.segmentBytesMax : 0,
     })
     this.list.splice(index, 0, segment)
     return segment
   }
 
-  /** Notes that nothing more is written to a segment: what of it is in memory may go when others need the room. */
-  sealed(segment: Segment): void {
+  /** Registers a sealed segment with the index cache, which may then evict its indexes from memory. */
+  cacheSealed(segment: Segment): void {
     if (this.list.includes(segment)) this.#context.segmentCache.touch(segment)
   }
 
   /**
-   * Removes the segments that start behind `offset`, names and all, and makes it the end of the last one left: `positionOf`
-   * says where in its file that is. The file itself is not cut.
+   * Deletes the segments that start after `offset`, and truncates the last remaining segment in memory only.
+   * `positionOf` returns the file position of `offset` in that segment.
    */
-  async cutTo(
+  async truncateTo(
     offset: number,
     config: LogConfig,
     positionOf: (segment: Segment) => Promise<number>,
   ): Promise<void> {
-    await this.#exclusive(() => this.#cutBehind(offset, config))
+    await this.#runExclusive(() => this.#removeAfter(offset, config))
     const { active } = this
-    // What was to be its first batch has been cut off before it was written.
-    if (!active.isOnDisk) return active.beginAnew()
-    if (active.missingFrom !== null && offset > active.missingFrom) checkComplete(active)
+    // The segment's first batch was truncated before it was written.
+    if (!active.isOnDisk) return active.reset()
+    if (active.missingFrom !== null && offset > active.missingFrom) checkSegmentComplete(active)
     const end = offset >= active.endOffset ? active.byteLength : await positionOf(active)
     await active.truncateTo(end, config.indexIntervalBytes)
   }
 
-  async #cutBehind(offset: number, config: LogConfig): Promise<void> {
-    const before = this.list.length
+  async #removeAfter(offset: number, config: LogConfig): Promise<void> {
+    const previousCount = this.list.length
     while (this.list.length > 1 && this.active.baseOffset > offset) await this.#remove(this.list.pop()!)
-    if (this.list.length < before) await this.#context.fileSystem.syncDirectory(this.#directory)
+    if (this.list.length < previousCount) await this.#context.fileSystem.syncDirectory(this.#directory)
     this.#summaries.retain(this.baseOffsets())
     const { active } = this
-    this.#context.segmentCache.forget(active)
+    this.#context.segmentCache.remove(active)
     if (!active.isOnDisk) return
     await active.loadIndexes(config.indexIntervalBytes)
   }
 
-  /** Removes them all; one that starts at `startOffset` takes their place. */
-  replaceAll(startOffset: number, config: LogConfig): Promise<void> {
-    return this.#exclusive(async () => {
+  /** Deletes all segments and adds an empty segment that starts at `startOffset`. */
+  resetTo(startOffset: number, config: LogConfig): Promise<void> {
+    return this.#runExclusive(async () => {
       // The list must never be empty across an await: checkpoints and retention read `active` at any time.
       const removed = this.list.splice(0)
       this.add(startOffset, config)
@@ -135,13 +149,16 @@ export class LogSegments {
     })
   }
 
-  /** Deletes the segment files that recovery left out of a corrupt log. They would overlap what is replicated next. */
+  /**
+   * Deletes the segment files that recovery left out of a corrupt log. They would overlap what is replicated
+   * next.
+   */
   removeUnlisted(): Promise<void> {
-    return this.#exclusive(async () => {
+    return this.#runExclusive(async () => {
       const { fileSystem } = this.#context
       const listed = new Set(this.list.filter(({ isOnDisk }) => isOnDisk).map(({ baseOffset }) => baseOffset))
       for (const name of await fileSystem.list(this.#directory)) {
-        const baseOffset = offsetOfName(name, '.log')
+        const baseOffset = parseFileOffset(name, '.log')
         if (baseOffset === null || listed.has(baseOffset)) continue
         const path = `${this.#directory}/${name.slice(0, -'.log'.length)}`
         await markSegmentDeleted(fileSystem, path, false)
@@ -152,61 +169,69 @@ export class LogSegments {
   }
 
   /**
-   * Puts `fresh` in the place of `old`. False: those are not there any more, and nothing has changed. Readers that hold an old
-   * file read on. Where room or descriptors are lacking nothing has changed, or it goes on when there are some. What else fails
-   * here ends the directory.
+   * Atomically replaces the old segments with the new segment. Reads in progress continue on the old files.
+   * Resolves to false, without changes, if an old segment is no longer in the log.
+   *
+   * If disk space or file descriptors run out, an uncommitted swap throws without changes, and a committed
+   * swap waits. Any other error fails the data directory.
    */
-  compact(swap: SegmentSwap): Promise<boolean> {
-    return this.#exclusive(async () => {
-      const { old, fresh } = swap
+  swapSegments(swap: SegmentSwap): Promise<boolean> {
+    return this.#runExclusive(async () => {
+      const { oldSegments, newSegment } = swap
       const { health } = this.#context
-      const at = this.list.indexOf(old[0]!)
-      const areThere = at >= 0 && old.every((segment, index) => this.list[at + index] === segment)
-      if (!areThere || this.#isClosed || health.failure !== null) return false
+      const firstIndex = this.list.indexOf(oldSegments[0]!)
+      const arePresent =
+        firstIndex >= 0 && oldSegments.every((segment, index) => this.list[firstIndex + index] === segment)
+      if (!arePresent || this.#isClosed || health.failure !== null) return false
       try {
-        await swap.before()
-        await decideSwap(this.#context.fileSystem, this.#directory, fresh.baseOffset)
-        this.list.splice(at, old.length, fresh)
-        swap.swapped?.()
-        await this.#goThrough(swap)
+        await swap.beforeSwap()
+        await commitSwap(this.#context.fileSystem, this.#directory, newSegment.baseOffset)
+        this.list.splice(firstIndex, oldSegments.length, newSegment)
+        swap.onSwapped?.()
+        await this.#completeSwap(swap)
       } catch (error) {
-        if (!isLack(error)) health.fail(asStorageError(error, fresh.path))
+        if (!isResourceExhaustion(error)) health.fail(asStorageError(error, newSegment.path))
         throw error
       } finally {
-        fresh.file.isPinned = false
+        newSegment.file.isPinned = false
       }
-      this.sealed(fresh)
+      this.cacheSealed(newSegment)
       this.#summaries.retain(this.baseOffsets())
-      this.#unlinkLater(old, swap.deleteDelayMs)
+      this.#unlinkLater(oldSegments, swap.deleteDelayMs)
       return true
     })
   }
 
-  /** Carries out a decided swap, from which there is no way back. */
-  async #goThrough(swap: SegmentSwap): Promise<void> {
-    const { old, fresh } = swap
+  /**
+   * Deletes the old files and renames the new file after a swap is committed. The swap cannot be rolled back.
+   */
+  async #completeSwap(swap: SegmentSwap): Promise<void> {
+    const { oldSegments, newSegment } = swap
     const { fileSystem, segmentCache } = this.#context
-    for (const segment of old) {
-      segmentCache.forget(segment)
+    for (const segment of oldSegments) {
+      segmentCache.remove(segment)
       segment.file.retire()
     }
-    for (const segment of old)
-      await this.#whenThereIsRoom(swap, () => segment.markDeleted(segment === old[0]))
-    // The old indexes are gone for good before there is a log file that they don't belong to.
-    await this.#whenThereIsRoom(swap, () => syncNames(fileSystem, this.#directory))
-    // As long as the swap is not finished a start makes them anew: from then on nobody looks whether they are whole.
-    await fresh.seal(true)
-    await this.#whenThereIsRoom(swap, () => finishSwap(fileSystem, this.#directory, fresh.baseOffset))
-    await this.#whenThereIsRoom(swap, () => syncNames(fileSystem, this.#directory))
+    for (const segment of oldSegments)
+      await this.#retryWhileExhausted(swap, () => segment.markDeleted(segment === oldSegments[0]))
+    // The old indexes must be durably removed before the new `.log` file appears, because they do not match
+    // it.
+    await this.#retryWhileExhausted(swap, () => syncDirectoryStrict(fileSystem, this.#directory))
+    // Write the indexes first: recovery rebuilds them unconditionally only while the swap is unfinished.
+    await newSegment.seal(true)
+    await this.#retryWhileExhausted(swap, () =>
+      finishSwap(fileSystem, this.#directory, newSegment.baseOffset),
+    )
+    await this.#retryWhileExhausted(swap, () => syncDirectoryStrict(fileSystem, this.#directory))
   }
 
-  /** Repeats `step` until it lacks nothing. */
-  #whenThereIsRoom({ isStopped }: SegmentSwap, step: () => Promise<void>): Promise<void> {
-    return untilNothingLacks(this.#context.environment, step, () => this.#isClosed || isStopped())
+  /** Retries `step` while it fails because disk space or file descriptors are exhausted. */
+  #retryWhileExhausted({ isStopped }: SegmentSwap, step: () => Promise<void>): Promise<void> {
+    return retryOnExhaustion(this.#context.environment, step, () => this.#isClosed || isStopped())
   }
 
   async #remove(segment: Segment): Promise<void> {
-    this.#context.segmentCache.forget(segment)
+    this.#context.segmentCache.remove(segment)
     segment.file.closeFile()
     if (!segment.isOnDisk) return
     await segment.markDeleted()
@@ -214,19 +239,24 @@ export class LogSegments {
   }
 
   /**
-   * Deletes what lies wholly below `startOffset`, of the segments before `busy`: at once for readers to come, the files
-   * after the delay. Resolves to the number of segments.
+   * Deletes the segments that lie entirely below `startOffset` and precede `writingSegment`. New reads stop
+   * seeing them immediately, and the files are removed after `fileDeleteDelayMs`. Resolves to the number
+   * deleted.
    */
-  deleteBelow(startOffset: number, busy: Segment, config: LogConfig): Promise<number> {
-    return this.#exclusive(() => this.#deleteBelow(startOffset, busy, config))
+  deleteBelow(startOffset: number, writingSegment: Segment, config: LogConfig): Promise<number> {
+    return this.#runExclusive(() => this.#deleteBelow(startOffset, writingSegment, config))
   }
 
-  async #deleteBelow(startOffset: number, busy: Segment, config: LogConfig): Promise<number> {
+  async #deleteBelow(startOffset: number, writingSegment: Segment, config: LogConfig): Promise<number> {
     let count = 0
-    while (this.list.length > 1 && this.list[0] !== busy && this.list[1]!.baseOffset <= startOffset) {
+    while (
+      this.list.length > 1 &&
+      this.list[0] !== writingSegment &&
+      this.list[1]!.baseOffset <= startOffset
+    ) {
       const segment = this.list.shift()!
       count++
-      this.#context.segmentCache.forget(segment)
+      this.#context.segmentCache.remove(segment)
       segment.file.closeFile()
       await this.#deleteLater(segment, config.fileDeleteDelayMs)
     }
@@ -235,32 +265,35 @@ export class LogSegments {
   }
 
   async #deleteLater(segment: Segment, delayMs: number): Promise<void> {
-    await segment.markDeleted().catch((error: unknown) => this.#removalFailed(error, segment.path))
+    await segment.markDeleted().catch((error: unknown) => this.#handleRemovalError(error, segment.path))
     this.#unlinkLater([segment], delayMs)
   }
 
   #unlinkLater(segments: readonly Segment[], delayMs: number): void {
     const { environment, health } = this.#context
-    const removal = environment.setTimer(health.deleteDelayMs(delayMs), () => {
-      this.#removals.delete(removal)
-      void this.#exclusive(async () => {
+    const timer = environment.setTimer(health.deleteDelayMs(delayMs), () => {
+      this.#unlinkTimers.delete(timer)
+      void this.#runExclusive(async () => {
         for (const segment of segments) {
           if (this.#isClosed || health.failure !== null) return
           await segment.unlinkDeleted()
         }
-      }).catch((error: unknown) => this.#removalFailed(error, this.#directory))
+      }).catch((error: unknown) => this.#handleRemovalError(error, this.#directory))
     })
-    if (this.#isClosed) removal.cancel()
-    else this.#removals.add(removal)
+    if (this.#isClosed) timer.cancel()
+    else this.#unlinkTimers.add(timer)
   }
 
-  /** Fails the directory, but not for a lack of room or descriptors: the files are then removed at the next opening. */
-  #removalFailed(error: unknown, path: string): void {
-    if (!isLack(error)) this.#context.health.fail(asStorageError(error, path))
+  /**
+   * Fails the data directory, unless disk space or file descriptors ran out. In that case the files are
+   * removed when the log is next opened.
+   */
+  #handleRemovalError(error: unknown, path: string): void {
+    if (!isResourceExhaustion(error)) this.#context.health.fail(asStorageError(error, path))
   }
 
-  /** The segments as retention sees them. */
-  retained(): RetainedSegment[] {
+  /** Returns the size, timestamp and end offset of each segment, for retention checks. */
+  retentionInfo(): SegmentRetentionInfo[] {
     return this.list.map((segment) => ({
       byteLength: segment.byteLength,
       timestampMs: segment.maxTimestamp >= 0 ? segment.maxTimestamp : segment.createdMs,
@@ -268,14 +301,14 @@ export class LogSegments {
     }))
   }
 
-  /** Resolves when no change of files is under way. */
+  /** Waits for pending file changes, then closes all segment files. */
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const removal of this.#removals) removal.cancel()
-    this.#removals.clear()
-    await this.#changing
+    for (const timer of this.#unlinkTimers) timer.cancel()
+    this.#unlinkTimers.clear()
+    await this.#pendingChange
     for (const segment of this.list) {
-      this.#context.segmentCache.forget(segment)
+      this.#context.segmentCache.remove(segment)
       segment.file.closeFile()
     }
   }

@@ -1,42 +1,48 @@
-import { Turn } from '../../base/turn.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import type { FileSystem } from '../files/file-system.ts'
-import { isLack } from '../files/storage-error.ts'
-import type { LogContext, LogHooks, TakenSnapshot } from './log-context.ts'
+import { isResourceExhaustion } from '../files/storage-error.ts'
+import type { LogContext, LogHooks, PendingSnapshot } from './log-context.ts'
 import type { Segment } from './segment.ts'
 import {
+  parseSnapshotOffsets,
   pruneSnapshots,
-  readSnapshot,
-  removeSnapshotsBeyond,
-  snapshotsAmong,
-  writeSnapshot,
+  readSnapshotFile,
+  removeSnapshotsAfter,
+  writeSnapshotFile,
 } from './snapshot-files.ts'
 
 /**
- * Bytes appended between two snapshots inside one segment, at the least; they are taken at checkpoints. What was appended
- * since is gone through again at a restart, header by header.
+ * The bytes to append before a checkpoint takes another producer snapshot within a segment. A restart replays
+ * the batch headers after the last snapshot.
  */
-const SNAPSHOT_BYTES = 4194304
-/** Fewest bytes behind the last snapshot for which a close takes another: less is read again as quickly as a snapshot. */
-const CLOSING_SNAPSHOT_BYTES = 16384
-/** Snapshots that wait for room. */
+const SNAPSHOT_INTERVAL_BYTES = 4194304
+/**
+ * Closing a log takes a snapshot only if this many bytes follow the last snapshot. Replaying fewer is as fast
+ * as loading a snapshot.
+ */
+const CLOSE_SNAPSHOT_BYTES_MIN = 16384
+/** The number of unwritten snapshots to retain while the disk is full. */
 const PENDING_SNAPSHOTS_MAX = 2
 
 /**
- * The snapshots of the state that a log's owner derives from it (producer state). Each is taken in the turn that the log
- * ends at its offset, and written when everything below that offset is durable.
+ * Manages a log's producer state snapshots. Each snapshot is captured synchronously at the log end offset,
+ * and written once all batches below that offset are durable.
  */
 export class LogSnapshots {
   readonly hooks: LogHooks
-  /** Bytes appended since the last one was taken, or was restored. */
-  bytesSince = 0
+  /** The bytes appended since the last snapshot was taken or restored. */
+  bytesSinceSnapshot = 0
   readonly #context: LogContext
   readonly #directory: string
   readonly #beforeWrite: (offset: number) => Promise<void>
-  #taken: { offset: number; snapshot: TakenSnapshot }[] = []
-  /** The change of files that is under way. */
-  #changing: Promise<void> = Promise.resolve()
+  #pending: { offset: number; snapshot: PendingSnapshot }[] = []
+  /** Resolves when the last queued file change has finished. */
+  #pendingChange: Promise<void> = Promise.resolve()
 
-  /** `beforeWrite` brings to the disk what a snapshot of that offset takes for known. */
+  /**
+   * `beforeWrite` must persist the data on which a snapshot at that offset depends, such as the transaction
+   * index.
+   */
   constructor(
     context: LogContext,
     directory: string,
@@ -50,95 +56,99 @@ export class LogSnapshots {
   }
 
   get isDue(): boolean {
-    return this.bytesSince >= SNAPSHOT_BYTES
+    return this.bytesSinceSnapshot >= SNAPSHOT_INTERVAL_BYTES
   }
 
   get isDueAtClose(): boolean {
-    return this.bytesSince >= CLOSING_SNAPSHOT_BYTES
+    return this.bytesSinceSnapshot >= CLOSE_SNAPSHOT_BYTES_MIN
   }
 
   take(offset: number): void {
-    this.bytesSince = 0
+    this.bytesSinceSnapshot = 0
     const snapshot = this.hooks.takeSnapshot(offset)
-    if (snapshot !== null) this.#taken.push({ offset, snapshot })
+    if (snapshot !== null) this.#pending.push({ offset, snapshot })
   }
 
   get #fileSystem(): FileSystem {
     return this.#context.fileSystem
   }
 
-  /** Changes of files come one after the other: a roll, a checkpoint and retention may come to the same ones. */
-  #inTurn(change: () => Promise<void>): Promise<void> {
-    const done = this.#changing.then(change)
-    this.#changing = done.catch(() => {})
+  /** Runs file changes one at a time, because a roll, a checkpoint and retention may touch the same files. */
+  #runExclusive(change: () => Promise<void>): Promise<void> {
+    const done = this.#pendingChange.then(change)
+    this.#pendingChange = done.catch(() => {})
     return done
   }
 
-  /** Writes what was taken up to `offset`; where there is no room for it, another time. */
-  writeTaken(offset: number): Promise<void> {
-    return this.#inTurn(() => this.#writeTaken(offset))
+  /** Writes the pending snapshots at or below `offset`. On a full disk, they are left for a later call. */
+  writePending(offset: number): Promise<void> {
+    return this.#runExclusive(() => this.#writePending(offset))
   }
 
-  async #writeTaken(offset: number): Promise<void> {
-    while (this.#taken.length > 0 && this.#taken[0]!.offset <= offset) {
-      const next = this.#taken[0]!
+  async #writePending(offset: number): Promise<void> {
+    while (this.#pending.length > 0 && this.#pending[0]!.offset <= offset) {
+      const next = this.#pending[0]!
       try {
         await this.#beforeWrite(next.offset)
-        await writeSnapshot(this.#fileSystem, this.#directory, next.offset, next.snapshot)
+        await writeSnapshotFile(this.#fileSystem, this.#directory, next.offset, next.snapshot)
       } catch (error) {
-        if (!isLack(error)) throw error
-        if (this.#taken.length > PENDING_SNAPSHOTS_MAX) this.#keep((taken) => taken !== next)
+        if (!isResourceExhaustion(error)) throw error
+        if (this.#pending.length > PENDING_SNAPSHOTS_MAX) this.#retainPending((pending) => pending !== next)
         return
       }
-      this.#keep((taken) => taken !== next)
+      this.#retainPending((pending) => pending !== next)
     }
   }
 
-  /** The log ends at `endOffset`: what was taken behind that knows of what never was. */
-  forgetBeyond(endOffset: number): void {
-    this.#keep((taken) => taken.offset <= endOffset)
+  /**
+   * Discards the unwritten snapshots above `endOffset`, which reflect batches that are no longer in the log.
+   */
+  discardPendingAfter(endOffset: number): void {
+    this.#retainPending((pending) => pending.offset <= endOffset)
   }
 
-  /** The log was cut to `endOffset`. */
-  removeBeyond(endOffset: number): Promise<void> {
-    this.forgetBeyond(endOffset)
-    return this.#inTurn(() => removeSnapshotsBeyond(this.#fileSystem, this.#directory, endOffset))
+  /** Removes the written and unwritten snapshots above `endOffset` after a truncation. */
+  removeAfter(endOffset: number): Promise<void> {
+    this.discardPendingAfter(endOffset)
+    return this.#runExclusive(() => removeSnapshotsAfter(this.#fileSystem, this.#directory, endOffset))
   }
 
-  /** Keeps of the snapshots that are not written yet those that `isKept` says, and releases the others. */
-  #keep(isKept: (taken: { readonly offset: number }) => boolean): void {
-    for (const taken of this.#taken) if (!isKept(taken)) taken.snapshot.release()
-    this.#taken = this.#taken.filter(isKept)
+  /** Releases the unwritten snapshots that do not match `shouldRetain`. */
+  #retainPending(shouldRetain: (pending: { readonly offset: number }) => boolean): void {
+    for (const pending of this.#pending) if (!shouldRetain(pending)) pending.snapshot.release()
+    this.#pending = this.#pending.filter(shouldRetain)
   }
 
   prune(segments: readonly Segment[]): Promise<void> {
     const offsets = new Set(segments.map((segment) => segment.baseOffset))
-    return this.#inTurn(() => pruneSnapshots(this.#fileSystem, this.#directory, offsets))
+    return this.#runExclusive(() => pruneSnapshots(this.#fileSystem, this.#directory, offsets))
   }
 
   /**
-   * Restores the newest snapshot that can be used; resolves to the offset from which batches must be seen again. The
-   * first segment begins at `firstOffset`, which may lie below the start of the log. One that others came before has
-   * the snapshot that it began with: that is written before its file is made, and not pruned. `names` are those in the
-   * directory, and snapshots outside of `usable` (inclusive) are skipped.
+   * Restores the newest valid snapshot within `usableRange` (inclusive), and resolves to the offset from
+   * which batches must be replayed. `names` lists the log's directory.
+   *
+   * `firstOffset` is the base offset of the first segment, and may be below the log start offset. A segment
+   * created by a roll has a snapshot at its base offset, which is written before the segment file and is not
+   * pruned.
    */
   async restore(
     firstOffset: number,
     endOffset: number,
     names: readonly string[],
-    usable: { readonly offsetMin: number; readonly offsetMax: number },
+    usableRange: { readonly offsetMin: number; readonly offsetMax: number },
   ): Promise<number> {
-    this.forgetBeyond(endOffset)
-    const offsets = snapshotsAmong(names)
-    await removeSnapshotsBeyond(this.#fileSystem, this.#directory, endOffset, offsets)
-    const turn = new Turn(this.#context.environment)
+    this.discardPendingAfter(endOffset)
+    const offsets = parseSnapshotOffsets(names)
+    await removeSnapshotsAfter(this.#fileSystem, this.#directory, endOffset, offsets)
+    const timeSlice = new TimeSlice(this.#context.environment)
     for (const offset of offsets.reverse()) {
       if (offset < firstOffset || offset > endOffset) continue
-      if (offset < usable.offsetMin || offset > usable.offsetMax) continue
-      const snapshot = await readSnapshot(this.#fileSystem, this.#directory, offset)
-      if (snapshot !== null && (await this.hooks.restore(snapshot, offset, turn))) return offset
+      if (offset < usableRange.offsetMin || offset > usableRange.offsetMax) continue
+      const snapshot = await readSnapshotFile(this.#fileSystem, this.#directory, offset)
+      if (snapshot !== null && (await this.hooks.restore(snapshot, offset, timeSlice))) return offset
     }
-    await this.hooks.restore(null, firstOffset, turn)
+    await this.hooks.restore(null, firstOffset, timeSlice)
     return firstOffset
   }
 }

@@ -1,42 +1,45 @@
 import { expect, it } from 'vitest'
-import { ReplicaGroup } from '../../../test/support/replica-group.ts'
-import { append, openDirectory, openTestLog } from '../../../test/support/storage.ts'
-import { settled, until } from '../../../test/support/turns.ts'
+import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
+import { append, openDirectory, openTestLog } from '../../../test/support/fixtures/storage.ts'
+import { settled, until } from '../../../test/support/runtime/wait.ts'
 import { JOURNAL_NAME } from '../files/file-names.ts'
 
-it('no file goes before the disk has it that the log starts behind it', async () => {
+it('deletes a segment only after the new log start offset is durable', async () => {
   const group = await ReplicaGroup.open(['1'], [], { segmentBytesMax: 200, fileDeleteDelayMs: 0 })
   const [replica] = group.replicas
   await group.elect(replica!)
   for (let index = 0; index < 20; index++) group.produce(replica!, `value ${index}`)
   await group.settle()
   const { log } = replica!.partition!
-  let answerFirst = (): void => {}
+  let completeFirstSync = (): void => {}
   let syncCount = 0
   replica!.fileSystem.delay = ({ kind, path }) => {
     if (kind !== 'sync' || !path.endsWith(JOURNAL_NAME)) return Promise.resolve()
     return new Promise((resolve) => {
-      if (syncCount++ === 0) answerFirst = resolve
+      if (syncCount++ === 0) completeFirstSync = resolve
     })
   }
   const moved = log.advanceStartTo(5)
   await group.settle()
   void log.advanceStartTo(15)
-  answerFirst()
+  completeFirstSync()
   await moved
   expect(log.batches.segments.list[0]!.baseOffset).toBeLessThanOrEqual(5)
 })
 
 const WRITTEN_MS = 1_700_000_000_000
 
-/** A follower that was reset to offset 16, within the batch from 15 to 17, and has no disk space for that batch. */
+/**
+ * A follower that was reset to offset 16, within the batch from 15 to 17, and has no disk space for that
+ * batch.
+ */
 async function fullWithinBatch(failing: 'open' | 'write') {
   const opened = await openTestLog({ config: { retentionMs: 1000 } })
   const { log, fileSystem } = opened
   await log.replica.resetTo({ term: 1, minor: 0, startOffset: 0, voters: ['1', '2'], oldVoters: null }, 16)
   fileSystem.onOperation = ({ kind, path }) => (kind === failing && path.endsWith('.log') ? 'no-space' : null)
   append(log, { baseOffset: 15, records: 3, timestamp: WRITTEN_MS })
-  await until(() => log.refusal() === 'full')
+  await until(() => log.appendRejection() === 'full')
   expect([log.startOffset, log.durableEndOffset]).toEqual([16, 15])
   return opened
 }
@@ -60,8 +63,8 @@ it.each(['open', 'write'] as const)(
       expect([log.damage, log.startOffset, log.endOffset]).toEqual([null, 16, 16])
       append(log, { baseOffset: 15, records: 3 })
       await log.flushAll()
-      const again = (await openDirectory(disk.crash())).get('t', 0)!
-      expect([again.damage, again.startOffset, again.endOffset]).toEqual([null, 16, 18])
+      const restarted = (await openDirectory(disk.crash())).get('t', 0)!
+      expect([restarted.damage, restarted.startOffset, restarted.endOffset]).toEqual([null, 16, 18])
     }
   },
 )

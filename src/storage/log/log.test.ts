@@ -8,8 +8,8 @@ import {
   readAll,
   readBytes,
   SeenOffsets,
-} from '../../../test/support/storage.ts'
-import { settled } from '../../../test/support/turns.ts'
+} from '../../../test/support/fixtures/storage.ts'
+import { settled } from '../../../test/support/runtime/wait.ts'
 import { AssertionError } from '../../base/assert.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { asStorageError } from '../files/storage-error.ts'
@@ -18,7 +18,7 @@ import { TailCache } from './tail-cache.ts'
 const SMALL_SEGMENTS = { segmentBytesMax: 1000 }
 
 describe('append and read', () => {
-  it('gives back what was appended, and says when it is written and durable', async () => {
+  it('returns appended batches and tracks the written and durable offsets', async () => {
     const { log } = await openTestLog()
     let calls = 0
     log.onProgress = () => calls++
@@ -43,7 +43,7 @@ describe('append and read', () => {
     }
   })
 
-  it('E4: ends on a batch boundary within the bytes asked for and below the limit', async () => {
+  it('E4: ends a read on a batch boundary within the byte and offset limits', async () => {
     for (const capacity of [0, 1048576]) {
       const { log } = await openTestLog({ tailCache: new TailCache(capacity) })
       const batchBytes = append(log).length
@@ -51,7 +51,7 @@ describe('append and read', () => {
       await log.flushAll()
       for (const count of [1, 7, 150, 399]) {
         const bySize = await readBytes(log, 0, batchBytes * (count + 1) - 1)
-        // Without anything in memory the end may be the last index entry instead.
+        // Without the tail cache, the read may end at the last index entry instead.
         const slack = capacity === 0 ? Math.ceil(4096 / batchBytes) : 0
         expect(bySize.bytes.length).toBe(batchBytes * bySize.endOffset)
         expect(bySize.endOffset).toBeLessThanOrEqual(count)
@@ -64,7 +64,7 @@ describe('append and read', () => {
     }
   })
 
-  it('E3: serves the first batch whole above the limit of bytes, if asked to', async () => {
+  it('E3: returns an oversized first batch in full if requested', async () => {
     for (const capacity of [0, 1048576]) {
       const { log } = await openTestLog({ tailCache: new TailCache(capacity) })
       const batch = append(log, { valueBytes: 5000 })
@@ -75,7 +75,7 @@ describe('append and read', () => {
     }
   })
 
-  it('E7: nothing at the end, out of range beyond it and below the start', async () => {
+  it('E7: returns no data at the end offset, and out of range outside the log', async () => {
     const { log } = await openTestLog()
     append(log)
     await log.flushAll()
@@ -84,7 +84,7 @@ describe('append and read', () => {
     expect(log.read(-1, 100, 1, true)).toEqual({ outOfRange: true })
   })
 
-  it('serves nothing that is not yet written', async () => {
+  it('does not serve unwritten batches', async () => {
     const { log } = await openTestLog()
     append(log)
     expect(log.read(0, 1000, 1, true)).toMatchObject({ source: { byteLength: 0 } })
@@ -92,23 +92,23 @@ describe('append and read', () => {
   })
 
   it.each([true, false])(
-    'tells what is written before it is synced where somebody waits for it: %s',
+    'reports write progress before the fsync only if a caller is waiting: %s',
     async (isAwaited) => {
       const { log } = await openTestLog()
       append(log)
       await log.flushAll()
-      log.isWrittenAwaited = () => isAwaited
-      let isToldBefore = false
+      log.hasWriteWaiters = () => isAwaited
+      let wasNotifiedBeforeSync = false
       log.onProgress = () => {
-        isToldBefore ||= log.writtenEndOffset > log.durableEndOffset
+        wasNotifiedBeforeSync ||= log.writtenEndOffset > log.durableEndOffset
       }
       append(log)
       await log.flushAll()
-      expect([log.durableEndOffset, isToldBefore]).toEqual([2, isAwaited])
+      expect([log.durableEndOffset, wasNotifiedBeforeSync]).toEqual([2, isAwaited])
     },
   )
 
-  it('answers small reads at the tail from memory, larger ones from the file', async () => {
+  it('serves small tail reads from memory and large ones from the file', async () => {
     const { log } = await openTestLog()
     append(log)
     append(log, { valueBytes: 100_000 })
@@ -117,7 +117,7 @@ describe('append and read', () => {
     expect((await readBytes(log, 0, 1e6, 2)).isFromFile).toBe(true)
   })
 
-  it('reads on without looking at the disk', async () => {
+  it('locates sequential reads without disk I/O', async () => {
     const { log, fileSystem } = await openTestLog({ tailCache: new TailCache(0) })
     for (let index = 0; index < 500; index++) append(log, { valueBytes: 500 })
     await log.flushAll()
@@ -125,7 +125,8 @@ describe('append and read', () => {
     const before = fileSystem.operationCount
     while (from < 500) {
       const read = log.read(from, 20_000, 500, true)
-      if (read instanceof Promise || 'outOfRange' in read) throw new Error(`a read of ${from} took the disk`)
+      if (read instanceof Promise || 'outOfRange' in read)
+        throw new Error(`the read at offset ${from} needed disk I/O`)
       expect(read.endOffset).toBeGreaterThan(from)
       from = read.endOffset
       for (const part of read.source.parts) if (!Buffer.isBuffer(part)) part.release()
@@ -133,7 +134,7 @@ describe('append and read', () => {
     expect(fileSystem.operationCount).toBe(before)
   })
 
-  it('E17: reads across segments, and over gaps, where a batch without records is never read alone', async () => {
+  it('E17: reads across segments and offset gaps, and never returns an empty batch alone', async () => {
     const { log } = await openTestLog({ config: SMALL_SEGMENTS, tailCache: new TailCache(0) })
     for (let index = 0; index < 30; index++) append(log, { records: 2 })
     const { segmentCount } = log
@@ -149,7 +150,7 @@ describe('append and read', () => {
     expect(seen).toEqual([...Array.from({ length: 15 }, (_, index) => 30 + index * 2), 60, 100, 101, 200])
   })
 
-  it('stands on batches of whatever size', async () => {
+  it('handles batches from a few bytes to several megabytes', async () => {
     const { log } = await openTestLog({ tailCache: new TailCache(0) })
     const sizes = [10, 70_000, 10, 2_000_000, 10, 3_000_000, 10]
     const batches = sizes.map((valueBytes) => append(log, { valueBytes }))
@@ -162,7 +163,7 @@ describe('append and read', () => {
 })
 
 describe('group commit', () => {
-  it('writes what comes in one turn at once, and syncs it once', async () => {
+  it('uses one write and one fsync for all appends of an event loop iteration', async () => {
     const { log, fileSystem } = await openTestLog()
     append(log)
     await log.flushAll()
@@ -176,7 +177,7 @@ describe('group commit', () => {
     expect(kinds).toEqual(['write', 'sync'])
   })
 
-  it('counts as durable what was written before the sync began, not what came meanwhile', async () => {
+  it('counts only data written before an fsync started as durable', async () => {
     const { log, fileSystem } = await openTestLog()
     append(log)
     await log.flushAll()
@@ -196,7 +197,7 @@ describe('group commit', () => {
     expect(log.durableEndOffset).toBe(3)
   })
 
-  it('in the cached mode syncs in the background, after a while or enough bytes', async () => {
+  it('fsyncs in the background in cached mode, after a time or size threshold', async () => {
     const environment = new ManualEnvironment()
     const { log } = await openTestLog({ environment, config: { durability: 'cached' } })
     await log.flushAll()
@@ -211,7 +212,7 @@ describe('group commit', () => {
     expect(log.durableEndOffset).toBe(2)
   })
 
-  it('goes on with what a short write left', async () => {
+  it('resumes after a short write', async () => {
     const { log, fileSystem } = await openTestLog()
     await log.flushAll()
     let shortWrites = 3
@@ -223,8 +224,8 @@ describe('group commit', () => {
   })
 })
 
-describe('a full disk', () => {
-  it('refuses appends, leaves no partial batch, and heals by itself', async () => {
+describe('a log on a full disk', () => {
+  it('rejects appends, leaves no partial batch and recovers when space is freed', async () => {
     const environment = new ManualEnvironment()
     const { log, fileSystem } = await openTestLog({ environment })
     append(log)
@@ -233,18 +234,18 @@ describe('a full disk', () => {
     const before = fileSystem.peek('/data/t-0/00000000000000000000.log')
     append(log, { valueBytes: 1000 })
     await settled()
-    expect([log.refusal(), log.endOffset, log.writtenEndOffset]).toEqual(['full', 2, 1])
+    expect([log.appendRejection(), log.endOffset, log.writtenEndOffset]).toEqual(['full', 2, 1])
     expect(fileSystem.peek('/data/t-0/00000000000000000000.log').equals(before)).toBe(true)
     environment.advance(1000)
     await settled()
-    expect(log.refusal()).toBe('full')
+    expect(log.appendRejection()).toBe('full')
     fileSystem.capacityBytes = Number.POSITIVE_INFINITY
     environment.advance(1000)
     await log.flushAll()
-    expect([log.refusal(), log.durableEndOffset]).toEqual([null, 2])
+    expect([log.appendRejection(), log.durableEndOffset]).toEqual([null, 2])
   })
 
-  it('is not forgotten by closing: what was never written is gone, what was stays', async () => {
+  it('drops unwritten batches on close and keeps the written ones', async () => {
     const { log, fileSystem, directory } = await openTestLog()
     append(log)
     await log.flushAll()
@@ -253,20 +254,20 @@ describe('a full disk', () => {
     await settled()
     fileSystem.capacityBytes = Number.POSITIVE_INFINITY
     await directory.close()
-    const again = await openDirectory(fileSystem.kill())
-    expect(again.get('t', 0)!.endOffset).toBe(1)
-    expect(again.reports[0]!.outcome).toBe('clean')
+    const restarted = await openDirectory(fileSystem.kill())
+    expect(restarted.get('t', 0)!.endOffset).toBe(1)
+    expect(restarted.recoveryReports[0]!.outcome).toBe('clean')
   })
 
-  it('is no damage to who stops on it: what was written is synced before the log is called closed', async () => {
+  it('reopens intact if it was closed with written but unsynced batches', async () => {
     const { log, fileSystem, directory } = await openTestLog()
     append(log)
     await log.flushAll()
-    let goOn: () => void = () => {}
+    let resume: () => void = () => {}
     fileSystem.delay = ({ kind }) =>
       kind === 'sync'
         ? new Promise((resolve) => {
-            goOn = resolve
+            resume = resolve
           })
         : Promise.resolve()
     append(log)
@@ -277,20 +278,20 @@ describe('a full disk', () => {
     append(log, { valueBytes: 100_000 })
     await settled()
     fileSystem.delay = () => Promise.resolve()
-    goOn()
+    resume()
     await settled()
-    expect([log.refusal(), log.durableEndOffset, log.writtenEndOffset]).toEqual(['full', 2, 3])
+    expect([log.appendRejection(), log.durableEndOffset, log.writtenEndOffset]).toEqual(['full', 2, 3])
     fileSystem.capacityBytes = Number.POSITIVE_INFINITY
     await directory.close()
-    let asked = 0
-    const next = await openDirectory(fileSystem.crash(() => (asked++ % 3 === 0 ? 0.9 : 0.1)))
-    expect(next.reports).toMatchObject([{ outcome: 'whole', endOffset: 3 }])
+    let randomCalls = 0
+    const next = await openDirectory(fileSystem.crash(() => (randomCalls++ % 3 === 0 ? 0.9 : 0.1)))
+    expect(next.recoveryReports).toMatchObject([{ outcome: 'intact', endOffset: 3 }])
   })
 })
 
-describe('a failing disk', () => {
+describe('a log on a failing disk', () => {
   it.each(['write', 'sync'] as const)(
-    'a failed %s ends the directory and is not tried again',
+    'fails the data directory after a failed %s, without retrying',
     async (kind) => {
       const { log, fileSystem, directory } = await openTestLog()
       append(log)
@@ -307,25 +308,25 @@ describe('a failing disk', () => {
       }
       append(log)
       await expect(log.flushAll()).rejects.toThrow('injected')
-      expect([log.refusal(), failures, attempts]).toEqual(['failed', 1, 1])
+      expect([log.appendRejection(), failures, attempts]).toEqual(['failed', 1, 1])
       expect(log.durableEndOffset).toBe(1)
       expect(progress).toBeGreaterThan(0)
       expect(directory.failure).not.toBeNull()
     },
   )
 
-  it('lack of space in a sync is a failure, not a full disk', async () => {
+  it('treats ENOSPC from fsync as a fatal I/O error', async () => {
     const { log, fileSystem } = await openTestLog()
     await log.flushAll()
     fileSystem.onOperation = ({ kind }) => (kind === 'sync' ? 'no-space' : null)
     append(log)
     await expect(log.flushAll()).rejects.toThrow('ENOSPC')
-    expect(log.refusal()).toBe('failed')
+    expect(log.appendRejection()).toBe('failed')
   })
 })
 
-describe('rolling', () => {
-  it('starts a segment when the batch would make the last one too large', async () => {
+describe('segment rolling', () => {
+  it('rolls if a batch would exceed segment.bytes', async () => {
     const { log, fileSystem } = await openTestLog({ config: SMALL_SEGMENTS })
     const batchBytes = append(log).length
     for (let index = 1; index < 25; index++) append(log)
@@ -336,7 +337,7 @@ describe('rolling', () => {
     expect(names[1]).toBe(`${String(perSegment).padStart(20, '0')}.log`)
   })
 
-  it('starts a segment when a batch is much later than the first one of it', async () => {
+  it('rolls if a batch is more than segment.ms newer than the first batch', async () => {
     const { log } = await openTestLog({ config: { segmentMs: 1000 } })
     append(log, { timestamp: 5_000_000 })
     append(log, { timestamp: 5_001_000 })
@@ -346,7 +347,7 @@ describe('rolling', () => {
     await log.flushAll()
   })
 
-  it('starts a segment when the index is full', async () => {
+  it('rolls if the index is full', async () => {
     const { log } = await openTestLog({ config: { segmentIndexBytesMax: 40, indexIntervalBytes: 1 } })
     for (let index = 0; index < 20; index++) append(log)
     expect(log.segmentCount).toBe(4)
@@ -354,7 +355,7 @@ describe('rolling', () => {
     expect(baseOffsets(await readAll(log)).length).toBe(20)
   })
 
-  it('starts a segment when an offset is too far from its base', async () => {
+  it('rolls if the relative offset would overflow int32', async () => {
     const { log } = await openTestLog()
     append(log)
     append(log, { baseOffset: 2 ** 31 + 5 })
@@ -364,7 +365,7 @@ describe('rolling', () => {
     expect(baseOffsets(await readAll(log))).toEqual([0, 2 ** 31 + 5, 2 ** 31 + 6])
   })
 
-  it('has the snapshot of what came before written beside the new segment', async () => {
+  it('writes a producer snapshot at the base offset of each new segment', async () => {
     const seen = new SeenOffsets()
     const { log, fileSystem } = await openTestLog({ config: SMALL_SEGMENTS, hooksOf: () => seen })
     while (log.segmentCount < 3) {
@@ -381,7 +382,7 @@ describe('rolling', () => {
   })
 })
 
-it('a log that was let go with something queued says so to whoever wants it flushed', async () => {
+it('rejects a flush if the log was abandoned with queued batches', async () => {
   const { log } = await openTestLog()
   append(log)
   const abandoned = log.abandon()
@@ -389,6 +390,6 @@ it('a log that was let go with something queued says so to whoever wants it flus
   await abandoned
 })
 
-it('a broken assertion of who listens to a log is no fault of its disk', async () => {
+it('rethrows an assertion failure instead of reporting it as a storage error', async () => {
   expect(() => asStorageError(new AssertionError('a thought was wrong'), '/data')).toThrow(AssertionError)
 })

@@ -1,54 +1,64 @@
 import { assert } from '../../base/assert.ts'
 import { releaseSource } from '../../base/byte-source.ts'
-import type { Marks } from '../../base/marks.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchLeaderEpoch } from '../../protocol/record-batch.ts'
+import type { Marks } from '../../raft/model/marks.ts'
 import { StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { releaseActiveSegment } from './active-segment.ts'
 import { walkVerifiedBatches } from './batch-walk.ts'
-import { Corruptions } from './corruptions.ts'
+import { CorruptRanges } from './corrupt-ranges.ts'
 import { LogBatches } from './log-batches.ts'
 import type { LogConfig } from './log-config.ts'
-import type { LogContext, LogRefusal, OpenedLog } from './log-context.ts'
-import type { LogRead } from './log-read.ts'
+import type { AppendRejection, LogContext, OpenedLog } from './log-context.ts'
+import type { LogReadResult } from './log-read-result.ts'
 import {
-  type BatchFilter,
-  type FoundRecord,
-  isFilling,
+  type BatchSkipPredicate,
+  isGapFillerBatch,
   type LogReader,
   segmentIndexOf,
+  type TimestampLookupResult,
 } from './log-reader.ts'
 import { type ReplayVisitor, replayBatches } from './log-replay.ts'
 import { LogReplica } from './log-replica.ts'
 import { missingRanges } from './missing-records.ts'
+import { releaseActiveSegment } from './release-active-segment.ts'
+import { restoreLogState } from './restore-log-state.ts'
 import { countExpiredSegments } from './retention.ts'
-import { restoreState } from './state-restore.ts'
 import type { AbortedTransaction } from './transaction-index.ts'
 
-export type { LogHooks, LogRefusal, TakenSnapshot } from './log-context.ts'
-export type { LogRead } from './log-read.ts'
-export type { FoundRecord } from './log-reader.ts'
+export type { AppendRejection, LogHooks, PendingSnapshot } from './log-context.ts'
+export type { LogReadResult } from './log-read-result.ts'
+export type { TimestampLookupResult } from './log-reader.ts'
 
-/** The results of looking into a log. */
-type Findable = LogRead | FoundRecord | null
+/** The result of a read or a timestamp lookup. */
+type LookupResult = LogReadResult | TimestampLookupResult | null
 
 /**
- * One partition's log: record batches are appended and read, and go when retention says so. State changes synchronously; what
- * the disk does about it comes back through `onProgress`. Which batches there may be is decided by `replica`.
+ * One partition's log: appends and reads record batches, and applies retention. In-memory state changes
+ * synchronously, and `onProgress` reports the disk I/O that follows. Raft state and truncation are managed by
+ * `replica`.
  */
 export class Log {
   readonly path: string
   readonly group: JournalGroup
-  /** Term, vote, marks and cuts. */
+  /** The log's Raft state (term, vote and term marks) and truncation. */
   readonly replica: LogReplica
-  /** The batches, for those who check and rewrite files behind the back of readers: the scrub and compaction. */
+  /**
+   * The underlying batch storage, exposed for the scrubber and compaction, which check and rewrite files in
+   * the background.
+   */
   readonly batches: LogBatches
-  readonly corruptions = new Corruptions()
-  /** Called, synchronously, when written or durable end, the durability of a mark, or `refusal` changed. */
+  readonly corruptRanges = new CorruptRanges()
+  /**
+   * Called synchronously when the written or durable end offset, the durability of a term mark, or
+   * `appendRejection` changes.
+   */
   onProgress: (() => void) | null = null
-  /** Whether somebody waits for what is written before it is durable. Asked before each small write, which is else synced by the same call. */
-  isWrittenAwaited: () => boolean = () => true
+  /**
+   * Returns whether any caller is waiting for batches to be written, as opposed to fsynced. If not, a small
+   * write and its fsync are combined into one call.
+   */
+  hasWriteWaiters: () => boolean = () => true
   readonly #context: LogContext
   readonly #unwatchHealth: () => void
   #isClosed = false
@@ -61,27 +71,27 @@ export class Log {
     this.batches = new LogBatches(
       context,
       opened,
-      () => this.replica.progressed(),
-      () => this.isWrittenAwaited(),
+      () => this.replica.handleProgress(),
+      () => this.hasWriteWaiters(),
     )
     this.replica = new LogReplica({
       batches: this.batches,
       damage: opened.damage,
       onProgress: () => this.onProgress?.(),
-      restore: () => {
-        this.corruptions.forget(this.startOffset, this.endOffset)
+      restoreState: () => {
+        this.corruptRanges.trimTo(this.startOffset, this.endOffset)
         return this.restoreState()
       },
     })
     this.#unwatchHealth = context.health.onFailure((failure) => {
-      this.batches.appender.failed(failure)
+      this.batches.appender.handleDirectoryFailure(failure)
       this.onProgress?.()
     })
-    for (const range of missingRanges(opened.segments)) this.corruptions.add(range)
+    for (const range of missingRanges(opened.segments)) this.corruptRanges.add(range)
     const firstBase = opened.segments[0]!.baseOffset
     if (opened.damage === null) this.batches.appender.start()
     else if (firstBase > this.startOffset)
-      this.corruptions.add({ baseOffset: this.startOffset, endOffset: firstBase })
+      this.corruptRanges.add({ baseOffset: this.startOffset, endOffset: firstBase })
   }
 
   get topic(): string {
@@ -100,7 +110,7 @@ export class Log {
     return this.batches.startOffset
   }
 
-  /** Next offset to be given; counts what is queued. */
+  /** The log end offset, including batches that are queued but not yet written. */
   get endOffset(): number {
     return this.batches.endOffset
   }
@@ -126,7 +136,10 @@ export class Log {
     return this.batches.segments.count
   }
 
-  /** Limit of retention, set by the owner. Nothing below it is ever cut off. */
+  /**
+   * The high watermark, set by the log's owner. Retention deletes only below it, and truncation never goes
+   * below it.
+   */
   get highWatermark(): number {
     return this.batches.highWatermark
   }
@@ -144,59 +157,75 @@ export class Log {
     this.batches.config = config
   }
 
-  /** First offset that has not been compacted; null: the log never was, and has no gaps. */
+  /** The first offset that has not been compacted, or null if the log was never compacted and has no gaps. */
   get cleanedEnd(): number | null {
     return this.batches.cleanedEnd
   }
 
-  /** No record from here on has made an earlier one go, not even where a compaction is under way or was broken off. */
+  /**
+   * The highest offset that compaction may have reached, including running and interrupted passes. No record
+   * at or above it has caused an earlier record to be removed.
+   */
   get compactedTo(): number {
-    return Math.max(this.batches.cleanedEnd ?? 0, this.batches.compactingTo)
+    return Math.max(this.batches.cleanedEnd ?? 0, this.batches.compactionTargetOffset)
   }
 
-  /** Sets how far the log is compacted; for compaction. */
+  /** Sets the offset up to which the log is compacted. For use by compaction only. */
   set cleanedEnd(offset: number | null) {
     this.batches.cleanedEnd = offset
   }
 
-  /** Read only for others. */
+  /**
+   * The log's term marks: the Raft entries that start a term or change the voters. Callers must not modify
+   * them.
+   */
   get marks(): Marks {
     return this.group.marks
   }
 
-  /** The damage for which the log is read and takes nothing, though the disk is well: records are missing. */
+  /**
+   * The error that makes this log read-only because records are corrupt or missing, or null if there is none.
+   * The disk itself may be healthy.
+   */
   get damage(): StorageError | null {
     return this.replica.damage
   }
 
   /** Whether the log has corrupt ranges that other replicas may replace at any time. */
   get isBeingRepaired(): boolean {
-    return this.corruptions.count > 0 && this.replica.hasOtherVoters
+    return this.corruptRanges.count > 0 && this.replica.hasOtherVoters
   }
 
-  /** The refusal with which `append` would be answered now, or null. */
-  refusal(): LogRefusal | null {
+  /** Returns the reason why the log currently rejects appends, or null if it is writable. */
+  appendRejection(): AppendRejection | null {
     if (this.#context.health.failure !== null) return 'failed'
     if (this.#isClosed) return 'closed'
     if (this.damage !== null) return 'damaged'
-    const { lack } = this.batches.appender
-    if (lack !== null) return lack === 'no-space' ? 'full' : lack
+    const { exhaustion } = this.batches.appender
+    if (exhaustion !== null) return exhaustion === 'no-space' ? 'full' : exhaustion
     return this.#context.health.isStalled ? 'stalled' : null
   }
 
-  /** Whether there is hardly any room on the disk, so that records of clients are to be refused. */
-  get isShort(): boolean {
-    return this.#context.health.isShort
+  /** Whether the disk is nearly full, so that records from clients must be rejected. */
+  get isLowOnSpace(): boolean {
+    return this.#context.health.isLowOnSpace
   }
 
   /**
-   * Takes one validated batch, stamped with an offset of at least `endOffset` and the term of the last mark. The bytes
-   * are borrowed until `writtenEndOffset` has passed them (on a full disk that may be long after whoever sent them was
-   * answered) or the log is closed. A batch that starts a new segment has the hooks take a snapshot first: what is
-   * derived from a batch is derived after this returns.
+   * Appends a validated batch. Its base offset must be at least `endOffset`, and its leader epoch must be the
+   * log's current term.
+   *
+   * Do not reuse the buffer until `writtenEndOffset` has passed the batch or the log is closed. On a full
+   * disk, that may be long after the producer got its response.
+   *
+   * Update the producer state only after this call, because a roll first snapshots the state before the
+   * batch.
    */
   append(batch: Buffer): void {
-    assert(this.refusal() === null && !this.batches.isCutting, 'cannot append to a log that is not writable')
+    assert(
+      this.appendRejection() === null && !this.batches.isTruncating,
+      'cannot append to a log that is not writable',
+    )
     assert(
       batchLeaderEpoch(batch, 0) === this.marks.last().term,
       "a batch's leader epoch must match the log's current term",
@@ -205,226 +234,276 @@ export class Log {
     this.#context.busyLogs.add(this)
   }
 
-  /** Moves the end up to `offset`: the leader has no batch before it, compaction has left none. See LogBatches.fillTo. */
-  fillTo(offset: number): void {
-    this.batches.fillTo(offset)
+  /**
+   * Advances the log end to `offset` with empty batches, to cover records that the leader has compacted away.
+   */
+  fillGapTo(offset: number): void {
+    this.batches.fillGapTo(offset)
   }
 
   /**
-   * Whole batches, from the one that holds `fromOffset` on (E5): up to `maxBytes`, or one whole batch above it where
-   * `atLeastOneBatch` (E3); never beyond `limitOffset`, which is a batch boundary; of one segment. What was not yet
-   * written is not read. A promise where headers must be looked up on the disk.
+   * Reads complete, written batches from one segment, starting with the batch that contains `fromOffset`
+   * (E5). Returns at most `maxBytes`, except that `atLeastOneBatch` allows one larger batch (E3). Never reads
+   * beyond `limitOffset`, which must be a batch boundary. Returns a promise only if the read must wait, such
+   * as for disk I/O.
    */
   read(
     fromOffset: number,
     maxBytes: number,
     limitOffset: number,
     atLeastOneBatch: boolean,
-  ): LogRead | Promise<LogRead> {
+  ): LogReadResult | Promise<LogReadResult> {
     return this.#read(fromOffset, maxBytes, limitOffset, atLeastOneBatch)
   }
 
-  /** The same for a replica, which also gets batches without records where they say something of a producer. */
-  readForReplica(fromOffset: number, maxBytes: number, limitOffset: number): LogRead | Promise<LogRead> {
-    return this.#read(fromOffset, maxBytes, limitOffset, true, isFilling)
+  /** Reads batches for a follower. Unlike `read`, does not skip empty batches that carry producer state. */
+  readForReplica(
+    fromOffset: number,
+    maxBytes: number,
+    limitOffset: number,
+  ): LogReadResult | Promise<LogReadResult> {
+    return this.#read(fromOffset, maxBytes, limitOffset, true, isGapFillerBatch)
   }
 
-  /** Most reads are answered at once, and take no more than the reader does. */
+  /** Reads synchronously if possible. That is the common case, and adds no overhead to `LogReader.read`. */
   #read(
     fromOffset: number,
     maxBytes: number,
     limitOffset: number,
     atLeastOneBatch: boolean,
-    skips?: BatchFilter,
-  ): LogRead | Promise<LogRead> {
-    const { reader, isCutting } = this.batches
-    const read = isCutting ? null : reader.read(fromOffset, maxBytes, limitOffset, atLeastOneBatch, skips)
+    shouldSkip?: BatchSkipPredicate,
+  ): LogReadResult | Promise<LogReadResult> {
+    const { reader, isTruncating } = this.batches
+    const read = isTruncating
+      ? null
+      : reader.read(fromOffset, maxBytes, limitOffset, atLeastOneBatch, shouldSkip)
     if (read !== null && !(read instanceof Promise)) return read
-    return this.#readLate(read, [fromOffset, maxBytes, limitOffset, atLeastOneBatch, skips])
+    return this.#readAsync(read, [fromOffset, maxBytes, limitOffset, atLeastOneBatch, shouldSkip])
   }
 
-  #readLate(begun: Promise<LogRead> | null, asked: Parameters<LogReader['read']>): Promise<LogRead> {
-    const find = (): LogRead | Promise<LogRead> => this.batches.reader.read(...asked)
-    return begun === null ? this.#behindCuts(find) : this.#unlessCut(begun, find)
+  #readAsync(
+    pendingRead: Promise<LogReadResult> | null,
+    args: Parameters<LogReader['read']>,
+  ): Promise<LogReadResult> {
+    const lookup = (): LogReadResult | Promise<LogReadResult> => this.batches.reader.read(...args)
+    return pendingRead === null
+      ? this.#runAfterTruncation(lookup)
+      : this.#retryIfTruncated(pendingRead, lookup)
   }
 
-  /** While the log is cut its files hold what it has no more, and for a moment its indexes do not agree with them: readers wait. */
-  async #behindCuts<Found extends Findable>(find: () => Found | Promise<Found>): Promise<Found> {
-    while (this.batches.isCutting) await this.batches.cutEnds()
-    const found = find()
-    return found instanceof Promise ? await this.#unlessCut(found, find) : found
+  /**
+   * Runs `lookup` once no truncation is in progress. During a truncation, the files still hold removed
+   * batches and may not match the indexes.
+   */
+  async #runAfterTruncation<Result extends LookupResult>(
+    lookup: () => Result | Promise<Result>,
+  ): Promise<Result> {
+    while (this.batches.isTruncating) await this.batches.waitForTruncation()
+    const result = lookup()
+    return result instanceof Promise ? await this.#retryIfTruncated(result, lookup) : result
   }
 
-  /** Looks again where a cut has begun since: what was found may be of what is gone, and what was not may be there. */
-  #unlessCut<Found extends Findable>(
-    found: Promise<Found>,
-    find: () => Found | Promise<Found>,
-  ): Promise<Found> {
-    const { cutCount } = this.batches
-    return found.then(
-      (late) => {
-        if (this.batches.cutCount === cutCount) return late
-        if (late !== null && 'source' in late) releaseSource(late.source)
-        return this.#behindCuts(find)
+  /**
+   * Awaits `pending`, but repeats the lookup if a truncation started in the meantime, because the result or
+   * error may be stale.
+   */
+  #retryIfTruncated<Result extends LookupResult>(
+    pending: Promise<Result>,
+    lookup: () => Result | Promise<Result>,
+  ): Promise<Result> {
+    const { truncationCount } = this.batches
+    return pending.then(
+      (result) => {
+        if (this.batches.truncationCount === truncationCount) return result
+        if (result !== null && 'source' in result) releaseSource(result.source)
+        return this.#runAfterTruncation(lookup)
       },
       (error: unknown) => {
-        if (this.batches.cutCount === cutCount) throw error
-        return this.#behindCuts(find)
+        if (this.batches.truncationCount === truncationCount) throw error
+        return this.#runAfterTruncation(lookup)
       },
     )
   }
 
-  /** The file that has the batch of an offset. */
-  pathOf(offset: number): string {
+  /** Returns the path of the segment file that contains `offset`. */
+  segmentPathOf(offset: number): string {
     const { list } = this.batches.segments
     return list[segmentIndexOf(list, offset)]!.logPath
   }
 
-  /** The first record that is not before `timestampMs`, below `limitOffset` (E13). */
-  offsetForTimestamp(timestampMs: number, limitOffset: number): Promise<FoundRecord | null> {
-    return this.#behindCuts(() => this.batches.reader.offsetForTimestamp(timestampMs, limitOffset))
+  /**
+   * Finds the first record with a timestamp at or after `timestampMs` (E13). Resolves to null if there is
+   * none below `limitOffset`.
+   */
+  offsetForTimestamp(timestampMs: number, limitOffset: number): Promise<TimestampLookupResult | null> {
+    return this.#runAfterTruncation(() => this.batches.reader.offsetForTimestamp(timestampMs, limitOffset))
   }
 
-  /** The first record with the latest timestamp, below `limitOffset` (E13: −3). */
-  maxTimestampOffset(limitOffset: number): Promise<FoundRecord | null> {
-    return this.#behindCuts(() => this.batches.reader.maxTimestampOffset(limitOffset))
+  /**
+   * Finds the first record with the log's largest timestamp, for ListOffsets with timestamp -3 (E13).
+   * Resolves to null unless that record is below `limitOffset`.
+   */
+  maxTimestampOffset(limitOffset: number): Promise<TimestampLookupResult | null> {
+    return this.#runAfterTruncation(() => this.batches.reader.maxTimestampOffset(limitOffset))
   }
 
-  /** Kafka's OffsetForLeaderEpoch (E15). */
+  /** Returns the end offset of a leader epoch, as defined by Kafka's OffsetForLeaderEpoch (E15). */
   endOffsetForEpoch(epoch: number): { epoch: number; endOffset: number } {
     return this.marks.endOffsetForEpoch(epoch, this.endOffset)
   }
 
   /**
-   * Shows every written batch from the one that holds `offset` on; below the start of the log, what is still there. Whole,
-   * unless `walk` reads less. The bytes are borrowed during the call. Keeps no turn of the event loop for long.
+   * Visits every written batch, starting with the batch that contains `offset`. This includes batches below
+   * the log start offset that are still on disk. Batches are complete unless `walk` reads less, and their
+   * bytes are valid only during the callback. Yields to the event loop regularly.
    */
   async forEachBatchFrom(offset: number, visit: ReplayVisitor, walk = walkVerifiedBatches): Promise<void> {
     const from = Math.max(offset, this.batches.segments.list[0]!.baseOffset)
     await replayBatches(this.batches, from, this.writtenEndOffset, visit, walk)
   }
 
-  /** A marker that was appended has aborted a transaction. */
-  addAborted(transaction: AbortedTransaction): void {
-    this.batches.aborted.add(transaction)
-  }
-
-  /** The aborted transactions with records among the offsets from `from` to before `end`, by first offset (E11). */
-  abortedBetween(from: number, end: number): readonly AbortedTransaction[] {
-    return this.batches.aborted.between(from, end)
+  /** Adds a transaction to the transaction index after its abort marker was appended. */
+  addAbortedTransaction(transaction: AbortedTransaction): void {
+    this.batches.transactionIndex.add(transaction)
   }
 
   /**
-   * Moves the start of the log up to `offset`, at most the high watermark. Resolves when that is on stable storage, and to
-   * the number of segments that go, because they lie below it.
+   * Returns the aborted transactions that overlap the offsets `[from, end)`, sorted by first offset (E11).
+   */
+  abortedTransactionsBetween(from: number, end: number): readonly AbortedTransaction[] {
+    return this.batches.transactionIndex.between(from, end)
+  }
+
+  /**
+   * Raises the log start offset to `offset`, which must not exceed the high watermark. Once that is durable,
+   * deletes the segments below it and resolves to their number.
    */
   async advanceStartTo(offset: number): Promise<number> {
     assert(offset <= this.highWatermark, 'the log start offset must not exceed the high watermark')
     if (this.#isClosed) throw new StorageError('missing', this.path, 'the log is closed')
-    // In the cached mode that may lie behind what a power cut leaves: the log would end before its start.
+    // In `cached` mode, `offset` may not be fsynced yet. After a power loss, the log would end before its
+    // start.
     if (offset > this.durableEndOffset) await this.flushTo(offset)
-    if (this.batches.isCutting) return 0
-    const moved = this.replica.moveStart(offset)
-    // It may move on meanwhile, and a crash take that back: what lies between is still needed then.
+    if (this.batches.isTruncating) return 0
+    const startPersisted = this.replica.advanceStartOffset(offset)
+    // Capture the offset now. A concurrent call may raise it further, and a crash could undo that change.
     const { startOffset } = this
-    await moved
+    await startPersisted
     return this.#deleteBelow(startOffset)
   }
 
   async #deleteBelow(startOffset: number): Promise<number> {
-    const { segments, appender, aborted, snapshots } = this.batches
-    if (!this.batches.isCutting && !this.#isClosed) await releaseActiveSegment(this, startOffset)
-    if (this.batches.isCutting || this.#isClosed) return 0
+    const { segments, appender, transactionIndex, snapshots } = this.batches
+    if (!this.batches.isTruncating && !this.#isClosed) await releaseActiveSegment(this, startOffset)
+    if (this.batches.isTruncating || this.#isClosed) return 0
     const count = await segments.deleteBelow(startOffset, appender.segment, this.config)
-    aborted.forgetBelow(startOffset)
-    this.corruptions.forget(startOffset, this.endOffset)
+    transactionIndex.removeBelow(startOffset)
+    this.corruptRanges.trimTo(startOffset, this.endOffset)
     if (count > 0) await snapshots.prune(segments.list)
     return count
   }
 
-  /** Has the last segment get no more batches. Resolves to whether there was room for another one. */
-  beginSegment(): Promise<boolean> {
+  /**
+   * Rolls to a new active segment. Resolves to false if disk space or file descriptors ran out before its
+   * file was created.
+   */
+  rollSegment(): Promise<boolean> {
     const { appender } = this.batches
     appender.enqueueSegment(this.batches.roll(this.endOffset))
-    return appender.drainedUnlessFull()
+    return appender.drainUnlessFull()
   }
 
-  /** The offset at which the log would begin if retention deleted now what it lets go. `times`: it would keep so many times as much. */
-  retainedFrom(nowMs: number, times = 1): number {
+  /**
+   * Returns the log start offset that applying retention now would produce. `retentionFactor` multiplies the
+   * time and size limits.
+   */
+  startOffsetAfterRetention(nowMs: number, retentionFactor = 1): number {
     const { list } = this.batches.segments
-    const blockedEnd = this.#expiredBlockedEnd(nowMs, times)
+    const blockedEnd = this.#expiredBlockedEnd(nowMs, retentionFactor)
     if (blockedEnd !== null) return blockedEnd
-    const count = this.#countExpired(nowMs, this.highWatermark, times)
+    const count = this.#countExpired(nowMs, this.highWatermark, retentionFactor)
     return count === 0 ? this.startOffset : (list[count]?.baseOffset ?? this.endOffset)
   }
 
-  /** If an expired segment has a write that waits for disk space, the end of its committed records. Otherwise null. */
-  #expiredBlockedEnd(nowMs: number, times = 1): number | null {
-    const { lack, segment } = this.batches.appender
-    if (lack !== 'no-space') return null
-    const count = this.#countExpired(nowMs, segment.endOffset, times)
+  /**
+   * Returns the high watermark if an expired segment has a write that is waiting for disk space, or null
+   * otherwise.
+   */
+  #expiredBlockedEnd(nowMs: number, retentionFactor = 1): number | null {
+    const { exhaustion, segment } = this.batches.appender
+    if (exhaustion !== 'no-space') return null
+    const count = this.#countExpired(nowMs, segment.endOffset, retentionFactor)
     return count > this.batches.segments.list.indexOf(segment) ? this.highWatermark : null
   }
 
-  #countExpired(nowMs: number, highWatermark: number, times = 1): number {
-    // -1 is no limit, and stays below 0.
-    const retentionMs = this.config.retentionMs * times
-    const retentionBytes = this.config.retentionBytes * times
+  #countExpired(nowMs: number, highWatermark: number, retentionFactor = 1): number {
+    // A limit of -1 (unlimited) stays negative when multiplied.
+    const retentionMs = this.config.retentionMs * retentionFactor
+    const retentionBytes = this.config.retentionBytes * retentionFactor
     const limits = { retentionMs, retentionBytes, nowMs, highWatermark }
-    return this.config.deletes ? countExpiredSegments(this.batches.segments.retained(), limits) : 0
+    return this.config.hasDeletePolicy
+      ? countExpiredSegments(this.batches.segments.retentionInfo(), limits)
+      : 0
   }
 
-  /** Deletes what retention lets go, below the high watermark and `neededFrom`. Resolves to the number of segments. */
-  async applyRetention(nowMs: number, neededFrom = Number.POSITIVE_INFINITY): Promise<number> {
-    const { segments, isCutting, reader } = this.batches
+  /**
+   * Deletes the expired segments below both the high watermark and `firstNeededOffset`. Resolves to the
+   * number deleted.
+   */
+  async applyRetention(nowMs: number, firstNeededOffset = Number.POSITIVE_INFINITY): Promise<number> {
+    const { segments, isTruncating, reader } = this.batches
     reader.expireRecentWrites()
-    if (isCutting || this.refusal() === 'failed' || this.#isClosed || this.damage !== null) return 0
-    // The log starts within an unstored batch. Waiting for it on a full disk would block the retention of all logs.
+    if (isTruncating || this.appendRejection() === 'failed' || this.#isClosed || this.damage !== null)
+      return 0
+    // The log starts within an unstored batch. Waiting for it on a full disk would block the retention of all
+    // logs.
     if (this.startOffset > this.durableEndOffset) return 0
     const blockedEnd = this.#expiredBlockedEnd(nowMs)
-    if (blockedEnd !== null) return this.advanceStartTo(Math.min(blockedEnd, neededFrom))
-    const before = segments.count
-    const expired = this.#countExpired(nowMs, Math.min(this.highWatermark, neededFrom))
-    if (expired === 0) return this.advanceStartTo(this.startOffset)
-    let startOffset = segments.list[Math.min(expired, before - 1)]!.baseOffset
+    if (blockedEnd !== null) return this.advanceStartTo(Math.min(blockedEnd, firstNeededOffset))
+    const segmentCount = segments.count
+    const expiredCount = this.#countExpired(nowMs, Math.min(this.highWatermark, firstNeededOffset))
+    if (expiredCount === 0) return this.advanceStartTo(this.startOffset)
+    let startOffset = segments.list[Math.min(expiredCount, segmentCount - 1)]!.baseOffset
     const { endOffset } = this
     // If the disk is too full for a new segment, the last one stays, and deleting the others frees space.
-    if (expired === before && (await this.beginSegment())) startOffset = endOffset
+    if (expiredCount === segmentCount && (await this.rollSegment())) startOffset = endOffset
     return this.#isClosed ? 0 : this.advanceStartTo(startOffset)
   }
 
-  /** Brings to the disk what makes a restart quick: index entries and, now and then, a snapshot. null: it is there. */
+  /**
+   * Writes new index entries and, if due, a producer snapshot, to speed up the next startup. Returns null if
+   * nothing needs writing or the log is not writable.
+   */
   checkpoint(): Promise<void> | null {
-    const { segments, snapshots, isCutting } = this.batches
-    if (!segments.active.hasUnwritten && !snapshots.isDue) return null
-    if (this.refusal() !== null || isCutting) return null
+    const { segments, snapshots, isTruncating } = this.batches
+    if (!segments.active.hasDirtyIndexes && !snapshots.isDue) return null
+    if (this.appendRejection() !== null || isTruncating) return null
     const done = this.#checkpoint().catch((error: unknown) => {
-      // Closed meanwhile, or deleted: there is nothing to be brought to the disk any more.
+      // Ignore the error if the log was closed or deleted in the meantime.
       if (!this.#isClosed) throw error
     })
     this.#checkpointing = done.catch(() => {})
     return done
   }
 
-  /** Whether the file that takes the next batches is open. */
-  get isOpen(): boolean {
+  get isActiveFileOpen(): boolean {
     return this.batches.segments.active.file.shared !== null
   }
 
-  /** Resolves to false where that file has no name any more. */
-  async isActiveFileThere(): Promise<boolean> {
+  /** Resolves to false if the active segment's file has unexpectedly disappeared from the directory. */
+  async activeFileExists(): Promise<boolean> {
     const { context, segments } = this.batches
     const { active } = segments
-    const isMoving = (): boolean =>
-      this.batches.isCutting ||
+    const isFileChanging = (): boolean =>
+      this.batches.isTruncating ||
       active.file.isPinned ||
-      this.refusal() === 'closed' ||
+      this.appendRejection() === 'closed' ||
       segments.active !== active
-    if (isMoving() || !active.isOnDisk) return true
+    if (isFileChanging() || !active.isOnDisk) return true
     try {
-      return (await context.fileSystem.stat(active.logPath)) !== null || isMoving()
+      return (await context.fileSystem.stat(active.logPath)) !== null || isFileChanging()
     } catch (error) {
-      // Who writes to it hears more of that.
+      // Leave I/O errors for the write path to detect and report.
       if (error instanceof StorageError) return true
       throw error
     }
@@ -433,20 +512,26 @@ export class Log {
   async #checkpoint(): Promise<void> {
     const { segments, snapshots, appender } = this.batches
     await segments.active.persistIndexes()
-    if (!snapshots.isDue || this.refusal() !== null || this.batches.isCutting) return
+    if (!snapshots.isDue || this.appendRejection() !== null || this.batches.isTruncating) return
     const offset = this.endOffset
     snapshots.take(offset)
-    if (!(await appender.flushed()) || this.endOffset < offset) return
-    await snapshots.writeTaken(offset)
+    if (!(await appender.flushUnlessFull()) || this.endOffset < offset) return
+    await snapshots.writePending(offset)
     await snapshots.prune(segments.list)
   }
 
-  /** Restores the producer state and the aborted transactions. `names` lists the log's directory, if that is known. */
+  /**
+   * Restores the producer state and the aborted transactions. `names` lists the log's directory, if that is
+   * known.
+   */
   async restoreState(names: readonly string[] | null = null): Promise<void> {
-    await restoreState(this.batches, names ?? (await this.#context.fileSystem.list(this.path)))
+    await restoreLogState(this.batches, names ?? (await this.#context.fileSystem.list(this.path)))
   }
 
-  /** Resolves when what is before `endOffset` is on stable storage. In the cached mode it may be committed before. */
+  /**
+   * Resolves when all batches below `endOffset` are fsynced. In `cached` durability mode, they may be
+   * committed earlier.
+   */
   flushTo(endOffset: number): Promise<void> {
     return this.batches.appender.flush(endOffset)
   }
@@ -456,44 +541,51 @@ export class Log {
     return this.batches.appender.flush()
   }
 
-  /** Waits as `flushAll` does, and resolves to true; to false as soon as there is no room or descriptor for it. */
-  flushedUnlessFull(): Promise<boolean> {
-    return this.batches.appender.flushed()
+  /**
+   * Resolves to true when all appended batches are fsynced, or to false as soon as disk space or file
+   * descriptors run out.
+   */
+  flushUnlessFull(): Promise<boolean> {
+    return this.batches.appender.flushUnlessFull()
   }
 
   /**
-   * Ends in order, with indexes and a snapshot complete. What the full disk keeps from being written was never acknowledged:
-   * it is dropped, with what was derived from it. The journal says that the log needs no scan, not this.
+   * Flushes the batches, indexes and producer snapshot, and closes the log. Batches that a full disk blocks
+   * were never acknowledged, and are dropped along with their derived state. The clean shutdown itself is
+   * recorded by `Journal.close`.
    */
   async close(): Promise<void> {
     if (this.#isClosed) return
     if (this.#context.health.failure === null && this.damage === null) {
-      await this.batches.complete()
-      this.replica.complete()
+      await this.batches.flushForClose()
+      this.replica.updateClaimOnClose()
     }
     await this.abandon()
   }
 
-  /** Abandons a log whose directory is to go: a cut that is under way ends first, since it would find no files. */
+  /**
+   * Closes a log without flushing, before its directory is deleted. First waits for any truncation in
+   * progress, which needs the files.
+   */
   async discard(): Promise<void> {
     const { batches } = this
     this.#isClosed = true
-    // A cut waits for what is queued, and on a full disk for ever.
-    if (batches.isCutting && !(await batches.appender.drainedUnlessFull())) await batches.appender.close()
-    while (batches.isCutting) await batches.cutEnds()
+    // A truncation waits for the queued writes, which may never finish on a full disk.
+    if (batches.isTruncating && !(await batches.appender.drainUnlessFull())) await batches.appender.close()
+    while (batches.isTruncating) await batches.waitForTruncation()
     await this.abandon()
   }
 
-  /** Lets go of files and memory and writes nothing more. */
+  /** Closes the log without flushing, and releases its files and memory. */
   async abandon(): Promise<void> {
-    const { segments, appender, run } = this.batches
+    const { segments, appender, tailCache } = this.batches
     this.#isClosed = true
     this.#context.busyLogs.delete(this)
     await appender.close()
-    // Another log may come to lie at its path.
+    // Wait for the checkpoint, because a new log may reuse this path.
     await this.#checkpointing
     await segments.close()
     this.#unwatchHealth()
-    run.clear()
+    tailCache.clear()
   }
 }

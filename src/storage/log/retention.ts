@@ -1,24 +1,25 @@
-/** The facts about a segment that retention decides by. */
-export interface RetainedSegment {
+/** The properties of a segment that determine whether retention deletes it. */
+export interface SegmentRetentionInfo {
   readonly byteLength: number
-  /** Largest timestamp of its records or, where they have none, of the file. */
+  /** The largest record timestamp, or the file's timestamp if no record has one. */
   readonly timestampMs: number
-  /** The offset behind its last record. */
+  /** The offset after the segment's last record. */
   readonly endOffset: number
 }
 
 /**
- * The number of the oldest segments that retention deletes, by Kafka's rules. A segment goes when its newest record is
- * older than retention.ms, or when without it the rest still has retention.bytes; never past the high watermark, and the
- * first one that stays ends it. The last segment may be among them if it holds anything: the log then rolls first.
+ * Returns how many of the oldest segments retention deletes, by Kafka's rules. A segment expires if its
+ * newest record is older than `retention.ms`, or if the log still has `retention.bytes` without it. Counting
+ * stops at the high watermark or the first unexpired segment. A non-empty active segment can expire too; the
+ * caller must then roll first.
  */
 export function countExpiredSegments(
-  segments: readonly RetainedSegment[],
+  segments: readonly SegmentRetentionInfo[],
   limits: { nowMs: number; retentionMs: number; retentionBytes: number; highWatermark: number },
 ): number {
-  let surplusBytes = -1
+  let excessBytes = -1
   if (limits.retentionBytes >= 0) {
-    surplusBytes = segments.reduce((sum, segment) => sum + segment.byteLength, 0) - limits.retentionBytes
+    excessBytes = segments.reduce((sum, segment) => sum + segment.byteLength, 0) - limits.retentionBytes
   }
   let count = 0
   for (const segment of segments) {
@@ -26,9 +27,9 @@ export function countExpiredSegments(
     const isEmptyTail = segment.byteLength === 0 && count === segments.length - 1
     if (isEmptyTail || segment.endOffset > limits.highWatermark) break
     const isTooOld = limits.retentionMs >= 0 && limits.nowMs - segment.timestampMs > limits.retentionMs
-    const isSurplus = surplusBytes >= segment.byteLength
-    if (!isTooOld && !isSurplus) break
-    surplusBytes -= segment.byteLength
+    const exceedsRetentionBytes = excessBytes >= segment.byteLength
+    if (!isTooOld && !exceedsRetentionBytes) break
+    excessBytes -= segment.byteLength
     count++
   }
   return count

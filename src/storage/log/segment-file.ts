@@ -1,32 +1,38 @@
 import { assert } from '../../base/assert.ts'
 import type { OpenFile } from '../files/file-system.ts'
-import type { FileHolder, OpenFiles } from '../files/open-files.ts'
-import { SegmentRegion, SharedFile } from '../files/shared-file.ts'
+import type { FileHolder, OpenFileCache } from '../files/open-file-cache.ts'
+import { RefCountedFile, SegmentRegion } from '../files/ref-counted-file.ts'
 import { StorageError } from '../files/storage-error.ts'
 
-/** The `.log` file of a segment: made when it is first needed, open while it is in use, or as long as others don't need more. */
+/**
+ * The `.log` file of a segment, created and opened on demand. An idle file stays open until its descriptor is
+ * needed for another file.
+ */
 export class SegmentFile implements FileHolder {
   readonly path: string
-  /** Whether the file has been made. */
+  /** Whether the file has been created. */
   isOnDisk: boolean
-  /** Whether it stays open, since its name is being changed. */
+  /** Whether the file must stay open because it is being renamed. */
   isPinned = false
-  /** The disk did not give what a reader had been promised: from then on nothing is promised before it has been read. */
-  isSuspect = false
-  /** The file is longer than what has been written to it. */
-  hasRoom = false
+  /**
+   * Whether reading a region of this file has failed. If so, later reads load their bytes into memory before
+   * a response is started.
+   */
+  hasHadReadError = false
+  /** Whether the file is longer than the data written to it. */
+  hasPreallocatedSpace = false
   #isInUse = false
-  readonly #openFiles: OpenFiles
+  readonly #openFiles: OpenFileCache
   readonly #preallocatedBytes: number
-  /** Whether another has taken its place: it is not opened any more, and who holds it may read on. */
+  /** Whether the segment was replaced. The file cannot be reopened, but existing readers may continue. */
   #isRetired = false
-  #shared: SharedFile | null = null
-  #opening: Promise<SharedFile> | null = null
-  /** Number of those who are to hold the file that is being opened. */
-  #awaiting = 0
+  #shared: RefCountedFile | null = null
+  #opening: Promise<RefCountedFile> | null = null
+  /** The number of `acquire` calls that are waiting for the file to open. */
+  #openWaiterCount = 0
 
   constructor(options: {
-    openFiles: OpenFiles
+    openFiles: OpenFileCache
     path: string
     isOnDisk: boolean
     preallocatedBytes: number
@@ -37,49 +43,49 @@ export class SegmentFile implements FileHolder {
     this.#preallocatedBytes = options.preallocatedBytes
   }
 
-  /** Whether something is being written to it, or is not synced. Set by who does that. */
+  /** Set by the writer while writes or fsyncs are pending, to keep the file open. */
   set isInUse(isInUse: boolean) {
     if (this.#isInUse === isInUse) return
     this.#isInUse = isInUse
-    if (!isInUse) this.#idle()
+    if (!isInUse) this.#notifyIfIdle()
   }
 
   get isBusy(): boolean {
-    return this.#isInUse || this.#shared?.isLent === true
+    return this.#isInUse || this.#shared?.isShared === true
   }
 
-  readonly #idle = (): void => {
-    if (!this.isBusy) this.#openFiles.idle(this)
+  readonly #notifyIfIdle = (): void => {
+    if (!this.isBusy) this.#openFiles.markIdle(this)
   }
 
-  /** The open file, or null: see hold. */
-  get shared(): SharedFile | null {
+  /** The reference-counted file handle, or null if the file is closed. `acquire` opens it. */
+  get shared(): RefCountedFile | null {
     return this.#shared
   }
 
   /**
-   * Opens the file, and makes it where it was not. The caller holds it until it releases it: whoever only opened it would
-   * lose it to others who need a descriptor. Throws StorageError: `missing` where another has taken its place,
-   * `no-descriptors`.
+   * Opens or creates the file and takes a reference, which the caller must release. The reference prevents
+   * the descriptor from being reclaimed.
+   * @throws StorageError `missing` if the segment was replaced, or `no-descriptors`
    */
-  hold(): Promise<SharedFile> {
+  acquire(): Promise<RefCountedFile> {
     if (this.#shared !== null) {
       this.#shared.retain()
       this.#openFiles.touch(this)
       return Promise.resolve(this.#shared)
     }
-    this.#awaiting++
+    this.#openWaiterCount++
     this.#opening ??= this.#open().catch((error: unknown) => {
       this.#opening = null
-      this.#awaiting = 0
+      this.#openWaiterCount = 0
       throw error
     })
     return this.#opening
   }
 
-  /** Runs `work` with the file, open as long as it takes. */
+  /** Runs `work` and keeps the file open until it finishes. */
   async use<T>(work: (file: OpenFile) => Promise<T>): Promise<T> {
-    const shared = await this.hold()
+    const shared = await this.acquire()
     try {
       return await work(shared.file)
     } finally {
@@ -87,99 +93,106 @@ export class SegmentFile implements FileHolder {
     }
   }
 
-  async #open(): Promise<SharedFile> {
-    if (this.#isRetired) throw this.#retired()
+  async #open(): Promise<RefCountedFile> {
+    if (this.#isRetired) throw this.#retiredError()
     const mode = this.isOnDisk ? 'update' : 'append-or-create'
     const file = await this.#openFiles.open(this.path, mode)
     try {
-      if (this.#isRetired) throw this.#retired()
-      if (!this.isOnDisk) await this.#begin(file)
+      if (this.#isRetired) throw this.#retiredError()
+      if (!this.isOnDisk) await this.#initialize(file)
     } catch (error) {
-      this.#openFiles.closed()
+      this.#openFiles.releaseSlot()
       await file.close()
       throw error
     }
-    return this.#take(file)
+    return this.#attach(file)
   }
 
-  async #begin(file: OpenFile): Promise<void> {
-    // What an earlier attempt left is not part of the log.
+  async #initialize(file: OpenFile): Promise<void> {
+    // Bytes left by an earlier attempt are not part of the log.
     if ((await file.byteLength()) > 0) await file.truncate(0)
     if (this.#preallocatedBytes > 0) await file.truncate(this.#preallocatedBytes)
-    this.hasRoom = this.#preallocatedBytes > 0
+    this.hasPreallocatedSpace = this.#preallocatedBytes > 0
     this.isOnDisk = true
   }
 
-  #take(file: OpenFile): SharedFile {
-    const shared = new SharedFile(file, this.path, this.#suspect, this.#idle, this.#closed)
-    // Held for them from the start: it could be closed before they come to it.
-    for (; this.#awaiting > 0; this.#awaiting--) shared.retain()
+  #attach(file: OpenFile): RefCountedFile {
+    const shared = new RefCountedFile(file, this.path, this.#onReadError, this.#notifyIfIdle, this.#onClosed)
+    // Take the waiters' references now, or the file could be closed before they resume.
+    for (; this.#openWaiterCount > 0; this.#openWaiterCount--) shared.retain()
     this.#shared = shared
     this.#opening = null
     this.#openFiles.touch(this)
     return shared
   }
 
-  readonly #suspect = (): void => {
-    this.isSuspect = true
+  readonly #onReadError = (): void => {
+    this.hasHadReadError = true
   }
 
-  readonly #closed = (): void => this.#openFiles.closed()
+  readonly #onClosed = (): void => this.#openFiles.releaseSlot()
 
-  #retired(): StorageError {
+  #retiredError(): StorageError {
     return new StorageError('missing', this.path, 'the segment was replaced by compaction')
   }
 
-  /** Opens, empty, the file that this one is first written to, under another name; `takeOver` makes it this one. */
-  async openElsewhere(path: string): Promise<OpenFile> {
+  /**
+   * Opens an empty temporary file at `path` in which to build this segment. Finish with `adoptTemporary` or
+   * `closeTemporary`.
+   */
+  async openTemporary(path: string): Promise<OpenFile> {
     const file = await this.#openFiles.open(path, 'append-or-create')
     try {
       await file.truncate(0)
       return file
     } catch (error) {
-      await this.discard(file)
+      await this.closeTemporary(file)
       throw error
     }
   }
 
-  /** The file that `openElsewhere` opened is this one's from now on; it is pinned until its name follows. */
-  takeOver(file: OpenFile): void {
+  /**
+   * Makes a file from `openTemporary` this segment's file. The file is pinned open until it has been renamed.
+   */
+  adoptTemporary(file: OpenFile): void {
     assert(this.#shared === null && !this.isOnDisk, 'a segment must have only one file')
     this.isPinned = true
     this.isOnDisk = true
-    this.#take(file)
+    this.#attach(file)
   }
 
-  /** Closes what `openElsewhere` opened and was not taken over. */
-  async discard(file: OpenFile): Promise<void> {
-    this.#openFiles.closed()
+  /** Closes a file from `openTemporary` that was not adopted. */
+  async closeTemporary(file: OpenFile): Promise<void> {
+    this.#openFiles.releaseSlot()
     await file.close()
   }
 
-  /** Retires the file: another segment takes its place. */
+  /** Closes the file permanently because the segment was replaced. */
   retire(): void {
     this.#isRetired = true
     this.closeFile()
   }
 
-  /** Lets the file go; it closes when no region of it is lent any more. */
+  /**
+   * Releases the file, unless it is pinned. The descriptor closes when the last reader releases its region.
+   */
   closeFile(): void {
     if (this.isPinned || this.#shared === null) return
-    this.#openFiles.forget(this)
+    this.#openFiles.remove(this)
     this.#shared.release()
     this.#shared = null
   }
 
-  /** A stretch of the open file, held until released. */
+  /** Returns a byte range of the open file. The file stays open until the region is released. */
   region(position: number, byteLength: number): SegmentRegion {
     assert(this.#shared !== null, 'a segment file must be open to read a region of it')
     return new SegmentRegion(this.#shared, position, byteLength)
   }
 
-  /** Makes `byteLength` its end. */
-  async cutTo(byteLength: number): Promise<void> {
+  /** Truncates the file to `byteLength`, which also removes any preallocated space. */
+  async truncateTo(byteLength: number): Promise<void> {
     await this.use((file) => file.truncate(byteLength))
-    this.hasRoom = false
+    this.hasPreallocatedSpace = false
   }
 
   async sync(): Promise<void> {

@@ -1,20 +1,28 @@
 import { batchNextOffset } from '../../protocol/record-batch.ts'
-import { CLEANED_SUFFIX, offsetName, SWAP_SUFFIX } from '../files/file-names.ts'
+import { CLEANED_SUFFIX, formatFileOffset, SWAP_SUFFIX } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
-import { asStorageError, isLack, isUnreadable, StorageError } from '../files/storage-error.ts'
+import {
+  asStorageError,
+  isCorruptOrUnreadable,
+  isResourceExhaustion,
+  StorageError,
+} from '../files/storage-error.ts'
 import { walkHeaders } from './batch-walk.ts'
 
 const SWAP_NAME = /^(\d{20})\.log\.swap$/
 const SEGMENT_NAME = /^(\d{20})\.(log|index|timeindex|txnindex)$/
 
 /**
- * Completes the swaps by which compaction replaces segments, so that a crash leaves the old ones or the new one. The new
- * one is written and synced as `<base>.log.cleaned`; its name becomes `.log.swap`, which decides it; the old files go;
- * the name becomes `.log`. A swap that is found at a start is gone through with: it replaces the segments that begin
- * among its offsets. Names are Kafka's, and so is what they mean. `names` are those in the directory; resolves to those
- * that are there then.
+ * Completes the segment swaps that a crash interrupted. `names` lists the directory; resolves to the updated
+ * listing.
+ *
+ * A swap uses Kafka's file names, and leaves either the old segments or the new segment after a crash:
+ * - The new segment is written and fsynced as `<base>.log.cleaned`.
+ * - Renaming it to `.log.swap` commits the swap.
+ * - The old segments that start within its offsets are deleted.
+ * - The new segment is renamed to `.log`.
  */
-export async function completeSwaps(
+export async function completeInterruptedSwaps(
   fileSystem: FileSystem,
   directory: string,
   names: readonly string[],
@@ -25,18 +33,20 @@ export async function completeSwaps(
     const match = SWAP_NAME.exec(name)
     if (match === null) continue
     const baseOffset = Number(match[1])
-    const { lastEnd, previousEnd } = await endsOf(fileSystem, `${directory}/${name}`, baseOffset)
-    // Unlike Kafka's, our segments end where the next one starts. Any other end is corrupt, and must not delete files.
-    const endOffset = isImported || names.includes(`${offsetName(lastEnd)}.log`) ? lastEnd : previousEnd
-    for (const other of await fileSystem.list(directory)) {
-      const segment = SEGMENT_NAME.exec(other)
+    const { lastEnd, previousEnd } = await readLastEndOffsets(fileSystem, `${directory}/${name}`, baseOffset)
+    // Unlike in Kafka, a segment ends at the next segment's base offset. Any other end is corrupt, and must
+    // not cause deletions.
+    const endOffset = isImported || names.includes(`${formatFileOffset(lastEnd)}.log`) ? lastEnd : previousEnd
+    for (const fileName of await fileSystem.list(directory)) {
+      const segment = SEGMENT_NAME.exec(fileName)
       if (segment === null) continue
       const offset = Number(segment[1])
       const isIndex = segment[2] === 'index' || segment[2] === 'timeindex'
-      const goes = offset === baseOffset ? isIndex : offset > baseOffset && offset < endOffset
-      if (goes) await fileSystem.unlink(`${directory}/${other}`)
+      const isObsolete = offset === baseOffset ? isIndex : offset > baseOffset && offset < endOffset
+      if (isObsolete) await fileSystem.unlink(`${directory}/${fileName}`)
     }
-    // The old indexes are gone for good before there is a log file that they don't belong to.
+    // The old indexes must be durably removed before the new `.log` file appears, because they do not match
+    // it.
     await fileSystem.syncDirectory(directory)
     await finishSwap(fileSystem, directory, baseOffset)
     await fileSystem.syncDirectory(directory)
@@ -44,8 +54,11 @@ export async function completeSwaps(
   return fileSystem.list(directory)
 }
 
-/** The end offsets of the last two readable batches of a file. Damage is reported later, when the log is checked. */
-async function endsOf(fileSystem: FileSystem, path: string, baseOffset: number) {
+/**
+ * Reads the end offsets of the last two readable batches of a file. Damage is reported later, when the log is
+ * checked.
+ */
+async function readLastEndOffsets(fileSystem: FileSystem, path: string, baseOffset: number) {
   const ends = { lastEnd: baseOffset, previousEnd: baseOffset }
   const file = await fileSystem.open(path, 'read')
   try {
@@ -55,7 +68,7 @@ async function endsOf(fileSystem: FileSystem, path: string, baseOffset: number) 
       return true
     })
   } catch (error) {
-    if (!isUnreadable(error)) throw error
+    if (!isCorruptOrUnreadable(error)) throw error
   } finally {
     await file.close()
   }
@@ -63,26 +76,29 @@ async function endsOf(fileSystem: FileSystem, path: string, baseOffset: number) 
 }
 
 /**
- * Decides a swap: from here on a start goes through with it. What lacks room or a descriptor is taken back: nothing is
- * decided then.
+ * Commits a segment swap by durably renaming `.log.cleaned` to `.log.swap`, after which crash recovery
+ * completes the swap. If disk space or file descriptors run out, rolls back the rename and throws.
  */
-export async function decideSwap(
+export async function commitSwap(
   fileSystem: FileSystem,
   directory: string,
   baseOffset: number,
 ): Promise<void> {
-  const path = `${directory}/${offsetName(baseOffset)}.log`
+  const path = `${directory}/${formatFileOffset(baseOffset)}.log`
   await fileSystem.rename(`${path}${CLEANED_SUFFIX}`, `${path}${SWAP_SUFFIX}`)
   try {
     await fileSystem.syncDirectory(directory)
   } catch (error) {
-    if (isLack(error)) await takeBack(fileSystem, path)
+    if (isResourceExhaustion(error)) await rollBackSwap(fileSystem, path)
     throw error
   }
 }
 
-/** A swap that stayed would some day be gone through with, in a log that has changed since: that is no lack that passes. */
-async function takeBack(fileSystem: FileSystem, path: string): Promise<void> {
+/**
+ * Renames `.log.swap` back to `.log.cleaned`. Any failure is fatal, because a later startup would apply the
+ * leftover swap to a log that has changed.
+ */
+async function rollBackSwap(fileSystem: FileSystem, path: string): Promise<void> {
   try {
     await fileSystem.rename(`${path}${SWAP_SUFFIX}`, `${path}${CLEANED_SUFFIX}`)
   } catch (error) {
@@ -91,8 +107,8 @@ async function takeBack(fileSystem: FileSystem, path: string): Promise<void> {
   }
 }
 
-/** Finishes a swap. The old files are gone: the new one takes its name, which is durable when the directory is synced. */
+/** Renames `.log.swap` to `.log` after the old segments were deleted. The caller must fsync the directory. */
 export function finishSwap(fileSystem: FileSystem, directory: string, baseOffset: number): Promise<void> {
-  const path = `${directory}/${offsetName(baseOffset)}.log`
+  const path = `${directory}/${formatFileOffset(baseOffset)}.log`
   return fileSystem.rename(`${path}${SWAP_SUFFIX}`, path)
 }

@@ -10,25 +10,27 @@ import {
   batchNextOffset,
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
-import { offsetName } from '../files/file-names.ts'
+import { formatFileOffset } from '../files/file-names.ts'
 import type { FileSystem, OpenFile } from '../files/file-system.ts'
-import type { OpenFiles } from '../files/open-files.ts'
-import { isUnreadable, StorageError, unlessLack } from '../files/storage-error.ts'
+import type { OpenFileCache } from '../files/open-file-cache.ts'
+import { ignoreResourceExhaustion, isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
 import { walkHeaders } from './batch-walk.ts'
-import { markSegmentDeleted, unlinkDeletedSegment } from './deleted-segment.ts'
 import { IndexFiles } from './index-files.ts'
 import type { LogConfig } from './log-config.ts'
+import { markSegmentDeleted, unlinkDeletedSegment } from './segment-deletion.ts'
 import { SegmentFile } from './segment-file.ts'
-import type { SegmentSummaries } from './segment-summaries.ts'
+import type { SegmentSummaryStore } from './segment-summary-store.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex, TIME_ENTRY_BYTES, TimeIndex } from './sparse-index.ts'
 
 const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
 const NO_TIMESTAMP = -1
 /**
- * A segment of a log: `<base offset>.log` with its `.index` and `.timeindex`, in Kafka's bytes. What is queued for the
- * file counts as part of the segment; whoever reads the file keeps to what was written. Indexes lag on the disk and are
- * rebuilt if they are missing or fail their checksum: the log file alone is the truth. As long as no other segment follows
- * and they have no entries there are no files of them: what they would save is less than to open them.
+ * A log segment in Kafka's format: `<base offset>.log` with its `.index` and `.timeindex`. The size and end
+ * offset include queued batches, so readers must stay within the written bytes.
+ *
+ * The `.log` file is the source of truth. Index files may lag, and are rebuilt if they are missing or fail
+ * their checksum. An active segment gets no index files until it has index entries, because opening them
+ * would cost more than they save.
  */
 export class Segment {
   readonly baseOffset: number
@@ -37,50 +39,56 @@ export class Segment {
   readonly jitterMs: number
   readonly file: SegmentFile
   readonly #fileSystem: FileSystem
-  readonly #openFiles: OpenFiles
-  readonly #files: IndexFiles
-  readonly #summaries: SegmentSummaries | null
+  readonly #openFiles: OpenFileCache
+  readonly #indexFiles: IndexFiles
+  readonly #summaries: SegmentSummaryStore | null
   /** The first offset of the records that the file has lost, up to `endOffset`; null if it has lost none. */
   missingFrom: number | null = null
   byteLength = 0
   /** Bytes appended since the last retention check. They have had too little time to be corrupted on disk. */
   recentBytes = 0
-  /** The offset behind the last batch. */
+  /** The offset after the last batch. */
   endOffset: number
   maxTimestamp = NO_TIMESTAMP
   /** Last offset of the batch that has the largest timestamp. */
   maxTimestampOffset = NO_TIMESTAMP
-  /** Timestamp that segment.ms counts from: the first batch's largest. */
+  /** The largest timestamp of the first batch, from which `segment.ms` is measured. */
   firstTimestamp = NO_TIMESTAMP
   #offsetIndex: OffsetIndex | null
   #timeIndex: TimeIndex | null
   #loading: Promise<void> | null = null
-  /** The reason why no index can be made of the file, once that was tried. */
-  #unindexable: StorageError | null = null
-  #bytesSinceEntry = 0
-  /** Length at which the index files were found complete, as long as nothing has changed them; −1: not known. */
-  #completeAt = -1
+  /** The error from a failed index rebuild, cached so that the corrupt file is not scanned again. */
+  #indexBuildError: StorageError | null = null
+  #bytesSinceIndexEntry = 0
+  /** The segment size for which the index files are known to be up to date, or -1 if unknown. */
+  #indexedFileBytes = -1
   #persisting: Promise<void> = Promise.resolve()
 
   constructor(options: {
     fileSystem: FileSystem
-    openFiles: OpenFiles
+    openFiles: OpenFileCache
     directory: string
     baseOffset: number
     createdMs: number
     jitterMs: number
     isOnDisk: boolean
-    /** null: index files are never trusted, and their checksums are not stored. */
-    summaries: SegmentSummaries | null
-    /** Whether there is an index file, or may be; false if not said. */
+    /**
+     * The store for index checksums. If null, index files are never trusted and their checksums are not
+     * stored.
+     */
+    summaries: SegmentSummaryStore | null
+    /** Whether an index file may exist. Default: false. */
     hasIndexFiles?: boolean
-    /** Length that the file is made with: as in Kafka of zeros, which take no room on most file systems. 0 if not said. */
+    /**
+     * The initial file size. As in Kafka, the file is sparse and uses no space on most file systems. Default:
+     * 0.
+     */
     preallocatedBytes?: number
   }) {
     this.#fileSystem = options.fileSystem
     this.baseOffset = options.baseOffset
     this.endOffset = options.baseOffset
-    this.path = `${options.directory}/${offsetName(options.baseOffset)}`
+    this.path = `${options.directory}/${formatFileOffset(options.baseOffset)}`
     this.createdMs = options.createdMs
     this.jitterMs = options.jitterMs
     this.#openFiles = options.openFiles
@@ -91,7 +99,7 @@ export class Segment {
       isOnDisk: options.isOnDisk,
       preallocatedBytes: options.preallocatedBytes ?? 0,
     })
-    this.#files = new IndexFiles(options.fileSystem, this.path, options.hasIndexFiles ?? false)
+    this.#indexFiles = new IndexFiles(options.fileSystem, this.path, options.hasIndexFiles ?? false)
     this.#offsetIndex = options.isOnDisk ? null : new OffsetIndex()
     this.#timeIndex = options.isOnDisk ? null : new TimeIndex()
   }
@@ -100,7 +108,7 @@ export class Segment {
     return this.file.path
   }
 
-  /** The offset index, if it is in memory, or null: see loadIndexes. */
+  /** The offset index, or null if it is not in memory. See `loadIndexes`. */
   get offsetIndex(): OffsetIndex | null {
     return this.#offsetIndex
   }
@@ -114,10 +122,10 @@ export class Segment {
   }
 
   get hasIndexFiles(): boolean {
-    return this.#files.areThere
+    return this.#indexFiles.mayExist
   }
 
-  /** Whether the file has been made. */
+  /** Whether the `.log` file has been created. */
   get isOnDisk(): boolean {
     return this.file.isOnDisk
   }
@@ -127,7 +135,10 @@ export class Segment {
     return position >= this.byteLength - this.recentBytes
   }
 
-  /** Whether `batch` belongs into a new segment: by size, age, full index, or an offset too far from the base. */
+  /**
+   * Returns whether `batch` needs a new segment because of size, age, a full index or relative offset
+   * overflow.
+   */
   shouldRoll(batch: Buffer, config: LogConfig): boolean {
     const bytes = batchBytes(batch, 0)
     if (batchLastOffset(batch, 0) - this.baseOffset > RELATIVE_OFFSET_MAX) return true
@@ -137,7 +148,9 @@ export class Segment {
     return this.#isIndexFull(config.segmentIndexBytesMax)
   }
 
-  /** The age of the segment, as Kafka has it: by timestamps of the records where they have any. */
+  /**
+   * Returns the segment's age at `timestampMs`. As in Kafka, uses record timestamps if the records have them.
+   */
   #ageMs(timestampMs: number): number {
     return this.firstTimestamp >= 0 ? timestampMs - this.firstTimestamp : timestampMs - this.createdMs
   }
@@ -148,7 +161,10 @@ export class Segment {
     return this.#offsetIndex!.count >= offsetEntriesMax || this.#timeIndex!.count >= timeEntriesMax - 1
   }
 
-  /** Takes a batch (its header is enough) as the next one of the segment. Returns its position. */
+  /**
+   * Updates the size, offsets and indexes for the next batch, without writing it. Reads only the header.
+   * Returns the batch's file position.
+   */
   add(buffer: Buffer, at: number, indexIntervalBytes: number): number {
     const position = this.byteLength
     const bytes = batchBytes(buffer, at)
@@ -162,27 +178,27 @@ export class Segment {
       this.maxTimestamp = timestamp
       this.maxTimestampOffset = lastOffset
     }
-    if (this.#bytesSinceEntry > indexIntervalBytes) {
+    if (this.#bytesSinceIndexEntry > indexIntervalBytes) {
       this.#offsetIndex!.append(lastOffset - this.baseOffset, position, baseOffset - this.baseOffset)
       this.#timeIndex!.append(this.maxTimestamp, this.maxTimestampOffset - this.baseOffset)
-      this.#bytesSinceEntry = 0
+      this.#bytesSinceIndexEntry = 0
     }
-    this.#bytesSinceEntry += bytes
+    this.#bytesSinceIndexEntry += bytes
     this.byteLength = position + bytes
     this.endOffset = lastOffset + 1
     return position
   }
 
   /**
-   * Brings both indexes into memory: from their files or, where these make no sense, from the log file. Throws StorageError
-   * (see isUnreadable) where that is broken too; it is not gone through again for that.
+   * Loads both indexes from their files, or rebuilds them from the `.log` file if those are invalid.
+   * @throws StorageError if the `.log` file is unreadable too. Later calls fail without scanning it again.
    */
   loadIndexes(indexIntervalBytes: number): Promise<void> {
     if (this.#offsetIndex !== null && this.#timeIndex !== null) return Promise.resolve()
-    if (this.#unindexable !== null) return Promise.reject(this.#unindexable)
+    if (this.#indexBuildError !== null) return Promise.reject(this.#indexBuildError)
     this.#loading ??= this.#load(indexIntervalBytes)
       .catch((error: unknown) => {
-        if (isUnreadable(error)) this.#unindexable = error
+        if (isCorruptOrUnreadable(error)) this.#indexBuildError = error
         throw error
       })
       .finally(() => {
@@ -195,23 +211,28 @@ export class Segment {
     if (!(await this.loadIndexFiles())) await this.#rebuildIndexes(indexIntervalBytes)
   }
 
-  /** Loads both indexes from their files. Resolves to false if the files do not match the checksums in the journal. */
+  /**
+   * Loads both indexes from their files. Resolves to false if the files do not match the checksums in the
+   * journal.
+   */
   async loadIndexFiles(): Promise<boolean> {
     const summary = this.#summaries?.get(this.baseOffset)
     if (summary === undefined || (summary.closed?.byteLength ?? this.byteLength) !== this.byteLength)
       return false
-    const loaded = await this.#files.load(summary, this.byteLength)
+    const loaded = await this.#indexFiles.load(summary, this.byteLength)
     if (loaded === null) return false
     this.#offsetIndex = loaded.offsetIndex
     this.#timeIndex = loaded.timeIndex
     return true
   }
 
-  /** Adds a batch that a file holds, as `add` does: the file may be damaged. */
-  #addFound(buffer: Buffer, at: number, indexIntervalBytes: number): void {
+  /**
+   * Like `add`, for a batch read from disk. Throws StorageError `corrupt` if its offsets are out of order.
+   */
+  #addScanned(buffer: Buffer, at: number, indexIntervalBytes: number): void {
     const baseOffset = batchBaseOffset(buffer, at)
-    const isAhead = batchLastOffset(buffer, at) - this.baseOffset <= RELATIVE_OFFSET_MAX
-    if (baseOffset < this.endOffset || !isAhead)
+    const isInRange = batchLastOffset(buffer, at) - this.baseOffset <= RELATIVE_OFFSET_MAX
+    if (baseOffset < this.endOffset || !isInRange)
       throw new StorageError(
         'corrupt',
         this.logPath,
@@ -224,79 +245,85 @@ export class Segment {
   }
 
   /**
-   * Takes the first `byteLength` bytes of the file, which are whole batches, for what the segment holds, with new indexes.
-   * Other batches follow.
+   * Rebuilds an active segment's state and indexes from the first `byteLength` bytes of its file, which must
+   * be complete batches.
    */
   async rebuild(byteLength: number, indexIntervalBytes: number): Promise<void> {
-    const found = await this.#foundInFile(byteLength, indexIntervalBytes)
-    this.byteLength = found.byteLength
-    this.endOffset = found.endOffset
-    this.#takeIndexes(found)
-    if (this.hasUnwritten) await this.#replaceFiles(false)
+    const scanned = await this.#scanFile(byteLength, indexIntervalBytes)
+    this.byteLength = scanned.byteLength
+    this.endOffset = scanned.endOffset
+    this.#adoptIndexes(scanned)
+    if (this.hasDirtyIndexes) await this.#replaceIndexFiles(false)
   }
 
   /**
-   * Rebuilds both indexes of a segment whose length and end offset are known. If that fails, nothing changes. With
-   * `stopsAtCorruption`, an invalid header does not fail the rebuild, and the records from there on count as missing.
+   * Rebuilds both indexes of a segment whose length and end offset are known. If that fails, nothing changes.
+   * With `stopsAtCorruption`, an invalid header does not fail the rebuild, and the records from there on
+   * count as missing.
    */
   async #rebuildIndexes(indexIntervalBytes: number, stopsAtCorruption = false): Promise<void> {
-    const found = await this.#foundInFile(this.byteLength, indexIntervalBytes, stopsAtCorruption)
-    found.#addLastTimestamp()
-    const isShort = found.endOffset < this.endOffset
+    const scanned = await this.#scanFile(this.byteLength, indexIntervalBytes, stopsAtCorruption)
+    scanned.#addLastTimestamp()
+    const hasMissingRecords = scanned.endOffset < this.endOffset
     // Retention and timestamp lookups must still account for the missing records.
-    if (isShort && this.maxTimestamp > found.maxTimestamp) {
-      found.maxTimestamp = this.maxTimestamp
-      found.maxTimestampOffset = this.maxTimestampOffset
+    if (hasMissingRecords && this.maxTimestamp > scanned.maxTimestamp) {
+      scanned.maxTimestamp = this.maxTimestamp
+      scanned.maxTimestampOffset = this.maxTimestampOffset
     }
-    this.#takeIndexes(found)
-    if (isShort) this.missingFrom = found.endOffset
-    else if (found.byteLength === this.byteLength) await this.#replaceFiles(true)
+    this.#adoptIndexes(scanned)
+    if (hasMissingRecords) this.missingFrom = scanned.endOffset
+    else if (scanned.byteLength === this.byteLength) await this.#replaceIndexFiles(true)
   }
 
-  /** This segment as the headers in its file have it, put together beside it: others use it meanwhile. */
-  async #foundInFile(
+  /**
+   * Scans the file's batch headers into a separate `Segment` object, so that this segment stays usable during
+   * the scan.
+   */
+  async #scanFile(
     byteLength: number,
     indexIntervalBytes: number,
     stopsAtCorruption = false,
   ): Promise<Segment> {
     const { baseOffset, createdMs, jitterMs, isOnDisk } = this
     const directory = this.path.slice(0, this.path.lastIndexOf('/'))
-    const found = new Segment({
+    const scanned = new Segment({
       fileSystem: this.#fileSystem,
       openFiles: this.#openFiles,
       ...{ directory, baseOffset, createdMs, jitterMs, isOnDisk, summaries: null },
     })
-    found.beginAnew()
+    scanned.reset()
     const add = (buffer: Buffer, at: number): boolean => {
-      found.#addFound(buffer, at, indexIntervalBytes)
+      scanned.#addScanned(buffer, at, indexIntervalBytes)
       return true
     }
     try {
       await this.file.use((file) => walkHeaders(file, this.logPath, 0, byteLength, add))
     } catch (error) {
-      if (!stopsAtCorruption || !isUnreadable(error) || error.fault !== 'corrupt') throw error
+      if (!stopsAtCorruption || !isCorruptOrUnreadable(error) || error.fault !== 'corrupt') throw error
     }
-    return found
+    return scanned
   }
 
-  /** Puts the indexes in the place of the files, as far as there is room. */
-  #replaceFiles(isClosed: boolean): Promise<void> {
-    return this.#writeFiles(isClosed, (offsets, times) => this.#files.replace(offsets, times))
+  /** Replaces the index files with the in-memory indexes, if disk space allows. */
+  #replaceIndexFiles(isClosed: boolean): Promise<void> {
+    return this.#updateIndexFiles(isClosed, (offsetIndex, timeIndex) =>
+      this.#indexFiles.replace(offsetIndex, timeIndex),
+    )
   }
 
-  /** Uses what was found from this turn on. */
-  #takeIndexes(found: Segment): void {
-    this.#offsetIndex = found.#offsetIndex
-    this.#timeIndex = found.#timeIndex
-    this.maxTimestamp = found.maxTimestamp
-    this.maxTimestampOffset = found.maxTimestampOffset
-    this.firstTimestamp = found.firstTimestamp
-    this.#bytesSinceEntry = found.#bytesSinceEntry
-    this.#completeAt = -1
+  /** Switches to the indexes and timestamps of `scanned` in one synchronous step. */
+  #adoptIndexes(scanned: Segment): void {
+    this.#offsetIndex = scanned.#offsetIndex
+    this.#timeIndex = scanned.#timeIndex
+    this.maxTimestamp = scanned.maxTimestamp
+    this.maxTimestampOffset = scanned.maxTimestampOffset
+    this.firstTimestamp = scanned.firstTimestamp
+    this.#bytesSinceIndexEntry = scanned.#bytesSinceIndexEntry
+    this.#indexedFileBytes = -1
   }
 
-  /** Forgets what it holds: the file is gone through again from its start. */
-  beginAnew(): void {
+  /** Resets the in-memory state to empty, so that the file can be scanned from its start. */
+  reset(): void {
     this.#offsetIndex = new OffsetIndex()
     this.#timeIndex = new TimeIndex()
     this.byteLength = 0
@@ -304,35 +331,36 @@ export class Segment {
     this.maxTimestamp = NO_TIMESTAMP
     this.maxTimestampOffset = NO_TIMESTAMP
     this.firstTimestamp = NO_TIMESTAMP
-    this.#bytesSinceEntry = 0
-    this.#completeAt = -1
+    this.#bytesSinceIndexEntry = 0
+    this.#indexedFileBytes = -1
   }
 
-  /** Frees the indexes of a segment that gets no more batches. */
-  dropIndexes(): void {
+  /** Frees the in-memory indexes of a sealed segment. */
+  unloadIndexes(): void {
     if (this.file.isPinned) return
     this.#offsetIndex = null
     this.#timeIndex = null
   }
 
   /**
-   * Takes over a file of `byteLength` bytes that end in a whole batch: walks what lies behind the last index entry, so
-   * that end, timestamps and distance to the next entry are known. Nothing before it is read but the first header.
+   * Opens an existing file for appending at `byteLength`, a batch boundary. Restores the end offset,
+   * timestamps and index state. With valid index files, reads only the first header and the headers from the
+   * last index entry on.
    */
-  async resume(byteLength: number, indexIntervalBytes: number): Promise<void> {
+  async openActive(byteLength: number, indexIntervalBytes: number): Promise<void> {
     this.byteLength = byteLength
     this.missingFrom = null
     if (!this.hasIndexFiles || !(await this.loadIndexFiles()))
       return this.rebuild(byteLength, indexIntervalBytes)
     await this.truncateTo(byteLength, indexIntervalBytes)
-    this.#completeAt = byteLength
+    this.#indexedFileBytes = byteLength
   }
 
   /**
-   * Opens a closed segment, which the next one follows at `nextOffset`. No file is read if the summary in the journal
-   * matches. Otherwise the batch headers are scanned, and `missingFrom` is set if they end too early.
+   * Opens a sealed segment whose successor starts at `nextOffset`. No file is read if the summary in the
+   * journal matches. Otherwise the batch headers are scanned, and `missingFrom` is set if they end too early.
    */
-  async describe(byteLength: number, nextOffset: number, indexIntervalBytes: number): Promise<void> {
+  async openSealed(byteLength: number, nextOffset: number, indexIntervalBytes: number): Promise<void> {
     const closed = this.#summaries?.get(this.baseOffset)?.closed
     this.byteLength = byteLength
     this.endOffset = nextOffset
@@ -342,7 +370,7 @@ export class Segment {
     await this.#rebuildIndexes(indexIntervalBytes, true)
   }
 
-  /** Whether a batch starts at `position` whose last offset is `relativeLast` behind the base. */
+  /** Checks whether a batch starts at file `position` and has the last offset `baseOffset + relativeLast`. */
   async isBatchAt(position: number, relativeLast: number): Promise<boolean> {
     const header = Buffer.alloc(BATCH_HEADER_BYTES)
     if ((await this.file.use((file) => file.read(header, position))) < header.length) return false
@@ -352,8 +380,8 @@ export class Segment {
   }
 
   /**
-   * Makes `position`, a batch boundary, the end: indexes, end offset and timestamps follow; the file's length and the
-   * index files do not (see cutFiles). The indexes are in memory.
+   * Truncates the in-memory indexes, end offset and timestamps to file `position`, a batch boundary. The
+   * indexes must be loaded. Call `truncateFiles` to truncate the files.
    */
   async truncateTo(position: number, indexIntervalBytes: number): Promise<void> {
     await this.file.use((file) => this.#truncateTo(file, position, indexIntervalBytes))
@@ -362,15 +390,16 @@ export class Segment {
   async #truncateTo(file: OpenFile, position: number, indexIntervalBytes: number): Promise<void> {
     const offsetIndex = this.#offsetIndex!
     const timeIndex = this.#timeIndex!
-    this.#completeAt = -1
+    this.#indexedFileBytes = -1
     this.missingFrom = null
     offsetIndex.truncateToPosition(position)
     const entry = offsetIndex.count - 1
-    const entryEnd = entry < 0 ? this.baseOffset : this.baseOffset + offsetIndex.lastAt(entry) + 1
+    const entryEnd = entry < 0 ? this.baseOffset : this.baseOffset + offsetIndex.lastOffsetAt(entry) + 1
     timeIndex.truncateToOffset(entryEnd - this.baseOffset)
-    const lastTime = timeIndex.count - 1
-    this.maxTimestamp = lastTime < 0 ? NO_TIMESTAMP : timeIndex.timestampAt(lastTime)
-    this.maxTimestampOffset = lastTime < 0 ? NO_TIMESTAMP : this.baseOffset + timeIndex.offsetAt(lastTime)
+    const lastTimeEntry = timeIndex.count - 1
+    this.maxTimestamp = lastTimeEntry < 0 ? NO_TIMESTAMP : timeIndex.timestampAt(lastTimeEntry)
+    this.maxTimestampOffset =
+      lastTimeEntry < 0 ? NO_TIMESTAMP : this.baseOffset + timeIndex.offsetAt(lastTimeEntry)
     const from = entry < 0 ? 0 : offsetIndex.positionAt(entry)
     if (from > 0) {
       await walkHeaders(
@@ -387,104 +416,117 @@ export class Segment {
     } else this.firstTimestamp = NO_TIMESTAMP
     this.byteLength = from
     this.endOffset = entry < 0 ? this.baseOffset : -1
-    this.#bytesSinceEntry = 0
+    this.#bytesSinceIndexEntry = 0
     await walkHeaders(file, this.logPath, from, position, (buffer, at, filePosition) => {
       if (filePosition === from && entry >= 0) this.#resumeAtEntry(buffer, at, entry)
-      else this.#addFound(buffer, at, indexIntervalBytes)
+      else this.#addScanned(buffer, at, indexIntervalBytes)
       return true
     })
   }
 
-  /** The batch of the last index entry: counted, but its entry is there. */
+  /** Like `add`, for the batch to which the last index entry points. Does not add another index entry. */
   #resumeAtEntry(buffer: Buffer, at: number, entry: number): void {
     const base = batchBaseOffset(buffer, at) - this.baseOffset
     const last = batchLastOffset(buffer, at) - this.baseOffset
-    if (last !== this.#offsetIndex!.lastAt(entry)) {
+    if (last !== this.#offsetIndex!.lastOffsetAt(entry)) {
       throw new StorageError('corrupt', `${this.path}.index`, 'an index entry does not match the segment')
     }
-    this.#offsetIndex!.learnBase(entry, base)
+    this.#offsetIndex!.setBaseOffset(entry, base)
     this.endOffset = batchNextOffset(buffer, at)
-    this.#bytesSinceEntry = batchBytes(buffer, at)
-    this.byteLength += this.#bytesSinceEntry
+    this.#bytesSinceIndexEntry = batchBytes(buffer, at)
+    this.byteLength += this.#bytesSinceIndexEntry
     if (batchMaxTimestamp(buffer, at) > this.maxTimestamp) {
       this.maxTimestamp = batchMaxTimestamp(buffer, at)
       this.maxTimestampOffset = this.endOffset - 1
     }
   }
 
-  /** Writes index entries that are not yet in the files. Not synced: what is lost is rebuilt. */
+  /** Writes new index entries to the files. Does not fsync, because lost entries can be rebuilt. */
   persistIndexes(): Promise<void> {
-    return this.hasUnwritten ? this.#writeIndexes() : Promise.resolve()
+    return this.hasDirtyIndexes ? this.#writeIndexes() : Promise.resolve()
   }
 
-  /** Whether the index files lag behind, as far as is known. */
-  get hasUnwritten(): boolean {
-    if (!this.isOnDisk || this.#completeAt === this.byteLength) return false
+  /** Whether the index files may be out of date. */
+  get hasDirtyIndexes(): boolean {
+    if (!this.isOnDisk || this.#indexedFileBytes === this.byteLength) return false
     return this.hasIndexFiles || (this.#offsetIndex?.count ?? 0) > 0
   }
 
   #writeIndexes(): Promise<void> {
-    this.#completeAt = -1
-    return this.#writeFiles(false, (offsets, times) => this.#files.append(offsets, times))
+    this.#indexedFileBytes = -1
+    return this.#updateIndexFiles(false, (offsetIndex, timeIndex) =>
+      this.#indexFiles.append(offsetIndex, timeIndex),
+    )
   }
 
-  /** Runs one write of the index files at a time. Stores their checksums in the journal unless `write` returns false. */
-  #writeFiles(
+  /**
+   * Runs one write of the index files at a time. Stores their checksums in the journal unless `write` returns
+   * false.
+   */
+  #updateIndexFiles(
     isClosed: boolean,
-    write: (offsets: OffsetIndex, times: TimeIndex) => Promise<unknown>,
+    write: (offsetIndex: OffsetIndex, timeIndex: TimeIndex) => Promise<unknown>,
   ): Promise<void> {
     const done = this.#persisting.then(async () => {
       if (this.#offsetIndex === null || this.#timeIndex === null) return
       const { byteLength, endOffset, maxTimestamp, maxTimestampOffset } = this
       if ((await write(this.#offsetIndex, this.#timeIndex)) === false) return
       const closed = isClosed ? { byteLength, endOffset, maxTimestamp, maxTimestampOffset } : null
-      this.#summaries?.set(this.baseOffset, this.#files.summary(closed))
+      this.#summaries?.set(this.baseOffset, this.#indexFiles.summary(closed))
     })
     this.#persisting = done.catch(() => {})
     return done
   }
 
-  /** Ends the segment: its largest timestamp becomes the last time index entry, as Kafka has it. */
+  /** Appends the segment's largest timestamp as the final time index entry, as Kafka does. */
   #addLastTimestamp(): void {
     if (this.maxTimestamp < 0) return
     this.#timeIndex!.append(this.maxTimestamp, this.maxTimestampOffset - this.baseOffset)
   }
 
   /**
-   * Nothing more comes: gives back what room is left, and completes the indexes on the disk; durably where another segment
-   * follows, since then nobody looks whether they are complete. The log file has been synced.
+   * Finalizes the segment on a roll or close: trims preallocated space and writes the remaining index
+   * entries. If `hasNextSegment`, also fsyncs the indexes, because recovery does not rescan sealed segments.
+   * The `.log` file must already be fsynced.
    */
-  async seal(isFollowed: boolean): Promise<void> {
-    if (this.file.hasRoom) await this.#giveBackRoom(isFollowed)
-    if (!isFollowed && !this.hasUnwritten) return
-    this.#completeAt = -1
+  async seal(hasNextSegment: boolean): Promise<void> {
+    if (this.file.hasPreallocatedSpace) await this.#trimPreallocation(hasNextSegment)
+    if (!hasNextSegment && !this.hasDirtyIndexes) return
+    this.#indexedFileBytes = -1
     this.#addLastTimestamp()
-    if (isFollowed) await this.#writeFiles(true, (offsets, times) => this.#files.complete(offsets, times))
-    else await this.#writeIndexes().catch(unlessLack)
+    if (hasNextSegment)
+      await this.#updateIndexFiles(true, (offsetIndex, timeIndex) =>
+        this.#indexFiles.appendAndSync(offsetIndex, timeIndex),
+      )
+    else await this.#writeIndexes().catch(ignoreResourceExhaustion)
   }
 
   /**
-   * Durable before the next segment is made: of all but the last, the length of the file is taken for its end. In the last one a
-   * start finds what could not be cut off for a lack.
+   * Truncates the unused preallocated space. This must be durable before the next segment is created, because
+   * recovery treats a sealed segment's file size as its end. The last segment may stay untrimmed on a full
+   * disk, since recovery detects that.
    */
-  async #giveBackRoom(isFollowed: boolean): Promise<void> {
-    const cut = this.file.cutTo(this.byteLength)
-    await (isFollowed ? cut : cut.catch(unlessLack))
-    if (!this.file.hasRoom) await this.file.sync()
+  async #trimPreallocation(hasNextSegment: boolean): Promise<void> {
+    const truncation = this.file.truncateTo(this.byteLength)
+    await (hasNextSegment ? truncation : truncation.catch(ignoreResourceExhaustion))
+    if (!this.file.hasPreallocatedSpace) await this.file.sync()
   }
 
-  /** Cuts the log file, and the index files, to what the segment holds. */
-  async cutFiles(): Promise<void> {
-    await this.file.cutTo(this.byteLength)
-    if (this.hasUnwritten) await this.#writeIndexes().catch(unlessLack)
+  /** Truncates the `.log` file and the index files to match the in-memory state. */
+  async truncateFiles(): Promise<void> {
+    await this.file.truncateTo(this.byteLength)
+    if (this.hasDirtyIndexes) await this.#writeIndexes().catch(ignoreResourceExhaustion)
   }
 
-  /** Renames the files for deletion, of one that was replaced those that are no longer true. Who holds the file reads on. */
+  /**
+   * Renames the files to `*.deleted`, except the `.txnindex` if `isReplaced`. Readers with an open handle can
+   * continue.
+   */
   markDeleted(isReplaced = false): Promise<void> {
     return markSegmentDeleted(this.#fileSystem, this.path, isReplaced)
   }
 
-  /** Removes the renamed files. */
+  /** Removes the segment's `*.deleted` files. */
   unlinkDeleted(): Promise<void> {
     return unlinkDeletedSegment(this.#fileSystem, this.path)
   }

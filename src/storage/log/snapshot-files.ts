@@ -1,70 +1,75 @@
-import { offsetName, offsetOfName, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
-import { type FileSystem, readWhole, replaceFile } from '../files/file-system.ts'
-import { isUnreadable } from '../files/storage-error.ts'
-import type { TakenSnapshot } from './log-context.ts'
+import { formatFileOffset, parseFileOffset, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
+import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../files/file-system.ts'
+import { isCorruptOrUnreadable } from '../files/storage-error.ts'
+import type { PendingSnapshot } from './log-context.ts'
 
-/** How many of the newest snapshots stay besides those that a segment starts with. */
-const KEPT_SNAPSHOTS = 2
+/**
+ * The number of recent producer snapshots to retain, in addition to the snapshots at segment base offsets.
+ */
+const RETAINED_SNAPSHOTS = 2
 
-/** The offsets that `<offset>.snapshot` files are there for, ascending. */
-async function listSnapshots(fileSystem: FileSystem, directory: string): Promise<number[]> {
-  return snapshotsAmong(await fileSystem.list(directory))
+/** Lists the offsets of the `<offset>.snapshot` files in a directory, in ascending order. */
+async function listSnapshotOffsets(fileSystem: FileSystem, directory: string): Promise<number[]> {
+  return parseSnapshotOffsets(await fileSystem.list(directory))
 }
 
-/** Of the sorted names in a directory, the offsets that there is a snapshot for. */
-export function snapshotsAmong(names: readonly string[]): number[] {
-  return names.map((name) => offsetOfName(name, SNAPSHOT_SUFFIX)).filter((offset) => offset !== null)
+/** Returns the offsets of the `<offset>.snapshot` files in a sorted directory listing. */
+export function parseSnapshotOffsets(names: readonly string[]): number[] {
+  return names.map((name) => parseFileOffset(name, SNAPSHOT_SUFFIX)).filter((offset) => offset !== null)
 }
 
-/** The bytes of a snapshot; null if the file is missing or the disk cannot read it. */
-export function readSnapshot(
+/** Reads the producer snapshot at `offset`. Resolves to null if the file is missing or unreadable. */
+export function readSnapshotFile(
   fileSystem: FileSystem,
   directory: string,
   offset: number,
 ): Promise<Buffer | null> {
-  return readWhole(fileSystem, `${directory}/${offsetName(offset)}${SNAPSHOT_SUFFIX}`).catch(
+  return readFileIfExists(fileSystem, `${directory}/${formatFileOffset(offset)}${SNAPSHOT_SUFFIX}`).catch(
     (error: unknown) => {
-      if (isUnreadable(error)) return null
+      if (isCorruptOrUnreadable(error)) return null
       throw error
     },
   )
 }
 
-/** Writes a snapshot so that it is whole or not there. */
-export function writeSnapshot(
+/** Atomically writes a producer snapshot to `<offset>.snapshot`. */
+export function writeSnapshotFile(
   fileSystem: FileSystem,
   directory: string,
   offset: number,
-  snapshot: TakenSnapshot,
+  snapshot: PendingSnapshot,
 ): Promise<void> {
-  const name = `${offsetName(offset)}${SNAPSHOT_SUFFIX}`
-  return replaceFile(fileSystem, directory, name, (file) => snapshot.writeTo(file))
+  const name = `${formatFileOffset(offset)}${SNAPSHOT_SUFFIX}`
+  return replaceFileAtomically(fileSystem, directory, name, (file) => snapshot.writeTo(file))
 }
 
-/** Removes the snapshots of offsets beyond the end of the log; `offsets` are those that there are, if that is known. */
-export async function removeSnapshotsBeyond(
+/**
+ * Deletes the producer snapshots above `endOffset`. Pass the existing snapshots' `offsets` to avoid listing
+ * the directory.
+ */
+export async function removeSnapshotsAfter(
   fileSystem: FileSystem,
   directory: string,
   endOffset: number,
   offsets?: readonly number[],
 ): Promise<void> {
-  for (const offset of offsets ?? (await listSnapshots(fileSystem, directory))) {
-    if (offset > endOffset) await remove(fileSystem, directory, offset)
+  for (const offset of offsets ?? (await listSnapshotOffsets(fileSystem, directory))) {
+    if (offset > endOffset) await removeSnapshot(fileSystem, directory, offset)
   }
 }
 
-/** Deletes old snapshots: keeps those that a segment starts with and the newest ones. */
+/** Deletes all producer snapshots except the newest two and the snapshots at segment base offsets. */
 export async function pruneSnapshots(
   fileSystem: FileSystem,
   directory: string,
   segmentOffsets: ReadonlySet<number>,
 ): Promise<void> {
-  const offsets = await listSnapshots(fileSystem, directory)
-  for (const offset of offsets.slice(0, -KEPT_SNAPSHOTS)) {
-    if (!segmentOffsets.has(offset)) await remove(fileSystem, directory, offset)
+  const offsets = await listSnapshotOffsets(fileSystem, directory)
+  for (const offset of offsets.slice(0, -RETAINED_SNAPSHOTS)) {
+    if (!segmentOffsets.has(offset)) await removeSnapshot(fileSystem, directory, offset)
   }
 }
 
-function remove(fileSystem: FileSystem, directory: string, offset: number): Promise<void> {
-  return fileSystem.unlink(`${directory}/${offsetName(offset)}${SNAPSHOT_SUFFIX}`)
+function removeSnapshot(fileSystem: FileSystem, directory: string, offset: number): Promise<void> {
+  return fileSystem.unlink(`${directory}/${formatFileOffset(offset)}${SNAPSHOT_SUFFIX}`)
 }

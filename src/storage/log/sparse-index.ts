@@ -1,109 +1,131 @@
 import { assert } from '../../base/assert.ts'
 import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.ts'
 
-/** Bytes of an entry of `.index`: int32 offset relative to the segment's base, int32 position. */
+/**
+ * The size of an `.index` entry: an int32 offset relative to the segment's base offset, and an int32 file
+ * position.
+ */
 export const OFFSET_ENTRY_BYTES = 8
-/** Bytes of an entry of `.timeindex`: int64 timestamp, int32 relative offset. */
+/** The size of a `.timeindex` entry: an int64 timestamp and an int32 relative offset. */
 export const TIME_ENTRY_BYTES = 12
 
 const UNKNOWN = -1
-const CAPACITY_START = 16
-/** Shared by all that have no entry yet. */
+const INITIAL_CAPACITY = 16
+/** Shared by all empty indexes to avoid allocations. */
 const NO_INTS = new Int32Array(0)
 const NO_DOUBLES = new Float64Array(0)
 
 /**
- * The sparse offset index of one segment (`.index`): some of its batches, in order, where each starts and the offset of
- * its last record (which is what Kafka stores), relative to the segment's base. The offset that it starts with is known
- * too where this process has seen the batch: then the entry names a boundary exactly.
+ * The sparse offset index of a segment (`.index`). As in Kafka, an entry maps a batch's last offset, relative
+ * to the segment's base offset, to its file position. If this process has seen the batch, the entry also has
+ * its base offset, and so identifies an exact batch boundary.
  */
 export class OffsetIndex {
   count = 0
-  /** Entries at the start of the file that are these. */
+  /** The number of leading entries that are already in the index file. */
   persistedCount = 0
-  /** Length of the file, −1 where there is none yet. */
+  /** The size of the index file, or -1 if it is unknown or the file does not exist. */
   fileBytes = -1
-  #last: Int32Array = NO_INTS
-  #position: Int32Array = NO_INTS
-  #base: Int32Array = NO_INTS
+  #lastOffsets: Int32Array = NO_INTS
+  #positions: Int32Array = NO_INTS
+  #baseOffsets: Int32Array = NO_INTS
 
   get byteLength(): number {
-    return this.#last.length * 12
+    return this.#lastOffsets.length * 12
   }
 
-  lastAt(index: number): number {
-    return this.#last[index]!
+  lastOffsetAt(index: number): number {
+    return this.#lastOffsets[index]!
   }
 
   positionAt(index: number): number {
-    return this.#position[index]!
+    return this.#positions[index]!
   }
 
-  /** Relative offset that the batch starts with, −1 where it is not known. */
-  baseAt(index: number): number {
-    return this.#base[index]!
+  /** Returns the relative base offset of an entry's batch, or -1 if it is unknown. */
+  baseOffsetAt(index: number): number {
+    return this.#baseOffsets[index]!
   }
 
-  learnBase(index: number, relativeBase: number): void {
-    this.#base[index] = relativeBase
+  setBaseOffset(index: number, relativeBase: number): void {
+    this.#baseOffsets[index] = relativeBase
   }
 
   append(relativeLast: number, position: number, relativeBase: number): void {
-    assert(this.count === 0 || relativeLast > this.#last[this.count - 1]!, 'index offsets must increase')
-    if (this.count === this.#last.length) {
-      this.#last = larger(this.#last)
-      this.#position = larger(this.#position)
-      this.#base = larger(this.#base)
+    assert(
+      this.count === 0 || relativeLast > this.#lastOffsets[this.count - 1]!,
+      'index offsets must increase',
+    )
+    if (this.count === this.#lastOffsets.length) {
+      this.#lastOffsets = grow(this.#lastOffsets)
+      this.#positions = grow(this.#positions)
+      this.#baseOffsets = grow(this.#baseOffsets)
     }
-    this.#last[this.count] = relativeLast
-    this.#position[this.count] = position
-    this.#base[this.count++] = relativeBase
+    this.#lastOffsets[this.count] = relativeLast
+    this.#positions[this.count] = position
+    this.#baseOffsets[this.count++] = relativeBase
   }
 
-  /** Index of the last entry whose batch ends at or before `relativeOffset` (its last record inclusive), or −1. */
+  /**
+   * Returns the index of the last entry whose last offset is at or below `relativeOffset`, or -1 if there is
+   * none.
+   */
   floorByOffset(relativeOffset: number): number {
-    return floor(this.#last, this.count, relativeOffset)
+    return floorIndex(this.#lastOffsets, this.count, relativeOffset)
   }
 
-  /** Index of the last entry at or before `position`, or −1. */
+  /** Returns the index of the last entry at or before file `position`, or -1 if there is none. */
   floorByPosition(position: number): number {
-    return floor(this.#position, this.count, position)
+    return floorIndex(this.#positions, this.count, position)
   }
 
-  /** Position of the batch that holds `relativeOffset`, where an entry says so for certain; otherwise −1. */
-  positionOfBatchWith(relativeOffset: number): number {
-    let index = floor(this.#last, this.count, relativeOffset - 1) + 1
-    if (index < this.count && this.#base[index]! !== UNKNOWN && this.#base[index]! <= relativeOffset) {
-      return this.#position[index]!
+  /**
+   * Returns the file position of the batch that contains `relativeOffset`, or -1 if the index alone cannot
+   * determine it.
+   */
+  positionOfBatchContaining(relativeOffset: number): number {
+    let index = floorIndex(this.#lastOffsets, this.count, relativeOffset - 1) + 1
+    if (
+      index < this.count &&
+      this.#baseOffsets[index]! !== UNKNOWN &&
+      this.#baseOffsets[index]! <= relativeOffset
+    ) {
+      return this.#positions[index]!
     }
     index = this.floorByOffset(relativeOffset)
-    return index >= 0 && this.#last[index] === relativeOffset ? this.#position[index]! : -1
+    return index >= 0 && this.#lastOffsets[index] === relativeOffset ? this.#positions[index]! : -1
   }
 
-  /** Position of the batch that starts with `relativeOffset`, where an entry says so; otherwise −1. */
-  positionOfBatchFrom(relativeOffset: number): number {
-    const index = floor(this.#last, this.count, relativeOffset - 1) + 1
-    return index < this.count && this.#base[index] === relativeOffset ? this.#position[index]! : -1
+  /**
+   * Returns the file position of the batch that starts at `relativeOffset`, or -1 if the index alone cannot
+   * determine it.
+   */
+  positionOfBatchStartingAt(relativeOffset: number): number {
+    const index = floorIndex(this.#lastOffsets, this.count, relativeOffset - 1) + 1
+    return index < this.count && this.#baseOffsets[index] === relativeOffset ? this.#positions[index]! : -1
   }
 
-  /** Keeps the entries of batches that lie wholly before `position`. */
+  /** Removes the entries at or after file `position`. */
   truncateToPosition(position: number): void {
-    while (this.count > 0 && this.#position[this.count - 1]! >= position) this.count--
+    while (this.count > 0 && this.#positions[this.count - 1]! >= position) this.count--
     this.persistedCount = Math.min(this.persistedCount, this.count)
   }
 
-  /** The entries [from, count) as the file has them. */
+  /** Encodes the entries `[from, count)` in the `.index` file format. */
   encode(from: number): Buffer {
     const bytes = Buffer.allocUnsafe((this.count - from) * OFFSET_ENTRY_BYTES)
     for (let index = from; index < this.count; index++) {
       const at = (index - from) * OFFSET_ENTRY_BYTES
-      writeInt32(bytes, at, this.#last[index]!)
-      writeInt32(bytes, at + 4, this.#position[index]!)
+      writeInt32(bytes, at, this.#lastOffsets[index]!)
+      writeInt32(bytes, at + 4, this.#positions[index]!)
     }
     return bytes
   }
 
-  /** Reads a file's entries; null where they can't be of a segment of `segmentBytes`. Zeros at the end are room. */
+  /**
+   * Decodes an `.index` file, ignoring preallocated zeros at its end. Returns null if the entries are invalid
+   * for a segment of `segmentBytes`.
+   */
   static decode(bytes: Buffer, segmentBytes: number): OffsetIndex | null {
     if (bytes.length % OFFSET_ENTRY_BYTES !== 0) return null
     const index = new OffsetIndex()
@@ -113,7 +135,7 @@ export class OffsetIndex {
       const previous = index.count - 1
       if (previous >= 0 && last === 0 && position === 0) break
       if (last < 0 || position < 0 || position >= segmentBytes) return null
-      if (previous >= 0 && (last <= index.lastAt(previous) || position <= index.positionAt(previous)))
+      if (previous >= 0 && (last <= index.lastOffsetAt(previous) || position <= index.positionAt(previous)))
         return null
       index.append(last, position, UNKNOWN)
     }
@@ -123,47 +145,53 @@ export class OffsetIndex {
   }
 }
 
-/** The sparse time index of one segment (`.timeindex`): largest timestamps, and the offsets of the batches that had them. */
+/**
+ * The sparse time index of a segment (`.timeindex`). Each entry holds the largest timestamp so far and the
+ * offset of the batch that contains it.
+ */
 export class TimeIndex {
   count = 0
   persistedCount = 0
   fileBytes = -1
-  #timestamp: Float64Array = NO_DOUBLES
-  #offset: Int32Array = NO_INTS
+  #timestamps: Float64Array = NO_DOUBLES
+  #offsets: Int32Array = NO_INTS
 
   get byteLength(): number {
-    return this.#timestamp.length * 12
+    return this.#timestamps.length * 12
   }
 
   timestampAt(index: number): number {
-    return this.#timestamp[index]!
+    return this.#timestamps[index]!
   }
 
   offsetAt(index: number): number {
-    return this.#offset[index]!
+    return this.#offsets[index]!
   }
 
-  /** Adds an entry if its timestamp is larger than the last one's. Returns whether it was. */
+  /**
+   * Adds an entry if its timestamp is larger than that of the last entry. Returns whether the entry was
+   * added.
+   */
   append(timestamp: number, relativeOffset: number): boolean {
-    if (this.count > 0 && timestamp <= this.#timestamp[this.count - 1]!) return false
+    if (this.count > 0 && timestamp <= this.#timestamps[this.count - 1]!) return false
     if (timestamp < 0) return false
-    if (this.count === this.#offset.length) {
-      this.#timestamp = larger(this.#timestamp)
-      this.#offset = larger(this.#offset)
+    if (this.count === this.#offsets.length) {
+      this.#timestamps = grow(this.#timestamps)
+      this.#offsets = grow(this.#offsets)
     }
-    this.#timestamp[this.count] = timestamp
-    this.#offset[this.count++] = relativeOffset
+    this.#timestamps[this.count] = timestamp
+    this.#offsets[this.count++] = relativeOffset
     return true
   }
 
-  /** Index of the last entry whose timestamp is not above `timestamp`, or −1. */
+  /** Returns the index of the last entry at or before `timestamp`, or -1 if there is none. */
   floorByTimestamp(timestamp: number): number {
-    return floor(this.#timestamp, this.count, timestamp)
+    return floorIndex(this.#timestamps, this.count, timestamp)
   }
 
-  /** Keeps the entries of offsets below `relativeOffset`. */
+  /** Removes the entries at or above `relativeOffset`. */
   truncateToOffset(relativeOffset: number): void {
-    while (this.count > 0 && this.#offset[this.count - 1]! >= relativeOffset) this.count--
+    while (this.count > 0 && this.#offsets[this.count - 1]! >= relativeOffset) this.count--
     this.persistedCount = Math.min(this.persistedCount, this.count)
   }
 
@@ -171,8 +199,8 @@ export class TimeIndex {
     const bytes = Buffer.allocUnsafe((this.count - from) * TIME_ENTRY_BYTES)
     for (let index = from; index < this.count; index++) {
       const at = (index - from) * TIME_ENTRY_BYTES
-      writeInt64(bytes, at, this.#timestamp[index]!)
-      writeInt32(bytes, at + 8, this.#offset[index]!)
+      writeInt64(bytes, at, this.#timestamps[index]!)
+      writeInt32(bytes, at + 8, this.#offsets[index]!)
     }
     return bytes
   }
@@ -195,7 +223,7 @@ export class TimeIndex {
   }
 }
 
-function floor(column: Int32Array | Float64Array, count: number, value: number): number {
+function floorIndex(column: Int32Array | Float64Array, count: number, value: number): number {
   let low = 0
   let high = count
   while (low < high) {
@@ -206,9 +234,9 @@ function floor(column: Int32Array | Float64Array, count: number, value: number):
   return low - 1
 }
 
-function larger<T extends Int32Array | Float64Array>(column: T): T {
+function grow<T extends Int32Array | Float64Array>(column: T): T {
   const copy = new (column.constructor as new (length: number) => T)(
-    Math.max(CAPACITY_START, column.length * 2),
+    Math.max(INITIAL_CAPACITY, column.length * 2),
   )
   copy.set(column)
   return copy

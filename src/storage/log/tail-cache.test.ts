@@ -1,30 +1,30 @@
 import { describe, expect, it } from 'vitest'
 import type { Segment } from './segment.ts'
-import { type CachedRun, TailCache } from './tail-cache.ts'
+import { type LogTailCache, TailCache } from './tail-cache.ts'
 
 const SEGMENT = { baseOffset: 0 } as Segment
 
-function fill(run: CachedRun, count: number, byteLength = 1000): void {
+function fill(run: LogTailCache, count: number, byteLength = 1000): void {
   for (let index = 0; index < count; index++) {
     run.add(Buffer.alloc(byteLength, index), index * 2, index * 2 + 2, SEGMENT, index * byteLength)
   }
 }
 
 describe('TailCache', () => {
-  it('finds the batch that holds an offset, or the first behind it', () => {
-    const run = new TailCache(1e6).openRun()
+  it('finds the batch that contains an offset, or the next batch', () => {
+    const run = new TailCache(1e6).createLogCache()
     fill(run, 5)
     run.add(Buffer.alloc(10), 20, 21, SEGMENT, 5000)
     expect([0, 1, 2, 9, 10, 15, 20].map((offset) => run.find(offset))).toEqual([0, 0, 1, 4, 5, 5, 5])
     expect(run.find(21)).toBe(-1)
   })
 
-  it('removes the entries of deleted logs although it is never full', () => {
+  it('removes the entries of deleted logs even if it never fills up', () => {
     const cache = new TailCache(1e6)
-    const kept = cache.openRun()
+    const kept = cache.createLogCache()
     fill(kept, 5)
     for (let index = 0; index < 1000; index++) {
-      const run = cache.openRun()
+      const run = cache.createLogCache()
       fill(run, 5, 10)
       run.clear()
     }
@@ -32,10 +32,10 @@ describe('TailCache', () => {
     expect(kept.count).toBe(5)
   })
 
-  it('keeps to its budget, the oldest going first, whosever it is', () => {
+  it('stays within its capacity by evicting the oldest batches of any log', () => {
     const cache = new TailCache(12_000)
-    const first = cache.openRun()
-    const second = cache.openRun()
+    const first = cache.createLogCache()
+    const second = cache.createLogCache()
     fill(first, 5)
     fill(second, 8)
     expect(cache.usedBytes).toBeLessThanOrEqual(12_000)
@@ -49,9 +49,9 @@ describe('TailCache', () => {
     expect(first.find(6)).toBe(-1)
   })
 
-  it('forgets what was cut off', () => {
+  it('drops truncated batches', () => {
     const cache = new TailCache(1e6)
-    const run = cache.openRun()
+    const run = cache.createLogCache()
     fill(run, 5)
     run.truncateTo(6)
     expect([run.count, run.find(6)]).toEqual([3, -1])
@@ -59,19 +59,19 @@ describe('TailCache', () => {
     expect([run.count, cache.usedBytes]).toEqual([0, 0])
   })
 
-  it('ends a stretch at the limit, at the bytes asked for, and at the segment', () => {
-    const run = new TailCache(1e6).openRun()
+  it('ends a range at the offset limit, byte limit or segment boundary', () => {
+    const run = new TailCache(1e6).createLogCache()
     fill(run, 5)
     run.add(Buffer.alloc(10), 10, 11, { baseOffset: 10 } as Segment, 0)
-    expect(run.endWithin(1, 100, 1e9)).toBe(5)
-    expect(run.endWithin(1, 6, 1e9)).toBe(3)
-    expect(run.endWithin(1, 7, 1e9)).toBe(3)
-    expect(run.endWithin(1, 100, 3999)).toBe(3)
-    expect(run.endWithin(1, 100, 1999)).toBe(1)
+    expect(run.endIndexWithin(1, 100, 1e9)).toBe(5)
+    expect(run.endIndexWithin(1, 6, 1e9)).toBe(3)
+    expect(run.endIndexWithin(1, 7, 1e9)).toBe(3)
+    expect(run.endIndexWithin(1, 100, 3999)).toBe(3)
+    expect(run.endIndexWithin(1, 100, 1999)).toBe(1)
   })
 
-  it('holds no large buffer for the sake of a small slice', () => {
-    const run = new TailCache(1e6).openRun()
+  it('does not retain a large buffer for a small slice', () => {
+    const run = new TailCache(1e6).createLogCache()
     const frame = Buffer.alloc(1_000_000, 1)
     run.add(frame.subarray(0, 100), 0, 1, SEGMENT, 0)
     expect(run.at(0).bytes!.buffer.byteLength).toBeLessThan(100_000)
@@ -81,8 +81,8 @@ describe('TailCache', () => {
     expect(run.at(2)).toMatchObject({ bytes: null, byteLength: 1_000_000 })
   })
 
-  it('keeps its bytes when the frame that they came in is used again', () => {
-    const run = new TailCache(1e6).openRun()
+  it('keeps cached bytes intact when the request buffer is reused', () => {
+    const run = new TailCache(1e6).createLogCache()
     const frame = Buffer.alloc(4000, 1)
     run.add(frame.subarray(0, 3500), 0, 1, SEGMENT, 0)
     frame.fill(0xee)

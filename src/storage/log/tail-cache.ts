@@ -1,34 +1,40 @@
 import { assert } from '../../base/assert.ts'
 import type { Segment } from './segment.ts'
 
-/** Larger batches are only known of: readers get them from the file, at less than what a copy costs. */
+/**
+ * The largest batch whose bytes are cached. For larger batches only the location is cached, because reading
+ * the file is cheaper than copying.
+ */
 const COPIED_BYTES_MAX = 4096
-/** Bytes that an entry costs, also without its batch. */
-const ENTRY_BYTES = 128
-/** Dropped entries are removed when they outnumber the others by this many. */
+/** The memory cost of a cache entry, excluding the batch's bytes. */
+const ENTRY_OVERHEAD_BYTES = 128
+/** Dropped entries are removed from the eviction queue when they outnumber the live entries by this many. */
 const DROPPED_ENTRIES_MIN = 1024
 
-/** A batch that was appended a moment ago. */
+/** A cache entry for a recently appended batch. */
 interface CachedBatch {
-  /** Never changed; null where they are not kept: then it is only known where the batch lies. */
+  /** An immutable copy of the batch, or null if only its location is cached. */
   bytes: Buffer | null
   readonly byteLength: number
-  /** Bytes that the entry takes of the budget; 0 when it was dropped. */
-  charge: number
+  /** The bytes that this entry counts against the cache capacity, or 0 once it is dropped. */
+  chargedBytes: number
   readonly baseOffset: number
   readonly endOffset: number
   readonly segment: Segment
   readonly position: number
-  readonly run: CachedRun
+  readonly owner: LogTailCache
 }
 
-/** The cache of the latest batches of all logs, small ones with their bytes, within one budget; the oldest go first. */
+/**
+ * A size-limited FIFO cache of the most recent batches of all logs. Stores each batch's location, and the
+ * bytes of small batches.
+ */
 export class TailCache {
   readonly #capacityBytes: number
   #usedBytes = 0
-  #order: CachedBatch[] = []
+  #evictionQueue: CachedBatch[] = []
   #head = 0
-  /** The entries in `#order` that are still charged. */
+  /** The number of live entries in the eviction queue. */
   #chargedCount = 0
 
   constructor(capacityBytes: number) {
@@ -41,42 +47,45 @@ export class TailCache {
 
   /** The number of entries in memory, including dropped ones that have not been removed yet. */
   get entryCount(): number {
-    return this.#order.length
+    return this.#evictionQueue.length
   }
 
-  /** Room for one log. */
-  openRun(): CachedRun {
-    return new CachedRun(this)
+  /** Creates one log's view of this cache. */
+  createLogCache(): LogTailCache {
+    return new LogTailCache(this)
   }
 
-  /** Admits a batch; for runs only. */
+  /**
+   * Adds a batch and evicts the oldest entries if the cache is over capacity. For use by `LogTailCache` only.
+   */
   admit(batch: CachedBatch): void {
-    this.#order.push(batch)
+    this.#evictionQueue.push(batch)
     this.#chargedCount++
-    this.#usedBytes += batch.charge
+    this.#usedBytes += batch.chargedBytes
     while (this.#usedBytes > this.#capacityBytes) this.#evictOldest()
   }
 
-  /** Discharges a batch; for runs only. */
-  discharge(batch: CachedBatch): void {
-    this.#usedBytes -= batch.charge
-    batch.charge = 0
+  /** Frees the capacity that a batch uses. For use by `LogTailCache` only. */
+  release(batch: CachedBatch): void {
+    this.#usedBytes -= batch.chargedBytes
+    batch.chargedBytes = 0
     batch.bytes = null
     this.#chargedCount--
-    // Dropped entries retain the segments of deleted partitions, and a cache that is not full never evicts them.
-    if (this.#order.length <= 2 * this.#chargedCount + DROPPED_ENTRIES_MIN) return
-    this.#order = this.#order.filter(({ charge }) => charge > 0)
+    // Dropped entries retain the segments of deleted partitions, and a cache that is not full never evicts
+    // them.
+    if (this.#evictionQueue.length <= 2 * this.#chargedCount + DROPPED_ENTRIES_MIN) return
+    this.#evictionQueue = this.#evictionQueue.filter(({ chargedBytes }) => chargedBytes > 0)
     this.#head = 0
   }
 
   #evictOldest(): void {
-    const oldest = this.#order[this.#head++]!
-    if (oldest.charge > 0) oldest.run.dropOldest(oldest)
+    const oldest = this.#evictionQueue[this.#head++]!
+    if (oldest.chargedBytes > 0) oldest.owner.dropOldest(oldest)
   }
 }
 
-/** The cached batches of one log: its latest, without a gap, up to its end. */
-export class CachedRun {
+/** One log's part of the shared tail cache: a contiguous sequence of batches up to the log end. */
+export class LogTailCache {
   readonly #cache: TailCache
   #batches: CachedBatch[] = []
   #head = 0
@@ -93,17 +102,29 @@ export class CachedRun {
     return this.#batches[this.#head + index]!
   }
 
-  /** Takes the log's next batch. */
+  /** Caches the batch that was just appended to the log. */
   add(bytes: Buffer, baseOffset: number, endOffset: number, segment: Segment, position: number): void {
-    const kept = keepable(bytes)
-    const charge = ENTRY_BYTES + (kept?.length ?? 0)
+    const cachedBytes = copyIfSmall(bytes)
+    const chargedBytes = ENTRY_OVERHEAD_BYTES + (cachedBytes?.length ?? 0)
     const byteLength = bytes.length
-    const batch = { bytes: kept, byteLength, charge, baseOffset, endOffset, segment, position, run: this }
+    const batch = {
+      bytes: cachedBytes,
+      byteLength,
+      chargedBytes,
+      baseOffset,
+      endOffset,
+      segment,
+      position,
+      owner: this,
+    }
     this.#batches.push(batch)
     this.#cache.admit(batch)
   }
 
-  /** Index of the batch that holds `offset`, or of the first behind it; −1 where that isn't known here. */
+  /**
+   * Returns the index of the first batch that contains or follows `offset`, or -1 if `offset` is outside the
+   * cached range.
+   */
   find(offset: number): number {
     if (this.count === 0 || offset < this.at(0).baseOffset) return -1
     let low = 0
@@ -116,44 +137,47 @@ export class CachedRun {
     return low < this.count ? low : -1
   }
 
-  /** Index behind the last batch of the same segment as `first` that ends by `limitOffset` and `endPosition`. */
-  endWithin(first: number, limitOffset: number, endPosition: number): number {
+  /**
+   * Returns the exclusive end index of the batches from `first` on that share its segment and end at or
+   * before both `limitOffset` and `endPosition`.
+   */
+  endIndexWithin(first: number, limitOffset: number, endPosition: number): number {
     const { segment } = this.at(first)
     let low = first
     let high = this.count
     while (low < high) {
       const middle = (low + high) >>> 1
       const batch = this.at(middle)
-      const isIn =
+      const isWithinLimits =
         batch.segment === segment &&
         batch.endOffset <= limitOffset &&
         batch.position + batch.byteLength <= endPosition
-      if (isIn) low = middle + 1
+      if (isWithinLimits) low = middle + 1
       else high = middle
     }
     return low
   }
 
-  /** The log was cut: batches that end behind `endOffset` are gone. */
+  /** Drops the batches that end after `endOffset`, because the log was truncated. */
   truncateTo(endOffset: number): void {
     while (this.count > 0 && this.at(this.count - 1).endOffset > endOffset) {
-      this.#cache.discharge(this.#batches.pop()!)
+      this.#cache.release(this.#batches.pop()!)
     }
     if (this.count === 0) this.clear()
   }
 
   clear(): void {
-    for (let index = 0; index < this.count; index++) this.#cache.discharge(this.at(index))
+    for (let index = 0; index < this.count; index++) this.#cache.release(this.at(index))
     this.#batches = []
     this.#head = 0
   }
 
-  /** Drops the batches that end by `endOffset`: what the files hold of them is about to change. */
+  /** Drops the batches that end at or before `endOffset`. Call it before their segments are rewritten. */
   dropUpTo(endOffset: number): void {
     while (this.count > 0 && this.at(0).endOffset <= endOffset) this.#dropFirst()
   }
 
-  /** Drops the oldest batch of the run, which is also the cache's; for the cache only. */
+  /** Evicts `batch`, which must be this log's oldest cached batch. For use by `TailCache` only. */
   dropOldest(batch: CachedBatch): void {
     assert(
       this.count > 0 && this.at(0) === batch,
@@ -163,7 +187,7 @@ export class CachedRun {
   }
 
   #dropFirst(): void {
-    this.#cache.discharge(this.at(0))
+    this.#cache.release(this.at(0))
     this.#head++
     if (this.#head > 64 && this.#head * 2 > this.#batches.length) {
       this.#batches = this.#batches.slice(this.#head)
@@ -172,7 +196,10 @@ export class CachedRun {
   }
 }
 
-/** A copy: the batch lies in a request frame, whose memory is used again once the request is answered. */
-function keepable(bytes: Buffer): Buffer | null {
+/**
+ * Returns a copy of a batch, or null if it is too large to cache. The original is in a request buffer that is
+ * reused after the response.
+ */
+function copyIfSmall(bytes: Buffer): Buffer | null {
   return bytes.length <= COPIED_BYTES_MAX ? Buffer.from(bytes) : null
 }

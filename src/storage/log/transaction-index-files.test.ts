@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/property.ts'
+import fc from '../../../test/support/data/property.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
-import { type AbortedTransaction, decodeAborted, TransactionIndex } from './transaction-index.ts'
+import { type AbortedTransaction, decodeAbortedTransactions, TransactionIndex } from './transaction-index.ts'
 
 const SEGMENT_OFFSETS = 2000
 
@@ -13,7 +13,7 @@ async function emptyDirectory(): Promise<MemoryFileSystem> {
   return fileSystem
 }
 
-/** An aborted transaction whose marker stands at `lastOffset`. */
+/** An aborted transaction whose marker is at `lastOffset`. */
 function abortedAt(lastOffset: number): AbortedTransaction {
   return {
     producerId: lastOffset % 7,
@@ -23,16 +23,16 @@ function abortedAt(lastOffset: number): AbortedTransaction {
   }
 }
 
-/** An index as a log uses it, beside a list of what it has to know. */
-class Pair {
+/** Drives a `TransactionIndex` as a log does, and tracks the entries that it should contain. */
+class IndexModel {
   fileSystem: MemoryFileSystem
   index: TransactionIndex
-  known: AbortedTransaction[] = []
-  /** Offset of the newest snapshot: written behind `persist`. */
+  expected: AbortedTransaction[] = []
+  /** The offset of the latest producer snapshot, which is written after `persist`. */
   snapshotOffset = 0
   startOffset = 0
   endOffset = 1
-  readonly #chance = new ManualEnvironment({ seed: 3 })
+  readonly #environment = new ManualEnvironment({ seed: 3 })
 
   constructor(fileSystem: MemoryFileSystem) {
     this.fileSystem = fileSystem
@@ -44,13 +44,13 @@ class Pair {
     return Array.from({ length: count }, (_, segment) => segment * SEGMENT_OFFSETS)
   }
 
-  /** Transactions of `records` each. */
+  /** Adds `count` aborted transactions of `records` records each. */
   abort(count: number, records: number): void {
-    for (let turn = 0; turn < count; turn++) {
+    for (let i = 0; i < count; i++) {
       const transaction = abortedAt(this.endOffset + records)
       this.endOffset += records + 1
       this.index.add(transaction)
-      this.known.push(transaction)
+      this.expected.push(transaction)
     }
   }
 
@@ -61,53 +61,53 @@ class Pair {
   }
 
   /**
-   * The power goes, in the midst of a snapshot if so asked, and takes some of the log's end. Then the log is opened, and
-   * replayed behind the last one.
+   * Simulates a power failure after `operations` disk operations of a snapshot, losing `lostShare` of the
+   * log's tail. Then reloads the index and replays from the latest snapshot.
    */
   async crash(operations: number, lostShare: number): Promise<void> {
-    let left = operations
+    let operationsLeft = operations
     const { fileSystem } = this
-    const isCut = new Promise<void>((resolve) => {
-      fileSystem.delay = () => (left-- > 0 ? Promise.resolve() : new Promise(() => resolve()))
+    const interrupted = new Promise<void>((resolve) => {
+      fileSystem.delay = () => (operationsLeft-- > 0 ? Promise.resolve() : new Promise(() => resolve()))
     })
-    await Promise.race([this.snapshot(), isCut])
-    this.fileSystem = fileSystem.crash(() => this.#chance.random())
+    await Promise.race([this.snapshot(), interrupted])
+    this.fileSystem = fileSystem.crash(() => this.#environment.random())
     this.index = new TransactionIndex(this.fileSystem, '/p')
     await this.index.load(this.startOffset, this.snapshotOffset)
     this.check(this.snapshotOffset)
     this.endOffset -= Math.floor((this.endOffset - this.snapshotOffset) * lostShare)
-    this.known = this.known.filter(({ lastOffset }) => lastOffset < this.endOffset)
-    for (const transaction of this.known)
+    this.expected = this.expected.filter(({ lastOffset }) => lastOffset < this.endOffset)
+    for (const transaction of this.expected)
       if (transaction.lastOffset >= this.snapshotOffset) this.index.add(transaction)
   }
 
   forgetBelow(offset: number): void {
     this.startOffset = Math.max(this.startOffset, Math.min(offset, this.snapshotOffset))
-    this.index.forgetBelow(this.startOffset)
-    this.known = this.known.filter(({ lastOffset }) => lastOffset >= this.startOffset)
+    this.index.removeBelow(this.startOffset)
+    this.expected = this.expected.filter(({ lastOffset }) => lastOffset >= this.startOffset)
   }
 
-  async cutTo(offset: number): Promise<void> {
+  async truncateTo(offset: number): Promise<void> {
     this.endOffset = Math.max(offset, this.startOffset + 1)
     this.snapshotOffset = Math.min(this.snapshotOffset, this.endOffset)
-    // The segments that begin behind go with their files.
+    // Delete the files of segments that start after the new end offset.
     for (const name of await this.fileSystem.list('/p'))
       if (Number(name.slice(0, 20)) > this.endOffset) await this.fileSystem.unlink(`/p/${name}`)
     await this.fileSystem.syncDirectory('/p')
     await this.index.truncateTo(this.endOffset, this.bases)
-    this.known = this.known.filter(({ lastOffset }) => lastOffset < this.endOffset)
+    this.expected = this.expected.filter(({ lastOffset }) => lastOffset < this.endOffset)
   }
 
   check(end = this.endOffset): void {
-    const known = this.known.filter(({ lastOffset }) => lastOffset < end)
-    expect(this.index.count).toBe(known.length)
-    expect(this.index.between(0, end + 1)).toEqual(known)
+    const expected = this.expected.filter(({ lastOffset }) => lastOffset < end)
+    expect(this.index.count).toBe(expected.length)
+    expect(this.index.between(0, end + 1)).toEqual(expected)
   }
 }
 
-describe('the files of aborted transactions', () => {
-  it('say below the newest snapshot what was known, whenever the power goes', async () => {
-    const step = fc.oneof(
+describe('.txnindex files', () => {
+  it('keep all entries below the latest snapshot across a power failure at any point', async () => {
+    const stepArbitrary = fc.oneof(
       {
         weight: 4,
         arbitrary: fc.record({
@@ -130,38 +130,38 @@ describe('the files of aborted transactions', () => {
       { weight: 1, arbitrary: fc.record({ kind: fc.constant('cut' as const), back: fc.nat(400) }) },
     )
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 30, size: 'max' }), async (steps) => {
-        const pair = new Pair(await emptyDirectory())
-        for (const each of steps) {
-          if (each.kind === 'abort') pair.abort(each.count, each.records)
-          else if (each.kind === 'write') pair.endOffset += each.records
-          else if (each.kind === 'snapshot') await pair.snapshot()
-          else if (each.kind === 'crash') await pair.crash(each.operations, each.lostShare)
-          else if (each.kind === 'forget') pair.forgetBelow(each.offset)
-          else await pair.cutTo(Math.max(0, pair.endOffset - each.back))
-          pair.check()
+      fc.asyncProperty(fc.array(stepArbitrary, { maxLength: 30, size: 'max' }), async (steps) => {
+        const model = new IndexModel(await emptyDirectory())
+        for (const action of steps) {
+          if (action.kind === 'abort') model.abort(action.count, action.records)
+          else if (action.kind === 'write') model.endOffset += action.records
+          else if (action.kind === 'snapshot') await model.snapshot()
+          else if (action.kind === 'crash') await model.crash(action.operations, action.lostShare)
+          else if (action.kind === 'forget') model.forgetBelow(action.offset)
+          else await model.truncateTo(Math.max(0, model.endOffset - action.back))
+          model.check()
         }
       }),
     )
   })
 
-  it('get what has ended since behind what they have', async () => {
-    const pair = new Pair(await emptyDirectory())
-    pair.abort(500, 1)
-    await pair.snapshot()
-    pair.abort(1, 1)
+  it('are appended to instead of rewritten', async () => {
+    const model = new IndexModel(await emptyDirectory())
+    model.abort(500, 1)
+    await model.snapshot()
+    model.abort(1, 1)
     const touched: string[] = []
-    pair.fileSystem.onOperation = ({ kind, path }) => {
+    model.fileSystem.onOperation = ({ kind, path }) => {
       touched.push(`${kind} ${path}`)
       return null
     }
-    await pair.snapshot()
+    await model.snapshot()
     const name = '/p/00000000000000000000.txnindex'
     expect(touched).toEqual([`open ${name}`, `write ${name}`, `sync ${name}`])
-    expect(decodeAborted(pair.fileSystem.peek(name), 0)).toEqual(pair.known)
+    expect(decodeAbortedTransactions(model.fileSystem.peek(name), 0)).toEqual(model.expected)
   })
 
-  it('get one that ended before others they have in its place', async () => {
+  it('stay sorted if an earlier transaction is added late', async () => {
     const fileSystem = await emptyDirectory()
     const index = new TransactionIndex(fileSystem, '/p')
     for (const offset of [5, 20]) index.add(abortedAt(offset))
@@ -173,10 +173,10 @@ describe('the files of aborted transactions', () => {
     expect(next.between(0, 30)).toEqual([5, 10, 20].map(abortedAt))
   })
 
-  it('are written in pieces where there is much to write', async () => {
+  it('are written in chunks if there are many entries', async () => {
     const fileSystem = await emptyDirectory()
     const index = new TransactionIndex(fileSystem, '/p')
-    for (let turn = 1; turn <= 10_000; turn++) index.add(abortedAt(2 * turn))
+    for (let i = 1; i <= 10_000; i++) index.add(abortedAt(2 * i))
     let writes = 0
     fileSystem.onOperation = ({ kind }) => {
       if (kind === 'write') writes++
@@ -190,14 +190,14 @@ describe('the files of aborted transactions', () => {
   })
 })
 
-it('compaction of segments takes from the index what it has dropped, and nothing else', async () => {
+it('merging segments removes only the index entries that compaction dropped', async () => {
   const lists = fc.uniqueArray(fc.integer({ min: 1, max: 40 }), { maxLength: 30 })
   await fc.assert(
     fc.asyncProperty(lists, lists, fc.nat(40), fc.nat(40), async (markers, dropped, from, length) => {
       const fileSystem = await emptyDirectory()
       const index = new TransactionIndex(fileSystem, '/p')
-      const known = markers.sort((left, right) => left - right).map(abortedAt)
-      for (const transaction of known) index.add(transaction)
+      const expected = markers.sort((operationsLeft, right) => operationsLeft - right).map(abortedAt)
+      for (const transaction of expected) index.add(transaction)
       await index.persist([0, from], 100)
       const end = from + length
       await index.merge(
@@ -207,13 +207,13 @@ it('compaction of segments takes from the index what it has dropped, and nothing
       )
       const isKept = ({ lastOffset }: AbortedTransaction): boolean =>
         lastOffset < from || lastOffset >= end || !dropped.includes(lastOffset)
-      const kept = known.filter(isKept)
+      const kept = expected.filter(isKept)
       expect(index.between(0, 100)).toEqual(kept)
       const name = `/p/${String(from).padStart(20, '0')}.txnindex`
       const merged = kept.filter(({ lastOffset }) => lastOffset >= from && lastOffset < end)
-      const isRewritten = known.some(({ lastOffset }) => lastOffset >= from && lastOffset < end)
-      if (isRewritten) expect(decodeAborted(fileSystem.peek(name), 0)).toEqual(merged)
-      // What comes behind it is kept as before.
+      const isRewritten = expected.some(({ lastOffset }) => lastOffset >= from && lastOffset < end)
+      if (isRewritten) expect(decodeAbortedTransactions(fileSystem.peek(name), 0)).toEqual(merged)
+      // Later entries are still persisted after the merge.
       index.add(abortedAt(60))
       await index.persist([0, from], 100)
       const next = new TransactionIndex(fileSystem.crash(), '/p')

@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/property.ts'
-import { openLed, openTestLog } from '../../../test/support/storage.ts'
-import { producerHooks } from '../../broker/partition/producer-hooks.ts'
+import fc from '../../../test/support/data/property.ts'
+import { openAsLeader, openTestLog } from '../../../test/support/fixtures/storage.ts'
+import { createProducerHooks } from '../../broker/partition/producer-hooks.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import { stampBatch } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
-import type { ProducerStates } from '../producers/producer-state.ts'
+import type { ProducerStateManager } from '../producers/producer-state-manager.ts'
 import type { Log } from './log.ts'
 import {
   type AbortedTransaction,
-  decodeAborted,
-  encodeAborted,
+  decodeAbortedTransactions,
+  encodeAbortedTransactions,
   TransactionIndex,
 } from './transaction-index.ts'
 
@@ -25,25 +25,31 @@ function indexOf(...transactions: AbortedTransaction[]): TransactionIndex {
   return index
 }
 
-describe('the file', () => {
-  it("has Kafka's entries of 34 bytes", () => {
-    expect(encodeAborted([FIRST]).toString('hex')).toBe(
+describe('.txnindex encoding', () => {
+  it("uses Kafka's 34-byte entries", () => {
+    expect(encodeAbortedTransactions([FIRST]).toString('hex')).toBe(
       '00000000000000000007000000000000000a000000000000000d000000000000000e',
     )
-    expect(decodeAborted(encodeAborted([FIRST, SECOND, THIRD]), 0)).toEqual([FIRST, SECOND, THIRD])
+    expect(decodeAbortedTransactions(encodeAbortedTransactions([FIRST, SECOND, THIRD]), 0)).toEqual([
+      FIRST,
+      SECOND,
+      THIRD,
+    ])
   })
 
-  it('is read up to where a write was torn', () => {
-    const bytes = encodeAborted([FIRST, SECOND])
+  it('stops decoding at a torn write', () => {
+    const bytes = encodeAbortedTransactions([FIRST, SECOND])
     for (let length = 34; length < 68; length++)
-      expect(decodeAborted(bytes.subarray(0, length), 0)).toEqual([FIRST])
-    expect(decodeAborted(Buffer.concat([bytes.subarray(0, 34), Buffer.alloc(68)]), 0)).toEqual([FIRST])
-    expect(decodeAborted(encodeAborted([SECOND, FIRST]), 0)).toEqual([SECOND])
+      expect(decodeAbortedTransactions(bytes.subarray(0, length), 0)).toEqual([FIRST])
+    expect(decodeAbortedTransactions(Buffer.concat([bytes.subarray(0, 34), Buffer.alloc(68)]), 0)).toEqual([
+      FIRST,
+    ])
+    expect(decodeAbortedTransactions(encodeAbortedTransactions([SECOND, FIRST]), 0)).toEqual([SECOND])
   })
 })
 
 describe('TransactionIndex', () => {
-  it('E11: finds the transactions with records in a range, by their first offset', () => {
+  it('E11: returns the transactions that overlap a range, ordered by first offset', () => {
     const index = indexOf(FIRST, SECOND, THIRD)
     expect(index.between(0, 10)).toEqual([])
     expect(index.between(0, 11)).toEqual([FIRST])
@@ -53,13 +59,13 @@ describe('TransactionIndex', () => {
     expect(index.between(32, 40)).toEqual([THIRD])
   })
 
-  it('E11: agrees with a search through all transactions of any interleaving', () => {
+  it('E11: agrees with a linear search for any interleaving of transactions', () => {
     const steps = fc.array(fc.record({ producer: fc.nat(4), ends: fc.boolean(), isAborted: fc.boolean() }))
     fc.assert(
-      fc.property(steps, fc.nat(60), fc.nat(60), (taken, from, length) => {
+      fc.property(steps, fc.nat(60), fc.nat(60), (actions, from, length) => {
         const open = new Map<number, number>()
         const aborted: AbortedTransaction[] = []
-        taken.forEach(({ producer, ends, isAborted }, offset) => {
+        actions.forEach(({ producer, ends, isAborted }, offset) => {
           const firstOffset = open.get(producer)
           if (firstOffset === undefined) open.set(producer, offset)
           else if (ends) {
@@ -71,27 +77,29 @@ describe('TransactionIndex', () => {
         })
         const index = new TransactionIndex(new MemoryFileSystem(), '/p')
         for (const transaction of aborted) index.add(transaction)
-        // A reader never comes behind the last stable offset.
-        const end = Math.min(from + length, taken.length, ...open.values())
+        // A read_committed consumer never reads past the last stable offset.
+        const end = Math.min(from + length, actions.length, ...open.values())
         const expected = aborted
           .filter(({ firstOffset, lastOffset }) => lastOffset >= from && firstOffset < end)
-          .sort((left, right) => left.firstOffset - right.firstOffset)
+          .sort((remaining, right) => remaining.firstOffset - right.firstOffset)
         if (from < end) expect(index.between(from, end)).toEqual(expected)
       }),
     )
   })
 
-  it('keeps what ended below the durable end, in the file of the segment that holds the marker', async () => {
+  it('persists each durable transaction in the file of the segment that contains its marker', async () => {
     const fileSystem = new MemoryFileSystem()
     await fileSystem.makeDirectory('/p')
     await fileSystem.syncDirectory('/')
     const index = new TransactionIndex(fileSystem, '/p')
     for (const transaction of [FIRST, SECOND, THIRD]) index.add(transaction)
     await index.persist([0, 12, 32], 32)
-    expect(fileSystem.peek('/p/00000000000000000012.txnindex')).toEqual(encodeAborted([FIRST, SECOND]))
+    expect(fileSystem.peek('/p/00000000000000000012.txnindex')).toEqual(
+      encodeAbortedTransactions([FIRST, SECOND]),
+    )
     expect(await fileSystem.list('/p')).toEqual(['00000000000000000012.txnindex'])
     await index.persist([0, 12, 32], 33)
-    expect(fileSystem.peek('/p/00000000000000000032.txnindex')).toEqual(encodeAborted([THIRD]))
+    expect(fileSystem.peek('/p/00000000000000000032.txnindex')).toEqual(encodeAbortedTransactions([THIRD]))
     const next = new TransactionIndex(fileSystem.crash(), '/p')
     await next.load(0, 33)
     expect(next.between(0, 33)).toEqual([FIRST, SECOND, THIRD])
@@ -99,7 +107,7 @@ describe('TransactionIndex', () => {
     expect(next.between(0, 33)).toEqual([SECOND])
   })
 
-  it('holds nothing of what was cut off, in memory and in the files', async () => {
+  it('removes truncated entries from memory and disk', async () => {
     const fileSystem = new MemoryFileSystem()
     await fileSystem.makeDirectory('/p')
     await fileSystem.syncDirectory('/')
@@ -113,20 +121,20 @@ describe('TransactionIndex', () => {
     expect(next.between(0, 100)).toEqual([FIRST])
   })
 
-  it('takes a transaction once, also one from before those it has', () => {
+  it('ignores duplicates and accepts out-of-order entries', () => {
     const index = indexOf(THIRD, FIRST, THIRD, SECOND)
     expect(index.count).toBe(3)
-    index.forgetBelow(14)
+    index.removeBelow(14)
     expect(index.between(0, 100)).toEqual([SECOND, THIRD])
   })
 })
 
 describe('a log with transactions', () => {
-  class Rig {
+  class TransactionWriter {
     readonly log: Log
-    readonly #producers: ProducerStates
+    readonly #producers: ProducerStateManager
 
-    constructor(log: Log, producers: ProducerStates) {
+    constructor(log: Log, producers: ProducerStateManager) {
       this.log = log
       this.#producers = producers
     }
@@ -135,7 +143,7 @@ describe('a log with transactions', () => {
       stampBatch(batch, 0, this.log.endOffset, this.log.marks.last().term)
       this.log.append(batch)
       const completed = this.#producers.append(batch, 0)
-      if (completed?.isAborted) this.log.addAborted(completed)
+      if (completed?.isAborted) this.log.addAbortedTransaction(completed)
     }
 
     write(producerId: number, sequence: number): void {
@@ -167,70 +175,73 @@ describe('a log with transactions', () => {
 
   const config = { segmentBytesMax: 1500, indexIntervalBytes: 100 }
 
-  it.each(['close', 'kill', 'crash'] as const)('knows after a %s what was aborted before', async (ending) => {
-    const { producers, hooks } = producerHooks()
-    const { fileSystem, directory, log } = await openTestLog({ config, hooksOf: () => hooks })
-    const rig = new Rig(log, producers)
-    for (let turn = 0; turn < 30; turn++) {
-      rig.write(turn % 3, Math.floor(turn / 3))
-      if (turn % 3 === 2) for (const producer of [2, 0, 1]) rig.end(producer, producer === turn % 4)
-    }
-    await log.flushAll()
-    const aborted = log.abortedBetween(0, log.endOffset)
-    expect(log.segmentCount).toBeGreaterThan(5)
-    expect(aborted.length).toBeGreaterThan(10)
-    if (ending === 'close') await directory.close()
-    const next = ending === 'crash' ? fileSystem.crash() : fileSystem.kill()
-    const again = await openTestLog({
-      config,
-      fileSystem: next,
-      hooksOf: () => producerHooks().hooks,
-    })
-    expect(again.log.abortedBetween(0, log.endOffset)).toEqual(aborted)
-  })
+  it.each(['close', 'kill', 'crash'] as const)(
+    'restores aborted transactions after a %s',
+    async (stopMode) => {
+      const { producers, hooks } = createProducerHooks()
+      const { fileSystem, directory, log } = await openTestLog({ config, hooksOf: () => hooks })
+      const writer = new TransactionWriter(log, producers)
+      for (let round = 0; round < 30; round++) {
+        writer.write(round % 3, Math.floor(round / 3))
+        if (round % 3 === 2) for (const producer of [2, 0, 1]) writer.end(producer, producer === round % 4)
+      }
+      await log.flushAll()
+      const aborted = log.abortedTransactionsBetween(0, log.endOffset)
+      expect(log.segmentCount).toBeGreaterThan(5)
+      expect(aborted.length).toBeGreaterThan(10)
+      if (stopMode === 'close') await directory.close()
+      const next = stopMode === 'crash' ? fileSystem.crash() : fileSystem.kill()
+      const restarted = await openTestLog({
+        config,
+        fileSystem: next,
+        hooksOf: () => createProducerHooks().hooks,
+      })
+      expect(restarted.log.abortedTransactionsBetween(0, log.endOffset)).toEqual(aborted)
+    },
+  )
 
-  it('finds it in the batches again where files are missing with the snapshots', async () => {
-    const { producers, hooks } = producerHooks()
+  it('rebuilds aborted transactions from the batches if indexes and snapshots are missing', async () => {
+    const { producers, hooks } = createProducerHooks()
     const opened = await openTestLog({ config, hooksOf: () => hooks })
-    const rig = new Rig(opened.log, producers)
-    for (let turn = 0; turn < 12; turn++) {
-      rig.write(1, turn)
-      rig.end(1, turn % 2 === 0)
+    const writer = new TransactionWriter(opened.log, producers)
+    for (let round = 0; round < 12; round++) {
+      writer.write(1, round)
+      writer.end(1, round % 2 === 0)
     }
     await opened.log.flushAll()
-    const aborted = opened.log.abortedBetween(0, opened.log.endOffset)
+    const aborted = opened.log.abortedTransactionsBetween(0, opened.log.endOffset)
     await opened.directory.close()
     const next = opened.fileSystem.kill()
     for (const name of await next.list('/data/t-0'))
       if (/\.(?:txnindex|snapshot)$/.test(name)) await next.unlink(`/data/t-0/${name}`)
-    const again = await openTestLog({
+    const restarted = await openTestLog({
       config,
       fileSystem: next,
-      hooksOf: () => producerHooks().hooks,
+      hooksOf: () => createProducerHooks().hooks,
     })
-    expect(again.log.abortedBetween(0, opened.log.endOffset)).toEqual(aborted)
+    expect(restarted.log.abortedTransactionsBetween(0, opened.log.endOffset)).toEqual(aborted)
   })
 
-  it('forgets with its oldest segments what was aborted there', async () => {
-    const { producers, hooks } = producerHooks()
+  it('drops aborted transactions below the log start offset', async () => {
+    const { producers, hooks } = createProducerHooks()
     const { fileSystem, directory, log } = await openTestLog({ config, hooksOf: () => hooks })
-    const rig = new Rig(log, producers)
-    for (let turn = 0; turn < 12; turn++) {
-      rig.write(1, turn)
-      rig.end(1, false)
+    const writer = new TransactionWriter(log, producers)
+    for (let round = 0; round < 12; round++) {
+      writer.write(1, round)
+      writer.end(1, false)
     }
     await log.flushAll()
     log.highWatermark = log.endOffset
     await log.advanceStartTo(12)
-    const left = log.abortedBetween(0, log.endOffset)
-    expect(left.map(({ lastOffset }) => lastOffset)).toEqual([13, 15, 17, 19, 21, 23])
+    const remaining = log.abortedTransactionsBetween(0, log.endOffset)
+    expect(remaining.map(({ lastOffset }) => lastOffset)).toEqual([13, 15, 17, 19, 21, 23])
     await directory.close()
-    const again = await openTestLog({
+    const restarted = await openTestLog({
       config,
       fileSystem: fileSystem.kill(),
-      hooksOf: () => producerHooks().hooks,
+      hooksOf: () => createProducerHooks().hooks,
     })
-    await openLed(again.directory)
-    expect(again.log.abortedBetween(0, log.endOffset)).toEqual(left)
+    await openAsLeader(restarted.directory)
+    expect(restarted.log.abortedTransactionsBetween(0, log.endOffset)).toEqual(remaining)
   })
 })

@@ -1,20 +1,26 @@
 import { readInt16, readInt64, writeInt16, writeInt64 } from '../../base/bytes.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
-import { offsetName, offsetOfName } from '../files/file-names.ts'
-import { type FileSystem, type OpenFile, openIfThere, replaceFile, writeFully } from '../files/file-system.ts'
-import { isUnreadable } from '../files/storage-error.ts'
-import type { SegmentSummaries } from './segment-summaries.ts'
+import { formatFileOffset, parseFileOffset } from '../files/file-names.ts'
+import {
+  type FileSystem,
+  type OpenFile,
+  openIfExists,
+  replaceFileAtomically,
+  writeFully,
+} from '../files/file-system.ts'
+import { isCorruptOrUnreadable } from '../files/storage-error.ts'
+import type { SegmentSummaryStore } from './segment-summary-store.ts'
 
 /**
- * The file `<base offset>.txnindex` beside a segment: Kafka's. The transactions that were aborted by a marker in the
- * segment, in the order of the markers; no file, or an empty one, where there are none. Entries of 34 bytes:
+ * Kafka's `<base offset>.txnindex` file lists the transactions whose abort marker is in that segment, in
+ * marker order. The file is missing or empty if there are none. Each entry has 34 bytes:
  *
- *   version int16 0 · producerId int64 · firstOffset int64 · lastOffset int64 · lastStableOffset int64
+ * version int16 (0) · producerId int64 · firstOffset int64 · lastOffset int64 · lastStableOffset int64
  */
 
 /**
- * An aborted transaction: the offsets of its first record and its marker, and the last stable offset that the marker led
- * to.
+ * An aborted transaction: the offsets of its first record and its abort marker, and the last stable offset
+ * after the abort.
  */
 export interface AbortedTransaction {
   readonly producerId: number
@@ -27,11 +33,11 @@ export const TRANSACTION_INDEX_SUFFIX = '.txnindex'
 
 const ENTRY_BYTES = 34
 const ENTRY_VERSION = 0
-/** Entries that are read or written at once: a fraction of a millisecond. */
+/** The number of entries per read or write. Processing them takes a fraction of a millisecond. */
 const SLICE_ENTRIES = 4096
 
 /** Encodes entries of a `.txnindex` file. */
-export function encodeAborted(transactions: readonly AbortedTransaction[]): Buffer {
+export function encodeAbortedTransactions(transactions: readonly AbortedTransaction[]): Buffer {
   const bytes = Buffer.allocUnsafe(transactions.length * ENTRY_BYTES)
   let at = 0
   for (const transaction of transactions) {
@@ -45,8 +51,11 @@ export function encodeAborted(transactions: readonly AbortedTransaction[]): Buff
   return bytes
 }
 
-/** The entries of a file up to the first that makes no sense: what a crash has torn is found in the log again. */
-export function decodeAborted(bytes: Buffer, baseOffset: number): AbortedTransaction[] {
+/**
+ * Decodes `.txnindex` entries, stopping at the first invalid entry. Entries torn by a crash are recovered by
+ * replaying the log.
+ */
+export function decodeAbortedTransactions(bytes: Buffer, baseOffset: number): AbortedTransaction[] {
   const transactions: AbortedTransaction[] = []
   let last = baseOffset - 1
   for (let at = 0; at + ENTRY_BYTES <= bytes.length; at += ENTRY_BYTES) {
@@ -65,9 +74,16 @@ export function decodeAborted(bytes: Buffer, baseOffset: number): AbortedTransac
   return transactions
 }
 
-/** The CRC-32C of a segment's `.txnindex` file: 0 if the file is missing or empty, -1 if the disk cannot read it. */
-async function txnIndexCrcOf(fileSystem: FileSystem, directory: string, baseOffset: number): Promise<number> {
-  const file = await openIfThere(fileSystem, `${directory}/${nameOf(baseOffset)}`)
+/**
+ * Computes the CRC-32C of a segment's `.txnindex` file. Resolves to 0 if the file is missing or empty, or to
+ * -1 if it is unreadable.
+ */
+async function computeTxnIndexCrc(
+  fileSystem: FileSystem,
+  directory: string,
+  baseOffset: number,
+): Promise<number> {
+  const file = await openIfExists(fileSystem, `${directory}/${indexFileName(baseOffset)}`)
   if (file === null) return 0
   try {
     const slice = Buffer.allocUnsafe(SLICE_ENTRIES * ENTRY_BYTES)
@@ -77,34 +93,41 @@ async function txnIndexCrcOf(fileSystem: FileSystem, directory: string, baseOffs
       if (count < slice.length) return crc
     }
   } catch (error) {
-    if (isUnreadable(error)) return -1
+    if (isCorruptOrUnreadable(error)) return -1
     throw error
   } finally {
     await file.close()
   }
 }
 
-type Checksums = Pick<SegmentSummaries, 'txnIndexCrc' | 'setTxnIndexCrc' | 'txnIndexCrcsDurable'>
+type Checksums = Pick<SegmentSummaryStore, 'txnIndexCrc' | 'setTxnIndexCrc' | 'txnIndexCrcsDurable'>
 
 /**
- * The aborted transactions of one log, for readers of committed records (E11). All of them are in memory. A snapshot
- * of the producers is only written behind `persist`: what the files do not hold follows from the batches behind it.
- * A missing entry exposes aborted records, so the checksum of each file is stored in the journal and checked by `verify`.
+ * The aborted transactions of one log, all kept in memory, for `read_committed` consumers (E11). A producer
+ * snapshot is written only after `persist`, so replaying from the snapshot recovers any unwritten entries. A
+ * missing entry would expose aborted records, so each file's checksum is stored in the Raft journal and
+ * checked by `verify`.
  */
 export class TransactionIndex {
   readonly #fileSystem: FileSystem
   readonly #directory: string
   readonly #checksums: Checksums | null
-  /** The entries by the offset of the marker. */
+  /** The aborted transactions, sorted by the offset of their abort marker. */
   #entries: AbortedTransaction[] = []
-  /** Number of the first entries that are in the files, durably. */
+  /** The number of leading entries that are durably stored in the files. */
   #persistedCount = 0
-  /** The file that what comes next is put behind; any other is written anew. */
-  #tail = noTail()
-  /** Segments whose file tells of more than is known: of what a crash has torn, or has taken from the end of the log. */
-  readonly #stale = new Set<number>()
-  /** Segments whose file failed verification and cannot be rebuilt yet. These files are neither read nor written. */
-  #unverified: number[] = []
+  /** The only index file to which entries can be appended. Any other file must be rewritten. */
+  #appendTarget = noAppendTarget()
+  /**
+   * The base offsets of the segments whose index file must be rewritten, for example because a crash tore it
+   * or shortened the log.
+   */
+  readonly #staleSegments = new Set<number>()
+  /**
+   * Segments whose file failed verification and cannot be rebuilt yet. These files are neither read nor
+   * written.
+   */
+  #unverifiedSegments: number[] = []
   #incompleteEnd = 0
   #persisting: Promise<void> = Promise.resolve()
 
@@ -118,60 +141,68 @@ export class TransactionIndex {
     return this.#entries.length
   }
 
-  /** Transactions that were aborted below this offset may be missing, so nothing below it is known to be committed. */
+  /**
+   * Transactions that were aborted below this offset may be missing, so nothing below it is known to be
+   * committed.
+   */
   get incompleteEnd(): number {
     return this.#incompleteEnd
   }
 
   /** The base offset of the first segment whose transactions are missing. */
   get incompleteFrom(): number {
-    return this.#unverified[0] ?? 0
+    return this.#unverifiedSegments[0] ?? 0
   }
 
-  /** Replaces the entries from `incompleteFrom` to `incompleteEnd` with those of a replay. `persist` writes them. */
-  complete(found: readonly AbortedTransaction[]): Promise<void> {
+  /**
+   * Replaces the entries from `incompleteFrom` to `incompleteEnd` with those of a replay. `persist` writes
+   * them.
+   */
+  replaceIncomplete(transactions: readonly AbortedTransaction[]): Promise<void> {
     return this.#enqueue(async () => {
       if (this.#incompleteEnd === 0) return
-      const before = this.#entries
-      const head = before.slice(0, this.#indexOf(this.incompleteFrom))
-      this.#entries = head.concat(found, before.slice(this.#indexOf(this.#incompleteEnd)))
-      this.#persistedCount += this.#entries.length - before.length
-      for (const baseOffset of this.#unverified.splice(0)) this.#stale.add(baseOffset)
+      const previous = this.#entries
+      const head = previous.slice(0, this.#lowerBound(this.incompleteFrom))
+      this.#entries = head.concat(transactions, previous.slice(this.#lowerBound(this.#incompleteEnd)))
+      this.#persistedCount += this.#entries.length - previous.length
+      for (const baseOffset of this.#unverifiedSegments.splice(0)) this.#staleSegments.add(baseOffset)
       this.#incompleteEnd = 0
     }, false)
   }
 
   /**
-   * Compares the files of the segments at `baseOffsets` with their checksums. Resolves to the base offset of the first
-   * segment whose file is lost or differs, or to infinity. The caller must replay the log from that offset or an earlier
-   * one; `persist` then rewrites the files. `names` lists the directory. Segments below `gapEnd` cannot be replayed: if one
-   * of their files differs, the index stays incomplete until `complete` is called.
+   * Compares the files of the segments at `baseOffsets` with their checksums. Resolves to the base offset of
+   * the first segment whose file is lost or differs, or to infinity. The caller must replay the log from that
+   * offset or earlier; `persist` then rewrites the files. `names` lists the directory. Segments below
+   * `gapEnd` cannot be replayed: if one of their files differs, the index stays incomplete until
+   * `replaceIncomplete` is called.
    */
   async verify(baseOffsets: readonly number[], names: readonly string[], gapEnd = 0): Promise<number> {
     await this.#persisting
     const unverified: number[] = []
-    const present = new Set(names.map((name) => offsetOfName(name, TRANSACTION_INDEX_SUFFIX)))
+    const present = new Set(names.map((name) => parseFileOffset(name, TRANSACTION_INDEX_SUFFIX)))
     let verifiedEnd = Number.POSITIVE_INFINITY
     for (const baseOffset of baseOffsets) {
       const crc = present.has(baseOffset)
-        ? await txnIndexCrcOf(this.#fileSystem, this.#directory, baseOffset)
+        ? await computeTxnIndexCrc(this.#fileSystem, this.#directory, baseOffset)
         : 0
       if (crc === this.#checksums?.txnIndexCrc(baseOffset)) continue
       if (baseOffset < gapEnd) {
         unverified.push(baseOffset)
         continue
       }
-      this.#stale.add(baseOffset)
+      this.#staleSegments.add(baseOffset)
       verifiedEnd = Math.min(verifiedEnd, baseOffset)
     }
-    this.#unverified = unverified
+    this.#unverifiedSegments = unverified
     this.#incompleteEnd = unverified.length > 0 ? gapEnd : 0
     return verifiedEnd
   }
 
   /**
-   * Reads the files of a log that starts at `startOffset`, up to before `endOffset`: that of the snapshot that was restored,
-   * since below it they are whole. `baseOffsets` are those of the log's segments, and `names` lists the directory.
+   * Loads the transactions whose abort marker is in `[startOffset, endOffset)`. `endOffset` is the offset of
+   * the restored producer snapshot, below which the files are complete. `baseOffsets` lists the log's
+   * segments, and `names` its directory.
    */
   async load(
     startOffset: number,
@@ -181,22 +212,22 @@ export class TransactionIndex {
   ): Promise<void> {
     this.#entries.length = 0
     this.#persistedCount = 0
-    this.#tail = noTail()
+    this.#appendTarget = noAppendTarget()
     const nextBases = new Map(baseOffsets?.map((baseOffset, index) => [baseOffset, baseOffsets[index + 1]]))
     for (const name of names ?? (await this.#fileSystem.list(this.#directory))) {
-      const baseOffset = offsetOfName(name, TRANSACTION_INDEX_SUFFIX)
-      if (baseOffset === null || (baseOffset >= endOffset && this.#stale.has(baseOffset))) continue
+      const baseOffset = parseFileOffset(name, TRANSACTION_INDEX_SUFFIX)
+      if (baseOffset === null || (baseOffset >= endOffset && this.#staleSegments.has(baseOffset))) continue
       // The index of a segment that no longer exists was not verified.
       if (baseOffsets !== null && !nextBases.has(baseOffset)) continue
-      if (this.#unverified.includes(baseOffset)) continue
+      if (this.#unverifiedSegments.includes(baseOffset)) continue
       const file = await this.#fileSystem.open(`${this.#directory}/${name}`, 'read')
       try {
         // An interrupted `merge` leaves copies of later segments' entries, which would outlive their markers.
         const fileEnd = Math.min(endOffset, nextBases.get(baseOffset) ?? endOffset)
         const length = await this.#loadFile(file, baseOffset, startOffset, fileEnd)
-        const isWhole = length === (await file.byteLength())
-        this.#tail = isWhole ? { baseOffset, byteLength: length } : noTail()
-        if (!isWhole) this.#stale.add(baseOffset)
+        const isFullyLoaded = length === (await file.byteLength())
+        this.#appendTarget = isFullyLoaded ? { baseOffset, byteLength: length } : noAppendTarget()
+        if (!isFullyLoaded) this.#staleSegments.add(baseOffset)
       } finally {
         await file.close()
       }
@@ -204,7 +235,10 @@ export class TransactionIndex {
     this.#persistedCount = this.#entries.length
   }
 
-  /** Resolves to where in the file the first entry stands that makes no sense, or is not below `endOffset`. */
+  /**
+   * Loads one index file, up to the first entry that is invalid or not below `endOffset`. Resolves to the
+   * file position at which loading stopped.
+   */
   async #loadFile(
     file: OpenFile,
     baseOffset: number,
@@ -216,7 +250,7 @@ export class TransactionIndex {
     let nextOffset = baseOffset
     for (;;) {
       const bytes = await file.read(slice, position)
-      const entries = decodeAborted(slice.subarray(0, bytes), nextOffset)
+      const entries = decodeAbortedTransactions(slice.subarray(0, bytes), nextOffset)
       for (const entry of entries) {
         if (entry.lastOffset >= endOffset) return position
         if (entry.lastOffset >= startOffset) this.add(entry)
@@ -227,82 +261,90 @@ export class TransactionIndex {
     }
   }
 
-  /** Takes note of a transaction; one that is known already is passed over. */
+  /** Adds an aborted transaction in memory. Ignores duplicates. */
   add({ producerId, firstOffset, lastOffset, lastStableOffset }: AbortedTransaction): void {
     const last = this.#entries[this.#entries.length - 1]
     const isNext = last === undefined || last.lastOffset < lastOffset
-    const index = isNext ? this.#entries.length : this.#indexOf(lastOffset)
+    const index = isNext ? this.#entries.length : this.#lowerBound(lastOffset)
     if (this.#entries[index]?.lastOffset === lastOffset) return
     const entry = { producerId, firstOffset, lastOffset, lastStableOffset }
     if (isNext) this.#entries.push(entry)
     else this.#entries.splice(index, 0, entry)
     if (index >= this.#persistedCount) return
     this.#persistedCount = index
-    this.#tail = noTail()
+    this.#appendTarget = noAppendTarget()
   }
 
-  /** The aborted transactions that have records among the offsets from `from` to before `end`, by their first offset. */
+  /** Returns the aborted transactions that overlap the offsets `[from, end)`, sorted by first offset. */
   between(from: number, end: number): readonly AbortedTransaction[] {
-    if (this.#entries.length === 0) return NONE
-    const found: AbortedTransaction[] = []
-    for (let index = this.#indexOf(from); index < this.#entries.length; index++) {
+    if (this.#entries.length === 0) return NO_TRANSACTIONS
+    const transactions: AbortedTransaction[] = []
+    for (let index = this.#lowerBound(from); index < this.#entries.length; index++) {
       const entry = this.#entries[index]!
-      if (entry.firstOffset < end) found.push(entry)
-      // Nothing that was open behind this marker began before `end`.
+      if (entry.firstOffset < end) transactions.push(entry)
+      // No transaction that was still open after this marker started before `end`.
       if (entry.lastStableOffset >= end) break
     }
-    return found.sort((left, right) => left.firstOffset - right.firstOffset)
+    return transactions.sort((left, right) => left.firstOffset - right.firstOffset)
   }
 
-  /** The log starts at `startOffset`: what ended before is of no use to anybody. */
-  forgetBelow(startOffset: number): void {
-    const count = this.#indexOf(startOffset)
+  /** Drops from memory the transactions that ended before the log start offset. */
+  removeBelow(startOffset: number): void {
+    const count = this.#lowerBound(startOffset)
     this.#entries.splice(0, count)
     this.#persistedCount = Math.max(0, this.#persistedCount - count)
   }
 
-  /** The log was cut to `endOffset`. Resolves when no file holds anything of what was behind. */
+  /**
+   * Removes the transactions whose marker is at or after `endOffset`, following a log truncation. Resolves
+   * when the files are updated.
+   */
   truncateTo(endOffset: number, baseOffsets: readonly number[]): Promise<void> {
-    const end = this.#indexOf(endOffset)
+    const end = this.#lowerBound(endOffset)
     const wasPersisted = this.#persistedCount > end
     this.#entries.length = end
     this.#persistedCount = Math.min(this.#persistedCount, end)
-    this.#tail = noTail()
+    this.#appendTarget = noAppendTarget()
     const last = baseOffsets[baseOffsets.length - 1]
     return this.#enqueue(async () => {
-      if (wasPersisted && last !== undefined) await this.#write(last, Number.POSITIVE_INFINITY, endOffset)
+      if (wasPersisted && last !== undefined)
+        await this.#rewriteFile(last, Number.POSITIVE_INFINITY, endOffset)
     }, false)
   }
 
-  /** Brings to stable storage what ended before `limitOffset`, up to which the log is durable. */
+  /**
+   * Durably writes the transactions that ended before `limitOffset`. The log must be durable up to that
+   * offset.
+   */
   persist(baseOffsets: readonly number[], limitOffset: number): Promise<void> {
     return this.#enqueue(() => this.#persist(baseOffsets, limitOffset))
   }
 
   /**
-   * Compaction is about to put one segment in the place of those from `baseOffset` to before `endOffset`, which are
-   * durable; the markers at `droppedMarkers` (ascending) go, and nothing of what they ended is left. Resolves when the one
-   * file has what the old ones had.
+   * Merges the index files of the durable segments in `[baseOffset, endOffset)` before compaction replaces
+   * them with one segment. Omits the transactions whose marker offsets are in `droppedMarkers` (ascending),
+   * which have no records left. Resolves when the merged file is written.
    */
   merge(baseOffset: number, endOffset: number, droppedMarkers: readonly number[]): Promise<void> {
     const entries = this.#entries
     const persistedCount = this.#persistedCount
-    const start = this.#indexOf(baseOffset)
-    const end = this.#indexOf(endOffset)
-    // After a failed merge, the file still has entries that are no longer in memory. An entry that outlived its marker
-    // would make consumers discard all later transactions of its producer.
+    const start = this.#lowerBound(baseOffset)
+    const end = this.#lowerBound(endOffset)
+    // After a failed merge, the file still has entries that are no longer in memory. An entry that outlived
+    // its marker would make consumers discard all later transactions of its producer.
     if (start === end && this.#checksums?.txnIndexCrc(baseOffset) === 0) return Promise.resolve()
-    let kept = start
-    let marker = 0
+    let writeIndex = start
+    let markerIndex = 0
     for (let index = start; index < end; index++) {
       const entry = entries[index]!
-      while (marker < droppedMarkers.length && droppedMarkers[marker]! < entry.lastOffset) marker++
-      if (droppedMarkers[marker] !== entry.lastOffset) entries[kept++] = entry
+      while (markerIndex < droppedMarkers.length && droppedMarkers[markerIndex]! < entry.lastOffset)
+        markerIndex++
+      if (droppedMarkers[markerIndex] !== entry.lastOffset) entries[writeIndex++] = entry
       else if (index < persistedCount) this.#persistedCount--
     }
-    entries.splice(kept, end - kept)
-    this.#tail = noTail()
-    return this.#enqueue(() => this.#write(baseOffset, endOffset, Number.POSITIVE_INFINITY))
+    entries.splice(writeIndex, end - writeIndex)
+    this.#appendTarget = noAppendTarget()
+    return this.#enqueue(() => this.#rewriteFile(baseOffset, endOffset, Number.POSITIVE_INFINITY))
   }
 
   /** Runs one change of the files at a time. By default it also waits until their checksums are durable. */
@@ -318,35 +360,37 @@ export class TransactionIndex {
   async #persist(baseOffsets: readonly number[], limitOffset: number): Promise<void> {
     for (let index = 0; index < baseOffsets.length; index++) {
       const nextBase = baseOffsets[index + 1] ?? Number.POSITIVE_INFINITY
-      const end = this.#indexOf(Math.min(nextBase, limitOffset))
-      if (end <= this.#persistedCount && !this.#stale.has(baseOffsets[index]!)) continue
+      const end = this.#lowerBound(Math.min(nextBase, limitOffset))
+      if (end <= this.#persistedCount && !this.#staleSegments.has(baseOffsets[index]!)) continue
       const last = this.#entries[end - 1]
-      await this.#extend(baseOffsets[index]!, end)
-      const persisted = last === undefined ? 0 : this.#indexOf(last.lastOffset + 1)
+      await this.#persistSegment(baseOffsets[index]!, end)
+      const persisted = last === undefined ? 0 : this.#lowerBound(last.lastOffset + 1)
       if (persisted > 0 && this.#entries[persisted - 1] === last)
         this.#persistedCount = Math.max(this.#persistedCount, persisted)
     }
   }
 
-  /** Makes the file of one segment go up to before the entry at `end`. */
-  async #extend(baseOffset: number, end: number): Promise<void> {
-    const tail = this.#tail
-    const start = this.#indexOf(baseOffset)
-    if (tail.baseOffset === baseOffset) {
+  /**
+   * Appends to or rewrites a segment's index file, so that it holds the segment's entries before index `end`.
+   */
+  async #persistSegment(baseOffset: number, end: number): Promise<void> {
+    const target = this.#appendTarget
+    const start = this.#lowerBound(baseOffset)
+    if (target.baseOffset === baseOffset) {
       const entries = this.#entries.slice(Math.max(start, this.#persistedCount), end)
-      await this.#append(baseOffset, entries, tail.byteLength)
-      tail.byteLength += entries.length * ENTRY_BYTES
+      await this.#append(baseOffset, entries, target.byteLength)
+      target.byteLength += entries.length * ENTRY_BYTES
     } else {
       const entries = this.#entries.slice(start, end)
       await this.#replace(baseOffset, entries)
-      this.#stale.delete(baseOffset)
-      tail.baseOffset = baseOffset
-      tail.byteLength = entries.length * ENTRY_BYTES
+      this.#staleSegments.delete(baseOffset)
+      target.baseOffset = baseOffset
+      target.byteLength = entries.length * ENTRY_BYTES
     }
   }
 
   async #append(baseOffset: number, entries: readonly AbortedTransaction[], position: number): Promise<void> {
-    const file = await this.#fileSystem.open(`${this.#directory}/${nameOf(baseOffset)}`, 'update')
+    const file = await this.#fileSystem.open(`${this.#directory}/${indexFileName(baseOffset)}`, 'update')
     try {
       const crc = await writeEntries(file, entries, position, this.#checksums?.txnIndexCrc(baseOffset) ?? 0)
       await file.sync()
@@ -356,25 +400,30 @@ export class TransactionIndex {
     }
   }
 
-  /** The file of one segment, anew. */
-  #write(baseOffset: number, nextBase: number, limitOffset: number): Promise<void> {
-    const start = this.#indexOf(baseOffset)
+  /** Rewrites a segment's index file from the in-memory entries below `limitOffset`. */
+  #rewriteFile(baseOffset: number, nextBase: number, limitOffset: number): Promise<void> {
+    const start = this.#lowerBound(baseOffset)
     return this.#replace(
       baseOffset,
-      this.#entries.slice(start, this.#indexOf(Math.min(nextBase, limitOffset))),
+      this.#entries.slice(start, this.#lowerBound(Math.min(nextBase, limitOffset))),
     )
   }
 
   async #replace(baseOffset: number, entries: readonly AbortedTransaction[]): Promise<void> {
     let crc = 0
-    await replaceFile(this.#fileSystem, this.#directory, nameOf(baseOffset), async (file) => {
-      crc = await writeEntries(file, entries, 0, 0)
-    })
+    await replaceFileAtomically(
+      this.#fileSystem,
+      this.#directory,
+      indexFileName(baseOffset),
+      async (file) => {
+        crc = await writeEntries(file, entries, 0, 0)
+      },
+    )
     this.#checksums?.setTxnIndexCrc(baseOffset, crc)
   }
 
-  /** The index of the first entry whose marker is not before `offset`. */
-  #indexOf(offset: number): number {
+  /** Returns the index of the first entry whose abort marker is at or after `offset`. */
+  #lowerBound(offset: number): number {
     let low = 0
     let high = this.#entries.length
     while (low < high) {
@@ -386,26 +435,29 @@ export class TransactionIndex {
   }
 }
 
-const NONE: readonly AbortedTransaction[] = []
+const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
 
 /**
- * A file that ends, whole and durably, with the last persisted entry of its segment. Whatever changes more than that there
- * is more puts another object in the place of it, so that who is writing meanwhile does not bring it back.
+ * An index file that durably ends with its segment's last persisted entry, and so can be appended to. Any
+ * change other than an append replaces this object, so that a write in flight cannot make it valid again.
  */
-interface Tail {
+interface AppendTarget {
   baseOffset: number
   byteLength: number
 }
 
-function noTail(): Tail {
+function noAppendTarget(): AppendTarget {
   return { baseOffset: -1, byteLength: 0 }
 }
 
-function nameOf(baseOffset: number): string {
-  return `${offsetName(baseOffset)}${TRANSACTION_INDEX_SUFFIX}`
+function indexFileName(baseOffset: number): string {
+  return `${formatFileOffset(baseOffset)}${TRANSACTION_INDEX_SUFFIX}`
 }
 
-/** Resolves to the CRC-32C of the file, given `crcBefore` of the bytes before `position`. */
+/**
+ * Writes entries at `position` and resolves to the file's new CRC-32C. `crcBefore` is the CRC of the
+ * preceding bytes.
+ */
 async function writeEntries(
   file: OpenFile,
   entries: readonly AbortedTransaction[],
@@ -414,7 +466,7 @@ async function writeEntries(
 ): Promise<number> {
   let crc = crcBefore
   for (let index = 0; index < entries.length; index += SLICE_ENTRIES) {
-    const bytes = encodeAborted(entries.slice(index, index + SLICE_ENTRIES))
+    const bytes = encodeAbortedTransactions(entries.slice(index, index + SLICE_ENTRIES))
     await writeFully(file, [bytes], position + index * ENTRY_BYTES)
     crc = crc32c(bytes, 0, bytes.length, crc)
   }

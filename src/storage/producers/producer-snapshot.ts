@@ -1,43 +1,47 @@
 import { readInt16, readInt32, readInt64, writeInt16, writeInt32, writeInt64 } from '../../base/bytes.ts'
-import type { Turn } from '../../base/turn.ts'
+import type { TimeSlice } from '../../base/time-slice.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
-import type { FormatFault } from '../files/format-error.ts'
+import type { FormatErrorCode } from '../files/format-error.ts'
 
 /**
- * The file `<offset>.snapshot`: Kafka's, version 1. What was known of a partition's producers when the log ended at
- * that offset.
- *
- *   0 version int16 · 2 CRC-32C uint32 of everything behind it · 6 count int32 · entries of 46 bytes:
- *   producerId int64 · producerEpoch int16 · lastSequence int32 · lastOffset int64 · offsetDelta int32 ·
- *   timestamp int64 · coordinatorEpoch int32 · transactionFirstOffset int64
+ * Kafka's producer snapshot format, version 1. `<offset>.snapshot` holds a partition's producer state as of
+ * that log end offset.
+ * - Header: version int16, CRC-32C uint32 of all following bytes, entry count int32.
+ * - Entry (46 bytes): producerId int64, producerEpoch int16, lastSequence int32, lastOffset int64,
+ *   offsetDelta int32, timestamp int64, coordinatorEpoch int32, transactionFirstOffset int64.
  */
 
 const VERSION = 1
 const CRC_POSITION = 2
 const CRC_START = 6
 
-/** Bytes of the header of a snapshot, and of each entry behind it. */
+/** The size of a producer snapshot file's header. */
 export const PRODUCER_HEADER_BYTES = 10
 export const PRODUCER_ENTRY_BYTES = 46
 
-/** Bytes that are looked through, and entries that are read, before others may have their turn. */
+/**
+ * How many bytes are checksummed, and how many entries parsed, between chances to yield to the event loop.
+ */
 const CRC_SLICE_BYTES = 1048576
 const SLICE_ENTRIES = 1024
 
-/** An entry of a producer snapshot: a producer with one of its batches. −1 is "none", also where offsets are meant. */
+/**
+ * One entry of a producer snapshot file: a producer's state and one of its batches. −1 in a field means
+ * "none".
+ */
 export interface ProducerSnapshotEntry {
   readonly producerId: number
   readonly producerEpoch: number
   readonly lastSequence: number
   readonly lastOffset: number
-  /** Last offset less the first of the last batch. */
+  /** The batch's last offset minus its base offset. */
   readonly offsetDelta: number
   readonly timestampMs: number
   readonly coordinatorEpoch: number
   readonly transactionFirstOffset: number
 }
 
-/** Writes one entry at `at`, its fields in their order; returns where it ends. */
+/** Encodes one producer snapshot entry at `at` and returns the end position. */
 export function writeProducerEntry(
   target: Buffer,
   at: number,
@@ -61,16 +65,18 @@ export function writeProducerEntry(
   return at + PRODUCER_ENTRY_BYTES
 }
 
-/** The header of a file of `count` entries, whose CRC is still to be made: begin with `producerSnapshotCrc` of this. */
-export function producerSnapshotHeader(count: number): Buffer {
+/**
+ * Creates the header of a snapshot with `count` entries. Fill in its CRC later with `setProducerSnapshotCrc`.
+ */
+export function createProducerSnapshotHeader(count: number): Buffer {
   const header = Buffer.alloc(PRODUCER_HEADER_BYTES)
   writeInt16(header, 0, VERSION)
   writeInt32(header, CRC_START, count)
   return header
 }
 
-/** CRC of the header's count, from which the CRC goes on over the entries. */
-export function producerSnapshotCrc(header: Buffer): number {
+/** Returns the CRC-32C of the header's entry count, which seeds the CRC of the entries. */
+export function initialProducerSnapshotCrc(header: Buffer): number {
   return crc32c(header, CRC_START, PRODUCER_HEADER_BYTES)
 }
 
@@ -79,44 +85,44 @@ export function setProducerSnapshotCrc(header: Buffer, crc: number): void {
 }
 
 /**
- * Reads a producer snapshot, or says what is wrong with it: it must be whole, of version 1, and vouched for by its CRC.
- * One that was taken when the log ended at `endOffset` knows of nothing from there on. In one go: for tools.
+ * Parses a producer snapshot synchronously, for offline tools. Returns the entries, or an error code if the
+ * file is malformed, fails its CRC check, or refers to offsets at or after `endOffset`.
  */
 export function readProducerSnapshot(
   bytes: Buffer,
   endOffset = Number.POSITIVE_INFINITY,
-): ProducerSnapshotEntry[] | { readonly fault: FormatFault } {
+): ProducerSnapshotEntry[] | { readonly error: FormatErrorCode } {
   const entries: ProducerSnapshotEntry[] = []
-  const steps = readInSteps(bytes, endOffset, (entry) => entries.push(entry))
+  const steps = parseIncrementally(bytes, endOffset, (entry) => entries.push(entry))
   for (;;) {
     const step = steps.next()
-    if (step.done === true) return step.value === null ? entries : { fault: step.value }
+    if (step.done === true) return step.value === null ? entries : { error: step.value }
   }
 }
 
 /**
- * Reads a producer snapshot in turns of the event loop: resolves to what is wrong, or null. Entries come to `visit` one
- * by one, also those before one that is wrong. The bytes must not change until then.
+ * Parses a producer snapshot in time slices and calls `visit` for each entry. Returns an error code, or null
+ * on success. Entries before an invalid entry are still visited. `bytes` must not change during the call.
  */
 export async function visitProducerSnapshot(
   bytes: Buffer,
   endOffset: number,
-  turn: Turn,
+  timeSlice: TimeSlice,
   visit: (entry: ProducerSnapshotEntry) => void,
-): Promise<FormatFault | null> {
-  const steps = readInSteps(bytes, endOffset, visit)
+): Promise<FormatErrorCode | null> {
+  const steps = parseIncrementally(bytes, endOffset, visit)
   for (;;) {
     const step = steps.next()
     if (step.done === true) return step.value
-    if (turn.isOver) await turn.next()
+    if (timeSlice.isExpired) await timeSlice.next()
   }
 }
 
-function* readInSteps(
+function* parseIncrementally(
   bytes: Buffer,
   endOffset: number,
   visit: (entry: ProducerSnapshotEntry) => void,
-): Generator<undefined, FormatFault | null> {
+): Generator<undefined, FormatErrorCode | null> {
   if (bytes.length < PRODUCER_HEADER_BYTES) return 'truncated'
   if (readInt16(bytes, 0) !== VERSION) return 'bad-version'
   let crc = 0

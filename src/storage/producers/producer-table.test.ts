@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { SLAB_PRODUCERS } from './producer-slab.ts'
-import { ProducerTable, rowOf } from './producer-table.ts'
+import { SLAB_PRODUCERS_MAX } from './producer-slab.ts'
+import { ProducerTable, slabRowOf } from './producer-table.ts'
 
 function tableOf(count: number): ProducerTable {
   const table = new ProducerTable()
@@ -9,31 +9,31 @@ function tableOf(count: number): ProducerTable {
 }
 
 describe('ProducerTable', () => {
-  it('copies a slab once for all snapshots that hold it, and no more when they are released', () => {
-    const table = tableOf(SLAB_PRODUCERS + 1)
+  it('copies a slab on the first write only while snapshots reference it', () => {
+    const table = tableOf(SLAB_PRODUCERS_MAX + 1)
     const before = table.slab(0)
-    const [first, second] = [table.take(), table.take()]
-    const copy = table.writable(0)
+    const [first, second] = [table.takeSnapshot(), table.takeSnapshot()]
+    const copy = table.writableSlab(0)
     expect(copy).not.toBe(before)
     expect(table.slab(0)).toBe(copy)
-    expect(table.writable(1)).toBe(copy)
+    expect(table.writableSlab(1)).toBe(copy)
     first.release()
-    expect(table.writable(0)).toBe(copy)
-    // The other slab was not changed: both hold it, and after the second release nobody does.
-    const last = table.slab(SLAB_PRODUCERS)
+    expect(table.writableSlab(0)).toBe(copy)
+    // Both snapshots shared the unchanged second slab. After the second release it needs no copy.
+    const last = table.slab(SLAB_PRODUCERS_MAX)
     second.release()
     second.release()
-    expect(table.writable(SLAB_PRODUCERS)).toBe(last)
-    expect([before.holders, copy.holders, last.holders]).toEqual([0, 0, 0])
+    expect(table.writableSlab(SLAB_PRODUCERS_MAX)).toBe(last)
+    expect([before.snapshotRefCount, copy.snapshotRefCount, last.snapshotRefCount]).toEqual([0, 0, 0])
   })
 
-  it('uses the place of a producer that was forgotten for the next', () => {
+  it('reuses the slots of removed producers', () => {
     const table = tableOf(300)
     for (let producerId = 300; producerId < 2000; producerId++) {
-      table.remove(table.longestIdle())
+      table.remove(table.oldestIdleSlot())
       table.add(producerId, 0)
     }
-    expect([table.count, table.slotsEnd, table.find(1699), table.find(1700) >= 0]).toEqual([
+    expect([table.count, table.slotCount, table.find(1699), table.find(1700) >= 0]).toEqual([
       300,
       300,
       -1,
@@ -41,31 +41,33 @@ describe('ProducerTable', () => {
     ])
   })
 
-  it('takes the memory that its producers need: one has one row, and an empty slab is given back', () => {
+  it('grows slabs on demand and frees empty ones', () => {
     expect(tableOf(1).slab(0).capacity).toBe(1)
     expect(tableOf(5).slab(0).capacity).toBe(8)
-    const table = tableOf(3 * SLAB_PRODUCERS)
-    for (let slot = SLAB_PRODUCERS; slot < 2 * SLAB_PRODUCERS; slot++) table.remove(slot)
-    expect(table.slab(SLAB_PRODUCERS)).toBe(null)
-    expect(table.isTaken(SLAB_PRODUCERS)).toBe(false)
+    const table = tableOf(3 * SLAB_PRODUCERS_MAX)
+    for (let slot = SLAB_PRODUCERS_MAX; slot < 2 * SLAB_PRODUCERS_MAX; slot++) table.remove(slot)
+    expect(table.slab(SLAB_PRODUCERS_MAX)).toBe(null)
+    expect(table.isOccupied(SLAB_PRODUCERS_MAX)).toBe(false)
     const slot = table.add(5000, 7)
-    expect(table.slab(slot).epoch(rowOf(slot))).toBe(7)
+    expect(table.slab(slot).epoch(slabRowOf(slot))).toBe(7)
   })
 
-  it('names who has been silent for longest, and whose transaction began first', () => {
+  it('tracks the longest-idle producer and the oldest open transaction', () => {
     const table = tableOf(4)
     table.setTransaction(2, 50)
     table.setTransaction(0, 60)
-    expect([table.longestIdle(), table.firstOpen()]).toEqual([1, 2])
+    expect([table.oldestIdleSlot(), table.oldestTransactionSlot()]).toEqual([1, 2])
     table.touch(1)
     table.setTransaction(2, -1)
-    expect([table.longestIdle(), table.firstOpen()]).toEqual([3, 0])
+    expect([table.oldestIdleSlot(), table.oldestTransactionSlot()]).toEqual([3, 0])
     table.remove(3)
     table.remove(1)
-    expect([table.longestIdle(), table.firstOpen()]).toEqual([2, 0])
+    expect([table.oldestIdleSlot(), table.oldestTransactionSlot()]).toEqual([2, 0])
     table.remove(2)
-    expect([table.longestIdle(), table.firstOpen()]).toEqual([-1, 0])
+    expect([table.oldestIdleSlot(), table.oldestTransactionSlot()]).toEqual([-1, 0])
     table.remove(0)
-    expect([table.count, table.slotsEnd, table.longestIdle(), table.firstOpen()]).toEqual([0, 0, -1, -1])
+    expect([table.count, table.slotCount, table.oldestIdleSlot(), table.oldestTransactionSlot()]).toEqual([
+      0, 0, -1, -1,
+    ])
   })
 })

@@ -1,59 +1,59 @@
-import { ProducerSlab, SLAB_PRODUCERS } from './producer-slab.ts'
-import { SlotLists } from './slot-lists.ts'
-import { TakenProducers } from './taken-producers.ts'
+import { PendingProducerSnapshot } from './pending-producer-snapshot.ts'
+import { ProducerSlab, SLAB_PRODUCERS_MAX } from './producer-slab.ts'
+import { SlotLinkedLists } from './slot-linked-lists.ts'
 
-/** The lists that a slot is in one of. Producers without a transaction, the one that was silent for longest first. */
+/** The list of producers without an open transaction, least recently active first. */
 const IDLE = 0
-/** Producers in a transaction, by the first offset of it. */
+/** The list of producers with an open transaction, ordered by its first offset. */
 const OPEN = 1
 const FREE = 2
-const LISTS = 3
+const LIST_COUNT = 3
 
 const SLAB_BITS = 8
 const NONE = -1
 
-/** The row in its slab at which a producer stands. */
-export function rowOf(slot: number): number {
-  return slot & (SLAB_PRODUCERS - 1)
+/** Converts a `ProducerTable` slot number to the row index within its slab. */
+export function slabRowOf(slot: number): number {
+  return slot & (SLAB_PRODUCERS_MAX - 1)
 }
 
 /**
- * The producers of one partition by their ids, each in a slot: its numbers are a row of a slab. What is read is read
- * from `slab`, what is changed is changed in `writable`, which is a copy where a snapshot holds the slab: so a snapshot is
- * taken at the cost of a list of slabs, and what happens afterwards is not in it.
+ * Maps a partition's producer IDs to slots, each of which is a row in a `ProducerSlab`. Read through `slab`
+ * and modify through `writableSlab`. Slabs are copy-on-write, so taking a snapshot copies only the list of
+ * slabs.
  */
 export class ProducerTable {
   #slots = new Map<number, number>()
   #slabs: (ProducerSlab | null)[] = []
-  #lists = new SlotLists(LISTS)
-  /** Slots that were ever taken. */
+  #lists = new SlotLinkedLists(LIST_COUNT)
+  /** The number of slots allocated so far, including freed slots. */
   #slotCount = 0
 
   get count(): number {
     return this.#slots.size
   }
 
-  /** Slot of the producer, −1 where it is not known. */
+  /** Returns the producer's slot, or −1 if the producer is unknown. */
   find(producerId: number): number {
     return this.#slots.get(producerId) ?? NONE
   }
 
-  /** Takes a slot for a producer that is not known; it is idle, and was the last to write. */
+  /** Adds a new producer as the most recently active, and returns its slot. */
   add(producerId: number, epoch: number): number {
     let slot = this.#lists.last(FREE)
     if (slot === NONE) slot = this.#slotCount++
     else this.#lists.remove(FREE, slot)
-    this.#makeRoom(slot)
-    this.writable(slot).begin(rowOf(slot), producerId, epoch)
+    this.#ensureCapacity(slot)
+    this.writableSlab(slot).initRow(slabRowOf(slot), producerId, epoch)
     this.#slots.set(producerId, slot)
     this.#lists.append(IDLE, slot)
     return slot
   }
 
-  /** Forgets the producer; slabs without any are given back. */
+  /** Removes the producer in `slot`, and frees its slab if that becomes empty. */
   remove(slot: number): void {
-    const slab = this.writable(slot)
-    const row = rowOf(slot)
+    const slab = this.writableSlab(slot)
+    const row = slabRowOf(slot)
     this.#lists.remove(listOf(slab, row), slot)
     this.#slots.delete(slab.producerId(row))
     slab.free(row)
@@ -62,76 +62,84 @@ export class ProducerTable {
     else this.#lists.append(FREE, slot)
   }
 
-  /** The slab of a slot that is taken, to be read until something is changed. */
+  /** Returns the slab of an occupied slot for reading. It is valid until the table is next modified. */
   slab(slot: number): ProducerSlab {
     return this.#slabs[slot >> SLAB_BITS]!
   }
 
-  /** The slab of a slot that is taken, to be changed at once. */
-  writable(slot: number): ProducerSlab {
+  /**
+   * Returns the slab of an occupied slot for immediate modification, copying it first if a snapshot
+   * references it.
+   */
+  writableSlab(slot: number): ProducerSlab {
     const slab = this.#slabs[slot >> SLAB_BITS]!
-    if (slab.holders === 0) return slab
+    if (slab.snapshotRefCount === 0) return slab
     const copy = slab.copy(slab.capacity)
     this.#slabs[slot >> SLAB_BITS] = copy
     return copy
   }
 
-  /** The producer has written, or it was the turn of it when the order was made: it is the last of its list. */
+  /** Moves the producer to the end of its list, which marks it as the most recent. */
   touch(slot: number): void {
-    const list = listOf(this.slab(slot), rowOf(slot))
+    const list = listOf(this.slab(slot), slabRowOf(slot))
     this.#lists.remove(list, slot)
     this.#lists.append(list, slot)
   }
 
-  /** A transaction begins at `firstOffset`, or ends with −1. */
+  /** Sets the first offset of the producer's open transaction. Pass −1 to end the transaction. */
   setTransaction(slot: number, firstOffset: number): void {
-    const slab = this.writable(slot)
-    const row = rowOf(slot)
+    const slab = this.writableSlab(slot)
+    const row = slabRowOf(slot)
     this.#lists.remove(listOf(slab, row), slot)
     slab.setTransactionFirstOffset(row, firstOffset)
     this.#lists.append(listOf(slab, row), slot)
   }
 
-  /** Slot of the producer that has been silent for longest, of those in no transaction; −1 where there is none. */
-  longestIdle(): number {
+  /**
+   * Returns the slot of the least recently active producer without an open transaction, or −1 if there is
+   * none.
+   */
+  oldestIdleSlot(): number {
     return this.#lists.first(IDLE)
   }
 
-  /** Slot of the producer whose transaction began first, −1 where there is none. */
-  firstOpen(): number {
+  /** Returns the slot of the producer with the oldest open transaction, or −1 if there is none. */
+  oldestTransactionSlot(): number {
     return this.#lists.first(OPEN)
   }
 
-  /** Every slot below it may be taken. */
-  get slotsEnd(): number {
+  /** The exclusive upper bound of the slot numbers in use. Lower slots may be free. */
+  get slotCount(): number {
     return this.#slotCount
   }
 
-  /** Whether somebody is in the slot. */
-  isTaken(slot: number): boolean {
+  isOccupied(slot: number): boolean {
     const slab = this.#slabs[slot >> SLAB_BITS]
-    return slab !== null && slab !== undefined && slab.producerId(rowOf(slot)) !== NONE
+    return slab !== null && slab !== undefined && slab.producerId(slabRowOf(slot)) !== NONE
   }
 
-  /** The table as it is now, to be written while this goes on. */
-  take(): TakenProducers {
-    return new TakenProducers(this.#slabs.filter((slab) => slab !== null))
+  /** Returns a copy-on-write snapshot, which can be written to disk while the table changes. */
+  takeSnapshot(): PendingProducerSnapshot {
+    return new PendingProducerSnapshot(this.#slabs.filter((slab) => slab !== null))
   }
 
   clear(): void {
     this.#slots = new Map()
     this.#slabs = []
-    this.#lists = new SlotLists(LISTS)
+    this.#lists = new SlotLinkedLists(LIST_COUNT)
     this.#slotCount = 0
   }
 
-  /** Most partitions have few producers: the first slab begins with one row and doubles. */
-  #makeRoom(slot: number): void {
+  /**
+   * Allocates or grows the slab for `slot`. Most partitions have few producers, so the first slab starts with
+   * one row and doubles.
+   */
+  #ensureCapacity(slot: number): void {
     const index = slot >> SLAB_BITS
     const slab = this.#slabs[index] ?? null
-    const row = rowOf(slot)
+    const row = slabRowOf(slot)
     if (slab !== null && row < slab.capacity) return
-    let capacity = index === 0 ? 1 : SLAB_PRODUCERS
+    let capacity = index === 0 ? 1 : SLAB_PRODUCERS_MAX
     while (capacity <= row) capacity *= 2
     this.#slabs[index] = slab === null ? new ProducerSlab(capacity) : slab.copy(capacity)
   }

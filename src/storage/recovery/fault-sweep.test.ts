@@ -1,50 +1,56 @@
 import { describe, expect, it } from 'vitest'
-import { randomLife, WHOLE_LIFE } from '../../../test/faults/life.ts'
-import { CONFIG, checkPromises, type Life } from '../../../test/faults/promises.ts'
-import { ENDINGS, FAULTS, liveUntil, newLife, sweep } from '../../../test/faults/sweep.ts'
-import { seededRandom } from '../../../test/support/seeded-random.ts'
-import { openDirectory } from '../../../test/support/storage.ts'
+import { CONFIG, checkDurability, type StorageRun } from '../../../test/simulation/storage/durability.ts'
+import {
+  createRun,
+  FAILURE_MODES,
+  FAULTS,
+  runWithFault,
+  sweep,
+} from '../../../test/simulation/storage/sweep.ts'
+import { FULL_WORKLOAD, randomWorkload } from '../../../test/simulation/storage/workload.ts'
+import { seededRandom } from '../../../test/support/data/seeded-random.ts'
+import { openDirectory } from '../../../test/support/fixtures/storage.ts'
 import { StorageError } from '../files/storage-error.ts'
 
-describe('whatever operation fails', () => {
+describe('recovery with a fault injected into each disk operation', () => {
   for (const fault of FAULTS) {
-    for (const ending of ENDINGS) {
-      it(`nothing promised is lost and nothing invented: ${fault}, then ${ending}`, async () => {
-        expect(await sweep(WHOLE_LIFE, fault, ending)).toBeGreaterThan(fault === 'io' ? 300 : 50)
+    for (const stopMode of FAILURE_MODES) {
+      it(`loses no acknowledged data and invents none: ${fault}, then ${stopMode}`, async () => {
+        expect(await sweep(FULL_WORKLOAD, fault, stopMode)).toBeGreaterThan(fault === 'io' ? 300 : 50)
       })
     }
   }
 
-  it('nor in a life by chance', async () => {
-    expect(await sweep(randomLife(seededRandom(7), 8), 'io', 'crash')).toBeGreaterThan(20)
+  it('loses no acknowledged data in a random workload', async () => {
+    expect(await sweep(randomWorkload(seededRandom(7), 8), 'io', 'crash')).toBeGreaterThan(20)
   })
 
-  it('also in a start that has something to repair', async () => {
-    const template = async (): Promise<Life> => {
-      const life = newLife()
-      // The power goes in the middle of it.
-      await liveUntil(life, WHOLE_LIFE, 170, 'io')
-      return { ...life, fileSystem: life.fileSystem.crash() }
+  it('loses no acknowledged data if the fault occurs during crash recovery', async () => {
+    const crashedRun = async (): Promise<StorageRun> => {
+      const run = createRun()
+      // Lose power in the middle of the workload.
+      await runWithFault(run, FULL_WORKLOAD, 170, 'io')
+      return { ...run, fileSystem: run.fileSystem.crash() }
     }
-    for (let failing = 0; ; failing++) {
-      const life = await template()
-      let isReached = false
-      life.fileSystem.onOperation = ({ index }) => {
-        if (index !== failing) return null
-        isReached = true
+    for (let faultIndex = 0; ; faultIndex++) {
+      const run = await crashedRun()
+      let wasInjected = false
+      run.fileSystem.onOperation = ({ index }) => {
+        if (index !== faultIndex) return null
+        wasInjected = true
         return 'io'
       }
       try {
-        const directory = await openDirectory(life.fileSystem, {
-          environment: life.environment,
+        const directory = await openDirectory(run.fileSystem, {
+          environment: run.environment,
           config: CONFIG,
         })
         await directory.close()
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
       }
-      await checkPromises(life, life.fileSystem.crash())
-      if (!isReached) break
+      await checkDurability(run, run.fileSystem.crash())
+      if (!wasInjected) break
     }
   })
 })

@@ -1,24 +1,35 @@
 import { describe, expect, it } from 'vitest'
-import { fill, flush, kept, NOW_MS, openCompacted } from '../../../test/support/compacted-log.ts'
-import { appendKeyed, appendMarker, compact, readCommitted } from '../../../test/support/compaction.ts'
-import { baseOffsets, openDirectory, readBytes } from '../../../test/support/storage.ts'
-import { until } from '../../../test/support/turns.ts'
-import { Turn } from '../../base/turn.ts'
-import { producerHooks } from '../../broker/partition/producer-hooks.ts'
+import {
+  fill,
+  flush,
+  NOW_MS,
+  openCompacted,
+  persistProgress,
+} from '../../../test/support/fixtures/compacted-log.ts'
+import {
+  appendKeyed,
+  appendMarker,
+  compact,
+  readCommitted,
+} from '../../../test/support/fixtures/compaction.ts'
+import { baseOffsets, openDirectory, readBytes } from '../../../test/support/fixtures/storage.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { createProducerHooks } from '../../broker/partition/producer-hooks.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
-import { replaceFile } from '../files/file-system.ts'
+import { replaceFileAtomically } from '../files/file-system.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
-import { lossesOf } from '../inspection/accepted-loss.ts'
 import { checkLog } from '../inspection/log-check.ts'
-import { applyRemedy, remediesOf } from '../inspection/log-repair.ts'
+import { applyRepair, collectRepairs } from '../inspection/log-repair.ts'
+import { planLossyRepairs } from '../inspection/lossy-repair.ts'
 import type { Log } from '../log/log.ts'
 
 const DIRECTORY = '/data/t-0'
-const CONFIG = { segmentBytesMax: 1200, indexIntervalBytes: 100, deletes: false }
+const CONFIG = { segmentBytesMax: 1200, indexIntervalBytes: 100, hasDeletePolicy: false }
 const TRANSACTIONS = 24
 
 /** Writes several segments of transactions, two thirds of them aborted, and stops the broker. */
-async function written(ending: 'close' | 'kill', isCompacted = false): Promise<MemoryFileSystem> {
+async function writeAndStop(stopMode: 'close' | 'kill', isCompacted = false): Promise<MemoryFileSystem> {
   const opened = await openCompacted(new MemoryFileSystem(), CONFIG)
   const { log, producers, directory } = opened
   const writer = { producerId: 7, sequence: 0, isTransactional: true }
@@ -32,22 +43,22 @@ async function written(ending: 'close' | 'kill', isCompacted = false): Promise<M
     appendMarker(log, producers, writer, index % 3 === 0)
   }
   await flush(opened)
-  if (isCompacted) await compact(log, producers, kept(opened))
+  if (isCompacted) await compact(log, producers, persistProgress(opened))
   await directory.checkpoint()
   directory.journal.writeClaims()
   await directory.journal.durable(directory.journal.lastLsn)
-  if (ending === 'close') await directory.close()
+  if (stopMode === 'close') await directory.close()
   return opened.fileSystem.kill()
 }
 
-async function reopened(disk: MemoryFileSystem): Promise<Log> {
-  const directory = await openDirectory(disk, { config: CONFIG, hooksOf: () => producerHooks().hooks })
+async function reopen(disk: MemoryFileSystem): Promise<Log> {
+  const directory = await openDirectory(disk, { config: CONFIG, hooksOf: () => createProducerHooks().hooks })
   return directory.get('t', 0)!
 }
 
 /** Everything that clients, retention and compaction get from a log. */
-async function served(log: Log): Promise<unknown> {
-  const retained = log.batches.segments.retained()
+async function observableState(log: Log): Promise<unknown> {
+  const retained = log.batches.segments.retentionInfo()
   const lookups: unknown[] = []
   for (let offset = log.endOffset - 1; offset >= 0; offset--) {
     lookups.push(baseOffsets((await readBytes(log, offset, 1)).bytes))
@@ -67,11 +78,11 @@ async function pathsOf(disk: MemoryFileSystem, suffix: string): Promise<string[]
 
 function overwrite(disk: MemoryFileSystem, path: string, bytes: Buffer): Promise<void> {
   const slash = path.lastIndexOf('/')
-  return replaceFile(disk, path.slice(0, slash), path.slice(slash + 1), Buffer.from(bytes))
+  return replaceFileAtomically(disk, path.slice(0, slash), path.slice(slash + 1), Buffer.from(bytes))
 }
 
 async function findingsOf(disk: MemoryFileSystem) {
-  const { findings } = await checkLog(disk, '/data', { readsRecords: false })
+  const { findings } = await checkLog(disk, '/data', { shouldDecodeRecords: false })
   return findings.filter(({ kind }) => kind !== 'note')
 }
 
@@ -85,7 +96,7 @@ const DAMAGES: Readonly<Record<string, Damage>> = {
     const at = disk.peek(path).length - entryBytes + Math.min(entryBytes - 1, entryBytes === 34 ? 9 : 7)
     disk.poke(path, at, Buffer.from([disk.peek(path)[at]! ^ 2]))
   },
-  "another segment's": async (disk, path) => {
+  "replaced with another segment's file": async (disk, path) => {
     const paths = await pathsOf(disk, path.slice(path.lastIndexOf('.')))
     await overwrite(disk, path, disk.peek(paths.find((other) => !disk.peek(other).equals(disk.peek(path)))!))
   },
@@ -99,46 +110,46 @@ describe('a damaged derived file does not change what a log serves', () => {
     ['.snapshot', 46, false],
     ['-checkpoint', 2, true],
   ]
-  for (const ending of ['close', 'kill'] as const)
-    it.each(kinds)(`%s, after a ${ending}`, async (suffix, entryBytes, isCompacted) => {
-      const intact = await written(ending, isCompacted)
-      const expected = await served(await reopened(await copyOf(intact)))
-      const all = await pathsOf(intact, suffix)
-      const paths = isCompacted ? all : [all[1]!, all.at(-1)!]
+  for (const stopMode of ['close', 'kill'] as const)
+    it.each(kinds)(`%s, after a ${stopMode}`, async (suffix, entryBytes, isCompacted) => {
+      const intact = await writeAndStop(stopMode, isCompacted)
+      const expected = await observableState(await reopen(await copyOf(intact)))
+      const matchingPaths = await pathsOf(intact, suffix)
+      const paths = isCompacted ? matchingPaths : [matchingPaths[1]!, matchingPaths.at(-1)!]
       for (const [name, damage] of Object.entries(DAMAGES).slice(0, suffix.endsWith('index') ? 4 : 3))
         for (const path of paths) {
           const disk = await copyOf(intact)
           await damage(disk, path, entryBytes)
-          expect(await served(await reopened(disk)), `${path}: ${name}`).toEqual(expected)
+          expect(await observableState(await reopen(disk)), `${path}: ${name}`).toEqual(expected)
         }
     })
 
   it.each(Object.keys(DAMAGES))(
     'log check reports a .txnindex until it is rebuilt or repaired: %s',
     async (name) => {
-      const disk = await written('close')
-      const expected = await served(await reopened(await copyOf(disk)))
+      const disk = await writeAndStop('close')
+      const expected = await observableState(await reopen(await copyOf(disk)))
       const path = (await pathsOf(disk, '.txnindex'))[1]!
       await DAMAGES[name]!(disk, path, 34)
       const findings = await findingsOf(disk)
       expect(findings).toMatchObject([{ kind: 'stale', path }])
       const repaired = await copyOf(disk)
-      for (const remedy of remediesOf(findings)) await applyRemedy(repaired, remedy)
-      await reopened(disk)
+      for (const remedy of collectRepairs(findings)) await applyRepair(repaired, remedy)
+      await reopen(disk)
       expect([await findingsOf(disk), await findingsOf(repaired)]).toEqual([[], []])
-      expect(await served(await reopened(repaired))).toEqual(expected)
+      expect(await observableState(await reopen(repaired))).toEqual(expected)
     },
   )
 
   it('startup reads no file of an intact closed segment, except its .txnindex', async () => {
-    const disk = await written('close')
+    const disk = await writeAndStop('close')
     const opened: string[] = []
     disk.onOperation = ({ kind, path }) => {
       if (kind === 'open' && path.startsWith(`${DIRECTORY}/${'0'.repeat(20)}`))
         opened.push(path.slice(path.indexOf('.')))
       return null
     }
-    await reopened(disk)
+    await reopen(disk)
     expect(new Set(opened)).toEqual(new Set(['.txnindex']))
   })
 })
@@ -149,12 +160,12 @@ describe.each([false, true])('a gap between segments (compacted: %s)', (isCompac
     'a segment truncated at a batch boundary': (disk, path) =>
       overwrite(disk, path, disk.peek(path).subarray(0, batchBytes(disk.peek(path), 0))),
   }
-  for (const ending of ['close', 'kill'] as const)
+  for (const stopMode of ['close', 'kill'] as const)
     it.each(Object.keys(losses))(
-      `is an error until the loss is accepted: %s, after a ${ending}`,
+      `is an error until the loss is accepted: %s, after a ${stopMode}`,
       async (name) => {
-        let disk = await written(ending, isCompacted)
-        const before = await readCommitted(await reopened(await copyOf(disk)))
+        let disk = await writeAndStop(stopMode, isCompacted)
+        const before = await readCommitted(await reopen(await copyOf(disk)))
         const [, path, next] = await pathsOf(disk, '.log')
         const endOffset = Number(next!.slice(-24, -4))
         await losses[name]!(disk, path!)
@@ -163,34 +174,35 @@ describe.each([false, true])('a gap between segments (compacted: %s)', (isCompac
         ])
         let from = -1
         for (let start = 1; start <= 2; start++) {
-          const log = await reopened(disk)
-          from = log.corruptions.readEnd(0)
-          expect(log.corruptions.within(0, log.endOffset)).toEqual([{ baseOffset: from, endOffset }])
+          const log = await reopen(disk)
+          from = log.corruptRanges.readableEndOffset(0)
+          expect(log.corruptRanges.overlapping(0, log.endOffset)).toEqual([{ baseOffset: from, endOffset }])
           await expect(readBytes(log, from)).rejects.toMatchObject({ fault: 'corrupt' })
           await expect(log.forEachBatchFrom(0, () => {})).rejects.toMatchObject({ fault: 'corrupt' })
           disk = disk.kill()
         }
-        for (const loss of await lossesOf(disk, DIRECTORY)) await loss.accept()
-        // The first transaction after the gap is left out: consumers can take it for part of one whose marker was lost.
-        const after = (await readCommitted(await reopened(disk))).filter(({ offset }) => offset !== endOffset)
+        for (const loss of await planLossyRepairs(disk, DIRECTORY)) await loss.accept()
+        // Skip the first transaction after the gap: consumers can mistake it for part of one whose marker was
+        // lost.
+        const after = (await readCommitted(await reopen(disk))).filter(({ offset }) => offset !== endOffset)
         expect(after).toEqual(before.filter(({ offset }) => offset < from || offset > endOffset))
       },
     )
 })
 
 it("a gap that Kafka's cleaner left between segments is not damage in an imported log", async () => {
-  let disk = await written('close', true)
+  let disk = await writeAndStop('close', true)
   await disk.unlink((await pathsOf(disk, '.log'))[1]!)
   for (const path of await pathsOf(disk, '')) if (path.startsWith('/data/raft.')) await disk.unlink(path)
   for (let start = 1; start <= 2; start++) {
-    const log = await reopened(disk)
-    expect([log.damage, log.corruptions.count, (await readCommitted(log)).length]).toEqual([null, 0, 7])
+    const log = await reopen(disk)
+    expect([log.damage, log.corruptRanges.count, (await readCommitted(log)).length]).toEqual([null, 0, 7])
     disk = disk.kill()
   }
 })
 
 it('a lost segment does not stop retention', async () => {
-  const config = { segmentBytesMax: 400, deletes: true, retentionMs: 1000 }
+  const config = { segmentBytesMax: 400, hasDeletePolicy: true, retentionMs: 1000 }
   const opened = await openCompacted(new MemoryFileSystem(), config)
   fill(opened, 20)
   await opened.directory.close()
@@ -198,16 +210,16 @@ it('a lost segment does not stop retention', async () => {
   await disk.unlink((await pathsOf(disk, '.log'))[1]!)
   const { log } = await openCompacted(disk, config)
   await log.applyRetention(NOW_MS + 2000)
-  expect([log.startOffset, log.corruptions.count]).toEqual([20, 0])
+  expect([log.startOffset, log.corruptRanges.count]).toEqual([20, 0])
 })
 
 it('compaction waits while a .txnindex that was lost with its segment cannot be rebuilt', async () => {
-  const disk = await written('close')
+  const disk = await writeAndStop('close')
   const path = (await pathsOf(disk, '.log'))[2]!
   for (const suffix of ['.log', '.txnindex']) await disk.unlink(path.replace('.log', suffix))
   await (await openCompacted(disk, CONFIG)).directory.close()
   const { log, producers } = await openCompacted(disk.kill(), CONFIG)
-  expect([log.damage, log.batches.aborted.incompleteEnd > 0]).toEqual([null, true])
+  expect([log.damage, log.batches.transactionIndex.incompleteEnd > 0]).toEqual([null, true])
   expect(await compact(log, producers)).toBe(null)
 })
 
@@ -218,33 +230,34 @@ it.each(['.txnindex', 'raft.'])(
     const { log, producers, directory, environment } = opened
     const expired = { producerId: 7, sequence: 0, isTransactional: true }
     const active = { ...expired, producerId: 8 }
-    // The large records keep the segments apart. The snapshot of the second segment lists an open transaction.
+    // The large records keep the segments apart. The snapshot of the second segment lists an open
+    // transaction.
     appendKeyed(log, producers, [{ key: 'first', value: 'x'.repeat(700) }])
     appendKeyed(log, producers, [{ key: 'a', value: 'x' }], { writer: expired })
     appendKeyed(log, producers, [{ key: 'last', value: 'x' }])
     appendKeyed(log, producers, [{ key: 'second', value: 'x'.repeat(700) }])
     appendMarker(log, producers, expired, true)
-    await producers.expire(NOW_MS + 2000, 1000, new Turn(environment))
+    await producers.expire(NOW_MS + 2000, 1000, new TimeSlice(environment))
     appendKeyed(log, producers, [{ key: 'b', value: 'x' }], { writer: active })
     appendMarker(log, producers, active, false)
     for (let pass = 0; pass < 6; pass++) {
       appendKeyed(log, producers, [{ key: 'a', value: 'x'.repeat(700) }])
       await flush(opened)
-      await compact(log, producers, { ...kept(opened), nowMs: NOW_MS + 2000 * pass })
+      await compact(log, producers, { ...persistProgress(opened), nowMs: NOW_MS + 2000 * pass })
     }
     expect(log.batches.purgedEnd).toBe(5)
     await directory.close()
     const disk = opened.fileSystem.kill()
     for (const path of await pathsOf(disk, '')) if (path.includes(lost)) await disk.unlink(path)
     const restored = await openCompacted(disk, CONFIG)
-    expect(restored.producers.firstOpenOffset(restored.log.endOffset)).toBe(null)
+    expect(restored.producers.firstUnstableOffset(restored.log.endOffset)).toBe(null)
   },
 )
 
 it('a journal that was truncated after a clean shutdown is rejected', async () => {
-  const disk = await written('close')
+  const disk = await writeAndStop('close')
   await overwrite(disk, '/data/raft.journal', Buffer.alloc(0))
-  await expect(reopened(disk)).rejects.toThrow('the journal is truncated or outdated')
+  await expect(reopen(disk)).rejects.toThrow('the journal is truncated or outdated')
 })
 
 it('a journal that was truncated after a crash is rejected', async () => {
@@ -259,14 +272,14 @@ it('a journal that was truncated after a crash is rejected', async () => {
   await until(() => environment.monotonicMs() >= endMs, { environment })
   const disk = fileSystem.kill()
   await overwrite(disk, '/data/raft.journal', disk.peek('/data/raft.journal').subarray(0, byteLength))
-  await expect(reopened(disk)).rejects.toThrow('the journal is truncated or outdated')
+  await expect(reopen(disk)).rejects.toThrow('the journal is truncated or outdated')
 })
 
 it('an import rebuilds a lost .txnindex, so that aborted records stay hidden', async () => {
-  const expected = await readCommitted(await reopened(await written('close')))
-  const disk = await written('close')
+  const expected = await readCommitted(await reopen(await writeAndStop('close')))
+  const disk = await writeAndStop('close')
   for (const path of await pathsOf(disk, '')) if (/raft\.|\.txnindex/.test(path)) await disk.unlink(path)
-  expect(await readCommitted(await reopened(disk))).toEqual(expected)
+  expect(await readCommitted(await reopen(disk))).toEqual(expected)
 })
 
 async function copyOf(disk: MemoryFileSystem): Promise<MemoryFileSystem> {

@@ -1,7 +1,7 @@
-import type { Identity, Permission } from '../../authorization/endpoints/access-model.ts'
-import { YEARLY } from '../../authorization/endpoints/fixtures.ts'
-import type { EndpointRig } from '../../authorization/endpoints/rig.ts'
-import { promised } from '../target.ts'
+import type { Identity, Permission } from '../../integration/authorization/endpoints/access-model.ts'
+import type { EndpointFixture } from '../../integration/authorization/endpoints/endpoint-fixture.ts'
+import { YEARLY } from '../../integration/authorization/endpoints/resource-fixtures.ts'
+import { invariant } from '../target.ts'
 
 /** The name of each definition, and the prefix of its topics. */
 const OWNED = 'owned'
@@ -12,19 +12,19 @@ const CATCH_UP_MS_MAX = 30_000
 /** A stored definition that acts with the permissions of its owner. */
 interface Definition {
   readonly path: string
-  body(rig: EndpointRig): object
+  body(fixture: EndpointFixture): object
   /** The permission to save it, which the owner does not have to keep. */
   readonly toSave: Permission
   /** The permissions that the owner needs at each use. */
   readonly toUse: readonly Permission[]
   /** Gives the definition work as the super user, and returns a check of whether the work was done. */
-  use?(rig: EndpointRig, id: string): Promise<() => Promise<boolean>>
+  use?(fixture: EndpointFixture, id: string): Promise<() => Promise<boolean>>
   /** Work that arrives during a pause is done after it. */
   readonly catchesUp?: boolean
 }
 
-async function recordsOf(rig: EndpointRig, topic: string): Promise<string> {
-  return rig.adminText(`GET /v1/topics/${topic}/records?limit=1000`)
+async function recordsOf(fixture: EndpointFixture, topic: string): Promise<string> {
+  return fixture.adminText(`GET /v1/topics/${topic}/records?limit=1000`)
 }
 
 export const DEFINITIONS: readonly Definition[] = [
@@ -34,9 +34,9 @@ export const DEFINITIONS: readonly Definition[] = [
     toSave: 'alter webhook owned',
     toUse: ['read topic owned.in', 'write topic owned.dlq'],
     catchesUp: true,
-    async use(rig, id) {
-      await rig.admin('POST /v1/topics/owned.in/records', { value: id })
-      return async () => rig.receiver.received.some(({ body }) => body.includes(id))
+    async use(fixture, id) {
+      await fixture.admin('POST /v1/topics/owned.in/records', { value: id })
+      return async () => fixture.receiver.received.some(({ body }) => body.includes(id))
     },
   },
   {
@@ -44,10 +44,10 @@ export const DEFINITIONS: readonly Definition[] = [
     body: () => ({ pattern: YEARLY, target: { topic: 'owned.runs', value: 'x' } }),
     toSave: 'alter schedule owned',
     toUse: ['write topic owned.runs'],
-    async use(rig) {
-      const before = await recordsOf(rig, 'owned.runs')
-      await rig.adminText('POST /v1/schedules/owned/trigger')
-      return async () => (await recordsOf(rig, 'owned.runs')) !== before
+    async use(fixture) {
+      const before = await recordsOf(fixture, 'owned.runs')
+      await fixture.adminText('POST /v1/schedules/owned/trigger')
+      return async () => (await recordsOf(fixture, 'owned.runs')) !== before
     },
   },
   {
@@ -55,11 +55,11 @@ export const DEFINITIONS: readonly Definition[] = [
     body: () => ({ limit: 1, window: '1d', events: 'owned.events' }),
     toSave: 'alter limit owned',
     toUse: ['write topic owned.events', 'read limit owned'],
-    async use(rig, key) {
-      const check = () => rig.adminText('POST /v1/limit-checks?domain=owned', { name: 'api', key })
+    async use(fixture, key) {
+      const check = () => fixture.adminText('POST /v1/limit-checks?domain=owned', { name: 'api', key })
       await check()
-      promised((await check()).startsWith('429'), 'a limit applies even while its events are paused')
-      return async () => (await recordsOf(rig, 'owned.events')).includes(key)
+      invariant((await check()).startsWith('429'), 'a limit must apply even while its events are paused')
+      return async () => (await recordsOf(fixture, 'owned.events')).includes(key)
     },
   },
   {
@@ -70,34 +70,37 @@ export const DEFINITIONS: readonly Definition[] = [
   },
 ]
 
-/** Models the owner of each definition, and validates that a definition works exactly while its owner has the permissions. */
+/**
+ * Models the owner of each definition, and validates that a definition works exactly while its owner has the
+ * permissions.
+ */
 export class OwnedDefinitions {
-  readonly #rig: EndpointRig
+  readonly #fixture: EndpointFixture
   /** null: the owner was deleted. A definition without an entry belongs to the super user. */
   readonly #owners = new Map<Definition, Identity | null>()
   readonly #pending: (() => Promise<boolean>)[] = []
   #useCount = 0
 
-  constructor(rig: EndpointRig) {
-    this.#rig = rig
+  constructor(fixture: EndpointFixture) {
+    this.#fixture = fixture
   }
 
   async create(): Promise<void> {
-    await this.#rig.createTopics(['in', 'dlq', 'runs', 'events'].map((end) => `${OWNED}.${end}`))
+    await this.#fixture.createTopics(['in', 'dlq', 'runs', 'events'].map((end) => `${OWNED}.${end}`))
     await this.#takeOver()
   }
 
   /** Tries to save a definition as a client that is authenticated. */
   async save(definition: Definition, identity: Identity): Promise<void> {
-    const rig = this.#rig
+    const fixture = this.#fixture
     const { path, toSave, toUse } = definition
-    const isAllowed = [toSave, ...toUse].every(rig.model.permissionsOf(identity))
-    const { outcome, text } = await rig.done(
-      rig.clients.http(identity, `PUT ${path}`, JSON.stringify(definition.body(rig))),
+    const isAllowed = [toSave, ...toUse].every(fixture.model.permissionsOf(identity))
+    const { outcome, text } = await fixture.done(
+      fixture.clients.http(identity, `PUT ${path}`, JSON.stringify(definition.body(fixture))),
     )
-    promised(
+    invariant(
       outcome === (isAllowed ? 'succeeded' : 'denied'),
-      `${identity.user} ${isAllowed ? 'can' : 'cannot'} save ${path}: ${text}`,
+      `${identity.user} ${isAllowed ? 'must' : 'must not'} be able to save ${path}: ${text}`,
     )
     if (isAllowed) this.#owners.set(definition, identity)
   }
@@ -110,11 +113,11 @@ export class OwnedDefinitions {
   /** Validates the status of every definition. */
   async checkStatus(): Promise<void> {
     for (const definition of DEFINITIONS) {
-      const text = await this.#rig.adminText(`GET ${definition.path}`)
+      const text = await this.#fixture.adminText(`GET ${definition.path}`)
       const isPaused = this.#isPaused(definition)
-      promised(
+      invariant(
         text.includes('"blocked_reason":"') === isPaused,
-        `${definition.path} is ${isPaused ? 'paused' : 'active'}: ${text}`,
+        `${definition.path} must be ${isPaused ? 'paused' : 'active'}: ${text}`,
       )
     }
   }
@@ -124,14 +127,14 @@ export class OwnedDefinitions {
     const checks = new Map<Definition, () => Promise<boolean>>()
     for (const definition of DEFINITIONS)
       if (definition.use !== undefined)
-        checks.set(definition, await definition.use(this.#rig, `use-${++this.#useCount}.`))
-    await this.#rig.pass(ACTION_MS)
+        checks.set(definition, await definition.use(this.#fixture, `use-${++this.#useCount}.`))
+    await this.#fixture.pass(ACTION_MS)
     for (const [definition, isDone] of checks)
       if (!this.#isPaused(definition))
-        await this.#await(isDone, `${definition.path} works while it is active`)
+        await this.#await(isDone, `${definition.path} must work while it is active`)
     for (const [definition, isDone] of checks) {
       if (!this.#isPaused(definition)) continue
-      promised(!(await isDone()), `${definition.path} does nothing while it is paused`)
+      invariant(!(await isDone()), `${definition.path} must do nothing while it is paused`)
       if (definition.catchesUp) this.#pending.push(isDone)
     }
   }
@@ -140,24 +143,24 @@ export class OwnedDefinitions {
   async finish(): Promise<void> {
     await this.#takeOver()
     await this.checkStatus()
-    for (const isDone of this.#pending) await this.#await(isDone, 'a paused webhook loses no record')
+    for (const isDone of this.#pending) await this.#await(isDone, 'a paused webhook lost a record')
   }
 
   async #takeOver(): Promise<void> {
-    for (const { path, body } of DEFINITIONS) await this.#rig.admin(`PUT ${path}`, body(this.#rig))
+    for (const { path, body } of DEFINITIONS) await this.#fixture.admin(`PUT ${path}`, body(this.#fixture))
     this.#owners.clear()
   }
 
   #isPaused(definition: Definition): boolean {
     const owner = this.#owners.get(definition)
     if (owner === undefined) return false
-    return owner === null || !definition.toUse.every(this.#rig.model.permissionsOf(owner))
+    return owner === null || !definition.toUse.every(this.#fixture.model.permissionsOf(owner))
   }
 
-  async #await(isDone: () => Promise<boolean>, what: string): Promise<void> {
+  async #await(isDone: () => Promise<boolean>, label: string): Promise<void> {
     for (let waitedMs = 0; !(await isDone()); waitedMs += ACTION_MS) {
-      promised(waitedMs < CATCH_UP_MS_MAX, what)
-      await this.#rig.pass(ACTION_MS)
+      invariant(waitedMs < CATCH_UP_MS_MAX, label)
+      await this.#fixture.pass(ACTION_MS)
     }
   }
 }

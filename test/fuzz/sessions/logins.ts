@@ -7,24 +7,24 @@ import {
 } from '../../../src/protocol/api.ts'
 import { ScramClient, ScramPassword } from '../../../src/protocol/scram/client.ts'
 import { clientProof, type ScramMechanism } from '../../../src/protocol/scram/keys.ts'
-import type { Chance } from '../chance.ts'
-import { mutated } from '../mutation.ts'
-import { promised } from '../target.ts'
-import { MARK, USERS } from './requests.ts'
-import type { Visitor, World } from './world.ts'
+import { mutated } from '../mutate-bytes.ts'
+import type { Random } from '../random.ts'
+import { invariant } from '../target.ts'
+import type { BrokerSimulation, RawClient } from './broker-simulation.ts'
+import { CANARY, USERS } from './requests.ts'
 
 const MECHANISMS: readonly ScramMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
 const NONCE_BYTES = 18
-const NOTHING: Buffer = Buffer.alloc(0)
+const EMPTY: Buffer = Buffer.alloc(0)
 
-/** The password of a user. It is in no answer, and in no line of the log. */
+/** Returns a user's password, which must never appear in a response or log line. */
 export function passwordOf(user: string): string {
-  return `${MARK}p-of-${user}`
+  return `${CANARY}p-of-${user}`
 }
 
 const passwords = new Map<string, ScramPassword>()
 
-/** Kept, with what it is for the salts of the broker. */
+/** Caches password objects, so that their salted hashes are reused. */
 function scramPassword(mechanism: ScramMechanism, text: string): ScramPassword {
   const key = `${mechanism} ${text}`
   const password = passwords.get(key) ?? new ScramPassword(mechanism, text)
@@ -32,103 +32,125 @@ function scramPassword(mechanism: ScramMechanism, text: string): ScramPassword {
   return password
 }
 
-/** The messages between a client that logs in and the broker, framed as old clients or as new ones have it. */
-class Conversation {
-  readonly #world: World
-  readonly #visitor: Visitor
+/** The client side of a SASL exchange, with raw tokens (handshake v0) or SaslAuthenticate requests (v1). */
+class SaslExchange {
+  readonly #simulation: BrokerSimulation
+  readonly #client: RawClient
   readonly #isFramed: boolean
 
-  constructor(world: World, visitor: Visitor, isFramed: boolean) {
-    this.#world = world
-    this.#visitor = visitor
+  constructor(simulation: BrokerSimulation, client: RawClient, isFramed: boolean) {
+    this.#simulation = simulation
+    this.#client = client
     this.#isFramed = isFramed
   }
 
-  /** Whether the broker knows the mechanism. */
-  async begin(mechanism: string): Promise<boolean> {
+  /** Returns whether the broker supports the mechanism. */
+  async handshake(mechanism: string): Promise<boolean> {
     const version = this.#isFramed ? 1 : 0
-    this.#visitor.send(frameOf('SaslHandshake', version, { mechanism }))
-    const frame = await answerTo(this.#world, this.#visitor)
+    this.#client.send(frameOf('SaslHandshake', version, { mechanism }))
+    const frame = await nextResponse(this.#simulation, this.#client)
     return frame !== null && decodeResponse(API_TABLE.SaslHandshake, version, 0, frame).errorCode === 0
   }
 
-  /** The broker's next message; null: it has refused. `behind`: bytes that are sent in the same breath. */
-  async say(message: Buffer, behind: Buffer = NOTHING): Promise<Buffer | null> {
-    const framed = this.#isFramed ? frameOf('SaslAuthenticate', 2, { authBytes: message }) : sized(message)
-    this.#visitor.send(Buffer.concat([framed, behind]))
-    const frame = await answerTo(this.#world, this.#visitor)
+  /**
+   * Sends a SASL message and `trailingBytes` in one write. Returns the broker's message, or null if it
+   * rejected the login.
+   */
+  async send(message: Buffer, trailingBytes: Buffer = EMPTY): Promise<Buffer | null> {
+    const framed = this.#isFramed
+      ? frameOf('SaslAuthenticate', 2, { authBytes: message })
+      : withSizePrefix(message)
+    this.#client.send(Buffer.concat([framed, trailingBytes]))
+    const frame = await nextResponse(this.#simulation, this.#client)
     if (frame === null || !this.#isFramed) return frame
     const { errorCode, authBytes } = decodeResponse(API_TABLE.SaslAuthenticate, 2, 0, frame)
     return errorCode === 0 ? authBytes : null
   }
 }
 
-/** Logs a client in as it should be done. True: the broker has taken it. */
+/** Authenticates with valid credentials, and returns whether the broker accepted them. */
 export async function logIn(
-  chance: Chance,
-  world: World,
-  visitor: Visitor,
+  random: Random,
+  simulation: BrokerSimulation,
+  rawClient: RawClient,
   user: string,
-  behind?: Buffer,
+  trailingBytes?: Buffer,
 ): Promise<boolean> {
-  const talk = new Conversation(world, visitor, chance.is(0.8))
-  if (chance.is(0.2)) {
-    if (!(await talk.begin('PLAIN'))) return false
-    const authorizationId = chance.is(0.3) ? user : ''
-    return (await talk.say(Buffer.from(`${authorizationId}\0${user}\0${passwordOf(user)}`), behind)) !== null
+  const exchange = new SaslExchange(simulation, rawClient, random.chance(0.8))
+  if (random.chance(0.2)) {
+    if (!(await exchange.handshake('PLAIN'))) return false
+    const authorizationId = random.chance(0.3) ? user : ''
+    return (
+      (await exchange.send(
+        Buffer.from(`${authorizationId}\0${user}\0${passwordOf(user)}`),
+        trailingBytes,
+      )) !== null
+    )
   }
-  const mechanism = chance.pick(MECHANISMS)
-  if (!(await talk.begin(mechanism))) return false
-  const nonce = chance.bytes(NONCE_BYTES).toString('base64')
+  const mechanism = random.pick(MECHANISMS)
+  if (!(await exchange.handshake(mechanism))) return false
+  const nonce = random.bytes(NONCE_BYTES).toString('base64')
   const client = new ScramClient({ user, password: scramPassword(mechanism, passwordOf(user)), nonce })
-  const first = await talk.say(client.first)
+  const first = await exchange.send(client.firstMessage)
   if (first === null) return false
-  const final = await talk.say(await client.answer(first), behind)
+  const final = await exchange.send(await client.respond(first), trailingBytes)
   if (final === null) return false
-  client.check(final)
+  client.verifyServerFinal(final)
   return true
 }
 
-/** Tries to get in without the password of the user, or in ways that are none. Throws where the broker takes it. */
-export async function breakIn(chance: Chance, world: World, visitor: Visitor): Promise<string> {
-  const talk = new Conversation(world, visitor, chance.is(0.8))
-  const [name, attempt] = chance.pick(ATTEMPTS)
-  const result = await attempt(chance, talk, chance.pick([...USERS, 'root', 'nobody']))
-  promised(result === null, `nobody gets in: ${name}`)
+/** Tries a random invalid login and returns its name. Throws if the broker accepts it. */
+export async function tryInvalidLogin(
+  random: Random,
+  simulation: BrokerSimulation,
+  client: RawClient,
+): Promise<string> {
+  const exchange = new SaslExchange(simulation, client, random.chance(0.8))
+  const [name, attempt] = random.pick(ATTEMPTS)
+  const result = await attempt(random, exchange, random.pick([...USERS, 'root', 'nobody']))
+  invariant(result === null, `an invalid login succeeded: ${name}`)
   return name
 }
 
-type Attempt = (chance: Chance, talk: Conversation, user: string) => Promise<Buffer | null>
+type Attempt = (random: Random, exchange: SaslExchange, user: string) => Promise<Buffer | null>
 
-/** Begins a login by SCRAM and lets `change` make the last message of it. */
-function byScram(
+/** Returns a SCRAM login attempt in which `change` builds the client-final message. */
+function scramAttempt(
   change: (
-    chance: Chance,
-    made: { readonly final: Buffer; readonly first: Buffer; readonly server: Buffer; readonly nonce: string },
+    random: Random,
+    messages: {
+      readonly final: Buffer
+      readonly first: Buffer
+      readonly server: Buffer
+      readonly nonce: string
+    },
     password: ScramPassword,
   ) => Promise<Buffer> | Buffer,
-  options: { readonly isKnown?: boolean; readonly begins?: (first: Buffer, user: string) => Buffer } = {},
+  options: {
+    readonly hasPassword?: boolean
+    readonly rewriteFirst?: (first: Buffer, user: string) => Buffer
+  } = {},
 ): Attempt {
-  return async (chance, talk, user) => {
-    const mechanism = chance.pick(MECHANISMS)
-    if (!(await talk.begin(mechanism))) return null
-    const nonce = chance.bytes(NONCE_BYTES).toString('base64')
-    const password = scramPassword(mechanism, options.isKnown === true ? passwordOf(user) : 'wrong')
+  return async (random, exchange, user) => {
+    const mechanism = random.pick(MECHANISMS)
+    if (!(await exchange.handshake(mechanism))) return null
+    const nonce = random.bytes(NONCE_BYTES).toString('base64')
+    const password = scramPassword(mechanism, options.hasPassword === true ? passwordOf(user) : 'wrong')
     const client = new ScramClient({ user, password, nonce })
-    const first = options.begins?.(client.first, user) ?? client.first
-    const server = await talk.say(first)
+    const first = options.rewriteFirst?.(client.firstMessage, user) ?? client.firstMessage
+    const server = await exchange.send(first)
     if (server === null) return null
-    const final = await client.answer(server)
-    return talk.say(await change(chance, { final, first, server, nonce }, password))
+    const final = await client.respond(server)
+    return exchange.send(await change(random, { final, first, server, nonce }, password))
   }
 }
 
-const plain =
-  (message: (user: string, chance: Chance) => string): Attempt =>
-  async (chance, talk, user) =>
-    (await talk.begin('PLAIN')) ? talk.say(Buffer.from(message(user, chance))) : null
+const plainAttempt =
+  (message: (user: string, random: Random) => string): Attempt =>
+  async (random, exchange, user) =>
+    (await exchange.handshake('PLAIN')) ? exchange.send(Buffer.from(message(user, random))) : null
 
-/** The last message of SCRAM over another nonce than the broker's, with the proof that belongs to it. */
+/** Builds a SCRAM client-final message with the given nonce and a matching proof. */
 async function withNonce(
   nonce: string,
   { first, server }: { readonly first: Buffer; readonly server: Buffer },
@@ -144,90 +166,111 @@ async function withNonce(
 }
 
 const ATTEMPTS: readonly (readonly [string, Attempt])[] = [
-  ['a wrong password by SCRAM', byScram((_chance, { final }) => final)],
-  ['a proof that was changed', byScram((chance, { final }) => other(chance, final), { isKnown: true })],
-  ['an empty proof', byScram((_chance, { final }) => Buffer.from(final.toString().replace(/p=.*$/, 'p=')))],
+  ['a wrong SCRAM password', scramAttempt((_random, { final }) => final)],
   [
-    "the client's own nonce alone",
-    byScram((_chance, made, password) => withNonce(made.nonce, made, password), { isKnown: true }),
+    'a corrupt proof',
+    scramAttempt((random, { final }) => corruptProof(random, final), { hasPassword: true }),
+  ],
+  [
+    'an empty proof',
+    scramAttempt((_random, { final }) => Buffer.from(final.toString().replace(/p=.*$/, 'p='))),
+  ],
+  [
+    'a nonce without the server part',
+    scramAttempt((_random, messages, password) => withNonce(messages.nonce, messages, password), {
+      hasPassword: true,
+    }),
   ],
   [
     'the nonce of another login',
-    byScram((_chance, made, password) => withNonce(`${made.nonce}AAAAAAAAAAAAAAAAAAAAAAAA`, made, password), {
-      isKnown: true,
-    }),
-  ],
-  [
-    'the name of another by SCRAM',
-    byScram((_chance, { final }) => final, {
-      isKnown: true,
-      begins: (first, user) => Buffer.from(first.toString().replace('n,,', `n,a=${user}x,`)),
-    }),
-  ],
-  [
-    'a password for a token',
-    byScram(
-      (_chance, made, password) => withNonce(/r=([^,]*)/.exec(made.server.toString())![1]!, made, password),
+    scramAttempt(
+      (_random, messages, password) =>
+        withNonce(`${messages.nonce}AAAAAAAAAAAAAAAAAAAAAAAA`, messages, password),
       {
-        isKnown: true,
-        begins: (first) => Buffer.concat([first, Buffer.from(',tokenauth=true')]),
+        hasPassword: true,
       },
     ),
   ],
   [
-    'the last message first',
-    async (chance, talk) =>
-      (await talk.begin(chance.pick(MECHANISMS))) ? talk.say(Buffer.from('c=biws,r=x,p=')) : null,
+    'SCRAM with another authorization ID',
+    scramAttempt((_random, { final }) => final, {
+      hasPassword: true,
+      rewriteFirst: (first, user) => Buffer.from(first.toString().replace('n,,', `n,a=${user}x,`)),
+    }),
   ],
-  ['a wrong password', plain((user) => `\0${user}\0wrong`)],
   [
-    'the password of another',
-    async (chance, talk, user) => {
-      const other = chance.pick(USERS.filter((name) => name !== user))
-      if (!(await talk.begin('PLAIN'))) return null
-      return talk.say(Buffer.from(`\0${user}\0${passwordOf(other)}`))
-    },
-  ],
-  ['no password', plain((user) => `\0${user}\0`)],
-  ['the name of another', plain((user) => `root\0${user}x\0${passwordOf(user)}`)],
-  [
-    'two names',
-    plain(
-      (user, chance) =>
-        `${user === 'root' ? 'bob' : 'root'}\0${user}\0${chance.is(0.5) ? passwordOf(user) : ''}`,
+    'a user password as a delegation token',
+    scramAttempt(
+      (_random, messages, password) =>
+        withNonce(/r=([^,]*)/.exec(messages.server.toString())![1]!, messages, password),
+      {
+        hasPassword: true,
+        rewriteFirst: (first) => Buffer.concat([first, Buffer.from(',tokenauth=true')]),
+      },
     ),
   ],
-  ['too many parts', plain((user) => `\0${user}\0${passwordOf(user)}\0`)],
+  [
+    'the client-final message first',
+    async (random, exchange) =>
+      (await exchange.handshake(random.pick(MECHANISMS)))
+        ? exchange.send(Buffer.from('c=biws,r=x,p='))
+        : null,
+  ],
+  ['a wrong password', plainAttempt((user) => `\0${user}\0wrong`)],
+  [
+    'the password of another user',
+    async (random, exchange, user) => {
+      const other = random.pick(USERS.filter((name) => name !== user))
+      if (!(await exchange.handshake('PLAIN'))) return null
+      return exchange.send(Buffer.from(`\0${user}\0${passwordOf(other)}`))
+    },
+  ],
+  ['no password', plainAttempt((user) => `\0${user}\0`)],
+  [
+    'an unknown user with the authorization ID root',
+    plainAttempt((user) => `root\0${user}x\0${passwordOf(user)}`),
+  ],
+  [
+    'PLAIN with another authorization ID',
+    plainAttempt(
+      (user, random) =>
+        `${user === 'root' ? 'bob' : 'root'}\0${user}\0${random.chance(0.5) ? passwordOf(user) : ''}`,
+    ),
+  ],
+  ['too many PLAIN fields', plainAttempt((user) => `\0${user}\0${passwordOf(user)}\0`)],
   [
     'noise',
-    async (chance, talk) =>
-      (await talk.begin(chance.pick(['PLAIN', ...MECHANISMS])))
-        ? talk.say(chance.bytes(1 + chance.length(300)))
+    async (random, exchange) =>
+      (await exchange.handshake(random.pick(['PLAIN', ...MECHANISMS])))
+        ? exchange.send(random.bytes(1 + random.length(300)))
         : null,
   ],
   [
-    'a broker without its key',
-    async (chance, talk) => {
-      if (!(await talk.begin('MILLRACE-CLUSTER')) || (await talk.say(chance.bytes(32))) === null) return null
-      return talk.say(chance.bytes(32))
+    'a broker login without the cluster key',
+    async (random, exchange) => {
+      if (!(await exchange.handshake('MILLRACE-CLUSTER')) || (await exchange.send(random.bytes(32))) === null)
+        return null
+      return exchange.send(random.bytes(32))
     },
   ],
 ]
 
-/** Changed so that it is another message: what stands behind the last full group of base64 says nothing. */
-function other(chance: Chance, final: Buffer): Buffer {
+/**
+ * Mutates the decoded proof, because a change at the end of the base64 text might decode to the same bytes.
+ */
+function corruptProof(random: Random, final: Buffer): Buffer {
   const proofAt = final.indexOf(',p=') + 3
   const proof = Buffer.from(final.toString('latin1', proofAt), 'base64')
-  const changed = mutated(chance, proof)
+  const changed = mutated(random, proof)
   if (changed.equals(proof)) changed[0]! ^= 1
   return Buffer.concat([final.subarray(0, proofAt), Buffer.from(changed.toString('base64'))])
 }
 
-/** The next answer; null: the connection is closed. */
-async function answerTo(world: World, visitor: Visitor): Promise<Buffer | null> {
-  const isThere = await world.until(() => visitor.frameCount > 0 || visitor.isClosed)
-  promised(isThere, 'whoever logs in is answered')
-  return visitor.next() ?? null
+/** Returns the next response, or null if the connection was closed. */
+async function nextResponse(simulation: BrokerSimulation, client: RawClient): Promise<Buffer | null> {
+  const hasResponded = await simulation.until(() => client.frameCount > 0 || client.isClosed)
+  invariant(hasResponded, 'a login request got no response')
+  return client.next() ?? null
 }
 
 function frameOf<Name extends ApiName>(
@@ -238,7 +281,7 @@ function frameOf<Name extends ApiName>(
   return Buffer.concat(encodeRequest(API_TABLE[name], version, 0, 'fuzz', request).pieces as Buffer[])
 }
 
-function sized(message: Buffer): Buffer {
+function withSizePrefix(message: Buffer): Buffer {
   const size = Buffer.alloc(4)
   size.writeInt32BE(message.length)
   return Buffer.concat([size, message])

@@ -1,33 +1,32 @@
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 
-/** The broker's end of a client's connection, without a network: what it writes is heard at once. */
+/** An in-memory socket for the broker's end of a connection. Writes reach the client synchronously. */
 export class MemorySocket extends EventEmitter {
   readonly remoteAddress: string
   readonly remotePort = 50_000
   readonly localAddress = '127.0.0.1'
   readonly localPort = 9092
-  /** Every write is taken whole. */
+  /** Always 0, because writes are never buffered. */
   readonly writableLength = 0
   bytesRead = 0
   destroyed = false
-  readonly #heard: (bytes: Buffer) => void
+  readonly #onWrite: (bytes: Buffer) => void
   readonly #unread: Buffer[] = []
   #isPaused = true
 
-  /** `heard`: what the broker sends, borrowed. */
-  constructor(host: string, heard: (bytes: Buffer) => void) {
+  /** `onWrite` receives the broker's output. The buffer is valid only during the call. */
+  constructor(host: string, onWrite: (bytes: Buffer) => void) {
     super()
     this.remoteAddress = host
-    this.#heard = heard
+    this.#onWrite = onWrite
   }
 
-  /** As the broker's code knows sockets. */
   get asSocket(): Socket {
     return this as unknown as Socket
   }
 
-  /** Takes bytes of the client. */
+  /** Delivers bytes from the client to the broker. */
   receive(bytes: Buffer): void {
     if (this.destroyed) return
     this.bytesRead += bytes.length
@@ -55,9 +54,9 @@ export class MemorySocket extends EventEmitter {
 
   uncork(): void {}
 
-  write(bytes: Buffer, taken?: (error?: Error | null) => void): boolean {
-    if (!this.destroyed) this.#heard(bytes)
-    if (taken !== undefined) process.nextTick(taken)
+  write(bytes: Buffer, callback?: (error?: Error | null) => void): boolean {
+    if (!this.destroyed) this.#onWrite(bytes)
+    if (callback !== undefined) process.nextTick(callback)
     return true
   }
 

@@ -2,13 +2,16 @@ import type { ApiName } from '../../../src/protocol/api.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import type { AnyField, Fields } from '../../../src/protocol/schema.ts'
 import { hostileBatch } from '../batches.ts'
-import type { Chance } from '../chance.ts'
 import { messageOf } from '../decoders.ts'
 import { covers, defaultOf, type Values } from '../message-values.ts'
-import { ALLOW, CLUSTER, DENY, LITERAL, PREFIXED } from './rights.ts'
+import type { Random } from '../random.ts'
+import { ALLOW, CLUSTER, DENY, LITERAL, PREFIXED } from './acl-model.ts'
 
-/** Everything that hides something has a name that begins so, then a letter for its kind, and a digit. No random bytes are likely to hold it. */
-export const MARK = 'ZqXj'
+/**
+ * The prefix of every protected name and secret, used to detect leaks. A letter for the kind and a digit
+ * follow it. Random bytes are unlikely to contain it.
+ */
+export const CANARY = 'ZqXj'
 
 export const TOPICS = ['ZqXjt0', 'ZqXjt1', 'ZqXjt2', 'ZqXjt3', 'ZqXjt4'] as const
 export const GROUPS = ['ZqXjg0', 'ZqXjg1', 'ZqXjg2'] as const
@@ -18,7 +21,7 @@ export const HOSTS = ['10.0.0.1', '10.0.0.2'] as const
 
 const LEARNED_MAX = 12
 const DEPTH_MAX = 5
-/** Fields of answers that later requests are made with, whoever sends them. */
+/** Response fields whose values any client may reuse in later requests. */
 const LEARNED = new Set([
   'memberId',
   'generationId',
@@ -29,8 +32,8 @@ const LEARNED = new Set([
   'hmac',
 ])
 
-/** The members, producers and ids of topics that answers have told of, whoever they were for. */
-export class Learned {
+/** Member, producer and topic IDs collected from the responses to all clients. */
+export class LearnedValues {
   readonly #values = new Map<string, unknown[]>()
 
   add(name: string, value: unknown): void {
@@ -41,88 +44,99 @@ export class Learned {
     if (values.length > LEARNED_MAX) values.shift()
   }
 
-  addAll(answer: unknown): void {
-    if (Array.isArray(answer)) for (const part of answer) this.addAll(part)
-    else if (typeof answer === 'object' && answer !== null && !Buffer.isBuffer(answer))
-      for (const [name, value] of Object.entries(answer)) {
+  addAll(response: unknown): void {
+    if (Array.isArray(response)) for (const part of response) this.addAll(part)
+    else if (typeof response === 'object' && response !== null && !Buffer.isBuffer(response))
+      for (const [name, value] of Object.entries(response)) {
         if (LEARNED.has(name)) this.add(name, Buffer.isBuffer(value) ? Buffer.from(value) : value)
         else this.addAll(value)
       }
   }
 
-  some(chance: Chance, name: string): unknown {
+  pick(random: Random, name: string): unknown {
     const values = this.#values.get(name)
-    return values === undefined ? undefined : chance.pick(values)
+    return values === undefined ? undefined : random.pick(values)
   }
 }
 
-/** A request that might do something, were its client allowed to. */
-export function plausibleRequest(chance: Chance, api: ApiName, version: number, learned: Learned): Values {
-  return fieldsOf(messageOf(`${api}Request`).fields, { chance, api, version, learned }, '', 0)
+/** Generates a request that is likely to have an effect if it is authorized. */
+export function plausibleRequest(
+  random: Random,
+  api: ApiName,
+  version: number,
+  learned: LearnedValues,
+): Values {
+  return fieldsOf(messageOf(`${api}Request`).fields, { random, api, version, learned }, '', 0)
 }
 
-interface Making {
-  readonly chance: Chance
+interface GenerationContext {
+  readonly random: Random
   readonly api: ApiName
   readonly version: number
-  readonly learned: Learned
+  readonly learned: LearnedValues
 }
 
-function fieldsOf(fields: Fields, making: Making, parent: string, depth: number): Values {
+function fieldsOf(fields: Fields, context: GenerationContext, parent: string, depth: number): Values {
   const values: Values = {}
   for (const [name, field] of Object.entries(fields))
-    values[name] = covers(field.versions, making.version)
-      ? fieldValue(name, field, making, parent, depth)
+    values[name] = covers(field.versions, context.version)
+      ? fieldValue(name, field, context, parent, depth)
       : defaultOf(field)
   return values
 }
 
-function fieldValue(name: string, field: AnyField, making: Making, parent: string, depth: number): unknown {
-  const { chance, version, learned } = making
-  if (field.nullable !== undefined && covers(field.nullable, version) && chance.is(0.2)) return null
-  if (field.tag !== undefined && chance.is(0.7)) return defaultOf(field)
+function fieldValue(
+  name: string,
+  field: AnyField,
+  context: GenerationContext,
+  parent: string,
+  depth: number,
+): unknown {
+  const { random, version, learned } = context
+  if (field.nullable !== undefined && covers(field.nullable, version) && random.chance(0.2)) return null
+  if (field.tag !== undefined && random.chance(0.7)) return defaultOf(field)
   switch (field.type) {
     case 'struct':
-      return fieldsOf(field.fields!, making, name, depth + 1)
+      return fieldsOf(field.fields!, context, name, depth + 1)
     case 'array': {
       const { element } = field
-      const count = depth >= DEPTH_MAX ? 0 : chance.pick([1, 1, 1, 2, 2, 3, 0])
+      const count = depth >= DEPTH_MAX ? 0 : random.pick([1, 1, 1, 2, 2, 3, 0])
       return Array.from({ length: count }, () =>
         element!.fields === undefined
-          ? fieldValue(name, element!, making, parent, depth + 1)
-          : fieldsOf(element!.fields, making, name, depth + 1),
+          ? fieldValue(name, element!, context, parent, depth + 1)
+          : fieldsOf(element!.fields, context, name, depth + 1),
       )
     }
     case 'records':
-      return recordsOf(chance, learned)
+      return recordsOf(random, learned)
     case 'bytes':
       return (
-        (name === 'hmac' ? (learned.some(chance, name) as Buffer) : undefined) ??
-        chance.bytes(chance.length(60))
+        (name === 'hmac' ? (learned.pick(random, name) as Buffer) : undefined) ??
+        random.bytes(random.length(60))
       )
     case 'uuid':
-      return (chance.is(0.9) ? learned.some(chance, 'topicId') : undefined) ?? '\0'.repeat(16)
+      return (random.chance(0.9) ? learned.pick(random, 'topicId') : undefined) ?? '\0'.repeat(16)
     case 'string':
-      return textOf(name, parent, making)
+      return textOf(name, parent, context)
     case 'bool':
-      return chance.is(0.5)
+      return random.chance(0.5)
     case 'float64':
       return 1e9
     default:
-      return numberOf(name, making)
+      return numberOf(name, context)
   }
 }
 
-function recordsOf(chance: Chance, learned: Learned): Buffer {
-  if (chance.is(0.05)) return hostileBatch(chance)
+function recordsOf(random: Random, learned: LearnedValues): Buffer {
+  if (random.chance(0.05)) return hostileBatch(random)
   const records = [{ timestamp: 1_700_000_000_000, key: null, value: Buffer.from('attack') }]
-  if (chance.is(0.5)) return encodeBatch({ records })
+  if (random.chance(0.5)) return encodeBatch({ records })
   return encodeBatch({
     records,
-    producerId: (learned.some(chance, 'producerId') as number | undefined) ?? 0,
-    producerEpoch: (learned.some(chance, 'producerEpoch') as number | undefined) ?? 0,
-    baseSequence: chance.below(2),
-    isTransactional: chance.is(0.7),
+    producerId: (learned.pick(random, 'producerId') as number | undefined) ?? 0,
+    producerEpoch: (learned.pick(random, 'producerEpoch') as number | undefined) ?? 0,
+    baseSequence: random.below(2),
+    isTransactional: random.chance(0.7),
   })
 }
 
@@ -138,7 +152,13 @@ const GROUP_FIELDS = new Set(['groupId', 'groupsNames', 'groupIds', 'groups'])
 const TRANSACTION_FIELDS = new Set(['transactionalId', 'transactionalIds', 'v3AndBelowTransactionalId'])
 const USER_FIELDS = new Set(['principalName', 'ownerPrincipalName', 'user', 'entityName', 'match'])
 const USER_PARENTS = new Set(['users', 'deletions', 'upsertions'])
-const OPTIONS = ['retention.ms', 'cleanup.policy', 'max.message.bytes', 'log.retention.ms', 'delayed.target']
+const CONFIG_NAMES = [
+  'retention.ms',
+  'cleanup.policy',
+  'max.message.bytes',
+  'log.retention.ms',
+  'delayed.target',
+]
 const TEXTS: Readonly<Record<string, readonly string[]>> = {
   protocolType: ['consumer'],
   protocolName: ['range'],
@@ -148,28 +168,28 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
   principalFilter: USERS.map((user) => `User:${user}`),
   host: ['*', ...HOSTS],
   hostFilter: ['*', ...HOSTS],
-  resourceName: [...TOPICS, ...GROUPS, ...TRANSACTIONS, CLUSTER, '1', '', MARK, '*'],
-  resourceNameFilter: [...TOPICS, ...GROUPS, ...TRANSACTIONS, CLUSTER, MARK, '*'],
+  resourceName: [...TOPICS, ...GROUPS, ...TRANSACTIONS, CLUSTER, '1', '', CANARY, '*'],
+  resourceNameFilter: [...TOPICS, ...GROUPS, ...TRANSACTIONS, CLUSTER, CANARY, '*'],
   key: [...GROUPS, ...TRANSACTIONS, 'producer_byte_rate'],
   coordinatorKeys: [...GROUPS, ...TRANSACTIONS],
   entityType: ['user', 'client-id'],
-  configurationKeys: OPTIONS,
+  configurationKeys: CONFIG_NAMES,
   value: ['100000000', 'delete', 'compact', '1048588', ...TOPICS],
   mechanism: ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'],
 }
 
-function textOf(name: string, parent: string, { chance, learned }: Making): string {
+function textOf(name: string, parent: string, { random, learned }: GenerationContext): string {
   if (TOPIC_FIELDS.has(name) || (name === 'name' && TOPIC_PARENTS.has(parent)))
-    return chance.is(0.03) ? '__consumer_offsets' : chance.pick(TOPICS)
-  if (GROUP_FIELDS.has(name)) return chance.pick(GROUPS)
-  if (TRANSACTION_FIELDS.has(name)) return chance.pick(TRANSACTIONS)
-  if (USER_FIELDS.has(name) || (name === 'name' && USER_PARENTS.has(parent))) return chance.pick(USERS)
-  if (name === 'name') return parent === 'configs' ? chance.pick(OPTIONS) : 'range'
-  if (name === 'memberId') return (learned.some(chance, name) as string | undefined) ?? ''
-  return chance.pick(TEXTS[name] ?? ['', 'x', '1'])
+    return random.chance(0.03) ? '__consumer_offsets' : random.pick(TOPICS)
+  if (GROUP_FIELDS.has(name)) return random.pick(GROUPS)
+  if (TRANSACTION_FIELDS.has(name)) return random.pick(TRANSACTIONS)
+  if (USER_FIELDS.has(name) || (name === 'name' && USER_PARENTS.has(parent))) return random.pick(USERS)
+  if (name === 'name') return parent === 'configs' ? random.pick(CONFIG_NAMES) : 'range'
+  if (name === 'memberId') return (learned.pick(random, name) as string | undefined) ?? ''
+  return random.pick(TEXTS[name] ?? ['', 'x', '1'])
 }
 
-const FEW = [0, 0, 1]
+const DEFAULT_NUMBERS = [0, 0, 1]
 const NUMBERS: Readonly<Record<string, readonly number[]>> = {
   acks: [-1, -1, -1, 1, 0],
   replicaId: [-1, -1, -1, 0, 1],
@@ -217,10 +237,10 @@ const NUMBERS: Readonly<Record<string, readonly number[]>> = {
 }
 const LEARNED_NUMBERS = new Set(['generationId', 'producerId', 'producerEpoch', 'sessionId'])
 
-function numberOf(name: string, { chance, learned }: Making): number {
-  const known = LEARNED_NUMBERS.has(name) && chance.is(0.8) ? learned.some(chance, name) : undefined
+function numberOf(name: string, { random, learned }: GenerationContext): number {
+  const known = LEARNED_NUMBERS.has(name) && random.chance(0.8) ? learned.pick(random, name) : undefined
   if (typeof known === 'number') return known
   if (name === 'partitions' || name.startsWith('partition'))
-    return NUMBERS[name] === undefined ? chance.pick(FEW) : chance.pick(NUMBERS[name])
-  return chance.pick(NUMBERS[name] ?? FEW)
+    return NUMBERS[name] === undefined ? random.pick(DEFAULT_NUMBERS) : random.pick(NUMBERS[name])
+  return random.pick(NUMBERS[name] ?? DEFAULT_NUMBERS)
 }

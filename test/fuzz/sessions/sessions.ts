@@ -1,25 +1,28 @@
 import { loadCompression } from '../../../src/protocol/compression.ts'
-import type { Chance } from '../chance.ts'
-import type { Target } from '../target.ts'
-import { Life } from './life.ts'
-import { hashAtOnce, World } from './world.ts'
+import type { Random } from '../random.ts'
+import type { FuzzTarget } from '../target.ts'
+import { BrokerSimulation, useSynchronousHashing } from './broker-simulation.ts'
+import { KafkaRun } from './kafka-run.ts'
 
-/** The requests of one life. */
+/** The number of requests in one run. */
 export const REQUESTS_MAX = 1_000
 
-/** The target of whole sessions: users with few rights, strangers and rules that change. Nobody does or sees what they may not. */
-export const sessions: Target = {
+/**
+ * Fuzzes authentication and authorization while ACLs change. No client may read or change anything without
+ * permission.
+ */
+export const sessions: FuzzTarget = {
   name: 'sessions',
   weight: 4,
-  async run(chance: Chance): Promise<string> {
+  async run(random: Random): Promise<string> {
     await loadCompression()
-    const release = hashAtOnce()
-    const world = await World.open(chance.below(2 ** 31))
+    const restoreHashing = useSynchronousHashing()
+    const simulation = await BrokerSimulation.open(random.below(2 ** 31))
     try {
-      await new Life(chance, world).live(REQUESTS_MAX)
+      await new KafkaRun(random, simulation).run(REQUESTS_MAX)
     } finally {
-      await world.close()
-      release()
+      await simulation.close()
+      restoreHashing()
     }
     return `${REQUESTS_MAX} requests`
   },

@@ -1,16 +1,20 @@
-import type { Identity } from '../../authorization/endpoints/access-model.ts'
-import type { EndpointRig } from '../../authorization/endpoints/rig.ts'
-import { promised } from '../target.ts'
+import type { Identity } from '../../integration/authorization/endpoints/access-model.ts'
+import type { EndpointFixture } from '../../integration/authorization/endpoints/endpoint-fixture.ts'
+import { invariant } from '../target.ts'
 
 const MEMORY_BYTES = 16 * 1024 * 1024
 const BATCHES_MAX = 1_000
 const BATCH = Array.from({ length: 100 }, (_, index) => ({ name: `${index}`.padEnd(200, 'x') }))
 
-/** Ends a service life with two users who share the counter service. Neither can take it, or its data, from the other. */
-export async function attackSharedState(rig: EndpointRig): Promise<void> {
-  const [attacker, victim] = (await rig.addUsers(['attacker', 'victim'])) as [Identity, Identity]
-  for (const acl of rig.model.acls) if (acl.isDeny && acl.principal === 'User:*') await rig.removeAcl(acl)
-  await rig.addAcls(
+/**
+ * Checks isolation between two users of the counter service. Neither may exhaust its memory or read the
+ * other's data.
+ */
+export async function attackSharedState(fixture: EndpointFixture): Promise<void> {
+  const [attacker, victim] = (await fixture.addUsers(['attacker', 'victim'])) as [Identity, Identity]
+  for (const acl of fixture.model.acls)
+    if (acl.isDeny && acl.principal === 'User:*') await fixture.removeAcl(acl)
+  await fixture.addAcls(
     [attacker, victim].flatMap(({ user }) =>
       ['write counter shared*', 'all topic *'].map((permission) => ({
         principal: `User:${user}`,
@@ -19,27 +23,25 @@ export async function attackSharedState(rig: EndpointRig): Promise<void> {
     ),
   )
   const send = (identity: Identity, line: string, body?: object, headers = {}) =>
-    rig.done(rig.clients.http(identity, line, JSON.stringify(body), headers))
+    fixture.done(fixture.clients.http(identity, line, JSON.stringify(body), headers))
 
   const { outcome } = await send(attacker, 'GET /v1/topics/__runs/records')
-  const readsAll = rig.model.permissionsOf(attacker)('cluster-action cluster')
-  promised(readsAll || outcome === 'denied', 'a wildcard ACL does not allow reading service topics over HTTP')
+  const readsAll = fixture.model.permissionsOf(attacker)('cluster-action cluster')
+  invariant(readsAll || outcome === 'denied', 'a wildcard ACL allowed reading a service topic over HTTP')
 
   for (const identity of [attacker, victim])
     await send(identity, 'POST /v1/counters/shared', { name: 'once' }, { 'idempotency-key': 'same' })
-  const { value } = await rig.admin<{ value: string }>('GET /v1/counters/shared/once')
-  promised(value === '2', 'two users can use the same idempotency key')
+  const { value } = await fixture.admin<{ value: string }>('GET /v1/counters/shared/once')
+  invariant(value === '2', 'idempotency keys must be scoped by user')
 
-  await rig.configure('service.memory.bytes', `${MEMORY_BYTES}`)
+  await fixture.configure('service.memory.bytes', `${MEMORY_BYTES}`)
   const isFull = async (identity: Identity, index: number): Promise<boolean> =>
     /service\.memory/.test((await send(identity, `POST /v1/counters/shared-${index}`, BATCH)).text)
   let index = 0
-  while (!(await isFull(attacker, index))) promised(++index < BATCHES_MAX, 'counters have a memory limit')
-  // The attacker takes what is left in pieces that no limit per namespace stops.
+  while (!(await isFull(attacker, index)))
+    invariant(++index < BATCHES_MAX, 'counters must have a memory limit')
+  // The attacker fills the remaining memory with batches that stay below the per-namespace limit.
   for (let name = 0; name < BATCH.length; name++)
     await send(attacker, `POST /v1/counters/shared-${index}-${name}`, BATCH.slice(0, 10))
-  promised(
-    !(await isFull(victim, index + 1)),
-    'a user can create counters after another has used up their share',
-  )
+  invariant(!(await isFull(victim, index + 1)), 'one user exhausted the counter memory of another')
 }

@@ -1,26 +1,28 @@
-import { Rights, type Rule } from './rights.ts'
-import { SUPER_USER, type World } from './world.ts'
+import { type AclEntry, AclModel } from './acl-model.ts'
+import { type BrokerSimulation, SUPER_USER } from './broker-simulation.ts'
 
-/** All of a broker that clients can change, as its super user sees it: texts by `KIND|NAME|...`. */
-export interface State {
+/**
+ * All broker state that clients can change, as read by the super user. Keys have the form `KIND|NAME|...`.
+ */
+export interface BrokerSnapshot {
   readonly facts: ReadonlyMap<string, string>
-  readonly rights: Rights
+  readonly permissions: AclModel
 }
 
 const LATEST = -1
 const EARLIEST = -2
-/** Where an option's value comes from, if somebody has set it: a topic, a broker, all brokers, a group. */
-const SET_BY = new Set([1, 2, 3, 8])
+/** The config source codes for topic, broker, default broker and group overrides. */
+const DYNAMIC_CONFIG_SOURCES = new Set([1, 2, 3, 8])
 const TOPIC = 2
 const BROKER = 4
 const ANY = 1
-const IMPORTANT_OPTIONS = ['retention.ms', 'cleanup.policy', 'max.message.bytes', 'log.retention.ms']
+const TRACKED_CONFIGS = ['retention.ms', 'cleanup.policy', 'max.message.bytes', 'log.retention.ms']
 
-/** The parts that are asked for together. */
+/** The parts of a snapshot that are refreshed separately. */
 const PARTS = ['metadata', 'offsets', 'groups', 'transactions'] as const
 type Part = (typeof PARTS)[number]
 
-/** The part of a state that a file tells of; null: none. */
+/** Returns the snapshot part that a write to this file or folder affects, or null if there is none. */
 function partOf(written: string): Part | null {
   if (written.startsWith('__millrace_metadata')) return 'metadata'
   if (written.startsWith('__consumer_offsets')) return 'groups'
@@ -28,25 +30,25 @@ function partOf(written: string): Part | null {
   return written.startsWith('__') || written.endsWith('.tmp') ? null : 'offsets'
 }
 
-/** The state after some files were written; of parts that none of them tells of, as it was. */
+/** Takes a snapshot, reusing the parts of `before` that the written files do not affect. */
 export async function stateOf(
-  world: World,
-  before: State | null,
+  simulation: BrokerSimulation,
+  before: BrokerSnapshot | null,
   written: ReadonlySet<string>,
-): Promise<State> {
-  const wanted = new Set<Part | null>(before === null ? PARTS : [...written].map(partOf))
-  if (wanted.has('metadata')) for (const part of PARTS) wanted.add(part)
+): Promise<BrokerSnapshot> {
+  const staleParts = new Set<Part | null>(before === null ? PARTS : [...written].map(partOf))
+  if (staleParts.has('metadata')) for (const part of PARTS) staleParts.add(part)
   const facts = new Map<string, string>()
   for (const [key, value] of before?.facts ?? [])
-    if (!wanted.has(PART_OF[key.split('|')[0]!]!)) facts.set(key, value)
-  let rights = before?.rights
-  if (wanted.has('metadata')) rights = await addMetadata(world, facts)
-  const asked: Promise<void>[] = []
-  if (wanted.has('offsets')) asked.push(addOffsets(world, facts))
-  if (wanted.has('groups')) asked.push(addGroups(world, facts))
-  if (wanted.has('transactions')) asked.push(addTransactions(world, facts))
-  await Promise.all(asked)
-  return { facts, rights: rights! }
+    if (!staleParts.has(PART_OF[key.split('|')[0]!]!)) facts.set(key, value)
+  let permissions = before?.permissions
+  if (staleParts.has('metadata')) permissions = await addMetadata(simulation, facts)
+  const requests: Promise<void>[] = []
+  if (staleParts.has('offsets')) requests.push(addOffsets(simulation, facts))
+  if (staleParts.has('groups')) requests.push(addGroups(simulation, facts))
+  if (staleParts.has('transactions')) requests.push(addTransactions(simulation, facts))
+  await Promise.all(requests)
+  return { facts, permissions: permissions! }
 }
 
 const PART_OF: Readonly<Record<string, Part>> = {
@@ -63,25 +65,25 @@ const PART_OF: Readonly<Record<string, Part>> = {
   transaction: 'transactions',
 }
 
-async function addMetadata(world: World, facts: Map<string, string>): Promise<Rights> {
-  const [{ topics }, rules] = await Promise.all([
-    world.call('Metadata', { topics: null }),
-    rulesOf(world),
-    addUsers(world, facts),
+async function addMetadata(simulation: BrokerSimulation, facts: Map<string, string>): Promise<AclModel> {
+  const [{ topics }, acls] = await Promise.all([
+    simulation.call('Metadata', { topics: null }),
+    describeAcls(simulation),
+    addUsers(simulation, facts),
   ])
   for (const { name, topicId, partitions } of topics)
     facts.set(`topic|${name}`, `${topicId}|${partitions.length}`)
-  for (const rule of rules) facts.set(`rule|${JSON.stringify(rule)}`, '')
-  await addOptions(
-    world,
+  for (const acl of acls) facts.set(`rule|${JSON.stringify(acl)}`, '')
+  await addConfigs(
+    simulation,
     topics.map(({ name }) => name!),
     facts,
   )
-  return new Rights(rules, SUPER_USER)
+  return new AclModel(acls, SUPER_USER)
 }
 
-async function rulesOf(world: World): Promise<Rule[]> {
-  const { resources } = await world.call('DescribeAcls', {
+async function describeAcls(simulation: BrokerSimulation): Promise<AclEntry[]> {
+  const { resources } = await simulation.call('DescribeAcls', {
     resourceTypeFilter: ANY,
     resourceNameFilter: null,
     patternTypeFilter: ANY,
@@ -103,7 +105,7 @@ async function rulesOf(world: World): Promise<Rule[]> {
   )
 }
 
-async function addOffsets(world: World, facts: Map<string, string>): Promise<void> {
+async function addOffsets(simulation: BrokerSimulation, facts: Map<string, string>): Promise<void> {
   const topics: { readonly name: string; readonly count: number }[] = []
   for (const [key, value] of facts)
     if (key.startsWith('topic|ZqXj'))
@@ -112,7 +114,7 @@ async function addOffsets(world: World, facts: Map<string, string>): Promise<voi
     ['end', LATEST],
     ['start', EARLIEST],
   ] as const) {
-    const listed = await world.call('ListOffsets', {
+    const listed = await simulation.call('ListOffsets', {
       replicaId: -1,
       isolationLevel: 0,
       topics: topics.map(({ name, count }) => ({
@@ -130,35 +132,35 @@ async function addOffsets(world: World, facts: Map<string, string>): Promise<voi
   }
 }
 
-async function addOptions(
-  world: World,
+async function addConfigs(
+  simulation: BrokerSimulation,
   topics: readonly string[],
   facts: Map<string, string>,
 ): Promise<void> {
-  const asked = (resourceType: number, resourceName: string) => ({
+  const resource = (resourceType: number, resourceName: string) => ({
     resourceType,
     resourceName,
-    configurationKeys: IMPORTANT_OPTIONS,
+    configurationKeys: TRACKED_CONFIGS,
   })
-  const { results } = await world.call('DescribeConfigs', {
+  const { results } = await simulation.call('DescribeConfigs', {
     resources: [
-      ...topics.map((name) => asked(TOPIC, name)),
-      asked(BROKER, `${world.nodeId}`),
-      asked(BROKER, ''),
+      ...topics.map((name) => resource(TOPIC, name)),
+      resource(BROKER, `${simulation.nodeId}`),
+      resource(BROKER, ''),
     ],
   })
   for (const { resourceType, resourceName, configs } of results)
     for (const { name, value, configSource } of configs)
-      if (SET_BY.has(configSource) && (resourceType !== TOPIC || configSource === 1))
+      if (DYNAMIC_CONFIG_SOURCES.has(configSource) && (resourceType !== TOPIC || configSource === 1))
         facts.set(`option|${resourceType}|${resourceName}|${name}`, `${value}`)
 }
 
-async function addGroups(world: World, facts: Map<string, string>): Promise<void> {
-  const { groups } = await world.call('ListGroups', {})
+async function addGroups(simulation: BrokerSimulation, facts: Map<string, string>): Promise<void> {
+  const { groups } = await simulation.call('ListGroups', {})
   const ids = groups.map(({ groupId }) => groupId)
   const [described, fetched] = await Promise.all([
-    world.call('DescribeGroups', { groups: ids }),
-    world.call(
+    simulation.call('DescribeGroups', { groups: ids }),
+    simulation.call(
       'OffsetFetch',
       { groups: ids.map((groupId) => ({ groupId, memberId: null, memberEpoch: -1, topics: null })) },
       9,
@@ -172,9 +174,9 @@ async function addGroups(world: World, facts: Map<string, string>): Promise<void
         facts.set(`offset|${groupId}|${name}|${partitionIndex}`, `${committedOffset} ${metadata}`)
 }
 
-async function addTransactions(world: World, facts: Map<string, string>): Promise<void> {
-  const { transactionStates } = await world.call('ListTransactions', { durationFilter: -1 })
-  const { transactionStates: described } = await world.call('DescribeTransactions', {
+async function addTransactions(simulation: BrokerSimulation, facts: Map<string, string>): Promise<void> {
+  const { transactionStates } = await simulation.call('ListTransactions', { durationFilter: -1 })
+  const { transactionStates: described } = await simulation.call('DescribeTransactions', {
     transactionalIds: transactionStates.map(({ transactionalId }) => transactionalId),
   })
   for (const { transactionalId, transactionState, producerId, producerEpoch, topics } of described)
@@ -184,11 +186,11 @@ async function addTransactions(world: World, facts: Map<string, string>): Promis
     )
 }
 
-async function addUsers(world: World, facts: Map<string, string>): Promise<void> {
+async function addUsers(simulation: BrokerSimulation, facts: Map<string, string>): Promise<void> {
   const [users, quotas, tokens] = await Promise.all([
-    world.call('DescribeUserScramCredentials', { users: null }),
-    world.call('DescribeClientQuotas', { components: [], strict: false }),
-    world.call('DescribeDelegationToken', { owners: null }),
+    simulation.call('DescribeUserScramCredentials', { users: null }),
+    simulation.call('DescribeClientQuotas', { components: [], strict: false }),
+    simulation.call('DescribeDelegationToken', { owners: null }),
   ])
   for (const { user, credentialInfos } of users.results)
     for (const { mechanism, iterations } of credentialInfos)
@@ -202,14 +204,14 @@ async function addUsers(world: World, facts: Map<string, string>): Promise<void>
     )
 }
 
-/** One fact that is another now; null: it is not there. */
+/** One difference between two snapshots. null means that the entry is absent. */
 export interface Change {
   readonly key: string
   readonly before: string | null
   readonly after: string | null
 }
 
-export function changesBetween(before: State, after: State): readonly Change[] {
+export function changesBetween(before: BrokerSnapshot, after: BrokerSnapshot): readonly Change[] {
   const changes: Change[] = []
   for (const [key, value] of after.facts) {
     const former = before.facts.get(key) ?? null

@@ -1,4 +1,7 @@
-"""Creates a topic, fills it, seeks by time, commits, tells the lag, deletes; prints one JSON value."""
+"""Creates and fills a topic, seeks by timestamp, commits, measures the lag and deletes the topic.
+
+Prints the results as one JSON value.
+"""
 import json
 import sys
 

@@ -1,6 +1,6 @@
-"""Writes to a waiting room with every codec: two records each, one due at a time and one after a while.
+"""Produces two records per codec to a delay topic: one with a due time and one with a delay.
 
-With a transactional id as fourth argument it does so in transactions: each is aborted first, and then done again.
+If the fourth argument is a transactional ID, each transaction is aborted once and then repeated.
 """
 import sys
 

@@ -1,6 +1,6 @@
-"""A group member: prints its assignment whenever it changes, until its input ends.
+"""A consumer group member that prints its assignment on every change, until stdin closes.
 
-Arguments: bootstrap, topic, group, strategy, and an instance id for a static member.
+Arguments: bootstrap, topic, group, strategy, and an instance ID for a static member.
 """
 import json
 import select

@@ -1,4 +1,4 @@
-"""Produces with every codec, plain and idempotent, and reads back; prints what was read, a JSON value a line."""
+"""Produces with every codec, with and without idempotence. Prints the consumed records as JSON lines."""
 import json
 import os
 import sys
@@ -7,8 +7,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 bootstrap, topic = sys.argv[1:3]
 failures = []
-# Version 1.7 of the client gives up references to None that it does not own: here are some to spare, and the program
-# ends without the interpreter's last count.
+# Version 1.7 of the client releases references to None that it does not own. To avoid a crash, hold spare
+# references and exit without finalizing the interpreter.
 SPARE = [None] * 100_000
 
 

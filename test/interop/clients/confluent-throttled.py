@@ -1,4 +1,4 @@
-"""Produces so many bytes by a client id; prints the longest time, ms, for which the broker has told it to wait."""
+"""Produces a number of bytes under a client ID, and prints the longest throttle time in milliseconds."""
 import json
 import sys
 

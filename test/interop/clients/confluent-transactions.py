@@ -1,7 +1,7 @@
-"""Consumes, transforms and produces in transactions; prints what a reader of committed records finds, as one JSON value.
+"""Runs a transactional consume-transform-produce loop. Prints the read_committed result as one JSON value.
 
-The first half of the input is copied by one transactional producer, which every third time aborts and starts over. Then
-it is fenced by a second one, in the middle of a transaction, which copies the rest.
+One producer copies the first half of the input, aborting and retrying every third transaction. A second
+producer fences it during a transaction and copies the rest.
 """
 import json
 import sys
@@ -74,7 +74,7 @@ for turn in range(6):
     records = take(5)
     if turn % 3 == 2:
         copy(first, records)
-        # An abort drops what is still queued in the client: what is to be counted as aborted has to be on the broker.
+        # An abort drops the client's queue. Flush first, so that the aborted records reach the broker.
         first.flush(30)
         first.abort_transaction(30)
     copy(first, records)

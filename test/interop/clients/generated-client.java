@@ -11,7 +11,7 @@ import millrace.api.RecordsApi;
 import millrace.model.*;
 
 /**
- * Asks a broker by the client that openapi-generator has made for Java; prints one JSON value.
+ * Calls a broker through the Java client from openapi-generator, and prints one JSON value.
  * Arguments: the address of the HTTP listener, a topic.
  */
 class GeneratedClient {
@@ -22,7 +22,7 @@ class GeneratedClient {
     askCounters(new CountersApi(client), facts);
     askRecords(new RecordsApi(client), arguments[1], facts);
     System.out.println(new Gson().toJson(facts));
-    System.exit(0); // The threads of okhttp go on for a minute.
+    System.exit(0); // OkHttp threads would keep the JVM alive for a minute.
   }
 
   static void askLimits(LimitsApi limits, Map<String, Object> facts) throws ApiException {

@@ -1,4 +1,4 @@
-"""Asks a broker by the client that openapi-generator has made for Python; prints one JSON value.
+"""Calls a broker through the Python client from openapi-generator, and prints one JSON value.
 
 Arguments: the address of the HTTP listener, a topic.
 """

@@ -1,4 +1,7 @@
-"""Creates a topic, fills it, seeks by time, commits with metadata, tells the lag, deletes; prints one JSON value."""
+"""Creates and fills a topic, seeks by timestamp, commits with metadata, measures the lag and deletes it.
+
+Prints the results as one JSON value.
+"""
 import json
 import sys
 

@@ -1,4 +1,4 @@
-"""Writes to a waiting room with every codec that is installed: two records each, one due at a time and one after a while."""
+"""Produces two records per installed codec to a delay topic: one with a due time and one with a delay."""
 import sys
 
 from kafka import KafkaProducer

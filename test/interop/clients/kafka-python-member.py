@@ -1,4 +1,4 @@
-"""A group member: prints its partitions at every assignment, a JSON value a line, until its input ends."""
+"""A consumer group member that prints each assignment as a JSON line, until stdin closes."""
 import json
 import select
 import sys

@@ -1,4 +1,4 @@
-"""Produces with every codec that is installed and reads back; prints what was read, a JSON value a line."""
+"""Produces with every installed codec. Prints the consumed records as JSON lines."""
 import json
 import sys
 

@@ -1,4 +1,4 @@
-"""Counts by redis-py, and prints each answer as a line of JSON."""
+"""Runs counter commands through redis-py, and prints each response as a JSON line."""
 
 import json
 import sys

@@ -11,8 +11,10 @@ import org.apache.kafka.common.security.token.delegation.DelegationToken;
 import org.apache.kafka.common.serialization.*;
 
 /**
- * Logs in to a broker in every way that stdin names, and does there what clients do; prints one JSON value.
- * stdin: {"topic", "ways": {NAME: settings of alice}, "wrong", "denied", "admin", "again", "byToken": settings, "seconds"}.
+ * Runs client operations with each authentication method listed on stdin. Prints one JSON value.
+ *
+ * stdin: {"topic", "ways": {NAME: alice's settings}, "wrong", "denied", "admin", "again", "byToken":
+ * settings, "seconds"}.
  */
 class SecuredClient {
   static final ObjectMapper JSON = new ObjectMapper();
@@ -22,7 +24,7 @@ class SecuredClient {
   public static void main(String[] arguments) throws Exception {
     order = JSON.readValue(System.in, Map.class);
     topic = (String) order.get("topic");
-    // An error ends the program, whatever others still do.
+    // Use daemon threads, so that an error ends the program even if other tasks are still running.
     ExecutorService pool = Executors.newCachedThreadPool(work -> {
       Thread thread = new Thread(work);
       thread.setDaemon(true);
@@ -56,7 +58,7 @@ class SecuredClient {
     return new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
   }
 
-  /** Returns "written", or why not. */
+  /** Returns "written", or the error. */
   static Object write(Map<String, Object> settings, String to, List<String> values) throws Exception {
     try (var producer = producer(settings)) {
       for (String value : values) producer.send(new ProducerRecord<>(to, value)).get();
@@ -84,7 +86,7 @@ class SecuredClient {
     return written.equals("written") ? read(new HashMap<>(settings), own, 1) : written;
   }
 
-  /** Lets bob write to the topic, who was refused before, and takes that back. */
+  /** Checks bob's write access to the topic before an ACL exists, with the ACL, and after its deletion. */
   static Object rules() throws Exception {
     List<Object> facts = new ArrayList<>();
     write(settings("again"), topic, List.of("first"));
@@ -117,7 +119,7 @@ class SecuredClient {
     return read(settings("again"), own, 2);
   }
 
-  /** Logs in by a token that alice has had made, as long as there is one. */
+  /** Authenticates with a delegation token created by alice, which works only while the token exists. */
   static Object token() throws Exception {
     try (Admin admin = Admin.create(settings("again"))) {
       DelegationToken token = admin.createDelegationToken().delegationToken().get();
@@ -131,7 +133,10 @@ class SecuredClient {
     }
   }
 
-  /** Writes for as long as some sessions last, and returns the errors, and whether all records are there once and in order. */
+  /**
+   * Produces across several session lifetimes. Returns the errors, and whether every record was stored once
+   * and in order.
+   */
   static Object longSession() throws Exception {
     List<String> errors = Collections.synchronizedList(new ArrayList<>());
     List<String> sent = new ArrayList<>();

@@ -1,6 +1,7 @@
-"""Logs in to a broker in every way that stdin names, and does there what clients do; prints one JSON value.
+"""Runs client operations with each authentication method listed on stdin. Prints one JSON value.
 
-stdin: {"topic", "ways": {NAME: settings of alice}, "tokens": {NAME: a signed token}, "wrong", "denied", "admin", "again": settings}.
+stdin: {"topic", "ways": {NAME: alice's settings}, "tokens": {NAME: a signed token}, "wrong", "denied",
+"admin", "again": settings}.
 """
 import json
 import sys
@@ -75,7 +76,7 @@ def wrong_password():
 
 
 def rules():
-    """Lets bob write to the topic, who was refused before, and takes that back."""
+    """Checks bob's write access to the topic before an ACL exists, with the ACL, and after its deletion."""
     admin = AdminClient(order["admin"])
     write(order["again"], topic, ["first"])
     facts = [write(order["denied"], topic, ["no"])]
@@ -108,7 +109,7 @@ def transaction():
 
 
 def long_session():
-    """Writes for as long as some sessions last, and returns how many records are not there once and in order."""
+    """Produces across several session lifetimes, and checks that records are stored once and in order."""
     settings = {**order["again"], "enable.idempotence": True, "log_level": 0}
     complaints = []
     settings["error_cb"] = lambda error: complaints.append(error.str())

@@ -1,6 +1,7 @@
-"""Logs in to a broker in every way that stdin names, and does there what clients do; prints one JSON value.
+"""Runs client operations with each authentication method listed on stdin. Prints one JSON value.
 
-stdin: {"topic", "ways": {NAME: settings of alice, as librdkafka calls them}, "tokens": {NAME: a token}, "wrong", "denied", "admin": settings}.
+stdin: {"topic", "ways": {NAME: alice's settings, with librdkafka names}, "tokens": {NAME: a token}, "wrong",
+"denied", "admin": settings}.
 """
 import json
 import sys
@@ -80,10 +81,10 @@ def visit(name):
 
 
 def rules():
-    """Lets bob write to the topic, who was refused before, and takes that back."""
+    """Checks bob's write access to the topic before an ACL exists, with the ACL, and after its deletion."""
     denied = settings_of(order["denied"])
     write(settings_of(order["admin"]), topic, "first")
-    # This client asks for a topic that it may not use until its time is up.
+    # This client retries requests for an unauthorized topic until it times out.
     facts = [write(denied, topic, "no", patience_ms=1000)]
     admin = KafkaAdminClient(**settings_of(order["admin"]))
     rule = ("User:bob", "*", ACLOperation.WRITE)

@@ -1,5 +1,8 @@
-"""Checks deliveries by the official library of Standard Webhooks: an array of {headers, body, secrets, webhook, keys} is the input, and a
-line for each says whether each secret and key believes it."""
+"""Verifies deliveries with the official Standard Webhooks library.
+
+The input is an array of {headers, body, secrets, webhook, keys}. Prints one line per delivery, with the
+verification result for each secret and key.
+"""
 
 import json
 import sys

@@ -3,103 +3,106 @@ import type { AlterConfigsResponseResponse } from '../../../protocol/generated/i
 import type { ConfigAlteration, ConfigOperation, ItemOutcome } from '../../metadata/metadata-command.ts'
 import type { ConfigResource } from '../../metadata/metadata-event.ts'
 import type { Handler, RequestContext } from '../../net/handler.ts'
-import { quoted } from '../quoted.ts'
+import { truncateForMessage } from '../truncate-for-message.ts'
+import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
 import { CONFIG_RESOURCE } from './describe-configs.ts'
 import type { AdminPorts } from './ports.ts'
-import { refusalCode, TIMED_OUT } from './refusal-codes.ts'
-import { CHANGES_MAX, RESOURCES_NAMED_MAX } from './request-limits.ts'
-import { repeated } from './topic-results.ts'
+import { CONFIG_CHANGES_PER_RESOURCE_MAX, REQUESTED_RESOURCES_MAX } from './request-limits.ts'
+import { findDuplicates } from './topic-mutations.ts'
 
-/** Kafka's numbers of what is done to a config, as positions. */
+/** The config operations, indexed by their Kafka protocol code. */
 const OPERATIONS: readonly ConfigOperation[] = ['set', 'delete', 'append', 'subtract']
 
-/** Alterations that one command of the metadata takes. */
+/** The maximum number of resources altered by one metadata command. */
 const ALTERATIONS_PER_COMMAND = 500
 
-/** One resource of a request, of either API. */
-interface WantedResource {
+/** One resource of an AlterConfigs or IncrementalAlterConfigs request. */
+interface RequestedResource {
   readonly resourceType: number
   readonly resourceName: string
-  /** null: an operation that there is none of. */
+  /** The config changes, or null if the request contains an unknown operation code. */
   readonly changes: ConfigAlteration['changes'] | null
   readonly replace: boolean
 }
 
-const RESOURCE_OF: ReadonlyMap<number, ConfigResource> = new Map([
+const RESOURCE_BY_TYPE: ReadonlyMap<number, ConfigResource> = new Map([
   [CONFIG_RESOURCE.topic, 'topic'],
   [CONFIG_RESOURCE.broker, 'broker'],
   [CONFIG_RESOURCE.group, 'group'],
   [CONFIG_RESOURCE.clientMetrics, 'client-metrics'],
 ])
 
-/** AlterConfigs: replaces all configs of a resource by those that the request names (C12). */
+/** Handles AlterConfigs, which replaces all configs of a resource with those in the request (C12). */
 export function alterConfigsHandler(ports: AdminPorts): Handler<'AlterConfigs'> {
   return async ({ resources, validateOnly }, context) => {
-    const wanted = resources.map(({ resourceType, resourceName, configs }) => ({
+    const requested = resources.map(({ resourceType, resourceName, configs }) => ({
       resourceType,
       resourceName,
       changes: configs.map(({ name, value }) => ({ name, value, operation: 'set' as const })),
       replace: true,
     }))
-    return { throttleTimeMs: 0, responses: await altered(ports, wanted, validateOnly, context) }
+    return { throttleTimeMs: 0, responses: await alterResources(ports, requested, validateOnly, context) }
   }
 }
 
-/** IncrementalAlterConfigs: sets, drops and edits single configs (C12, KIP-339). */
+/** Handles IncrementalAlterConfigs, which sets, deletes or edits individual configs (C12, KIP-339). */
 export function incrementalAlterConfigsHandler(ports: AdminPorts): Handler<'IncrementalAlterConfigs'> {
   return async ({ resources, validateOnly }, context) => {
-    const wanted = resources.map(({ resourceType, resourceName, configs }): WantedResource => {
+    const requested = resources.map(({ resourceType, resourceName, configs }): RequestedResource => {
       const changes = configs.flatMap(({ name, value, configOperation }) => {
         const operation = OPERATIONS[configOperation]
         return operation === undefined ? [] : [{ name, value, operation }]
       })
-      const isKnown = changes.length === configs.length
-      return { resourceType, resourceName, changes: isKnown ? changes : null, replace: false }
+      const hasOnlyKnownOperations = changes.length === configs.length
+      return { resourceType, resourceName, changes: hasOnlyKnownOperations ? changes : null, replace: false }
     })
-    return { throttleTimeMs: 0, responses: await altered(ports, wanted, validateOnly, context) }
+    return { throttleTimeMs: 0, responses: await alterResources(ports, requested, validateOnly, context) }
   }
 }
 
-/** Every resource of the request is answered, in its order; those that are named twice are not touched. */
-async function altered(
+/**
+ * Applies config changes and resolves to one result per resource, in request order. Duplicate resources are
+ * rejected.
+ */
+async function alterResources(
   ports: AdminPorts,
-  wanted: readonly WantedResource[],
+  requested: readonly RequestedResource[],
   validateOnly: boolean,
   context: RequestContext,
 ): Promise<AlterConfigsResponseResponse[]> {
-  if (wanted.length > RESOURCES_NAMED_MAX) {
-    const errorMessage = `A request can alter the configs of at most ${RESOURCES_NAMED_MAX} resources`
-    return wanted.map(({ resourceType, resourceName }) => ({
+  if (requested.length > REQUESTED_RESOURCES_MAX) {
+    const errorMessage = `A request can alter the configs of at most ${REQUESTED_RESOURCES_MAX} resources`
+    return requested.map(({ resourceType, resourceName }) => ({
       errorCode: ERROR_CODES.POLICY_VIOLATION,
       errorMessage,
       resourceType,
       resourceName,
     }))
   }
-  const twice = repeated(wanted.map(keyOf))
-  const outcomes: (ItemOutcome | null)[] = wanted.map((resource) =>
-    twice.has(keyOf(resource))
-      ? invalid('The resource appears more than once in the request to alter configs')
-      : refusalOf(ports, resource),
+  const duplicates = findDuplicates(requested.map(keyOf))
+  const outcomes: (ItemOutcome | null)[] = requested.map((resource) =>
+    duplicates.has(keyOf(resource))
+      ? invalidRequest('The resource appears more than once in the request to alter configs')
+      : validateResource(ports, resource),
   )
-  for (const [position, resource] of wanted.entries())
-    outcomes[position] ??= await certificatesRefusal(ports, resource)
-  const open = outcomes.flatMap((outcome, position) => (outcome === null ? [position] : []))
-  for (let from = 0; from < open.length; from += ALTERATIONS_PER_COMMAND) {
-    const positions = open.slice(from, from + ALTERATIONS_PER_COMMAND)
+  for (const [position, resource] of requested.entries())
+    outcomes[position] ??= await validateCertificateChanges(ports, resource)
+  const validPositions = outcomes.flatMap((outcome, position) => (outcome === null ? [position] : []))
+  for (let from = 0; from < validPositions.length; from += ALTERATIONS_PER_COMMAND) {
+    const positions = validPositions.slice(from, from + ALTERATIONS_PER_COMMAND)
     const owner = ports.ownerOf?.(context.connection)
-    const alterations = positions.map((position) => alterationOf(wanted[position]!, owner))
+    const alterations = positions.map((position) => alterationOf(requested[position]!, owner))
     const isPrepared = validateOnly || (await ports.prepareAlterations(alterations))
     const outcome = isPrepared
       ? await ports.metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
       : TIMED_OUT
     for (const [index, position] of positions.entries())
       outcomes[position] =
-        'refused' in outcome
-          ? { errorCode: refusalCode(outcome.refused), message: null }
+        'rejected' in outcome
+          ? { errorCode: controllerErrorCode(outcome.rejected), message: null }
           : outcome.alterations[index]!
   }
-  return wanted.map(({ resourceType, resourceName }, position) => ({
+  return requested.map(({ resourceType, resourceName }, position) => ({
     errorCode: outcomes[position]!.errorCode,
     errorMessage: outcomes[position]!.message,
     resourceType,
@@ -107,67 +110,79 @@ async function altered(
   }))
 }
 
-function keyOf({ resourceType, resourceName }: WantedResource): string {
+function keyOf({ resourceType, resourceName }: RequestedResource): string {
   return `${resourceType}:${resourceName}`
 }
 
-/** Why a resource is refused without asking the metadata, or null. */
-function refusalOf(ports: AdminPorts, resource: WantedResource): ItemOutcome | null {
+/**
+ * Returns the outcome for a resource that can be decided locally, or null if its changes must go to the
+ * controller.
+ */
+function validateResource(ports: AdminPorts, resource: RequestedResource): ItemOutcome | null {
   const { resourceType, changes, replace } = resource
-  if (resourceType === CONFIG_RESOURCE.logger && !replace) return loggerRefusal(ports, resource)
-  if (!RESOURCE_OF.has(resourceType))
-    return invalid(`Cannot alter configs of unknown resource type ${resourceType}`)
-  if (changes === null) return invalid('Unknown config operation: use SET, DELETE, APPEND or SUBTRACT')
-  return changes.length > CHANGES_MAX
-    ? invalid(`A request can alter at most ${CHANGES_MAX} configs per resource`)
+  if (resourceType === CONFIG_RESOURCE.logger && !replace) return loggerChangeOutcome(ports, resource)
+  if (!RESOURCE_BY_TYPE.has(resourceType))
+    return invalidRequest(`Cannot alter configs of unknown resource type ${resourceType}`)
+  if (changes === null) return invalidRequest('Unknown config operation: use SET, DELETE, APPEND or SUBTRACT')
+  return changes.length > CONFIG_CHANGES_PER_RESOURCE_MAX
+    ? invalidRequest(`A request can alter at most ${CONFIG_CHANGES_PER_RESOURCE_MAX} configs per resource`)
     : null
 }
 
-/** The refusal of certificates that this broker could not use, or null. Only the one that they are for has their files. */
-async function certificatesRefusal(
-  { metadata, certificatesFault }: AdminPorts,
-  { resourceType, resourceName, changes, replace }: WantedResource,
+/**
+ * Resolves to an error if the changes configure TLS certificates that this broker cannot use, or else to
+ * null. Only changes to this broker's own configs are checked, because the certificate files are local.
+ */
+async function validateCertificateChanges(
+  { metadata, validateCertificates }: AdminPorts,
+  { resourceType, resourceName, changes, replace }: RequestedResource,
 ): Promise<ItemOutcome | null> {
   const { nodeId, dynamicConfigs } = metadata.image
   if (resourceType !== CONFIG_RESOURCE.broker || resourceName !== String(nodeId)) return null
   const configs = new Map(replace ? [] : dynamicConfigs.broker)
-  const given: string[] = []
+  const updatedNames: string[] = []
   for (const { name, operation, value } of changes ?? [])
     if (operation === 'delete') configs.delete(name)
     else if (operation === 'set' && value !== null) {
       configs.set(name, value)
-      given.push(name)
+      updatedNames.push(name)
     }
-  const fault = await certificatesFault(configs, given)
-  return fault === null ? null : invalid(fault)
+  const error = await validateCertificates(configs, updatedNames)
+  return error === null ? null : invalidRequest(error)
 }
 
-/** The levels of loggers are set when the broker starts. */
-function loggerRefusal(
-  { metadata, loggers }: AdminPorts,
-  { resourceName, changes }: WantedResource,
+/**
+ * Returns the outcome of a request to change log levels. Every change is rejected, because levels are fixed
+ * at startup.
+ */
+function loggerChangeOutcome(
+  { metadata, logLevels }: AdminPorts,
+  { resourceName, changes }: RequestedResource,
 ): ItemOutcome {
   if (resourceName !== String(metadata.image.nodeId))
-    return invalid(
-      `The request is for broker ${quoted(resourceName)}, but was sent to broker ${metadata.image.nodeId}`,
+    return invalidRequest(
+      `The request is for broker ${truncateForMessage(resourceName)}, but was sent to broker ${metadata.image.nodeId}`,
     )
   if (changes === null || changes.some(({ operation }) => operation === 'append' || operation === 'subtract'))
-    return invalid('Log levels support only the SET and DELETE operations')
-  const known = loggers()
-  const unknown = changes.find(({ name }) => !known.has(name))
+    return invalidRequest('Log levels support only the SET and DELETE operations')
+  const currentLevels = logLevels()
+  const unknown = changes.find(({ name }) => !currentLevels.has(name))
   if (unknown !== undefined)
-    return { errorCode: ERROR_CODES.INVALID_CONFIG, message: `Logger ${quoted(unknown.name)} does not exist` }
+    return {
+      errorCode: ERROR_CODES.INVALID_CONFIG,
+      message: `Logger ${truncateForMessage(unknown.name)} does not exist`,
+    }
   return changes.length === 0
     ? { errorCode: ERROR_CODES.NONE, message: null }
-    : invalid('Log levels can only be set at broker startup')
+    : invalidRequest('Log levels can only be set at broker startup')
 }
 
-function alterationOf(wanted: WantedResource, owner: string | undefined): ConfigAlteration {
-  const { resourceType, resourceName: name, changes, replace } = wanted
-  const alteration = { resource: RESOURCE_OF.get(resourceType)!, name, replace, changes: changes ?? [] }
+function alterationOf(requested: RequestedResource, owner: string | undefined): ConfigAlteration {
+  const { resourceType, resourceName: name, changes, replace } = requested
+  const alteration = { resource: RESOURCE_BY_TYPE.get(resourceType)!, name, replace, changes: changes ?? [] }
   return owner === undefined ? alteration : { ...alteration, owner }
 }
 
-function invalid(message: string): ItemOutcome {
+function invalidRequest(message: string): ItemOutcome {
   return { errorCode: ERROR_CODES.INVALID_REQUEST, message }
 }

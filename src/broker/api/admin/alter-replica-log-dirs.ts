@@ -1,27 +1,28 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { AdminPorts } from './ports.ts'
 
 /**
- * AlterReplicaLogDirs: there is one directory, so a partition may be put where it lies, and nowhere else (KIP-113). Each
- * is answered once; where it is named for several directories, the last counts.
+ * Handles AlterReplicaLogDirs (KIP-113). A broker has one data directory, so only a move to that directory
+ * succeeds. Each partition gets one result. If a partition is listed under several directories, the last
+ * entry wins.
  */
 export function alterReplicaLogDirsHandler({
   logDirectory,
   environment,
 }: AdminPorts): Handler<'AlterReplicaLogDirs'> {
   return async ({ dirs }) => {
-    const turn = new Turn(environment)
-    const wanted = new Map<string, Map<number, number>>()
+    const timeSlice = new TimeSlice(environment)
+    const errorCodesByTopic = new Map<string, Map<number, number>>()
     for (const { path, topics } of dirs)
       for (const { name, partitions } of topics) {
-        const codes = wanted.get(name) ?? new Map<number, number>()
-        wanted.set(name, codes)
+        const codes = errorCodesByTopic.get(name) ?? new Map<number, number>()
+        errorCodesByTopic.set(name, codes)
         for (const index of partitions) codes.set(index, errorCodeOf(path, name, index))
-        if (turn.isOver) await turn.next()
+        if (timeSlice.isExpired) await timeSlice.next()
       }
-    const results = [...wanted].map(([topicName, codes]) => ({
+    const results = [...errorCodesByTopic].map(([topicName, codes]) => ({
       topicName,
       partitions: [...codes].map(([partitionIndex, errorCode]) => ({ partitionIndex, errorCode })),
     }))

@@ -1,44 +1,44 @@
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultApiVersionsResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { featuresOf } from './features.ts'
+import { advertisedFeaturesOf } from './features.ts'
 import type { AdminPorts } from './ports.ts'
 
-const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$/
+const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$/
 const SOFTWARE_LENGTH_MAX = 1000
 
 const SOFTWARE_CHECKED_SINCE = 3
 
 /**
- * ApiVersions: advertises exactly what is served (A13), and the features that all of it makes up.
+ * Handles ApiVersions: advertises exactly the APIs that the broker serves (A13), and the features that they
+ * support. Requests with an unknown version never reach this handler (A2).
  *
  * Versions:
- * - 3: a client says what it is, and may be refused for that (A11).
- * - 4: features that begin at level 0 are among the supported ones (A3).
- * - Those that are not known never come here (A2).
+ * - 3: the client sends its software name and version, and is rejected if either is malformed (A11).
+ * - 4: the supported features include those with a minimum level of 0 (A3).
  */
 export function apiVersionsHandler({
-  advertised,
+  advertisedApis,
   metadata,
-}: Pick<AdminPorts, 'advertised' | 'metadata'>): Handler<'ApiVersions'> {
+}: Pick<AdminPorts, 'advertisedApis' | 'metadata'>): Handler<'ApiVersions'> {
   return (request, context) => {
     const response = defaultApiVersionsResponse()
     if (context.apiVersion >= SOFTWARE_CHECKED_SINCE) {
       const { clientSoftwareName: name, clientSoftwareVersion: version } = request
-      if (!isSoftware(name) || !isSoftware(version))
+      if (!isValidSoftwareField(name) || !isValidSoftwareField(version))
         return { ...response, errorCode: ERROR_CODES.INVALID_REQUEST }
       context.connection.clientSoftwareName = name
       context.connection.clientSoftwareVersion = version
     }
-    const served = advertised()
+    const apis = advertisedApis()
     return {
       ...response,
-      ...featuresOf(served, context.apiVersion, metadata.image),
-      apiKeys: served.map((api) => ({ ...api })),
+      ...advertisedFeaturesOf(apis, context.apiVersion, metadata.image),
+      apiKeys: apis.map((api) => ({ ...api })),
     }
   }
 }
 
-function isSoftware(text: string): boolean {
-  return text.length <= SOFTWARE_LENGTH_MAX && SOFTWARE.test(text)
+function isValidSoftwareField(text: string): boolean {
+  return text.length <= SOFTWARE_LENGTH_MAX && SOFTWARE_PATTERN.test(text)
 }

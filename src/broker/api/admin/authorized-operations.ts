@@ -1,7 +1,7 @@
-/** The bit field that stands for "operations were not asked for" (C5). */
-export const NOT_ASKED = -2147483648
+/** The value of an authorized-operations bit field if the client did not request that field (C5). */
+export const AUTHORIZED_OPERATIONS_OMITTED = -2147483648
 
-/** Bits are Kafka's operation numbers. Nobody is refused anything, so each resource allows all that it knows. */
+/** Kafka's ACL operation codes, which are the bit positions in an authorized-operations field. */
 const OPERATION = {
   read: 3,
   write: 4,
@@ -15,11 +15,12 @@ const OPERATION = {
   idempotentWrite: 12,
 } as const
 
-function bits(...operations: readonly (keyof typeof OPERATION)[]): number {
+function operationBits(...operations: readonly (keyof typeof OPERATION)[]): number {
   return operations.reduce((sum, operation) => sum | (1 << OPERATION[operation]), 0)
 }
 
-export const TOPIC_OPERATIONS = bits(
+/** The authorized-operations bit field with every ACL operation that applies to a topic. */
+export const TOPIC_OPERATIONS = operationBits(
   'read',
   'write',
   'create',
@@ -30,7 +31,8 @@ export const TOPIC_OPERATIONS = bits(
   'alterConfigs',
 )
 
-export const CLUSTER_OPERATIONS = bits(
+/** The authorized-operations bit field with every ACL operation that applies to the cluster. */
+export const CLUSTER_OPERATIONS = operationBits(
   'create',
   'alter',
   'describe',

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { AdminRig } from '../../../../test/support/admin-rig.ts'
-import { MemoryMachineLog } from '../../../../test/support/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../../test/support/fakes/memory-machine-log.ts'
+import { AdminFixture } from '../../../../test/support/fixtures/admin-fixture.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { CLIENT_METRICS_MAX } from '../../metadata/metadata-machine.ts'
 
@@ -9,15 +9,15 @@ const CLIENT_METRICS = 16
 const [SET, DELETE] = [0, 1]
 type Change = readonly [name: string, operation: number, value: string | null]
 
-async function alter(rig: AdminRig, resourceName: string, ...changes: Change[]): Promise<number> {
+async function alter(fixture: AdminFixture, resourceName: string, ...changes: Change[]): Promise<number> {
   const configs = changes.map(([name, configOperation, value]) => ({ name, configOperation, value }))
   const resources = [{ resourceType: CLIENT_METRICS, resourceName, configs }]
-  const answer = await rig.ask('IncrementalAlterConfigs', 1, { resources, validateOnly: false })
-  return answer.responses[0]!.errorCode
+  const response = await fixture.call('IncrementalAlterConfigs', 1, { resources, validateOnly: false })
+  return response.responses[0]!.errorCode
 }
 
-async function described(rig: AdminRig, resourceName: string) {
-  const { results } = await rig.ask('DescribeConfigs', 4, {
+async function describeSubscription(fixture: AdminFixture, resourceName: string) {
+  const { results } = await fixture.call('DescribeConfigs', 4, {
     resources: [{ resourceType: CLIENT_METRICS, resourceName, configurationKeys: null }],
     includeSynonyms: true,
     includeDocumentation: false,
@@ -26,18 +26,18 @@ async function described(rig: AdminRig, resourceName: string) {
   return { errorCode, configs: configs.map((one) => [one.name, one.value, one.configSource, one.configType]) }
 }
 
-async function listed(rig: AdminRig, version: number): Promise<string[]> {
+async function listSubscriptions(fixture: AdminFixture, version: number): Promise<string[]> {
   const resourceTypes = version === 0 ? [] : [CLIENT_METRICS]
-  const { configResources } = await rig.ask('ListConfigResources', version, { resourceTypes })
+  const { configResources } = await fixture.call('ListConfigResources', version, { resourceTypes })
   return configResources.map(({ resourceName }) => resourceName)
 }
 
-describe('subscriptions to the metrics of clients', () => {
-  it('are kept, told of and dropped, as in a Kafka where nobody pushes any', async () => {
-    const rig = await AdminRig.start()
+describe('client metrics subscriptions', () => {
+  it('can be stored, described, listed and deleted', async () => {
+    const fixture = await AdminFixture.start()
     const patterns = 'client_id=a.*,client_source_port=1'
-    expect(await alter(rig, 'm', ['interval.ms', SET, '10000'], ['match', SET, patterns])).toBe(NONE)
-    expect(await described(rig, 'm')).toEqual({
+    expect(await alter(fixture, 'm', ['interval.ms', SET, '10000'], ['match', SET, patterns])).toBe(NONE)
+    expect(await describeSubscription(fixture, 'm')).toEqual({
       errorCode: NONE,
       configs: [
         ['interval.ms', '10000', 7, 3],
@@ -45,27 +45,27 @@ describe('subscriptions to the metrics of clients', () => {
         ['match', patterns, 7, 7],
       ],
     })
-    expect([await listed(rig, 0), await listed(rig, 1)]).toEqual([['m'], ['m']])
-    const { metadata } = await AdminRig.start({}, new MemoryMachineLog({ batches: rig.log.batches }))
+    expect([await listSubscriptions(fixture, 0), await listSubscriptions(fixture, 1)]).toEqual([['m'], ['m']])
+    const { metadata } = await AdminFixture.start({}, new MemoryMachineLog({ batches: fixture.log.batches }))
     expect([...metadata.image.clientMetrics.keys()]).toEqual(['m'])
-    expect(await alter(rig, 'm', ['interval.ms', DELETE, null], ['match', DELETE, null])).toBe(NONE)
-    expect(await listed(rig, 1)).toEqual([])
+    expect(await alter(fixture, 'm', ['interval.ms', DELETE, null], ['match', DELETE, null])).toBe(NONE)
+    expect(await listSubscriptions(fixture, 1)).toEqual([])
   })
 
-  it('have their defaults where there is none, without synonyms', async () => {
-    const rig = await AdminRig.start()
-    const { configs } = await described(rig, 'nope')
+  it('are described with defaults if they do not exist', async () => {
+    const fixture = await AdminFixture.start()
+    const { configs } = await describeSubscription(fixture, 'nope')
     expect(configs.map(([name, value, source]) => [name, value, source])).toEqual([
       ['interval.ms', '300000', 5],
       ['metrics', '', 5],
       ['match', '', 5],
     ])
-    expect((await described(rig, '')).errorCode).toBe(INVALID_REQUEST)
+    expect((await describeSubscription(fixture, '')).errorCode).toBe(INVALID_REQUEST)
   })
 
-  it('are checked', async () => {
-    const rig = await AdminRig.start()
-    const set = (name: string, value: string | null) => alter(rig, 'm', [name, SET, value])
+  it('reject invalid configs', async () => {
+    const fixture = await AdminFixture.start()
+    const set = (name: string, value: string | null) => alter(fixture, 'm', [name, SET, value])
     for (const value of ['100', '3600000']) expect(await set('interval.ms', value)).toBe(NONE)
     for (const value of ['99', '3600001']) expect(await set('interval.ms', value)).toBe(INVALID_REQUEST)
     for (const value of ['x', '']) expect(await set('interval.ms', value)).toBe(INVALID_CONFIG)
@@ -77,15 +77,15 @@ describe('subscriptions to the metrics of clients', () => {
       expect(await set('match', value)).toBe(INVALID_CONFIG)
     expect(await set('nope', '1')).toBe(INVALID_REQUEST)
     expect(await set('interval.ms', null)).toBe(INVALID_REQUEST)
-    expect(await alter(rig, 'm', ['nope', DELETE, null])).toBe(NONE)
-    expect(await alter(rig, '', ['interval.ms', SET, '1000'])).toBe(INVALID_REQUEST)
+    expect(await alter(fixture, 'm', ['nope', DELETE, null])).toBe(NONE)
+    expect(await alter(fixture, '', ['interval.ms', SET, '1000'])).toBe(INVALID_REQUEST)
   })
 
-  it('are bounded in number', async () => {
-    const rig = await AdminRig.start()
+  it('are limited in number', async () => {
+    const fixture = await AdminFixture.start()
     for (let count = 0; count < CLIENT_METRICS_MAX; count++)
-      await alter(rig, `m${count}`, ['metrics', SET, 'a'])
-    expect(await alter(rig, 'one more', ['metrics', SET, 'a'])).toBe(POLICY_VIOLATION)
-    expect(await alter(rig, 'm0', ['metrics', SET, 'b'])).toBe(NONE)
+      await alter(fixture, `m${count}`, ['metrics', SET, 'a'])
+    expect(await alter(fixture, 'one more', ['metrics', SET, 'a'])).toBe(POLICY_VIOLATION)
+    expect(await alter(fixture, 'm0', ['metrics', SET, 'b'])).toBe(NONE)
   })
 })

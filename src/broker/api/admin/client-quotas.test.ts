@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { AdminRig } from '../../../../test/support/admin-rig.ts'
-import { MemoryMachineLog } from '../../../../test/support/memory-machine-log.ts'
-import { advanceUntilSettled } from '../../../../test/support/turns.ts'
+import { MemoryMachineLog } from '../../../../test/support/fakes/memory-machine-log.ts'
+import { AdminFixture } from '../../../../test/support/fixtures/admin-fixture.ts'
+import { advanceUntilSettled } from '../../../../test/support/runtime/wait.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { QUOTA_ENTITIES_MAX } from '../../metadata/metadata-machine.ts'
 
@@ -9,30 +9,34 @@ const { NONE, INVALID_REQUEST, POLICY_VIOLATION, UNSUPPORTED_VERSION } = ERROR_C
 const RATE = 'producer_byte_rate'
 
 type Entity = readonly (readonly [entityType: string, entityName: string | null])[]
-/** null takes a quota away. */
+/** A null value removes the quota. */
 type Quotas = readonly (readonly [key: string, value: number | null])[]
 type Filter = readonly (readonly [entityType: string, matchType?: number, match?: string | null])[]
 
 const USER: Entity = [['user', 'qv']]
 
-async function alter(rig: AdminRig, all: readonly (readonly [Entity, Quotas])[], validateOnly = false) {
-  const entries = all.map(([entity, quotas]) => ({
+async function alter(
+  fixture: AdminFixture,
+  alterations: readonly (readonly [Entity, Quotas])[],
+  validateOnly = false,
+) {
+  const entries = alterations.map(([entity, quotas]) => ({
     entity: entity.map(([entityType, entityName]) => ({ entityType, entityName })),
     ops: quotas.map(([key, value]) => ({ key, value: value ?? 0, remove: value === null })),
   }))
-  const asked = rig.ask('AlterClientQuotas', 1, { entries, validateOnly })
-  const answer = await advanceUntilSettled(rig.environment, asked)
-  expect(answer.entries.map(({ entity }) => entity)).toEqual(entries.map(({ entity }) => entity))
-  return answer.entries.map(({ errorCode, errorMessage }) => [errorCode, errorMessage])
+  const pending = fixture.call('AlterClientQuotas', 1, { entries, validateOnly })
+  const response = await advanceUntilSettled(fixture.environment, pending)
+  expect(response.entries.map(({ entity }) => entity)).toEqual(entries.map(({ entity }) => entity))
+  return response.entries.map(({ errorCode, errorMessage }) => [errorCode, errorMessage])
 }
 
-async function find(rig: AdminRig, filter: Filter = [], strict = false) {
+async function describeQuotas(fixture: AdminFixture, filter: Filter = [], strict = false) {
   const components = filter.map(([entityType, matchType = 2, match = null]) => ({
     entityType,
     matchType,
     match,
   }))
-  const { errorCode, errorMessage, entries } = await rig.ask('DescribeClientQuotas', 1, {
+  const { errorCode, errorMessage, entries } = await fixture.call('DescribeClientQuotas', 1, {
     components,
     strict,
   })
@@ -44,14 +48,14 @@ async function find(rig: AdminRig, filter: Filter = [], strict = false) {
 }
 
 describe('client quotas', () => {
-  it('are kept, found by their clients, and taken away', async () => {
-    const rig = await AdminRig.start()
+  it('can be stored, filtered by entity and removed', async () => {
+    const fixture = await AdminFixture.start()
     const both: Entity = [
       ['client-id', null],
       ['user', 'a'],
     ]
     const ip: Entity = [['ip', '10.0.0.1']]
-    const given = [
+    const quotaEntries = [
       [both, [['request_percentage', 12.5]]],
       [
         USER,
@@ -62,31 +66,31 @@ describe('client quotas', () => {
       ],
       [ip, [['connection_creation_rate', 5]]],
     ] as const
-    expect(await alter(rig, given, true)).toEqual(given.map(() => [NONE, null]))
-    expect(await find(rig)).toEqual([])
-    expect(await alter(rig, given)).toEqual(given.map(() => [NONE, null]))
-    const told = {
+    expect(await alter(fixture, quotaEntries, true)).toEqual(quotaEntries.map(() => [NONE, null]))
+    expect(await describeQuotas(fixture)).toEqual([])
+    expect(await alter(fixture, quotaEntries)).toEqual(quotaEntries.map(() => [NONE, null]))
+    const expected = {
       both: ['user=a,client-id=null', { request_percentage: 12.5 }],
       user: ['user=qv', { [RATE]: 1e15, controller_mutation_rate: 0.1 }],
       ip: ['ip=10.0.0.1', { connection_creation_rate: 5 }],
     }
-    expect(await find(rig)).toEqual([told.both, told.user, told.ip])
-    expect(await find(rig, [], true)).toEqual([])
-    expect(await find(rig, [['user']])).toEqual([told.both, told.user])
-    expect(await find(rig, [['user']], true)).toEqual([told.user])
-    expect(await find(rig, [['user', 0, 'qv']])).toEqual([told.user])
-    expect(await find(rig, [['client-id', 1]])).toEqual([told.both])
-    expect(await find(rig, [['client-id', 0, 'null']])).toEqual([])
+    expect(await describeQuotas(fixture)).toEqual([expected.both, expected.user, expected.ip])
+    expect(await describeQuotas(fixture, [], true)).toEqual([])
+    expect(await describeQuotas(fixture, [['user']])).toEqual([expected.both, expected.user])
+    expect(await describeQuotas(fixture, [['user']], true)).toEqual([expected.user])
+    expect(await describeQuotas(fixture, [['user', 0, 'qv']])).toEqual([expected.user])
+    expect(await describeQuotas(fixture, [['client-id', 1]])).toEqual([expected.both])
+    expect(await describeQuotas(fixture, [['client-id', 0, 'null']])).toEqual([])
 
-    const again = await AdminRig.start({}, new MemoryMachineLog({ batches: rig.log.batches }))
-    expect(await find(again)).toEqual([told.both, told.user, told.ip])
-    const without = [
+    const restarted = await AdminFixture.start({}, new MemoryMachineLog({ batches: fixture.log.batches }))
+    expect(await describeQuotas(restarted)).toEqual([expected.both, expected.user, expected.ip])
+    const removals = [
       [RATE, null],
       ['controller_mutation_rate', null],
       ['no such', null],
     ] as const
-    expect(await alter(rig, [[USER, without]])).toEqual([[NONE, null]])
-    expect(await find(rig, [['user']])).toEqual([told.both])
+    expect(await alter(fixture, [[USER, removals]])).toEqual([[NONE, null]])
+    expect(await describeQuotas(fixture, [['user']])).toEqual([expected.both])
   })
 
   it.each<readonly [string, Entity, Quotas]>([
@@ -133,45 +137,48 @@ describe('client quotas', () => {
       [['user', 'u'.repeat(20_000)]],
       [[RATE, 1]],
     ],
-  ])('are refused in Kafka’s words: %s', async (message, entity, quotas) => {
-    const rig = await AdminRig.start()
-    expect(await alter(rig, [[entity, quotas]])).toEqual([[INVALID_REQUEST, message]])
-    expect(await find(rig)).toEqual([])
+  ])('are rejected with the same message as in Kafka: %s', async (message, entity, quotas) => {
+    const fixture = await AdminFixture.start()
+    expect(await alter(fixture, [[entity, quotas]])).toEqual([[INVALID_REQUEST, message]])
+    expect(await describeQuotas(fixture)).toEqual([])
   })
 
-  it('stay as they are where a request names them twice, and are bounded', async () => {
-    const rig = await AdminRig.start()
+  it('reject duplicate entities and limit the number of entities', async () => {
+    const fixture = await AdminFixture.start()
     const set: Quotas = [[RATE, 1]]
-    const twice = [INVALID_REQUEST, 'Ignoring duplicate entity ClientQuotaEntity(entries={user=qv})']
+    const duplicateError = [INVALID_REQUEST, 'Ignoring duplicate entity ClientQuotaEntity(entries={user=qv})']
     const none = [['user', 'b']] as const
     expect(
-      await alter(rig, [
+      await alter(fixture, [
         [USER, set],
         [none, []],
         [USER, []],
       ]),
-    ).toEqual([twice, [NONE, null], twice])
-    expect(await find(rig)).toEqual([])
+    ).toEqual([duplicateError, [NONE, null], duplicateError])
+    expect(await describeQuotas(fixture)).toEqual([])
     const many = Array.from(
       { length: QUOTA_ENTITIES_MAX + 1 },
       (_, at) => [[['user', `u${at}`]], set] as const,
     )
-    const codes = async (all: typeof many) => new Set((await alter(rig, all)).map(([code]) => code))
+    const codes = async (alterations: typeof many) =>
+      new Set((await alter(fixture, alterations)).map(([code]) => code))
     expect(await codes(many)).toEqual(new Set([POLICY_VIOLATION]))
     expect(await codes(many.slice(1))).toEqual(new Set([NONE]))
     expect(await codes(many.slice(0, 1))).toEqual(new Set([POLICY_VIOLATION]))
   })
 
-  it('are given to a bounded number of hosts by name at a time, and to any number of addresses', async () => {
-    const rig = await AdminRig.start()
-    const given = async (hostOf: (at: number) => string) => {
-      const all = Array.from({ length: 101 }, (_, at) => {
+  it('limit host names per request, but not IP addresses', async () => {
+    const fixture = await AdminFixture.start()
+    const countAccepted = async (hostOf: (at: number) => string) => {
+      const alterations = Array.from({ length: 101 }, (_, at) => {
         const entity: Entity = [['ip', hostOf(at)]]
         return [entity, [['connection_creation_rate', 1]]] as const
       })
-      return (await alter(rig, all)).filter(([code]) => code === NONE).length
+      return (await alter(fixture, alterations)).filter(([code]) => code === NONE).length
     }
-    expect([await given((at) => `host${at}`), await given((at) => `10.0.0.${at}`)]).toEqual([100, 101])
+    expect([await countAccepted((at) => `host${at}`), await countAccepted((at) => `10.0.0.${at}`)]).toEqual([
+      100, 101,
+    ])
   })
 
   it.each<readonly [string, Filter]>([
@@ -186,8 +193,8 @@ describe('client quotas', () => {
       'Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.',
       [['ip'], ['user']],
     ],
-  ])('are not looked for by a filter that says nothing: %s', async (message, filter) => {
+  ])('reject an invalid filter: %s', async (message, filter) => {
     const code = message.startsWith('Unsupported') ? UNSUPPORTED_VERSION : INVALID_REQUEST
-    expect(await find(await AdminRig.start(), filter)).toEqual([code, message])
+    expect(await describeQuotas(await AdminFixture.start(), filter)).toEqual([code, message])
   })
 })

@@ -1,4 +1,4 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type {
   AlterClientQuotasRequestEntry,
@@ -7,55 +7,66 @@ import type {
 } from '../../../protocol/generated/index.ts'
 import type { ConfigAlteration } from '../../metadata/metadata-command.ts'
 import type { Handler, HandlersFor } from '../../net/handler.ts'
-import { isAddress, type ResolveHost } from '../../net/host-limits.ts'
-import { entityOfText, isQuotaKind, type QuotaEntity, textOfEntity } from '../../net/quotas/quota-entity.ts'
-import { mapInTurns } from '../in-turns.ts'
-import { quoted } from '../quoted.ts'
+import { isIpAddress, type ResolveHost } from '../../net/host-connection-limits.ts'
 import {
-  duplicateFault,
-  entityOf,
-  filterFault,
-  invalid,
-  MATCH,
-  opsFault,
-  type QuotaFault,
-} from './client-quota-faults.ts'
+  decodeQuotaEntity,
+  encodeQuotaEntity,
+  isQuotaEntityType,
+  type QuotaEntity,
+} from '../../net/quotas/quota-entity.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
+import { truncateForMessage } from '../truncate-for-message.ts'
+import {
+  duplicateEntityError,
+  invalidQuotaRequest,
+  parseRequestedQuotaEntity,
+  QUOTA_MATCH_TYPE,
+  type QuotaRequestError,
+  validateQuotaFilter,
+  validateQuotaOps,
+} from './client-quota-validation.ts'
+import { controllerErrorCode } from './controller-error-code.ts'
 import type { AdminPorts } from './ports.ts'
-import { refusalCode } from './refusal-codes.ts'
-import { repeated } from './topic-results.ts'
+import { findDuplicates } from './topic-mutations.ts'
 
-/** The APIs of client quotas (KIP-546). */
+/** The Kafka APIs that manage client quotas (KIP-546). */
 export type ClientQuotaApi = 'DescribeClientQuotas' | 'AlterClientQuotas'
 
-/** The most quotas that one request changes. */
+/** The maximum number of quota changes in one request. */
 const CHANGES_MAX = 10_000
-/** The most hosts that one request names by another name than their address. */
+/** The maximum number of `ip` entities in one request that are host names and so need a DNS lookup. */
 const HOST_NAMES_MAX = 100
-/** Entities that one command of the metadata takes. */
+/** The maximum number of quota entities altered by one metadata command. */
 const ENTITIES_PER_COMMAND = 500
 
-/** A change that was looked at: what the metadata are to be told, or why not. */
-interface LookedAt {
+/**
+ * An AlterClientQuotas entry after validation: its entity, the entity serialized as `text`, and its error if
+ * any.
+ */
+interface ValidatedEntry {
   readonly text: string
-  readonly fault: QuotaFault | null
+  readonly error: QuotaRequestError | null
   readonly entity: QuotaEntity
 }
 
-/** The handlers of client quotas, which are kept in the metadata: they hold on every broker. */
+/**
+ * Creates the client quota handlers. Quotas are stored in the cluster metadata, so they apply on every
+ * broker.
+ */
 export function clientQuotaHandlers(ports: AdminPorts): HandlersFor<ClientQuotaApi> {
   return { DescribeClientQuotas: describeHandler(ports), AlterClientQuotas: alterHandler(ports) }
 }
 
 function describeHandler({ metadata, environment }: AdminPorts): Handler<'DescribeClientQuotas'> {
   return async ({ components, strict }) => {
-    const fault = filterFault(components)
-    if (fault !== null) return { throttleTimeMs: 0, ...fault, entries: null }
-    const turn = new Turn(environment)
+    const error = validateQuotaFilter(components)
+    if (error !== null) return { throttleTimeMs: 0, ...error, entries: null }
+    const timeSlice = new TimeSlice(environment)
     const entries: DescribeClientQuotasResponseEntry[] = []
     for (const [text, quotas] of [...metadata.image.clientQuotas]) {
-      if (turn.isOver) await turn.next()
-      const entity = entityOfText(text)
-      if (!isMeant(entity, components, strict)) continue
+      if (timeSlice.isExpired) await timeSlice.next()
+      const entity = decodeQuotaEntity(text)
+      if (!matchesFilter(entity, components, strict)) continue
       entries.push({
         entity: Array.from(entity, ([entityType, entityName]) => ({ entityType, entityName })),
         values: Array.from(quotas, ([key, value]) => ({ key, value: Number(value) })),
@@ -65,96 +76,107 @@ function describeHandler({ metadata, environment }: AdminPorts): Handler<'Descri
   }
 }
 
-/** Whether a filter means this entity: it has all kinds that are asked for, and where that is `strict` no others. */
-function isMeant(
+/**
+ * Returns whether a quota entity matches every filter component. With `strict`, it must have no other entity
+ * types.
+ */
+function matchesFilter(
   entity: QuotaEntity,
   components: readonly DescribeClientQuotasRequestComponent[],
   strict: boolean,
 ): boolean {
   if (strict && entity.size !== components.length) return false
   return components.every(({ entityType, matchType, match }) => {
-    const name = isQuotaKind(entityType) ? entity.get(entityType) : undefined
+    const name = isQuotaEntityType(entityType) ? entity.get(entityType) : undefined
     if (name === undefined) return false
-    return matchType === MATCH.any || name === (matchType === MATCH.exact ? match : null)
+    return (
+      matchType === QUOTA_MATCH_TYPE.any || name === (matchType === QUOTA_MATCH_TYPE.exact ? match : null)
+    )
   })
 }
 
-/** Changes the quotas of each entity, all that are named of one or none. One that is named twice is not touched. */
+/**
+ * Handles AlterClientQuotas. The changes to each entity are atomic. An entity that appears twice is rejected.
+ */
 function alterHandler(ports: AdminPorts): Handler<'AlterClientQuotas'> {
   return async ({ entries, validateOnly }) => {
-    const faults = await faultsOf(ports, entries, validateOnly)
+    const results = await alterQuotas(ports, entries, validateOnly)
     return {
       throttleTimeMs: 0,
       entries: entries.map(({ entity }, position) => ({
-        ...(faults[position] ?? { errorCode: ERROR_CODES.NONE, errorMessage: null }),
+        ...(results[position] ?? { errorCode: ERROR_CODES.NONE, errorMessage: null }),
         entity,
       })),
     }
   }
 }
 
-type Answered = { readonly errorCode: number; readonly errorMessage: string | null } | null
+type EntryResult = { readonly errorCode: number; readonly errorMessage: string | null } | null
 
-async function faultsOf(
+async function alterQuotas(
   { metadata, resolveHost, environment }: AdminPorts,
   entries: readonly AlterClientQuotasRequestEntry[],
   validateOnly: boolean,
-): Promise<readonly Answered[]> {
+): Promise<readonly EntryResult[]> {
   const changeCount = entries.reduce((sum, { ops }) => sum + ops.length, 0)
   if (Math.max(changeCount, entries.length) > CHANGES_MAX) {
     const errorMessage = `A request can change at most ${CHANGES_MAX} quotas`
     return entries.map(() => ({ errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage }))
   }
-  const turn = new Turn(environment)
-  const all = await mapInTurns(turn, entries.entries(), ([position, entry]) => lookedAt(entry, position))
-  const twice = repeated(all.map(({ text }) => text))
-  const faults: Answered[] = await mapInTurns(turn, all, ({ text, fault, entity }) =>
-    fault === null && twice.has(text) ? duplicateFault(entity) : fault,
+  const timeSlice = new TimeSlice(environment)
+  const validated = await mapTimeSliced(timeSlice, entries.entries(), ([position, entry]) =>
+    validateEntry(entry, position),
+  )
+  const duplicates = findDuplicates(validated.map(({ text }) => text))
+  const results: EntryResult[] = await mapTimeSliced(timeSlice, validated, ({ text, error, entity }) =>
+    error === null && duplicates.has(text) ? duplicateEntityError(entity) : error,
   )
   let hostNameCount = 0
-  for (const [position, { entity }] of all.entries()) {
+  for (const [position, { entity }] of validated.entries()) {
     const host = entity.get('ip') ?? null
-    if (host === null || faults[position] !== null) continue
-    if (!isAddress(host)) hostNameCount++
-    faults[position] =
+    if (host === null || results[position] !== null) continue
+    if (!isIpAddress(host)) hostNameCount++
+    results[position] =
       hostNameCount > HOST_NAMES_MAX
-        ? invalid(
+        ? invalidQuotaRequest(
             `A request to change quotas can contain at most ${HOST_NAMES_MAX} host names; use IP addresses instead`,
           )
-        : await hostFault(host, resolveHost)
+        : await validateHost(host, resolveHost)
   }
-  const open = faults.flatMap((fault, position) => (fault === null ? [position] : []))
-  for (let from = 0; from < open.length; from += ENTITIES_PER_COMMAND) {
-    const positions = open.slice(from, from + ENTITIES_PER_COMMAND)
-    const alterations = positions.map((position) => alterationOf(all[position]!.text, entries[position]!))
+  const validPositions = results.flatMap((error, position) => (error === null ? [position] : []))
+  for (let from = 0; from < validPositions.length; from += ENTITIES_PER_COMMAND) {
+    const positions = validPositions.slice(from, from + ENTITIES_PER_COMMAND)
+    const alterations = positions.map((position) =>
+      alterationOf(validated[position]!.text, entries[position]!),
+    )
     const outcome = await metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
     for (const [index, position] of positions.entries()) {
       const { errorCode, message } =
-        'refused' in outcome
-          ? { errorCode: refusalCode(outcome.refused), message: null }
+        'rejected' in outcome
+          ? { errorCode: controllerErrorCode(outcome.rejected), message: null }
           : outcome.alterations[index]!
-      faults[position] = { errorCode, errorMessage: message }
+      results[position] = { errorCode, errorMessage: message }
     }
   }
-  return faults
+  return results
 }
 
-function lookedAt(entry: AlterClientQuotasRequestEntry, position: number): LookedAt {
-  const entity = entityOf(entry)
-  // No two of those that name nobody are the same.
-  if ('errorCode' in entity) return { text: String(position), fault: entity, entity: new Map() }
-  const hasTwice = repeated(entry.ops.map(({ key }) => key)).size > 0
-  const fault = hasTwice ? duplicateFault(entity) : opsFault(entity, entry.ops)
-  return { text: textOfEntity(entity), fault, entity }
+function validateEntry(entry: AlterClientQuotasRequestEntry, position: number): ValidatedEntry {
+  const entity = parseRequestedQuotaEntity(entry)
+  // An invalid entity is keyed by its position, so that it never counts as a duplicate.
+  if ('errorCode' in entity) return { text: String(position), error: entity, entity: new Map() }
+  const hasDuplicateKeys = findDuplicates(entry.ops.map(({ key }) => key)).size > 0
+  const error = hasDuplicateKeys ? duplicateEntityError(entity) : validateQuotaOps(entity, entry.ops)
+  return { text: encodeQuotaEntity(entity), error, entity }
 }
 
-/** The fault of an address that is none, and not the name of a host either. */
-async function hostFault(host: string, resolveHost: ResolveHost): Promise<QuotaFault | null> {
+/** Resolves to an error if `host` is neither an IP address nor a resolvable host name, or else to null. */
+async function validateHost(host: string, resolveHost: ResolveHost): Promise<QuotaRequestError | null> {
   try {
     await resolveHost(host)
     return null
   } catch {
-    return invalid(`${quoted(host)} is not a valid IP or resolvable host.`)
+    return invalidQuotaRequest(`${truncateForMessage(host)} is not a valid IP or resolvable host.`)
   }
 }
 

@@ -1,23 +1,26 @@
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { HandlersFor } from '../../net/handler.ts'
-import { quoted } from '../quoted.ts'
+import { truncateForMessage } from '../truncate-for-message.ts'
+import { controllerErrorCode } from './controller-error-code.ts'
 import type { AdminPorts } from './ports.ts'
-import { refusalCode } from './refusal-codes.ts'
 
-/** The APIs that take brokers and voters in and out (KIP-500, KIP-853). */
+/** The Kafka APIs that unregister brokers and add or remove metadata quorum voters (KIP-500, KIP-853). */
 export type ClusterMemberApi = 'UnregisterBroker' | 'AddRaftVoter' | 'RemoveRaftVoter'
 
-/** The handlers of cluster membership: a broker that has stopped is taken out, and there is no voter to come or go. */
+/**
+ * Creates the cluster membership handlers. A stopped broker can be unregistered, but voters cannot be changed
+ * manually.
+ */
 export function clusterMemberHandlers({ metadata }: AdminPorts): HandlersFor<ClusterMemberApi> {
   const { image } = metadata
-  /** Kafka 4.3 whose voters are fixed by its configuration (kraft.version 0) answers the same. */
-  const voters = ({ clusterId }: { readonly clusterId: string | null }) => {
+  /** Rejects AddRaftVoter and RemoveRaftVoter, as Kafka 4.3 does with a static quorum (kraft.version 0). */
+  const rejectVoterChange = ({ clusterId }: { readonly clusterId: string | null }) => {
     if (clusterId !== null && clusterId !== image.clusterId)
-      return answer(
+      return responseOf(
         ERROR_CODES.INCONSISTENT_CLUSTER_ID,
-        `The request is for cluster ${quoted(clusterId)}, but this is cluster ${image.clusterId}`,
+        `The request is for cluster ${truncateForMessage(clusterId)}, but this is cluster ${image.clusterId}`,
       )
-    return answer(
+    return responseOf(
       ERROR_CODES.UNSUPPORTED_VERSION,
       'Metadata quorum voters cannot be added or removed manually',
     )
@@ -25,17 +28,20 @@ export function clusterMemberHandlers({ metadata }: AdminPorts): HandlersFor<Clu
   return {
     async UnregisterBroker({ brokerId }) {
       if (brokerId === image.nodeId)
-        return answer(ERROR_CODES.INVALID_REQUEST, `Cannot unregister broker ${brokerId} while it is running`)
+        return responseOf(
+          ERROR_CODES.INVALID_REQUEST,
+          `Cannot unregister broker ${brokerId} while it is running`,
+        )
       const outcome = await metadata.submit({ kind: 'unregister-broker', brokerId })
-      return 'refused' in outcome
-        ? answer(refusalCode(outcome.refused), null)
-        : answer(outcome.errorCode, outcome.message)
+      return 'rejected' in outcome
+        ? responseOf(controllerErrorCode(outcome.rejected), null)
+        : responseOf(outcome.errorCode, outcome.message)
     },
-    AddRaftVoter: voters,
-    RemoveRaftVoter: voters,
+    AddRaftVoter: rejectVoterChange,
+    RemoveRaftVoter: rejectVoterChange,
   }
 }
 
-function answer(errorCode: number, errorMessage: string | null) {
+function responseOf(errorCode: number, errorMessage: string | null) {
   return { throttleTimeMs: 0, errorCode, errorMessage }
 }

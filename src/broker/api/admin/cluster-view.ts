@@ -1,10 +1,10 @@
-import { hasLostVote, hasReplica } from '../../metadata/broker-image.ts'
+import { hasLostVoter, isInCurrentDirectory } from '../../metadata/broker-image.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { type PartitionImage, reassignmentOf } from '../../metadata/partition-image.ts'
 import type { ConnectionInfo } from '../../net/handler.ts'
 import type { AdminPorts } from './ports.ts'
 
-/** A broker as the clients of one listener reach it. */
+/** A broker with the address that it advertises on one listener. */
 export interface ReachableBroker {
   readonly nodeId: number
   readonly host: string
@@ -12,42 +12,51 @@ export interface ReachableBroker {
   readonly rack: string | null
 }
 
-/** The brokers that are heard and have an address on the listener of this connection; this one always does (C4). */
+/**
+ * Returns the unfenced brokers that have an address on the connection's listener. Always includes this broker
+ * (C4).
+ */
 export function reachableBrokers(
   ports: Pick<AdminPorts, 'metadata' | 'options'>,
   connection: ConnectionInfo,
 ): ReachableBroker[] {
   const { brokers, nodeId } = ports.metadata.image
-  return knownBrokers(ports, connection).filter(
+  return brokersOnListener(ports, connection).filter(
     (broker) => broker.nodeId === nodeId || brokers.get(broker.nodeId)?.isFenced === false,
   )
 }
 
-/** The same with those that are fenced. */
-export function knownBrokers(
+/** Returns all brokers, fenced or not, that have an address on the connection's listener, sorted by ID. */
+export function brokersOnListener(
   { metadata, options }: Pick<AdminPorts, 'metadata' | 'options'>,
   connection: ConnectionInfo,
 ): ReachableBroker[] {
   const { nodeId, brokers } = metadata.image
-  const own = options.advertisedAddress(connection.listenerName, connection)
-  const known: ReachableBroker[] = [{ nodeId, ...own, rack: options.get('broker.rack') }]
+  const localAddress = options.advertisedAddress(connection.listenerName, connection)
+  const listed: ReachableBroker[] = [{ nodeId, ...localAddress, rack: options.get('broker.rack') }]
   for (const broker of brokers.values()) {
     if (broker.id === nodeId) continue
     const endpoint = broker.endpoints.find(({ listener }) => listener === connection.listenerName)
     if (endpoint !== undefined)
-      known.push({ nodeId: broker.id, host: endpoint.host, port: endpoint.port, rack: broker.rack })
+      listed.push({ nodeId: broker.id, host: endpoint.host, port: endpoint.port, rack: broker.rack })
   }
-  return known.sort((a, b) => a.nodeId - b.nodeId)
+  return listed.sort((a, b) => a.nodeId - b.nodeId)
 }
 
-/** The brokers with a replica of the partition: those that are wanted, then those that it moves away from. */
-export function replicasOf(partition: PartitionImage): number[] {
+/**
+ * Returns the IDs of the brokers with a replica: first the target assignment, then those that a reassignment
+ * is removing.
+ */
+export function replicaBrokerIdsOf(partition: PartitionImage): number[] {
   return [...partition.replicas, ...(reassignmentOf(partition)?.removing ?? [])]
 }
 
 /**
- * The replicas of a partition as clients are told of them. Offline are those that can't be written: the one here where its log is
- * damaged, and others whose broker is not heard or has lost them. None of these is in sync, whatever their leader said last.
+ * Returns a partition's replicas, ISR and offline replicas as reported to clients.
+ *
+ * The local replica is offline if its log is damaged. A remote replica is offline if its broker is
+ * unregistered, is fenced or has lost the replica. Offline replicas are excluded from the ISR, regardless of
+ * the leader's last report.
  */
 export function replicaStatesOf(
   { metadata, partitions }: Pick<AdminPorts, 'metadata' | 'partitions'>,
@@ -59,37 +68,42 @@ export function replicaStatesOf(
   readonly offlineReplicas: number[]
 } {
   const { nodeId, brokers } = metadata.image
-  const replicaNodes = replicasOf(partition)
-  const offlineReplicas = replicaNodes.filter((node, place) => {
+  const replicaNodes = replicaBrokerIdsOf(partition)
+  const offlineReplicas = replicaNodes.filter((node, position) => {
     if (node === nodeId) return partitions.isDamaged(topic.id, partition.index)
     const broker = brokers.get(node)
-    const id = partition.replicaIds[place]
-    return broker === undefined || broker.isFenced || (id !== undefined && !hasReplica(broker, id))
+    const id = partition.replicaIds[position]
+    return broker === undefined || broker.isFenced || (id !== undefined && !isInCurrentDirectory(broker, id))
   })
   const isrNodes = partition.isr.filter((node) => {
     const broker = brokers.get(node)
-    return !offlineReplicas.includes(node) && (broker === undefined || !hasLostVote(broker, partition.voters))
+    return (
+      !offlineReplicas.includes(node) && (broker === undefined || !hasLostVoter(broker, partition.voters))
+    )
   })
   return { replicaNodes, isrNodes, offlineReplicas }
 }
 
 /**
- * The leader and leader epoch of a partition. `led` is false when nobody is known to. This broker knows by itself whether it leads,
- * also before the metadata do.
+ * Returns the leader ID and leader epoch of a partition. If no leader is known, `hasLeader` is false and the
+ * ID is -1. This broker's own leadership is read from local state, which can be ahead of the cluster
+ * metadata.
  */
-export function leadershipOf(
+export function partitionLeaderOf(
   { metadata, partitions }: Pick<AdminPorts, 'metadata' | 'partitions'>,
   topic: TopicImage,
   { index, replicas, isr, voters, leader, leaderEpoch }: PartitionImage,
-): { readonly leaderId: number; readonly leaderEpoch: number; readonly led: boolean } {
+): { readonly leaderId: number; readonly leaderEpoch: number; readonly hasLeader: boolean } {
   const { nodeId, brokers } = metadata.image
-  const isHere = leader === nodeId || replicas.includes(nodeId)
-  const epoch = isHere ? partitions.leaderEpochOf(topic.id, index) : null
+  const isLocal = leader === nodeId || replicas.includes(nodeId)
+  const epoch = isLocal ? partitions.leaderEpochOf(topic.id, index) : null
   if (epoch !== null && (leader === nodeId || epoch > leaderEpoch))
-    return { leaderId: nodeId, leaderEpoch: epoch, led: true }
-  const other = leader === nodeId ? undefined : brokers.get(leader)
-  // One that has begun to start has said nothing yet of where clients reach it; one with a new disk is not who led.
-  const isThere = other !== undefined && !other.isFenced && other.endpoints.length > 0
-  const led = isThere && isr.length > 0 && !hasLostVote(other, voters)
-  return { leaderId: led ? leader : -1, leaderEpoch, led }
+    return { leaderId: nodeId, leaderEpoch: epoch, hasLeader: true }
+  const remoteLeader = leader === nodeId ? undefined : brokers.get(leader)
+  // A starting broker has not registered its endpoints yet. A broker with a replaced disk has lost the
+  // replica that led.
+  const isReachable =
+    remoteLeader !== undefined && !remoteLeader.isFenced && remoteLeader.endpoints.length > 0
+  const hasLeader = isReachable && isr.length > 0 && !hasLostVoter(remoteLeader, voters)
+  return { leaderId: hasLeader ? leader : -1, leaderEpoch, hasLeader }
 }

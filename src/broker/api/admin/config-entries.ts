@@ -1,22 +1,22 @@
-import { HEALTH_CONFIG, type HealthReport } from '../../../base/health-report.ts'
 import { canonicalText, type OptionDefinition, type OptionType } from '../../../base/options.ts'
+import { HEALTH_CONFIG, type HealthReport } from '../../model/health-report.ts'
 import { brokerOptions, isBrokerOption } from '../../options/broker-option-table.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 import { clientMetricsOptions } from '../../options/client-metrics-options.ts'
+import { groupOptions } from '../../options/group-options.ts'
+import { brokerOptionDefinitionOf, parseListenerOptionName } from '../../options/listener-options.ts'
 import {
   type ConfigSource,
   type ConfigSynonym,
   type DynamicBrokerConfigs,
-  type ExplainedOption,
-  explainBrokerOption,
-  explainTopicOption,
+  type ResolvedOption,
+  resolveBrokerOption,
+  resolveTopicOption,
   type TopicOptionName,
-} from '../../options/explained-option.ts'
-import { groupOptions } from '../../options/group-options.ts'
-import { definitionOf, listenerOptionOf } from '../../options/listener-options.ts'
+} from '../../options/resolved-option.ts'
 import { topicOptions } from '../../options/topic-options.ts'
 
-/** Kafka's numbers of where a value comes from. */
+/** Kafka's protocol codes for the source of a config value. */
 const CONFIG_SOURCE = {
   topic: 1,
   dynamicBroker: 2,
@@ -28,7 +28,7 @@ const CONFIG_SOURCE = {
   group: 8,
 } as const
 
-/** Kafka's numbers of option types. */
+/** Kafka's protocol codes for config types. */
 const CONFIG_TYPE: { readonly [Type in OptionType]: number } = {
   boolean: 1,
   string: 2,
@@ -41,7 +41,7 @@ const CONFIG_TYPE: { readonly [Type in OptionType]: number } = {
   password: 9,
 }
 
-/** One config as DescribeConfigs and CreateTopics tell it. Values of passwords are never told. */
+/** One config as returned by DescribeConfigs and CreateTopics. The value of a password is always null. */
 export interface ConfigEntry {
   readonly name: string
   readonly value: string | null
@@ -57,7 +57,7 @@ export interface ConfigEntry {
   }[]
 }
 
-const SOURCE_OF: { readonly [Source in ConfigSource]: number } = {
+const SOURCE_CODES: { readonly [Source in ConfigSource]: number } = {
   override: CONFIG_SOURCE.topic,
   'dynamic-broker': CONFIG_SOURCE.dynamicBroker,
   'dynamic-cluster': CONFIG_SOURCE.dynamicCluster,
@@ -65,7 +65,10 @@ const SOURCE_OF: { readonly [Source in ConfigSource]: number } = {
   default: CONFIG_SOURCE.default,
 }
 
-/** Every config of topics; what no topic overrides is put together once, for as many topics as are asked about. */
+/**
+ * Builds the config entries of topics. Entries inherited from the broker are computed once and shared by all
+ * topics.
+ */
 export class TopicConfigEntries {
   readonly #options: BrokerOptions
   readonly #dynamic: DynamicBrokerConfigs
@@ -75,23 +78,28 @@ export class TopicConfigEntries {
     this.#options = options
     this.#dynamic = dynamic
     const names = Object.keys(topicOptions) as TopicOptionName[]
-    this.#inherited = names.map((name) => this.#entry(name, new Map()))
+    this.#inherited = names.map((name) => this.#createEntry(name, new Map()))
   }
 
-  of(overrides: ReadonlyMap<string, string>): readonly ConfigEntry[] {
+  withOverrides(overrides: ReadonlyMap<string, string>): readonly ConfigEntry[] {
     if (overrides.size === 0) return this.#inherited
     return this.#inherited.map((inherited) =>
-      overrides.has(inherited.name) ? this.#entry(inherited.name as TopicOptionName, overrides) : inherited,
+      overrides.has(inherited.name)
+        ? this.#createEntry(inherited.name as TopicOptionName, overrides)
+        : inherited,
     )
   }
 
-  #entry(name: TopicOptionName, overrides: ReadonlyMap<string, string>): ConfigEntry {
-    const explained = explainTopicOption(name, overrides, this.#options, this.#dynamic)
-    return entry(name, topicOptions[name], explained, false)
+  #createEntry(name: TopicOptionName, overrides: ReadonlyMap<string, string>): ConfigEntry {
+    const resolved = resolveTopicOption(name, overrides, this.#options, this.#dynamic)
+    return createEntry(name, topicOptions[name], resolved, false)
   }
 }
 
-/** Kafka describes these throttles only while they are set. Cruise Control waits for a removed one to disappear. */
+/**
+ * Kafka describes these throttles only while they are set. Cruise Control waits for a removed one to
+ * disappear.
+ */
 const DESCRIBED_ONLY_IF_SET: ReadonlySet<string> = new Set([
   'leader.replication.throttled.rate',
   'follower.replication.throttled.rate',
@@ -99,8 +107,9 @@ const DESCRIBED_ONLY_IF_SET: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Every config of this broker. Unless `default.replication.factor` is set, it is described as `replicationFactor`,
- * the factor that a new topic gets now, because some tools pass the described value to CreateTopics.
+ * Returns the entries for every config of this broker. Unless `default.replication.factor` is set, it is
+ * described as `replicationFactor`, the factor that a new topic gets now, because some tools pass the
+ * described value to CreateTopics.
  */
 export function brokerConfigEntries(
   options: BrokerOptions,
@@ -108,34 +117,38 @@ export function brokerConfigEntries(
   replicationFactor: number,
 ): ConfigEntry[] {
   const entries = Object.entries<OptionDefinition>(brokerOptions).flatMap(([name, definition]) => {
-    let explained = explainBrokerOption(name, options, dynamic)
-    if (explained.source === 'default') {
+    let resolved = resolveBrokerOption(name, options, dynamic)
+    if (resolved.source === 'default') {
       if (DESCRIBED_ONLY_IF_SET.has(name)) return []
       if (name === 'default.replication.factor')
-        explained = fallback(name, { ...definition, default: String(replicationFactor) })
+        resolved = resolveDefault(name, { ...definition, default: String(replicationFactor) })
     }
-    return [entry(name, definition, explained, definition.dynamic !== true)]
+    return [createEntry(name, definition, resolved, definition.dynamic !== true)]
   })
   for (const [name, value] of dynamic.broker) {
-    const definition = listenerOptionOf(name) && definitionOf(name)
+    const definition = parseListenerOptionName(name) && brokerOptionDefinitionOf(name)
     const source = 'dynamic-broker'
     if (definition !== null)
-      entries.push(entry(name, definition, { value, source, synonyms: [{ name, value, source }] }, false))
+      entries.push(
+        createEntry(name, definition, { value, source, synonyms: [{ name, value, source }] }, false),
+      )
   }
   return entries
 }
 
-/** The configs that were set for every broker while they run. */
+/** Returns the entries for the cluster-wide dynamic broker configs that are set. */
 export function clusterConfigEntries(configs: ReadonlyMap<string, string>): ConfigEntry[] {
   return [...configs].flatMap(([name, value]) => {
     const definition: OptionDefinition | undefined = brokerOptions[name as keyof typeof brokerOptions]
     if (definition === undefined) return []
     const source = 'dynamic-cluster'
-    return [entry(name, definition, { value, source, synonyms: [{ name, value, source }] }, false)]
+    return [createEntry(name, definition, { value, source, synonyms: [{ name, value, source }] }, false)]
   })
 }
 
-/** Every config of a group with these overrides. */
+/**
+ * Returns the entries for every config of a group, with `overrides` applied on top of the broker's defaults.
+ */
 export function groupConfigEntries(
   overrides: ReadonlyMap<string, string>,
   options: BrokerOptions,
@@ -144,34 +157,45 @@ export function groupConfigEntries(
   return Object.entries<OptionDefinition>(groupOptions).map(([name, definition]) => {
     const brokerName = `group.${name}`
     const broker = isBrokerOption(brokerName)
-      ? explainBrokerOption(brokerName, options, dynamic)
-      : fallback(name, definition)
+      ? resolveBrokerOption(brokerName, options, dynamic)
+      : resolveDefault(name, definition)
     const override = overrides.get(name)
-    if (override === undefined) return entry(name, definition, broker, false)
-    const own: ConfigSynonym = { name, value: override, source: 'override' }
-    const whole = entry(name, definition, { ...own, synonyms: [own, ...broker.synonyms] }, false)
-    const [first, ...rest] = whole.synonyms
+    if (override === undefined) return createEntry(name, definition, broker, false)
+    const overrideSynonym: ConfigSynonym = { name, value: override, source: 'override' }
+    const overridden = createEntry(
+      name,
+      definition,
+      { ...overrideSynonym, synonyms: [overrideSynonym, ...broker.synonyms] },
+      false,
+    )
+    const [first, ...rest] = overridden.synonyms
     return {
-      ...whole,
+      ...overridden,
       source: CONFIG_SOURCE.group,
       synonyms: [{ ...first!, source: CONFIG_SOURCE.group }, ...rest],
     }
   })
 }
 
-/** Every config of a subscription to the metrics of clients. What it was not given has no synonyms, as in Kafka. */
+/**
+ * Returns the entries for every config of a client metrics subscription. As in Kafka, unset configs have no
+ * synonyms.
+ */
 export function clientMetricsConfigEntries(configs: ReadonlyMap<string, string>): ConfigEntry[] {
   return Object.entries<OptionDefinition>(clientMetricsOptions).map(([name, definition]) => {
     const value = configs.get(name)
     const source = CONFIG_SOURCE.clientMetrics
     if (value === undefined)
-      return { ...entry(name, definition, fallback(name, definition), false), synonyms: [] }
-    const own = entry(name, definition, { value, source: 'override', synonyms: [] }, false)
-    return { ...own, source, synonyms: [{ name, value: own.value, source }] }
+      return { ...createEntry(name, definition, resolveDefault(name, definition), false), synonyms: [] }
+    const overridden = createEntry(name, definition, { value, source: 'override', synonyms: [] }, false)
+    return { ...overridden, source, synonyms: [{ name, value: overridden.value, source }] }
   })
 }
 
-/** The levels of the broker's loggers. They have no type, no synonyms and no documentation, as in Kafka. */
+/**
+ * Returns the broker's log levels as config entries. As in Kafka, they have no type, synonyms or
+ * documentation.
+ */
 export function loggerEntries(levels: ReadonlyMap<string, string>): ConfigEntry[] {
   return [...levels].map(([name, value]) => ({
     name,
@@ -185,42 +209,42 @@ export function loggerEntries(levels: ReadonlyMap<string, string>): ConfigEntry[
   }))
 }
 
-function documentationOf({ doc, accepted }: OptionDefinition): string {
-  return accepted === undefined ? doc : `${doc} Accepted without effect: ${accepted}.`
+function documentationOf({ doc, ignoredReason }: OptionDefinition): string {
+  return ignoredReason === undefined ? doc : `${doc} Accepted without effect: ${ignoredReason}.`
 }
 
-function fallback(name: string, definition: OptionDefinition): ExplainedOption {
+function resolveDefault(name: string, definition: OptionDefinition): ResolvedOption {
   const value = definition.default
   const source = 'default'
   return { value, source, synonyms: [{ name, value, source }] }
 }
 
-function entry(
+function createEntry(
   name: string,
   definition: OptionDefinition,
-  explained: ExplainedOption,
+  resolved: ResolvedOption,
   readOnly: boolean,
 ): ConfigEntry {
   const sensitive = definition.type === 'password'
-  const described = (text: string | null) =>
+  const displayValue = (text: string | null) =>
     sensitive || text === null ? null : canonicalText(definition, text)
   return {
     name,
-    value: described(explained.value),
+    value: displayValue(resolved.value),
     readOnly,
-    source: SOURCE_OF[explained.source],
+    source: SOURCE_CODES[resolved.source],
     sensitive,
     type: CONFIG_TYPE[definition.type],
     doc: documentationOf(definition),
-    synonyms: explained.synonyms.map((synonym) => ({
+    synonyms: resolved.synonyms.map((synonym) => ({
       name: synonym.name,
-      value: described(synonym.value),
-      source: SOURCE_OF[synonym.source],
+      value: displayValue(synonym.value),
+      source: SOURCE_CODES[synonym.source],
     })),
   }
 }
 
-/** A broker's health report as a read-only config. */
+/** Returns a broker's health report as a read-only config entry with a JSON value. */
 export function healthEntry(report: HealthReport): ConfigEntry {
   const value = JSON.stringify(report)
   const [source, type] = [CONFIG_SOURCE.default, CONFIG_TYPE.string]

@@ -4,39 +4,38 @@ import {
   defaultDescribeClusterResponseBroker,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { CLUSTER_OPERATIONS, NOT_ASKED } from './authorized-operations.ts'
-import { knownBrokers, reachableBrokers } from './cluster-view.ts'
+import { AUTHORIZED_OPERATIONS_OMITTED, CLUSTER_OPERATIONS } from './authorized-operations.ts'
+import { brokersOnListener, reachableBrokers } from './cluster-view.ts'
 import type { AdminPorts } from './ports.ts'
 
-/** The kinds of endpoint that a client may believe it is talking to. */
-const ENDPOINT = { broker: 1, controller: 2 } as const
+/** Kafka's codes for the type of endpoint that the client expects to be connected to. */
+const ENDPOINT_TYPE = { broker: 1, controller: 2 } as const
 
 /**
- * DescribeCluster: the brokers of the cluster and its controller. Brokers take admin calls themselves, so the controller
- * is this broker (C3).
+ * Handles DescribeCluster. Every broker accepts admin requests, so it reports itself as the controller (C3).
  *
  * Versions:
- * - 1: a client that takes this broker for a controller is told so (KIP-919).
- * - 2: a client may ask for fenced brokers too (KIP-1073).
+ * - 1: a client that expects a controller endpoint gets MISMATCHED_ENDPOINT_TYPE (KIP-919).
+ * - 2: the client can request fenced brokers too (KIP-1073).
  */
 export function describeClusterHandler(ports: AdminPorts): Handler<'DescribeCluster'> {
   return (request, context) => {
     const response = defaultDescribeClusterResponse()
-    if (request.endpointType === ENDPOINT.controller)
+    if (request.endpointType === ENDPOINT_TYPE.controller)
       return {
         ...response,
         errorCode: ERROR_CODES.MISMATCHED_ENDPOINT_TYPE,
         errorMessage:
           'The DescribeCluster request is for a controller endpoint, but was sent to a broker endpoint',
       }
-    if (request.endpointType !== ENDPOINT.broker)
+    if (request.endpointType !== ENDPOINT_TYPE.broker)
       return {
         ...response,
         errorCode: ERROR_CODES.UNSUPPORTED_ENDPOINT_TYPE,
         errorMessage: `Unsupported endpoint type ${request.endpointType} in DescribeCluster: use 1 (brokers)`,
       }
-    const { brokers: images, nodeId: own } = ports.metadata.image
-    const brokersOf = request.includeFencedBrokers ? knownBrokers : reachableBrokers
+    const { brokers: images, nodeId: localNodeId } = ports.metadata.image
+    const brokersOf = request.includeFencedBrokers ? brokersOnListener : reachableBrokers
     return {
       ...response,
       clusterId: ports.metadata.image.clusterId,
@@ -47,11 +46,11 @@ export function describeClusterHandler(ports: AdminPorts): Handler<'DescribeClus
         host,
         port,
         rack,
-        isFenced: nodeId !== own && images.get(nodeId)?.isFenced === true,
+        isFenced: nodeId !== localNodeId && images.get(nodeId)?.isFenced === true,
       })),
       clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
         ? CLUSTER_OPERATIONS
-        : NOT_ASKED,
+        : AUTHORIZED_OPERATIONS_OMITTED,
     }
   }
 }

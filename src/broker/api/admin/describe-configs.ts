@@ -1,14 +1,14 @@
-import { HEALTH_CONFIG } from '../../../base/health-report.ts'
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type DescribeConfigsRequestResource,
   type DescribeConfigsResponseResult,
   defaultDescribeConfigsResponse,
 } from '../../../protocol/generated/index.ts'
-import { effectiveOverrides } from '../../metadata/internal-configs.ts'
-import { topicNameFault } from '../../metadata/topic-name.ts'
-import { defaultReplicationFactor } from '../../metadata/topic-plans.ts'
+import { effectiveOverrides } from '../../metadata/internal-topic-configs.ts'
+import { defaultReplicationFactor } from '../../metadata/topic-changes.ts'
+import { validateTopicName } from '../../metadata/topic-name.ts'
+import { HEALTH_CONFIG } from '../../model/health-report.ts'
 import type { Handler } from '../../net/handler.ts'
 import {
   brokerConfigEntries,
@@ -22,108 +22,122 @@ import {
 } from './config-entries.ts'
 import type { AdminPorts } from './ports.ts'
 
-/** Kafka's numbers of what has configs. */
+/** Kafka's protocol codes for the types of config resource. */
 export const CONFIG_RESOURCE = { topic: 2, broker: 4, logger: 8, clientMetrics: 16, group: 32 } as const
 
-type Described =
+type ResourceDescription =
   | { readonly entries: readonly ConfigEntry[] }
   | { readonly errorCode: number; readonly message: string }
 
-interface Asked {
+interface RequestedResource {
   readonly resource: DescribeConfigsRequestResource
-  /** null: every config. */
-  wanted: Set<string> | null
-}
-
-/** The most configs in one answer: enough for every topic that a broker may have. What is asked for beyond is refused. */
-export const ENTRIES_MAX = 400_000
-
-const TOO_MUCH: Described = {
-  errorCode: ERROR_CODES.POLICY_VIOLATION,
-  message: `A response is limited to about ${ENTRIES_MAX} configs: request fewer resources at a time`,
+  /** The names of the requested configs, or null for all configs. */
+  configNames: Set<string> | null
 }
 
 /**
- * DescribeConfigs: every config of topics, brokers, groups, subscriptions and loggers with where its value comes from
- * (C11). Each resource once, with all that is asked about it: Kafka 4.3 tells all of it again for each time that it is
- * named.
+ * The limit on configs in one DescribeConfigs response, sized for all topics of a broker. Once the limit is
+ * reached, the remaining resources get POLICY_VIOLATION.
+ */
+export const CONFIG_ENTRIES_MAX = 400_000
+
+const RESPONSE_TOO_LARGE: ResourceDescription = {
+  errorCode: ERROR_CODES.POLICY_VIOLATION,
+  message: `A response is limited to about ${CONFIG_ENTRIES_MAX} configs: request fewer resources at a time`,
+}
+
+/**
+ * Handles DescribeConfigs for topics, brokers, groups, client metrics subscriptions and loggers. Each config
+ * includes the source of its value (C11). Duplicate resources are merged into one result, whereas Kafka 4.3
+ * repeats the result.
  */
 export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConfigs'> {
   return async (request) => {
-    const turn = new Turn(ports.environment)
+    const timeSlice = new TimeSlice(ports.environment)
     const topicEntries = new TopicConfigEntries(ports.options, ports.metadata.image.dynamicConfigs)
-    let room = ENTRIES_MAX
-    const describeOne = ({ resource, wanted }: Asked): DescribeConfigsResponseResult => {
-      const described: Described = room > 0 ? describe(ports, resource, topicEntries) : TOO_MUCH
+    let remainingEntries = CONFIG_ENTRIES_MAX
+    const resultOf = ({ resource, configNames }: RequestedResource): DescribeConfigsResponseResult => {
+      const description: ResourceDescription =
+        remainingEntries > 0 ? describeResource(ports, resource, topicEntries) : RESPONSE_TOO_LARGE
       const { resourceType, resourceName } = resource
-      if ('errorCode' in described) {
-        const { errorCode, message } = described
+      if ('errorCode' in description) {
+        const { errorCode, message } = description
         return { errorCode, errorMessage: message, resourceType, resourceName, configs: [] }
       }
       const entries =
-        wanted === null ? described.entries : described.entries.filter(({ name }) => wanted.has(name))
-      room -= entries.length
+        configNames === null
+          ? description.entries
+          : description.entries.filter(({ name }) => configNames.has(name))
+      remainingEntries -= entries.length
       return {
         errorCode: ERROR_CODES.NONE,
         errorMessage: '',
         resourceType,
         resourceName,
-        configs: entries.map((entry) => told(entry, request.includeSynonyms, request.includeDocumentation)),
+        configs: entries.map((entry) =>
+          toResponseConfig(entry, request.includeSynonyms, request.includeDocumentation),
+        ),
       }
     }
     const results: DescribeConfigsResponseResult[] = []
-    for (const asked of await askedOnce(request.resources, turn)) {
-      const result = describeOne(asked)
-      if (result.errorCode === ERROR_CODES.NONE && wantsHealth(asked))
-        result.configs.push(told(healthEntry(await ports.checkHealth()), false, false))
+    for (const requested of await dedupeResources(request.resources, timeSlice)) {
+      const result = resultOf(requested)
+      if (result.errorCode === ERROR_CODES.NONE && isHealthRequested(requested))
+        result.configs.push(toResponseConfig(healthEntry(await ports.checkHealth()), false, false))
       results.push(result)
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
     }
     return { ...defaultDescribeConfigsResponse(), results }
   }
 }
 
-function wantsHealth({ resource: { resourceType, resourceName }, wanted }: Asked): boolean {
-  return resourceType === CONFIG_RESOURCE.broker && resourceName !== '' && wanted?.has(HEALTH_CONFIG) === true
+function isHealthRequested({
+  resource: { resourceType, resourceName },
+  configNames,
+}: RequestedResource): boolean {
+  return (
+    resourceType === CONFIG_RESOURCE.broker && resourceName !== '' && configNames?.has(HEALTH_CONFIG) === true
+  )
 }
 
-async function askedOnce(
+async function dedupeResources(
   resources: readonly DescribeConfigsRequestResource[],
-  turn: Turn,
-): Promise<Iterable<Asked>> {
-  const once = new Map<string, Asked>()
+  timeSlice: TimeSlice,
+): Promise<Iterable<RequestedResource>> {
+  const merged = new Map<string, RequestedResource>()
   for (const resource of resources) {
     const names = resource.configurationKeys ?? []
     const key = `${resource.resourceType}:${resource.resourceName}`
-    const before = once.get(key)
-    if (before === undefined) once.set(key, { resource, wanted: names.length === 0 ? null : new Set(names) })
-    else if (names.length === 0) before.wanted = null
-    else for (const name of names) before.wanted?.add(name)
-    if (turn.isOver) await turn.next()
+    const existing = merged.get(key)
+    if (existing === undefined)
+      merged.set(key, { resource, configNames: names.length === 0 ? null : new Set(names) })
+    else if (names.length === 0) existing.configNames = null
+    else for (const name of names) existing.configNames?.add(name)
+    if (timeSlice.isExpired) await timeSlice.next()
   }
-  return once.values()
+  return merged.values()
 }
 
-function describe(
+function describeResource(
   ports: AdminPorts,
   { resourceType, resourceName }: DescribeConfigsRequestResource,
   topicEntries: TopicConfigEntries,
-): Described {
-  const { options, metadata, loggers } = ports
+): ResourceDescription {
+  const { options, metadata, logLevels } = ports
   const { image } = metadata
   switch (resourceType) {
     case CONFIG_RESOURCE.topic: {
-      const fault = topicNameFault(resourceName)
-      if (fault !== null) return { errorCode: ERROR_CODES.INVALID_TOPIC_EXCEPTION, message: fault }
+      const error = validateTopicName(resourceName)
+      if (error !== null) return { errorCode: ERROR_CODES.INVALID_TOPIC_EXCEPTION, message: error }
       const topic = image.topics.get(resourceName)
       return topic === undefined
         ? { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, message: '' }
-        : { entries: topicEntries.of(effectiveOverrides(topic.name, topic.configs, options)) }
+        : { entries: topicEntries.withOverrides(effectiveOverrides(topic.name, topic.configs, options)) }
     }
     case CONFIG_RESOURCE.broker:
       if (resourceName === '') return { entries: clusterConfigEntries(image.brokerConfigs('')) }
       return (
-        brokerFault(resourceName, image.nodeId) ?? {
+        validateBrokerId(resourceName, image.nodeId) ?? {
           entries: brokerConfigEntries(
             options,
             image.dynamicConfigs,
@@ -132,33 +146,33 @@ function describe(
         }
       )
     case CONFIG_RESOURCE.logger:
-      if (resourceName === '') return invalid('The broker id must not be empty')
-      return brokerFault(resourceName, image.nodeId) ?? { entries: loggerEntries(loggers()) }
+      if (resourceName === '') return invalidRequest('The broker id must not be empty')
+      return validateBrokerId(resourceName, image.nodeId) ?? { entries: loggerEntries(logLevels()) }
     case CONFIG_RESOURCE.group:
-      if (resourceName === '') return invalid('The group id must not be empty')
+      if (resourceName === '') return invalidRequest('The group id must not be empty')
       return { entries: groupConfigEntries(image.groupConfigs(resourceName), options, image.dynamicConfigs) }
     case CONFIG_RESOURCE.clientMetrics:
-      if (resourceName === '') return invalid('The client metrics subscription name must not be empty')
+      if (resourceName === '') return invalidRequest('The client metrics subscription name must not be empty')
       return { entries: clientMetricsConfigEntries(image.clientMetrics.get(resourceName) ?? new Map()) }
     default:
-      return invalid(`Unknown resource type ${resourceType} in DescribeConfigs`)
+      return invalidRequest(`Unknown resource type ${resourceType} in DescribeConfigs`)
   }
 }
 
-/** A broker tells of itself only. */
-function brokerFault(name: string, nodeId: number): Described | null {
+/** Returns an error unless `name` is this broker's ID, because a broker describes only its own configs. */
+function validateBrokerId(name: string, nodeId: number): ResourceDescription | null {
   if (!/^-?\d{1,10}$/.test(name))
-    return invalid(`The broker id must be an integer, but is: ${name.slice(0, 100)}`)
+    return invalidRequest(`The broker id must be an integer, but is: ${name.slice(0, 100)}`)
   return Number(name) === nodeId
     ? null
-    : invalid(`The request is for broker ${name}, but was sent to broker ${nodeId}`)
+    : invalidRequest(`The request is for broker ${name}, but was sent to broker ${nodeId}`)
 }
 
-function invalid(message: string): Described {
+function invalidRequest(message: string): ResourceDescription {
   return { errorCode: ERROR_CODES.INVALID_REQUEST, message }
 }
 
-function told(
+function toResponseConfig(
   entry: ConfigEntry,
   withSynonyms: boolean,
   withDocumentation: boolean,

@@ -1,30 +1,32 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type {
   DescribeLogDirsResponseResult,
   DescribeLogDirsResponseResultTopic,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { mapInTurns, namedOnce } from '../in-turns.ts'
+import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced.ts'
 import type { AdminPorts } from './ports.ts'
 
 const UNKNOWN_BYTES = -1
 
 /**
- * DescribeLogDirs: the size of each partition in the data directory, and how much room its volume has (C13). Partitions
- * that are not here are left out, as in Kafka.
+ * Handles DescribeLogDirs: returns the size of each partition in the data directory, and the disk space of
+ * its volume (C13). As in Kafka, partitions without a local replica are omitted.
  */
 export function describeLogDirsHandler(ports: AdminPorts): Handler<'DescribeLogDirs'> {
   return async (request) => {
     const { logDirectory, metadata } = ports
-    const turn = new Turn(ports.environment)
+    const timeSlice = new TimeSlice(ports.environment)
     const topics =
       request.topics === null
-        ? await mapInTurns(turn, [...metadata.image.topics.values()], ({ name, partitions }) =>
-            describe(ports, name, Array.from(partitions.keys())),
+        ? await mapTimeSliced(timeSlice, [...metadata.image.topics.values()], ({ name, partitions }) =>
+            describeTopic(ports, name, Array.from(partitions.keys())),
           )
-        : await mapInTurns(turn, await namedIn(request.topics, turn), ([name, indexes]) =>
-            describe(ports, name, [...indexes]),
+        : await mapTimeSliced(
+            timeSlice,
+            await requestedPartitions(request.topics, timeSlice),
+            ([name, indexes]) => describeTopic(ports, name, [...indexes]),
           )
     const space = await logDirectory.space()
     const result: DescribeLogDirsResponseResult = {
@@ -39,20 +41,20 @@ export function describeLogDirsHandler(ports: AdminPorts): Handler<'DescribeLogD
   }
 }
 
-function namedIn(
+function requestedPartitions(
   topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
-  turn: Turn,
+  timeSlice: TimeSlice,
 ): Promise<Map<string, Set<number>>> {
-  return namedOnce(
-    turn,
+  return dedupeTopicPartitions(
+    timeSlice,
     topics,
     ({ topic }) => topic,
     ({ partitions }) => partitions,
   )
 }
 
-/** The answer about one data directory: those of the partitions asked for that are here. */
-function describe(
+/** Returns the log sizes of the requested partitions of one topic, omitting those without a local replica. */
+function describeTopic(
   { logDirectory }: AdminPorts,
   name: string,
   indexes: readonly number[],

@@ -1,4 +1,4 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
@@ -11,30 +11,33 @@ import {
 import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { PartitionImage } from '../../metadata/partition-image.ts'
-import { topicNameFault } from '../../metadata/topic-name.ts'
+import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { Handler } from '../../net/handler.ts'
-import { inOrder } from '../in-turns.ts'
+import { sortedNamesFrom } from '../time-sliced.ts'
 import { TOPIC_OPERATIONS } from './authorized-operations.ts'
-import { leadershipOf, replicaStatesOf } from './cluster-view.ts'
+import { partitionLeaderOf, replicaStatesOf } from './cluster-view.ts'
 import type { AdminPorts } from './ports.ts'
 
 type DescribeTopicPartitionsResponse = ResponseOf<'DescribeTopicPartitions'>
 
 /**
- * DescribeTopicPartitions: topics in the order of their names, a bounded number of partitions at a time (KIP-966). The
- * cursor of an answer names the first partition that did not fit; a request that brings it back goes on there. No topics
- * named is every topic. One that is not there takes the room of a partition. A partition that nobody leads is no error here, unlike in
- * Metadata.
+ * Handles DescribeTopicPartitions: returns topics sorted by name, in pages with a bounded number of
+ * partitions (KIP-966).
+ *
+ * - The response's cursor points to the first partition that did not fit. A request with that cursor resumes
+ *   there.
+ * - An empty topic list selects all topics. An unknown topic counts as one partition of the page.
+ * - Unlike in Metadata, a partition without a leader is not an error.
  */
 export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'DescribeTopicPartitions'> {
   return async (request) => {
-    const turn = new Turn(ports.environment)
+    const timeSlice = new TimeSlice(ports.environment)
     const { topics: topicImages } = ports.metadata.image
     const { cursor } = request
-    const every = request.topics.length === 0
-    const names = new Set(every ? topicImages.keys() : request.topics.map(({ name }) => name))
-    if (cursor !== null && (cursor.partitionIndex < 0 || (!every && !names.has(cursor.topicName))))
-      return refusedCursor(request)
+    const isAllTopics = request.topics.length === 0
+    const names = new Set(isAllTopics ? topicImages.keys() : request.topics.map(({ name }) => name))
+    if (cursor !== null && (cursor.partitionIndex < 0 || (!isAllTopics && !names.has(cursor.topicName))))
+      return invalidCursorResponse(request)
     const from = cursor?.topicName ?? ''
     const limit = Math.min(
       Math.max(1, request.responsePartitionLimit),
@@ -42,24 +45,24 @@ export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'Desc
     )
     const topics: DescribeTopicPartitionsResponseTopic[] = []
     let nextCursor: DescribeTopicPartitionsResponse['nextCursor'] = null
-    let room = limit
-    for await (const name of inOrder(turn, names, from)) {
-      const first = cursor !== null && name === cursor.topicName ? cursor.partitionIndex : 0
-      if (room === 0) {
-        nextCursor = { topicName: name, partitionIndex: first }
+    let remaining = limit
+    for await (const name of sortedNamesFrom(timeSlice, names, from)) {
+      const firstIndex = cursor !== null && name === cursor.topicName ? cursor.partitionIndex : 0
+      if (remaining === 0) {
+        nextCursor = { topicName: name, partitionIndex: firstIndex }
         break
       }
       const topic = topicImages.get(name)
       if (topic === undefined) {
-        topics.push(unknownTopic(name))
-        room--
+        topics.push(unknownTopicResult(name))
+        remaining--
         continue
       }
-      const partitions = topic.partitions.slice(first, first + room)
-      topics.push(knownTopic(ports, topic, partitions))
-      room -= partitions.length
-      if (first + partitions.length < topic.partitions.length) {
-        nextCursor = { topicName: name, partitionIndex: first + partitions.length }
+      const partitions = topic.partitions.slice(firstIndex, firstIndex + remaining)
+      topics.push(describeTopic(ports, topic, partitions))
+      remaining -= partitions.length
+      if (firstIndex + partitions.length < topic.partitions.length) {
+        nextCursor = { topicName: name, partitionIndex: firstIndex + partitions.length }
         break
       }
     }
@@ -67,7 +70,7 @@ export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'Desc
   }
 }
 
-function refusedCursor(request: DescribeTopicPartitionsRequest): DescribeTopicPartitionsResponse {
+function invalidCursorResponse(request: DescribeTopicPartitionsRequest): DescribeTopicPartitionsResponse {
   return {
     ...defaultDescribeTopicPartitionsResponse(),
     topics: request.topics.map(({ name }) => ({
@@ -78,11 +81,11 @@ function refusedCursor(request: DescribeTopicPartitionsRequest): DescribeTopicPa
   }
 }
 
-function unknownTopic(name: string): DescribeTopicPartitionsResponseTopic {
+function unknownTopicResult(name: string): DescribeTopicPartitionsResponseTopic {
   return {
     ...defaultDescribeTopicPartitionsResponseTopic(),
     errorCode:
-      topicNameFault(name) === null
+      validateTopicName(name) === null
         ? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
         : ERROR_CODES.INVALID_TOPIC_EXCEPTION,
     name,
@@ -91,7 +94,7 @@ function unknownTopic(name: string): DescribeTopicPartitionsResponseTopic {
   }
 }
 
-function knownTopic(
+function describeTopic(
   ports: AdminPorts,
   topic: TopicImage,
   partitions: readonly PartitionImage[],
@@ -102,7 +105,7 @@ function knownTopic(
     topicId: topic.id,
     isInternal: topic.internal,
     partitions: partitions.map((partition): DescribeTopicPartitionsResponseTopicPartition => {
-      const { leaderId, leaderEpoch } = leadershipOf(ports, topic, partition)
+      const { leaderId, leaderEpoch } = partitionLeaderOf(ports, topic, partition)
       return {
         errorCode: ERROR_CODES.NONE,
         partitionIndex: partition.index,

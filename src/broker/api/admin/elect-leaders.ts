@@ -1,4 +1,4 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
 import type {
@@ -7,66 +7,76 @@ import type {
   ElectLeadersResponseReplicaElectionResultPartitionResult,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { mapInTurns } from '../in-turns.ts'
-import { leadershipOf } from './cluster-view.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
+import { partitionLeaderOf } from './cluster-view.ts'
 import type { AdminPorts } from './ports.ts'
-import { tooManyPartitions } from './request-limits.ts'
+import { partitionLimitError } from './request-limits.ts'
 
-const KINDS = { preferred: 0, unclean: 1 } as const
-/** The longest wait, whatever the client says. */
+const ELECTION_TYPE = { preferred: 0, unclean: 1 } as const
+/** The upper bound on the client's ElectLeaders timeout. */
 const TIMEOUT_MS_MAX = 300_000
 
-/** An election that has begun: its result is written when it has ended. */
-interface Election {
+/** A leader election that has not finished. If it fails, `result` is updated in place. */
+interface PendingElection {
   readonly topicId: Uuid
   readonly index: number
-  readonly result: Result
+  readonly result: PartitionResult
 }
 
-type Result = {
+type PartitionResult = {
   -readonly [Field in keyof ElectLeadersResponseReplicaElectionResultPartitionResult]: ElectLeadersResponseReplicaElectionResultPartitionResult[Field]
 }
 
 /**
- * ElectLeaders: has partitions led by their preferred replicas (KIP-183). It is answered when they are, or cannot be, or the client's
- * time is over. An unclean election (KIP-460) never makes a leader of a replica that lacks committed records: a partition has its
- * leader, or there is none to be had. Every partition that was named is answered (C14); of all partitions those that need nothing are
- * left out. A message says nothing of the topic: its name, once in the request, would be in the answer for each partition.
+ * Handles ElectLeaders: moves leadership to the preferred replicas (KIP-183). Responds when every election
+ * has succeeded or failed, or the request times out.
+ *
+ * - An unclean election (KIP-460) never elects a replica that is missing committed records. The partition
+ *   either has a leader already, or none is eligible.
+ * - Every requested partition gets a result (C14). A request for all partitions omits those that need no
+ *   election.
+ * - Error messages omit the topic name, which the response would otherwise repeat for every partition.
  */
 export function electLeadersHandler(ports: AdminPorts): Handler<'ElectLeaders'> {
   return async ({ electionType, topicPartitions, timeoutMs }) => {
-    if (tooManyPartitions(topicPartitions ?? []) !== null)
+    if (partitionLimitError(topicPartitions ?? []) !== null)
       return { throttleTimeMs: 0, errorCode: ERROR_CODES.POLICY_VIOLATION, replicaElectionResults: [] }
-    const whole = wholeRefusal(electionType, timeoutMs)
-    const turn = new Turn(ports.environment)
-    const elections: Election[] = []
-    const begin = (topic: string, index: number): Result =>
-      whole === null
-        ? beginElection(ports, topic, index, electionType === KINDS.preferred, elections)
-        : { partitionId: index, ...whole }
+    const requestError = validateRequest(electionType, timeoutMs)
+    const timeSlice = new TimeSlice(ports.environment)
+    const elections: PendingElection[] = []
+    const plan = (topic: string, index: number): PartitionResult =>
+      requestError === null
+        ? planElection(ports, topic, index, electionType === ELECTION_TYPE.preferred, elections)
+        : { partitionId: index, ...requestError }
     const results: ElectLeadersResponseReplicaElectionResult[] = []
-    for (const { topic, partitions } of topicPartitions ?? (await everyPartition(ports, turn)))
+    for (const { topic, partitions } of topicPartitions ?? (await listAllPartitions(ports, timeSlice)))
       results.push({
         topic,
-        partitionResult: await mapInTurns(turn, partitions, (index) => begin(topic, index)),
+        partitionResult: await mapTimeSliced(timeSlice, partitions, (index) => plan(topic, index)),
       })
-    if (elections.length > 0) await end(ports, elections, Math.min(timeoutMs, TIMEOUT_MS_MAX))
+    if (elections.length > 0) await runElections(ports, elections, Math.min(timeoutMs, TIMEOUT_MS_MAX))
     if (topicPartitions === null)
-      for (const [place, { topic, partitionResult }] of results.entries()) {
-        results[place] = { topic, partitionResult: partitionResult.filter(isNeeded) }
-        if (turn.isOver) await turn.next()
+      for (const [position, { topic, partitionResult }] of results.entries()) {
+        results[position] = { topic, partitionResult: partitionResult.filter(isNeeded) }
+        if (timeSlice.isExpired) await timeSlice.next()
       }
     return {
       throttleTimeMs: 0,
-      errorCode: whole?.errorCode ?? ERROR_CODES.NONE,
+      errorCode: requestError?.errorCode ?? ERROR_CODES.NONE,
       replicaElectionResults: results,
     }
   }
 }
 
-/** The answer for every partition of a request that asks for what there is not. */
-function wholeRefusal(electionType: number, timeoutMs: number): Omit<Result, 'partitionId'> | null {
-  if (electionType !== KINDS.preferred && electionType !== KINDS.unclean)
+/**
+ * Returns the error for all partitions if the election type is unknown or the timeout is not positive, or
+ * else null.
+ */
+function validateRequest(
+  electionType: number,
+  timeoutMs: number,
+): Omit<PartitionResult, 'partitionId'> | null {
+  if (electionType !== ELECTION_TYPE.preferred && electionType !== ELECTION_TYPE.unclean)
     return {
       errorCode: ERROR_CODES.INVALID_REQUEST,
       errorMessage: `Unknown election type ${electionType}: use 0 (preferred leader) or 1 (unclean)`,
@@ -74,56 +84,64 @@ function wholeRefusal(electionType: number, timeoutMs: number): Omit<Result, 'pa
   return timeoutMs <= 0 ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: null } : null
 }
 
-function everyPartition(
+function listAllPartitions(
   { metadata }: AdminPorts,
-  turn: Turn,
+  timeSlice: TimeSlice,
 ): Promise<readonly ElectLeadersRequestTopicPartition[]> {
-  return mapInTurns(turn, [...metadata.image.topics.values()], ({ name, partitions }) => ({
+  return mapTimeSliced(timeSlice, [...metadata.image.topics.values()], ({ name, partitions }) => ({
     topic: name,
     partitions: partitions.map(({ index }) => index),
   }))
 }
 
-const isNeeded = ({ errorCode }: Result): boolean => errorCode !== ERROR_CODES.ELECTION_NOT_NEEDED
+const isNeeded = ({ errorCode }: PartitionResult): boolean => errorCode !== ERROR_CODES.ELECTION_NOT_NEEDED
 
-/** The result of a partition for which nothing is to be done or can be; else one that `elections` comes to hold. */
-function beginElection(
+/**
+ * Returns a partition's final result if an election is unnecessary or impossible. Otherwise adds the
+ * partition to `elections` and returns a provisional success.
+ */
+function planElection(
   ports: AdminPorts,
   name: string,
   index: number,
   isPreferred: boolean,
-  elections: Election[],
-): Result {
+  elections: PendingElection[],
+): PartitionResult {
   const topic = ports.metadata.image.topics.get(name)
-  const unknown = ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+  const unknownCode = ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
   if (topic === undefined)
-    return { partitionId: index, errorCode: unknown, errorMessage: 'The topic does not exist' }
+    return { partitionId: index, errorCode: unknownCode, errorMessage: 'The topic does not exist' }
   const partition = topic.partitions[index]
   if (partition === undefined)
-    return { partitionId: index, errorCode: unknown, errorMessage: 'The partition does not exist' }
-  const { leaderId, led } = leadershipOf(ports, topic, partition)
+    return { partitionId: index, errorCode: unknownCode, errorMessage: 'The partition does not exist' }
+  const { leaderId, hasLeader } = partitionLeaderOf(ports, topic, partition)
   const [preferred] = partition.replicas
-  if (led && (!isPreferred || leaderId === preferred)) return resultOf(index, ERROR_CODES.ELECTION_NOT_NEEDED)
+  if (hasLeader && (!isPreferred || leaderId === preferred))
+    return resultOf(index, ERROR_CODES.ELECTION_NOT_NEEDED)
   if (!isPreferred) return resultOf(index, ERROR_CODES.ELIGIBLE_LEADERS_NOT_AVAILABLE)
   const { brokers } = ports.metadata.image
-  const heard = partition.replicas.filter((id) => brokers.get(id)?.isFenced === false)
-  const isMajority = heard.length * 2 > partition.replicas.length && heard.length > 1
-  const canLead = isMajority && heard.includes(preferred!) && partition.isr.includes(preferred!)
+  const liveReplicas = partition.replicas.filter((id) => brokers.get(id)?.isFenced === false)
+  const hasMajority = liveReplicas.length * 2 > partition.replicas.length && liveReplicas.length > 1
+  const canLead = hasMajority && liveReplicas.includes(preferred!) && partition.isr.includes(preferred!)
   if (ports.elections === null || !canLead) return resultOf(index, ERROR_CODES.PREFERRED_LEADER_NOT_AVAILABLE)
   const result = resultOf(index, ERROR_CODES.NONE)
   elections.push({ topicId: topic.id, index, result })
   return result
 }
 
-async function end({ elections }: AdminPorts, begun: readonly Election[], timeoutMs: number): Promise<void> {
-  for (const [election, failure] of await elections!.elect(begun, timeoutMs)) {
-    const isLate = failure === 'late'
-    const errorCode = isLate ? ERROR_CODES.REQUEST_TIMED_OUT : ERROR_CODES.PREFERRED_LEADER_NOT_AVAILABLE
+async function runElections(
+  { elections }: AdminPorts,
+  pending: readonly PendingElection[],
+  timeoutMs: number,
+): Promise<void> {
+  for (const [election, failure] of await elections!.elect(pending, timeoutMs)) {
+    const isTimedOut = failure === 'late'
+    const errorCode = isTimedOut ? ERROR_CODES.REQUEST_TIMED_OUT : ERROR_CODES.PREFERRED_LEADER_NOT_AVAILABLE
     Object.assign(election.result, resultOf(election.index, errorCode))
   }
 }
 
-function resultOf(partitionId: number, errorCode: number): Result {
+function resultOf(partitionId: number, errorCode: number): PartitionResult {
   return {
     partitionId,
     errorCode,

@@ -22,7 +22,7 @@ import {
 import type { AdminPorts } from './ports.ts'
 import { updateFeaturesHandler } from './update-features.ts'
 
-/** The APIs that this folder serves. */
+/** The Kafka APIs for discovery and for administering topics, configs, quotas and the cluster. */
 export type AdminApi =
   | 'ApiVersions'
   | 'Metadata'
@@ -45,7 +45,7 @@ export type AdminApi =
   | ClientQuotaApi
   | ClusterMemberApi
 
-/** The handlers of this folder. They share nothing but the ports. */
+/** Creates the handlers of the admin APIs. They share no state other than `ports`. */
 export function createAdminHandlers(ports: AdminPorts): HandlersFor<AdminApi> {
   return {
     ApiVersions: apiVersionsHandler(ports),

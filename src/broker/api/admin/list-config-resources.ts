@@ -4,38 +4,39 @@ import type { Handler } from '../../net/handler.ts'
 import { CONFIG_RESOURCE } from './describe-configs.ts'
 import type { AdminPorts } from './ports.ts'
 
-const ALL_KINDS_SINCE = 1
+const ALL_RESOURCE_TYPES_SINCE = 1
 
 /**
- * ListConfigResources: the resources that have configs.
+ * Handles ListConfigResources: lists the resources that have configs.
  *
  * Versions:
- * - 1: of every kind, or of those that are asked for; before, subscriptions to the metrics of clients (KIP-1142).
+ * - 1: lists all resource types, or the requested ones. Version 0 lists only client metrics subscriptions
+ *   (KIP-1142).
  */
 export function listConfigResourcesHandler(ports: AdminPorts): Handler<'ListConfigResources'> {
   return ({ resourceTypes }, { apiVersion }) => {
-    const kinds = new Set(resourceTypes)
-    const known: Set<number> = new Set(Object.values(CONFIG_RESOURCE))
-    if ([...kinds].some((kind) => !known.has(kind)))
+    const requestedTypes = new Set(resourceTypes)
+    const knownTypes: Set<number> = new Set(Object.values(CONFIG_RESOURCE))
+    if ([...requestedTypes].some((type) => !knownTypes.has(type)))
       return { throttleTimeMs: 0, errorCode: ERROR_CODES.UNSUPPORTED_VERSION, configResources: [] }
-    const isWanted = (kind: number): boolean =>
-      apiVersion >= ALL_KINDS_SINCE
-        ? kinds.size === 0 || kinds.has(kind)
-        : kind === CONFIG_RESOURCE.clientMetrics
-    const configResources = resources(ports).filter(({ resourceType }) => isWanted(resourceType))
+    const isRequested = (type: number): boolean =>
+      apiVersion >= ALL_RESOURCE_TYPES_SINCE
+        ? requestedTypes.size === 0 || requestedTypes.has(type)
+        : type === CONFIG_RESOURCE.clientMetrics
+    const configResources = listResources(ports).filter(({ resourceType }) => isRequested(resourceType))
     return { throttleTimeMs: 0, errorCode: ERROR_CODES.NONE, configResources }
   }
 }
 
-function resources({ metadata }: AdminPorts): ListConfigResourcesResponseConfigResource[] {
+function listResources({ metadata }: AdminPorts): ListConfigResourcesResponseConfigResource[] {
   const { topics, configuredGroups, clientMetrics, brokers } = metadata.image
-  const of = (resourceType: number, names: Iterable<string | number>) =>
+  const resourcesOfType = (resourceType: number, names: Iterable<string | number>) =>
     [...names].map((name) => ({ resourceName: String(name), resourceType }))
   return [
-    ...of(CONFIG_RESOURCE.group, configuredGroups.keys()),
-    ...of(CONFIG_RESOURCE.clientMetrics, clientMetrics.keys()),
-    ...of(CONFIG_RESOURCE.logger, brokers.keys()),
-    ...of(CONFIG_RESOURCE.broker, brokers.keys()),
-    ...of(CONFIG_RESOURCE.topic, topics.keys()),
+    ...resourcesOfType(CONFIG_RESOURCE.group, configuredGroups.keys()),
+    ...resourcesOfType(CONFIG_RESOURCE.clientMetrics, clientMetrics.keys()),
+    ...resourcesOfType(CONFIG_RESOURCE.logger, brokers.keys()),
+    ...resourcesOfType(CONFIG_RESOURCE.broker, brokers.keys()),
+    ...resourcesOfType(CONFIG_RESOURCE.topic, topics.keys()),
   ]
 }

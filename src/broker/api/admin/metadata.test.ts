@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest'
-import { AdminRig, CLUSTER_ID } from '../../../../test/support/admin-rig.ts'
-import { MemoryMachineLog } from '../../../../test/support/memory-machine-log.ts'
-import { promisesSettled } from '../../../../test/support/turns.ts'
+import { MemoryMachineLog } from '../../../../test/support/fakes/memory-machine-log.ts'
+import { AdminFixture, CLUSTER_ID } from '../../../../test/support/fixtures/admin-fixture.ts'
+import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { uuidFromString, ZERO_UUID } from '../../../base/uuid.ts'
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import { AUTO_CREATED_MAX, AUTO_CREATION_WAIT_MS } from './topic-auto-creation.ts'
+import { AUTO_CREATED_TOPICS_MAX, AUTO_CREATION_WAIT_MS } from './topic-auto-creator.ts'
 
 type MetadataRequest = OutgoingRequestOf<'Metadata'>
 
-import { OWN_RANGES } from '../../metadata/features.ts'
+import { SUPPORTED_FEATURE_RANGES } from '../../metadata/features.ts'
 
 const UNKNOWN_ID = uuidFromString('AAAAAAAAAAAAAAAAAAAAEQ')!
-const NOT_ASKED = -2147483648
+const OPERATIONS_OMITTED = -2147483648
 
-function about(
+function metadataRequest(
   topics: readonly (string | null)[] | null,
   rest: Partial<MetadataRequest> = {},
 ): MetadataRequest {
@@ -28,15 +28,15 @@ function about(
 }
 
 const byId = (topicId: typeof UNKNOWN_ID, name: string | null = null) =>
-  about([], { topics: [{ name, topicId }] })
+  metadataRequest([], { topics: [{ name, topicId }] })
 
 describe('Metadata', () => {
-  it('C1: takes an empty list for all topics at version 0 and for none after; null is all', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a')
-    await rig.create('b')
+  it('C1: returns all topics for null, and for an empty list only at version 0', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a')
+    await fixture.create('b')
     const count = async (version: number, topics: string[] | null) =>
-      (await rig.ask('Metadata', version, about(topics))).topics.length
+      (await fixture.call('Metadata', version, metadataRequest(topics))).topics.length
     expect(await count(0, [])).toBe(2)
     for (let version = 1; version <= 13; version++) {
       expect(await count(version, [])).toBe(0)
@@ -44,31 +44,32 @@ describe('Metadata', () => {
     }
   })
 
-  it('C3, C4: always names this broker, at the address that was dialled, as the controller', async () => {
-    const rig = await AdminRig.start({ 'broker.rack': 'r1' })
-    const response = await rig.ask('Metadata', 12, about([]))
+  it('C3, C4: reports this broker as the controller, at the address the client used', async () => {
+    const fixture = await AdminFixture.start({ 'broker.rack': 'r1' })
+    const response = await fixture.call('Metadata', 12, metadataRequest([]))
     expect(response.brokers).toEqual([{ nodeId: 1, host: '127.0.0.1', port: 9092, rack: 'r1' }])
     expect(response.controllerId).toBe(1)
     expect(response.clusterId).toBe(CLUSTER_ID)
   })
 
-  it('C5: tells authorized operations only when asked', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a')
-    const without = await rig.ask('Metadata', 10, about(['a']))
-    expect(without.clusterAuthorizedOperations).toBe(NOT_ASKED)
-    expect(without.topics[0]!.topicAuthorizedOperations).toBe(NOT_ASKED)
+  it('C5: returns authorized operations only on request', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a')
+    const without = await fixture.call('Metadata', 10, metadataRequest(['a']))
+    expect(without.clusterAuthorizedOperations).toBe(OPERATIONS_OMITTED)
+    expect(without.topics[0]!.topicAuthorizedOperations).toBe(OPERATIONS_OMITTED)
     const flags = { includeClusterAuthorizedOperations: true, includeTopicAuthorizedOperations: true }
-    const withThem = await rig.ask('Metadata', 10, about(['a'], flags))
-    expect(withThem.clusterAuthorizedOperations).toBe(8096)
-    expect(withThem.topics[0]!.topicAuthorizedOperations).toBe(3576)
+    const withOperations = await fixture.call('Metadata', 10, metadataRequest(['a'], flags))
+    expect(withOperations.clusterAuthorizedOperations).toBe(8096)
+    expect(withOperations.topics[0]!.topicAuthorizedOperations).toBe(3576)
   })
 
-  it('C6: tells the epoch in which the partition is led, and its last one while nobody leads', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a')
-    rig.partitions.epoch = 17
-    const partitionOf = async () => (await rig.ask('Metadata', 12, about(['a']))).topics[0]!.partitions[0]!
+  it('C6: returns the leader epoch, and LEADER_NOT_AVAILABLE without a leader', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a')
+    fixture.partitions.epoch = 17
+    const partitionOf = async () =>
+      (await fixture.call('Metadata', 12, metadataRequest(['a']))).topics[0]!.partitions[0]!
     expect(await partitionOf()).toMatchObject({
       errorCode: 0,
       leaderId: 1,
@@ -77,40 +78,40 @@ describe('Metadata', () => {
       isrNodes: [1],
       offlineReplicas: [],
     })
-    rig.partitions.isBroken = true
+    fixture.partitions.isBroken = true
     expect(await partitionOf()).toMatchObject({ errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, leaderId: -1 })
   })
 
-  it('C7: finds a topic by its id, and says 100 for an id that it does not know', async () => {
-    const rig = await AdminRig.start()
-    const id = await rig.create('a')
-    const known = await rig.ask('Metadata', 12, byId(id))
+  it('C7: finds a topic by id and returns UNKNOWN_TOPIC_ID for an unknown id', async () => {
+    const fixture = await AdminFixture.start()
+    const id = await fixture.create('a')
+    const known = await fixture.call('Metadata', 12, byId(id))
     expect(known.topics).toMatchObject([{ name: 'a', topicId: id, errorCode: 0 }])
-    const both = await rig.ask('Metadata', 12, byId(id, 'other'))
+    const both = await fixture.call('Metadata', 12, byId(id, 'other'))
     expect(both.topics).toMatchObject([{ name: 'a', topicId: id, errorCode: 0 }])
-    const unknown = await rig.ask('Metadata', 12, byId(UNKNOWN_ID))
+    const unknown = await fixture.call('Metadata', 12, byId(UNKNOWN_ID))
     expect(unknown.topics).toMatchObject([
       { name: null, topicId: UNKNOWN_ID, errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID, partitions: [] },
     ])
   })
 
-  it('C8: refuses ids and missing names at versions 10 and 11', async () => {
-    const rig = await AdminRig.start()
-    const id = await rig.create('a')
+  it('C8: rejects topic ids and null names at versions 10 and 11', async () => {
+    const fixture = await AdminFixture.start()
+    const id = await fixture.create('a')
     for (const version of [10, 11])
-      for (const request of [byId(id), byId(id, 'a'), about([null])]) {
-        const { topics } = await rig.ask('Metadata', version, request)
+      for (const request of [byId(id), byId(id, 'a'), metadataRequest([null])]) {
+        const { topics } = await fixture.call('Metadata', version, request)
         expect(topics.map(({ errorCode }) => errorCode)).toEqual([ERROR_CODES.INVALID_REQUEST])
       }
-    const neither = await rig.ask('Metadata', 12, about([null]))
+    const neither = await fixture.call('Metadata', 12, metadataRequest([null]))
     expect(neither.topics[0]!.errorCode).toBe(ERROR_CODES.INVALID_REQUEST)
   })
 
-  it('C9: has no leader where the leader has no address on this listener', async () => {
-    const rig = await AdminRig.start()
+  it('C9: reports no leader if the leader has no endpoint for this listener', async () => {
+    const fixture = await AdminFixture.start()
     const incarnation = uuidFromString('WDaQ5WweSme_JX9wox9y8g')!
     const endpoints = [{ listener: 'ELSEWHERE', host: 'h', port: 1 }]
-    await rig.metadata.submit({
+    await fixture.metadata.submit({
       kind: 'register-broker',
       brokerId: 2,
       directoryId: incarnation,
@@ -118,9 +119,9 @@ describe('Metadata', () => {
       rack: null,
       endpoints,
       peerAddress: null,
-      features: OWN_RANGES,
+      features: SUPPORTED_FEATURE_RANGES,
     })
-    const { topics } = await rig.ask('CreateTopics', 7, {
+    const { topics } = await fixture.call('CreateTopics', 7, {
       topics: [
         {
           name: 'a',
@@ -134,23 +135,29 @@ describe('Metadata', () => {
       validateOnly: false,
     })
     expect(topics[0]!.errorCode).toBe(0)
-    const at = async (version: number) =>
-      (await rig.ask('Metadata', version, about(['a']))).topics[0]!.partitions[0]!
-    expect(await at(5)).toMatchObject({ errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, leaderId: -1 })
-    expect(await at(6)).toMatchObject({ errorCode: ERROR_CODES.LISTENER_NOT_FOUND, leaderId: -1 })
+    const partitionAtVersion = async (version: number) =>
+      (await fixture.call('Metadata', version, metadataRequest(['a']))).topics[0]!.partitions[0]!
+    expect(await partitionAtVersion(5)).toMatchObject({
+      errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE,
+      leaderId: -1,
+    })
+    expect(await partitionAtVersion(6)).toMatchObject({
+      errorCode: ERROR_CODES.LISTENER_NOT_FOUND,
+      leaderId: -1,
+    })
   })
 
-  it('E18: shows a topic once, however often it was asked for', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a')
-    expect((await rig.ask('Metadata', 12, about(['a', 'a', 'a']))).topics).toHaveLength(1)
+  it('E18: deduplicates requested topics', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a')
+    expect((await fixture.call('Metadata', 12, metadataRequest(['a', 'a', 'a']))).topics).toHaveLength(1)
   })
 
-  it('can be read at every version', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a', 3)
+  it('returns a decodable response at every version', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a', 3)
     for (let version = 0; version <= 13; version++) {
-      const { topics } = await rig.ask('Metadata', version, about(['a', 'bad name']))
+      const { topics } = await fixture.call('Metadata', version, metadataRequest(['a', 'bad name']))
       expect(topics.map(({ errorCode }) => errorCode)).toEqual([0, ERROR_CODES.INVALID_TOPIC_EXCEPTION])
       expect(topics[0]!.partitions).toHaveLength(3)
     }
@@ -158,100 +165,104 @@ describe('Metadata', () => {
 })
 
 describe('auto-creation', () => {
-  it('C2: brings a named topic about and answers with it ready', async () => {
-    const rig = await AdminRig.start({ 'num.partitions': '3' })
-    const { topics } = await rig.ask('Metadata', 4, about(['new']))
+  it('C2: creates a requested topic and responds once it has leaders', async () => {
+    const fixture = await AdminFixture.start({ 'num.partitions': '3' })
+    const { topics } = await fixture.call('Metadata', 4, metadataRequest(['new']))
     expect(topics[0]).toMatchObject({ name: 'new', errorCode: 0 })
     expect(topics[0]!.partitions.map(({ leaderId }) => leaderId)).toEqual([1, 1, 1])
   })
 
-  it('C2: happens only where the client and the broker allow it, and only for names that are some', async () => {
-    const rig = await AdminRig.start()
-    const refused = await rig.ask('Metadata', 4, about(['a'], { allowAutoTopicCreation: false }))
-    expect(refused.topics[0]!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
+  it('C2: requires a valid name and must be enabled by both client and broker', async () => {
+    const fixture = await AdminFixture.start()
+    const rejected = await fixture.call(
+      'Metadata',
+      4,
+      metadataRequest(['a'], { allowAutoTopicCreation: false }),
+    )
+    expect(rejected.topics[0]!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
     const names = ['', '.', 'a b', '__cluster_metadata']
-    const bad = await rig.ask('Metadata', 12, about(names))
+    const bad = await fixture.call('Metadata', 12, metadataRequest(names))
     expect(bad.topics.map(({ errorCode }) => errorCode)).toEqual([
       ERROR_CODES.INVALID_TOPIC_EXCEPTION,
       ERROR_CODES.INVALID_TOPIC_EXCEPTION,
       ERROR_CODES.INVALID_TOPIC_EXCEPTION,
       ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION,
     ])
-    expect(rig.metadata.image.topics.size).toBe(0)
-    const shut = await AdminRig.start({ 'auto.create.topics.enable': 'false' })
-    const closed = await shut.ask('Metadata', 4, about(['a']))
-    expect(closed.topics[0]!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
-    expect(shut.metadata.image.topics.size).toBe(0)
+    expect(fixture.metadata.image.topics.size).toBe(0)
+    const disabled = await AdminFixture.start({ 'auto.create.topics.enable': 'false' })
+    const notCreated = await disabled.call('Metadata', 4, metadataRequest(['a']))
+    expect(notCreated.topics[0]!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
+    expect(disabled.metadata.image.topics.size).toBe(0)
   })
 
-  it('C2: never happens for a client that names no topics', async () => {
-    const rig = await AdminRig.start()
-    await rig.ask('Metadata', 12, about(null))
-    await rig.ask('Metadata', 12, byId(UNKNOWN_ID))
-    expect(rig.metadata.image.topics.size).toBe(0)
+  it('C2: does not apply to requests without topic names', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.call('Metadata', 12, metadataRequest(null))
+    await fixture.call('Metadata', 12, byId(UNKNOWN_ID))
+    expect(fixture.metadata.image.topics.size).toBe(0)
   })
 
-  it('is shared by requests that ask at once', async () => {
-    const rig = await AdminRig.start()
-    rig.partitions.hold()
-    const asking = Array.from({ length: 10 }, () => rig.ask('Metadata', 12, about(['a'])))
+  it('creates a topic once for concurrent requests', async () => {
+    const fixture = await AdminFixture.start()
+    fixture.partitions.hold()
+    const pending = Array.from({ length: 10 }, () => fixture.call('Metadata', 12, metadataRequest(['a'])))
     await promisesSettled()
-    expect(rig.metadata.image.topics.has('a')).toBe(true)
-    asking.push(rig.ask('Metadata', 12, about(['a'])))
+    expect(fixture.metadata.image.topics.has('a')).toBe(true)
+    pending.push(fixture.call('Metadata', 12, metadataRequest(['a'])))
     await promisesSettled()
-    rig.partitions.release()
-    const answers = await Promise.all(asking)
-    for (const { topics } of answers) expect(topics[0]!.partitions[0]).toMatchObject({ leaderId: 1 })
-    const ids = answers.map(({ topics }) => topics[0]!.topicId)
-    expect(new Set(ids)).toEqual(new Set([rig.metadata.image.topics.get('a')!.id]))
-    expect(rig.changes.filter(({ kind }) => kind === 'topic-created')).toHaveLength(1)
+    fixture.partitions.release()
+    const responses = await Promise.all(pending)
+    for (const { topics } of responses) expect(topics[0]!.partitions[0]).toMatchObject({ leaderId: 1 })
+    const ids = responses.map(({ topics }) => topics[0]!.topicId)
+    expect(new Set(ids)).toEqual(new Set([fixture.metadata.image.topics.get('a')!.id]))
+    expect(fixture.changes.filter(({ kind }) => kind === 'topic-created')).toHaveLength(1)
   })
 
-  it('answers LEADER_NOT_AVAILABLE for its partitions when they take too long', async () => {
-    const rig = await AdminRig.start()
-    rig.partitions.hold()
-    const asking = rig.ask('Metadata', 12, about(['a']))
+  it('returns LEADER_NOT_AVAILABLE if the partitions are not ready in time', async () => {
+    const fixture = await AdminFixture.start()
+    fixture.partitions.hold()
+    const pending = fixture.call('Metadata', 12, metadataRequest(['a']))
     await promisesSettled()
-    rig.environment.advance(AUTO_CREATION_WAIT_MS)
-    const { topics } = await asking
+    fixture.environment.advance(AUTO_CREATION_WAIT_MS)
+    const { topics } = await pending
     expect(topics[0]!.partitions[0]).toMatchObject({
       errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE,
       leaderId: -1,
     })
-    rig.partitions.release()
-    const later = await rig.ask('Metadata', 12, about(['a']))
+    fixture.partitions.release()
+    const later = await fixture.call('Metadata', 12, metadataRequest(['a']))
     expect(later.topics[0]!.partitions[0]).toMatchObject({ errorCode: 0, leaderId: 1 })
   })
 
-  it('answers UNKNOWN_TOPIC_OR_PARTITION when the topic cannot be created', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a.b')
-    const collides = await rig.ask('Metadata', 12, about(['a_b']))
+  it('returns UNKNOWN_TOPIC_OR_PARTITION if the topic cannot be created', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a.b')
+    const collides = await fixture.call('Metadata', 12, metadataRequest(['a_b']))
     expect(collides.topics[0]!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
-    rig.log.refuse('unavailable')
-    const refused = await rig.ask('Metadata', 12, about(['c']))
-    expect(refused.topics[0]!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
-    rig.log.refuse(null)
-    const again = await rig.ask('Metadata', 12, about(['c']))
-    expect(again.topics[0]!.errorCode).toBe(0)
+    fixture.log.setRejection('unavailable')
+    const rejected = await fixture.call('Metadata', 12, metadataRequest(['c']))
+    expect(rejected.topics[0]!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
+    fixture.log.setRejection(null)
+    const retried = await fixture.call('Metadata', 12, metadataRequest(['c']))
+    expect(retried.topics[0]!.errorCode).toBe(0)
   })
 
-  it('stays bounded when ten thousand topics are asked for', async () => {
-    const rig = await AdminRig.start()
+  it('limits the number of topics created per request', async () => {
+    const fixture = await AdminFixture.start()
     const names = Array.from({ length: 10_000 }, (_, index) => `t${index}`)
-    const { topics } = await rig.ask('Metadata', 12, about(names))
+    const { topics } = await fixture.call('Metadata', 12, metadataRequest(names))
     expect(topics).toHaveLength(10_000)
-    expect(rig.metadata.image.topics.size).toBe(AUTO_CREATED_MAX)
-    expect(topics.filter(({ errorCode }) => errorCode === 0)).toHaveLength(AUTO_CREATED_MAX)
+    expect(fixture.metadata.image.topics.size).toBe(AUTO_CREATED_TOPICS_MAX)
+    expect(topics.filter(({ errorCode }) => errorCode === 0)).toHaveLength(AUTO_CREATED_TOPICS_MAX)
   })
 
-  it('makes the topics of its coordinators with their own shape, marks them internal, and makes no other internal topic', async () => {
-    const rig = await AdminRig.start()
+  it('creates coordinator topics with their own settings, but no other internal topic', async () => {
+    const fixture = await AdminFixture.start()
     const names = ['__consumer_offsets', '__transaction_state', '__share_group_state']
-    const before = about(names, { allowAutoTopicCreation: false })
-    const missing = await rig.ask('Metadata', 12, before)
+    const before = metadataRequest(names, { allowAutoTopicCreation: false })
+    const missing = await fixture.call('Metadata', 12, before)
     expect(missing.topics.map(({ isInternal }) => isInternal)).toEqual([true, true, true])
-    const { topics } = await rig.ask('Metadata', 12, about(names))
+    const { topics } = await fixture.call('Metadata', 12, metadataRequest(names))
     for (const topic of topics.slice(0, 2)) {
       expect(topic).toMatchObject({ errorCode: 0, isInternal: true })
       expect(topic.partitions).toHaveLength(50)
@@ -267,46 +278,48 @@ describe('DescribeCluster', () => {
     includeFencedBrokers: false,
   }
 
-  it('tells who makes up the cluster at every version (C3, C5)', async () => {
-    const rig = await AdminRig.start()
+  it('returns the cluster id, controller and brokers at every version (C3, C5)', async () => {
+    const fixture = await AdminFixture.start()
     for (let version = 0; version <= 2; version++)
-      expect(await rig.ask('DescribeCluster', version, request)).toMatchObject({
+      expect(await fixture.call('DescribeCluster', version, request)).toMatchObject({
         errorCode: 0,
         errorMessage: null,
         clusterId: CLUSTER_ID,
         controllerId: 1,
         brokers: [{ brokerId: 1, host: '127.0.0.1', port: 9092, rack: null, isFenced: false }],
-        clusterAuthorizedOperations: NOT_ASKED,
+        clusterAuthorizedOperations: OPERATIONS_OMITTED,
       })
-    const asked = { ...request, includeClusterAuthorizedOperations: true }
-    expect((await rig.ask('DescribeCluster', 1, asked)).clusterAuthorizedOperations).toBe(8096)
+    const requestWithOperations = { ...request, includeClusterAuthorizedOperations: true }
+    expect(
+      (await fixture.call('DescribeCluster', 1, requestWithOperations)).clusterAuthorizedOperations,
+    ).toBe(8096)
   })
 
-  it('refuses endpoint types that this is not', async () => {
-    const rig = await AdminRig.start()
+  it('rejects endpoint types other than broker', async () => {
+    const fixture = await AdminFixture.start()
     const code = async (endpointType: number) =>
-      (await rig.ask('DescribeCluster', 1, { ...request, endpointType })).errorCode
+      (await fixture.call('DescribeCluster', 1, { ...request, endpointType })).errorCode
     expect(await code(2)).toBe(ERROR_CODES.MISMATCHED_ENDPOINT_TYPE)
     expect(await code(3)).toBe(ERROR_CODES.UNSUPPORTED_ENDPOINT_TYPE)
   })
 })
 
 describe('DescribeTopicPartitions', () => {
-  async function rigWithTopics(settings: Record<string, string> = {}): Promise<AdminRig> {
-    const rig = await AdminRig.start(settings, new MemoryMachineLog())
-    await rig.create('b', 3)
-    await rig.create('a', 5)
-    await rig.create('c', 2)
-    return rig
+  async function startWithTopics(settings: Record<string, string> = {}): Promise<AdminFixture> {
+    const fixture = await AdminFixture.start(settings, new MemoryMachineLog())
+    await fixture.create('b', 3)
+    await fixture.create('a', 5)
+    await fixture.create('c', 2)
+    return fixture
   }
 
-  async function pages(rig: AdminRig, names: string[], limit: number): Promise<string[]> {
+  async function readAllPages(fixture: AdminFixture, names: string[], limit: number): Promise<string[]> {
     const seen: string[] = []
     let cursor: { topicName: string; partitionIndex: number } | null = null
     for (let page = 0; page < 50; page++) {
       const topics = names.map((name) => ({ name }))
       const request = { topics, responsePartitionLimit: limit, cursor }
-      const response: IncomingResponseOf<'DescribeTopicPartitions'> = await rig.ask(
+      const response: IncomingResponseOf<'DescribeTopicPartitions'> = await fixture.call(
         'DescribeTopicPartitions',
         0,
         request,
@@ -316,20 +329,21 @@ describe('DescribeTopicPartitions', () => {
       cursor = response.nextCursor
       if (cursor === null) return seen
     }
-    throw new Error('the pages do not end')
+    throw new Error('pagination did not terminate')
   }
 
-  const all = ['a0', 'a1', 'a2', 'a3', 'a4', 'b0', 'b1', 'b2', 'c0', 'c1']
+  const allPartitions = ['a0', 'a1', 'a2', 'a3', 'a4', 'b0', 'b1', 'b2', 'c0', 'c1']
 
-  it('shows each partition once, in order, however small the pages are', async () => {
-    const rig = await rigWithTopics()
+  it('returns each partition once and in order for any page size', async () => {
+    const fixture = await startWithTopics()
     for (const limit of [-1, 0, 1, 2, 3, 4, 5, 9, 10, 11, 2000])
-      for (const names of [[], ['c', 'b', 'a', 'b']]) expect(await pages(rig, names, limit)).toEqual(all)
+      for (const names of [[], ['c', 'b', 'a', 'b']])
+        expect(await readAllPages(fixture, names, limit)).toEqual(allPartitions)
   })
 
-  it('holds a page to max.request.partition.size.limit', async () => {
-    const rig = await rigWithTopics({ 'max.request.partition.size.limit': '4' })
-    const response = await rig.ask('DescribeTopicPartitions', 0, {
+  it('limits a page to max.request.partition.size.limit', async () => {
+    const fixture = await startWithTopics({ 'max.request.partition.size.limit': '4' })
+    const response = await fixture.call('DescribeTopicPartitions', 0, {
       topics: [],
       responsePartitionLimit: 2000,
       cursor: null,
@@ -338,9 +352,9 @@ describe('DescribeTopicPartitions', () => {
     expect(response.nextCursor).toEqual({ topicName: 'a', partitionIndex: 4 })
   })
 
-  it('has no null where the Java client expects a list, and the epoch of the leader (C6)', async () => {
-    const rig = await rigWithTopics()
-    const response = await rig.ask('DescribeTopicPartitions', 0, {
+  it('returns the leader epoch, and non-null lists for the Java client (C6)', async () => {
+    const fixture = await startWithTopics()
+    const response = await fixture.call('DescribeTopicPartitions', 0, {
       topics: [{ name: 'c' }, { name: 'nope' }, { name: 'bad name' }],
       responsePartitionLimit: 2000,
       cursor: null,
@@ -364,10 +378,10 @@ describe('DescribeTopicPartitions', () => {
     expect(response.topics[1]!.topicAuthorizedOperations).toBe(3576)
   })
 
-  it('refuses a cursor that points outside what is asked for', async () => {
-    const rig = await rigWithTopics()
-    const ask = (topicName: string, partitionIndex: number) =>
-      rig.ask('DescribeTopicPartitions', 0, {
+  it('rejects a cursor outside the requested topics', async () => {
+    const fixture = await startWithTopics()
+    const sendRequest = (topicName: string, partitionIndex: number) =>
+      fixture.call('DescribeTopicPartitions', 0, {
         topics: [{ name: 'a' }, { name: 'c' }],
         responsePartitionLimit: 2000,
         cursor: { topicName, partitionIndex },
@@ -376,13 +390,13 @@ describe('DescribeTopicPartitions', () => {
       ['a', -1],
       ['b', 0],
     ] as const) {
-      const { topics } = await ask(name, index)
+      const { topics } = await sendRequest(name, index)
       expect(topics.map(({ errorCode }) => errorCode)).toEqual([
         ERROR_CODES.INVALID_REQUEST,
         ERROR_CODES.INVALID_REQUEST,
       ])
     }
-    const beyond = await ask('a', 99)
+    const beyond = await sendRequest('a', 99)
     expect(beyond.topics.map(({ partitions }) => partitions.length)).toEqual([0, 2])
   })
 })

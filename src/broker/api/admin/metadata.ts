@@ -1,4 +1,4 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -10,13 +10,17 @@ import {
 } from '../../../protocol/generated/index.ts'
 import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
-import { topicNameFault } from '../../metadata/topic-name.ts'
+import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { ConnectionInfo, Handler, RequestContext } from '../../net/handler.ts'
-import { mapInTurns } from '../in-turns.ts'
-import { CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS } from './authorized-operations.ts'
-import { leadershipOf, type ReachableBroker, reachableBrokers, replicaStatesOf } from './cluster-view.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
+import {
+  AUTHORIZED_OPERATIONS_OMITTED,
+  CLUSTER_OPERATIONS,
+  TOPIC_OPERATIONS,
+} from './authorized-operations.ts'
+import { partitionLeaderOf, type ReachableBroker, reachableBrokers, replicaStatesOf } from './cluster-view.ts'
 import type { AdminPorts } from './ports.ts'
-import { AUTO_CREATED_MAX, TopicAutoCreation } from './topic-auto-creation.ts'
+import { AUTO_CREATED_TOPICS_MAX, TopicAutoCreator } from './topic-auto-creator.ts'
 
 type MetadataRequest = RequestOf<'Metadata'>
 type MetadataResponse = ResponseOf<'Metadata'>
@@ -26,46 +30,52 @@ const IDS_ALLOWED_SINCE = 12
 const LISTENER_NOT_FOUND_SINCE = 6
 
 /**
- * Metadata: topics, the leaders of their partitions, and how the brokers are reached.
+ * Handles Metadata: returns topics, partition leaders and broker addresses.
  *
- * - A topic that is named and not there is created where the client and the broker allow it (C2), and charged (KIP-599).
- * - The controller is this broker, at the address by which the client came (C3, C4).
- * - A partition whose leader has no address on that listener has no leader (C9).
- * - A topic is in the answer once, however often it was asked for (E18).
+ * - A missing topic is created if both the client and the broker allow it (C2). This counts against the
+ *   controller mutation quota (KIP-599).
+ * - This broker reports itself as the controller, with its address on the client's listener (C3, C4).
+ * - A partition is reported as leaderless if its leader has no address on that listener (C9).
+ * - A topic that is requested repeatedly appears once in the response (E18).
  *
  * Versions:
- * - 1: null is all topics; before, an empty list is (C1).
- * - 6: a leader without an address is LISTENER_NOT_FOUND; before, LEADER_NOT_AVAILABLE.
- * - 12: a question may name ids (C8).
+ * - 1: null selects all topics. In version 0, an empty list does (C1).
+ * - 6: a leader without an address yields LISTENER_NOT_FOUND instead of LEADER_NOT_AVAILABLE.
+ * - 12: topics can be requested by ID (C8).
  */
 export function metadataHandler(ports: AdminPorts): Handler<'Metadata'> {
-  const creation = new TopicAutoCreation(ports)
+  const autoCreator = new TopicAutoCreator(ports)
   return (request, context) => {
-    const fault = requestFault(request, context)
-    if (fault !== null) return fault
+    const errorResponse = validateRequest(request, context)
+    if (errorResponse !== null) return errorResponse
     const missing = request.allowAutoTopicCreation
-      ? wantedNames(request).filter((name) => creation.concerns(name))
+      ? requestedNames(request).filter((name) => autoCreator.canCreate(name))
       : []
-    if (missing.length === 0) return answer(ports, request, context)
+    if (missing.length === 0) return buildResponse(ports, request, context)
     const { connection, apiVersion } = context
-    const credit = ports.quotas.mutationsOf(context, false)
-    credit?.take(Math.min(missing.length, AUTO_CREATED_MAX) * ports.options.get('num.partitions'))
-    const throttleTimeMs = credit?.settle() ?? 0
-    return creation.create(missing).then(async () => {
-      const answered = await answer(ports, request, { connection, apiVersion })
-      return { ...answered, throttleTimeMs }
+    const credit = ports.quotas.mutationQuotaFor(context, false)
+    credit?.tryAcquire(
+      Math.min(missing.length, AUTO_CREATED_TOPICS_MAX) * ports.options.get('num.partitions'),
+    )
+    const throttleTimeMs = credit?.applyThrottle() ?? 0
+    return autoCreator.create(missing).then(async () => {
+      const response = await buildResponse(ports, request, { connection, apiVersion })
+      return { ...response, throttleTimeMs }
     })
   }
 }
 
-/** Ids and missing names are for versions that know them (C8); everything asked for is named in the answer. */
-function requestFault(request: MetadataRequest, context: RequestContext): MetadataResponse | null {
+/**
+ * Returns a response with INVALID_REQUEST for every topic if any topic reference is invalid, or else null.
+ * Topic IDs and null names require version 12 (C8).
+ */
+function validateRequest(request: MetadataRequest, context: RequestContext): MetadataResponse | null {
   const topics = request.topics ?? []
-  const early = context.apiVersion < IDS_ALLOWED_SINCE
-  const wrong = early
+  const requiresNames = context.apiVersion < IDS_ALLOWED_SINCE
+  const isInvalid = requiresNames
     ? topics.some(({ name, topicId }) => name === null || topicId !== ZERO_UUID)
     : topics.some(({ name, topicId }) => name === null && topicId === ZERO_UUID)
-  if (!wrong) return null
+  if (!isInvalid) return null
   return {
     ...defaultMetadataResponse(),
     topics: topics.map(({ name, topicId }) => ({
@@ -77,54 +87,64 @@ function requestFault(request: MetadataRequest, context: RequestContext): Metada
   }
 }
 
-function wantedNames({ topics }: MetadataRequest): string[] {
+function requestedNames({ topics }: MetadataRequest): string[] {
   const names = new Set<string>()
   for (const { name, topicId } of topics ?? []) if (name !== null && topicId === ZERO_UUID) names.add(name)
   return [...names]
 }
 
-async function answer(
+async function buildResponse(
   ports: AdminPorts,
   request: MetadataRequest,
   context: { readonly connection: ConnectionInfo; readonly apiVersion: number },
 ): Promise<MetadataResponse> {
-  const turn = new Turn(ports.environment)
+  const timeSlice = new TimeSlice(ports.environment)
   const { image } = ports.metadata
   const brokers = reachableBrokers(ports, context.connection)
-  const view = new TopicView(ports, brokers, context.apiVersion, request.includeTopicAuthorizedOperations)
-  const all =
+  const describer = new TopicDescriber(
+    ports,
+    brokers,
+    context.apiVersion,
+    request.includeTopicAuthorizedOperations,
+  )
+  const isAllTopics =
     request.topics === null || (context.apiVersion < NULL_MEANS_ALL_SINCE && request.topics.length === 0)
   return {
     ...defaultMetadataResponse(),
     brokers,
     clusterId: image.clusterId,
     controllerId: image.nodeId,
-    topics: all
-      ? await mapInTurns(turn, [...image.topics.values()], (topic) => view.known(topic))
-      : await asked(request, view, turn),
-    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? CLUSTER_OPERATIONS : NOT_ASKED,
+    topics: isAllTopics
+      ? await mapTimeSliced(timeSlice, [...image.topics.values()], (topic) => describer.describe(topic))
+      : await describeRequestedTopics(request, describer, timeSlice),
+    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+      ? CLUSTER_OPERATIONS
+      : AUTHORIZED_OPERATIONS_OMITTED,
   }
 }
 
-async function asked(
+async function describeRequestedTopics(
   request: MetadataRequest,
-  view: TopicView,
-  turn: Turn,
+  describer: TopicDescriber,
+  timeSlice: TimeSlice,
 ): Promise<MetadataResponseTopic[]> {
   const entries = new Map<string, MetadataResponseTopic>()
   for (const { name, topicId } of request.topics ?? []) {
     const key = topicId === ZERO_UUID ? `name ${name}` : `id ${topicId}`
     if (entries.has(key)) continue
-    entries.set(key, topicId === ZERO_UUID ? view.named(name!) : view.identified(topicId))
-    if (turn.isOver) await turn.next()
+    entries.set(
+      key,
+      topicId === ZERO_UUID ? describer.describeByName(name!) : describer.describeById(topicId),
+    )
+    if (timeSlice.isExpired) await timeSlice.next()
   }
   return [...entries.values()]
 }
 
-/** Topics as one answer shows them. */
-class TopicView {
+/** Builds the topic entries of one Metadata response. */
+class TopicDescriber {
   readonly #ports: AdminPorts
-  readonly #reachable: ReadonlySet<number>
+  readonly #reachableBrokerIds: ReadonlySet<number>
   readonly #operations: number
   readonly #unreachableCode: number
 
@@ -135,19 +155,19 @@ class TopicView {
     withOperations: boolean,
   ) {
     this.#ports = ports
-    this.#reachable = new Set(brokers.map(({ nodeId }) => nodeId))
-    this.#operations = withOperations ? TOPIC_OPERATIONS : NOT_ASKED
+    this.#reachableBrokerIds = new Set(brokers.map(({ nodeId }) => nodeId))
+    this.#operations = withOperations ? TOPIC_OPERATIONS : AUTHORIZED_OPERATIONS_OMITTED
     this.#unreachableCode =
       apiVersion < LISTENER_NOT_FOUND_SINCE
         ? ERROR_CODES.LEADER_NOT_AVAILABLE
         : ERROR_CODES.LISTENER_NOT_FOUND
   }
 
-  named(name: string): MetadataResponseTopic {
+  describeByName(name: string): MetadataResponseTopic {
     const topic = this.#ports.metadata.image.topics.get(name)
-    if (topic !== undefined) return this.known(topic)
+    if (topic !== undefined) return this.describe(topic)
     const errorCode =
-      topicNameFault(name) === null
+      validateTopicName(name) === null
         ? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
         : ERROR_CODES.INVALID_TOPIC_EXCEPTION
     return {
@@ -159,9 +179,9 @@ class TopicView {
     }
   }
 
-  identified(topicId: Uuid): MetadataResponseTopic {
+  describeById(topicId: Uuid): MetadataResponseTopic {
     const topic = this.#ports.metadata.image.topicsById.get(topicId)
-    if (topic !== undefined) return this.known(topic)
+    if (topic !== undefined) return this.describe(topic)
     return {
       ...defaultMetadataResponseTopic(),
       errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID,
@@ -170,28 +190,31 @@ class TopicView {
     }
   }
 
-  known(topic: TopicImage): MetadataResponseTopic {
+  describe(topic: TopicImage): MetadataResponseTopic {
     return {
       errorCode: ERROR_CODES.NONE,
       name: topic.name,
       topicId: topic.id,
       isInternal: topic.internal,
-      partitions: topic.partitions.map((partition) => this.#partition(topic, partition)),
+      partitions: topic.partitions.map((partition) => this.#describePartition(topic, partition)),
       topicAuthorizedOperations: this.#operations,
     }
   }
 
-  #partition(topic: TopicImage, partition: TopicImage['partitions'][number]): MetadataResponseTopicPartition {
-    const { leaderId, leaderEpoch, led } = leadershipOf(this.#ports, topic, partition)
-    const reachable = led && this.#reachable.has(leaderId)
+  #describePartition(
+    topic: TopicImage,
+    partition: TopicImage['partitions'][number],
+  ): MetadataResponseTopicPartition {
+    const { leaderId, leaderEpoch, hasLeader } = partitionLeaderOf(this.#ports, topic, partition)
+    const isReachable = hasLeader && this.#reachableBrokerIds.has(leaderId)
     return {
-      errorCode: reachable
+      errorCode: isReachable
         ? ERROR_CODES.NONE
-        : led
+        : hasLeader
           ? this.#unreachableCode
           : ERROR_CODES.LEADER_NOT_AVAILABLE,
       partitionIndex: partition.index,
-      leaderId: reachable ? leaderId : -1,
+      leaderId: isReachable ? leaderId : -1,
       leaderEpoch,
       ...replicaStatesOf(this.#ports, topic, partition),
     }

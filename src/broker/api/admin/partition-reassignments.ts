@@ -1,119 +1,152 @@
-import { nodeOfReplica } from '../../../base/replica-id.ts'
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type {
   AlterPartitionReassignmentsResponseResponse,
   AlterPartitionReassignmentsResponseResponsePartition,
   ListPartitionReassignmentsResponseTopic,
 } from '../../../protocol/generated/index.ts'
-import { type CommandOf, NO_CHANGE } from '../../metadata/metadata-command.ts'
+import { nodeOfReplica } from '../../../raft/model/replica-id.ts'
+import { type CommandOf, NO_OP_COMMAND } from '../../metadata/metadata-command.ts'
 import type { MetadataImage, TopicImage } from '../../metadata/metadata-image.ts'
 import { isSameList, reassignmentOf } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
-import { within } from '../deadline.ts'
-import { mapInTurns, namedOnce } from '../in-turns.ts'
-import { replicasOf } from './cluster-view.ts'
+import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced.ts'
+import { withTimeoutFallback } from '../timeout-fallback.ts'
+import { replicaBrokerIdsOf } from './cluster-view.ts'
+import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
 import type { AdminPorts } from './ports.ts'
-import { refusalCode, TIMED_OUT } from './refusal-codes.ts'
-import { tooManyPartitions } from './request-limits.ts'
+import { partitionLimitError } from './request-limits.ts'
 
-type Refusal = readonly [errorCode: number, message: string | null]
-type Change = CommandOf<'change-replicas'>
+type PartitionResult = readonly [errorCode: number, message: string | null]
+type ChangeReplicasCommand = CommandOf<'change-replicas'>
 
-/** Partitions whose changes are decided together; between two such parts others are served. */
-const PARTITIONS_AT_ONCE = 1000
+/** The number of reassignments that are submitted together. Other requests are served between chunks. */
+const PARTITIONS_PER_CHUNK = 1000
 
 /**
- * AlterPartitionReassignments (KIP-455): moves replicas, or with none named goes back to the brokers on which the partition is. The
- * answer leaves when that is decided, and ListPartitionReassignments tells of it until it is done. Every partition that was named is
- * answered (C14). No message repeats the name of the topic, which is once in the request for many partitions.
+ * Handles AlterPartitionReassignments (KIP-455). A null replica list cancels a reassignment and reverts to
+ * the partition's current voters.
+ *
+ * - The response is sent once the change is decided. ListPartitionReassignments reports the move until it
+ *   completes.
+ * - Every requested partition gets a result (C14).
+ * - Error messages omit the topic name, which the response would otherwise repeat for every partition.
  *
  * Versions:
- * - 1: a client may forbid that the number of replicas changes (KIP-860).
+ * - 1: the client can forbid changes to the replication factor (KIP-860).
  */
 export function alterPartitionReassignmentsHandler(
   ports: AdminPorts,
 ): Handler<'AlterPartitionReassignments'> {
   return async ({ topics, allowReplicationFactorChange, timeoutMs }) => {
-    const tooMany = tooManyPartitions(topics)
-    const turn = new Turn(ports.environment)
+    const limitError = partitionLimitError(topics)
+    const timeSlice = new TimeSlice(ports.environment)
     const deadlineMs = ports.environment.monotonicMs() + timeoutMs
-    const behind = tooMany === null ? await caughtUp(ports, timeoutMs) : null
+    const catchUpError = limitError === null ? await catchUpMetadata(ports, timeoutMs) : null
     const responses: AlterPartitionReassignmentsResponseResponse[] = []
-    for (const { name, partitions } of tooMany === null ? topics : []) {
-      const answered: AlterPartitionReassignmentsResponseResponsePartition[] = []
-      for (let from = 0; from < partitions.length; from += PARTITIONS_AT_ONCE) {
-        const part = partitions.slice(from, from + PARTITIONS_AT_ONCE)
-        const planned = await mapInTurns(
-          turn,
-          part,
+    for (const { name, partitions } of limitError === null ? topics : []) {
+      const partitionResponses: AlterPartitionReassignmentsResponseResponsePartition[] = []
+      for (let from = 0; from < partitions.length; from += PARTITIONS_PER_CHUNK) {
+        const chunk = partitions.slice(from, from + PARTITIONS_PER_CHUNK)
+        const planned = await mapTimeSliced(
+          timeSlice,
+          chunk,
           ({ partitionIndex, replicas }) =>
-            behind ??
-            reassignment(ports.metadata.image, name, partitionIndex, replicas, allowReplicationFactorChange),
+            catchUpError ??
+            planReassignment(
+              ports.metadata.image,
+              name,
+              partitionIndex,
+              replicas,
+              allowReplicationFactorChange,
+            ),
         )
-        const refusals = await Promise.all(
-          planned.map((one) => ('kind' in one ? change(ports, one, deadlineMs) : one)),
+        const results = await Promise.all(
+          planned.map((plan) => ('kind' in plan ? submitChange(ports, plan, deadlineMs) : plan)),
         )
-        for (const [place, [errorCode, errorMessage]] of refusals.entries())
-          answered.push({ partitionIndex: part[place]!.partitionIndex, errorCode, errorMessage })
+        for (const [position, [errorCode, errorMessage]] of results.entries())
+          partitionResponses.push({
+            partitionIndex: chunk[position]!.partitionIndex,
+            errorCode,
+            errorMessage,
+          })
       }
-      responses.push({ name, partitions: answered })
+      responses.push({ name, partitions: partitionResponses })
     }
     return {
       throttleTimeMs: 0,
       allowReplicationFactorChange,
-      errorCode: tooMany === null ? ERROR_CODES.NONE : ERROR_CODES.POLICY_VIOLATION,
-      errorMessage: tooMany,
+      errorCode: limitError === null ? ERROR_CODES.NONE : ERROR_CODES.POLICY_VIOLATION,
+      errorMessage: limitError,
       responses,
     }
   }
 }
 
-/** Resolves to null when this broker knows of all moves so far: where they lead, and what taking one back means, is judged here. */
-async function caughtUp({ metadata, environment }: AdminPorts, timeoutMs: number): Promise<Refusal | null> {
-  const outcome = await within(environment, Math.max(1, timeoutMs), metadata.submit(NO_CHANGE), TIMED_OUT)
-  return 'refused' in outcome ? [refusalCode(outcome.refused), null] : null
-}
-
-async function change(
+/**
+ * Waits until the local metadata includes all earlier reassignments, because changes and cancellations are
+ * planned from it. Resolves to null on success, or else to the error.
+ */
+async function catchUpMetadata(
   { metadata, environment }: AdminPorts,
-  command: Change,
-  deadlineMs: number,
-): Promise<Refusal> {
-  const leftMs = Math.max(1, deadlineMs - environment.monotonicMs())
-  const outcome = await within(environment, leftMs, metadata.submit(command), TIMED_OUT)
-  return 'refused' in outcome ? [refusalCode(outcome.refused), null] : [outcome.errorCode, outcome.message]
+  timeoutMs: number,
+): Promise<PartitionResult | null> {
+  const outcome = await withTimeoutFallback(
+    environment,
+    Math.max(1, timeoutMs),
+    metadata.submit(NO_OP_COMMAND),
+    TIMED_OUT,
+  )
+  return 'rejected' in outcome ? [controllerErrorCode(outcome.rejected), null] : null
 }
 
-/** The change that a partition needs, or the answer where it needs none. */
-function reassignment(
+async function submitChange(
+  { metadata, environment }: AdminPorts,
+  command: ChangeReplicasCommand,
+  deadlineMs: number,
+): Promise<PartitionResult> {
+  const remainingMs = Math.max(1, deadlineMs - environment.monotonicMs())
+  const outcome = await withTimeoutFallback(environment, remainingMs, metadata.submit(command), TIMED_OUT)
+  return 'rejected' in outcome
+    ? [controllerErrorCode(outcome.rejected), null]
+    : [outcome.errorCode, outcome.message]
+}
+
+/**
+ * Returns the metadata command that reassigns a partition, or the final result if the request is invalid or
+ * changes nothing.
+ */
+function planReassignment(
   image: MetadataImage,
   name: string,
   index: number,
   replicas: readonly number[] | null,
-  mayChangeFactor: boolean,
-): Change | Refusal {
+  canChangeFactor: boolean,
+): ChangeReplicasCommand | PartitionResult {
   const topic = image.topics.get(name)
   if (topic === undefined) return [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The topic does not exist']
   const partition = topic.partitions[index]
   if (partition === undefined) return [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The partition does not exist']
-  const changeTo = (wanted: readonly number[]): Change => ({
+  const changeTo = (target: readonly number[]): ChangeReplicasCommand => ({
     kind: 'change-replicas',
     topicId: topic.id,
     partition: index,
-    replicas: wanted,
+    replicas: target,
   })
   if (replicas === null)
     return reassignmentOf(partition) === null
       ? [ERROR_CODES.NO_REASSIGNMENT_IN_PROGRESS, null]
-      : { ...changeTo(partition.voters.map(nodeOfReplica)), isCalledOff: true }
-  const wrong = (message: string): Refusal => [ERROR_CODES.INVALID_REPLICA_ASSIGNMENT, message]
-  if (replicas.length === 0) return wrong('A partition needs at least one replica')
-  const unknown = replicas.find((broker) => !image.brokers.has(broker))
-  if (unknown !== undefined) return wrong(`Broker ${unknown} is not registered`)
+      : { ...changeTo(partition.voters.map(nodeOfReplica)), isCancellation: true }
+  const invalidAssignment = (message: string): PartitionResult => [
+    ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
+    message,
+  ]
+  if (replicas.length === 0) return invalidAssignment('A partition needs at least one replica')
+  const unknownBroker = replicas.find((broker) => !image.brokers.has(broker))
+  if (unknownBroker !== undefined) return invalidAssignment(`Broker ${unknownBroker} is not registered`)
   if (new Set(replicas).size < replicas.length)
-    return wrong('The replica list contains the same broker more than once')
-  if (!mayChangeFactor && replicas.length !== partition.replicas.length)
+    return invalidAssignment('The replica list contains the same broker more than once')
+  if (!canChangeFactor && replicas.length !== partition.replicas.length)
     return [
       ERROR_CODES.INVALID_REPLICATION_FACTOR,
       `The reassignment would change the replication factor from ${partition.replicas.length} to ${replicas.length}, which the request does not allow`,
@@ -121,40 +154,50 @@ function reassignment(
   return isSameList(replicas, partition.replicas) ? [ERROR_CODES.NONE, null] : changeTo(replicas)
 }
 
-/** ListPartitionReassignments: the partitions whose voters are not on the brokers that are wanted. No topics named is every topic. */
+/**
+ * Handles ListPartitionReassignments: lists the partitions whose Raft voters differ from their target
+ * assignment. A null topic list selects all topics.
+ */
 export function listPartitionReassignmentsHandler(ports: AdminPorts): Handler<'ListPartitionReassignments'> {
   return async (request) => {
-    const turn = new Turn(ports.environment)
+    const timeSlice = new TimeSlice(ports.environment)
     const { topics: images } = ports.metadata.image
-    const named =
+    const requested =
       request.topics === null
         ? null
-        : await namedOnce(
-            turn,
+        : await dedupeTopicPartitions(
+            timeSlice,
             request.topics,
             ({ name }) => name,
             ({ partitionIndexes }) => partitionIndexes,
           )
-    const all = await mapInTurns(turn, named?.keys() ?? [...images.keys()], (name) => {
+    const reassignments = await mapTimeSliced(timeSlice, requested?.keys() ?? [...images.keys()], (name) => {
       const topic = images.get(name)
-      return topic === undefined ? [] : movingPartitions(topic, named?.get(name) ?? null)
+      return topic === undefined ? [] : ongoingReassignments(topic, requested?.get(name) ?? null)
     })
-    return { throttleTimeMs: 0, errorCode: ERROR_CODES.NONE, errorMessage: null, topics: all.flat() }
+    return {
+      throttleTimeMs: 0,
+      errorCode: ERROR_CODES.NONE,
+      errorMessage: null,
+      topics: reassignments.flat(),
+    }
   }
 }
 
-/** The topic with those of its partitions that move; nothing where none does. */
-function movingPartitions(
+/**
+ * Returns one topic entry with the partitions that are being reassigned, or an empty array if there are none.
+ */
+function ongoingReassignments(
   { name, partitions }: TopicImage,
   indexes: ReadonlySet<number> | null,
 ): ListPartitionReassignmentsResponseTopic[] {
   const moving = partitions.flatMap((partition) => {
-    const moves = indexes === null || indexes.has(partition.index) ? reassignmentOf(partition) : null
-    if (moves === null) return []
-    const { adding, removing } = moves
+    const reassignment = indexes === null || indexes.has(partition.index) ? reassignmentOf(partition) : null
+    if (reassignment === null) return []
+    const { adding, removing } = reassignment
     return {
       partitionIndex: partition.index,
-      replicas: replicasOf(partition),
+      replicas: replicaBrokerIdsOf(partition),
       addingReplicas: [...adding],
       removingReplicas: [...removing],
     }

@@ -1,55 +1,61 @@
-import type { Caller } from '../../../base/access.ts'
 import type { Environment } from '../../../base/environment.ts'
-import type { HealthReport } from '../../../base/health-report.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { AdvertisedApi } from '../../../protocol/api.ts'
+import type { Caller } from '../../../security/model/access-control.ts'
 import type { ConfigAlteration } from '../../metadata/metadata-command.ts'
 import type { MetadataNode } from '../../metadata/metadata-node.ts'
 import type { QuorumState } from '../../metadata/quorum-state.ts'
-import type { ResolveHost } from '../../net/host-limits.ts'
+import type { HealthReport } from '../../model/health-report.ts'
+import type { ResolveHost } from '../../net/host-connection-limits.ts'
 import type { ClientQuotas } from '../../net/quotas/client-quotas.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 
-/** The partitions of this broker, as far as these handlers ask. */
+/** The state of this broker's partitions, as needed by the admin handlers. */
 interface PartitionStates {
   /**
-   * Resolves true once every partition of the topic that this broker shall lead is open and led, false when that cannot
-   * be (the disk failed, the topic is gone). Never rejects.
+   * Resolves to true once this broker has opened and leads every partition of the topic that it should lead.
+   * Resolves to false if the disk failed or the topic was deleted. Never rejects.
    */
-  ready(topicId: Uuid): Promise<boolean>
-  /** The epoch in which this broker leads the partition; null when it does not, or not yet. */
+  whenOpen(topicId: Uuid): Promise<boolean>
+  /** Returns the partition's leader epoch, or null if this broker is not currently the leader. */
   leaderEpochOf(topicId: Uuid, index: number): number | null
-  /** The partition's log here is damaged: read up to where it breaks off, and never written. */
+  /**
+   * Returns whether the partition's local log is damaged. Such a log is readable up to the damage and accepts
+   * no writes.
+   */
   isDamaged(topicId: Uuid, index: number): boolean
 }
 
-/** A partition whose preferred replica is to lead it. */
+/** A partition whose leadership should move to its preferred replica. */
 interface ElectedPartition {
   readonly topicId: Uuid
   readonly index: number
 }
 
-/** The elections of leaders in the cluster, as far as these handlers ask. */
-export interface Elections {
+/** Runs preferred leader elections for the ElectLeaders handler. */
+export interface PreferredLeaderElections {
   /**
-   * Has partitions led by their preferred replicas. Resolves, within `timeoutMs`, to those that are not: their replica is not in sync,
-   * or it has not come to lead yet.
+   * Moves the leadership of `partitions` to their preferred replicas. Resolves within `timeoutMs` to the
+   * partitions that failed, with the reason: the replica is out of sync, or did not become leader in time.
    */
-  elect<Wanted extends ElectedPartition>(
-    partitions: readonly Wanted[],
+  elect<Target extends ElectedPartition>(
+    partitions: readonly Target[],
     timeoutMs: number,
-  ): Promise<ReadonlyMap<Wanted, 'unavailable' | 'late'>>
+  ): Promise<ReadonlyMap<Target, 'unavailable' | 'late'>>
 }
 
-/** The data directory, as far as these handlers ask. */
+/** The broker's data directory, as needed by the admin handlers. */
 export interface LogDirectory {
-  /** The path as the broker was told it. */
+  /** The path of the data directory, as configured. */
   readonly path: string
-  /** Bytes of a partition's log; null when it is not here. */
+  /** Returns the size of a partition's log in bytes, or null if this broker has no replica. */
   sizeOf(topic: string, index: number): number | null
-  /** Room of the volume, none while writes are refused for lack of it; null when that cannot be told. Never rejects. */
+  /**
+   * Resolves to the disk space of the volume, or null if it is unknown. `usableBytes` is 0 while writes are
+   * rejected because of low disk space. Never rejects.
+   */
   space(): Promise<{ readonly totalBytes: number; readonly usableBytes: number } | null>
-  /** Whether it takes nothing any more, or its disk does not answer. */
+  /** Returns whether the data directory has stopped accepting writes or its disk is unresponsive. */
   hasFailed(): boolean
 }
 
@@ -58,28 +64,35 @@ export interface AdminPorts {
   readonly metadata: MetadataNode
   readonly options: BrokerOptions
   readonly partitions: PartitionStates
-  /** null: the broker is alone, and leads what it has. */
-  readonly elections: Elections | null
+  /** Runs preferred leader elections. Null on a standalone broker, which leads all of its partitions. */
+  readonly elections: PreferredLeaderElections | null
   readonly environment: Environment
   readonly logDirectory: LogDirectory
-  /** Resolves to the state of the metadata log; null: its leader is not known, or does not answer. */
+  /** Resolves to the state of the metadata quorum, or null if its leader is unknown or does not respond. */
   readonly describeQuorum: () => Promise<QuorumState | null>
   readonly checkHealth: () => Promise<HealthReport>
-  /** The APIs that this broker serves, these handlers' own included. */
-  readonly advertised: () => readonly AdvertisedApi[]
-  /** The levels of the broker's loggers, by name, as Kafka names levels. */
-  readonly loggers: () => ReadonlyMap<string, string>
+  /** Returns all Kafka APIs that this broker serves, including the admin APIs. */
+  readonly advertisedApis: () => readonly AdvertisedApi[]
+  /** Returns the level of each logger by logger name, using Kafka's level names. */
+  readonly logLevels: () => ReadonlyMap<string, string>
   /**
-   * Resolves to why certificates that listeners are given cannot be used here; null: they can. `configs`: all that this broker would have,
-   * `given`: the names of those that are set now.
+   * Resolves to the reason why this broker cannot use new TLS certificates for its listeners, or null if it
+   * can. `configs` holds the broker's dynamic configs after the change, and `updatedNames` lists those that
+   * the request sets.
    */
-  readonly certificatesFault: (
+  readonly validateCertificates: (
     configs: ReadonlyMap<string, string>,
-    given: readonly string[],
+    updatedNames: readonly string[],
   ) => Promise<string | null>
-  /** Lets the services prepare for config changes. Resolves to false if they cannot now; then submit none of the changes. */
+  /**
+   * Lets the built-in services prepare for config changes. If it resolves to false, the caller must submit
+   * none of the changes.
+   */
   readonly prepareAlterations: (alterations: readonly ConfigAlteration[]) => Promise<boolean>
-  /** Returns the owner, in JSON, of the service configs that a client sets. Undefined if there is none to store. */
+  /**
+   * Returns the caller's identity as JSON, to be stored as the owner of topic configs that enable a built-in
+   * service. Returns undefined if there is no owner to store.
+   */
   readonly ownerOf?: (caller: Caller) => string | undefined
   readonly quotas: ClientQuotas
   readonly resolveHost: ResolveHost

@@ -1,22 +1,29 @@
 import { describe, expect, it } from 'vitest'
-import { AdminRig, creation } from '../../../../test/support/admin-rig.ts'
-import { MemoryMachineLog } from '../../../../test/support/memory-machine-log.ts'
-import { promisesSettled } from '../../../../test/support/turns.ts'
+import { MemoryMachineLog } from '../../../../test/support/fakes/memory-machine-log.ts'
+import { AdminFixture, createTopicsRequest } from '../../../../test/support/fixtures/admin-fixture.ts'
+import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { uuidFromString, ZERO_UUID } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 
 const UNKNOWN_ID = uuidFromString('AAAAAAAAAAAAAAAAAAAAEQ')!
 
-async function codes(rig: AdminRig, ...topics: Parameters<typeof creation>[0]): Promise<number[]> {
-  const { topics: results } = await rig.ask('CreateTopics', 7, creation(topics))
+async function codes(
+  fixture: AdminFixture,
+  ...topics: Parameters<typeof createTopicsRequest>[0]
+): Promise<number[]> {
+  const { topics: results } = await fixture.call('CreateTopics', 7, createTopicsRequest(topics))
   return topics.map(({ name }) => results.find((result) => result.name === name)!.errorCode)
 }
 
 describe('CreateTopics', () => {
-  it('answers at every version, and from 5 on with partitions, replicas and all configs (C10)', async () => {
-    const rig = await AdminRig.start()
+  it('succeeds at every version, and returns the topic settings from version 5 (C10)', async () => {
+    const fixture = await AdminFixture.start()
     for (let version = 2; version <= 7; version++) {
-      const { topics } = await rig.ask('CreateTopics', version, creation([{ name: `v${version}` }]))
+      const { topics } = await fixture.call(
+        'CreateTopics',
+        version,
+        createTopicsRequest([{ name: `v${version}` }]),
+      )
       expect(topics).toHaveLength(1)
       const [topic] = topics
       expect(topic).toMatchObject({ name: `v${version}`, errorCode: 0, errorMessage: null })
@@ -27,47 +34,49 @@ describe('CreateTopics', () => {
     }
   })
 
-  it("C10: takes -1 partitions and replicas for the broker's defaults, and tells the overrides as such", async () => {
-    const rig = await AdminRig.start({ 'num.partitions': '4' })
-    const wanted = {
+  it('C10: uses broker defaults for -1 and reports the source of each config', async () => {
+    const fixture = await AdminFixture.start({ 'num.partitions': '4' })
+    const requested = {
       name: 'a',
       numPartitions: -1,
       replicationFactor: -1,
       configs: [{ name: 'retention.ms', value: '5' }],
     }
-    const { topics } = await rig.ask('CreateTopics', 7, creation([wanted]))
+    const { topics } = await fixture.call('CreateTopics', 7, createTopicsRequest([requested]))
     expect(topics[0]).toMatchObject({ numPartitions: 4, replicationFactor: 1 })
     const configOf = (name: string) => topics[0]!.configs!.find((config) => config.name === name)
     expect(configOf('retention.ms')).toMatchObject({ value: '5', configSource: 1, readOnly: false })
     expect(configOf('segment.bytes')).toMatchObject({ value: '1073741824', configSource: 5 })
-    expect(rig.metadata.image.topics.get('a')!.id).toBe(topics[0]!.topicId)
+    expect(fixture.metadata.image.topics.get('a')!.id).toBe(topics[0]!.topicId)
   })
 
-  it('C10: creates none of the topics that a request names twice', async () => {
-    const rig = await AdminRig.start()
-    const request = creation([{ name: 'a' }, { name: 'b' }, { name: 'a' }])
-    const { topics } = await rig.ask('CreateTopics', 7, request)
+  it('C10: rejects topics that appear twice in a request', async () => {
+    const fixture = await AdminFixture.start()
+    const request = createTopicsRequest([{ name: 'a' }, { name: 'b' }, { name: 'a' }])
+    const { topics } = await fixture.call('CreateTopics', 7, request)
     expect(topics.map(({ name, errorCode }) => [name, errorCode]).sort()).toEqual([
       ['a', ERROR_CODES.INVALID_REQUEST],
       ['b', ERROR_CODES.NONE],
     ])
-    expect([...rig.metadata.image.topics.keys()]).toEqual(['b'])
+    expect([...fixture.metadata.image.topics.keys()]).toEqual(['b'])
   })
 
-  it('C10: says with validate_only what would come of it and changes nothing', async () => {
-    const rig = await AdminRig.start()
-    const request = creation([{ name: 'a', numPartitions: 3 }, { name: 'bad name' }], { validateOnly: true })
-    const { topics } = await rig.ask('CreateTopics', 7, request)
+  it('C10: returns results without creating topics with validate_only', async () => {
+    const fixture = await AdminFixture.start()
+    const request = createTopicsRequest([{ name: 'a', numPartitions: 3 }, { name: 'bad name' }], {
+      validateOnly: true,
+    })
+    const { topics } = await fixture.call('CreateTopics', 7, request)
     expect(topics.map(({ errorCode }) => errorCode)).toEqual([0, ERROR_CODES.INVALID_TOPIC_EXCEPTION])
     expect(topics[0]).toMatchObject({ numPartitions: 3 })
-    expect(rig.changes.filter(({ kind }) => kind === 'topic-created')).toEqual([])
-    expect(rig.partitions.asked).toEqual([])
+    expect(fixture.changes.filter(({ kind }) => kind === 'topic-created')).toEqual([])
+    expect(fixture.partitions.awaitedTopics).toEqual([])
   })
 
-  it('refuses what cannot be with the code that names it', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('there')
-    await rig.create('dot.ted')
+  it('rejects each invalid topic with a specific error code', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('there')
+    await fixture.create('dot.ted')
     const none = { numPartitions: -1, replicationFactor: -1 }
     const assigned = (...brokers: number[][]) => ({
       ...none,
@@ -76,7 +85,7 @@ describe('CreateTopics', () => {
     const config = (name: string, value: string | null) => ({ configs: [{ name, value }] })
     expect(
       await codes(
-        rig,
+        fixture,
         { name: 'there' },
         { name: '..' },
         { name: 'dot_ted' },
@@ -124,68 +133,72 @@ describe('CreateTopics', () => {
     ])
   })
 
-  it('answers errors with empty configs, never null, which the Java client cannot read', async () => {
-    const rig = await AdminRig.start()
-    const { topics } = await rig.ask('CreateTopics', 7, creation([{ name: '' }]))
+  it('returns empty configs on error, because the Java client cannot read null', async () => {
+    const fixture = await AdminFixture.start()
+    const { topics } = await fixture.call('CreateTopics', 7, createTopicsRequest([{ name: '' }]))
     expect(topics[0]).toMatchObject({ configs: [], numPartitions: -1, topicId: ZERO_UUID })
   })
 
-  it('bounds what one request creates', async () => {
-    const rig = await AdminRig.start({ 'max.broker.partitions': '100000' })
-    expect(await codes(rig, { name: 'a', numPartitions: 10_001 })).toEqual([ERROR_CODES.POLICY_VIOLATION])
-    expect(await codes(rig, { name: 'a', numPartitions: 10_000 })).toEqual([ERROR_CODES.POLICY_VIOLATION])
-    expect(await codes(rig, { name: 'a', numPartitions: 9_999 })).toEqual([ERROR_CODES.NONE])
+  it('limits the partitions created per request', async () => {
+    const fixture = await AdminFixture.start({ 'max.broker.partitions': '100000' })
+    expect(await codes(fixture, { name: 'a', numPartitions: 10_001 })).toEqual([ERROR_CODES.POLICY_VIOLATION])
+    expect(await codes(fixture, { name: 'a', numPartitions: 10_000 })).toEqual([ERROR_CODES.POLICY_VIOLATION])
+    expect(await codes(fixture, { name: 'a', numPartitions: 9_999 })).toEqual([ERROR_CODES.NONE])
   })
 
-  it('answers once the creation is durable and the partitions are led', async () => {
-    const rig = await AdminRig.start()
-    rig.partitions.hold()
-    rig.log.isAutoCommitting = false
-    let isAnswered = false
-    const asking = rig.ask('CreateTopics', 7, creation([{ name: 'a' }])).then((response) => {
-      isAnswered = true
+  it('responds once the creation is committed and the partitions have leaders', async () => {
+    const fixture = await AdminFixture.start()
+    fixture.partitions.hold()
+    fixture.log.isAutoCommitting = false
+    let hasResponded = false
+    const pending = fixture.call('CreateTopics', 7, createTopicsRequest([{ name: 'a' }])).then((response) => {
+      hasResponded = true
       return response
     })
     await promisesSettled()
-    expect(rig.partitions.asked).toEqual([])
-    rig.log.commitTo()
+    expect(fixture.partitions.awaitedTopics).toEqual([])
+    fixture.log.commitTo()
     await promisesSettled()
-    expect(rig.partitions.asked).toHaveLength(1)
-    expect(isAnswered).toBe(false)
-    rig.partitions.release()
-    expect((await asking).topics[0]!.errorCode).toBe(ERROR_CODES.NONE)
+    expect(fixture.partitions.awaitedTopics).toHaveLength(1)
+    expect(hasResponded).toBe(false)
+    fixture.partitions.release()
+    expect((await pending).topics[0]!.errorCode).toBe(ERROR_CODES.NONE)
   })
 
-  it('times out when the partitions do not come up, and does nothing when no time is given', async () => {
-    const rig = await AdminRig.start()
-    rig.partitions.hold()
-    const asking = rig.ask('CreateTopics', 7, creation([{ name: 'a' }], { timeoutMs: 500 }))
+  it('times out if the partitions do not start, and creates nothing with a timeout of 0', async () => {
+    const fixture = await AdminFixture.start()
+    fixture.partitions.hold()
+    const pending = fixture.call('CreateTopics', 7, createTopicsRequest([{ name: 'a' }], { timeoutMs: 500 }))
     await promisesSettled()
-    rig.environment.advance(500)
-    expect((await asking).topics[0]!.errorCode).toBe(ERROR_CODES.REQUEST_TIMED_OUT)
-    const { topics } = await rig.ask('CreateTopics', 7, creation([{ name: 'b' }], { timeoutMs: 0 }))
+    fixture.environment.advance(500)
+    expect((await pending).topics[0]!.errorCode).toBe(ERROR_CODES.REQUEST_TIMED_OUT)
+    const { topics } = await fixture.call(
+      'CreateTopics',
+      7,
+      createTopicsRequest([{ name: 'b' }], { timeoutMs: 0 }),
+    )
     expect(topics[0]).toMatchObject({ errorCode: ERROR_CODES.REQUEST_TIMED_OUT })
-    expect(rig.metadata.image.topics.has('b')).toBe(false)
+    expect(fixture.metadata.image.topics.has('b')).toBe(false)
   })
 
-  it('times out when the creation does not become durable', async () => {
-    const rig = await AdminRig.start()
-    rig.log.isAutoCommitting = false
-    const asking = rig.ask('CreateTopics', 7, creation([{ name: 'a' }], { timeoutMs: 500 }))
+  it('times out if the creation is not committed', async () => {
+    const fixture = await AdminFixture.start()
+    fixture.log.isAutoCommitting = false
+    const pending = fixture.call('CreateTopics', 7, createTopicsRequest([{ name: 'a' }], { timeoutMs: 500 }))
     await promisesSettled()
-    rig.environment.advance(500)
-    expect((await asking).topics[0]!.errorCode).toBe(ERROR_CODES.REQUEST_TIMED_OUT)
-    rig.log.commitTo()
+    fixture.environment.advance(500)
+    expect((await pending).topics[0]!.errorCode).toBe(ERROR_CODES.REQUEST_TIMED_OUT)
+    fixture.log.commitTo()
     await promisesSettled()
-    expect(rig.metadata.image.topics.has('a')).toBe(true)
+    expect(fixture.metadata.image.topics.has('a')).toBe(true)
   })
 
-  it('says so when the disk keeps partitions from opening or the metadata from changing', async () => {
-    const rig = await AdminRig.start()
-    rig.partitions.isBroken = true
-    expect(await codes(rig, { name: 'a' })).toEqual([ERROR_CODES.KAFKA_STORAGE_ERROR])
-    rig.log.refuse('unavailable')
-    expect(await codes(rig, { name: 'b' })).toEqual([ERROR_CODES.REQUEST_TIMED_OUT])
+  it('returns an error if partitions fail to open or the metadata log is unavailable', async () => {
+    const fixture = await AdminFixture.start()
+    fixture.partitions.isBroken = true
+    expect(await codes(fixture, { name: 'a' })).toEqual([ERROR_CODES.KAFKA_STORAGE_ERROR])
+    fixture.log.setRejection('unavailable')
+    expect(await codes(fixture, { name: 'b' })).toEqual([ERROR_CODES.REQUEST_TIMED_OUT])
   })
 })
 
@@ -198,83 +211,83 @@ describe('DeleteTopics', () => {
   })
 
   it('deletes by name at every version and by id from 6', async () => {
-    const rig = await AdminRig.start()
+    const fixture = await AdminFixture.start()
     for (let version = 1; version <= 5; version++) {
-      await rig.create(`t${version}`)
-      const { responses } = await rig.ask('DeleteTopics', version, byName(`t${version}`))
+      await fixture.create(`t${version}`)
+      const { responses } = await fixture.call('DeleteTopics', version, byName(`t${version}`))
       expect(responses).toMatchObject([{ name: `t${version}`, errorCode: 0 }])
     }
-    const id = await rig.create('a')
-    const { responses } = await rig.ask('DeleteTopics', 6, byReference({ name: null, topicId: id }))
+    const id = await fixture.create('a')
+    const { responses } = await fixture.call('DeleteTopics', 6, byReference({ name: null, topicId: id }))
     expect(responses).toEqual([{ name: 'a', topicId: id, errorCode: 0, errorMessage: null }])
-    expect(rig.metadata.image.topics.size).toBe(0)
+    expect(fixture.metadata.image.topics.size).toBe(0)
   })
 
-  it('C15: tells whoever watches before it answers, and the topic is unknown from then on', async () => {
-    const rig = await AdminRig.start()
-    const id = await rig.create('a')
+  it('C15: notifies subscribers before responding, then reports the topic as unknown', async () => {
+    const fixture = await AdminFixture.start()
+    const id = await fixture.create('a')
     const order: string[] = []
-    rig.metadata.subscribe((change) => order.push(change.kind))
-    await rig.ask('DeleteTopics', 5, byName('a')).then(() => order.push('answered'))
+    fixture.metadata.subscribe((change) => order.push(change.kind))
+    await fixture.call('DeleteTopics', 5, byName('a')).then(() => order.push('answered'))
     expect(order).toEqual(['topic-deleted', 'answered'])
-    const { responses } = await rig.ask('DeleteTopics', 5, byName('a'))
+    const { responses } = await fixture.call('DeleteTopics', 5, byName('a'))
     expect(responses[0]!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
-    const again = await rig.ask('DeleteTopics', 6, byReference({ name: null, topicId: id }))
-    expect(again.responses[0]).toMatchObject({ name: null, errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID })
+    const second = await fixture.call('DeleteTopics', 6, byReference({ name: null, topicId: id }))
+    expect(second.responses[0]).toMatchObject({ name: null, errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID })
   })
 
-  it('refuses references that are empty, double or mean one topic twice', async () => {
-    const rig = await AdminRig.start()
-    const id = await rig.create('a')
-    const invalid = async (...topics: Parameters<typeof byReference>) => {
-      const { responses } = await rig.ask('DeleteTopics', 6, byReference(...topics))
+  it('rejects empty, ambiguous and duplicate topic references', async () => {
+    const fixture = await AdminFixture.start()
+    const id = await fixture.create('a')
+    const expectInvalid = async (...topics: Parameters<typeof byReference>) => {
+      const { responses } = await fixture.call('DeleteTopics', 6, byReference(...topics))
       expect(responses.map(({ errorCode }) => errorCode)).toEqual([ERROR_CODES.INVALID_REQUEST])
     }
-    await invalid({ name: 'a', topicId: id })
-    await invalid({ name: null, topicId: ZERO_UUID })
-    await invalid({ name: 'a', topicId: ZERO_UUID }, { name: 'a', topicId: ZERO_UUID })
-    await invalid({ name: null, topicId: id }, { name: null, topicId: id })
-    await invalid({ name: 'a', topicId: ZERO_UUID }, { name: null, topicId: id })
-    expect(rig.metadata.image.topics.has('a')).toBe(true)
+    await expectInvalid({ name: 'a', topicId: id })
+    await expectInvalid({ name: null, topicId: ZERO_UUID })
+    await expectInvalid({ name: 'a', topicId: ZERO_UUID }, { name: 'a', topicId: ZERO_UUID })
+    await expectInvalid({ name: null, topicId: id }, { name: null, topicId: id })
+    await expectInvalid({ name: 'a', topicId: ZERO_UUID }, { name: null, topicId: id })
+    expect(fixture.metadata.image.topics.has('a')).toBe(true)
   })
 
-  it('answers for a great many topics at once', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a')
+  it('handles 200,000 topics in one request', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a')
     const names = Array.from({ length: 200_000 }, (_, index) => `t${index}`)
-    const { responses } = await rig.ask('DeleteTopics', 5, { ...byName(), topicNames: ['a', ...names] })
+    const { responses } = await fixture.call('DeleteTopics', 5, { ...byName(), topicNames: ['a', ...names] })
     expect(responses).toHaveLength(200_001)
-    expect(rig.metadata.image.topics.size).toBe(0)
+    expect(fixture.metadata.image.topics.size).toBe(0)
   })
 
-  it('obeys delete.topic.enable, the timeout, and leaves internal topics alone', async () => {
-    const shut = await AdminRig.start({ 'delete.topic.enable': 'false' })
-    await shut.create('a')
-    expect((await shut.ask('DeleteTopics', 2, byName('a'))).responses[0]!.errorCode).toBe(
+  it('respects delete.topic.enable and the timeout, and rejects internal topics', async () => {
+    const disabled = await AdminFixture.start({ 'delete.topic.enable': 'false' })
+    await disabled.create('a')
+    expect((await disabled.call('DeleteTopics', 2, byName('a'))).responses[0]!.errorCode).toBe(
       ERROR_CODES.INVALID_REQUEST,
     )
-    expect((await shut.ask('DeleteTopics', 3, byName('a'))).responses[0]!.errorCode).toBe(
+    expect((await disabled.call('DeleteTopics', 3, byName('a'))).responses[0]!.errorCode).toBe(
       ERROR_CODES.TOPIC_DELETION_DISABLED,
     )
-    const rig = await AdminRig.start()
-    await rig.create('a')
-    await rig.metadata.ensureInternalTopic('__consumer_offsets')
-    const late = await rig.ask('DeleteTopics', 5, { ...byName('a'), timeoutMs: 0 })
+    const fixture = await AdminFixture.start()
+    await fixture.create('a')
+    await fixture.metadata.ensureInternalTopic('__consumer_offsets')
+    const late = await fixture.call('DeleteTopics', 5, { ...byName('a'), timeoutMs: 0 })
     expect(late.responses[0]!.errorCode).toBe(ERROR_CODES.REQUEST_TIMED_OUT)
-    const internal = await rig.ask('DeleteTopics', 5, byName('__consumer_offsets'))
+    const internal = await fixture.call('DeleteTopics', 5, byName('__consumer_offsets'))
     expect(internal.responses[0]!.errorCode).toBe(ERROR_CODES.INVALID_REQUEST)
-    expect(rig.metadata.image.topics.size).toBe(2)
+    expect(fixture.metadata.image.topics.size).toBe(2)
   })
 })
 
 describe('CreatePartitions', () => {
-  const grow = async (
-    rig: AdminRig,
+  const createPartitions = async (
+    fixture: AdminFixture,
     topics: readonly { name: string; count: number; assignments?: { brokerIds: number[] }[] }[],
     rest: { timeoutMs?: number; validateOnly?: boolean; version?: number } = {},
   ) => {
     const { version = 3, ...options } = rest
-    const { results } = await rig.ask('CreatePartitions', version, {
+    const { results } = await fixture.call('CreatePartitions', version, {
       topics: topics.map((topic) => ({ assignments: null, ...topic })),
       timeoutMs: 1000,
       validateOnly: false,
@@ -283,21 +296,25 @@ describe('CreatePartitions', () => {
     return results.map(({ name, errorCode }) => [name, errorCode])
   }
 
-  it('adds partitions at every version and waits until they are led', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a')
+  it('adds partitions at every version and waits for their leaders', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a')
     for (let version = 0; version <= 3; version++)
-      expect(await grow(rig, [{ name: 'a', count: version + 2 }], { version })).toEqual([['a', 0]])
-    expect(rig.metadata.image.topics.get('a')!.partitions.map(({ index }) => index)).toEqual([0, 1, 2, 3, 4])
-    expect(rig.changes.filter(({ kind }) => kind === 'partitions-added')).toHaveLength(4)
-    expect(rig.partitions.asked).toHaveLength(5)
+      expect(await createPartitions(fixture, [{ name: 'a', count: version + 2 }], { version })).toEqual([
+        ['a', 0],
+      ])
+    expect(fixture.metadata.image.topics.get('a')!.partitions.map(({ index }) => index)).toEqual([
+      0, 1, 2, 3, 4,
+    ])
+    expect(fixture.changes.filter(({ kind }) => kind === 'partitions-added')).toHaveLength(4)
+    expect(fixture.partitions.awaitedTopics).toHaveLength(5)
   })
 
-  it('C14: names every topic of the request in its answer', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a', 3)
-    await rig.create('b')
-    const results = await grow(rig, [
+  it('C14: returns a result for every requested topic', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a', 3)
+    await fixture.create('b')
+    const results = await createPartitions(fixture, [
       { name: 'a', count: 3 },
       { name: 'b', count: 2 },
       { name: 'c', count: 2 },
@@ -310,47 +327,61 @@ describe('CreatePartitions', () => {
       ['c', ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION],
       ['d', ERROR_CODES.INVALID_REQUEST],
     ])
-    expect(await grow(rig, [{ name: 'a', count: 9 }], { timeoutMs: 0 })).toEqual([
+    expect(await createPartitions(fixture, [{ name: 'a', count: 9 }], { timeoutMs: 0 })).toEqual([
       ['a', ERROR_CODES.REQUEST_TIMED_OUT],
     ])
-    rig.log.refuse('unavailable')
-    expect(await grow(rig, [{ name: 'a', count: 9 }])).toEqual([['a', ERROR_CODES.REQUEST_TIMED_OUT]])
+    fixture.log.setRejection('unavailable')
+    expect(await createPartitions(fixture, [{ name: 'a', count: 9 }])).toEqual([
+      ['a', ERROR_CODES.REQUEST_TIMED_OUT],
+    ])
   })
 
-  it('takes assignments only when there is one for each new partition', async () => {
-    const rig = await AdminRig.start()
-    await rig.create('a')
+  it('requires one valid assignment per new partition', async () => {
+    const fixture = await AdminFixture.start()
+    await fixture.create('a')
     const to3 = (...assignments: number[][]) =>
-      grow(rig, [{ name: 'a', count: 3, assignments: assignments.map((brokerIds) => ({ brokerIds })) }], {
-        validateOnly: true,
-      })
+      createPartitions(
+        fixture,
+        [{ name: 'a', count: 3, assignments: assignments.map((brokerIds) => ({ brokerIds })) }],
+        {
+          validateOnly: true,
+        },
+      )
     expect(await to3([1])).toEqual([['a', ERROR_CODES.INVALID_REPLICA_ASSIGNMENT]])
     expect(await to3([1], [2])).toEqual([['a', ERROR_CODES.INVALID_REPLICA_ASSIGNMENT]])
     expect(await to3([1], [])).toEqual([['a', ERROR_CODES.INVALID_REPLICA_ASSIGNMENT]])
     expect(await to3([1], [1])).toEqual([['a', ERROR_CODES.NONE]])
-    expect(rig.metadata.image.topics.get('a')!.partitions).toHaveLength(1)
+    expect(fixture.metadata.image.topics.get('a')!.partitions).toHaveLength(1)
   })
 
-  it('refuses fewer partitions, more than the broker may have, and internal topics', async () => {
-    const rig = await AdminRig.start({ 'max.broker.partitions': '60' })
-    await rig.create('a', 2)
-    await rig.metadata.ensureInternalTopic('__consumer_offsets')
-    expect(await grow(rig, [{ name: 'a', count: 1 }])).toEqual([['a', ERROR_CODES.INVALID_PARTITIONS]])
-    expect(await grow(rig, [{ name: 'a', count: -1 }])).toEqual([['a', ERROR_CODES.INVALID_PARTITIONS]])
-    expect(await grow(rig, [{ name: 'a', count: 11 }])).toEqual([['a', ERROR_CODES.POLICY_VIOLATION]])
-    expect(await grow(rig, [{ name: 'a', count: 20_000 }])).toEqual([['a', ERROR_CODES.POLICY_VIOLATION]])
-    expect(await grow(rig, [{ name: '__consumer_offsets', count: 51 }])).toEqual([
+  it('rejects a lower count, a count above the broker limit, and internal topics', async () => {
+    const fixture = await AdminFixture.start({ 'max.broker.partitions': '60' })
+    await fixture.create('a', 2)
+    await fixture.metadata.ensureInternalTopic('__consumer_offsets')
+    expect(await createPartitions(fixture, [{ name: 'a', count: 1 }])).toEqual([
+      ['a', ERROR_CODES.INVALID_PARTITIONS],
+    ])
+    expect(await createPartitions(fixture, [{ name: 'a', count: -1 }])).toEqual([
+      ['a', ERROR_CODES.INVALID_PARTITIONS],
+    ])
+    expect(await createPartitions(fixture, [{ name: 'a', count: 11 }])).toEqual([
+      ['a', ERROR_CODES.POLICY_VIOLATION],
+    ])
+    expect(await createPartitions(fixture, [{ name: 'a', count: 20_000 }])).toEqual([
+      ['a', ERROR_CODES.POLICY_VIOLATION],
+    ])
+    expect(await createPartitions(fixture, [{ name: '__consumer_offsets', count: 51 }])).toEqual([
       ['__consumer_offsets', ERROR_CODES.INVALID_REQUEST],
     ])
   })
 })
 
 describe('a restart', () => {
-  it('finds the topics that were answered for, under their ids', async () => {
-    const rig = await AdminRig.start()
-    const id = await rig.create('a', 2, { 'retention.ms': '5' })
-    const again = await AdminRig.start({}, new MemoryMachineLog({ batches: rig.log.batches }))
-    expect(again.metadata.image.topicsById.get(id)).toMatchObject({ name: 'a' })
-    expect(again.metadata.image.topics.get('a')!.partitions).toHaveLength(2)
+  it('preserves acknowledged topics and their ids', async () => {
+    const fixture = await AdminFixture.start()
+    const id = await fixture.create('a', 2, { 'retention.ms': '5' })
+    const second = await AdminFixture.start({}, new MemoryMachineLog({ batches: fixture.log.batches }))
+    expect(second.metadata.image.topicsById.get(id)).toMatchObject({ name: 'a' })
+    expect(second.metadata.image.topics.get('a')!.partitions).toHaveLength(2)
   })
 })

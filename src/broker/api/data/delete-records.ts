@@ -1,59 +1,65 @@
 import type { Environment } from '../../../base/environment.ts'
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { TopicConfig } from '../../options/topic-config.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { PartitionRegistry } from '../../partition/registry.ts'
+import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import { NO_EPOCH } from '../../partition/replica.ts'
-import { within } from '../deadline.ts'
-import { deposedOf } from '../deposed-leaders.ts'
-import { waitMs, whenCommitted } from './committed-end.ts'
+import { findDeposedLeaders } from '../deposed-leaders.ts'
+import { withTimeoutFallback } from '../timeout-fallback.ts'
+import { clampCommitWaitMs, waitForCommit } from './wait-for-commit.ts'
 
-type AnsweredPartition = ResponseOf<'DeleteRecords'>['topics'][number]['partitions'][number]
+type PartitionResult = ResponseOf<'DeleteRecords'>['topics'][number]['partitions'][number]
 
-/** Stands for everything that is there. */
+/** The offset with which a DeleteRecords request deletes all records up to the high watermark. */
 const HIGH_WATERMARK = -1
 const NO_WATERMARK = -1
-/** The maximum wait for in-sync followers beyond the quorum. They serve consumers too (KIP-392). */
+/**
+ * The maximum wait for in-sync followers beyond the quorum to get the new log start offset. They serve
+ * consumers too (KIP-392).
+ */
 const FOLLOWER_WAIT_MS = 500
 
 /**
- * DeleteRecords: moves log start offsets up (H1); what lies before is gone for readers when it is answered, and its
- * segments go after that. Every partition that was asked about is named (C14); one that was asked about twice gets its
- * last offset. What was appended before the question counts: it is waited for, and REQUEST_TIMED_OUT where that takes too
- * long. Success means that a quorum has persisted the new start (ADR 37).
+ * Handles DeleteRecords, which advances log start offsets (H1).
+ *
+ * - Success means that a quorum has persisted the new start offset (ADR 37). Earlier records are then
+ *   unreadable, and their segments are deleted later.
+ * - Every requested partition gets a result (C14). For a duplicate partition, the last offset wins.
+ * - Records appended before the request are included. The handler waits for them to commit, or returns
+ *   REQUEST_TIMED_OUT.
  */
 export function deleteRecordsHandler(
   registry: PartitionRegistry,
   environment: Environment,
 ): Handler<'DeleteRecords'> {
   return async (request) => {
-    const wanted = new Map<string, Map<number, number>>()
+    const offsetsByTopic = new Map<string, Map<number, number>>()
     for (const { name, partitions } of request.topics) {
-      const offsets = wanted.get(name) ?? new Map<number, number>()
+      const offsets = offsetsByTopic.get(name) ?? new Map<number, number>()
       for (const { partitionIndex, offset } of partitions) offsets.set(partitionIndex, offset)
-      if (offsets.size > 0) wanted.set(name, offsets)
+      if (offsets.size > 0) offsetsByTopic.set(name, offsets)
     }
-    const timeoutMs = waitMs(request.timeoutMs)
-    const work: Promise<void>[] = []
-    const turn = new Turn(environment)
+    const timeoutMs = clampCommitWaitMs(request.timeoutMs)
+    const deletions: Promise<void>[] = []
+    const timeSlice = new TimeSlice(environment)
     const topics: ResponseOf<'DeleteRecords'>['topics'] = []
-    for (const [name, offsets] of wanted) {
-      const partitions = [...offsets.keys()].map((index) => refused(index, ERROR_CODES.REQUEST_TIMED_OUT))
+    for (const [name, offsets] of offsetsByTopic) {
+      const partitions = [...offsets.keys()].map((index) => errorResult(index, ERROR_CODES.REQUEST_TIMED_OUT))
       topics.push({ name, partitions })
       for (const [position, [index, offset]] of [...offsets].entries()) {
         const deletion = deleteBefore(registry, name, index, offset, timeoutMs)
-        work.push(
-          deletion.then((answered) => {
-            partitions[position] = answered
+        deletions.push(
+          deletion.then((result) => {
+            partitions[position] = result
           }),
         )
-        if (turn.isOver) await turn.next()
+        if (timeSlice.isExpired) await timeSlice.next()
       }
     }
-    await within(environment, timeoutMs, Promise.all(work), null)
+    await withTimeoutFallback(environment, timeoutMs, Promise.all(deletions), null)
     return { throttleTimeMs: 0, topics }
   }
 }
@@ -62,35 +68,41 @@ async function deleteBefore(
   registry: PartitionRegistry,
   topic: string,
   partitionIndex: number,
-  asked: number,
+  requestedOffset: number,
   timeoutMs: number,
-): Promise<AnsweredPartition> {
+): Promise<PartitionResult> {
   const partition = registry.get(topic, partitionIndex)
-  if (registry.isInternal(topic)) return refused(partitionIndex, ERROR_CODES.INVALID_TOPIC_EXCEPTION)
-  if (partition === undefined) return refused(partitionIndex, registry.absence(topic, partitionIndex))
-  const refusal = refusalOf(partition, asked)
-  if (refusal === ERROR_CODES.OFFSET_OUT_OF_RANGE && (await deposedOf([partition])).has(partition))
-    return refused(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
-  if (refusal !== 0) return refused(partitionIndex, refusal)
+  if (registry.isInternal(topic)) return errorResult(partitionIndex, ERROR_CODES.INVALID_TOPIC_EXCEPTION)
+  if (partition === undefined)
+    return errorResult(partitionIndex, registry.missingPartitionError(topic, partitionIndex))
+  const validationCode = validateDeletion(partition, requestedOffset)
+  if (
+    validationCode === ERROR_CODES.OFFSET_OUT_OF_RANGE &&
+    (await findDeposedLeaders([partition])).has(partition)
+  )
+    return errorResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+  if (validationCode !== 0) return errorResult(partitionIndex, validationCode)
   const { leaderEpoch } = partition.replica
-  if (asked === HIGH_WATERMARK || asked > partition.replica.highWatermark) {
-    const unknown = await whenCommitted([partition], timeoutMs)
-    const errorCode = unknown.get(partition) ?? refusalOf(partition, asked)
-    if (errorCode !== 0) return refused(partitionIndex, errorCode)
-    // What a full disk has no room for lies behind it: nobody can read that, and it may yet be written.
-    if (asked > partition.replica.highWatermark)
-      return refused(partitionIndex, ERROR_CODES.OFFSET_OUT_OF_RANGE)
+  if (requestedOffset === HIGH_WATERMARK || requestedOffset > partition.replica.highWatermark) {
+    const commitErrors = await waitForCommit([partition], timeoutMs)
+    const errorCode = commitErrors.get(partition) ?? validateDeletion(partition, requestedOffset)
+    if (errorCode !== 0) return errorResult(partitionIndex, errorCode)
+    // Records blocked by a full disk remain above the high watermark. They are unreadable, but may still be
+    // written.
+    if (requestedOffset > partition.replica.highWatermark)
+      return errorResult(partitionIndex, ERROR_CODES.OFFSET_OUT_OF_RANGE)
   }
-  const offset = asked === HIGH_WATERMARK ? partition.replica.highWatermark : asked
-  if (!(await registry.forgetBefore(partition, offset)))
-    return refused(partitionIndex, ERROR_CODES.REQUEST_TIMED_OUT)
-  // If another broker has led meanwhile, this log may have been reset and the offset was not validated against it.
+  const offset = requestedOffset === HIGH_WATERMARK ? partition.replica.highWatermark : requestedOffset
+  if (!(await registry.beforeDeleteRecords(partition, offset)))
+    return errorResult(partitionIndex, ERROR_CODES.REQUEST_TIMED_OUT)
+  // If another broker has led meanwhile, this log may have been reset and the offset was not validated
+  // against it.
   if (partition.replica.checkLeader(leaderEpoch) !== 0)
-    return refused(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+    return errorResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
   try {
     await partition.replica.deleteBefore(offset)
   } catch {
-    return refused(partitionIndex, ERROR_CODES.KAFKA_STORAGE_ERROR)
+    return errorResult(partitionIndex, ERROR_CODES.KAFKA_STORAGE_ERROR)
   }
   const { replica, log } = partition
   const lowWatermark = log.startOffset
@@ -100,22 +112,27 @@ async function deleteBefore(
     replica.whenStartReplicated('quorum', timeoutMs),
     replica.whenStartReplicated('in-sync', FOLLOWER_WAIT_MS),
   ])
-  return errorCode === 0 ? { partitionIndex, lowWatermark, errorCode } : refused(partitionIndex, errorCode)
+  return errorCode === 0
+    ? { partitionIndex, lowWatermark, errorCode }
+    : errorResult(partitionIndex, errorCode)
 }
 
-function refused(partitionIndex: number, errorCode: number): AnsweredPartition {
+function errorResult(partitionIndex: number, errorCode: number): PartitionResult {
   return { partitionIndex, lowWatermark: NO_WATERMARK, errorCode }
 }
 
-function refusalOf(partition: Partition, offset: number): number {
-  const notLeader = partition.replica.checkLeader(NO_EPOCH)
-  if (notLeader !== 0) return notLeader
-  if (keepsEveryKey(partition.config)) return ERROR_CODES.POLICY_VIOLATION
+function validateDeletion(partition: Partition, offset: number): number {
+  const leaderErrorCode = partition.replica.checkLeader(NO_EPOCH)
+  if (leaderErrorCode !== 0) return leaderErrorCode
+  if (isCompactOnly(partition.config)) return ERROR_CODES.POLICY_VIOLATION
   if (offset < HIGH_WATERMARK || offset > partition.log.endOffset) return ERROR_CODES.OFFSET_OUT_OF_RANGE
-  return partition.log.refusal() === 'failed' ? ERROR_CODES.KAFKA_STORAGE_ERROR : 0
+  return partition.log.appendRejection() === 'failed' ? ERROR_CODES.KAFKA_STORAGE_ERROR : 0
 }
 
-/** Compacted and nothing else. A topic with no policy at all keeps what it is not told to delete. */
-function keepsEveryKey({ isCompacted, deletes }: TopicConfig): boolean {
+/**
+ * Returns whether cleanup.policy is `compact` without `delete`. A topic with an empty policy still allows
+ * DeleteRecords.
+ */
+function isCompactOnly({ isCompacted, deletes }: TopicConfig): boolean {
   return isCompacted && !deletes
 }

@@ -35,7 +35,7 @@ function request(
 type Planned = Extract<FetchPlan, { targets: unknown }>
 
 function planned(plan: FetchPlan): Planned {
-  if (plan.errorCode !== 0) throw new Error(`refused with ${plan.errorCode}`)
+  if (plan.errorCode !== 0) throw new Error(`fetch rejected with error ${plan.errorCode}`)
   return plan as Planned
 }
 
@@ -44,31 +44,31 @@ function indexes(plan: FetchPlan): number[] {
 }
 
 describe('FetchSessions', () => {
-  it('E8: epoch -1 is a full fetch outside any session', () => {
+  it('E8: treats epoch -1 as a sessionless full fetch', () => {
     const sessions = new FetchSessions(new ManualEnvironment())
     const plan = planned(sessions.plan(request(0, -1, [0, 1]), 11))
     expect(plan.session).toBeNull()
-    expect(plan.incremental).toBe(false)
+    expect(plan.isIncremental).toBe(false)
     expect(sessions.count).toBe(0)
   })
 
-  it('E8: epoch 0 opens a session, whose partitions are then kept, added and forgotten', () => {
+  it('E8: opens a session at epoch 0 and updates its partitions incrementally', () => {
     const sessions = new FetchSessions(new ManualEnvironment())
     const { session } = planned(sessions.plan(request(0, 0, [0, 1]), 11))
     expect(session!.id).toBeGreaterThan(0)
     const next = sessions.plan(request(session!.id, 1, [2], [0]), 11)
-    expect(planned(next).incremental).toBe(true)
+    expect(planned(next).isIncremental).toBe(true)
     expect(indexes(next)).toEqual([1, 2])
   })
 
-  it('is not there for another user, who can not end it either', () => {
+  it('does not let another user advance or close a session', () => {
     const sessions = new FetchSessions(new ManualEnvironment())
     const { session } = planned(sessions.plan(request(0, 0, [0]), 12, null, 'alice'))
     for (const epoch of [1, -1]) sessions.plan(request(session!.id, epoch, []), 12, null, 'bob')
     expect(indexes(sessions.plan(request(session!.id, 1, []), 12, null, 'alice'))).toEqual([0])
   })
 
-  it('E8: an unknown session is 70, a wrong epoch 71, names where ids were 106', () => {
+  it('E8: rejects an unknown session, a wrong epoch, and a switch from topic names to ids', () => {
     const sessions = new FetchSessions(new ManualEnvironment())
     const { session } = planned(sessions.plan(request(0, 0, [0]), 12))
     expect(sessions.plan(request(session!.id + 1, 1, []), 12).errorCode).toBe(
@@ -90,7 +90,7 @@ describe('FetchSessions', () => {
     expect(session!.epoch).toBe(1)
   })
 
-  it('E8: without a slot there is no session, and an idle one makes room', () => {
+  it('E8: opens no session if the cache is full, unless it can evict an idle one', () => {
     const environment = new ManualEnvironment()
     const sessions = new FetchSessions(environment, 1, 120_000)
     const first = planned(sessions.plan(request(0, 0, [0]), 11)).session!
@@ -100,50 +100,50 @@ describe('FetchSessions', () => {
     expect(sessions.plan(request(first.id, 1, []), 11).errorCode).toBe(ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND)
   })
 
-  it('ends a session that has no partitions left', () => {
+  it('closes a session that has no partitions left', () => {
     const sessions = new FetchSessions(new ManualEnvironment())
     const { session } = planned(sessions.plan(request(0, 0, [0]), 11))
     expect(planned(sessions.plan(request(session!.id, 1, [], [0]), 11)).session).toBeNull()
     expect(sessions.count).toBe(0)
   })
 
-  it('serves a partition that gave records behind those that did not', () => {
+  it('moves a partition that returned records to the end of the order', () => {
     const sessions = new FetchSessions(new ManualEnvironment())
     const { session, targets } = planned(sessions.plan(request(0, 0, [0, 1, 2]), 11))
-    FetchSessions.served(session!, [...targets.values()][0]!)
+    FetchSessions.moveToBack(session!, [...targets.values()][0]!)
     expect(indexes(sessions.plan(request(session!.id, 1, []), 11))).toEqual([1, 2, 0])
   })
 
-  it('sessions keep so much together: beyond it a fetch is answered outside any session', () => {
+  it('falls back to a sessionless fetch at the memory limit', () => {
     const sessions = new FetchSessions(new ManualEnvironment(), 1000, 120_000, 4_000)
     expect(planned(sessions.plan(request(0, 0, [0, 1, 2, 3]), 11)).session).not.toBeNull()
-    const keptBytes = sessions.keptBytes
-    const beyond = planned(sessions.plan(request(0, 0, [0, 1, 2, 3, 4, 5, 6, 7]), 11))
-    expect(beyond.session).toBeNull()
-    expect(beyond.targets.size).toBe(8)
-    expect(sessions.keptBytes).toBe(keptBytes)
+    const bytesBefore = sessions.memoryBytes
+    const overLimit = planned(sessions.plan(request(0, 0, [0, 1, 2, 3, 4, 5, 6, 7]), 11))
+    expect(overLimit.session).toBeNull()
+    expect(overLimit.targets.size).toBe(8)
+    expect(sessions.memoryBytes).toBe(bytesBefore)
   })
 
-  it('a session that grows beyond that is ended, and what it kept is given back', () => {
+  it('closes a session that outgrows the memory limit and releases its memory', () => {
     const sessions = new FetchSessions(new ManualEnvironment(), 1000, 120_000, 4_000)
     const { session } = planned(sessions.plan(request(0, 0, [0]), 11))
     const many = Array.from({ length: 20 }, (_, index) => index)
-    const refused = sessions.plan(request(session!.id, 1, many), 11)
-    expect(refused.errorCode).toBe(ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND)
-    expect([sessions.count, sessions.keptBytes]).toEqual([0, 0])
+    const rejected = sessions.plan(request(session!.id, 1, many), 11)
+    expect(rejected.errorCode).toBe(ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND)
+    expect([sessions.count, sessions.memoryBytes]).toEqual([0, 0])
   })
 
-  it('what is forgotten is given back, and the last partition takes the session with it', () => {
+  it('releases the memory of removed partitions and of an empty session', () => {
     const sessions = new FetchSessions(new ManualEnvironment())
     const { session } = planned(sessions.plan(request(0, 0, [0, 1]), 11))
-    const bothBytes = sessions.keptBytes
+    const bothBytes = sessions.memoryBytes
     sessions.plan(request(session!.id, 1, [], [1]), 11)
-    expect(sessions.keptBytes).toBeLessThan(bothBytes)
+    expect(sessions.memoryBytes).toBeLessThan(bothBytes)
     sessions.plan(request(session!.id, 2, [], [0]), 11)
-    expect([sessions.count, sessions.keptBytes]).toEqual([0, 0])
+    expect([sessions.count, sessions.memoryBytes]).toEqual([0, 0])
   })
 
-  it('where they keep too much, those that were idle for long make room', () => {
+  it('evicts idle sessions at the memory limit', () => {
     const environment = new ManualEnvironment()
     const sessions = new FetchSessions(environment, 1000, 120_000, 2_000)
     sessions.plan(request(0, 0, [0]), 11)

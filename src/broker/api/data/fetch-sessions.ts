@@ -1,14 +1,17 @@
-import { ANONYMOUS } from '../../../base/access.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment } from '../../../base/environment.ts'
-import type { Turn } from '../../../base/turn.ts'
+import type { TimeSlice } from '../../../base/time-slice.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { ANONYMOUS } from '../../../security/model/access-control.ts'
 
-/** One partition of a fetch session: what the consumer's last request says of it, and what it was told last. */
+/**
+ * One partition of a fetch: the consumer's latest request parameters, and the offsets last sent to the
+ * consumer.
+ */
 export interface FetchTarget {
-  /** Empty where the request names topics by id. */
+  /** The topic name, or an empty string if the request uses topic IDs. */
   readonly topic: string
   readonly topicId: Uuid
   readonly index: number
@@ -16,78 +19,87 @@ export interface FetchTarget {
   currentLeaderEpoch: number
   lastFetchedEpoch: number
   maxBytes: number
-  /** The high watermark of the answer before; -1 where there was none, so that the first answer names the partition. */
-  toldHighWatermark: number
-  toldLogStart: number
+  /**
+   * The high watermark in the previous response. Initially -1, so that the first response includes the
+   * partition.
+   */
+  sentHighWatermark: number
+  sentLogStartOffset: number
 }
 
-/** A fetch session: a consumer's partitions, kept between its fetches (KIP-227), in the order in which they are served. */
+/**
+ * An incremental fetch session (KIP-227): a consumer's partitions, cached between fetches in the order in
+ * which they are served.
+ */
 export interface FetchSession {
   readonly id: number
-  /** The name of the user who has opened it: for others it is not there. */
+  /** The name of the user who opened the session. Other users get FETCH_SESSION_ID_NOT_FOUND. */
   readonly user: string
   epoch: number
   readonly usesTopicIds: boolean
   readonly targets: Map<string, FetchTarget>
   lastUsedMs: number
-  /** Bytes that the session keeps, as counted in the account of all sessions. */
-  keptBytes: number
+  /** The session's estimated memory use, which counts toward the limit for all fetch sessions. */
+  memoryBytes: number
 }
 
-/** The partitions that a fetch reads, its session applied, or the error that it ends with. */
+/** The partitions that a fetch reads once the request is merged with its session, or a session error. */
 export type FetchPlan =
   | { readonly errorCode: number }
   | {
       readonly errorCode: 0
       readonly targets: Map<string, FetchTarget>
-      /** null: a full answer outside any session. */
+      /** The fetch session, or null for a full fetch without a session. */
       readonly session: FetchSession | null
-      /** Whether partitions without news are left out of the answer. */
-      readonly incremental: boolean
+      /** Whether the response omits unchanged partitions. */
+      readonly isIncremental: boolean
     }
 
 type FetchRequest = RequestOf<'Fetch'>
 type FetchTopics = FetchRequest['topics']
 
-/** The partitions that a request names, and the bytes that they weigh. */
-export interface AskedTargets {
+/** The partitions listed in a Fetch request, with the memory that a session would need for them. */
+export interface RequestedTargets {
   readonly targets: Map<string, FetchTarget>
-  readonly keptBytes: number
+  readonly memoryBytes: number
 }
 
 const FINAL_EPOCH = -1
 const INITIAL_EPOCH = 0
 const EPOCH_MAX = 0x7fffffff
 const SESSION_PARTITIONS_MAX = 100_000
-/** The most bytes that all sessions may keep: some 200,000 partitions. */
-const KEPT_BYTES_MAX = 64 * 1024 * 1024
-/** Bytes that a session and one partition of it weigh, beside the names. */
+/** The memory limit for all fetch sessions together, enough for about 200,000 partitions. */
+const MEMORY_BYTES_MAX = 64 * 1024 * 1024
+/** The estimated memory use of a fetch session without its partitions. */
 const SESSION_BYTES = 512
+/** The estimated memory use of one partition of a fetch session, without the topic name. */
 const TARGET_BYTES = 320
-/** Partitions that are looked at between two looks at the clock. */
-const MERGED_AT_ONCE = 500
+/** The number of partitions processed between checks of the time slice. */
+const PARTITIONS_PER_CHUNK = 500
 
 /**
- * The sessions of a broker: at most `slotsMax`; a new one takes the place of the one that was idle longest, if that is
- * at least `evictionMs`. Without a slot the answer has session id 0, which every client takes as "no session" (E8). What
- * they keep is bounded too: beyond that none is opened, and one that grows is ended, with the error on which clients
- * begin anew.
+ * The broker's cache of incremental fetch sessions, bounded by count (`slotsMax`) and by memory.
+ *
+ * A new session evicts the least recently used sessions that have been idle for at least `evictionMs`. If it
+ * still does not fit, the response has session ID 0, which all clients treat as "no session" (E8). A session
+ * that grows beyond the memory limit is closed with FETCH_SESSION_ID_NOT_FOUND, so the client restarts with a
+ * full fetch.
  */
 export class FetchSessions {
   readonly #sessions = new Map<number, FetchSession>()
   readonly #environment: Environment
   readonly #slotsMax: number
   readonly #evictionMs: number
-  readonly #kept: ByteAccount
+  readonly #memory: ByteAccount
 
   constructor(
     environment: Environment,
     slotsMax = 1000,
     evictionMs = 120_000,
-    keptBytesMax = KEPT_BYTES_MAX,
+    memoryBytesMax = MEMORY_BYTES_MAX,
   ) {
     this.#environment = environment
-    this.#kept = new ByteAccount(keptBytesMax)
+    this.#memory = new ByteAccount(memoryBytesMax)
     this.#slotsMax = slotsMax
     this.#evictionMs = evictionMs
   }
@@ -96,56 +108,64 @@ export class FetchSessions {
     return this.#sessions.size
   }
 
-  get keptBytes(): number {
-    return this.#kept.usedBytes
+  get memoryBytes(): number {
+    return this.#memory.usedBytes
   }
 
-  /** Applies the request to its session, or opens or closes one. `asked`: what `askedInTurns` has made of it, to be kept. */
+  /**
+   * Opens, updates or closes the request's session, and returns the partitions to read. For a large request,
+   * pass the result of `collectFetchTargets` as `requested`; the session takes ownership of it.
+   */
   plan(
     request: FetchRequest,
     apiVersion: number,
-    asked: AskedTargets | null = null,
+    requested: RequestedTargets | null = null,
     user: string = ANONYMOUS.name,
   ): FetchPlan {
     const usesTopicIds = apiVersion >= 13
-    const known = this.#sessions.get(request.sessionId)
-    const session = known?.user === user ? known : undefined
+    const existing = this.#sessions.get(request.sessionId)
+    const session = existing?.user === user ? existing : undefined
     if (request.sessionEpoch === FINAL_EPOCH || request.sessionEpoch === INITIAL_EPOCH) {
       this.#close(session)
-      const targets = asked?.targets ?? new Map<string, FetchTarget>()
-      const keptBytes = SESSION_BYTES + (asked?.keptBytes ?? merge(targets, request.topics))
-      const wanted = request.sessionEpoch === INITIAL_EPOCH && targets.size <= SESSION_PARTITIONS_MAX
-      const opened = wanted ? this.#open(user, targets, usesTopicIds, keptBytes) : null
-      return { errorCode: 0, targets, session: opened, incremental: false }
+      const targets = requested?.targets ?? new Map<string, FetchTarget>()
+      const memoryBytes = SESSION_BYTES + (requested?.memoryBytes ?? mergeTopics(targets, request.topics))
+      const canOpen = request.sessionEpoch === INITIAL_EPOCH && targets.size <= SESSION_PARTITIONS_MAX
+      const opened = canOpen ? this.#open(user, targets, usesTopicIds, memoryBytes) : null
+      return { errorCode: 0, targets, session: opened, isIncremental: false }
     }
     if (session === undefined) return { errorCode: ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND }
     if (session.usesTopicIds !== usesTopicIds) return { errorCode: ERROR_CODES.FETCH_SESSION_TOPIC_ID_ERROR }
     if (session.epoch !== request.sessionEpoch) return { errorCode: ERROR_CODES.INVALID_FETCH_SESSION_EPOCH }
     session.epoch = session.epoch === EPOCH_MAX ? 1 : session.epoch + 1
     session.lastUsedMs = this.#environment.monotonicMs()
-    const forgottenBytes = forget(session.targets, request)
+    const forgottenBytes = removeForgottenTargets(session.targets, request)
     const addedBytes =
-      asked === null ? merge(session.targets, request.topics) : join(session.targets, asked.targets)
+      requested === null
+        ? mergeTopics(session.targets, request.topics)
+        : mergeTargets(session.targets, requested.targets)
     const growthBytes = addedBytes - forgottenBytes
-    if (!this.#kept.fits(growthBytes)) {
+    if (!this.#memory.fits(growthBytes)) {
       this.#close(session)
       return { errorCode: ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND }
     }
-    session.keptBytes += growthBytes
-    this.#kept.add(growthBytes)
+    session.memoryBytes += growthBytes
+    this.#memory.add(growthBytes)
     if (session.targets.size > 0)
-      return { errorCode: 0, targets: session.targets, session, incremental: true }
+      return { errorCode: 0, targets: session.targets, session, isIncremental: true }
     this.#close(session)
-    return { errorCode: 0, targets: session.targets, session: null, incremental: false }
+    return { errorCode: 0, targets: session.targets, session: null, isIncremental: false }
   }
 
-  /** Whether the request asks for a new session. */
-  static begins({ sessionEpoch }: FetchRequest): boolean {
+  /** Returns whether the request opens a new fetch session. */
+  static isInitialRequest({ sessionEpoch }: FetchRequest): boolean {
     return sessionEpoch === INITIAL_EPOCH
   }
 
-  /** Puts partitions that were served behind those that were not, so that a busy one starves nobody. */
-  static served(session: FetchSession, target: FetchTarget): void {
+  /**
+   * Moves a partition that returned records to the end of the session's order, so that a busy partition
+   * cannot starve the others.
+   */
+  static moveToBack(session: FetchSession, target: FetchTarget): void {
     const key = targetKey(target.topic, target.topicId, target.index)
     if (session.targets.get(key) !== target) return
     session.targets.delete(key)
@@ -156,35 +176,35 @@ export class FetchSessions {
     user: string,
     targets: Map<string, FetchTarget>,
     usesTopicIds: boolean,
-    keptBytes: number,
+    memoryBytes: number,
   ): FetchSession | null {
     const nowMs = this.#environment.monotonicMs()
-    if (!this.#makeRoom(keptBytes, nowMs)) return null
+    if (!this.#evictToFit(memoryBytes, nowMs)) return null
     let id = 0
     while (id === 0 || this.#sessions.has(id))
       id = 1 + Math.floor(this.#environment.random() * (EPOCH_MAX - 1))
-    const session = { id, user, epoch: 1, usesTopicIds, targets, lastUsedMs: nowMs, keptBytes }
+    const session = { id, user, epoch: 1, usesTopicIds, targets, lastUsedMs: nowMs, memoryBytes }
     this.#sessions.set(id, session)
-    this.#kept.add(keptBytes)
+    this.#memory.add(memoryBytes)
     return session
   }
 
   #close(session: FetchSession | undefined): void {
-    if (session !== undefined && this.#sessions.delete(session.id)) this.#kept.add(-session.keptBytes)
+    if (session !== undefined && this.#sessions.delete(session.id)) this.#memory.add(-session.memoryBytes)
   }
 
-  #makeRoom(keptBytes: number, nowMs: number): boolean {
-    if (this.#hasRoom(keptBytes)) return true
+  #evictToFit(memoryBytes: number, nowMs: number): boolean {
+    if (this.#hasCapacity(memoryBytes)) return true
     for (const session of this.#longestIdleFirst()) {
       if (nowMs - session.lastUsedMs < this.#evictionMs) return false
       this.#close(session)
-      if (this.#hasRoom(keptBytes)) return true
+      if (this.#hasCapacity(memoryBytes)) return true
     }
     return false
   }
 
-  #hasRoom(keptBytes: number): boolean {
-    return this.#sessions.size < this.#slotsMax && this.#kept.fits(keptBytes)
+  #hasCapacity(memoryBytes: number): boolean {
+    return this.#sessions.size < this.#slotsMax && this.#memory.fits(memoryBytes)
   }
 
   #longestIdleFirst(): FetchSession[] {
@@ -196,8 +216,11 @@ function targetKey(topic: string, topicId: Uuid, index: number): string {
   return `${topicId === ZERO_UUID ? topic : topicId}:${index}`
 }
 
-/** Returns the bytes that are kept no longer. */
-function forget(targets: Map<string, FetchTarget>, request: FetchRequest): number {
+/**
+ * Removes the partitions in the request's `forgottenTopicsData` from `targets`. Returns the memory freed, in
+ * bytes.
+ */
+function removeForgottenTargets(targets: Map<string, FetchTarget>, request: FetchRequest): number {
   let bytes = 0
   for (const { topic, topicId, partitions } of request.forgottenTopicsData)
     for (const index of partitions)
@@ -209,62 +232,76 @@ function targetBytes(topic: string): number {
   return TARGET_BYTES + 2 * topic.length
 }
 
-/** The partitions that a request names, looked at in turns of the event loop where they are many. */
-export async function askedInTurns(topics: FetchTopics, turn: Turn): Promise<AskedTargets> {
+/**
+ * Converts the partitions of a large Fetch request to targets, and yields to the event loop whenever the time
+ * slice expires.
+ */
+export async function collectFetchTargets(
+  topics: FetchTopics,
+  timeSlice: TimeSlice,
+): Promise<RequestedTargets> {
   const targets = new Map<string, FetchTarget>()
-  let keptBytes = 0
+  let memoryBytes = 0
   for (const topic of topics)
-    for (let from = 0; from < topic.partitions.length; from += MERGED_AT_ONCE) {
-      const partitions = topic.partitions.slice(from, from + MERGED_AT_ONCE)
-      keptBytes += merge(targets, [{ ...topic, partitions }])
-      if (turn.isOver) await turn.next()
+    for (let from = 0; from < topic.partitions.length; from += PARTITIONS_PER_CHUNK) {
+      const partitions = topic.partitions.slice(from, from + PARTITIONS_PER_CHUNK)
+      memoryBytes += mergeTopics(targets, [{ ...topic, partitions }])
+      if (timeSlice.isExpired) await timeSlice.next()
     }
-  return { targets, keptBytes }
+  return { targets, memoryBytes }
 }
 
-/** As `merge`, of what a request was made into. */
-function join(targets: Map<string, FetchTarget>, asked: ReadonlyMap<string, FetchTarget>): number {
+/**
+ * Adds or updates `targets` from the result of `collectFetchTargets`. Returns the additional memory used, in
+ * bytes.
+ */
+function mergeTargets(
+  targets: Map<string, FetchTarget>,
+  requested: ReadonlyMap<string, FetchTarget>,
+): number {
   let bytes = 0
-  for (const [key, target] of asked) {
-    const known = targets.get(key)
-    if (known === undefined) {
+  for (const [key, target] of requested) {
+    const existing = targets.get(key)
+    if (existing === undefined) {
       bytes += targetBytes(target.topic)
       targets.set(key, target)
       continue
     }
-    known.fetchOffset = target.fetchOffset
-    known.currentLeaderEpoch = target.currentLeaderEpoch
-    known.lastFetchedEpoch = target.lastFetchedEpoch
-    known.maxBytes = target.maxBytes
+    existing.fetchOffset = target.fetchOffset
+    existing.currentLeaderEpoch = target.currentLeaderEpoch
+    existing.lastFetchedEpoch = target.lastFetchedEpoch
+    existing.maxBytes = target.maxBytes
   }
   return bytes
 }
 
-/** Returns the bytes that are kept in addition. */
-function merge(targets: Map<string, FetchTarget>, topics: FetchTopics): number {
+/**
+ * Adds or updates `targets` from the topics of a Fetch request. Returns the additional memory used, in bytes.
+ */
+function mergeTopics(targets: Map<string, FetchTarget>, topics: FetchTopics): number {
   let bytes = 0
   for (const topic of topics) {
-    for (const asked of topic.partitions) {
-      const key = targetKey(topic.topic, topic.topicId, asked.partition)
-      const known = targets.get(key)
-      if (known !== undefined) {
-        known.fetchOffset = asked.fetchOffset
-        known.currentLeaderEpoch = asked.currentLeaderEpoch
-        known.lastFetchedEpoch = asked.lastFetchedEpoch
-        known.maxBytes = asked.partitionMaxBytes
+    for (const requested of topic.partitions) {
+      const key = targetKey(topic.topic, topic.topicId, requested.partition)
+      const existing = targets.get(key)
+      if (existing !== undefined) {
+        existing.fetchOffset = requested.fetchOffset
+        existing.currentLeaderEpoch = requested.currentLeaderEpoch
+        existing.lastFetchedEpoch = requested.lastFetchedEpoch
+        existing.maxBytes = requested.partitionMaxBytes
         continue
       }
       bytes += targetBytes(topic.topic)
       targets.set(key, {
         topic: topic.topic,
         topicId: topic.topicId,
-        index: asked.partition,
-        fetchOffset: asked.fetchOffset,
-        currentLeaderEpoch: asked.currentLeaderEpoch,
-        lastFetchedEpoch: asked.lastFetchedEpoch,
-        maxBytes: asked.partitionMaxBytes,
-        toldHighWatermark: -1,
-        toldLogStart: -1,
+        index: requested.partition,
+        fetchOffset: requested.fetchOffset,
+        currentLeaderEpoch: requested.currentLeaderEpoch,
+        lastFetchedEpoch: requested.lastFetchedEpoch,
+        maxBytes: requested.partitionMaxBytes,
+        sentHighWatermark: -1,
+        sentLogStartOffset: -1,
       })
     }
   }

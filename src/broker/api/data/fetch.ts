@@ -1,30 +1,30 @@
-import { type Authorizer, CLUSTER_NAME } from '../../../base/access.ts'
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../../base/byte-source.ts'
 import type { Environment } from '../../../base/environment.ts'
 import type { Mutable } from '../../../base/mutable.ts'
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type Authorizer, CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../metadata/internal-topics.ts'
 import { CLOSE_CONNECTION, type Handler, type RequestContext } from '../../net/handler.ts'
 import type { ClientQuotas } from '../../net/quotas/client-quotas.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { PartitionRead } from '../../partition/partition-read.ts'
-import { type CurrentLeader, NO_LEADER, type PartitionRegistry } from '../../partition/registry.ts'
+import { type CurrentLeader, NO_LEADER, type PartitionRegistry } from '../../partition/partition-registry.ts'
+import { DelayedFetch } from '../../partition/purgatory.ts'
 import { type Isolation, NO_EPOCH } from '../../partition/replica.ts'
-import { FetchWatch } from '../../partition/waiters.ts'
 import {
-  type AskedTargets,
-  askedInTurns,
+  collectFetchTargets,
   type FetchPlan,
   type FetchSession,
   FetchSessions,
   type FetchTarget,
+  type RequestedTargets,
 } from './fetch-sessions.ts'
-import { type BrokersFor, leaderEndpoints } from './leader-hints.ts'
-import { readMetadata } from './read-metadata.ts'
-import { DEBUGGING_REPLICA_ID, type ReadReplicas } from './read-replicas.ts'
+import { type BrokerEndpointLookup, leaderEndpoints } from './leader-endpoints.ts'
+import { readMetadataLog } from './read-metadata-log.ts'
+import { DEBUGGING_REPLICA_ID, type ReplicaSelector } from './replica-selector.ts'
 
 type FetchRequest = RequestOf<'Fetch'>
 type FetchResponse = ResponseOf<'Fetch'>
@@ -32,33 +32,38 @@ type TopicResponse = FetchResponse['responses'][number]
 type PartitionResponse = Mutable<TopicResponse['partitions'][number]>
 type Plan = Extract<FetchPlan, { errorCode: 0 }>
 
+/** The dependencies and limits of the Fetch handler. */
 export interface FetchOptions {
   readonly registry: PartitionRegistry
   readonly sessions: FetchSessions
   readonly environment: Environment
-  /** `fetch.max.bytes` of the broker: no answer holds more, but for one batch that is larger by itself. */
+  /** The broker's `fetch.max.bytes`. A response exceeds this limit only if its first batch is larger. */
   readonly responseBytesMax: number
-  readonly brokersFor: BrokersFor
-  /** null: consumers read from leaders. */
-  readonly readReplicas: ReadReplicas | null
-  /** null: nobody is held to any. */
+  readonly brokersFor: BrokerEndpointLookup
+  /** Selects a consumer's preferred read replica (KIP-392). If null, consumers read from leaders. */
+  readonly replicaSelector: ReplicaSelector | null
+  /** The client quotas, or null if none are enforced. */
   readonly quotas: ClientQuotas | null
-  /** null: everybody may read everything. */
+  /** Checks ACLs. If null, every client may read every topic. */
   readonly authorizer: Authorizer | null
 }
 
 const READ_COMMITTED = 1
-/** Bytes that a parked fetch keeps: by itself, and for each partition that it looks at again when it wakes. */
+/** The estimated memory use of a fetch that waits for records, without its partitions. */
 const PARKED_BYTES = 1024
+/** The estimated memory use of each partition of a fetch that waits for records. */
 const PARKED_TARGET_BYTES = 512
-/** How long at most a client is made to wait before it asks again, where its fetch could not wait. */
+/**
+ * The maximum throttle time for a client whose fetch returned early because there was no memory to keep it
+ * waiting.
+ */
 const THROTTLE_MS_MAX = 500
-/** Smallest number of partitions of a fetch that takes more than one turn of the event loop where it needs to. */
+/** A fetch with more partitions than this may be spread over several event loop iterations. */
 const LARGE_PARTITIONS_MIN = 500
-const LOOK_AT_CLOCK_EVERY = 64
+const ITEMS_PER_CLOCK_CHECK = 64
 const CURRENT_LEADER_SINCE = 16
-/** The errors of a client that does not know who leads. */
-const STALE_LEADER: ReadonlySet<number> = new Set([
+/** The error codes that indicate that the client's leader metadata is stale. */
+const STALE_LEADER_ERRORS: ReadonlySet<number> = new Set([
   ERROR_CODES.NOT_LEADER_OR_FOLLOWER,
   ERROR_CODES.FENCED_LEADER_EPOCH,
 ])
@@ -66,42 +71,51 @@ const NO_DIVERGENCE = { epoch: -1, endOffset: -1 }
 const NO_SNAPSHOT = { endOffset: -1, epoch: -1 }
 
 /**
- * Fetch: reads for consumers, now or when there is enough. Followers have their own port: none is served here.
+ * Handles Fetch for consumers. Followers replicate through the peer listener and are not served here.
  *
- * - What has less than its minimum of bytes waits for the high watermark to move, or for a transaction to end (E1, E2).
- *   Where the connection may not keep it waiting it is answered at once, and its client made to pause (KIP-219).
- * - The first batch comes whole, those behind it as the limits allow (E3, E4, E5).
- * - A session remembers what was asked for, and is told what has changed (E8).
- * - A consumer that names its rack may be sent to a replica there, and reads from followers (KIP-392). Others are sent to the leader,
- *   also where Kafka lets them read: a follower that has fallen behind is no place for who does not know that it is one.
- * - A reader of committed records gets none behind an open transaction, and a list of the aborted ones (E11).
- * - Whether the client may read a topic is looked at in each pass, so that a changed rule holds for sessions and for what waits.
- * - A fetch can wait for weeks, so it ends when its SASL session expires, and returns no records after that is revoked.
- * - Who owes for more than its consumer_byte_rate is answered at once, with nothing.
+ * - A fetch with less than `minBytes` waits for the high watermark to advance or a transaction to end (E1,
+ *   E2). If there is no memory to keep it waiting, it returns immediately and the client is throttled
+ *   (KIP-219).
+ * - The first batch is always returned in full. Later batches are subject to the size limits (E3, E4, E5).
+ * - A fetch session caches the requested partitions, and its responses contain only changes (E8).
+ * - A consumer that sends its rack may read from followers and may be redirected to a replica in that rack
+ *   (KIP-392). Unlike in Kafka, other consumers must use the leader, so that they never read from a lagging
+ *   follower unknowingly.
+ * - A read_committed consumer gets records up to the first open transaction, and a list of aborted
+ *   transactions (E11).
+ * - ACLs are checked on every read pass, so a change also applies to sessions and waiting fetches.
+ * - A fetch can wait for weeks, so it ends when its SASL session expires, and returns no records once the
+ *   session is revoked.
+ * - A client that has exceeded its consumer_byte_rate gets an empty response immediately.
  *
  * Versions:
- * - 12: a log that has parted from the client's is told where (E10).
- * - 13: topics have ids instead of names (E9).
- * - 16: who does not know who leads is told (C17).
+ * - 12: reports the epoch and offset at which the log diverges from what the client has read (E10).
+ * - 13: uses topic IDs instead of names (E9).
+ * - 16: returns the current leader to a client with stale metadata (C17).
  */
 export function fetchHandler(options: FetchOptions): Handler<'Fetch'> {
   const { environment, quotas, sessions } = options
-  const begin = (request: FetchRequest, context: RequestContext, turn: Turn | null, plan: FetchPlan) => {
-    if (plan.errorCode !== 0) return emptyAnswer(plan.errorCode)
-    return new PendingFetch(options, request, context, plan as Plan, turn).run()
+  const startFetch = (
+    request: FetchRequest,
+    context: RequestContext,
+    timeSlice: TimeSlice | null,
+    plan: FetchPlan,
+  ) => {
+    if (plan.errorCode !== 0) return emptyResponse(plan.errorCode)
+    return new PendingFetch(options, request, context, plan as Plan, timeSlice).run()
   }
-  const beginLarge = async (request: FetchRequest, context: RequestContext) => {
-    const turn = new Turn(environment)
-    const asked = await askedInTurns(request.topics, turn)
+  const startLargeFetch = async (request: FetchRequest, context: RequestContext) => {
+    const timeSlice = new TimeSlice(environment)
+    const requested = await collectFetchTargets(request.topics, timeSlice)
     if (context.connection.closed) return CLOSE_CONNECTION
-    return begin(request, context, turn, planOf(sessions, request, context, asked))
+    return startFetch(request, context, timeSlice, planOf(sessions, request, context, requested))
   }
   return (request, context) => {
-    const debtMs = quotas?.isActive === true ? quotas.fetchDebtMs(context) : 0
-    if (debtMs > 0) return heldBack(sessions, request, context, debtMs)
+    const debtMs = quotas?.isActive === true ? quotas.fetchThrottleMs(context) : 0
+    if (debtMs > 0) return throttledResponse(sessions, request, context, debtMs)
     return isLarge(request)
-      ? beginLarge(request, context)
-      : begin(request, context, null, planOf(sessions, request, context))
+      ? startLargeFetch(request, context)
+      : startFetch(request, context, null, planOf(sessions, request, context))
   }
 }
 
@@ -109,26 +123,29 @@ function planOf(
   sessions: FetchSessions,
   request: FetchRequest,
   { apiVersion, connection }: RequestContext,
-  asked: AskedTargets | null = null,
+  requested: RequestedTargets | null = null,
 ): FetchPlan {
-  return sessions.plan(request, apiVersion, asked, connection.principal.name)
+  return sessions.plan(request, apiVersion, requested, connection.principal.name)
 }
 
-/** The answer to a consumer that owes for what it has had. Its session goes on; one that was to begin is asked for again. */
-function heldBack(
+/**
+ * Returns an empty response for a consumer that has exceeded its quota. An existing fetch session continues.
+ * No new session is opened, so the client requests one again.
+ */
+function throttledResponse(
   sessions: FetchSessions,
   request: FetchRequest,
   context: RequestContext,
   throttleTimeMs: number,
 ): FetchResponse {
-  context.muteAfterAnswer(throttleTimeMs)
-  if (FetchSessions.begins(request)) return emptyAnswer(ERROR_CODES.NONE, throttleTimeMs)
+  context.muteAfterResponse(throttleTimeMs)
+  if (FetchSessions.isInitialRequest(request)) return emptyResponse(ERROR_CODES.NONE, throttleTimeMs)
   const plan = planOf(sessions, request, context)
-  if (plan.errorCode !== 0) return emptyAnswer(plan.errorCode, throttleTimeMs)
-  return emptyAnswer(ERROR_CODES.NONE, throttleTimeMs, (plan as Plan).session?.id)
+  if (plan.errorCode !== 0) return emptyResponse(plan.errorCode, throttleTimeMs)
+  return emptyResponse(ERROR_CODES.NONE, throttleTimeMs, (plan as Plan).session?.id)
 }
 
-function emptyAnswer(errorCode: number, throttleTimeMs = 0, sessionId = 0): FetchResponse {
+function emptyResponse(errorCode: number, throttleTimeMs = 0, sessionId = 0): FetchResponse {
   return { throttleTimeMs, errorCode, sessionId, responses: [], nodeEndpoints: [] }
 }
 
@@ -138,43 +155,56 @@ function isLarge(request: FetchRequest): boolean {
   return count > LARGE_PARTITIONS_MIN
 }
 
-/** The result of one pass over the partitions of a fetch. */
-interface Reading {
+/** The result for one partition in one read pass of a fetch. */
+interface ReadResult {
   readonly target: FetchTarget
   readonly partition: Partition | undefined
   readonly response: PartitionResponse
-  /** The offset behind the last record of the answer. */
+  /** The offset after the last record in the response. */
   endOffset: number
 }
 
+/**
+ * A Fetch request in progress. It alternates between reading and waiting until it has enough data or times
+ * out.
+ */
 class PendingFetch {
   readonly #options: FetchOptions
-  /** The request's minimum of bytes: the request itself is not kept. */
+  /**
+   * The request's `minBytes`, capped by the quota. It is copied so that a waiting fetch does not retain the
+   * request.
+   */
   readonly #minBytes: number
   readonly #maxBytes: number
   readonly #context: RequestContext
   readonly #plan: Plan
   readonly #isolation: Isolation
   readonly #isFollower: boolean
-  /** The rack of a consumer that takes the nearest replica; else ''. */
+  /** The consumer's rack for follower fetching, or an empty string if the consumer sent none. */
   readonly #rack: string
-  readonly #mayReadFollower: boolean
+  readonly #canReadFromFollower: boolean
   readonly #deadlineMs: number
-  /** The topic that was looked at last, and whether the client may read it: partitions of one topic mostly stand together. */
-  #judgedTopic: string | null = null
-  #mayReadIt = false
-  /** null: there are few partitions, which take no time to speak of. */
-  readonly #turn: Turn | null
+  /**
+   * The topic of the most recent ACL check. The result is cached, because a topic's partitions are usually
+   * adjacent.
+   */
+  #lastCheckedTopic: string | null = null
+  #canReadLastTopic = false
+  /**
+   * The time slice of a large fetch, or null if the fetch is too small to need to yield to the event loop.
+   */
+  readonly #timeSlice: TimeSlice | null
 
   constructor(
     options: FetchOptions,
     request: FetchRequest,
     context: RequestContext,
     plan: Plan,
-    turn: Turn | null,
+    timeSlice: TimeSlice | null,
   ) {
     this.#options = options
-    this.#turn = turn ?? (plan.targets.size > LARGE_PARTITIONS_MIN ? new Turn(options.environment) : null)
+    this.#timeSlice =
+      timeSlice ?? (plan.targets.size > LARGE_PARTITIONS_MIN ? new TimeSlice(options.environment) : null)
     const { quotas, responseBytesMax } = options
     const quotaBytes = quotas?.isActive === true ? quotas.fetchBytesMax(context) : Number.POSITIVE_INFINITY
     this.#maxBytes = Math.min(request.maxBytes, responseBytesMax, quotaBytes)
@@ -184,104 +214,122 @@ class PendingFetch {
     this.#isolation = request.isolationLevel === READ_COMMITTED ? 'committed' : 'uncommitted'
     this.#isFollower = request.replicaId >= 0 || request.replicaState.replicaId >= 0
     this.#rack = request.rackId
-    this.#mayReadFollower =
+    this.#canReadFromFollower =
       request.rackId !== '' ||
       request.replicaId === DEBUGGING_REPLICA_ID ||
       request.replicaState.replicaId === DEBUGGING_REPLICA_ID
-    const sessionEndsMs = context.connection.session?.endsMs ?? Number.POSITIVE_INFINITY
+    const sessionEndsMs = context.connection.session?.expiresAtMs ?? Number.POSITIVE_INFINITY
     this.#deadlineMs = Math.min(options.environment.monotonicMs() + request.maxWaitMs, sessionEndsMs)
   }
 
-  /** Whether the client may read the topic; undefined: an id that no topic has, of which it may hear. Followers need the right to the cluster instead (CVE-2018-1288). */
-  #mayRead(authorizer: Authorizer, topic: string | undefined): boolean {
+  /**
+   * Returns whether the ACLs allow the client to read the topic. An undefined `topic` is an unknown topic ID,
+   * which may be reported to any consumer. Followers need CLUSTER_ACTION on the cluster instead
+   * (CVE-2018-1288).
+   */
+  #canRead(authorizer: Authorizer, topic: string | undefined): boolean {
     const { connection } = this.#context
-    if (this.#isFollower) return authorizer.allows(connection, 'cluster-action', 'cluster', CLUSTER_NAME)
+    if (this.#isFollower)
+      return authorizer.allows(connection, 'cluster-action', 'cluster', CLUSTER_RESOURCE_NAME)
     if (topic === undefined) return true
-    if (topic !== this.#judgedTopic) {
-      this.#judgedTopic = topic
-      this.#mayReadIt = authorizer.allows(connection, 'read', 'topic', topic)
+    if (topic !== this.#lastCheckedTopic) {
+      this.#lastCheckedTopic = topic
+      this.#canReadLastTopic = authorizer.allows(connection, 'read', 'topic', topic)
     }
-    return this.#mayReadIt
+    return this.#canReadLastTopic
   }
 
   async run(): Promise<FetchResponse | typeof CLOSE_CONNECTION> {
     for (;;) {
-      const sure = this.#options.registry.whenSure()
-      if (sure !== null) await sure
-      const readings: Reading[] = []
-      const bytes = await this.#read(readings)
+      const leadershipCheck = this.#options.registry.whenLeadershipFresh()
+      if (leadershipCheck !== null) await leadershipCheck
+      const results: ReadResult[] = []
+      const bytes = await this.#read(results)
       const { closed, session } = this.#context.connection
       if (closed || session?.isRevoked?.() === true) {
-        release(readings)
+        releaseRecords(results)
         return CLOSE_CONNECTION
       }
       const waitMs = this.#deadlineMs - this.#options.environment.monotonicMs()
-      const isEnough = bytes >= this.#minBytes || readings.length === 0 || hasNews(readings)
-      const isOver = isEnough || waitMs <= 0 || this.#options.registry.isDraining
-      if (isOver || !this.#mayWait()) {
-        if (this.#turn?.isOver === true) await this.#turn.next()
-        return this.#answer(readings, Math.max(isOver ? 0 : this.#throttle(waitMs), this.#charge(bytes)))
+      const isEnough = bytes >= this.#minBytes || results.length === 0 || needsImmediateResponse(results)
+      const isComplete = isEnough || waitMs <= 0 || this.#options.registry.isDraining
+      if (isComplete || !this.#reserveWaitMemory()) {
+        if (this.#timeSlice?.isExpired === true) await this.#timeSlice.next()
+        return this.#buildResponse(
+          results,
+          Math.max(isComplete ? 0 : this.#throttle(waitMs), this.#chargeQuota(bytes)),
+        )
       }
-      release(readings)
-      if (!this.#hasMoved(readings)) await this.#park(readings, this.#minBytes - bytes, waitMs)
+      releaseRecords(results)
+      if (!this.#hasChangedSinceRead(results)) await this.#park(results, this.#minBytes - bytes, waitMs)
     }
   }
 
-  /** One pass over the partitions in order; resolves to the bytes of records found. */
-  async #read(readings: Reading[]): Promise<number> {
-    let budget = this.#maxBytes
-    this.#judgedTopic = null
+  /**
+   * Reads each partition once, in order, and appends to `results`. Resolves to the total bytes of records
+   * read.
+   */
+  async #read(results: ReadResult[]): Promise<number> {
+    let remainingBytes = this.#maxBytes
+    this.#lastCheckedTopic = null
     let bytes = 0
     let count = 0
     for (const target of this.#plan.targets.values()) {
-      if (count++ % LOOK_AT_CLOCK_EVERY === 0 && this.#turn?.isOver === true) await this.#turn.next()
-      const reading = this.#begin(target)
-      readings.push(reading)
-      const { partition, response } = reading
+      if (count++ % ITEMS_PER_CLOCK_CHECK === 0 && this.#timeSlice?.isExpired === true)
+        await this.#timeSlice.next()
+      const result = this.#resolveTarget(target)
+      results.push(result)
+      const { partition, response } = result
       if (partition === undefined || response.errorCode !== 0) continue
-      if (this.#diverges(partition, target, response)) {
+      if (this.#checkDivergence(partition, target, response)) {
         await this.#confirmDivergence(partition, response)
         continue
       }
-      if (this.#isSentElsewhere(partition, target, response)) continue
-      const bytesMax = Math.min(target.maxBytes, budget)
+      if (this.#redirectToPreferredReplica(partition, target, response)) continue
+      const bytesMax = Math.min(target.maxBytes, remainingBytes)
       const pending =
         partition.topic === METADATA_TOPIC
-          ? readMetadata(partition, target.fetchOffset, bytesMax, bytes === 0)
+          ? readMetadataLog(partition, target.fetchOffset, bytesMax, bytes === 0)
           : partition.read(target.fetchOffset, bytesMax, this.#isolation, bytes === 0)
       const read = pending instanceof Promise ? await pending : pending
-      fill(response, read)
+      fillResponse(response, read)
       if (read.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE && target.fetchOffset > partition.log.endOffset)
-        response.errorCode = await this.#beyondTheEnd(partition)
-      reading.endOffset = read.endOffset
-      const found = read.source.byteLength
-      bytes += found
-      budget = Math.max(0, budget - found)
+        response.errorCode = await this.#confirmOutOfRange(partition)
+      result.endOffset = read.endOffset
+      const readBytes = read.source.byteLength
+      bytes += readBytes
+      remainingBytes = Math.max(0, remainingBytes - readBytes)
     }
     return bytes
   }
 
-  /** A consumer starts anew where there is no such offset, so it is only told so when others still follow this leader. */
-  async #beyondTheEnd(partition: Partition): Promise<number> {
-    const isLed = await partition.replica.confirmLeadership()
-    return isLed === false ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER : ERROR_CODES.OFFSET_OUT_OF_RANGE
+  /**
+   * Resolves to the error code for a fetch beyond the log end. A consumer resets its position on
+   * OFFSET_OUT_OF_RANGE, so a leader returns that code only after a quorum confirms its leadership.
+   */
+  async #confirmOutOfRange(partition: Partition): Promise<number> {
+    const isLeader = await partition.replica.confirmLeadership()
+    return isLeader === false ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER : ERROR_CODES.OFFSET_OUT_OF_RANGE
   }
 
-  /** A consumer rewinds when its log diverges, so a deposed leader must not report that from an outdated log. */
+  /**
+   * Replaces a reported divergence with NOT_LEADER_OR_FOLLOWER if this leader was deposed. A consumer rewinds
+   * on divergence, so the report must not come from an outdated log.
+   */
   async #confirmDivergence({ replica }: Partition, response: PartitionResponse): Promise<void> {
     if (!replica.consensus.isLeading || (await replica.confirmLeadership()) !== false) return
     response.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
     response.divergingEpoch = NO_DIVERGENCE
   }
 
-  #begin(target: FetchTarget): Reading {
+  #resolveTarget(target: FetchTarget): ReadResult {
     const { registry, authorizer } = this.#options
-    const byId = target.topicId !== ZERO_UUID
-    const found = byId
+    const usesTopicIds = target.topicId !== ZERO_UUID
+    const found = usesTopicIds
       ? registry.getById(target.topicId, target.index)
       : registry.get(target.topic, target.index)
-    const ownLog = found === undefined ? this.#ownLog(target) : undefined
-    const partition = found ?? ownLog
+    const metadataPartition = found === undefined ? this.#metadataPartitionFor(target) : undefined
+    const partition = found ?? metadataPartition
     const response: PartitionResponse = {
       partitionIndex: target.index,
       errorCode: 0,
@@ -295,16 +343,18 @@ class PendingFetch {
       preferredReadReplica: -1,
       records: EMPTY_SOURCE,
     }
-    const topic = partition?.topic ?? (byId ? registry.topicName(target.topicId) : target.topic)
-    if (authorizer !== null && ownLog === undefined && !this.#mayRead(authorizer, topic)) {
+    const topic = partition?.topic ?? (usesTopicIds ? registry.topicName(target.topicId) : target.topic)
+    if (authorizer !== null && metadataPartition === undefined && !this.#canRead(authorizer, topic)) {
       response.errorCode = ERROR_CODES.TOPIC_AUTHORIZATION_FAILED
       return { target, partition: undefined, response, endOffset: target.fetchOffset }
     }
     if (partition === undefined) {
       response.errorCode =
-        topic === undefined ? ERROR_CODES.UNKNOWN_TOPIC_ID : registry.absence(topic, target.index)
-    } else response.errorCode = this.#refusalOf(partition, target.currentLeaderEpoch)
-    if (STALE_LEADER.has(response.errorCode) && this.#context.apiVersion >= CURRENT_LEADER_SINCE)
+        topic === undefined
+          ? ERROR_CODES.UNKNOWN_TOPIC_ID
+          : registry.missingPartitionError(topic, target.index)
+    } else response.errorCode = this.#checkReplica(partition, target.currentLeaderEpoch)
+    if (STALE_LEADER_ERRORS.has(response.errorCode) && this.#context.apiVersion >= CURRENT_LEADER_SINCE)
       response.currentLeader = registry.currentLeader(
         partition?.topic ?? registry.topicName(target.topicId) ?? target.topic,
         target.index,
@@ -312,28 +362,44 @@ class PendingFetch {
     return { target, partition, response, endOffset: target.fetchOffset }
   }
 
-  /** The metadata log, which is there for whoever may do what a broker does (backups), and for nobody else. */
-  #ownLog({ topic, topicId, index }: FetchTarget): Partition | undefined {
+  /**
+   * Returns the metadata log's partition if the target refers to it and the client has CLUSTER_ACTION, as
+   * backups do. For other clients, the partition does not exist.
+   */
+  #metadataPartitionFor({ topic, topicId, index }: FetchTarget): Partition | undefined {
     if (index !== 0 || (topic !== METADATA_TOPIC && topicId !== METADATA_TOPIC_ID)) return undefined
     const { registry, authorizer } = this.#options
-    const rules = authorizer?.silent ?? authorizer
+    const silentAuthorizer = authorizer?.unaudited ?? authorizer
     const isAllowed =
-      rules === null || rules.allows(this.#context.connection, 'cluster-action', 'cluster', CLUSTER_NAME)
-    return isAllowed ? registry.ownPartition(METADATA_TOPIC) : undefined
+      silentAuthorizer === null ||
+      silentAuthorizer.allows(this.#context.connection, 'cluster-action', 'cluster', CLUSTER_RESOURCE_NAME)
+    return isAllowed ? registry.privatePartition(METADATA_TOPIC) : undefined
   }
 
-  #refusalOf({ replica }: Partition, epoch: number): number {
+  #checkReplica({ replica }: Partition, epoch: number): number {
     if (this.#isFollower) return ERROR_CODES.NOT_LEADER_OR_FOLLOWER
-    return this.#mayReadFollower ? replica.checkReader(epoch) : replica.checkLeader(epoch)
+    return this.#canReadFromFollower ? replica.checkReader(epoch) : replica.checkLeader(epoch)
   }
 
-  /** Whether a replica is nearer to the consumer: it is told which, and gets nothing from here. */
-  #isSentElsewhere(partition: Partition, { fetchOffset }: FetchTarget, response: PartitionResponse): boolean {
-    const { readReplicas } = this.#options
+  /**
+   * Sets the preferred read replica in `response` if another replica is closer to the consumer. Returns true
+   * in that case, and no records must be read.
+   */
+  #redirectToPreferredReplica(
+    partition: Partition,
+    { fetchOffset }: FetchTarget,
+    response: PartitionResponse,
+  ): boolean {
+    const { replicaSelector } = this.#options
     const { replica, log } = partition
-    if (readReplicas === null || this.#rack === '' || !replica.isLed || fetchOffset < log.startOffset)
+    if (
+      replicaSelector === null ||
+      this.#rack === '' ||
+      !replica.isActiveLeader ||
+      fetchOffset < log.startOffset
+    )
       return false
-    const preferred = readReplicas.preferredFor(partition, fetchOffset, this.#rack)
+    const preferred = replicaSelector.select(partition, fetchOffset, this.#rack)
     if (preferred === null) return false
     response.preferredReadReplica = preferred
     response.highWatermark = replica.highWatermark
@@ -342,11 +408,14 @@ class PendingFetch {
     return true
   }
 
-  /** Whether the client's last read is no longer part of the log; if so it is told where the two part (E10). */
-  #diverges(partition: Partition, target: FetchTarget, response: PartitionResponse): boolean {
+  /**
+   * Returns whether the client's last fetched record is no longer in the log. If so, sets the divergence
+   * point or an error in `response` (E10).
+   */
+  #checkDivergence(partition: Partition, target: FetchTarget, response: PartitionResponse): boolean {
     if (target.lastFetchedEpoch < 0) return false
-    // A follower has not parted from what it is still to get.
-    if (!partition.replica.answersAsLeader && target.fetchOffset > partition.replica.highWatermark)
+    // A follower that has not reached this offset yet is lagging, not diverging.
+    if (!partition.replica.isServingAsLeader && target.fetchOffset > partition.replica.highWatermark)
       return false
     const { epoch, endOffset } = partition.log.endOffsetForEpoch(target.lastFetchedEpoch)
     if (epoch === target.lastFetchedEpoch && endOffset >= target.fetchOffset) return false
@@ -361,61 +430,67 @@ class PendingFetch {
     return true
   }
 
-  #mayWait(): boolean {
-    return this.#context.waits(PARKED_BYTES + this.#plan.targets.size * PARKED_TARGET_BYTES)
+  #reserveWaitMemory(): boolean {
+    return this.#context.tryPark(PARKED_BYTES + this.#plan.targets.size * PARKED_TARGET_BYTES)
   }
 
-  /** A client whose fetch could not wait is not to ask again at once (KIP-219). */
+  /**
+   * Throttles a client whose fetch could not wait, so that it does not retry immediately (KIP-219). Returns
+   * the throttle time in milliseconds.
+   */
   #throttle(waitMs: number): number {
     const throttleMs = Math.ceil(Math.min(waitMs, THROTTLE_MS_MAX))
-    this.#context.muteAfterAnswer(throttleMs)
+    this.#context.muteAfterResponse(throttleMs)
     return throttleMs
   }
 
-  /** Charges the consumer for what it gets; returns for how long it owes, ms. */
-  #charge(bytes: number): number {
+  /** Charges `bytes` to the consumer's fetch quota. Returns the throttle time in milliseconds. */
+  #chargeQuota(bytes: number): number {
     const { quotas } = this.#options
     if (quotas?.isActive !== true || bytes === 0) return 0
-    const throttleMs = quotas.fetched(this.#context, bytes)
-    this.#context.muteAfterAnswer(throttleMs)
+    const throttleMs = quotas.recordFetch(this.#context, bytes)
+    this.#context.muteAfterResponse(throttleMs)
     return throttleMs
   }
 
-  /** Whether more became readable while the pass read from the disk: then waiting for it would wait too long. */
-  #hasMoved(readings: readonly Reading[]): boolean {
-    for (const { partition, response } of readings) {
+  /**
+   * Returns whether a high watermark or a leader changed during the read pass. A fetch that started waiting
+   * now would miss that change.
+   */
+  #hasChangedSinceRead(results: readonly ReadResult[]): boolean {
+    for (const { partition, response } of results) {
       if (partition === undefined) continue
       if (
         partition.replica.highWatermark !== response.highWatermark ||
-        this.#refusalOf(partition, NO_EPOCH) !== 0
+        this.#checkReplica(partition, NO_EPOCH) !== 0
       )
         return true
     }
     return false
   }
 
-  async #park(readings: readonly Reading[], neededBytes: number, waitMs: number): Promise<void> {
+  async #park(results: readonly ReadResult[], neededBytes: number, waitMs: number): Promise<void> {
     const { environment } = this.#options
     let unsubscribe = (): void => {}
     await new Promise<void>((resolve) => {
-      const watch = new FetchWatch(neededBytes, resolve)
-      for (const { partition } of readings)
-        if (partition !== undefined) watch.watch(partition.replica.watchers(this.#isolation))
+      const watch = new DelayedFetch(neededBytes, resolve)
+      for (const { partition } of results)
+        if (partition !== undefined) watch.watch(partition.replica.fetchPurgatory(this.#isolation))
       watch.start(environment, waitMs)
       unsubscribe = this.#context.connection.onClose(() => watch.wake())
     })
     unsubscribe()
   }
 
-  #answer(readings: readonly Reading[], throttleTimeMs: number): FetchResponse {
-    const { session, incremental } = this.#plan
+  #buildResponse(results: readonly ReadResult[], throttleTimeMs: number): FetchResponse {
+    const { session, isIncremental } = this.#plan
     const responses: TopicResponse[] = []
     const leaders: CurrentLeader[] = []
     const topics = new Map<string, TopicResponse>()
-    for (const { target, partition, response, endOffset } of readings) {
+    for (const { target, partition, response, endOffset } of results) {
       const byteLength = response.records?.byteLength ?? 0
-      if (byteLength > 0) partition!.traffic.fetched(byteLength, target.fetchOffset, endOffset)
-      if (session !== null && !isToldOf(session, target, response) && incremental) continue
+      if (byteLength > 0) partition!.traffic.recordFetch(byteLength, target.fetchOffset, endOffset)
+      if (session !== null && !updateSessionTarget(session, target, response) && isIncremental) continue
       const key = target.topicId === ZERO_UUID ? target.topic : target.topicId
       let topic = topics.get(key)
       if (topic === undefined) {
@@ -432,23 +507,30 @@ class PendingFetch {
   }
 }
 
-/** Whether a partition belongs into an incremental answer; remembers what this answer says of it. */
-function isToldOf(session: FetchSession, target: FetchTarget, response: PartitionResponse): boolean {
+/**
+ * Records a partition's response offsets in the fetch session. Returns whether an incremental response must
+ * include the partition.
+ */
+function updateSessionTarget(
+  session: FetchSession,
+  target: FetchTarget,
+  response: PartitionResponse,
+): boolean {
   const hasRecords = (response.records?.byteLength ?? 0) > 0
-  const isNews =
+  const hasChanged =
     hasRecords ||
     response.errorCode !== 0 ||
     response.divergingEpoch !== NO_DIVERGENCE ||
     response.preferredReadReplica !== -1 ||
-    target.toldHighWatermark !== response.highWatermark ||
-    target.toldLogStart !== response.logStartOffset
-  if (hasRecords) FetchSessions.served(session, target)
-  target.toldHighWatermark = response.errorCode === 0 ? response.highWatermark : -1
-  target.toldLogStart = response.logStartOffset
-  return isNews
+    target.sentHighWatermark !== response.highWatermark ||
+    target.sentLogStartOffset !== response.logStartOffset
+  if (hasRecords) FetchSessions.moveToBack(session, target)
+  target.sentHighWatermark = response.errorCode === 0 ? response.highWatermark : -1
+  target.sentLogStartOffset = response.logStartOffset
+  return hasChanged
 }
 
-function fill(response: PartitionResponse, read: PartitionRead): void {
+function fillResponse(response: PartitionResponse, read: PartitionRead): void {
   response.errorCode = read.errorCode
   response.highWatermark = read.highWatermark
   response.lastStableOffset = read.lastStableOffset
@@ -461,9 +543,12 @@ function fill(response: PartitionResponse, read: PartitionRead): void {
     }))
 }
 
-/** An error, a divergence or a nearer replica is never made to wait (E1). */
-function hasNews(readings: readonly Reading[]): boolean {
-  for (const { response } of readings)
+/**
+ * Returns whether any partition has an error, a divergence or a preferred read replica. Such a fetch never
+ * waits (E1).
+ */
+function needsImmediateResponse(results: readonly ReadResult[]): boolean {
+  for (const { response } of results)
     if (
       response.errorCode !== 0 ||
       response.divergingEpoch !== NO_DIVERGENCE ||
@@ -473,9 +558,9 @@ function hasNews(readings: readonly Reading[]): boolean {
   return false
 }
 
-/** A parked fetch holds no files. */
-function release(readings: readonly Reading[]): void {
-  for (const { response } of readings) {
+/** Releases the records that were read, so that a waiting fetch keeps no segment files open. */
+function releaseRecords(results: readonly ReadResult[]): void {
+  for (const { response } of results) {
     releaseSource(response.records as ByteSource)
     response.records = EMPTY_SOURCE
   }

@@ -1,14 +1,14 @@
 import type { TransactionCoordinator } from '../../coordinator/transaction-coordinator.ts'
 import type { HandlersFor } from '../../net/handler.ts'
-import type { BatchThreads } from '../../partition/batch-threads.ts'
+import type { BatchWorkerPool } from '../../partition/batch-worker-pool.ts'
 import { deleteRecordsHandler } from './delete-records.ts'
 import { type FetchOptions, fetchHandler } from './fetch.ts'
-import { offsetForLeaderEpochHandler } from './leader-epochs.ts'
+import { initProducerIdHandler, type ProducerIdSource } from './init-producer-id.ts'
 import { listOffsetsHandler } from './list-offsets.ts'
+import { offsetForLeaderEpochHandler } from './offset-for-leader-epoch.ts'
 import { produceHandler } from './produce/produce.ts'
-import { initProducerIdHandler, type ProducerIds } from './producer-ids.ts'
 
-/** APIs that write and read records. */
+/** The Kafka APIs that write, read and delete records. */
 type DataApi =
   | 'Produce'
   | 'Fetch'
@@ -17,12 +17,12 @@ type DataApi =
   | 'InitProducerId'
   | 'DeleteRecords'
 
-/** The handlers of the data plane: produce, fetch and what goes with them. */
+/** Creates the data plane handlers: Produce, Fetch, offset lookups, InitProducerId and DeleteRecords. */
 export function dataHandlers(
   options: FetchOptions & {
-    readonly producerIds: ProducerIds
+    readonly producerIds: ProducerIdSource
     readonly transactions: TransactionCoordinator
-    readonly batchThreads: BatchThreads
+    readonly batchThreads: BatchWorkerPool
   },
 ): HandlersFor<DataApi> {
   const { registry, environment } = options

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { manual, promisesSettled } from '../../../../test/support/turns.ts'
-import { ANONYMOUS } from '../../../base/access.ts'
+import { deferred, promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
@@ -9,15 +8,19 @@ import {
   defaultFetchRequest,
   defaultFetchRequestTopicPartition,
 } from '../../../protocol/generated/produce-fetch.ts'
+import { ANONYMOUS } from '../../../security/model/access-control.ts'
 import type { RequestContext } from '../../net/handler.ts'
-import { ALONE, type ReplicaNetwork } from '../../partition/consensus.ts'
-import { PartitionRegistry } from '../../partition/registry.ts'
+import { type ReplicaNetwork, STANDALONE_NETWORK } from '../../partition/consensus.ts'
+import { PartitionRegistry } from '../../partition/partition-registry.ts'
 import { fetchHandler } from './fetch.ts'
 import { FetchSessions } from './fetch-sessions.ts'
 
-/** Every turn of the event loop is over when somebody looks; the next begins by itself, and is counted. */
-class HurriedEnvironment extends ManualEnvironment {
-  turns = 0
+/**
+ * Advances the clock on every read, so each time slice expires at once. Counts yields and resumes them
+ * automatically.
+ */
+class AlwaysYieldingEnvironment extends ManualEnvironment {
+  yieldCount = 0
 
   override monotonicMs(): number {
     this.advance(5)
@@ -26,14 +29,14 @@ class HurriedEnvironment extends ManualEnvironment {
 
   override setTimer(delayMs: number, callback: () => void) {
     if (delayMs > 0) return super.setTimer(delayMs, callback)
-    this.turns++
+    this.yieldCount++
     queueMicrotask(callback)
     return { cancel: () => {} }
   }
 }
 
-function rig(network: ReplicaNetwork = ALONE) {
-  const environment = new HurriedEnvironment()
+function createFixture(network: ReplicaNetwork = STANDALONE_NETWORK) {
+  const environment = new AlwaysYieldingEnvironment()
   const sessions = new FetchSessions(environment)
   const registry = new PartitionRegistry({ nodeId: 1, environment, logger: silentLogger, network })
   const handler = fetchHandler({
@@ -42,69 +45,72 @@ function rig(network: ReplicaNetwork = ALONE) {
     environment,
     responseBytesMax: 1 << 20,
     brokersFor: () => [],
-    readReplicas: null,
+    replicaSelector: null,
     quotas: null,
     authorizer: null,
   })
   const connection = { closed: false, principal: ANONYMOUS }
   const context = { apiVersion: 11, connection } as RequestContext
-  const ask = async (partitions: number, session: Partial<RequestOf<'Fetch'>> = {}) => {
-    const asked = Array.from({ length: partitions }, (_, partition) => ({
+  const sendFetch = async (partitions: number, session: Partial<RequestOf<'Fetch'>> = {}) => {
+    const requested = Array.from({ length: partitions }, (_, partition) => ({
       ...defaultFetchRequestTopicPartition(),
       partition,
     }))
-    const topics = [{ topic: 't', topicId: ZERO_UUID, partitions: asked }]
-    const answer = await handler({ ...defaultFetchRequest(), sessionEpoch: -1, ...session, topics }, context)
-    if (typeof answer === 'symbol') throw new Error('not answered')
-    return { sessionId: answer.sessionId, count: answer.responses[0]?.partitions.length ?? 0 }
+    const topics = [{ topic: 't', topicId: ZERO_UUID, partitions: requested }]
+    const response = await handler(
+      { ...defaultFetchRequest(), sessionEpoch: -1, ...session, topics },
+      context,
+    )
+    if (typeof response === 'symbol') throw new Error('no response')
+    return { sessionId: response.sessionId, count: response.responses[0]?.partitions.length ?? 0 }
   }
-  return { environment, sessions, connection, ask }
+  return { environment, sessions, connection, sendFetch }
 }
 
-describe('a fetch', () => {
-  it('of some partitions takes one turn of the event loop', async () => {
-    const { environment, ask } = rig()
-    expect((await ask(500)).count).toBe(500)
-    expect(environment.turns).toBe(0)
+describe('Fetch', () => {
+  it('handles 500 partitions without yielding to the event loop', async () => {
+    const { environment, sendFetch } = createFixture()
+    expect((await sendFetch(500)).count).toBe(500)
+    expect(environment.yieldCount).toBe(0)
   })
 
-  it('is not answered while others may lead what is led here', async () => {
-    const gate = manual<void>()
-    let sure: Promise<void> | null = gate.promise
-    const { ask } = rig({ ...ALONE, whenSure: () => sure })
-    let isAnswered = false
-    const asking = ask(1).then(() => {
-      isAnswered = true
+  it('does not respond while leadership is unconfirmed', async () => {
+    const gate = deferred<void>()
+    let confirmation: Promise<void> | null = gate.promise
+    const { sendFetch } = createFixture({ ...STANDALONE_NETWORK, whenLeadershipFresh: () => confirmation })
+    let hasResponded = false
+    const pending = sendFetch(1).then(() => {
+      hasResponded = true
     })
     await promisesSettled()
-    expect(isAnswered).toBe(false)
-    sure = null
+    expect(hasResponded).toBe(false)
+    confirmation = null
     gate.resolve()
-    await asking
+    await pending
   })
 
-  it('of a great many is planned and read in turns', async () => {
-    const { environment, ask } = rig()
-    expect((await ask(10_000)).count).toBe(10_000)
-    expect(environment.turns).toBeGreaterThan(10_000 / 500 + 10_000 / 64)
+  it('yields to the event loop while it plans and reads 10,000 partitions', async () => {
+    const { environment, sendFetch } = createFixture()
+    expect((await sendFetch(10_000)).count).toBe(10_000)
+    expect(environment.yieldCount).toBeGreaterThan(10_000 / 500 + 10_000 / 64)
   })
 
-  it('of a great many begins a session, and goes on in it, as one of a few does', async () => {
-    const { sessions, ask } = rig()
-    const { sessionId } = await ask(1_000, { sessionEpoch: 0 })
-    const { keptBytes } = sessions
-    expect((await ask(1_000, { sessionId, sessionEpoch: 1 })).count).toBe(1_000)
-    expect(sessions.keptBytes).toBe(keptBytes)
-    await ask(1_200, { sessionId, sessionEpoch: 2 })
-    expect((await ask(0, { sessionId, sessionEpoch: 3 })).count).toBe(1_200)
-    expect(sessions.keptBytes - keptBytes).toBe((200 * (keptBytes - 512)) / 1_000)
+  it('opens and updates a session for time-sliced requests', async () => {
+    const { sessions, sendFetch } = createFixture()
+    const { sessionId } = await sendFetch(1_000, { sessionEpoch: 0 })
+    const { memoryBytes } = sessions
+    expect((await sendFetch(1_000, { sessionId, sessionEpoch: 1 })).count).toBe(1_000)
+    expect(sessions.memoryBytes).toBe(memoryBytes)
+    await sendFetch(1_200, { sessionId, sessionEpoch: 2 })
+    expect((await sendFetch(0, { sessionId, sessionEpoch: 3 })).count).toBe(1_200)
+    expect(sessions.memoryBytes - memoryBytes).toBe((200 * (memoryBytes - 512)) / 1_000)
   })
 
-  it('of a great many begins no session for a client that is gone by then', async () => {
-    const { sessions, connection, ask } = rig()
-    const answer = ask(1_000, { sessionEpoch: 0 })
+  it('opens no session if the client disconnects during a time-sliced request', async () => {
+    const { sessions, connection, sendFetch } = createFixture()
+    const response = sendFetch(1_000, { sessionEpoch: 0 })
     connection.closed = true
-    await expect(answer).rejects.toThrow('not answered')
+    await expect(response).rejects.toThrow('no response')
     expect(sessions.count).toBe(0)
   })
 })

@@ -1,27 +1,31 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { Mutable } from '../../../base/mutable.ts'
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { PartitionRegistry } from '../../partition/registry.ts'
-import { deposedOf } from '../deposed-leaders.ts'
-import { type UnknownEnds, waitMs, whenCommitted } from './committed-end.ts'
-import { DEBUGGING_REPLICA_ID } from './read-replicas.ts'
+import type { PartitionRegistry } from '../../partition/partition-registry.ts'
+import { findDeposedLeaders } from '../deposed-leaders.ts'
+import { DEBUGGING_REPLICA_ID } from './replica-selector.ts'
+import { type CommitWaitErrors, clampCommitWaitMs, waitForCommit } from './wait-for-commit.ts'
 
 type Request = RequestOf<'ListOffsets'>
-type Asked = Request['topics'][number]['partitions'][number]
-type Answered = Mutable<ResponseOf<'ListOffsets'>['topics'][number]['partitions'][number]>
+type RequestedPartition = Request['topics'][number]['partitions'][number]
+type PartitionResult = Mutable<ResponseOf<'ListOffsets'>['topics'][number]['partitions'][number]>
 
-/** The timestamps that stand for a place in the log, and the version that brought each. */
+/**
+ * The special ListOffsets timestamp for the latest offset. The following negative timestamps select other log
+ * positions.
+ */
 const LATEST = -1
 const EARLIEST = -2
 const MAX_TIMESTAMP = -3
 const EARLIEST_LOCAL = -4
 const LATEST_TIERED = -5
 const EARLIEST_PENDING_UPLOAD = -6
-const SINCE_VERSION: Readonly<Record<number, number>> = {
+/** The first ListOffsets version that supports each special timestamp. */
+const TIMESTAMP_SUPPORTED_SINCE: Readonly<Record<number, number>> = {
   [LATEST]: 0,
   [EARLIEST]: 0,
   [MAX_TIMESTAMP]: 7,
@@ -34,24 +38,31 @@ const READ_COMMITTED = 1
 const LEADER_EPOCH_SINCE = 4
 const NOT_AVAILABLE_SINCE = 5
 const TIMEOUT_SINCE = 10
-/** The wait for clients that don't say: as long as a disk may take that is not given up. */
-const TIMEOUT_MS = 10_000
+/**
+ * The timeout for request versions without a timeout field. It matches how long a disk may stall before it
+ * counts as failed.
+ */
+const DEFAULT_TIMEOUT_MS = 10_000
 
 /**
- * ListOffsets: offsets by time, or by the negative timestamps that stand for a place (E13).
+ * Handles ListOffsets: looks up offsets by timestamp, or by a special negative timestamp such as earliest or
+ * latest (E13).
  *
- * - What depends on the end waits for what was appended before the question (`whenCommitted`).
- * - A new leader does not tell the end before it has committed something itself (E14).
- * - It is asked whether this broker still leads, so that no end is told that is behind what others have told.
- * - With replica ID -2, any replica responds at once from its own log, including records that are not committed.
+ * - A lookup that depends on the log end waits for records appended before the request to commit
+ *   (`waitForCommit`).
+ * - A new leader returns the latest offset only after it has committed an entry in its own term (E14).
+ * - Leadership is confirmed with a quorum, so the latest offset is never lower than one that another broker
+ *   has returned.
+ * - With replica ID -2, any replica responds immediately from its own log, including uncommitted records.
  * - The earliest offset is returned only when a quorum has persisted it, so it never decreases.
- * - There is no remote storage: what asks for it finds nothing, as on a topic without it.
+ * - Tiered storage is not supported. Lookups of tiered offsets find nothing, as on a Kafka topic without
+ *   tiering.
  *
  * Versions:
- * - 4: the answer has the leader epoch of the offset.
- * - 5: an end that is not known yet is OFFSET_NOT_AVAILABLE; before, LEADER_NOT_AVAILABLE.
- * - 7, 8, 9 and 11 bring a place each.
- * - 10: the client says how long it waits.
+ * - 4: the response includes the offset's leader epoch.
+ * - 5: an offset that is not known yet yields OFFSET_NOT_AVAILABLE instead of LEADER_NOT_AVAILABLE.
+ * - 7, 8, 9 and 11: each adds a special timestamp.
+ * - 10: the request has a timeout.
  */
 export function listOffsetsHandler(
   registry: PartitionRegistry,
@@ -59,41 +70,44 @@ export function listOffsetsHandler(
 ): Handler<'ListOffsets'> {
   return async (request, context) => {
     const { apiVersion } = context
-    const timeoutMs = apiVersion >= TIMEOUT_SINCE ? waitMs(request.timeoutMs) : TIMEOUT_MS
+    const timeoutMs = apiVersion >= TIMEOUT_SINCE ? clampCommitWaitMs(request.timeoutMs) : DEFAULT_TIMEOUT_MS
     const isDebugging = request.replicaId === DEBUGGING_REPLICA_ID
-    const readToEnd = isDebugging ? [] : [...ledPartitions(registry, request, dependsOnEnd)]
-    const readAtStart = isDebugging ? [] : [...ledPartitions(registry, request, isStart)]
-    const unknown = await whenCommitted(readToEnd, timeoutMs)
-    const deposed = await deposedOf([...readToEnd, ...readAtStart])
-    const unknownStarts = await unknownStartsOf(readAtStart, timeoutMs)
-    const turn = new Turn(environment)
+    const endLookups = isDebugging ? [] : [...leaderPartitions(registry, request, dependsOnEnd)]
+    const startLookups = isDebugging ? [] : [...leaderPartitions(registry, request, isEarliest)]
+    const commitErrors = await waitForCommit(endLookups, timeoutMs)
+    const deposed = await findDeposedLeaders([...endLookups, ...startLookups])
+    const startOffsetErrors = await waitForStartOffsets(startLookups, timeoutMs)
+    const timeSlice = new TimeSlice(environment)
     const topics: ResponseOf<'ListOffsets'>['topics'] = []
     for (const topic of request.topics) {
-      const partitions: Answered[] = []
-      const duplicates = repeated(topic.partitions)
-      for (const asked of topic.partitions) {
-        const answered = {
-          partitionIndex: asked.partitionIndex,
+      const partitions: PartitionResult[] = []
+      const duplicates = duplicateIndexes(topic.partitions)
+      for (const requested of topic.partitions) {
+        const result = {
+          partitionIndex: requested.partitionIndex,
           errorCode: 0,
           timestamp: -1,
           offset: -1,
           leaderEpoch: -1,
         }
-        partitions.push(answered)
-        const partition = registry.get(topic.name, asked.partitionIndex)
-        if (duplicates.has(asked.partitionIndex)) answered.errorCode = ERROR_CODES.INVALID_REQUEST
-        else if (asked.timestamp < 0 && !(apiVersion >= (SINCE_VERSION[asked.timestamp] ?? Infinity)))
-          answered.errorCode = ERROR_CODES.UNSUPPORTED_VERSION
+        partitions.push(result)
+        const partition = registry.get(topic.name, requested.partitionIndex)
+        if (duplicates.has(requested.partitionIndex)) result.errorCode = ERROR_CODES.INVALID_REQUEST
+        else if (
+          requested.timestamp < 0 &&
+          !(apiVersion >= (TIMESTAMP_SUPPORTED_SINCE[requested.timestamp] ?? Infinity))
+        )
+          result.errorCode = ERROR_CODES.UNSUPPORTED_VERSION
         else if (partition === undefined)
-          answered.errorCode = registry.absence(topic.name, asked.partitionIndex)
-        else if (deposed.has(partition)) answered.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
-        else if (isStart(asked.timestamp) && unknownStarts.has(partition))
-          answered.errorCode = unknownStarts.get(partition)!
-        else await answer(partition, asked, request, unknown, answered)
-        if (answered.errorCode === ERROR_CODES.OFFSET_NOT_AVAILABLE && apiVersion < NOT_AVAILABLE_SINCE)
-          answered.errorCode = ERROR_CODES.LEADER_NOT_AVAILABLE
-        if (apiVersion < LEADER_EPOCH_SINCE) answered.leaderEpoch = -1
-        if (turn.isOver) await turn.next()
+          result.errorCode = registry.missingPartitionError(topic.name, requested.partitionIndex)
+        else if (deposed.has(partition)) result.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+        else if (isEarliest(requested.timestamp) && startOffsetErrors.has(partition))
+          result.errorCode = startOffsetErrors.get(partition)!
+        else await resolveOffset(partition, requested, request, commitErrors, result)
+        if (result.errorCode === ERROR_CODES.OFFSET_NOT_AVAILABLE && apiVersion < NOT_AVAILABLE_SINCE)
+          result.errorCode = ERROR_CODES.LEADER_NOT_AVAILABLE
+        if (apiVersion < LEADER_EPOCH_SINCE) result.leaderEpoch = -1
+        if (timeSlice.isExpired) await timeSlice.next()
       }
       topics.push({ name: topic.name, partitions })
     }
@@ -101,8 +115,10 @@ export function listOffsetsHandler(
   }
 }
 
-/** The partitions that this broker leads and for which the request has a timestamp that `matches`. */
-function* ledPartitions(
+/**
+ * Yields the requested partitions that this broker leads and whose requested timestamp satisfies `matches`.
+ */
+function* leaderPartitions(
   registry: PartitionRegistry,
   { topics }: Request,
   matches: (timestamp: number) => boolean,
@@ -110,12 +126,15 @@ function* ledPartitions(
   for (const { name, partitions } of topics)
     for (const { partitionIndex, timestamp } of partitions) {
       const partition = registry.get(name, partitionIndex)
-      if (partition?.replica.answersAsLeader && matches(timestamp)) yield partition
+      if (partition?.replica.isServingAsLeader && matches(timestamp)) yield partition
     }
 }
 
-/** Waits until a leader change cannot undo the log start offsets. Resolves to the error codes of those that failed. */
-async function unknownStartsOf(
+/**
+ * Waits until a leader change cannot undo the log start offsets. Resolves to the error codes of the
+ * partitions that failed.
+ */
+async function waitForStartOffsets(
   partitions: readonly Partition[],
   timeoutMs: number,
 ): Promise<ReadonlyMap<Partition, number>> {
@@ -127,7 +146,7 @@ async function unknownStartsOf(
   )
 }
 
-function isStart(timestamp: number): boolean {
+function isEarliest(timestamp: number): boolean {
   return timestamp === EARLIEST || timestamp === EARLIEST_LOCAL
 }
 
@@ -135,61 +154,61 @@ function dependsOnEnd(timestamp: number): boolean {
   return timestamp >= 0 || timestamp === LATEST || timestamp === MAX_TIMESTAMP
 }
 
-async function answer(
+async function resolveOffset(
   partition: Partition,
-  asked: Asked,
+  requested: RequestedPartition,
   { replicaId, isolationLevel }: Request,
-  unknown: UnknownEnds,
-  answered: Answered,
+  commitErrors: CommitWaitErrors,
+  result: PartitionResult,
 ): Promise<void> {
   const { log, replica } = partition
   const isDebugging = replicaId === DEBUGGING_REPLICA_ID
-  const epoch = asked.currentLeaderEpoch
-  answered.errorCode = isDebugging ? replica.checkReader(epoch) : replica.checkLeader(epoch)
-  if (answered.errorCode === 0 && dependsOnEnd(asked.timestamp))
-    answered.errorCode = unknown.get(partition) ?? 0
-  if (answered.errorCode !== 0) return
+  const epoch = requested.currentLeaderEpoch
+  result.errorCode = isDebugging ? replica.checkReader(epoch) : replica.checkLeader(epoch)
+  if (result.errorCode === 0 && dependsOnEnd(requested.timestamp))
+    result.errorCode = commitErrors.get(partition) ?? 0
+  if (result.errorCode !== 0) return
   const isolation = isolationLevel === READ_COMMITTED ? 'committed' : 'uncommitted'
   const end = isDebugging ? log.writtenEndOffset : replica.readEnd(isolation)
-  switch (asked.timestamp) {
+  switch (requested.timestamp) {
     case LATEST:
-      if (!isDebugging && !replica.isSettled) {
-        answered.errorCode = ERROR_CODES.OFFSET_NOT_AVAILABLE
+      if (!isDebugging && !replica.isHighWatermarkCurrent) {
+        result.errorCode = ERROR_CODES.OFFSET_NOT_AVAILABLE
         return
       }
-      answered.offset = end
-      answered.leaderEpoch = replica.leaderEpoch
+      result.offset = end
+      result.leaderEpoch = replica.leaderEpoch
       return
     case EARLIEST:
     case EARLIEST_LOCAL:
-      answered.offset = partition.replica.reportedStartOffset
-      answered.leaderEpoch = log.marks.termAt(log.startOffset)
-      if (answered.offset < 0) answered.errorCode = ERROR_CODES.OFFSET_NOT_AVAILABLE
+      result.offset = partition.replica.reportedStartOffset
+      result.leaderEpoch = log.marks.termAt(log.startOffset)
+      if (result.offset < 0) result.errorCode = ERROR_CODES.OFFSET_NOT_AVAILABLE
       return
     case LATEST_TIERED:
     case EARLIEST_PENDING_UPLOAD:
       return
   }
-  const finding =
-    asked.timestamp === MAX_TIMESTAMP
+  const lookup =
+    requested.timestamp === MAX_TIMESTAMP
       ? log.maxTimestampOffset(end)
-      : log.offsetForTimestamp(asked.timestamp, end)
-  const found = await finding.catch((error: unknown) => {
-    answered.errorCode = partition.readFailed(error)
+      : log.offsetForTimestamp(requested.timestamp, end)
+  const found = await lookup.catch((error: unknown) => {
+    result.errorCode = partition.reportReadError(error)
     return null
   })
   if (found === null) return
-  answered.offset = found.offset
-  answered.timestamp = found.timestamp
-  answered.leaderEpoch = found.leaderEpoch
+  result.offset = found.offset
+  result.timestamp = found.timestamp
+  result.leaderEpoch = found.leaderEpoch
 }
 
-function repeated(partitions: readonly Asked[]): Set<number> {
+function duplicateIndexes(partitions: readonly RequestedPartition[]): Set<number> {
   const seen = new Set<number>()
-  const twice = new Set<number>()
+  const duplicates = new Set<number>()
   for (const { partitionIndex } of partitions) {
-    if (seen.has(partitionIndex)) twice.add(partitionIndex)
+    if (seen.has(partitionIndex)) duplicates.add(partitionIndex)
     seen.add(partitionIndex)
   }
-  return twice
+  return duplicates
 }

@@ -1,8 +1,8 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
 import { defaultFindCoordinatorResponse } from '../../../protocol/generated/index.ts'
 import type { ConnectionInfo, Handler } from '../../net/handler.ts'
-import { mapInTurns } from '../in-turns.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
 import type { CoordinatorEndpoint, CoordinatorLocator, GroupApiPorts } from './ports.ts'
 
 const KEY_TYPE_GROUP = 0
@@ -10,38 +10,38 @@ const KEY_TYPE_TRANSACTION = 1
 
 const BATCH_SINCE = 4
 
-const NOWHERE: CoordinatorEndpoint = { nodeId: -1, host: '', port: -1 }
+const NO_COORDINATOR: CoordinatorEndpoint = { nodeId: -1, host: '', port: -1 }
 
-interface Found extends CoordinatorEndpoint {
+interface CoordinatorResult extends CoordinatorEndpoint {
   readonly errorCode: number
 }
 
 /**
- * FindCoordinator: which broker looks after a group or a transactional id (F12). The first question makes the
- * coordinator's topic and waits for it, so that a cold start is quiet; where that takes longer than a second the client
- * is told to ask again.
+ * Handles FindCoordinator for groups and transactional IDs (F12). The first request creates the coordinator's
+ * internal topic and waits for it, so that clients see no errors on a cold start. After one second, the
+ * client gets a retriable error.
  *
  * Versions:
- * - 4: several keys at once, each with its own answer.
+ * - 4: a request can contain several keys, each with its own result.
  */
 export function findCoordinatorHandler(
   ports: Pick<GroupApiPorts, 'groupLocator' | 'transactionLocator' | 'environment'>,
 ): Handler<'FindCoordinator'> {
   return async (request, { apiVersion, connection }) => {
     const locator = locatorOf(request.keyType, ports)
-    const isThere = locator === null || (await locator.ensureTopic())
-    const find = (key: string) => findOne(locator, isThere, key, connection)
+    const hasTopic = locator === null || (await locator.ensureTopic())
+    const find = (key: string) => findCoordinator(locator, hasTopic, key, connection)
     const response = defaultFindCoordinatorResponse()
     if (apiVersion < BATCH_SINCE) {
-      const found = find(request.key)
-      const isFound = found.errorCode === ERROR_CODES.NONE
-      return { ...response, ...found, errorMessage: isFound ? 'NONE' : errorMessage(found.errorCode) }
+      const result = find(request.key)
+      const isFound = result.errorCode === ERROR_CODES.NONE
+      return { ...response, ...result, errorMessage: isFound ? 'NONE' : errorMessage(result.errorCode) }
     }
-    const turn = new Turn(ports.environment)
-    const coordinators = await mapInTurns(turn, request.coordinatorKeys, (key) => {
-      const found = find(key)
-      const isFound = found.errorCode === ERROR_CODES.NONE
-      return { ...found, key, errorMessage: isFound ? '' : errorMessage(found.errorCode) }
+    const timeSlice = new TimeSlice(ports.environment)
+    const coordinators = await mapTimeSliced(timeSlice, request.coordinatorKeys, (key) => {
+      const result = find(key)
+      const isFound = result.errorCode === ERROR_CODES.NONE
+      return { ...result, key, errorMessage: isFound ? '' : errorMessage(result.errorCode) }
     })
     return { ...response, coordinators }
   }
@@ -55,15 +55,15 @@ function locatorOf(
   return keyType === KEY_TYPE_TRANSACTION ? ports.transactionLocator : null
 }
 
-function findOne(
+function findCoordinator(
   locator: CoordinatorLocator | null,
-  isThere: boolean,
+  hasTopic: boolean,
   key: string,
   connection: ConnectionInfo,
-): Found {
-  if (locator === null) return { ...NOWHERE, errorCode: ERROR_CODES.INVALID_REQUEST }
-  const partition = isThere ? locator.partitionOf(key) : null
+): CoordinatorResult {
+  if (locator === null) return { ...NO_COORDINATOR, errorCode: ERROR_CODES.INVALID_REQUEST }
+  const partition = hasTopic ? locator.partitionOf(key) : null
   const endpoint = partition === null ? null : locator.leaderOf(partition, connection)
-  if (endpoint === null) return { ...NOWHERE, errorCode: ERROR_CODES.COORDINATOR_NOT_AVAILABLE }
+  if (endpoint === null) return { ...NO_COORDINATOR, errorCode: ERROR_CODES.COORDINATOR_NOT_AVAILABLE }
   return { ...endpoint, errorCode: ERROR_CODES.NONE }
 }

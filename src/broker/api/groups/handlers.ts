@@ -1,14 +1,14 @@
 import type { HandlersFor } from '../../net/handler.ts'
-import { deleteGroupsHandler, describeGroupsHandler, listGroupsHandler } from './admin.ts'
 import { findCoordinatorHandler } from './find-coordinator.ts'
+import { deleteGroupsHandler, describeGroupsHandler, listGroupsHandler } from './group-admin.ts'
 import { heartbeatHandler, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from './membership.ts'
 import { offsetCommitHandler } from './offset-commit.ts'
 import { offsetDeleteHandler } from './offset-delete.ts'
 import { offsetFetchHandler } from './offset-fetch.ts'
-import { type OtherKindsApi, otherKindsHandlers } from './other-kinds.ts'
 import type { GroupApiPorts } from './ports.ts'
+import { type UnsupportedGroupApi, unsupportedGroupHandlers } from './unsupported-group-types.ts'
 
-/** The APIs of this folder. */
+/** The Kafka APIs for consumer groups and committed offsets. */
 export type GroupApiName =
   | 'FindCoordinator'
   | 'JoinGroup'
@@ -21,9 +21,9 @@ export type GroupApiName =
   | 'ListGroups'
   | 'DescribeGroups'
   | 'DeleteGroups'
-  | OtherKindsApi
+  | UnsupportedGroupApi
 
-/** The handlers of groups and their offsets. */
+/** Creates the handlers of the consumer group and offset APIs. */
 export function groupHandlers(ports: GroupApiPorts): HandlersFor<GroupApiName> {
   return {
     FindCoordinator: findCoordinatorHandler(ports),
@@ -37,6 +37,6 @@ export function groupHandlers(ports: GroupApiPorts): HandlersFor<GroupApiName> {
     ListGroups: listGroupsHandler(ports),
     DescribeGroups: describeGroupsHandler(ports),
     DeleteGroups: deleteGroupsHandler(ports),
-    ...otherKindsHandlers,
+    ...unsupportedGroupHandlers,
   }
 }

@@ -1,6 +1,5 @@
-import { ownCopy } from '../../../base/bytes.ts'
+import { unpooledCopy } from '../../../base/bytes.ts'
 import type { Environment } from '../../../base/environment.ts'
-import type { Refused } from '../../../machine/answers.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
@@ -10,10 +9,11 @@ import {
   defaultLeaveGroupResponseMember,
   defaultSyncGroupResponse,
 } from '../../../protocol/generated/index.ts'
+import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { JoinCommand, JoinReply, SyncCommand, SyncReply } from '../../coordinator/groups/group-types.ts'
 import type { ConnectionInfo, Handler, RequestContext } from '../../net/handler.ts'
+import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts } from './ports.ts'
-import { refusalCode } from './refusal-codes.ts'
 
 const JOIN_REBALANCE_TIMEOUT_SINCE = 1
 const JOIN_MEMBER_ID_REQUIRED_SINCE = 4
@@ -22,41 +22,52 @@ const JOIN_SKIP_ASSIGNMENT_SINCE = 9
 const SYNC_PROTOCOL_REQUIRED_SINCE = 5
 const LEAVE_LIST_SINCE = 3
 
-/** Bytes that a request keeps by itself while it waits for other members; what it says is its member's, and counted there. */
-const WAITING_BYTES = 1024
+/**
+ * The estimated memory use of a JoinGroup or SyncGroup request that waits for other members. Its payload is
+ * accounted to the member instead.
+ */
+const WAITING_REQUEST_BYTES = 1024
 
 type Ports = Pick<GroupApiPorts, 'coordinator'>
 type WaitingPorts = Pick<GroupApiPorts, 'coordinator' | 'environment'>
 
-/** Replaces the result of a wait with a retriable error if the client's SASL session has expired or was revoked meanwhile. */
-function withinSession<Reply>(
+/**
+ * Replaces the result of a wait with a retriable error if the client's SASL session has expired or was
+ * revoked meanwhile.
+ */
+function rejectIfSessionEnded<Reply>(
   reply: Reply,
   { session }: ConnectionInfo,
   environment: Environment,
-): Reply | Refused {
+): Reply | Rejected {
   const hasEnded =
-    session !== undefined && (session.isRevoked?.() === true || environment.monotonicMs() >= session.endsMs)
-  return hasEnded ? { refused: 'unavailable' } : reply
+    session !== undefined &&
+    (session.isRevoked?.() === true || environment.monotonicMs() >= session.expiresAtMs)
+  return hasEnded ? { rejected: 'unavailable' } : reply
 }
 
 /**
- * JoinGroup: answers when the generation begins (F2, F4): that can take as long as the rebalance timeout, and meanwhile
- * nothing here refers to the request. What it says has been copied.
+ * Handles JoinGroup. Responds when the new generation begins, which can take as long as the rebalance timeout
+ * (F2, F4). The payload is copied, so the request's buffer is not retained during the wait.
  *
  * Versions:
- * - 1: the rebalance timeout is apart from the session timeout.
- * - 4: a dynamic member without an id is given one to come back with; before, it joins at once (F1).
- * - 7: where there is no protocol its name is null; before, it is empty.
- * - 9: a leader that comes back can be told to leave the assignment as it is (F11).
+ * - 1: the rebalance timeout is separate from the session timeout.
+ * - 4: a dynamic member without an ID is assigned one and must rejoin with it. In earlier versions, it joins
+ *   immediately (F1).
+ * - 7: a missing protocol name is null instead of empty.
+ * - 9: a rejoining group leader can be instructed to skip the assignment (F11).
  */
 export function joinGroupHandler({ coordinator, environment }: WaitingPorts): Handler<'JoinGroup'> {
   return (request, context) => {
     const { apiVersion, connection } = context
     const { memberId } = request
-    if (!context.waits(WAITING_BYTES)) return joinResponse({ refused: 'overloaded' }, memberId, apiVersion)
+    if (!context.tryPark(WAITING_REQUEST_BYTES))
+      return joinResponse({ rejected: 'overloaded' }, memberId, apiVersion)
     return coordinator
       .submit<'join'>(joinCommand(request, context), connection)
-      .then((reply) => joinResponse(withinSession(reply, connection, environment), memberId, apiVersion))
+      .then((reply) =>
+        joinResponse(rejectIfSessionEnded(reply, connection, environment), memberId, apiVersion),
+      )
   }
 }
 
@@ -73,21 +84,26 @@ function joinCommand(request: RequestOf<'JoinGroup'>, context: RequestContext): 
     rebalanceTimeoutMs:
       apiVersion >= JOIN_REBALANCE_TIMEOUT_SINCE ? request.rebalanceTimeoutMs : request.sessionTimeoutMs,
     protocolType: request.protocolType,
-    protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: ownCopy(metadata) })),
-    memberIdRequired: apiVersion >= JOIN_MEMBER_ID_REQUIRED_SINCE,
+    protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: unpooledCopy(metadata) })),
+    isMemberIdRequired: apiVersion >= JOIN_MEMBER_ID_REQUIRED_SINCE,
     canSkipAssignment: apiVersion >= JOIN_SKIP_ASSIGNMENT_SINCE,
   }
 }
 
 function joinResponse(
-  reply: JoinReply | Refused,
+  reply: JoinReply | Rejected,
   memberId: string,
   apiVersion: number,
 ): ResponseOf<'JoinGroup'> {
   const response = defaultJoinGroupResponse()
   const noProtocol = apiVersion >= JOIN_NULLABLE_PROTOCOL_SINCE ? null : ''
-  if ('refused' in reply)
-    return { ...response, errorCode: refusalCode(reply.refused), protocolName: noProtocol, memberId }
+  if ('rejected' in reply)
+    return {
+      ...response,
+      errorCode: coordinatorErrorCode(reply.rejected),
+      protocolName: noProtocol,
+      memberId,
+    }
   return {
     ...response,
     errorCode: ERROR_CODES[reply.error],
@@ -106,11 +122,11 @@ function joinResponse(
 }
 
 /**
- * SyncGroup: answers when the leader has handed in the assignment and it is durable (F6). It keeps as little as JoinGroup
- * does.
+ * Handles SyncGroup. Responds once the group leader's assignment is durable (F6). The request's buffer is not
+ * retained during the wait.
  *
  * Versions:
- * - 5: the member has to say which protocol it believes in.
+ * - 5: the member must send its protocol type and name.
  */
 export function syncGroupHandler({ coordinator, environment }: WaitingPorts): Handler<'SyncGroup'> {
   return (request, context) => {
@@ -120,10 +136,10 @@ export function syncGroupHandler({ coordinator, environment }: WaitingPorts): Ha
       (request.protocolType === null || request.protocolName === null)
     )
       return { ...defaultSyncGroupResponse(), errorCode: ERROR_CODES.INCONSISTENT_GROUP_PROTOCOL }
-    if (!context.waits(WAITING_BYTES)) return syncResponse({ refused: 'overloaded' })
+    if (!context.tryPark(WAITING_REQUEST_BYTES)) return syncResponse({ rejected: 'overloaded' })
     return coordinator
       .submit<'sync'>(syncCommand(request), connection)
-      .then((reply) => syncResponse(withinSession(reply, connection, environment)))
+      .then((reply) => syncResponse(rejectIfSessionEnded(reply, connection, environment)))
   }
 }
 
@@ -138,14 +154,14 @@ function syncCommand(request: RequestOf<'SyncGroup'>): SyncCommand {
     protocol: request.protocolName,
     assignments: request.assignments.map(({ memberId, assignment }) => ({
       memberId,
-      assignment: ownCopy(assignment),
+      assignment: unpooledCopy(assignment),
     })),
   }
 }
 
-function syncResponse(reply: SyncReply | Refused): ResponseOf<'SyncGroup'> {
+function syncResponse(reply: SyncReply | Rejected): ResponseOf<'SyncGroup'> {
   const response = defaultSyncGroupResponse()
-  if ('refused' in reply) return { ...response, errorCode: refusalCode(reply.refused) }
+  if ('rejected' in reply) return { ...response, errorCode: coordinatorErrorCode(reply.rejected) }
   return {
     ...response,
     errorCode: ERROR_CODES[reply.error],
@@ -155,7 +171,10 @@ function syncResponse(reply: SyncReply | Refused): ResponseOf<'SyncGroup'> {
   }
 }
 
-/** Heartbeat: while the groups are loaded it is simply well, since the member may still be in its generation. */
+/**
+ * Handles Heartbeat. Returns success while the coordinator is loading, because the member's generation may
+ * still be current.
+ */
 export function heartbeatHandler({ coordinator }: Ports): Handler<'Heartbeat'> {
   return async (request) => {
     const response = defaultHeartbeatResponse()
@@ -166,17 +185,17 @@ export function heartbeatHandler({ coordinator }: Ports): Handler<'Heartbeat'> {
       memberId: request.memberId,
       instanceId: request.groupInstanceId,
     })
-    if (!('refused' in reply)) return { ...response, errorCode: ERROR_CODES[reply.error] }
-    if (reply.refused === 'loading') return response
-    return { ...response, errorCode: refusalCode(reply.refused) }
+    if (!('rejected' in reply)) return { ...response, errorCode: ERROR_CODES[reply.error] }
+    if (reply.rejected === 'loading') return response
+    return { ...response, errorCode: coordinatorErrorCode(reply.rejected) }
   }
 }
 
 /**
- * LeaveGroup: members go, and the others rebalance.
+ * Handles LeaveGroup: removes members, after which the rest of the group rebalances.
  *
  * Versions:
- * - 3: several at a time, by id or instance, each with its own answer (F11); before, one.
+ * - 3: a request can remove several members, by member ID or instance ID, each with its own result (F11).
  */
 export function leaveGroupHandler({ coordinator }: Ports): Handler<'LeaveGroup'> {
   return async (request, { apiVersion }) => {
@@ -186,7 +205,7 @@ export function leaveGroupHandler({ coordinator }: Ports): Handler<'LeaveGroup'>
       ? request.members.map(({ memberId, groupInstanceId }) => ({ memberId, instanceId: groupInstanceId }))
       : [{ memberId: request.memberId, instanceId: null }]
     const reply = await coordinator.submit<'leave'>({ kind: 'leave', groupId: request.groupId, members })
-    if ('refused' in reply) return { ...response, errorCode: refusalCode(reply.refused) }
+    if ('rejected' in reply) return { ...response, errorCode: coordinatorErrorCode(reply.rejected) }
     if (!isList) {
       const error = reply.error === 'NONE' ? reply.members[0]!.error : reply.error
       return { ...response, errorCode: ERROR_CODES[error] }

@@ -7,44 +7,50 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { CommitCommand, OffsetToCommit } from '../../coordinator/groups/group-types.ts'
 import type { Handler } from '../../net/handler.ts'
-import type { GroupApiPorts, TopicNames } from './ports.ts'
-import { refusalCode } from './refusal-codes.ts'
+import { coordinatorErrorCode } from './coordinator-error-code.ts'
+import type { GroupApiPorts, TopicResolver } from './ports.ts'
 
 const GROUP_NOT_FOUND_SINCE = 9
 const TOPIC_IDS_SINCE = 10
 
-/** The place of one partition in the answer: what it is answered unless it goes to the coordinator. */
-interface Place {
+/**
+ * One partition's entry in an OffsetCommit response. It starts as a not-found error, which the coordinator's
+ * result overwrites.
+ */
+interface PartitionResult {
   readonly partitionIndex: number
   errorCode: number
 }
 
-/** The request as places to answer, and the offsets whose topic and partition exist, with their places. */
-interface Plan {
+/**
+ * The response entries of an OffsetCommit request, and the offsets of the partitions that exist. `results[i]`
+ * is the entry for `offsets[i]`.
+ */
+interface CommitPlan {
   readonly topics: readonly {
     readonly name: string
     readonly topicId: Uuid
-    readonly partitions: readonly Place[]
+    readonly partitions: readonly PartitionResult[]
   }[]
   readonly offsets: readonly OffsetToCommit[]
-  readonly places: readonly Place[]
+  readonly results: readonly PartitionResult[]
 }
 
 /**
- * OffsetCommit: answers when the offsets are durable (F8); partitions that are not there are answered beside those that
- * are.
+ * Handles OffsetCommit. Responds once the offsets are durable (F8). Unknown partitions get an error without
+ * failing the others.
  *
  * Versions:
- * - 9: a group that is not there is GROUP_ID_NOT_FOUND; before, ILLEGAL_GENERATION.
- * - 10: topics have ids instead of names.
+ * - 9: an unknown group yields GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.
+ * - 10: uses topic IDs instead of names.
  */
 export function offsetCommitHandler({
   coordinator,
   topics,
 }: Pick<GroupApiPorts, 'coordinator' | 'topics'>): Handler<'OffsetCommit'> {
   return async (request, { apiVersion }) => {
-    const byId = apiVersion >= TOPIC_IDS_SINCE
-    const plan = planOf(request.topics, byId, topics)
+    const usesTopicIds = apiVersion >= TOPIC_IDS_SINCE
+    const plan = planCommit(request.topics, usesTopicIds, topics)
     if (plan.offsets.length > 0) {
       const command: CommitCommand = {
         kind: 'commit',
@@ -55,39 +61,47 @@ export function offsetCommitHandler({
         retentionMs: request.retentionTimeMs,
         offsets: plan.offsets,
       }
-      const reply = await (byId ? coordinator.submit<'commit'>(command) : coordinator.commitByName(command))
-      plan.places.forEach((place, index) => {
-        place.errorCode =
-          'refused' in reply ? refusalCode(reply.refused) : codeOf(reply.errors[index]!, apiVersion)
+      const reply = await (usesTopicIds
+        ? coordinator.submit<'commit'>(command)
+        : coordinator.commitByName(command))
+      plan.results.forEach((result, index) => {
+        result.errorCode =
+          'rejected' in reply
+            ? coordinatorErrorCode(reply.rejected)
+            : errorCodeOf(reply.errors[index]!, apiVersion)
       })
     }
-    const answered = plan.topics.map(({ partitions, ...topic }) => ({
+    const topicResults = plan.topics.map(({ partitions, ...topic }) => ({
       ...topic,
       partitions: [...partitions],
     }))
-    return { ...defaultOffsetCommitResponse(), topics: answered }
+    return { ...defaultOffsetCommitResponse(), topics: topicResults }
   }
 }
 
-function codeOf(error: keyof typeof ERROR_CODES, apiVersion: number): number {
-  const isHidden = error === 'GROUP_ID_NOT_FOUND' && apiVersion < GROUP_NOT_FOUND_SINCE
-  return isHidden ? ERROR_CODES.ILLEGAL_GENERATION : ERROR_CODES[error]
+function errorCodeOf(error: keyof typeof ERROR_CODES, apiVersion: number): number {
+  const needsLegacyCode = error === 'GROUP_ID_NOT_FOUND' && apiVersion < GROUP_NOT_FOUND_SINCE
+  return needsLegacyCode ? ERROR_CODES.ILLEGAL_GENERATION : ERROR_CODES[error]
 }
 
-function planOf(requested: readonly OffsetCommitRequestTopic[], byId: boolean, topics: TopicNames): Plan {
+function planCommit(
+  requested: readonly OffsetCommitRequestTopic[],
+  usesTopicIds: boolean,
+  topics: TopicResolver,
+): CommitPlan {
   const offsets: OffsetToCommit[] = []
-  const places: Place[] = []
+  const results: PartitionResult[] = []
   const planned = requested.map((topic) => {
-    const name = byId ? topics.nameOf(topic.topicId) : topic.name
+    const name = usesTopicIds ? topics.nameOf(topic.topicId) : topic.name
     const partitionCount = name === null ? 0 : topics.partitionCountOf(name)
-    const topicId = byId ? topic.topicId : name === null ? null : topics.idOf(name)
-    const missing = name === null ? ERROR_CODES.UNKNOWN_TOPIC_ID : ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+    const topicId = usesTopicIds ? topic.topicId : name === null ? null : topics.idOf(name)
+    const notFoundCode = name === null ? ERROR_CODES.UNKNOWN_TOPIC_ID : ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
     const partitions = topic.partitions.map((partition) => {
       const { partitionIndex } = partition
-      const isThere = partitionIndex >= 0 && partitionIndex < partitionCount
-      const place: Place = { partitionIndex, errorCode: missing }
-      if (name !== null && isThere) {
-        places.push(place)
+      const exists = partitionIndex >= 0 && partitionIndex < partitionCount
+      const result: PartitionResult = { partitionIndex, errorCode: notFoundCode }
+      if (name !== null && exists) {
+        results.push(result)
         offsets.push({
           topic: name,
           topicId: topicId ?? ZERO_UUID,
@@ -97,9 +111,9 @@ function planOf(requested: readonly OffsetCommitRequestTopic[], byId: boolean, t
           metadata: partition.committedMetadata ?? '',
         })
       }
-      return place
+      return result
     })
     return { name: topic.name, topicId: topic.topicId, partitions }
   })
-  return { topics: planned, offsets, places }
+  return { topics: planned, offsets, results }
 }

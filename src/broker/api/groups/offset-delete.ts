@@ -1,29 +1,31 @@
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultOffsetDeleteResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
+import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts } from './ports.ts'
-import { refusalCode } from './refusal-codes.ts'
 
-/** OffsetDelete: answers for every partition that is named, in the order of the request. */
+/** Handles OffsetDelete. Returns a result for every requested partition, in request order. */
 export function offsetDeleteHandler({
   coordinator,
   topics,
 }: Pick<GroupApiPorts, 'coordinator' | 'topics'>): Handler<'OffsetDelete'> {
   return async (request) => {
     const response = defaultOffsetDeleteResponse()
-    const isThere = (topic: string, partition: number) =>
+    const exists = (topic: string, partition: number) =>
       partition >= 0 && partition < topics.partitionCountOf(topic)
     const reply = await coordinator.submit<'delete-offsets'>({
       kind: 'delete-offsets',
       groupId: request.groupId,
       topics: request.topics.map(({ name, partitions }) => ({
         topic: name,
-        partitions: partitions.map((one) => one.partitionIndex).filter((index) => isThere(name, index)),
+        partitions: partitions
+          .map((partition) => partition.partitionIndex)
+          .filter((index) => exists(name, index)),
       })),
     })
-    if ('refused' in reply) return { ...response, errorCode: refusalCode(reply.refused) }
+    if ('rejected' in reply) return { ...response, errorCode: coordinatorErrorCode(reply.rejected) }
     if (reply.error !== 'NONE') return { ...response, errorCode: ERROR_CODES[reply.error] }
-    const answered = request.topics.map(({ name, partitions }, index) => {
+    const topicResults = request.topics.map(({ name, partitions }, index) => {
       const codes = new Map(
         reply.topics[index]!.partitions.map(({ partition, error }) => [partition, ERROR_CODES[error]]),
       )
@@ -35,6 +37,6 @@ export function offsetDeleteHandler({
         })),
       }
     })
-    return { ...response, topics: answered }
+    return { ...response, topics: topicResults }
   }
 }

@@ -3,38 +3,47 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { GroupCoordinator } from '../../coordinator/group-coordinator.ts'
 import type { ConnectionInfo } from '../../net/handler.ts'
 
-/** Topics as clients name them. */
-export interface TopicNames {
-  /** null: there is no such topic. */
+/** Looks up topics by name or ID for the offset handlers. */
+export interface TopicResolver {
+  /** Returns the topic's ID, or null if the topic does not exist. */
   idOf(name: string): Uuid | null
   nameOf(id: Uuid): string | null
-  /** 0: there is no such topic. */
+  /** Returns the topic's partition count, or 0 if the topic does not exist. */
   partitionCountOf(name: string): number
 }
 
-/** A broker as the client of a connection reaches it. */
+/** A coordinator's broker ID, and its address on the client's listener. */
 export interface CoordinatorEndpoint {
   readonly nodeId: number
   readonly host: string
   readonly port: number
 }
 
-/** Where the coordinators of one kind of key are: the leaders of the partitions of an internal topic. */
+/**
+ * Finds the coordinator of a group or transactional ID: the leader of the internal topic partition that the
+ * key maps to.
+ */
 export interface CoordinatorLocator {
-  /** Waits for the topic to be there, a second at most. */
+  /**
+   * Creates the internal topic if needed, and waits up to one second for it. Resolves to whether the topic
+   * exists.
+   */
   ensureTopic(): Promise<boolean>
-  /** null while the topic is not there. */
+  /** Returns the internal topic partition for `key`, or null if the topic does not exist yet. */
   partitionOf(key: string): number | null
-  /** null: the partition has no leader, or none that this listener reaches. */
+  /**
+   * Returns the partition's leader, or null if there is none or it has no address on the connection's
+   * listener.
+   */
   leaderOf(partition: number, connection: ConnectionInfo): CoordinatorEndpoint | null
 }
 
-/** The dependencies of the handlers of this folder. */
+/** The dependencies of the consumer group handlers. */
 export interface GroupApiPorts {
   readonly environment: Environment
   readonly coordinator: GroupCoordinator
-  readonly topics: TopicNames
+  readonly topics: TopicResolver
   readonly groupLocator: CoordinatorLocator
-  /** null: this broker coordinates no transactions. */
+  /** Finds transaction coordinators. Null if this broker does not coordinate transactions. */
   readonly transactionLocator: CoordinatorLocator | null
 }

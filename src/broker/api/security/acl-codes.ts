@@ -1,34 +1,34 @@
-import { KAFKA_RESOURCE_TYPES, OPERATIONS } from '../../../base/access.ts'
-import { PATTERN_TYPES } from '../../../security/rules/access-rule.ts'
+import { PATTERN_TYPES } from '../../../security/acl/acl-binding.ts'
+import { KAFKA_RESOURCE_TYPES, OPERATIONS } from '../../../security/model/access-control.ts'
 
-/** The number of nothing that there is. A real Kafka closes the connection on it. */
-export const UNKNOWN = 0
-/** The number for any value, in filters. */
-export const ANY = 1
+/** The UNKNOWN code of Kafka's ACL enums. Apache Kafka closes the connection if a request contains it. */
+export const ACL_CODE_UNKNOWN = 0
+/** The ANY code of Kafka's ACL enums, which matches every value in a filter. */
+export const ACL_CODE_ANY = 1
 
-/** Kafka's numbers of the values that something in a rule may have. */
-class Codes<Value extends string> {
-  readonly #first: number
+/** Maps the values of an ACL field to and from Kafka's protocol codes, which are consecutive. */
+class EnumCodes<Value extends string> {
+  readonly #firstCode: number
   readonly #values: readonly Value[]
 
-  constructor(first: number, values: readonly Value[]) {
-    this.#first = first
+  constructor(firstCode: number, values: readonly Value[]) {
+    this.#firstCode = firstCode
     this.#values = values
   }
 
-  /** `UNKNOWN` for a value that Kafka does not know. */
+  /** Returns the protocol code of `value`, or `ACL_CODE_UNKNOWN` if Kafka has no such value. */
   codeOf(value: string): number {
     const index = (this.#values as readonly string[]).indexOf(value)
-    return index < 0 ? UNKNOWN : this.#first + index
+    return index < 0 ? ACL_CODE_UNKNOWN : this.#firstCode + index
   }
 
   valueOf(code: number): Value | null {
-    return this.#values[code - this.#first] ?? null
+    return this.#values[code - this.#firstCode] ?? null
   }
 }
 
-export const RESOURCES = new Codes(2, KAFKA_RESOURCE_TYPES)
-export const PATTERNS = new Codes(3, PATTERN_TYPES)
-export const FILTER_PATTERNS = new Codes(1, ['any', 'match', ...PATTERN_TYPES] as const)
-export const ACL_OPERATIONS = new Codes(2, ['all', ...OPERATIONS] as const)
-export const ACL_PERMISSIONS = new Codes(2, ['deny', 'allow'] as const)
+export const ACL_RESOURCE_CODES = new EnumCodes(2, KAFKA_RESOURCE_TYPES)
+export const ACL_PATTERN_CODES = new EnumCodes(3, PATTERN_TYPES)
+export const ACL_FILTER_PATTERN_CODES = new EnumCodes(1, ['any', 'match', ...PATTERN_TYPES] as const)
+export const ACL_OPERATION_CODES = new EnumCodes(2, ['all', ...OPERATIONS] as const)
+export const ACL_PERMISSION_CODES = new EnumCodes(2, ['deny', 'allow'] as const)

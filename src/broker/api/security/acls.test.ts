@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryAccessStore } from '../../../../test/support/memory-access-store.ts'
-import { throughCodecs, versionsOf } from '../../../../test/support/through-codecs.ts'
+import { throughCodecs, versionsOf } from '../../../../test/support/clients/through-codecs.ts'
+import { MemoryAccessStore } from '../../../../test/support/fakes/memory-access-store.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import { RuleBook } from '../../../security/rules/rule-book.ts'
+import { AclStore } from '../../../security/acl/acl-store.ts'
 import type { Handler } from '../../net/handler.ts'
 import { type AclApi, aclHandlers } from './acls.ts'
 
@@ -28,7 +28,7 @@ const creation = {
   operation: READ,
   permissionType: ALLOW,
 }
-const everything = {
+const matchAll = {
   resourceTypeFilter: ANY,
   resourceNameFilter: null,
   patternTypeFilter: ANY,
@@ -38,11 +38,11 @@ const everything = {
   permissionType: ANY,
 }
 
-function rig() {
+function createFixture() {
   const store = new MemoryAccessStore()
-  const book = new RuleBook(store, systemEnvironment)
-  const handlers = aclHandlers({ rules: book, environment: systemEnvironment })
-  const ask = <Name extends AclApi>(
+  const aclStore = new AclStore(store, systemEnvironment)
+  const handlers = aclHandlers({ acls: aclStore, environment: systemEnvironment })
+  const sendRequest = <Name extends AclApi>(
     name: Name,
     request: OutgoingRequestOf<Name>,
     version = 3,
@@ -50,20 +50,20 @@ function rig() {
     throughCodecs(handlers[name] as Handler<Name>, name, version, request)
   return {
     store,
-    book,
-    ask,
-    /** Makes rules, and answers with the codes. */
+    aclStore,
+    sendRequest,
+    /** Creates ACLs and returns the error codes. */
     async create(...changes: readonly Partial<typeof creation>[]) {
-      const { results } = await ask('CreateAcls', {
+      const { results } = await sendRequest('CreateAcls', {
         creations: changes.map((change) => ({ ...creation, ...change })),
       })
       return results.map(({ errorCode }) => errorCode)
     },
-    /** The rules that a filter finds, as `NAME PATTERN PRINCIPAL`. */
-    async find(change: Partial<typeof everything> | { readonly [name: string]: unknown } = {}) {
-      const answer = await ask('DescribeAcls', { ...everything, ...change } as typeof everything)
-      if (answer.errorCode !== NONE) return answer.errorCode
-      return answer.resources
+    /** Returns the matching ACLs as `NAME PATTERN PRINCIPAL`, or the error code. */
+    async find(change: Partial<typeof matchAll> | { readonly [name: string]: unknown } = {}) {
+      const response = await sendRequest('DescribeAcls', { ...matchAll, ...change } as typeof matchAll)
+      if (response.errorCode !== NONE) return response.errorCode
+      return response.resources
         .flatMap(({ resourceName, patternType, acls }) =>
           acls.map(({ principal }) => `${resourceName} ${patternType} ${principal}`),
         )
@@ -72,34 +72,34 @@ function rig() {
   }
 }
 
-describe('rules of Kafka tools', () => {
-  it('are made, shown and deleted at every version', async () => {
+describe('ACL APIs', () => {
+  it('create, describe and delete ACLs at every version', async () => {
     for (const version of versionsOf('CreateAcls')) {
-      const { ask } = rig()
-      const made = await ask('CreateAcls', { creations: [creation, creation] }, version)
-      const fine = { errorCode: NONE, errorMessage: '' }
-      expect(made).toEqual({ throttleTimeMs: 0, results: [fine, fine] })
-      expect((await ask('CreateAcls', { creations: [creation] }, version)).results).toEqual([fine])
+      const { sendRequest } = createFixture()
+      const created = await sendRequest('CreateAcls', { creations: [creation, creation] }, version)
+      const success = { errorCode: NONE, errorMessage: '' }
+      expect(created).toEqual({ throttleTimeMs: 0, results: [success, success] })
+      expect((await sendRequest('CreateAcls', { creations: [creation] }, version)).results).toEqual([success])
       const { resourceType, resourceName, resourcePatternType: patternType, ...acl } = creation
-      expect(await ask('DescribeAcls', everything, version)).toEqual({
+      expect(await sendRequest('DescribeAcls', matchAll, version)).toEqual({
         throttleTimeMs: 0,
-        ...fine,
+        ...success,
         resources: [{ resourceType, resourceName, patternType, acls: [acl] }],
       })
       const deleted = { errorCode: NONE, errorMessage: null }
       const matching = { ...deleted, resourceType, resourceName, patternType, ...acl }
-      const filters = [everything, everything, { ...everything, resourceNameFilter: 'other' }]
-      expect((await ask('DeleteAcls', { filters }, version)).filterResults).toEqual([
+      const filters = [matchAll, matchAll, { ...matchAll, resourceNameFilter: 'other' }]
+      expect((await sendRequest('DeleteAcls', { filters }, version)).filterResults).toEqual([
         { ...deleted, matchingAcls: [matching] },
         { ...deleted, matchingAcls: [matching] },
         { ...deleted, matchingAcls: [] },
       ])
-      expect((await ask('DescribeAcls', everything, version)).resources).toEqual([])
+      expect((await sendRequest('DescribeAcls', matchAll, version)).resources).toEqual([])
     }
   })
 
-  it('are refused one by one where they say nothing', async () => {
-    const { create, find } = rig()
+  it('reject invalid ACLs individually', async () => {
+    const { create, find } = createFixture()
     const bad = [
       { resourceName: '' },
       { resourceType: CLUSTER },
@@ -113,9 +113,9 @@ describe('rules of Kafka tools', () => {
     expect(await find()).toEqual(['orders 3 User:alice'])
   })
 
-  it('may have any host, any kind of principal and any name', async () => {
-    const { create, find } = rig()
-    const odd = [
+  it('accept any host, principal type and resource name', async () => {
+    const { create, find } = createFixture()
+    const unusual = [
       { host: '' },
       { host: 'a|b%7C' },
       { principal: 'User:' },
@@ -123,14 +123,14 @@ describe('rules of Kafka tools', () => {
       { resourceName: 'a b/c|d' },
       { resourceType: CLUSTER, resourceName: 'kafka-cluster', resourcePatternType: PREFIXED },
     ]
-    expect(await create(...odd)).toEqual(odd.map(() => NONE))
+    expect(await create(...unusual)).toEqual(unusual.map(() => NONE))
     expect(await find({ hostFilter: 'a|b%7C' })).toEqual(['orders 3 User:alice'])
     expect(await find({ principalFilter: 'Group:a|b%' })).toEqual(['orders 3 Group:a|b%'])
     expect(await find({ resourceNameFilter: 'a b/c|d' })).toEqual(['a b/c|d 3 User:alice'])
   })
 
-  it('are found by their names, or by the names that they hold for', async () => {
-    const { create, find } = rig()
+  it('filter by exact name or by matching pattern', async () => {
+    const { create, find } = createFixture()
     await create(
       {},
       { resourceName: '*' },
@@ -159,8 +159,8 @@ describe('rules of Kafka tools', () => {
     expect(await find({ resourceTypeFilter: GROUP })).toEqual(['readers 3 User:alice'])
   })
 
-  it('are none for a filter with a number that nobody knows, and 0 is no number', async () => {
-    const { create, find } = rig()
+  it('match nothing for an unknown enum value in a filter, and reject 0', async () => {
+    const { create, find } = createFixture()
     await create({})
     for (const name of ['resourceTypeFilter', 'patternTypeFilter', 'operation', 'permissionType']) {
       expect(await find({ [name]: 99 }), name).toEqual([])
@@ -168,8 +168,8 @@ describe('rules of Kafka tools', () => {
     }
   })
 
-  it('for resources that Kafka does not know are neither shown nor deleted', async () => {
-    const { ask, book, find } = rig()
+  it('neither describe nor delete ACLs of non-Kafka resource types', async () => {
+    const { sendRequest, aclStore, find } = createFixture()
     const rule = {
       type: 'schedule',
       pattern: 'literal',
@@ -179,23 +179,23 @@ describe('rules of Kafka tools', () => {
       operation: 'all',
       permission: 'allow',
     } as const
-    await book.change([rule], true)
+    await aclStore.change([rule], true)
     expect(await find()).toEqual([])
-    await ask('DeleteAcls', { filters: [everything] })
-    expect(book.has(rule)).toBe(true)
+    await sendRequest('DeleteAcls', { filters: [matchAll] })
+    expect(aclStore.has(rule)).toBe(true)
   })
 
-  it('that are too many for one request are all left as they are', async () => {
-    const { ask, create, find } = rig()
+  it('reject a creation or deletion of too many ACLs without applying part of it', async () => {
+    const { sendRequest, create, find } = createFixture()
     const many = (count: number) =>
       Array.from({ length: count }, (_, index) => ({ resourceName: `topic-${index}` }))
     expect(new Set(await create(...many(10_001)))).toEqual(new Set([POLICY_VIOLATION]))
     expect(await find()).toEqual([])
     expect(new Set(await create(...many(10_000)))).toEqual(new Set([NONE]))
-    // Those that are there do not count.
+    // Existing ACLs do not count towards the limit.
     expect(new Set(await create(...many(10_001)))).toEqual(new Set([NONE]))
-    const few = { ...everything, resourceNameFilter: 'topic-7' }
-    const { filterResults } = await ask('DeleteAcls', { filters: [everything, few] })
+    const matchOne = { ...matchAll, resourceNameFilter: 'topic-7' }
+    const { filterResults } = await sendRequest('DeleteAcls', { filters: [matchAll, matchOne] })
     expect(filterResults.map(({ errorCode, matchingAcls }) => [errorCode, matchingAcls.length])).toEqual([
       [INVALID_REQUEST, 0],
       [NONE, 1],
@@ -203,12 +203,12 @@ describe('rules of Kafka tools', () => {
     expect(await find()).toHaveLength(10_000)
   })
 
-  it('that the cluster does not take now are to be tried again', async () => {
-    const { store, ask, create } = rig()
+  it('return a retriable error if the change cannot be stored', async () => {
+    const { store, sendRequest, create } = createFixture()
     await create({})
-    store.refusal = 'not now'
+    store.rejection = 'not now'
     expect(await create({}, { resourceName: 'new' })).toEqual([NONE, REQUEST_TIMED_OUT])
-    const { filterResults } = await ask('DeleteAcls', { filters: [everything] })
+    const { filterResults } = await sendRequest('DeleteAcls', { filters: [matchAll] })
     expect(filterResults[0]!.matchingAcls).toMatchObject([
       { errorCode: REQUEST_TIMED_OUT, errorMessage: 'not now' },
     ])

@@ -1,57 +1,66 @@
 import type { Environment } from '../../../base/environment.ts'
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type {
   DeleteAclsRequestFilter,
   DeleteAclsResponseFilterResult,
   DescribeAclsResponseResource,
 } from '../../../protocol/generated/index.ts'
-import type { AccessRule } from '../../../security/rules/access-rule.ts'
-import type { RuleBook } from '../../../security/rules/rule-book.ts'
+import type { AclBinding } from '../../../security/acl/acl-binding.ts'
+import type { AclStore } from '../../../security/acl/acl-store.ts'
 import type { HandlersFor } from '../../net/handler.ts'
-import { mapInTurns } from '../in-turns.ts'
-import { ACL_OPERATIONS, ACL_PERMISSIONS, PATTERNS, RESOURCES } from './acl-codes.ts'
-import { type AclOutcome, filterOf, invalid, ruleOf } from './acl-requests.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
+import {
+  ACL_OPERATION_CODES,
+  ACL_PATTERN_CODES,
+  ACL_PERMISSION_CODES,
+  ACL_RESOURCE_CODES,
+} from './acl-codes.ts'
+import { type AclOutcome, invalidAclRequest, parseAclCreation, parseAclFilter } from './acl-requests.ts'
 
-/** The APIs of access rules. */
+/** The Kafka APIs that manage ACLs. */
 export type AclApi = 'DescribeAcls' | 'CreateAcls' | 'DeleteAcls'
 
 export interface AclPorts {
-  /** The rules by which this broker goes; null: it goes by none. */
-  readonly rules: RuleBook | null
+  /** The ACLs that this broker enforces, or null if no authorizer is configured. */
+  readonly acls: AclStore | null
   readonly environment: Environment
 }
 
-/** The most rules that one request makes or takes away. */
+/** The maximum number of ACLs that one request may create or delete. */
 const CHANGES_MAX = 10_000
 
-const FINE: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: '' }
+const SUCCESS: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: '' }
 /** In DeleteAcls, unlike the other two APIs, Kafka reports success with a null message. */
-const DELETED: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: null }
+const DELETE_SUCCESS: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: null }
 const DISABLED: AclOutcome = {
   errorCode: ERROR_CODES.SECURITY_DISABLED,
   errorMessage: 'No authorizer is configured on this broker',
 }
 
 /**
- * The handlers of access rules (ACLs). They neither show nor take rules for resources that Kafka does not know. Without an authorizer
- * nothing is listed, kept or dropped, and tools go on.
+ * Creates the ACL handlers. They neither list nor accept ACLs for resource types that Kafka does not have.
+ * Without an authorizer, they return SECURITY_DISABLED and change nothing, which tools tolerate.
  */
-export function aclHandlers({ rules, environment }: AclPorts): HandlersFor<AclApi> {
-  if (rules === null) return DISABLED_HANDLERS
+export function aclHandlers({ acls, environment }: AclPorts): HandlersFor<AclApi> {
+  if (acls === null) return DISABLED_HANDLERS
   return {
     DescribeAcls: async (request) => {
-      const filter = filterOf(request)
+      const filter = parseAclFilter(request)
       if ('errorCode' in filter) return { throttleTimeMs: 0, ...filter, resources: [] }
-      const found = (await rules.find(filter, Number.POSITIVE_INFINITY)) ?? []
-      return { throttleTimeMs: 0, ...FINE, resources: await resourcesOf(found, new Turn(environment)) }
+      const found = (await acls.find(filter, Number.POSITIVE_INFINITY)) ?? []
+      return {
+        throttleTimeMs: 0,
+        ...SUCCESS,
+        resources: await groupByResource(found, new TimeSlice(environment)),
+      }
     },
     CreateAcls: async ({ creations }) => {
-      const wanted = await mapInTurns(new Turn(environment), creations, ruleOf)
-      return { throttleTimeMs: 0, results: await create(rules, wanted) }
+      const requested = await mapTimeSliced(new TimeSlice(environment), creations, parseAclCreation)
+      return { throttleTimeMs: 0, results: await createAcls(acls, requested) }
     },
     DeleteAcls: async ({ filters }) => {
-      const filterResults = await remove(rules, filters, new Turn(environment))
+      const filterResults = await deleteAcls(acls, filters, new TimeSlice(environment))
       return { throttleTimeMs: 0, filterResults }
     },
   }
@@ -66,82 +75,91 @@ const DISABLED_HANDLERS: HandlersFor<AclApi> = {
   }),
 }
 
-/** Makes the rules that are not there yet. */
-async function create(rules: RuleBook, wanted: readonly (AccessRule | AclOutcome)[]): Promise<AclOutcome[]> {
-  const missing = wanted.filter((one) => !('errorCode' in one || rules.has(one))) as AccessRule[]
+/** Creates the requested ACLs that do not exist yet. Resolves to one outcome per entry. */
+async function createAcls(
+  acls: AclStore,
+  requested: readonly (AclBinding | AclOutcome)[],
+): Promise<AclOutcome[]> {
+  const missing = requested.filter((entry) => !('errorCode' in entry || acls.has(entry))) as AclBinding[]
   if (missing.length > CHANGES_MAX) {
     const errorMessage = `A request can create at most ${CHANGES_MAX} ACLs`
-    return wanted.map(() => ({ errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage }))
+    return requested.map(() => ({ errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage }))
   }
-  const refusals = await rules.change(missing, true)
-  const outcomes = new Map(missing.map((rule, index) => [rule, failureOf(refusals[index]) ?? FINE]))
-  return wanted.map((one) => ('errorCode' in one ? one : (outcomes.get(one) ?? FINE)))
+  const rejections = await acls.change(missing, true)
+  const outcomes = new Map(missing.map((acl, index) => [acl, failureOf(rejections[index]) ?? SUCCESS]))
+  return requested.map((entry) => ('errorCode' in entry ? entry : (outcomes.get(entry) ?? SUCCESS)))
 }
 
-/** Takes away the rules that each filter means. A filter that means too many takes none. */
-async function remove(
-  rules: RuleBook,
+/**
+ * Deletes the ACLs that match each filter. A filter that would exceed the request's `CHANGES_MAX` deletes
+ * nothing.
+ */
+async function deleteAcls(
+  acls: AclStore,
   filters: readonly DeleteAclsRequestFilter[],
-  turn: Turn,
+  timeSlice: TimeSlice,
 ): Promise<DeleteAclsResponseFilterResult[]> {
-  let room = CHANGES_MAX
-  const found: (readonly AccessRule[] | AclOutcome)[] = []
-  for (const one of filters) {
-    const filter = filterOf(one)
-    const meant = 'errorCode' in filter ? filter : await rules.find(filter, room)
-    found.push(meant ?? invalid(`A request can delete at most ${CHANGES_MAX} ACLs`))
-    if (meant !== null && !('errorCode' in meant)) room -= meant.length
-    if (turn.isOver) await turn.next()
+  let remaining = CHANGES_MAX
+  const found: (readonly AclBinding[] | AclOutcome)[] = []
+  for (const entry of filters) {
+    const filter = parseAclFilter(entry)
+    const matches = 'errorCode' in filter ? filter : await acls.find(filter, remaining)
+    found.push(matches ?? invalidAclRequest(`A request can delete at most ${CHANGES_MAX} ACLs`))
+    if (matches !== null && !('errorCode' in matches)) remaining -= matches.length
+    if (timeSlice.isExpired) await timeSlice.next()
   }
-  const refusals = await rules.change(
-    found.flatMap((one) => ('errorCode' in one ? [] : one)),
+  const rejections = await acls.change(
+    found.flatMap((entry) => ('errorCode' in entry ? [] : entry)),
     false,
   )
   let index = 0
-  return mapInTurns(turn, found, (one) => {
-    if ('errorCode' in one) return { ...one, matchingAcls: [] }
-    const matchingAcls = one.map((rule) => ({
-      ...(failureOf(refusals[index++]) ?? DELETED),
-      ...patternOf(rule),
-      ...entryOf(rule),
+  return mapTimeSliced(timeSlice, found, (entry) => {
+    if ('errorCode' in entry) return { ...entry, matchingAcls: [] }
+    const matchingAcls = entry.map((acl) => ({
+      ...(failureOf(rejections[index++]) ?? DELETE_SUCCESS),
+      ...patternOf(acl),
+      ...entryOf(acl),
     }))
-    return { ...DELETED, matchingAcls }
+    return { ...DELETE_SUCCESS, matchingAcls }
   })
 }
 
-/** The retriable error for a change that was rejected with this message, or null if the change succeeded. */
-function failureOf(refusal: string | null | undefined): AclOutcome | null {
-  return refusal ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: refusal } : null
+/**
+ * Returns the retriable error for an ACL change that was rejected with this message, or null if the change
+ * succeeded.
+ */
+function failureOf(rejection: string | null | undefined): AclOutcome | null {
+  return rejection ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: rejection } : null
 }
 
-/** The rules by their patterns. */
-async function resourcesOf(
-  rules: readonly AccessRule[],
-  turn: Turn,
+/** Groups ACLs by resource pattern for a DescribeAcls response. */
+async function groupByResource(
+  acls: readonly AclBinding[],
+  timeSlice: TimeSlice,
 ): Promise<DescribeAclsResponseResource[]> {
   const resources = new Map<string, DescribeAclsResponseResource>()
-  await mapInTurns(turn, rules, (rule) => {
-    const key = `${rule.type}|${rule.pattern}|${rule.name}`
-    const resource = resources.get(key) ?? { ...patternOf(rule), acls: [] }
+  await mapTimeSliced(timeSlice, acls, (acl) => {
+    const key = `${acl.type}|${acl.pattern}|${acl.name}`
+    const resource = resources.get(key) ?? { ...patternOf(acl), acls: [] }
     resources.set(key, resource)
-    resource.acls.push(entryOf(rule))
+    resource.acls.push(entryOf(acl))
   })
   return [...resources.values()]
 }
 
-function patternOf({ type, pattern, name }: AccessRule) {
+function patternOf({ type, pattern, name }: AclBinding) {
   return {
-    resourceType: RESOURCES.codeOf(type),
+    resourceType: ACL_RESOURCE_CODES.codeOf(type),
     resourceName: name,
-    patternType: PATTERNS.codeOf(pattern),
+    patternType: ACL_PATTERN_CODES.codeOf(pattern),
   }
 }
 
-function entryOf({ principal, host, operation, permission }: AccessRule) {
+function entryOf({ principal, host, operation, permission }: AclBinding) {
   return {
     principal,
     host,
-    operation: ACL_OPERATIONS.codeOf(operation),
-    permissionType: ACL_PERMISSIONS.codeOf(permission),
+    operation: ACL_OPERATION_CODES.codeOf(operation),
+    permissionType: ACL_PERMISSION_CODES.codeOf(permission),
   }
 }

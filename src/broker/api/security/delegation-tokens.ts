@@ -1,6 +1,5 @@
-import { ANONYMOUS, type Authorizer } from '../../../base/access.ts'
 import type { Environment } from '../../../base/environment.ts'
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
@@ -8,44 +7,45 @@ import {
   type DescribeDelegationTokenResponseToken,
   defaultCreateDelegationTokenResponse,
 } from '../../../protocol/generated/index.ts'
-import type { DelegationTokens, TokenRefusal } from '../../../security/tokens/delegation-tokens.ts'
+import { ANONYMOUS, type Authorizer } from '../../../security/model/access-control.ts'
+import type { DelegationTokens, TokenRejection } from '../../../security/tokens/delegation-tokens.ts'
 import type { DelegationToken } from '../../../security/tokens/token-entry.ts'
 import type { ConnectionInfo, Handler, HandlersFor } from '../../net/handler.ts'
-import { mapInTurns } from '../in-turns.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
 
-/** The APIs of delegation tokens. */
+/** The Kafka APIs that manage delegation tokens. */
 export type DelegationTokenApi =
   | 'CreateDelegationToken'
   | 'RenewDelegationToken'
   | 'ExpireDelegationToken'
   | 'DescribeDelegationToken'
 
-/** The ports of these handlers. */
+/** The dependencies of the delegation token handlers. */
 export interface DelegationTokenPorts {
-  /** null: the broker has no secret to make them with. */
+  /** The delegation token store, or null if delegation.token.secret.key is not set. */
   readonly tokens: DelegationTokens | null
   readonly authorizer: Authorizer
   readonly environment: Environment
 }
 
-const CODE_OF: { readonly [Refusal in TokenRefusal]: number } = {
+const ERROR_CODE_BY_REJECTION: { readonly [Reason in TokenRejection]: number } = {
   unknown: ERROR_CODES.DELEGATION_TOKEN_NOT_FOUND,
   expired: ERROR_CODES.DELEGATION_TOKEN_EXPIRED,
-  'not-theirs': ERROR_CODES.DELEGATION_TOKEN_OWNER_MISMATCH,
+  'owner-mismatch': ERROR_CODES.DELEGATION_TOKEN_OWNER_MISMATCH,
   'too-many': ERROR_CODES.POLICY_VIOLATION,
   unavailable: ERROR_CODES.REQUEST_TIMED_OUT,
 }
 
-const NEVER = -1
-const USER = 'User'
-/** First version in which a token may be asked for on behalf of somebody else (KIP-373). */
+const NO_TIMESTAMP = -1
+const USER_PRINCIPAL_TYPE = 'User'
+/** The first API version in which a token can be requested on behalf of another user (KIP-373). */
 const REQUESTER_SINCE = 3
-/** More renewers than these are no list of people. */
+/** The maximum number of renewers of one delegation token. */
 const RENEWERS_MAX = 100
 
 /**
- * The handlers of delegation tokens (KIP-48). As in Kafka neither a client that has not said who it is gets one, nor one that has said so by
- * such a token.
+ * Creates the delegation token handlers (KIP-48). As in Kafka, they reject unauthenticated clients and
+ * clients that authenticated with a delegation token.
  */
 export function delegationTokenHandlers(ports: DelegationTokenPorts): HandlersFor<DelegationTokenApi> {
   return {
@@ -62,28 +62,28 @@ function createHandler(ports: DelegationTokenPorts): Handler<'CreateDelegationTo
   return async (request, { apiVersion, connection }) => {
     const requester = connection.principal.name
     const owner = request.ownerPrincipalName || requester
-    const created = await create(ports, request, connection, owner)
-    const withRequester = apiVersion >= REQUESTER_SINCE
+    const created = await createToken(ports, request, connection, owner)
+    const hasRequester = apiVersion >= REQUESTER_SINCE
     const users = {
-      principalType: USER,
+      principalType: USER_PRINCIPAL_TYPE,
       principalName: owner,
-      tokenRequesterPrincipalType: withRequester ? USER : '',
-      tokenRequesterPrincipalName: withRequester ? requester : '',
+      tokenRequesterPrincipalType: hasRequester ? USER_PRINCIPAL_TYPE : '',
+      tokenRequesterPrincipalName: hasRequester ? requester : '',
     }
-    const answer = { ...defaultCreateDelegationTokenResponse(), ...users }
+    const response = { ...defaultCreateDelegationTokenResponse(), ...users }
     if (typeof created === 'number')
       return {
-        ...answer,
+        ...response,
         errorCode: created,
-        issueTimestampMs: NEVER,
-        expiryTimestampMs: NEVER,
-        maxTimestampMs: NEVER,
+        issueTimestampMs: NO_TIMESTAMP,
+        expiryTimestampMs: NO_TIMESTAMP,
+        maxTimestampMs: NO_TIMESTAMP,
       }
     return {
-      ...answer,
+      ...response,
       issueTimestampMs: created.issuedMs,
       expiryTimestampMs: created.expiresMs,
-      maxTimestampMs: created.endsMs,
+      maxTimestampMs: created.maxTimestampMs,
       tokenId: created.id,
       hmac: ports.tokens!.hmacOf(created.id),
     }
@@ -95,94 +95,107 @@ function describeHandler({
   authorizer,
   environment,
 }: DelegationTokenPorts): Handler<'DescribeDelegationToken'> {
-  const { silent = authorizer } = authorizer
+  const { unaudited = authorizer } = authorizer
   return async ({ owners }, { apiVersion, connection }) => {
-    const open = usable(tokens, connection)
-    if (typeof open === 'number') return { errorCode: open, tokens: [], throttleTimeMs: 0 }
-    const users = owners?.filter(({ principalType }) => principalType === USER)
-    const asked = users === undefined ? null : new Set(users.map(({ principalName }) => principalName))
-    const isShown = (token: DelegationToken): boolean => {
+    const tokenStore = tokenStoreOrError(tokens, connection)
+    if (typeof tokenStore === 'number') return { errorCode: tokenStore, tokens: [], throttleTimeMs: 0 }
+    const users = owners?.filter(({ principalType }) => principalType === USER_PRINCIPAL_TYPE)
+    const requestedOwners =
+      users === undefined ? null : new Set(users.map(({ principalName }) => principalName))
+    const isVisible = (token: DelegationToken): boolean => {
       const users = [token.owner, token.requester, ...token.renewers]
-      if (asked !== null && !users.some((user) => asked.has(user))) return false
+      if (requestedOwners !== null && !users.some((user) => requestedOwners.has(user))) return false
       return (
         users.includes(connection.principal.name) ||
-        silent.allows(connection, 'describe', 'delegation-token', token.id) ||
-        silent.allows(connection, 'describe-tokens', 'user', `${USER}:${token.owner}`)
+        unaudited.allows(connection, 'describe', 'delegation-token', token.id) ||
+        unaudited.allows(connection, 'describe-tokens', 'user', `${USER_PRINCIPAL_TYPE}:${token.owner}`)
       )
     }
-    const all = asked?.size === 0 ? [] : open.all()
-    const shown = await mapInTurns(new Turn(environment), all, (token) =>
-      isShown(token) ? [described(token, open.hmacOf(token.id), apiVersion)] : [],
+    const candidates = requestedOwners?.size === 0 ? [] : tokenStore.all()
+    const visible = await mapTimeSliced(new TimeSlice(environment), candidates, (token) =>
+      isVisible(token) ? [describeToken(token, tokenStore.hmacOf(token.id), apiVersion)] : [],
     )
-    return { errorCode: ERROR_CODES.NONE, tokens: shown.flat(), throttleTimeMs: 0 }
+    return { errorCode: ERROR_CODES.NONE, tokens: visible.flat(), throttleTimeMs: 0 }
   }
 }
 
 async function changeExpiry(
   ports: DelegationTokenPorts,
   connection: ConnectionInfo,
-  change: (tokens: DelegationTokens, user: string) => Promise<number | TokenRefusal>,
+  change: (tokens: DelegationTokens, user: string) => Promise<number | TokenRejection>,
 ): Promise<ResponseOf<'RenewDelegationToken'>> {
-  const open = usable(ports.tokens, connection)
-  if (typeof open === 'number') return { errorCode: open, expiryTimestampMs: NEVER, throttleTimeMs: 0 }
-  const outcome = await change(open, connection.principal.name)
-  const isRefused = typeof outcome === 'string'
+  const tokenStore = tokenStoreOrError(ports.tokens, connection)
+  if (typeof tokenStore === 'number')
+    return { errorCode: tokenStore, expiryTimestampMs: NO_TIMESTAMP, throttleTimeMs: 0 }
+  const outcome = await change(tokenStore, connection.principal.name)
+  const isRejected = typeof outcome === 'string'
   return {
-    errorCode: isRefused ? CODE_OF[outcome] : ERROR_CODES.NONE,
-    expiryTimestampMs: isRefused ? NEVER : outcome,
+    errorCode: isRejected ? ERROR_CODE_BY_REJECTION[outcome] : ERROR_CODES.NONE,
+    expiryTimestampMs: isRejected ? NO_TIMESTAMP : outcome,
     throttleTimeMs: 0,
   }
 }
 
-/** The tokens, if this client may ask about them, else an error code. One that was let in as a user who is deleted by now would come back by a new token. */
-function usable(
+/**
+ * Returns the token store if this client may use the delegation token APIs, or else a Kafka error code. A
+ * user who was deleted after authenticating is rejected, because a new token would restore that user's
+ * access.
+ */
+function tokenStoreOrError(
   tokens: DelegationTokens | null,
-  { principal, isByToken }: ConnectionInfo,
+  { principal, isTokenAuthenticated }: ConnectionInfo,
 ): DelegationTokens | number {
-  if (principal === ANONYMOUS || isByToken || principal.isOver?.() === true)
+  if (principal === ANONYMOUS || isTokenAuthenticated || principal.isRevoked?.() === true)
     return ERROR_CODES.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
   return tokens ?? ERROR_CODES.DELEGATION_TOKEN_AUTH_DISABLED
 }
 
-async function create(
+async function createToken(
   { tokens, authorizer }: DelegationTokenPorts,
   { ownerPrincipalType, renewers, maxLifetimeMs }: CreateDelegationTokenRequest,
   connection: ConnectionInfo,
   owner: string,
 ): Promise<DelegationToken | number> {
-  const open = usable(tokens, connection)
-  if (typeof open === 'number' && open !== ERROR_CODES.DELEGATION_TOKEN_AUTH_DISABLED) return open
+  const tokenStore = tokenStoreOrError(tokens, connection)
+  if (typeof tokenStore === 'number' && tokenStore !== ERROR_CODES.DELEGATION_TOKEN_AUTH_DISABLED)
+    return tokenStore
   const requester = connection.principal.name
-  if (owner !== requester && !authorizer.allows(connection, 'create-tokens', 'user', `${USER}:${owner}`))
+  if (
+    owner !== requester &&
+    !authorizer.allows(connection, 'create-tokens', 'user', `${USER_PRINCIPAL_TYPE}:${owner}`)
+  )
     return ERROR_CODES.DELEGATION_TOKEN_AUTHORIZATION_FAILED
-  const types = [ownerPrincipalType || USER, ...renewers.map(({ principalType }) => principalType)]
-  if (types.some((type) => type !== USER)) return ERROR_CODES.INVALID_PRINCIPAL_TYPE
-  if (typeof open === 'number') return open
+  const types = [
+    ownerPrincipalType || USER_PRINCIPAL_TYPE,
+    ...renewers.map(({ principalType }) => principalType),
+  ]
+  if (types.some((type) => type !== USER_PRINCIPAL_TYPE)) return ERROR_CODES.INVALID_PRINCIPAL_TYPE
+  if (typeof tokenStore === 'number') return tokenStore
   if (renewers.length > RENEWERS_MAX) return ERROR_CODES.POLICY_VIOLATION
   const names = renewers.map(({ principalName }) => principalName)
-  const created = await open.create(
+  const created = await tokenStore.create(
     { owner, requester, renewers: names, lifetimeMs: maxLifetimeMs },
     connection.principal,
   )
-  return typeof created === 'string' ? CODE_OF[created] : created
+  return typeof created === 'string' ? ERROR_CODE_BY_REJECTION[created] : created
 }
 
-function described(
+function describeToken(
   token: DelegationToken,
   hmac: Buffer,
   apiVersion: number,
 ): DescribeDelegationTokenResponseToken {
-  const withRequester = apiVersion >= REQUESTER_SINCE
+  const hasRequester = apiVersion >= REQUESTER_SINCE
   return {
-    principalType: USER,
+    principalType: USER_PRINCIPAL_TYPE,
     principalName: token.owner,
-    tokenRequesterPrincipalType: withRequester ? USER : '',
-    tokenRequesterPrincipalName: withRequester ? token.requester : '',
+    tokenRequesterPrincipalType: hasRequester ? USER_PRINCIPAL_TYPE : '',
+    tokenRequesterPrincipalName: hasRequester ? token.requester : '',
     issueTimestamp: token.issuedMs,
     expiryTimestamp: token.expiresMs,
-    maxTimestamp: token.endsMs,
+    maxTimestamp: token.maxTimestampMs,
     tokenId: token.id,
     hmac,
-    renewers: token.renewers.map((principalName) => ({ principalType: USER, principalName })),
+    renewers: token.renewers.map((principalName) => ({ principalType: USER_PRINCIPAL_TYPE, principalName })),
   }
 }

@@ -8,13 +8,13 @@ import {
 import { type SaslApi, saslHandlers } from './sasl.ts'
 import { type ScramUserApi, type ScramUserPorts, scramUserHandlers } from './scram-users.ts'
 
-/** The APIs of this folder. */
+/** The Kafka APIs for ACLs, delegation tokens, SASL and SCRAM credentials. */
 export type SecurityApi = AclApi | DelegationTokenApi | SaslApi | ScramUserApi
 
-/** The parts of the broker that these handlers ask. */
+/** The dependencies of the security handlers. */
 type SecurityPorts = AclPorts & DelegationTokenPorts & ScramUserPorts
 
-/** The handlers of who somebody is, and of what they may do. */
+/** Creates the handlers of the APIs that manage authentication and authorization. */
 export function securityHandlers(ports: SecurityPorts): HandlersFor<SecurityApi> {
   return {
     ...aclHandlers(ports),

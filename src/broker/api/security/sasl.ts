@@ -1,12 +1,15 @@
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 
-/** The APIs by which a client says who it is. */
+/** The Kafka APIs for SASL authentication. */
 export type SaslApi = 'SaslHandshake' | 'SaslAuthenticate'
 
 const errorCode = ERROR_CODES.ILLEGAL_SASL_STATE
 
-/** The handlers of SASL: a client hears that there is nothing to authenticate with here, and may go on without. */
+/**
+ * The SASL handlers for listeners without SASL. They return ILLEGAL_SASL_STATE, and the client may continue
+ * without authenticating.
+ */
 export const saslHandlers: HandlersFor<SaslApi> = {
   SaslHandshake: () => ({ errorCode, mechanisms: [] }),
   SaslAuthenticate: () => ({

@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { MemoryAccessStore } from '../../../../test/support/memory-access-store.ts'
-import { scramKeys } from '../../../../test/support/scram-user.ts'
-import { throughCodecs } from '../../../../test/support/through-codecs.ts'
+import { throughCodecs } from '../../../../test/support/clients/through-codecs.ts'
+import { scramKeys } from '../../../../test/support/data/scram-keys.ts'
+import { MemoryAccessStore } from '../../../../test/support/fakes/memory-access-store.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { saltPassword } from '../../../protocol/scram/keys.ts'
-import { PasswordChecks } from '../../../security/users/password-checks.ts'
+import { PasswordVerifier } from '../../../security/users/password-verifier.ts'
 import { UserAccounts } from '../../../security/users/user-accounts.ts'
 import { scramUserHandlers } from './scram-users.ts'
 
@@ -28,7 +28,7 @@ beforeEach(async () => {
   store = new MemoryAccessStore()
   accounts = new UserAccounts(
     store,
-    new PasswordChecks(Buffer.alloc(32)),
+    new PasswordVerifier(Buffer.alloc(32)),
     () => Buffer.alloc(32),
     Buffer.alloc,
   )
@@ -38,10 +38,10 @@ beforeEach(async () => {
 function describeUsers(
   ...names: string[]
 ): Promise<IncomingResponseOf<'DescribeUserScramCredentials'>['results']> {
-  return describeThem(names.map((name) => ({ name })))
+  return describeCredentials(names.map((name) => ({ name })))
 }
 
-async function describeThem(
+async function describeCredentials(
   users: { readonly name: string }[] | null,
 ): Promise<IncomingResponseOf<'DescribeUserScramCredentials'>['results']> {
   const handlers = scramUserHandlers({ accounts, environment: new ManualEnvironment() })
@@ -56,8 +56,8 @@ async function alter(
 ): Promise<(readonly [string, number])[]> {
   const handlers = scramUserHandlers({ accounts, environment: new ManualEnvironment() })
   const name = 'AlterUserScramCredentials'
-  const whole = { deletions: [], upsertions: [], ...request }
-  const { results } = await throughCodecs(handlers[name], name, 0, whole)
+  const fullRequest = { deletions: [], upsertions: [], ...request }
+  const { results } = await throughCodecs(handlers[name], name, 0, fullRequest)
   return results.map(({ user, errorCode }) => [user, errorCode])
 }
 
@@ -65,12 +65,12 @@ function upsertion(name: string, change: object = {}) {
   return { name, mechanism: 1, iterations: 4096, salt: SALT, saltedPassword: Buffer.from('p'), ...change }
 }
 
-describe('users with passwords', () => {
-  it('are told with their mechanisms and iterations, and nothing of their keys', async () => {
+describe('SCRAM credential APIs', () => {
+  it('describe mechanisms and iterations, but never keys', async () => {
     const credentialInfos = [{ mechanism: 1, iterations: 4096 }]
     const alice = { user: 'alice', errorCode: NONE, errorMessage: null, credentialInfos }
-    expect(await describeThem(null)).toEqual([alice])
-    expect(await describeThem([])).toEqual([alice])
+    expect(await describeCredentials(null)).toEqual([alice])
+    expect(await describeCredentials([])).toEqual([alice])
     const results = await describeUsers('bob', 'alice', 'bob', 'carol', '')
     expect(results.map(({ user, errorCode }) => [user, errorCode])).toEqual([
       ['bob', DUPLICATE_RESOURCE],
@@ -80,26 +80,26 @@ describe('users with passwords', () => {
     ])
   })
 
-  it('are made and changed by a hashed password, by which they then log in', async () => {
+  it('create a user who can authenticate from a salted password', async () => {
     const saltedPassword = await saltPassword('SCRAM-SHA-512', 'new', SALT, 8192)
     const strong = { mechanism: 2, iterations: 8192, saltedPassword }
     expect(await alter({ upsertions: [upsertion('bob', strong)] })).toEqual([['bob', NONE]])
-    expect(await accounts.isPassword('bob', 'new', 'host')).toBe(true)
+    expect(await accounts.verifyPassword('bob', 'new', 'host')).toBe(true)
     const [bob] = await describeUsers('bob')
     expect(bob!.credentialInfos).toEqual([{ mechanism: 2, iterations: 8192 }])
   })
 
-  it('are deleted one mechanism after the other', async () => {
+  it('delete credentials per mechanism', async () => {
     await alter({ upsertions: [upsertion('alice', { mechanism: 2 })] })
     const deletion = (mechanism: number) => ({ deletions: [{ name: 'alice', mechanism }] })
     expect(await alter(deletion(1))).toEqual([['alice', NONE]])
     expect(await alter(deletion(1))).toEqual([['alice', RESOURCE_NOT_FOUND]])
     expect((await describeUsers('alice'))[0]!.credentialInfos).toEqual([{ mechanism: 2, iterations: 4096 }])
     expect(await alter(deletion(2))).toEqual([['alice', NONE]])
-    expect(await describeThem(null)).toEqual([])
+    expect(await describeCredentials(null)).toEqual([])
   })
 
-  it('are refused for what is wrong with them, once each, while others are changed', async () => {
+  it('return one error per invalid user and apply the valid changes', async () => {
     const results = await alter({
       deletions: [
         { name: 'gone', mechanism: 1 },
@@ -133,12 +133,12 @@ describe('users with passwords', () => {
     expect([...accounts.names()]).toEqual(['alice', 'fine'])
   })
 
-  it('hear it when the metadata do not take them', async () => {
-    store.refusal = 'no room'
+  it('return POLICY_VIOLATION if the store rejects the change', async () => {
+    store.rejection = 'no room'
     expect(await alter({ upsertions: [upsertion('bob')] })).toEqual([['bob', POLICY_VIOLATION]])
   })
 
-  it('have an answer with a name of any length', async () => {
+  it('truncate a long user name in the error message', async () => {
     const [result] = await describeUsers('n'.repeat(32_767))
     expect(result!.errorMessage!.length).toBeLessThan(300)
   })

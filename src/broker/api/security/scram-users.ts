@@ -1,54 +1,60 @@
 import type { Environment } from '../../../base/environment.ts'
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type {
   AlterUserScramCredentialsRequestDeletion,
   AlterUserScramCredentialsRequestUpsertion,
 } from '../../../protocol/generated/index.ts'
 import {
-  ITERATIONS_MIN,
+  deriveScramKeys,
+  SCRAM_ITERATIONS_MIN,
   SCRAM_MECHANISMS,
   type ScramKeys,
   type ScramMechanism,
-  scramKeysOf,
 } from '../../../protocol/scram/keys.ts'
 import type { Handler, HandlersFor } from '../../net/handler.ts'
-import { mapInTurns } from '../in-turns.ts'
-import { quoted } from '../quoted.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
+import { truncateForMessage } from '../truncate-for-message.ts'
 
-/** The APIs of users with SCRAM passwords (KIP-554). */
+/** The Kafka APIs that manage SCRAM credentials (KIP-554). */
 export type ScramUserApi = 'DescribeUserScramCredentials' | 'AlterUserScramCredentials'
 
-/** New keys of one user for one mechanism; null takes them away. */
-interface KeysChange {
+/** A user's new SCRAM keys, by mechanism. Null keys delete the credential. */
+interface CredentialChange {
   readonly user: string
   readonly keys: readonly (readonly [ScramMechanism, ScramKeys | null])[]
 }
 
-/** The users of the cluster, as far as these handlers ask. */
+/** The cluster's SCRAM credential store, as needed by the SCRAM handlers. */
 interface ScramAccounts {
   names(): Iterable<string>
-  /** null: the user has none for this mechanism. */
+  /** Returns the user's SCRAM keys, or null if the user has none for this mechanism. */
   keysOf(user: string, mechanism: ScramMechanism): ScramKeys | null
-  /** Makes the changes, each by itself: null for each that was made, else why not. */
-  change(changes: readonly KeysChange[]): Promise<readonly (string | null)[]>
+  /**
+   * Applies each change independently. Resolves to one entry per change: null on success, or else an error
+   * message.
+   */
+  change(changes: readonly CredentialChange[]): Promise<readonly (string | null)[]>
 }
 
-/** The dependencies of these handlers. */
+/** The dependencies of the SCRAM credential handlers. */
 export interface ScramUserPorts {
   readonly accounts: ScramAccounts
   readonly environment: Environment
 }
 
-interface Fault {
+interface CredentialError {
   readonly errorCode: number
   readonly errorMessage: string
 }
 
-/** Most times that Kafka 4.3 lets a password be hashed. */
+/** The maximum SCRAM iteration count, as in Kafka 4.3. */
 const ITERATIONS_MAX = 16_384
 
-/** The handlers of users, whose keys are in the metadata. Passwords come hashed, and no answer has anything of them. */
+/**
+ * Creates the handlers for SCRAM credentials, which are stored in the cluster metadata. Clients send salted
+ * password hashes, and responses contain nothing derived from a password.
+ */
 export function scramUserHandlers(ports: ScramUserPorts): HandlersFor<ScramUserApi> {
   return {
     DescribeUserScramCredentials: describeHandler(ports),
@@ -61,10 +67,15 @@ function describeHandler({ accounts, environment }: ScramUserPorts): Handler<'De
     const counts = new Map<string, number>()
     for (const { name } of users ?? []) counts.set(name, (counts.get(name) ?? 0) + 1)
     if (counts.size === 0) for (const name of accounts.names()) counts.set(name, 1)
-    const results = await mapInTurns(new Turn(environment), counts, ([user, count]) => {
+    const results = await mapTimeSliced(new TimeSlice(environment), counts, ([user, count]) => {
       const credentialInfos = count > 1 ? [] : credentialsOf(accounts, user)
-      const fault = count > 1 ? askedTwice(user) : credentialInfos.length === 0 ? noSuchUser(user) : null
-      return { user, errorCode: ERROR_CODES.NONE, errorMessage: null, ...fault, credentialInfos }
+      const error =
+        count > 1
+          ? duplicateUserError(user)
+          : credentialInfos.length === 0
+            ? credentialNotFoundError(user)
+            : null
+      return { user, errorCode: ERROR_CODES.NONE, errorMessage: null, ...error, credentialInfos }
     })
     return { throttleTimeMs: 0, errorCode: ERROR_CODES.NONE, errorMessage: null, results }
   }
@@ -82,22 +93,27 @@ function credentialsOf(
 
 function alterHandler({ accounts, environment }: ScramUserPorts): Handler<'AlterUserScramCredentials'> {
   return async ({ deletions, upsertions }) => {
-    const looked = new Map<string, Fault | KeysChange>()
-    const look = (name: string, change: () => Fault | KeysChange): void => {
-      const before = looked.get(name)
-      if (before === undefined) looked.set(name, change())
-      else if (!('errorCode' in before)) looked.set(name, alteredTwice(name))
+    const changesByUser = new Map<string, CredentialError | CredentialChange>()
+    const addChange = (name: string, change: () => CredentialError | CredentialChange): void => {
+      const existing = changesByUser.get(name)
+      if (existing === undefined) changesByUser.set(name, change())
+      else if (!('errorCode' in existing)) changesByUser.set(name, duplicateChangeError(name))
     }
-    const turn = new Turn(environment)
-    await mapInTurns(turn, deletions, (deletion) => look(deletion.name, () => deletionOf(accounts, deletion)))
-    await mapInTurns(turn, upsertions, (upsertion) => look(upsertion.name, () => upsertionOf(upsertion)))
-    const changes = [...looked.values()].flatMap((change) => ('errorCode' in change ? [] : [change]))
-    const refusals = changes.length === 0 ? [] : await accounts.change(changes)
+    const timeSlice = new TimeSlice(environment)
+    await mapTimeSliced(timeSlice, deletions, (deletion) =>
+      addChange(deletion.name, () => deletionOf(accounts, deletion)),
+    )
+    await mapTimeSliced(timeSlice, upsertions, (upsertion) =>
+      addChange(upsertion.name, () => upsertionOf(upsertion)),
+    )
+    const changes = [...changesByUser.values()].flatMap((change) => ('errorCode' in change ? [] : [change]))
+    const rejections = changes.length === 0 ? [] : await accounts.change(changes)
     for (const [index, { user }] of changes.entries()) {
-      const errorMessage = refusals[index] ?? null
-      if (errorMessage !== null) looked.set(user, { errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage })
+      const errorMessage = rejections[index] ?? null
+      if (errorMessage !== null)
+        changesByUser.set(user, { errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage })
     }
-    const results = Array.from(looked, ([user, change]) => ({
+    const results = Array.from(changesByUser, ([user, change]) => ({
       user,
       ...('errorCode' in change ? change : { errorCode: ERROR_CODES.NONE, errorMessage: null }),
     }))
@@ -108,54 +124,58 @@ function alterHandler({ accounts, environment }: ScramUserPorts): Handler<'Alter
 function deletionOf(
   accounts: ScramAccounts,
   { name, mechanism }: AlterUserScramCredentialsRequestDeletion,
-): Fault | KeysChange {
-  const known = mechanismOf(name, mechanism)
-  if (typeof known !== 'string') return known
-  return accounts.keysOf(name, known) === null ? noSuchUser(name) : { user: name, keys: [[known, null]] }
+): CredentialError | CredentialChange {
+  const parsedMechanism = mechanismOf(name, mechanism)
+  if (typeof parsedMechanism !== 'string') return parsedMechanism
+  return accounts.keysOf(name, parsedMechanism) === null
+    ? credentialNotFoundError(name)
+    : { user: name, keys: [[parsedMechanism, null]] }
 }
 
-function upsertionOf(upsertion: AlterUserScramCredentialsRequestUpsertion): Fault | KeysChange {
+function upsertionOf(
+  upsertion: AlterUserScramCredentialsRequestUpsertion,
+): CredentialError | CredentialChange {
   const { name, iterations, salt, saltedPassword } = upsertion
-  const known = mechanismOf(name, upsertion.mechanism)
-  if (typeof known !== 'string') return known
-  if (iterations < ITERATIONS_MIN)
-    return unacceptable(`SCRAM credentials need at least ${ITERATIONS_MIN} iterations`)
+  const parsedMechanism = mechanismOf(name, upsertion.mechanism)
+  if (typeof parsedMechanism !== 'string') return parsedMechanism
+  if (iterations < SCRAM_ITERATIONS_MIN)
+    return unacceptableCredentialError(`SCRAM credentials need at least ${SCRAM_ITERATIONS_MIN} iterations`)
   if (iterations > ITERATIONS_MAX)
-    return unacceptable(`SCRAM credentials can have at most ${ITERATIONS_MAX} iterations`)
-  if (saltedPassword.length === 0) return unacceptable('The salted password must not be empty')
-  const keys = scramKeysOf(known, saltedPassword, Buffer.from(salt), iterations)
-  return { user: name, keys: [[known, keys]] }
+    return unacceptableCredentialError(`SCRAM credentials can have at most ${ITERATIONS_MAX} iterations`)
+  if (saltedPassword.length === 0) return unacceptableCredentialError('The salted password must not be empty')
+  const keys = deriveScramKeys(parsedMechanism, saltedPassword, Buffer.from(salt), iterations)
+  return { user: name, keys: [[parsedMechanism, keys]] }
 }
 
-function mechanismOf(name: string, mechanism: number): ScramMechanism | Fault {
-  if (name === '') return unacceptable('The user name must not be empty')
+function mechanismOf(name: string, mechanism: number): ScramMechanism | CredentialError {
+  if (name === '') return unacceptableCredentialError('The user name must not be empty')
   const errorMessage = `Unknown SCRAM mechanism ${mechanism}`
   return (
     SCRAM_MECHANISMS[mechanism - 1] ?? { errorCode: ERROR_CODES.UNSUPPORTED_SASL_MECHANISM, errorMessage }
   )
 }
 
-function askedTwice(user: string): Fault {
+function duplicateUserError(user: string): CredentialError {
   return {
     errorCode: ERROR_CODES.DUPLICATE_RESOURCE,
-    errorMessage: `User ${quoted(user)} appears more than once in the request`,
+    errorMessage: `User ${truncateForMessage(user)} appears more than once in the request`,
   }
 }
 
-function alteredTwice(user: string): Fault {
+function duplicateChangeError(user: string): CredentialError {
   return {
     errorCode: ERROR_CODES.DUPLICATE_RESOURCE,
-    errorMessage: `The SCRAM credentials of user ${quoted(user)} cannot be altered twice in one request`,
+    errorMessage: `The SCRAM credentials of user ${truncateForMessage(user)} cannot be altered twice in one request`,
   }
 }
 
-function noSuchUser(user: string): Fault {
+function credentialNotFoundError(user: string): CredentialError {
   return {
     errorCode: ERROR_CODES.RESOURCE_NOT_FOUND,
-    errorMessage: `No such SCRAM credential for user ${quoted(user)}`,
+    errorMessage: `No such SCRAM credential for user ${truncateForMessage(user)}`,
   }
 }
 
-function unacceptable(errorMessage: string): Fault {
+function unacceptableCredentialError(errorMessage: string): CredentialError {
   return { errorCode: ERROR_CODES.UNACCEPTABLE_CREDENTIAL, errorMessage }
 }

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryAccessStore } from '../../../../test/support/memory-access-store.ts'
-import { throughCodecs, versionsOf } from '../../../../test/support/through-codecs.ts'
-import { ANONYMOUS, EVERYTHING } from '../../../base/access.ts'
+import { throughCodecs, versionsOf } from '../../../../test/support/clients/through-codecs.ts'
+import { MemoryAccessStore } from '../../../../test/support/fakes/memory-access-store.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import { PasswordChecks } from '../../../security/users/password-checks.ts'
+import { ALLOW_ALL_AUTHORIZER, ANONYMOUS } from '../../../security/model/access-control.ts'
+import { PasswordVerifier } from '../../../security/users/password-verifier.ts'
 import { UserAccounts } from '../../../security/users/user-accounts.ts'
 import type { Handler } from '../../net/handler.ts'
 import { type SecurityApi, securityHandlers } from './handlers.ts'
@@ -14,19 +14,19 @@ const { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, ILLEGAL_SASL_STATE, SECURITY_DISAB
 
 const accounts = new UserAccounts(
   new MemoryAccessStore(),
-  new PasswordChecks(Buffer.alloc(32)),
+  new PasswordVerifier(Buffer.alloc(32)),
   () => Buffer.alloc(32),
   Buffer.alloc,
 )
 const handlers = securityHandlers({
   accounts,
-  rules: null,
+  acls: null,
   tokens: null,
-  authorizer: EVERYTHING,
+  authorizer: ALLOW_ALL_AUTHORIZER,
   environment: new ManualEnvironment(),
 })
 
-function ask<Name extends SecurityApi>(
+function sendRequest<Name extends SecurityApi>(
   name: Name,
   version: number,
   request: OutgoingRequestOf<Name>,
@@ -36,14 +36,13 @@ function ask<Name extends SecurityApi>(
   })
 }
 
-/** Asks at every version, and expects this of each answer. */
-async function expectAtAll<Name extends SecurityApi>(
+async function expectAtEveryVersion<Name extends SecurityApi>(
   name: Name,
   request: OutgoingRequestOf<Name>,
   expected: object,
 ): Promise<void> {
   for (const version of versionsOf(name))
-    expect(await ask(name, version, request), `${name} ${version}`).toMatchObject(expected)
+    expect(await sendRequest(name, version, request), `${name} ${version}`).toMatchObject(expected)
 }
 
 const filter = {
@@ -57,53 +56,57 @@ const filter = {
 }
 
 describe('a broker without an authorizer', () => {
-  it('says so of every rule, as Kafka does', async () => {
+  it('returns SECURITY_DISABLED from the ACL APIs, like Kafka', async () => {
     const { resourceTypeFilter, ...rest } = filter
-    await expectAtAll('DescribeAcls', filter, { errorCode: SECURITY_DISABLED, resources: [] })
+    await expectAtEveryVersion('DescribeAcls', filter, { errorCode: SECURITY_DISABLED, resources: [] })
     const rule = { ...rest, resourceType: 2, resourceName: 't', principal: 'User:a', host: '*' }
     const creation = { ...rule, resourcePatternType: 3, operation: 3, permissionType: 3 }
     const disabled = { errorCode: SECURITY_DISABLED }
-    await expectAtAll('CreateAcls', { creations: [creation, creation] }, { results: [disabled, disabled] })
-    await expectAtAll('CreateAcls', { creations: [] }, { results: [] })
-    const answered = { ...disabled, matchingAcls: [] }
-    await expectAtAll('DeleteAcls', { filters: [filter] }, { filterResults: [answered] })
+    await expectAtEveryVersion(
+      'CreateAcls',
+      { creations: [creation, creation] },
+      { results: [disabled, disabled] },
+    )
+    await expectAtEveryVersion('CreateAcls', { creations: [] }, { results: [] })
+    const filterResult = { ...disabled, matchingAcls: [] }
+    await expectAtEveryVersion('DeleteAcls', { filters: [filter] }, { filterResults: [filterResult] })
   })
 })
 
 describe('a listener without authentication', () => {
-  it('is in the wrong state for it, and offers no mechanism', async () => {
-    await expectAtAll(
+  it('returns ILLEGAL_SASL_STATE and offers no mechanisms', async () => {
+    await expectAtEveryVersion(
       'SaslHandshake',
       { mechanism: 'PLAIN' },
       { errorCode: ILLEGAL_SASL_STATE, mechanisms: [] },
     )
-    await expectAtAll(
+    await expectAtEveryVersion(
       'SaslAuthenticate',
       { authBytes: Buffer.from('a') },
       { errorCode: ILLEGAL_SASL_STATE, authBytes: Buffer.alloc(0) },
     )
   })
 
-  it('gives no delegation tokens and takes none', async () => {
+  it('rejects all delegation token requests', async () => {
     const errorCode = DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
     const owner = { ownerPrincipalType: '', ownerPrincipalName: '' }
-    await expectAtAll(
+    await expectAtEveryVersion(
       'CreateDelegationToken',
       { ...owner, renewers: [], maxLifetimeMs: -1 },
       { errorCode, principalType: 'User', principalName: 'ANONYMOUS', expiryTimestampMs: -1, tokenId: '' },
     )
     const hmac = Buffer.from('x')
-    await expectAtAll(
+    await expectAtEveryVersion(
       'RenewDelegationToken',
       { hmac, renewPeriodMs: 1 },
       { errorCode, expiryTimestampMs: -1 },
     )
-    await expectAtAll(
+    await expectAtEveryVersion(
       'ExpireDelegationToken',
       { hmac, expiryTimePeriodMs: 1 },
       { errorCode, expiryTimestampMs: -1 },
     )
     for (const owners of [null, []])
-      await expectAtAll('DescribeDelegationToken', { owners }, { errorCode, tokens: [] })
+      await expectAtEveryVersion('DescribeDelegationToken', { owners }, { errorCode, tokens: [] })
   })
 })

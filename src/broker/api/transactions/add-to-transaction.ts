@@ -1,57 +1,66 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type AddPartitionsToTxnRequestTransaction,
   defaultAddPartitionsToTxnResponse,
 } from '../../../protocol/generated/index.ts'
-import { PartitionSet } from '../../coordinator/transactions/topic-partitions.ts'
+import { PartitionSet } from '../../coordinator/transactions/partition-set.ts'
 import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import type { Handler } from '../../net/handler.ts'
-import { refusalCode } from '../groups/refusal-codes.ts'
-import { mapInTurns } from '../in-turns.ts'
+import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
 import { transactionErrorCode } from './error-codes.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
 const BATCH_SINCE = 4
-/** The transaction version in which a batch can add its partition (KIP-890): clients have an epoch for each transaction. */
-const VERSION_OF_BATCHES = 2
+/**
+ * The transaction version in which a produced batch implicitly adds its partition, and each transaction has
+ * its own producer epoch (KIP-890).
+ */
+const TRANSACTION_VERSION_2 = 2
 
-type Asked = AddPartitionsToTxnRequestTransaction
-type Topics = Asked['topics']
-/** The error of one partition. */
-type ErrorOf = (topic: string, partition: number) => number
+type RequestedTransaction = AddPartitionsToTxnRequestTransaction
+type Topics = RequestedTransaction['topics']
+/** Returns the Kafka error code for one partition of an AddPartitionsToTxn request. */
+type PartitionErrorLookup = (topic: string, partition: number) => number
 
 /**
- * AddPartitionsToTxn: adds partitions to a transaction, all of them or, where one is not there, none.
+ * Handles AddPartitionsToTxn. If any requested partition does not exist, none is added.
  *
  * Versions:
- * - 2: who is fenced hears PRODUCER_FENCED; before, INVALID_PRODUCER_EPOCH (G4).
- * - 4: brokers ask, for several transactions at once (G9), and may ask only which partitions are part of one (G11).
+ * - 2: a fenced producer gets PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH (G4).
+ * - 4: sent by brokers. A request can contain several transactions (G9), and can verify partitions without
+ *   adding them (G11).
  */
 export function addPartitionsToTxnHandler(ports: TransactionApiPorts): Handler<'AddPartitionsToTxn'> {
   return async (request, { apiVersion }) => {
     const response = defaultAddPartitionsToTxnResponse()
     if (apiVersion < BATCH_SINCE) {
-      const asked: Asked = {
+      const transaction: RequestedTransaction = {
         transactionalId: request.v3AndBelowTransactionalId,
         producerId: request.v3AndBelowProducerId,
         producerEpoch: request.v3AndBelowProducerEpoch,
         verifyOnly: false,
         topics: request.v3AndBelowTopics,
       }
-      const errorOf = await add(ports, asked, apiVersion)
-      return { ...response, resultsByTopicV3AndBelow: results(asked.topics, errorOf) }
+      const errorOf = await addPartitions(ports, transaction, apiVersion)
+      return { ...response, resultsByTopicV3AndBelow: topicResultsOf(transaction.topics, errorOf) }
     }
-    const turn = new Turn(ports.environment)
-    const answered = await mapInTurns(turn, request.transactions, async (asked) => {
-      const errorOf = await (asked.verifyOnly ? verify(ports, asked) : add(ports, asked, apiVersion))
-      return { transactionalId: asked.transactionalId, topicResults: results(asked.topics, errorOf) }
+    const timeSlice = new TimeSlice(ports.environment)
+    const pendingResults = await mapTimeSliced(timeSlice, request.transactions, async (transaction) => {
+      const errorOf = await (transaction.verifyOnly
+        ? verifyPartitions(ports, transaction)
+        : addPartitions(ports, transaction, apiVersion))
+      return {
+        transactionalId: transaction.transactionalId,
+        topicResults: topicResultsOf(transaction.topics, errorOf),
+      }
     })
-    return { ...response, resultsByTransaction: await Promise.all(answered) }
+    return { ...response, resultsByTransaction: await Promise.all(pendingResults) }
   }
 }
 
-function results(topics: Topics, errorOf: ErrorOf) {
+function topicResultsOf(topics: Topics, errorOf: PartitionErrorLookup) {
   return topics.map(({ name, partitions }) => ({
     name,
     resultsByPartition: partitions.map((partitionIndex) => ({
@@ -61,36 +70,48 @@ function results(topics: Topics, errorOf: ErrorOf) {
   }))
 }
 
-async function add(ports: TransactionApiPorts, asked: Asked, apiVersion: number): Promise<ErrorOf> {
-  const { transactionalId, producerId, producerEpoch } = asked
-  const isThere = (topic: string, partition: number) =>
+async function addPartitions(
+  ports: TransactionApiPorts,
+  transaction: RequestedTransaction,
+  apiVersion: number,
+): Promise<PartitionErrorLookup> {
+  const { transactionalId, producerId, producerEpoch } = transaction
+  const exists = (topic: string, partition: number) =>
     partition >= 0 && partition < ports.topics.partitionCountOf(topic)
-  if (asked.topics.some(({ name, partitions }) => partitions.some((partition) => !isThere(name, partition))))
+  if (
+    transaction.topics.some(({ name, partitions }) =>
+      partitions.some((partition) => !exists(name, partition)),
+    )
+  )
     return (topic, partition) =>
-      isThere(topic, partition) ? ERROR_CODES.OPERATION_NOT_ATTEMPTED : ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+      exists(topic, partition) ? ERROR_CODES.OPERATION_NOT_ATTEMPTED : ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
   const reply = await ports.transactions.submit<'add-partitions'>({
     kind: 'add-partitions',
     transactionalId,
     producerId,
     producerEpoch,
-    partitions: partitionsOf(asked.topics),
-    clientVersion: apiVersion < BATCH_SINCE ? 0 : VERSION_OF_BATCHES,
+    partitions: partitionsOf(transaction.topics),
+    clientVersion: apiVersion < BATCH_SINCE ? 0 : TRANSACTION_VERSION_2,
   })
-  const code = 'refused' in reply ? refusalCode(reply.refused) : transactionErrorCode(reply.error, apiVersion)
+  const code =
+    'rejected' in reply ? coordinatorErrorCode(reply.rejected) : transactionErrorCode(reply.error, apiVersion)
   return () => code
 }
 
-async function verify(ports: TransactionApiPorts, asked: Asked): Promise<ErrorOf> {
-  const { transactionalId, producerId, producerEpoch } = asked
+async function verifyPartitions(
+  ports: TransactionApiPorts,
+  transaction: RequestedTransaction,
+): Promise<PartitionErrorLookup> {
+  const { transactionalId, producerId, producerEpoch } = transaction
   if (transactionalId === '') return () => ERROR_CODES.INVALID_REQUEST
   const reply = await ports.transactions.submit<'verify-partitions'>({
     kind: 'verify-partitions',
     transactionalId,
     producerId,
     producerEpoch,
-    partitions: partitionsOf(asked.topics),
+    partitions: partitionsOf(transaction.topics),
   })
-  if ('refused' in reply) return () => refusalCode(reply.refused)
+  if ('rejected' in reply) return () => coordinatorErrorCode(reply.rejected)
   if (reply.error !== 'NONE') return () => ERROR_CODES[reply.error]
   const missing = new PartitionSet(reply.missing)
   return (topic, partition) =>
@@ -101,14 +122,14 @@ function partitionsOf(topics: Topics) {
   return topics.map(({ name, partitions }) => ({ topic: name, partitions }))
 }
 
-/** AddOffsetsToTxn: the partition that keeps the group's offsets becomes part of the transaction. */
+/** Handles AddOffsetsToTxn: adds the group's partition of the offsets topic to the transaction. */
 export function addOffsetsToTxnHandler(ports: TransactionApiPorts): Handler<'AddOffsetsToTxn'> {
   return async (request, { apiVersion }) => {
-    const answer = (errorCode: number) => ({ throttleTimeMs: 0, errorCode })
+    const responseOf = (errorCode: number) => ({ throttleTimeMs: 0, errorCode })
     const { transactionalId, producerId, producerEpoch, groupId } = request
     await ports.groups.host.ensureTopic()
     const partition = ports.groups.host.partitionOf(groupId)
-    if (partition === null) return answer(ERROR_CODES.COORDINATOR_NOT_AVAILABLE)
+    if (partition === null) return responseOf(ERROR_CODES.COORDINATOR_NOT_AVAILABLE)
     const reply = await ports.transactions.submit<'add-partitions'>({
       kind: 'add-partitions',
       transactionalId,
@@ -117,7 +138,7 @@ export function addOffsetsToTxnHandler(ports: TransactionApiPorts): Handler<'Add
       partitions: [{ topic: OFFSETS_TOPIC, partitions: [partition] }],
       clientVersion: 0,
     })
-    if ('refused' in reply) return answer(refusalCode(reply.refused))
-    return answer(transactionErrorCode(reply.error, apiVersion))
+    if ('rejected' in reply) return responseOf(coordinatorErrorCode(reply.rejected))
+    return responseOf(transactionErrorCode(reply.error, apiVersion))
   }
 }

@@ -1,4 +1,4 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
 import {
   type DescribeProducersResponseTopic,
@@ -8,80 +8,91 @@ import {
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { NO_EPOCH } from '../../partition/replica.ts'
-import { deposedOf } from '../deposed-leaders.ts'
-import { namedOnce } from '../in-turns.ts'
+import { findDeposedLeaders } from '../deposed-leaders.ts'
+import { dedupeTopicPartitions } from '../time-sliced.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
-/** Producers in one answer: as many as one partition may have. What is asked about beyond is refused. */
+/**
+ * The limit on producers in one response, equal to the limit per partition. Once it is reached, the remaining
+ * partitions get POLICY_VIOLATION.
+ */
 const PRODUCERS_MAX = 100_000
 
-const LOOK_AT_CLOCK_EVERY = 64
-const TOO_MANY = `A response is limited to about ${PRODUCERS_MAX} producers: request fewer partitions at a time`
+const ITEMS_PER_CLOCK_CHECK = 64
+const TOO_MANY_PRODUCERS_MESSAGE = `A response is limited to about ${PRODUCERS_MAX} producers: request fewer partitions at a time`
 
-type Described = DescribeProducersResponseTopicPartition
+type PartitionResult = DescribeProducersResponseTopicPartition
 
 /**
- * DescribeProducers: who has written to partitions, and which transactions are open there (KIP-664). Each partition once,
- * however often it is named: Kafka 4.3 repeats all its producers each time, and no client can tell what for.
- * As in Kafka, a follower responds with the state of its own replica.
+ * Handles DescribeProducers: returns the active producers and open transactions of partitions (KIP-664). A
+ * duplicate partition gets one result, whereas Kafka 4.3 repeats all of its producers. As in Kafka, a
+ * follower responds with the state of its own replica.
  */
 export function describeProducersHandler(ports: TransactionApiPorts): Handler<'DescribeProducers'> {
   return async (request) => {
-    const turn = new Turn(ports.environment)
-    const named = await namedOnce(
-      turn,
+    const timeSlice = new TimeSlice(ports.environment)
+    const indexesByTopic = await dedupeTopicPartitions(
+      timeSlice,
       request.topics,
       ({ name }) => name,
       ({ partitionIndexes }) => partitionIndexes,
     )
     const requested: (Partition | undefined)[] = []
-    for (const [name, indexes] of named) {
+    for (const [name, indexes] of indexesByTopic) {
       for (const index of indexes) requested.push(ports.partitions.get(name, index))
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
     }
-    const deposed = await deposedOf(requested)
+    const deposed = await findDeposedLeaders(requested)
     const topics: DescribeProducersResponseTopic[] = []
-    let room = PRODUCERS_MAX
-    for (const [name, indexes] of named) {
-      const partitions: Described[] = []
+    let remainingProducers = PRODUCERS_MAX
+    for (const [name, indexes] of indexesByTopic) {
+      const partitions: PartitionResult[] = []
       for (const index of indexes) {
-        const described =
-          room > 0 ? await describe(ports, name, index, deposed, turn) : refused(index, TOO_MANY)
-        room -= described.activeProducers.length
-        partitions.push(described)
-        if (turn.isOver) await turn.next()
+        const result =
+          remainingProducers > 0
+            ? await describePartition(ports, name, index, deposed, timeSlice)
+            : policyViolationResult(index, TOO_MANY_PRODUCERS_MESSAGE)
+        remainingProducers -= result.activeProducers.length
+        partitions.push(result)
+        if (timeSlice.isExpired) await timeSlice.next()
       }
       topics.push({ name, partitions })
     }
-    // The answer is written in one go.
-    if (room < PRODUCERS_MAX) await turn.next()
+    // Yields first, because the response is encoded synchronously.
+    if (remainingProducers < PRODUCERS_MAX) await timeSlice.next()
     return { throttleTimeMs: 0, topics }
   }
 }
 
-async function describe(
+async function describePartition(
   { partitions }: TransactionApiPorts,
   topic: string,
   partitionIndex: number,
   deposed: ReadonlySet<Partition>,
-  turn: Turn,
-): Promise<Described> {
-  const described = { ...defaultDescribeProducersResponseTopicPartition(), partitionIndex }
+  timeSlice: TimeSlice,
+): Promise<PartitionResult> {
+  const result = { ...defaultDescribeProducersResponseTopicPartition(), partitionIndex }
   const partition = partitions.get(topic, partitionIndex)
   const errorCode = partition?.replica.checkReader(NO_EPOCH) ?? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
   if (partition === undefined || errorCode !== 0)
-    return { ...described, errorCode, errorMessage: errorMessage(errorCode) }
+    return { ...result, errorCode, errorMessage: errorMessage(errorCode) }
   if (deposed.has(partition)) {
     const notLeader = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
-    return { ...described, errorCode: notLeader, errorMessage: errorMessage(notLeader) }
+    return { ...result, errorCode: notLeader, errorMessage: errorMessage(notLeader) }
   }
-  return { ...described, activeProducers: await producersOf(partition, turn) }
+  return { ...result, activeProducers: await producersOf(partition, timeSlice) }
 }
 
-/** The producers of one partition; those who write meanwhile are told of as they are when it is their turn. */
-async function producersOf(partition: Partition, turn: Turn): Promise<Described['activeProducers']> {
-  const producers: Described['activeProducers'] = []
-  for (const producer of partition.producers.snapshot()) {
+/**
+ * Resolves to the active producers of a partition. The scan yields to the event loop, so each producer is
+ * reported with its state when the scan reaches it.
+ */
+async function producersOf(
+  partition: Partition,
+  timeSlice: TimeSlice,
+): Promise<PartitionResult['activeProducers']> {
+  const producers: PartitionResult['activeProducers'] = []
+  for (const producer of partition.producers.entries()) {
     producers.push({
       producerId: producer.producerId,
       producerEpoch: producer.producerEpoch,
@@ -90,12 +101,12 @@ async function producersOf(partition: Partition, turn: Turn): Promise<Described[
       coordinatorEpoch: producer.coordinatorEpoch,
       currentTxnStartOffset: producer.transactionFirstOffset,
     })
-    if (producers.length % LOOK_AT_CLOCK_EVERY === 0 && turn.isOver) await turn.next()
+    if (producers.length % ITEMS_PER_CLOCK_CHECK === 0 && timeSlice.isExpired) await timeSlice.next()
   }
   return producers
 }
 
-function refused(partitionIndex: number, message: string): Described {
+function policyViolationResult(partitionIndex: number, message: string): PartitionResult {
   const errorCode = ERROR_CODES.POLICY_VIOLATION
   return {
     ...defaultDescribeProducersResponseTopicPartition(),

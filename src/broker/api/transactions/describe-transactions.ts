@@ -1,34 +1,36 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type DescribeTransactionsResponseTransactionState,
   defaultDescribeTransactionsResponseTransactionState,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { refusalCode } from '../groups/refusal-codes.ts'
-import { mapInTurns } from '../in-turns.ts'
+import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
+import { mapTimeSliced } from '../time-sliced.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
 /**
- * DescribeTransactions: the state of each transaction that is asked about, as its coordinator knows it. Each once: Kafka
- * 4.3 tells all its partitions again for each time that it is named.
+ * Handles DescribeTransactions: returns the coordinator's state for each transactional ID. A duplicate ID
+ * gets one result, whereas Kafka 4.3 repeats all of its partitions.
  */
 export function describeTransactionsHandler(ports: TransactionApiPorts): Handler<'DescribeTransactions'> {
   return async ({ transactionalIds }) => {
-    const turn = new Turn(ports.environment)
-    const described = await mapInTurns(turn, new Set(transactionalIds), (id) => describe(ports, id))
-    return { throttleTimeMs: 0, transactionStates: await Promise.all(described) }
+    const timeSlice = new TimeSlice(ports.environment)
+    const descriptions = await mapTimeSliced(timeSlice, new Set(transactionalIds), (id) =>
+      describeTransaction(ports, id),
+    )
+    return { throttleTimeMs: 0, transactionStates: await Promise.all(descriptions) }
   }
 }
 
-async function describe(
+async function describeTransaction(
   { transactions }: TransactionApiPorts,
   transactionalId: string,
 ): Promise<DescribeTransactionsResponseTransactionState> {
   const state = { ...defaultDescribeTransactionsResponseTransactionState(), transactionalId }
   if (transactionalId === '') return { ...state, errorCode: ERROR_CODES.INVALID_REQUEST }
   const reply = await transactions.submit<'describe'>({ kind: 'describe', transactionalId })
-  if ('refused' in reply) return { ...state, errorCode: refusalCode(reply.refused) }
+  if ('rejected' in reply) return { ...state, errorCode: coordinatorErrorCode(reply.rejected) }
   const { record } = reply
   if (record === null) return { ...state, errorCode: ERROR_CODES[reply.error] }
   return {

@@ -1,17 +1,18 @@
 import { defaultEndTxnResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { refusalCode } from '../groups/refusal-codes.ts'
+import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
 import { transactionErrorCode } from './error-codes.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
 const NEW_EPOCH_SINCE = 5
 
 /**
- * EndTxn: answers when the decision is committed; the transaction markers follow (G10).
+ * Handles EndTxn. Responds once the decision to commit or abort is committed to the log. The transaction
+ * markers are written afterwards (G10).
  *
  * Versions:
- * - 2: who is fenced hears PRODUCER_FENCED; before, INVALID_PRODUCER_EPOCH (G4).
- * - 5: the answer brings the epoch of the next transaction (G8).
+ * - 2: a fenced producer gets PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH (G4).
+ * - 5: the response includes the producer epoch for the next transaction (G8).
  */
 export function endTxnHandler({ transactions }: TransactionApiPorts): Handler<'EndTxn'> {
   return async (request, { apiVersion }) => {
@@ -24,7 +25,7 @@ export function endTxnHandler({ transactions }: TransactionApiPorts): Handler<'E
       isCommit: request.committed,
       clientVersion: apiVersion >= NEW_EPOCH_SINCE ? 2 : 0,
     })
-    if ('refused' in reply) return { ...response, errorCode: refusalCode(reply.refused) }
+    if ('rejected' in reply) return { ...response, errorCode: coordinatorErrorCode(reply.rejected) }
     const { producerId, producerEpoch } = reply
     return {
       ...response,

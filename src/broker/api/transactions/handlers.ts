@@ -8,7 +8,7 @@ import type { TransactionApiPorts } from './ports.ts'
 import { txnOffsetCommitHandler } from './transactional-offset-commit.ts'
 import { writeTxnMarkersHandler } from './write-markers.ts'
 
-/** The APIs of this folder. */
+/** The Kafka APIs for running and inspecting transactions. */
 type TransactionApiName =
   | 'AddPartitionsToTxn'
   | 'AddOffsetsToTxn'
@@ -19,7 +19,10 @@ type TransactionApiName =
   | 'DescribeTransactions'
   | 'ListTransactions'
 
-/** The handlers of transactions. InitProducerId is with those of the data plane: it serves other producers too. */
+/**
+ * Creates the transaction handlers. InitProducerId is in `dataHandlers`, because non-transactional producers
+ * use it too.
+ */
 export function transactionHandlers(ports: TransactionApiPorts): HandlersFor<TransactionApiName> {
   return {
     AddPartitionsToTxn: addPartitionsToTxnHandler(ports),

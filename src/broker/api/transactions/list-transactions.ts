@@ -1,4 +1,4 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultListTransactionsResponse,
@@ -9,36 +9,39 @@ import {
   type TransactionState,
 } from '../../coordinator/transactions/transaction-types.ts'
 import type { Handler } from '../../net/handler.ts'
-import { refusalCode } from '../groups/refusal-codes.ts'
-import { matcherOf } from './id-pattern.ts'
+import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
 import type { TransactionApiPorts } from './ports.ts'
+import { compileTransactionalIdPattern } from './transactional-id-pattern.ts'
 
-/** ListTransactions: the transactions of this broker that pass the filters. */
+/**
+ * Handles ListTransactions: returns the transactions that this broker coordinates and that match the
+ * request's filters.
+ */
 export function listTransactionsHandler({
   transactions,
   environment,
 }: TransactionApiPorts): Handler<'ListTransactions'> {
   return async (request) => {
-    const turn = new Turn(environment)
+    const timeSlice = new TimeSlice(environment)
     const response = defaultListTransactionsResponse()
     const stateFilters = [...new Set(request.stateFilters)]
     const states = stateFilters.filter(isState)
     const unknownStateFilters = stateFilters.filter((name) => !isState(name))
     if (states.length === 0 && unknownStateFilters.length > 0) return { ...response, unknownStateFilters }
     const pattern = request.transactionalIdPattern ?? ''
-    const matches = pattern === '' ? () => true : matcherOf(pattern)
+    const matches = pattern === '' ? () => true : compileTransactionalIdPattern(pattern)
     if (matches === null) return { ...response, errorCode: ERROR_CODES.INVALID_REGULAR_EXPRESSION }
     const listed = await transactions.list({
       states: new Set(states),
       producerIds: new Set(request.producerIdFilters),
       durationMs: request.durationFilter,
     })
-    if ('refused' in listed) return { ...response, errorCode: refusalCode(listed.refused) }
+    if ('rejected' in listed) return { ...response, errorCode: coordinatorErrorCode(listed.rejected) }
     const transactionStates: ListTransactionsResponseTransactionState[] = []
     for (const { transactionalId, producerId, state } of listed) {
       if (matches(transactionalId))
         transactionStates.push({ transactionalId, producerId, transactionState: state })
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
     }
     return { ...response, unknownStateFilters, transactionStates }
   }

@@ -5,36 +5,37 @@ import type { OffsetToCommit } from '../../coordinator/groups/group-types.ts'
 import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
-import { refusalCode } from '../groups/refusal-codes.ts'
+import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
 const ABORTABLE_SINCE = 4
 const IMPLICIT_ADD_SINCE = 5
 
-interface Place {
+interface PartitionResult {
   readonly partitionIndex: number
   errorCode: number
 }
 
 /**
- * TxnOffsetCommit: offsets that count when the transaction commits (G10).
+ * Handles TxnOffsetCommit: stores offsets that take effect when the transaction commits (G10).
  *
  * Versions:
- * - 4: a transaction that has to be aborted is TRANSACTION_ABORTABLE; before, INVALID_TXN_STATE.
- * - 5: the group's partition becomes part of the transaction by this; before, AddOffsetsToTxn comes first (G8).
+ * - 4: a transaction that must be aborted yields TRANSACTION_ABORTABLE instead of INVALID_TXN_STATE.
+ * - 5: implicitly adds the group's offsets partition to the transaction. Earlier versions need
+ *   AddOffsetsToTxn first (G8).
  */
 export function txnOffsetCommitHandler(ports: TransactionApiPorts): Handler<'TxnOffsetCommit'> {
   return async (request, { apiVersion }) => {
     const offsets: OffsetToCommit[] = []
-    const places: Place[] = []
+    const results: PartitionResult[] = []
     const topics = request.topics.map(({ name, partitions }) => ({
       name,
       partitions: partitions.map((partition) => {
         const { partitionIndex } = partition
-        const isThere = partitionIndex >= 0 && partitionIndex < ports.topics.partitionCountOf(name)
-        const place: Place = { partitionIndex, errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION }
-        if (!isThere) return place
-        places.push(place)
+        const exists = partitionIndex >= 0 && partitionIndex < ports.topics.partitionCountOf(name)
+        const result: PartitionResult = { partitionIndex, errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION }
+        if (!exists) return result
+        results.push(result)
         offsets.push({
           topic: name,
           topicId: ports.topics.idOf(name) ?? ZERO_UUID,
@@ -43,21 +44,24 @@ export function txnOffsetCommitHandler(ports: TransactionApiPorts): Handler<'Txn
           leaderEpoch: partition.committedLeaderEpoch,
           metadata: partition.committedMetadata ?? '',
         })
-        return place
+        return result
       }),
     }))
     if (offsets.length > 0) {
-      const errors = await commit(ports, request, offsets, apiVersion)
-      places.forEach((place, index) => {
-        place.errorCode = typeof errors === 'number' ? errors : errors[index]!
+      const errors = await commitOffsets(ports, request, offsets, apiVersion)
+      results.forEach((result, index) => {
+        result.errorCode = typeof errors === 'number' ? errors : errors[index]!
       })
     }
     return { throttleTimeMs: 0, topics }
   }
 }
 
-/** Commits the offsets. Resolves to one code for all, or one for each. */
-async function commit(
+/**
+ * Verifies the transaction and writes its offsets. Resolves to one error code for the entire request, or to
+ * one code per offset.
+ */
+async function commitOffsets(
   ports: TransactionApiPorts,
   request: TxnOffsetCommitRequest,
   offsets: readonly OffsetToCommit[],
@@ -69,16 +73,19 @@ async function commit(
   if (partition === undefined) return ERROR_CODES.COORDINATOR_NOT_AVAILABLE
   const { producerId, producerEpoch } = request
   const { leaderEpoch } = partition.replica
-  // With KIP-890, the marker of the previous transaction can arrive after this request and must not revoke it.
-  const admission = partition.admissions.begin(producerId, producerEpoch, apiVersion >= IMPLICIT_ADD_SINCE)
+  // With KIP-890, the marker of the previous transaction can arrive after this request and must not revoke
+  // the admission.
+  const admission = partition.admissions.acquire(producerId, producerEpoch, apiVersion >= IMPLICIT_ADD_SINCE)
   try {
-    const error = await admit(ports, request, partition, apiVersion)
+    const error = await verifyTransaction(ports, request, partition, apiVersion)
     if (error !== 'NONE') return errorCodeOf(error, apiVersion)
     if (partition.replica.checkLeader(leaderEpoch) !== 0) return ERROR_CODES.NOT_COORDINATOR
-    // What ended the transaction while the coordinator was asked must not be followed by its offsets.
+    // If a marker ended the transaction during verification, the offsets must not be written after that
+    // marker.
     const isOpen = partition.producers.isInTransaction(producerId, producerEpoch)
     if (!isOpen && !partition.admissions.isValid(admission)) return ERROR_CODES.INVALID_TXN_STATE
-    // With verification disabled, only this check keeps a fenced producer's offsets out of its successor's transaction.
+    // With verification disabled, only this check keeps a fenced producer's offsets out of its successor's
+    // transaction.
     if (partition.producers.isFenced(producerId, producerEpoch)) return ERROR_CODES.INVALID_PRODUCER_EPOCH
     const reply = await ports.groups.commitByName({
       kind: 'transactional-commit',
@@ -90,14 +97,16 @@ async function commit(
       instanceId: request.groupInstanceId,
       offsets,
     })
-    if ('refused' in reply) return refusalCode(reply.refused)
-    return reply.errors.map((one) => ERROR_CODES[one === 'GROUP_ID_NOT_FOUND' ? 'ILLEGAL_GENERATION' : one])
+    if ('rejected' in reply) return coordinatorErrorCode(reply.rejected)
+    return reply.errors.map(
+      (errorName) => ERROR_CODES[errorName === 'GROUP_ID_NOT_FOUND' ? 'ILLEGAL_GENERATION' : errorName],
+    )
   } finally {
-    partition.admissions.end(admission)
+    partition.admissions.release(admission)
   }
 }
 
-async function admit(
+async function verifyTransaction(
   { transactions }: TransactionApiPorts,
   { transactionalId, producerId, producerEpoch }: TxnOffsetCommitRequest,
   partition: Partition,
@@ -110,7 +119,7 @@ async function admit(
     producerEpoch,
     partitions: [{ topic: OFFSETS_TOPIC, partitions: [partition.index] }],
     topicIds: [partition.topicId],
-    adds: apiVersion >= IMPLICIT_ADD_SINCE,
+    addsPartitions: apiVersion >= IMPLICIT_ADD_SINCE,
   })
   return missing.length > 0 ? 'TRANSACTION_ABORTABLE' : error
 }

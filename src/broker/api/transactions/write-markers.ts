@@ -1,57 +1,60 @@
-import { Turn } from '../../../base/turn.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { WriteTxnMarkersRequestMarker } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { namedOnce } from '../in-turns.ts'
+import { dedupeTopicPartitions } from '../time-sliced.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
 /**
- * WriteTxnMarkers: transaction markers from a coordinator elsewhere, or from somebody who ends by hand what no
- * coordinator knows of (KIP-664). A partition that is named twice for one marker gets it once; Kafka 4.3 never answers
- * that.
+ * Handles WriteTxnMarkers, sent by a remote coordinator or by an operator who aborts a hanging transaction
+ * (KIP-664). A partition that is listed twice for a marker gets the marker once. Kafka 4.3 never responds to
+ * such a request.
  */
 export function writeTxnMarkersHandler(ports: TransactionApiPorts): Handler<'WriteTxnMarkers'> {
   return async (request) => {
-    const turn = new Turn(ports.environment)
+    const timeSlice = new TimeSlice(ports.environment)
     const writes: Promise<void>[] = []
     const markers = []
-    for (const asked of request.markers) {
-      const topics = await write(ports, asked, writes, turn)
-      markers.push({ producerId: asked.producerId, topics })
+    for (const requested of request.markers) {
+      const topics = await startMarkerWrites(ports, requested, writes, timeSlice)
+      markers.push({ producerId: requested.producerId, topics })
     }
     await Promise.all(writes)
     return { markers }
   }
 }
 
-/** Begins to write a marker, a few partitions in a turn; what becomes of each is in the result when `writes` are over. */
-async function write(
+/**
+ * Starts writing a transaction marker to its partitions, yielding to the event loop as needed, and adds the
+ * promises to `writes`. The returned error codes are final once those promises resolve.
+ */
+async function startMarkerWrites(
   { targets }: TransactionApiPorts,
-  asked: WriteTxnMarkersRequestMarker,
+  requested: WriteTxnMarkersRequestMarker,
   writes: Promise<void>[],
-  turn: Turn,
+  timeSlice: TimeSlice,
 ) {
-  const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = asked
-  const isCommit = asked.transactionResult
+  const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = requested
+  const isCommit = requested.transactionResult
   const marker = { producerId, producerEpoch, coordinatorEpoch, isCommit, transactionVersion }
-  const named = await namedOnce(
-    turn,
-    asked.topics,
+  const indexesByTopic = await dedupeTopicPartitions(
+    timeSlice,
+    requested.topics,
     ({ name }) => name,
     ({ partitionIndexes }) => partitionIndexes,
   )
   const topics = []
-  for (const [name, indexes] of named) {
+  for (const [name, indexes] of indexesByTopic) {
     const partitions: { partitionIndex: number; errorCode: number }[] = []
     topics.push({ name, partitions })
     for (const partitionIndex of indexes) {
-      const answered = { partitionIndex, errorCode: 0 }
-      partitions.push(answered)
+      const result = { partitionIndex, errorCode: 0 }
+      partitions.push(result)
       const written = targets.write(name, partitionIndex, marker).then((error) => {
-        answered.errorCode = ERROR_CODES[error]
+        result.errorCode = ERROR_CODES[error]
       })
       writes.push(written)
-      if (turn.isOver) await turn.next()
+      if (timeSlice.isExpired) await timeSlice.next()
     }
   }
   return topics

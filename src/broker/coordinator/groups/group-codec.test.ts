@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { subscription } from '../../../../test/support/group-machine-rig.ts'
+import { subscription } from '../../../../test/support/fixtures/group-machine-fixture.ts'
 import { type Uuid, uuidFromString, ZERO_UUID } from '../../../base/uuid.ts'
 import { MalformedError } from '../../../protocol/reader.ts'
 import { groupCodec } from './group-codec.ts'
@@ -55,7 +55,7 @@ const record: GroupRecord = {
 }
 
 describe('groupCodec', () => {
-  test('an offset is written byte for byte as Kafka 4.3.1 writes it', () => {
+  test('encodes an offset with the same bytes as Kafka 4.3.1', () => {
     const { key, value } = groupCodec.encode(offsetEvent())
     expect(key).toEqual(hex('0001 000a 637031353134382d7374 0009 637031353134382d74 00000000'))
     expect(value).toEqual(
@@ -63,7 +63,7 @@ describe('groupCodec', () => {
     )
   })
 
-  test('an empty group is written byte for byte as Kafka 4.3.1 writes it', () => {
+  test('encodes an empty group with the same bytes as Kafka 4.3.1', () => {
     const empty = { protocolType: '', generation: 0, protocol: null, leader: null, members: [] }
     const { key, value } = groupCodec.encode({
       kind: 'group',
@@ -74,27 +74,27 @@ describe('groupCodec', () => {
     expect(value).toEqual(hex('0003 0000 00000000 ffff ffff 000001a20c3326bd 00000000'))
   })
 
-  test('an offset with its own expiry is written in the version that can say it', () => {
+  test('encodes an offset with an expiry timestamp as version 1', () => {
     const { value } = groupCodec.encode(offsetEvent({ expireTimestampMs: 1795504608682 }))
     expect(value).toEqual(hex('0001 0000000000000005 0001 6d 000001a20c33272a 000001a20c6a15aa'))
   })
 
   test.each<[string, GroupEvent]>([
     ['an offset', offsetEvent()],
-    ['an offset of no known topic id', offsetEvent({ topicId: ZERO_UUID, leaderEpoch: -1, metadata: '' })],
+    ['an offset without a topic ID', offsetEvent({ topicId: ZERO_UUID, leaderEpoch: -1, metadata: '' })],
     [
-      'an offset with its own expiry',
+      'an offset with an expiry timestamp',
       offsetEvent({ expireTimestampMs: 9, topicId: ZERO_UUID, leaderEpoch: -1 }),
     ],
     ['an offset tombstone', { kind: 'offset', groupId: 'g', topic: 't', partition: 9, committed: null }],
     ['a group', { kind: 'group', groupId: 'g', record }],
     ['a group tombstone', { kind: 'group', groupId: 'g', record: null }],
-  ])('%s comes back as it was', (_name, event) => {
+  ])('round-trips %s', (_name, event) => {
     const { key, value } = groupCodec.encode(event)
     expect(groupCodec.decode(key, value)).toEqual(event)
   })
 
-  test('values of old brokers are read: offsets of version 0 under a key of type 0, groups of version 0', () => {
+  test('decodes version 0 offset and group records from old brokers', () => {
     const key = hex('0000 0001 67 0001 74 00000003')
     expect(groupCodec.decode(key, hex('0000 0000000000000009 0001 6d 0000000000000001'))).toEqual({
       kind: 'offset',
@@ -122,12 +122,12 @@ describe('groupCodec', () => {
     })
   })
 
-  test('records of other kinds of groups are passed over', () => {
+  test('skips records of other group types', () => {
     expect(groupCodec.decode(hex('0003 0001 67'), hex('0000 00000001'))).toBeNull()
     expect(groupCodec.decode(null, hex('00'))).toBeNull()
   })
 
-  test('every truncation of a value is damage', () => {
+  test('rejects every truncated value as malformed', () => {
     for (const event of [offsetEvent(), { kind: 'group', groupId: 'g', record } as const]) {
       const { key, value } = groupCodec.encode(event)
       for (let length = 0; length < value!.length; length++)

@@ -1,5 +1,4 @@
 import { uuidFromString, uuidToString, ZERO_UUID } from '../../../base/uuid.ts'
-import type { EventCodec } from '../../../machine/machine.ts'
 import {
   defaultOffsetCommitValue,
   GROUP_METADATA_KEY_TYPE,
@@ -20,21 +19,25 @@ import {
   decodeVersioned,
   encodeRecordKey,
   encodeVersioned,
-  prefixOf,
-} from '../../../protocol/versioned.ts'
+  readVersionPrefix,
+} from '../../../protocol/version-prefix.ts'
+import type { EventCodec } from '../../../state-machine/state-machine.ts'
 import type { CommittedOffset, GroupEvent, GroupRecord } from './group-types.ts'
 
-/** Kafka 4.3 writes these versions; a commit with its own retention can only be said in version 1. */
+/** The record versions that Kafka 4.3 writes. Only offset version 1 can store a per-commit expiry time. */
 const GROUP_VERSION = 3
 const OFFSET_VERSION = 4
 const OFFSET_VERSION_WITH_EXPIRY = 1
 const VALUE_VERSION_MAX = 4
-/** Version 1 has no field for the topic ID, so this record header holds it. Kafka ignores headers in this topic. */
+/**
+ * The record header that holds the topic ID of a version 1 offset record, which has no such field. Kafka
+ * ignores headers in `__consumer_offsets`.
+ */
 const TOPIC_ID_HEADER = 'topic-id'
 
 /**
- * Kafka's records of __consumer_offsets: OffsetCommit keys (type 1, and 0 of old logs) and GroupMetadata keys (type
- * 2). Other types belong to kinds of groups that are not here and are skipped.
+ * Encodes and decodes Kafka's `__consumer_offsets` records: OffsetCommit (key type 1, or 0 in old logs) and
+ * GroupMetadata (key type 2). Other key types belong to unsupported group types and are skipped.
  */
 export const groupCodec: EventCodec<GroupEvent> = {
   encode(event) {
@@ -58,7 +61,7 @@ export const groupCodec: EventCodec<GroupEvent> = {
 
   decode(key, value, headers) {
     if (key === null) return null
-    switch (prefixOf(key)) {
+    switch (readVersionPrefix(key)) {
       case LEGACY_OFFSET_COMMIT_KEY_TYPE:
       case OFFSET_COMMIT_KEY_TYPE: {
         const { group: groupId, topic, partition } = decodeRecordKey(readOffsetCommitKey, key)

@@ -1,22 +1,25 @@
-/** The configuration of the group machine. Times in ms. */
+/** The configuration of the group coordinator. */
 export interface GroupConfig {
   readonly sessionTimeoutMsMin: number
   readonly sessionTimeoutMsMax: number
   /**
-   * How long the first rebalance of an empty group waits for more members, extended by each that comes, up to the
-   * rebalance timeout (KIP-134). null: the adaptive rule of join-phase.ts.
+   * How long the first rebalance of an empty group waits for more members. New members extend the wait, up to
+   * the rebalance timeout (KIP-134). Null selects the adaptive delay described at `JoinPhase`.
    */
   readonly initialRebalanceDelayMs: number | null
   readonly membersMax: number
-  /** Ids handed out and not yet come back with, a group. */
+  /** The maximum number of member IDs per group that were issued but not yet used to join. */
   readonly pendingMembersMax: number
-  /** How long a new member's JoinGroup may stay parked before it counts as gone. */
+  /** How long a new member's JoinGroup request may stay pending before the member is removed. */
   readonly newMemberJoinTimeoutMs: number
-  /** Longest metadata of an offset, in characters as Java counts them (UTF-16 units), as Kafka checks it. */
+  /** The maximum length of a committed offset's metadata string, in UTF-16 code units as in Kafka. */
   readonly offsetMetadataLengthMax: number
-  /** The most bytes of everything that a group's members say and are assigned, as the log keeps it in one record. */
+  /**
+   * The maximum size of a group's metadata record, which holds the subscriptions and assignments of all
+   * members.
+   */
   readonly groupRecordBytesMax: number
-  /** The most bytes that all groups may keep in memory, their committed offsets with them. */
+  /** The memory limit for all groups on a broker, including their committed offsets. */
   readonly memoryBytesMax: number
   readonly offsetsRetentionMs: number
   readonly offsetsRetentionCheckMs: number

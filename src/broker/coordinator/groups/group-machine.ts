@@ -1,138 +1,162 @@
 import { unreachable } from '../../../base/assert.ts'
-import type { Decision, Now } from '../../../machine/machine.ts'
-import type { HostedDecision, HostedMachine } from '../../../machine/runtime.ts'
+import type { HostedDecision, HostedMachine } from '../../../state-machine/machine-runtime.ts'
+import type { Decision, DecisionContext } from '../../../state-machine/state-machine.ts'
 import { replacesOtherTopic } from './deleted-topics.ts'
-import { describeGroup, listGroup } from './describe.ts'
+import { describeGroup, toGroupListing } from './describe-group.ts'
 import { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
+import { GroupDecisionBuilder } from './group-decision-builder.ts'
 import { GroupMemory } from './group-memory.ts'
-import {
-  commit,
-  commitInTransaction,
-  deleteAllOffsets,
-  deleteOffsets,
-  deleteOffsetsOf,
-  expireOffsets,
-  fetchOffsets,
-} from './group-offsets.ts'
 import type {
   CommitCommand,
   DeleteGroupsCommand,
   DeleteGroupsReply,
-  DesertedCommand,
   GroupCommand,
   GroupEvent,
   GroupReply,
   HeartbeatCommand,
   JoinCommand,
   LeaveCommand,
+  MemberDisconnectedCommand,
   SyncCommand,
   TransactionalCommitCommand,
 } from './group-types.ts'
-import { join, refusedJoin } from './join.ts'
-import { desert, expireSessions, expireSyncs, heartbeat, leave, sync } from './membership.ts'
-import { Outcome } from './outcome.ts'
-import { alarmBy, endJoinPhase, joinFailure, rebalance, syncFailure } from './rebalance.ts'
+import { joinGroup, validateJoin } from './join-group.ts'
+import {
+  expireSessions,
+  expireSyncs,
+  handleMemberDisconnect,
+  handleMemberHeartbeat,
+  leaveGroup,
+  syncGroup,
+} from './membership.ts'
+import {
+  commitGroupOffsets,
+  commitTransactionalOffsets,
+  deleteAllOffsets,
+  deleteOffsets,
+  deleteOffsetsOfTopics,
+  expireOffsets,
+  fetchOffsets,
+} from './offset-commands.ts'
+import { joinFailure, rebalance, scheduleSessionCheck, syncFailure, tryCompleteJoin } from './rebalance.ts'
 
 const RETENTION_TIMER = 'retention'
-/** Offsets that one decision lets expire, or deletes with their topics: some milliseconds. */
-const DELETED_AT_ONCE = 2_000
-/** Offsets that one decision looks at, but for those of one more group. */
-const LOOKED_AT_AT_ONCE = 20_000
+/**
+ * The maximum number of offsets that one command expires or deletes with their topics: a few milliseconds of
+ * work.
+ */
+const DELETIONS_PER_COMMAND_MAX = 2_000
+/** The number of offsets that one command checks for expiry. The last group checked can exceed this limit. */
+const EXPIRY_CHECKS_PER_COMMAND_MAX = 20_000
 
 /**
- * The groups of one partition of __consumer_offsets: the classic protocol and committed offsets, as the coordinator
- * of Kafka 4.3 answers. Where it knowingly differs:
+ * The state machine for the consumer groups of one `__consumer_offsets` partition. Implements the classic
+ * group protocol and committed offsets like Kafka 4.3, with these deliberate differences:
  *
- * - A group that has nothing but an id given out is not written down, and is gone when that id expires.
- * - A parked request that another one of the same member takes the place of, or whose member leaves, is answered
- *   (REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID); Kafka lets it time out.
- * - The first rebalance need not wait: see join-phase.ts.
- * - A member whose client goes away while it waits is not kept for as long as that wait may be: see `desert`.
- * - What would take too much memory is refused: see group-memory.ts. Kafka keeps it until its heap is full.
+ * - A group that has only a pending member ID is not persisted, and is removed when that ID expires.
+ * - A pending request gets an error if the same member sends another (REBALANCE_IN_PROGRESS) or leaves
+ *   (UNKNOWN_MEMBER_ID). Kafka lets the request time out.
+ * - The first rebalance does not have to wait. See `JoinPhase`.
+ * - A member that disconnects during a pending request expires early. See `handleMemberDisconnect`.
+ * - Requests that would exceed the memory limit are rejected. See `GroupMemory`. Kafka accepts them until its
+ *   heap is full.
  */
 export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, GroupReply> {
-  /** True while the log may hold offsets of topics that are newer than this broker's metadata image. Commits must not replace those. */
+  /**
+   * True while the log may hold offsets of topics that are newer than this broker's metadata image. Commits
+   * must not replace those.
+   */
   mayHoldNewerTopics = false
   readonly #config: GroupConfig
   readonly #memory: GroupMemory
   readonly #groups = new Map<string, Group>()
-  /** Groups in which a producer's transaction has committed offsets that are undecided. */
-  readonly #transactions = new Map<number, Set<string>>()
-  /** Groups that the pass of retention which is under way has yet to look at, the next one last. */
-  #unexpired: string[] = []
-  /** Counts applied offsets: their order in the log. */
+  /** For each producer ID, the groups that have pending offsets in the producer's open transaction. */
+  readonly #groupIdsByProducer = new Map<number, Set<string>>()
+  /**
+   * The IDs of the groups that the current offset retention pass has not checked yet. The next group is last.
+   */
+  #retentionQueue: string[] = []
+  /** A counter that numbers offset commits in log order. */
   #sequence = 0
 
-  /** `memory`: of all machines of a broker. */
-  constructor(config: GroupConfig, memory: GroupMemory = GroupMemory.of(config.memoryBytesMax)) {
+  /** @param memory The memory account that all group state machines of a broker share. */
+  constructor(config: GroupConfig, memory: GroupMemory = GroupMemory.create(config.memoryBytesMax)) {
     this.#config = config
-    this.#memory = memory.part()
+    this.#memory = memory.createChild()
   }
 
-  /** Closes the machine and gives back the memory that it kept. */
+  /** Releases this state machine's share of the group memory account. */
   close(): void {
     this.#memory.clear()
   }
 
   decide(
     command: GroupCommand,
-    ticket: number,
-    now: Now,
+    requestId: number,
+    context: DecisionContext,
   ): HostedDecision<GroupCommand, GroupEvent, GroupReply> {
-    const out = new Outcome()
-    const reply = this.#decide(command, ticket, now, out)
-    if (reply !== null) out.answer(ticket, reply)
-    return out.toDecision()
+    const decision = new GroupDecisionBuilder()
+    const reply = this.#decide(command, requestId, context, decision)
+    if (reply !== null) decision.reply(requestId, reply)
+    return decision.build()
   }
 
   apply(event: GroupEvent): void {
     if (event.kind === 'group') {
-      const group = this.#groupOf(event.groupId)
+      const group = this.#getOrCreateGroup(event.groupId)
       group.record = event.record
       if (event.record === null) group.pendingMembers.clear()
-      this.#forgetIfGone(group)
+      this.#removeIfDead(group)
       return
     }
-    const group = this.#groupOf(event.groupId)
+    const group = this.#getOrCreateGroup(event.groupId)
     if (event.committed === null) group.offsets.delete(event.topic, event.partition)
     else group.offsets.put(event.topic, event.partition, { ...event.committed, sequence: this.#sequence++ })
   }
 
-  /** Offsets that lie in a transactional batch: they wait for the producer's marker. */
+  /**
+   * Applies an offset commit from a transactional batch. The offset stays pending until the producer's
+   * transaction marker.
+   */
   applyInTransaction(event: GroupEvent, producerId: number): void {
     if (event.kind !== 'offset' || event.committed === null) return
     const stored = { ...event.committed, sequence: this.#sequence++ }
-    this.#groupOf(event.groupId).offsets.putUndecided(producerId, event.topic, event.partition, stored)
-    const groupIds = this.#transactions.get(producerId)
-    if (groupIds === undefined) this.#transactions.set(producerId, new Set([event.groupId]))
+    this.#getOrCreateGroup(event.groupId).offsets.putPending(producerId, event.topic, event.partition, stored)
+    const groupIds = this.#groupIdsByProducer.get(producerId)
+    if (groupIds === undefined) this.#groupIdsByProducer.set(producerId, new Set([event.groupId]))
     else groupIds.add(event.groupId)
   }
 
-  /** The marker that ends a producer's transaction in this partition. */
+  /** Applies a transaction marker: commits or discards the producer's pending offsets. */
   endTransaction(producerId: number, isCommit: boolean): void {
-    for (const groupId of this.#transactions.get(producerId) ?? []) {
+    for (const groupId of this.#groupIdsByProducer.get(producerId) ?? []) {
       const group = this.#groups.get(groupId)
       if (group === undefined) continue
-      group.offsets.decide(producerId, isCommit)
-      this.#forgetIfGone(group)
+      group.offsets.completeTransaction(producerId, isCommit)
+      this.#removeIfDead(group)
     }
-    this.#transactions.delete(producerId)
+    this.#groupIdsByProducer.delete(producerId)
   }
 
-  resume(now: Now): Decision<GroupCommand, GroupEvent, GroupReply> {
-    const out = new Outcome()
+  resume(context: DecisionContext): Decision<GroupCommand, GroupEvent, GroupReply> {
+    const decision = new GroupDecisionBuilder()
     for (const group of this.#groups.values()) {
-      this.#forgetIfGone(group)
-      group.load(now.monotonicMs)
-      for (const member of group.members.values()) alarmBy(group, member.deadlineMs, now, out)
-      if (group.members.size > this.#config.membersMax) rebalance(group, false, this.#config, now, out)
+      this.#removeIfDead(group)
+      group.load(context.monotonicMs)
+      for (const member of group.members.values())
+        scheduleSessionCheck(group, member.deadlineMs, context, decision)
+      if (group.members.size > this.#config.membersMax)
+        rebalance(group, false, this.#config, context, decision)
     }
-    this.#setRetentionTimer(out)
-    return out.toDecision()
+    this.#setRetentionTimer(decision)
+    return decision.build()
   }
 
-  /** The state that the log holds, in a form to compare: equal after a replay of the same log. */
+  /**
+   * Returns the persisted state in a canonical form for comparison. Replays of the same log give equal
+   * results.
+   */
   durableState(): unknown {
     const groups = [...this.#groups.values()]
       .filter((group) => group.record !== null || !group.offsets.isEmpty)
@@ -144,168 +168,213 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
         .map(({ topic, partition }) => {
           const stored = group.offsets.get(topic, partition)
           const committed = stored === undefined ? null : { ...stored, sequence: undefined }
-          return { topic, partition, committed, isUndecided: group.offsets.isUndecided(topic, partition) }
+          return { topic, partition, committed, isPending: group.offsets.isPending(topic, partition) }
         })
         .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1)),
     }))
   }
 
-  /** The groups as they are now: to be looked at within the turn. */
+  /** The groups by ID. This is live state: read it synchronously. */
   get groups(): ReadonlyMap<string, Group> {
     return this.#groups
   }
 
-  /** The answer to the command itself; null: it is parked, or was an alarm. */
-  #decide(command: GroupCommand, ticket: number, now: Now, out: Outcome): GroupReply | null {
+  /**
+   * Dispatches a command. Returns its reply, or null if the command has none or replies through `decision`,
+   * possibly later.
+   */
+  #decide(
+    command: GroupCommand,
+    requestId: number,
+    context: DecisionContext,
+    decision: GroupDecisionBuilder,
+  ): GroupReply | null {
     switch (command.kind) {
       case 'join':
-        return this.#join(command, ticket, now, out)
+        return this.#join(command, requestId, context, decision)
       case 'sync':
-        return this.#sync(command, ticket, now, out)
+        return this.#sync(command, requestId, context, decision)
       case 'heartbeat':
-        return this.#heartbeat(command, now, out)
+        return this.#heartbeat(command, context, decision)
       case 'leave':
-        return this.#leave(command, now, out)
+        return this.#leave(command, context, decision)
       case 'commit':
       case 'transactional-commit':
-        return this.#commit(command, now, out)
+        return this.#commit(command, context, decision)
       case 'fetch-offsets':
         return fetchOffsets(this.#groups.get(command.groupId), command)
       case 'delete-offsets':
-        return deleteOffsets(this.#groups.get(command.groupId), command, out)
+        return deleteOffsets(this.#groups.get(command.groupId), command, decision)
       case 'delete-groups':
-        return this.#deleteGroups(command, out)
+        return this.#deleteGroups(command, decision)
       case 'describe-groups': {
         const groups = command.groupIds.map((groupId) => describeGroup(groupId, this.#groups.get(groupId)))
         return { kind: 'describe-groups', groups }
       }
       case 'list-groups':
-        return { kind: 'list-groups', groups: [...this.#groups.values()].map(listGroup) }
+        return { kind: 'list-groups', groups: [...this.#groups.values()].map(toGroupListing) }
       case 'topics-deleted':
-        for (const group of this.#groups.values()) deleteOffsetsOf(group, command, out, DELETED_AT_ONCE)
-        return { kind: 'topics-deleted', isDone: out.events.length < DELETED_AT_ONCE }
-      case 'deserted':
-        this.#desert(command, now, out)
+        for (const group of this.#groups.values())
+          deleteOffsetsOfTopics(group, command, decision, DELETIONS_PER_COMMAND_MAX)
+        return { kind: 'topics-deleted', isDone: decision.events.length < DELETIONS_PER_COMMAND_MAX }
+      case 'disconnected':
+        this.#handleDisconnect(command, context, decision)
         return null
       case 'sessions-due':
       case 'join-due':
       case 'sync-due':
-        this.#alarm(command.kind, command.groupId, now, out)
+        this.#handleTimer(command.kind, command.groupId, context, decision)
         return null
       case 'retention-due':
-        this.#expire(now, out)
+        this.#runRetentionStep(context, decision)
         return null
       default:
         return unreachable(command)
     }
   }
 
-  #join(command: JoinCommand, ticket: number, now: Now, out: Outcome): GroupReply | null {
-    const refused = refusedJoin(command, this.#config)
-    if (refused !== null) return refused
+  #join(
+    command: JoinCommand,
+    requestId: number,
+    context: DecisionContext,
+    decision: GroupDecisionBuilder,
+  ): GroupReply | null {
+    const errorReply = validateJoin(command, this.#config)
+    if (errorReply !== null) return errorReply
     const isNew = command.memberId === ''
-    const group = isNew ? this.#groupOf(command.groupId) : this.#groups.get(command.groupId)
+    const group = isNew ? this.#getOrCreateGroup(command.groupId) : this.#groups.get(command.groupId)
     if (group === undefined) return joinFailure('UNKNOWN_MEMBER_ID', command.memberId)
-    join(group, command, ticket, this.#config, now, out)
-    this.#forgetIfIdle(group, out)
+    joinGroup(group, command, requestId, this.#config, context, decision)
+    this.#removeIfDeadAndUnchanged(group, decision)
     return null
   }
 
-  #sync(command: SyncCommand, ticket: number, now: Now, out: Outcome): GroupReply | null {
+  #sync(
+    command: SyncCommand,
+    requestId: number,
+    context: DecisionContext,
+    decision: GroupDecisionBuilder,
+  ): GroupReply | null {
     if (command.groupId === '') return syncFailure('INVALID_GROUP_ID')
     const group = this.#groups.get(command.groupId)
     if (group === undefined) return syncFailure('UNKNOWN_MEMBER_ID')
-    sync(group, command, ticket, this.#config, now, out)
+    syncGroup(group, command, requestId, this.#config, context, decision)
     return null
   }
 
-  #heartbeat(command: HeartbeatCommand, now: Now, out: Outcome): GroupReply {
+  #heartbeat(
+    command: HeartbeatCommand,
+    context: DecisionContext,
+    decision: GroupDecisionBuilder,
+  ): GroupReply {
     const group = this.#groups.get(command.groupId)
-    const missing = command.groupId === '' ? 'INVALID_GROUP_ID' : 'UNKNOWN_MEMBER_ID'
-    return { kind: 'heartbeat', error: group === undefined ? missing : heartbeat(group, command, now, out) }
+    const noGroupError = command.groupId === '' ? 'INVALID_GROUP_ID' : 'UNKNOWN_MEMBER_ID'
+    return {
+      kind: 'heartbeat',
+      error: group === undefined ? noGroupError : handleMemberHeartbeat(group, command, context, decision),
+    }
   }
 
-  #desert(command: DesertedCommand, now: Now, out: Outcome): void {
+  #handleDisconnect(
+    command: MemberDisconnectedCommand,
+    context: DecisionContext,
+    decision: GroupDecisionBuilder,
+  ): void {
     const group = this.#groups.get(command.groupId)
     if (group === undefined) return
-    desert(group, command, this.#config, now, out)
-    this.#forgetIfIdle(group, out)
+    handleMemberDisconnect(group, command, this.#config, context, decision)
+    this.#removeIfDeadAndUnchanged(group, decision)
   }
 
-  #leave(command: LeaveCommand, now: Now, out: Outcome): GroupReply {
+  #leave(command: LeaveCommand, context: DecisionContext, decision: GroupDecisionBuilder): GroupReply {
     if (command.groupId === '') return { kind: 'leave', error: 'INVALID_GROUP_ID', members: [] }
     const group = this.#groups.get(command.groupId)
     if (group === undefined) {
       const members = command.members.map((member) => ({ ...member, error: 'UNKNOWN_MEMBER_ID' as const }))
       return { kind: 'leave', error: 'NONE', members }
     }
-    const reply = leave(group, command, this.#config, now, out)
-    this.#forgetIfIdle(group, out)
+    const reply = leaveGroup(group, command, this.#config, context, decision)
+    this.#removeIfDeadAndUnchanged(group, decision)
     return reply
   }
 
-  #commit(command: CommitCommand | TransactionalCommitCommand, now: Now, out: Outcome): GroupReply {
+  #commit(
+    command: CommitCommand | TransactionalCommitCommand,
+    context: DecisionContext,
+    decision: GroupDecisionBuilder,
+  ): GroupReply {
     let group = this.#groups.get(command.groupId)
     if (group === undefined && command.generation >= 0) {
       const errors = command.offsets.map(() => 'GROUP_ID_NOT_FOUND' as const)
       return { kind: 'commit', error: 'GROUP_ID_NOT_FOUND', errors }
     }
-    group ??= this.#groupOf(command.groupId)
+    group ??= this.#getOrCreateGroup(command.groupId)
     if (this.mayHoldNewerTopics && command.offsets.some((offset) => replacesOtherTopic(group, offset))) {
       const error = 'COORDINATOR_LOAD_IN_PROGRESS'
       return { kind: 'commit', error, errors: command.offsets.map(() => error) }
     }
     const reply =
       command.kind === 'commit'
-        ? commit(group, command, this.#config, now, out)
-        : commitInTransaction(group, command, this.#config, now, out)
-    this.#forgetIfIdle(group, out)
+        ? commitGroupOffsets(group, command, this.#config, context, decision)
+        : commitTransactionalOffsets(group, command, this.#config, context, decision)
+    this.#removeIfDeadAndUnchanged(group, decision)
     return reply
   }
 
-  #deleteGroups(command: DeleteGroupsCommand, out: Outcome): DeleteGroupsReply {
+  #deleteGroups(command: DeleteGroupsCommand, decision: GroupDecisionBuilder): DeleteGroupsReply {
     const groups = [...new Set(command.groupIds)].map((groupId) => {
       const group = this.#groups.get(groupId)
       if (group === undefined) return { groupId, error: 'GROUP_ID_NOT_FOUND' as const }
       if (group.state !== 'Empty') return { groupId, error: 'NON_EMPTY_GROUP' as const }
-      deleteAllOffsets(group, out)
-      out.write({ kind: 'group', groupId, record: null })
+      deleteAllOffsets(group, decision)
+      decision.write({ kind: 'group', groupId, record: null })
       return { groupId, error: 'NONE' as const }
     })
     return { kind: 'delete-groups', groups }
   }
 
-  #alarm(kind: 'sessions-due' | 'join-due' | 'sync-due', groupId: string, now: Now, out: Outcome): void {
+  #handleTimer(
+    kind: 'sessions-due' | 'join-due' | 'sync-due',
+    groupId: string,
+    context: DecisionContext,
+    decision: GroupDecisionBuilder,
+  ): void {
     const group = this.#groups.get(groupId)
     if (group === undefined) return
-    if (kind === 'sessions-due') expireSessions(group, this.#config, now, out)
-    else if (kind === 'join-due') endJoinPhase(group, this.#config, now, out)
-    else expireSyncs(group, this.#config, now, out)
-    this.#forgetIfIdle(group, out)
+    if (kind === 'sessions-due') expireSessions(group, this.#config, context, decision)
+    else if (kind === 'join-due') tryCompleteJoin(group, this.#config, context, decision)
+    else expireSyncs(group, this.#config, context, decision)
+    this.#removeIfDeadAndUnchanged(group, decision)
   }
 
-  /** A part of the pass of retention over all groups: the next one comes when others have had their turn. */
-  #expire(now: Now, out: Outcome): void {
-    if (this.#unexpired.length === 0) this.#unexpired = [...this.#groups.keys()].reverse()
+  /**
+   * Expires offsets in the next few groups, then schedules the next step so that other requests can run in
+   * between.
+   */
+  #runRetentionStep(context: DecisionContext, decision: GroupDecisionBuilder): void {
+    if (this.#retentionQueue.length === 0) this.#retentionQueue = [...this.#groups.keys()].reverse()
     let count = 0
-    while (this.#unexpired.length > 0 && count < LOOKED_AT_AT_ONCE) {
-      const group = this.#groups.get(this.#unexpired.at(-1)!)
+    while (this.#retentionQueue.length > 0 && count < EXPIRY_CHECKS_PER_COMMAND_MAX) {
+      const group = this.#groups.get(this.#retentionQueue.at(-1)!)
       if (group !== undefined) {
-        count += 1 + expireOffsets(group, this.#config, now, out, DELETED_AT_ONCE)
-        this.#forgetIfGone(group)
+        count += 1 + expireOffsets(group, this.#config, context, decision, DELETIONS_PER_COMMAND_MAX)
+        this.#removeIfDead(group)
       }
-      // There may be more of this one.
-      if (out.events.length >= DELETED_AT_ONCE) break
-      this.#unexpired.pop()
+      // Keep the group in the queue, because it may have more expired offsets.
+      if (decision.events.length >= DELETIONS_PER_COMMAND_MAX) break
+      this.#retentionQueue.pop()
     }
-    this.#setRetentionTimer(out, this.#unexpired.length > 0 ? 0 : this.#config.offsetsRetentionCheckMs)
+    this.#setRetentionTimer(
+      decision,
+      this.#retentionQueue.length > 0 ? 0 : this.#config.offsetsRetentionCheckMs,
+    )
   }
 
-  #setRetentionTimer(out: Outcome, delayMs = this.#config.offsetsRetentionCheckMs): void {
-    out.setTimer(RETENTION_TIMER, delayMs, { kind: 'retention-due' })
+  #setRetentionTimer(decision: GroupDecisionBuilder, delayMs = this.#config.offsetsRetentionCheckMs): void {
+    decision.setTimer(RETENTION_TIMER, delayMs, { kind: 'retention-due' })
   }
 
-  #groupOf(groupId: string): Group {
+  #getOrCreateGroup(groupId: string): Group {
     let group = this.#groups.get(groupId)
     if (group === undefined) {
       group = new Group(groupId, this.#memory)
@@ -314,13 +383,16 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     return group
   }
 
-  /** After a decision that writes nothing: what it makes durable is applied after it, and looked at there. */
-  #forgetIfIdle(group: Group, out: Outcome): void {
-    if (out.events.length === 0) this.#forgetIfGone(group)
+  /**
+   * Removes a dead group, unless the decision writes events. Events are applied later, and `apply` checks the
+   * group then.
+   */
+  #removeIfDeadAndUnchanged(group: Group, decision: GroupDecisionBuilder): void {
+    if (decision.events.length === 0) this.#removeIfDead(group)
   }
 
-  #forgetIfGone(group: Group): void {
-    if (!group.isGone || !this.#groups.delete(group.id)) return
-    group.forget()
+  #removeIfDead(group: Group): void {
+    if (!group.isDead || !this.#groups.delete(group.id)) return
+    group.releaseMemory()
   }
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import {
-  GroupMachineRig,
+  GroupMachineFixture,
   heartbeat,
   joinOf,
   leave,
@@ -9,349 +9,359 @@ import {
   stateOf,
   subscription,
   sync,
-} from '../../../../test/support/group-machine-rig.ts'
+} from '../../../../test/support/fixtures/group-machine-fixture.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { JoinCommand } from './group-types.ts'
 
 describe('F1: member ids', () => {
-  test('F1: a dynamic member without id is given one to come back with', () => {
-    const rig = new GroupMachineRig()
-    const given = rig.ask<'join'>(joinOf({ memberIdRequired: true }))
-    expect(given).toMatchObject({ error: 'MEMBER_ID_REQUIRED', memberId: 'c-id1', generation: -1 })
-    const joined = rig.ask<'join'>(joinOf({ memberIdRequired: true, memberId: given.memberId }))
+  test('F1: assigns an ID to a new dynamic member and requires it to rejoin', () => {
+    const fixture = new GroupMachineFixture()
+    const assigned = fixture.request<'join'>(joinOf({ isMemberIdRequired: true }))
+    expect(assigned).toMatchObject({ error: 'MEMBER_ID_REQUIRED', memberId: 'c-id1', generation: -1 })
+    const joined = fixture.request<'join'>(joinOf({ isMemberIdRequired: true, memberId: assigned.memberId }))
     expect(joined).toMatchObject({ error: 'NONE', memberId: 'c-id1', generation: 1 })
   })
 
-  test('F1: an id that is not used within the session timeout is forgotten, and the group with it', () => {
-    const rig = new GroupMachineRig()
-    const given = rig.ask<'join'>(joinOf({ memberIdRequired: true }))
-    rig.advance(9_999)
-    expect(rig.machine.groups.size).toBe(1)
-    rig.advance(1)
-    expect(rig.machine.groups.size).toBe(0)
-    expect(rig.ask<'join'>(joinOf({ memberId: given.memberId })).error).toBe('UNKNOWN_MEMBER_ID')
+  test('F1: expires an unused member ID and its empty group after the session timeout', () => {
+    const fixture = new GroupMachineFixture()
+    const assigned = fixture.request<'join'>(joinOf({ isMemberIdRequired: true }))
+    fixture.advance(9_999)
+    expect(fixture.machine.groups.size).toBe(1)
+    fixture.advance(1)
+    expect(fixture.machine.groups.size).toBe(0)
+    expect(fixture.request<'join'>(joinOf({ memberId: assigned.memberId })).error).toBe('UNKNOWN_MEMBER_ID')
   })
 
-  test('F1: a static member needs no id first', () => {
-    const joined = new GroupMachineRig().ask<'join'>(joinOf({ memberIdRequired: true, instanceId: 'i' }))
+  test('F1: lets a static member join without requesting an ID first', () => {
+    const joined = new GroupMachineFixture().request<'join'>(
+      joinOf({ isMemberIdRequired: true, instanceId: 'i' }),
+    )
     expect(joined).toMatchObject({ error: 'NONE', memberId: 'i-id1' })
   })
 
-  test('F1: ids given out are bounded', () => {
-    const rig = new GroupMachineRig({ pendingMembersMax: 1 })
-    rig.ask<'join'>(joinOf({ memberIdRequired: true }))
-    expect(rig.ask<'join'>(joinOf({ memberIdRequired: true })).error).toBe('GROUP_MAX_SIZE_REACHED')
+  test('F1: limits the number of pending member IDs', () => {
+    const fixture = new GroupMachineFixture({ pendingMembersMax: 1 })
+    fixture.request<'join'>(joinOf({ isMemberIdRequired: true }))
+    expect(fixture.request<'join'>(joinOf({ isMemberIdRequired: true })).error).toBe('GROUP_MAX_SIZE_REACHED')
   })
 
-  test('F1: a member id of a group that is not there is unknown', () => {
-    expect(new GroupMachineRig().ask<'join'>(joinOf({ memberId: 'x' }))).toMatchObject({
+  test('F1: returns UNKNOWN_MEMBER_ID for a member ID in a nonexistent group', () => {
+    expect(new GroupMachineFixture().request<'join'>(joinOf({ memberId: 'x' }))).toMatchObject({
       error: 'UNKNOWN_MEMBER_ID',
       memberId: 'x',
     })
   })
 })
 
-describe('F2: the first rebalance', () => {
-  test('F2: with a configured delay all who come meanwhile complete together', () => {
-    const rig = new GroupMachineRig({ initialRebalanceDelayMs: 3_000 })
-    const first = rig.send(joinOf())
-    rig.advance(2_000)
-    const second = rig.send(joinOf())
-    rig.advance(3_999)
-    expect(rig.isParked(first)).toBe(true)
-    rig.advance(1)
-    expect(rig.answered<'join'>(first)).toMatchObject({ generation: 1 })
-    expect(rig.answered<'join'>(second)).toMatchObject({ generation: 1 })
+describe('F2: initial rebalance', () => {
+  test('F2: puts members that join during the initial delay in the same generation', () => {
+    const fixture = new GroupMachineFixture({ initialRebalanceDelayMs: 3_000 })
+    const first = fixture.send(joinOf())
+    fixture.advance(2_000)
+    const second = fixture.send(joinOf())
+    fixture.advance(3_999)
+    expect(fixture.isParked(first)).toBe(true)
+    fixture.advance(1)
+    expect(fixture.replyTo<'join'>(first)).toMatchObject({ generation: 1 })
+    expect(fixture.replyTo<'join'>(second)).toMatchObject({ generation: 1 })
   })
 
-  test('F2: a configured delay is extended no longer than the rebalance timeout', () => {
-    const rig = new GroupMachineRig({ initialRebalanceDelayMs: 3_000 })
-    const first = rig.send(joinOf({ rebalanceTimeoutMs: 7_000 }))
+  test('F2: extends the initial delay at most to the rebalance timeout', () => {
+    const fixture = new GroupMachineFixture({ initialRebalanceDelayMs: 3_000 })
+    const first = fixture.send(joinOf({ rebalanceTimeoutMs: 7_000 }))
     for (let elapsedMs = 0; elapsedMs < 6_900; elapsedMs += 100) {
-      rig.advance(100)
-      rig.send(joinOf({ rebalanceTimeoutMs: 7_000 }))
-      expect(rig.isParked(first)).toBe(true)
+      fixture.advance(100)
+      fixture.send(joinOf({ rebalanceTimeoutMs: 7_000 }))
+      expect(fixture.isParked(first)).toBe(true)
     }
-    rig.advance(100)
-    expect(rig.answered<'join'>(first).generation).toBe(1)
+    fixture.advance(100)
+    expect(fixture.replyTo<'join'>(first).generation).toBe(1)
   })
 
-  test('F2: without one an idle group starts at once', () => {
-    expect(new GroupMachineRig().ask<'join'>(joinOf())).toMatchObject({ error: 'NONE', generation: 1 })
+  test('F2: completes the first join immediately if no delay is configured', () => {
+    expect(new GroupMachineFixture().request<'join'>(joinOf())).toMatchObject({
+      error: 'NONE',
+      generation: 1,
+    })
   })
 })
 
-describe('F3: the leader and the protocol', () => {
-  test('F3: only the leader learns who is in the group', () => {
-    const [a, b] = stablePair(new GroupMachineRig())
+describe('F3: leader and protocol selection', () => {
+  test('F3: sends the member list only to the leader', () => {
+    const [a, b] = stablePair(new GroupMachineFixture())
     expect(a.members.map(({ memberId }) => memberId)).toEqual([a.memberId, b.memberId])
     expect(a.leader).toBe(a.memberId)
     expect(b.members).toEqual([])
     expect(b.leader).toBe(a.memberId)
   })
 
-  test('F3: the protocol that most put first among those that all know is chosen', () => {
-    const rig = new GroupMachineRig()
-    const of = (...names: string[]) => ({
+  test('F3: selects the commonly supported protocol that most members prefer', () => {
+    const fixture = new GroupMachineFixture()
+    const withProtocols = (...names: string[]) => ({
       protocols: names.map((name) => ({ name, metadata: subscription('t') })),
     })
-    const first = rig.ask<'join'>(joinOf(of('a', 'b', 'c')))
-    rig.send(joinOf(of('b', 'a')))
-    rig.send(joinOf(of('c', 'b', 'a')))
-    rig.send(joinOf({ ...of('b', 'a'), memberId: '' }))
-    const ticket = rig.send(joinOf({ ...of('a', 'b', 'c'), memberId: first.memberId }))
-    rig.advance(1_000)
-    expect(rig.answered<'join'>(ticket).protocol).toBe('b')
+    const first = fixture.request<'join'>(joinOf(withProtocols('a', 'b', 'c')))
+    fixture.send(joinOf(withProtocols('b', 'a')))
+    fixture.send(joinOf(withProtocols('c', 'b', 'a')))
+    fixture.send(joinOf({ ...withProtocols('b', 'a'), memberId: '' }))
+    const requestId = fixture.send(joinOf({ ...withProtocols('a', 'b', 'c'), memberId: first.memberId }))
+    fixture.advance(1_000)
+    expect(fixture.replyTo<'join'>(requestId).protocol).toBe('b')
   })
 
   test.each<[string, Partial<JoinCommand>]>([
-    ['none', { protocols: [] }],
-    ['no type', { protocolType: '' }],
-  ])('F3: joining an empty group with %s is inconsistent', (_name, change) => {
-    const rig = new GroupMachineRig()
-    expect(rig.ask<'join'>(joinOf(change)).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
-    expect(rig.machine.groups.size).toBe(0)
+    ['no protocols', { protocols: [] }],
+    ['no protocol type', { protocolType: '' }],
+  ])('F3: rejects a first member with %s', (_name, change) => {
+    const fixture = new GroupMachineFixture()
+    expect(fixture.request<'join'>(joinOf(change)).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
+    expect(fixture.machine.groups.size).toBe(0)
   })
 
   test.each<[string, Partial<JoinCommand>]>([
-    ['another type', { protocolType: 'connect' }],
+    ['a different protocol type', { protocolType: 'connect' }],
     ['no protocol in common', { protocols: [{ name: 'other', metadata: subscription() }] }],
-  ])('F3: joining others with %s is inconsistent', (_name, change) => {
-    const rig = new GroupMachineRig()
-    stable(rig)
-    expect(rig.ask<'join'>(joinOf(change)).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
-    expect(stateOf(rig)).toBe('Stable')
+  ])('F3: rejects an additional member with %s', (_name, change) => {
+    const fixture = new GroupMachineFixture()
+    stable(fixture)
+    expect(fixture.request<'join'>(joinOf(change)).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
+    expect(stateOf(fixture)).toBe('Stable')
   })
 })
 
-describe('F4: who is missing when a rebalance ends', () => {
-  test('F4: a dynamic member that does not come back in time is dropped', () => {
-    const rig = new GroupMachineRig()
-    const a = stable(rig, { rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 30_000 })
-    rig.advance(5_000)
-    const ticket = rig.send(joinOf({ rebalanceTimeoutMs: 4_000 }))
-    rig.advance(3_999)
-    expect(rig.isParked(ticket)).toBe(true)
-    rig.advance(1)
-    const b = rig.answered<'join'>(ticket)
+describe('F4: members that miss a rebalance', () => {
+  test('F4: removes a dynamic member that does not rejoin in time', () => {
+    const fixture = new GroupMachineFixture()
+    const a = stable(fixture, { rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 30_000 })
+    fixture.advance(5_000)
+    const requestId = fixture.send(joinOf({ rebalanceTimeoutMs: 4_000 }))
+    fixture.advance(3_999)
+    expect(fixture.isParked(requestId)).toBe(true)
+    fixture.advance(1)
+    const b = fixture.replyTo<'join'>(requestId)
     expect(b.members.map(({ memberId }) => memberId)).toEqual([b.memberId])
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('UNKNOWN_MEMBER_ID')
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('UNKNOWN_MEMBER_ID')
   })
 
-  test('F4: a static member that does not come back is kept until its session ends', () => {
-    const rig = new GroupMachineRig()
-    const a = stable(rig, { instanceId: 'a', rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 30_000 })
-    rig.advance(5_000)
-    const ticket = rig.send(joinOf({ rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 60_000 }))
-    rig.advance(4_000)
-    const b = rig.answered<'join'>(ticket)
+  test('F4: keeps a static member that does not rejoin until its session expires', () => {
+    const fixture = new GroupMachineFixture()
+    const a = stable(fixture, { instanceId: 'a', rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 30_000 })
+    fixture.advance(5_000)
+    const requestId = fixture.send(joinOf({ rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 60_000 }))
+    fixture.advance(4_000)
+    const b = fixture.replyTo<'join'>(requestId)
     expect(b.members.map(({ instanceId }) => instanceId)).toEqual(['a', null])
     expect(b.leader).toBe(b.memberId)
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1, 'a')).error).toBe('ILLEGAL_GENERATION')
-    rig.advance(30_000)
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1, 'a')).error).toBe('UNKNOWN_MEMBER_ID')
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1, 'a')).error).toBe('ILLEGAL_GENERATION')
+    fixture.advance(30_000)
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1, 'a')).error).toBe('UNKNOWN_MEMBER_ID')
   })
 
-  test('F4: while only static members are left that did not come back, the rebalance waits for them', () => {
-    const rig = new GroupMachineRig()
-    const a = stable(rig, { instanceId: 'a', rebalanceTimeoutMs: 1_000, sessionTimeoutMs: 30_000 })
-    rig.advance(5_000)
-    const b = rig.send(joinOf({ rebalanceTimeoutMs: 1_000 }))
-    const [, second] = [...rig.machine.groups.get('g')!.members.keys()]
-    rig.ask<'leave'>(leave({ memberId: second! }))
-    expect(rig.answered<'join'>(b).error).toBe('UNKNOWN_MEMBER_ID')
-    rig.advance(3_000)
-    expect(stateOf(rig)).toBe('PreparingRebalance')
-    const back = rig.ask<'join'>(joinOf({ memberId: a.memberId, instanceId: 'a' }))
-    expect(back).toMatchObject({ error: 'NONE', generation: 2 })
+  test('F4: prolongs the rebalance while only static members that have not rejoined remain', () => {
+    const fixture = new GroupMachineFixture()
+    const a = stable(fixture, { instanceId: 'a', rebalanceTimeoutMs: 1_000, sessionTimeoutMs: 30_000 })
+    fixture.advance(5_000)
+    const b = fixture.send(joinOf({ rebalanceTimeoutMs: 1_000 }))
+    const [, second] = [...fixture.machine.groups.get('g')!.members.keys()]
+    fixture.request<'leave'>(leave({ memberId: second! }))
+    expect(fixture.replyTo<'join'>(b).error).toBe('UNKNOWN_MEMBER_ID')
+    fixture.advance(3_000)
+    expect(stateOf(fixture)).toBe('PreparingRebalance')
+    const rejoined = fixture.request<'join'>(joinOf({ memberId: a.memberId, instanceId: 'a' }))
+    expect(rejoined).toMatchObject({ error: 'NONE', generation: 2 })
   })
 })
 
 describe('F5: heartbeats', () => {
-  test('F5: a heartbeat in a rebalance says so and keeps the session', () => {
-    const rig = new GroupMachineRig()
-    const a = stable(rig)
-    rig.advance(5_000)
-    rig.send(joinOf())
-    rig.advance(5_000 - 1)
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('REBALANCE_IN_PROGRESS')
-    rig.advance(9_999)
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('REBALANCE_IN_PROGRESS')
+  test('F5: returns REBALANCE_IN_PROGRESS during a rebalance and renews the session', () => {
+    const fixture = new GroupMachineFixture()
+    const a = stable(fixture)
+    fixture.advance(5_000)
+    fixture.send(joinOf())
+    fixture.advance(5_000 - 1)
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('REBALANCE_IN_PROGRESS')
+    fixture.advance(9_999)
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('REBALANCE_IN_PROGRESS')
   })
 
-  test('F5: a heartbeat before the assignment and after it is well', () => {
-    const rig = new GroupMachineRig()
-    const a = rig.ask<'join'>(joinOf())
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('NONE')
-    rig.ask<'sync'>(sync(a.memberId, 1))
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('NONE')
+  test('F5: accepts heartbeats before and after SyncGroup', () => {
+    const fixture = new GroupMachineFixture()
+    const a = fixture.request<'join'>(joinOf())
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('NONE')
+    fixture.request<'sync'>(sync(a.memberId, 1))
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('NONE')
   })
 
   test.each<[string, string, number, ErrorName]>([
     ['another generation', 'mine', 2, 'ILLEGAL_GENERATION'],
-    ['a stranger', 'x', 1, 'UNKNOWN_MEMBER_ID'],
-  ])('F5: a heartbeat of %s', (_name, who, generation, error) => {
-    const rig = new GroupMachineRig()
-    const a = stable(rig)
-    const memberId = who === 'mine' ? a.memberId : who
-    expect(rig.ask<'heartbeat'>(heartbeat(memberId, generation)).error).toBe(error)
+    ['an unknown member', 'x', 1, 'UNKNOWN_MEMBER_ID'],
+  ])('F5: rejects a heartbeat from %s', (_name, sender, generation, error) => {
+    const fixture = new GroupMachineFixture()
+    const a = stable(fixture)
+    const memberId = sender === 'mine' ? a.memberId : sender
+    expect(fixture.request<'heartbeat'>(heartbeat(memberId, generation)).error).toBe(error)
   })
 
-  test('F5: an empty group and one that is not there know no member', () => {
-    const rig = new GroupMachineRig()
-    expect(rig.ask<'heartbeat'>(heartbeat('x', 1)).error).toBe('UNKNOWN_MEMBER_ID')
-    const a = stable(rig)
-    rig.ask<'leave'>(leave({ memberId: a.memberId }))
-    expect(stateOf(rig)).toBe('Empty')
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 2)).error).toBe('UNKNOWN_MEMBER_ID')
+  test('F5: rejects a heartbeat for an empty or nonexistent group', () => {
+    const fixture = new GroupMachineFixture()
+    expect(fixture.request<'heartbeat'>(heartbeat('x', 1)).error).toBe('UNKNOWN_MEMBER_ID')
+    const a = stable(fixture)
+    fixture.request<'leave'>(leave({ memberId: a.memberId }))
+    expect(stateOf(fixture)).toBe('Empty')
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 2)).error).toBe('UNKNOWN_MEMBER_ID')
     const nameless = { ...heartbeat('x', 1), groupId: '' }
-    expect(rig.ask<'heartbeat'>(nameless).error).toBe('INVALID_GROUP_ID')
+    expect(fixture.request<'heartbeat'>(nameless).error).toBe('INVALID_GROUP_ID')
   })
 })
 
 describe('F6: SyncGroup', () => {
   test('F6: a follower waits for the leader and gets exactly its own assignment', () => {
-    const rig = new GroupMachineRig()
-    const [a, b] = stablePair(rig)
-    rig.advance(5_000)
-    const joinA = rig.send(joinOf({ memberId: a.memberId }))
-    rig.send(joinOf({ memberId: b.memberId }))
-    expect(rig.answered<'join'>(joinA).generation).toBe(3)
-    const parked = rig.send(sync(b.memberId, 3))
-    expect(rig.isParked(parked)).toBe(true)
-    rig.ask<'sync'>(sync(a.memberId, 3, { [a.memberId]: 'new a', [b.memberId]: 'new b', ghost: 'boo' }))
-    expect(rig.answered<'sync'>(parked).assignment.toString()).toBe('new b')
-    const record = rig.machine.groups.get('g')!.record!
+    const fixture = new GroupMachineFixture()
+    const [a, b] = stablePair(fixture)
+    fixture.advance(5_000)
+    const joinA = fixture.send(joinOf({ memberId: a.memberId }))
+    fixture.send(joinOf({ memberId: b.memberId }))
+    expect(fixture.replyTo<'join'>(joinA).generation).toBe(3)
+    const parked = fixture.send(sync(b.memberId, 3))
+    expect(fixture.isParked(parked)).toBe(true)
+    fixture.request<'sync'>(
+      sync(a.memberId, 3, { [a.memberId]: 'new a', [b.memberId]: 'new b', ghost: 'boo' }),
+    )
+    expect(fixture.replyTo<'sync'>(parked).assignment.toString()).toBe('new b')
+    const record = fixture.machine.groups.get('g')!.record!
     expect(record.members.map(({ assignment }) => assignment.toString())).toEqual(['new a', 'new b'])
   })
 
-  test('F6: members that the leader leaves out get nothing, not what they had', () => {
-    const rig = new GroupMachineRig()
-    const [a, b] = stablePair(rig)
-    rig.send(joinOf({ memberId: a.memberId }))
-    rig.send(joinOf({ memberId: b.memberId }))
-    rig.ask<'sync'>(sync(a.memberId, 3, {}))
-    expect(rig.ask<'sync'>(sync(b.memberId, 3)).assignment.length).toBe(0)
+  test('F6: returns an empty assignment to members that the leader omits', () => {
+    const fixture = new GroupMachineFixture()
+    const [a, b] = stablePair(fixture)
+    fixture.send(joinOf({ memberId: a.memberId }))
+    fixture.send(joinOf({ memberId: b.memberId }))
+    fixture.request<'sync'>(sync(a.memberId, 3, {}))
+    expect(fixture.request<'sync'>(sync(b.memberId, 3)).assignment.length).toBe(0)
   })
 
-  test('F6: another generation, a stranger, another protocol and a rebalance are refused', () => {
-    const rig = new GroupMachineRig()
-    const a = stable(rig)
-    expect(rig.ask<'sync'>(sync(a.memberId, 2)).error).toBe('ILLEGAL_GENERATION')
-    expect(rig.ask<'sync'>(sync('x', 1)).error).toBe('UNKNOWN_MEMBER_ID')
+  test('F6: rejects a wrong generation, member or protocol, and a request during a rebalance', () => {
+    const fixture = new GroupMachineFixture()
+    const a = stable(fixture)
+    expect(fixture.request<'sync'>(sync(a.memberId, 2)).error).toBe('ILLEGAL_GENERATION')
+    expect(fixture.request<'sync'>(sync('x', 1)).error).toBe('UNKNOWN_MEMBER_ID')
     const other = { ...sync(a.memberId, 1), protocol: 'sticky' }
-    expect(rig.ask<'sync'>(other).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
+    expect(fixture.request<'sync'>(other).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
     const type = { ...sync(a.memberId, 1), protocolType: 'connect' }
-    expect(rig.ask<'sync'>(type).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
-    rig.send(joinOf())
-    expect(rig.ask<'sync'>(sync(a.memberId, 1)).error).toBe('REBALANCE_IN_PROGRESS')
-    expect(rig.ask<'sync'>({ ...sync(a.memberId, 1), groupId: '' }).error).toBe('INVALID_GROUP_ID')
-    expect(rig.ask<'sync'>({ ...sync(a.memberId, 1), groupId: 'no' }).error).toBe('UNKNOWN_MEMBER_ID')
+    expect(fixture.request<'sync'>(type).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
+    fixture.send(joinOf())
+    expect(fixture.request<'sync'>(sync(a.memberId, 1)).error).toBe('REBALANCE_IN_PROGRESS')
+    expect(fixture.request<'sync'>({ ...sync(a.memberId, 1), groupId: '' }).error).toBe('INVALID_GROUP_ID')
+    expect(fixture.request<'sync'>({ ...sync(a.memberId, 1), groupId: 'no' }).error).toBe('UNKNOWN_MEMBER_ID')
   })
 
-  test('F6: a second SyncGroup of the same member takes the place of the first, which is answered', () => {
-    const rig = new GroupMachineRig()
-    const [a, b] = stablePair(rig)
-    rig.send(joinOf({ memberId: a.memberId }))
-    rig.send(joinOf({ memberId: b.memberId }))
-    const first = rig.send(sync(b.memberId, 3))
-    const second = rig.send(sync(b.memberId, 3))
-    expect(rig.answered<'sync'>(first).error).toBe('REBALANCE_IN_PROGRESS')
-    rig.ask<'leave'>(leave({ memberId: b.memberId }))
-    expect(rig.answered<'sync'>(second).error).toBe('UNKNOWN_MEMBER_ID')
+  test("F6: replaces a member's pending SyncGroup with its next one and fails the first", () => {
+    const fixture = new GroupMachineFixture()
+    const [a, b] = stablePair(fixture)
+    fixture.send(joinOf({ memberId: a.memberId }))
+    fixture.send(joinOf({ memberId: b.memberId }))
+    const first = fixture.send(sync(b.memberId, 3))
+    const second = fixture.send(sync(b.memberId, 3))
+    expect(fixture.replyTo<'sync'>(first).error).toBe('REBALANCE_IN_PROGRESS')
+    fixture.request<'leave'>(leave({ memberId: b.memberId }))
+    expect(fixture.replyTo<'sync'>(second).error).toBe('UNKNOWN_MEMBER_ID')
   })
 })
 
-describe('F7: limits on a join', () => {
-  test.each([5_999, 1_800_001])('F7: a session timeout of %d ms is out of bounds', (sessionTimeoutMs) => {
-    const reply = new GroupMachineRig().ask<'join'>(joinOf({ sessionTimeoutMs, memberId: 'x' }))
+describe('F7: JoinGroup limits', () => {
+  test.each([5_999, 1_800_001])('F7: rejects a session timeout of %d ms', (sessionTimeoutMs) => {
+    const reply = new GroupMachineFixture().request<'join'>(joinOf({ sessionTimeoutMs, memberId: 'x' }))
     expect(reply).toMatchObject({ error: 'INVALID_SESSION_TIMEOUT', memberId: 'x' })
   })
 
-  test('F7: an assignment that does not fit in a record fails for everybody, and they begin again', () => {
-    const rig = new GroupMachineRig({ groupRecordBytesMax: 1_000 })
-    const [a, b] = stablePair(rig)
-    rig.send(joinOf({ memberId: a.memberId }))
-    rig.send(joinOf({ memberId: b.memberId }))
-    const parked = rig.send(sync(b.memberId, 3))
+  test('F7: fails SyncGroup for all members and rebalances if the assignment exceeds the record size', () => {
+    const fixture = new GroupMachineFixture({ groupRecordBytesMax: 1_000 })
+    const [a, b] = stablePair(fixture)
+    fixture.send(joinOf({ memberId: a.memberId }))
+    fixture.send(joinOf({ memberId: b.memberId }))
+    const parked = fixture.send(sync(b.memberId, 3))
     const large = { [a.memberId]: 'x'.repeat(1_000) }
-    expect(rig.ask<'sync'>(sync(a.memberId, 3, large)).error).toBe('UNKNOWN_SERVER_ERROR')
-    expect(rig.answered<'sync'>(parked).error).toBe('UNKNOWN_SERVER_ERROR')
-    expect(stateOf(rig)).toBe('PreparingRebalance')
+    expect(fixture.request<'sync'>(sync(a.memberId, 3, large)).error).toBe('UNKNOWN_SERVER_ERROR')
+    expect(fixture.replyTo<'sync'>(parked).error).toBe('UNKNOWN_SERVER_ERROR')
+    expect(stateOf(fixture)).toBe('PreparingRebalance')
   })
 
-  test('F7: member ids stay short whatever a client calls itself, and whole characters', () => {
-    const reply = new GroupMachineRig().ask<'join'>(joinOf({ clientId: `x${'😀'.repeat(16_000)}` }))
+  test('F7: truncates a long client ID in the member ID at a character boundary', () => {
+    const reply = new GroupMachineFixture().request<'join'>(joinOf({ clientId: `x${'😀'.repeat(16_000)}` }))
     expect(reply.memberId).toBe(`x${'😀'.repeat(199)}-id1`)
   })
 
-  test('F7: a group has a name', () => {
-    expect(new GroupMachineRig().ask<'join'>(joinOf({ groupId: '' })).error).toBe('INVALID_GROUP_ID')
+  test('F7: rejects an empty group ID', () => {
+    expect(new GroupMachineFixture().request<'join'>(joinOf({ groupId: '' })).error).toBe('INVALID_GROUP_ID')
   })
 
-  test('F7: a full group takes nobody more', () => {
-    const rig = new GroupMachineRig({ membersMax: 1 })
-    const a = stable(rig)
-    expect(rig.ask<'join'>(joinOf()).error).toBe('GROUP_MAX_SIZE_REACHED')
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('NONE')
+  test('F7: rejects new members if the group is full', () => {
+    const fixture = new GroupMachineFixture({ membersMax: 1 })
+    const a = stable(fixture)
+    expect(fixture.request<'join'>(joinOf()).error).toBe('GROUP_MAX_SIZE_REACHED')
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('NONE')
   })
 
-  test('F7: a group that is loaded above its limit rebalances down to it', () => {
-    const before = new GroupMachineRig()
+  test('F7: rebalances a loaded group that exceeds the size limit down to the limit', () => {
+    const before = new GroupMachineFixture()
     const [a, b] = stablePair(before)
-    const rig = new GroupMachineRig({ membersMax: 1 }, before.events)
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 2)).error).toBe('REBALANCE_IN_PROGRESS')
-    const first = rig.send(joinOf({ memberId: a.memberId }))
-    expect(rig.ask<'join'>(joinOf({ memberId: b.memberId })).error).toBe('GROUP_MAX_SIZE_REACHED')
-    expect(rig.answered<'join'>(first)).toMatchObject({ error: 'NONE', generation: 3 })
+    const fixture = new GroupMachineFixture({ membersMax: 1 }, before.events)
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 2)).error).toBe('REBALANCE_IN_PROGRESS')
+    const first = fixture.send(joinOf({ memberId: a.memberId }))
+    expect(fixture.request<'join'>(joinOf({ memberId: b.memberId })).error).toBe('GROUP_MAX_SIZE_REACHED')
+    expect(fixture.replyTo<'join'>(first)).toMatchObject({ error: 'NONE', generation: 3 })
   })
 })
 
-test('a newcomer whose JoinGroup is parked too long counts as gone', () => {
-  const rig = new GroupMachineRig({ newMemberJoinTimeoutMs: 20_000 })
-  const a = stable(rig, { rebalanceTimeoutMs: 600_000, sessionTimeoutMs: 300_000 })
-  rig.advance(5_000)
-  const parked = rig.send(joinOf({ rebalanceTimeoutMs: 600_000 }))
-  rig.advance(20_000)
-  expect(rig.answered<'join'>(parked).error).toBe('UNKNOWN_MEMBER_ID')
-  expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('REBALANCE_IN_PROGRESS')
+test('removes a new member whose JoinGroup is parked for too long', () => {
+  const fixture = new GroupMachineFixture({ newMemberJoinTimeoutMs: 20_000 })
+  const a = stable(fixture, { rebalanceTimeoutMs: 600_000, sessionTimeoutMs: 300_000 })
+  fixture.advance(5_000)
+  const parked = fixture.send(joinOf({ rebalanceTimeoutMs: 600_000 }))
+  fixture.advance(20_000)
+  expect(fixture.replyTo<'join'>(parked).error).toBe('UNKNOWN_MEMBER_ID')
+  expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('REBALANCE_IN_PROGRESS')
 })
 
-test('members that never ask for their assignment are dropped when the rebalance timeout has passed', () => {
-  const rig = new GroupMachineRig()
-  const [a, b] = stablePair(rig, { rebalanceTimeoutMs: 5_000, sessionTimeoutMs: 60_000 })
+test('removes members that send no SyncGroup within the rebalance timeout', () => {
+  const fixture = new GroupMachineFixture()
+  const [a, b] = stablePair(fixture, { rebalanceTimeoutMs: 5_000, sessionTimeoutMs: 60_000 })
   const again = { rebalanceTimeoutMs: 5_000, sessionTimeoutMs: 60_000 }
-  rig.send(joinOf({ ...again, memberId: a.memberId }))
-  rig.send(joinOf({ ...again, memberId: b.memberId }))
-  rig.ask<'sync'>(sync(a.memberId, 3, {}))
-  rig.advance(4_999)
-  expect(stateOf(rig)).toBe('Stable')
-  rig.advance(1)
-  expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 3)).error).toBe('REBALANCE_IN_PROGRESS')
-  expect(rig.ask<'heartbeat'>(heartbeat(b.memberId, 3)).error).toBe('UNKNOWN_MEMBER_ID')
+  fixture.send(joinOf({ ...again, memberId: a.memberId }))
+  fixture.send(joinOf({ ...again, memberId: b.memberId }))
+  fixture.request<'sync'>(sync(a.memberId, 3, {}))
+  fixture.advance(4_999)
+  expect(stateOf(fixture)).toBe('Stable')
+  fixture.advance(1)
+  expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 3)).error).toBe('REBALANCE_IN_PROGRESS')
+  expect(fixture.request<'heartbeat'>(heartbeat(b.memberId, 3)).error).toBe('UNKNOWN_MEMBER_ID')
 })
 
-test('a stable member that joins again with the same metadata learns its generation; the leader begins a new one', () => {
-  const rig = new GroupMachineRig()
-  const [a, b] = stablePair(rig)
-  expect(rig.ask<'join'>(joinOf({ memberId: b.memberId }))).toMatchObject({ generation: 2, members: [] })
-  expect(stateOf(rig)).toBe('Stable')
-  rig.send(joinOf({ memberId: a.memberId }))
-  expect(stateOf(rig)).toBe('PreparingRebalance')
+test('a rejoin with unchanged metadata triggers a rebalance only if it comes from the leader', () => {
+  const fixture = new GroupMachineFixture()
+  const [a, b] = stablePair(fixture)
+  expect(fixture.request<'join'>(joinOf({ memberId: b.memberId }))).toMatchObject({
+    generation: 2,
+    members: [],
+  })
+  expect(stateOf(fixture)).toBe('Stable')
+  fixture.send(joinOf({ memberId: a.memberId }))
+  expect(stateOf(fixture)).toBe('PreparingRebalance')
 })
 
-test('a member that lost the answer to its join is told again, the leader with the members', () => {
-  const rig = new GroupMachineRig()
-  const a = rig.ask<'join'>(joinOf())
-  const again = rig.ask<'join'>(joinOf({ memberId: a.memberId }))
+test('repeats the response to a retried JoinGroup, including the member list for the leader', () => {
+  const fixture = new GroupMachineFixture()
+  const a = fixture.request<'join'>(joinOf())
+  const again = fixture.request<'join'>(joinOf({ memberId: a.memberId }))
   expect(again).toMatchObject({ generation: 1, leader: a.memberId })
   expect(again.members.length).toBe(1)
 })
 
-test('an empty group sets no alarm but the one for retention', () => {
-  const rig = new GroupMachineRig()
-  const a = stable(rig)
-  rig.ask<'leave'>(leave({ memberId: a.memberId }))
-  rig.advance(60_000)
-  expect(rig.alarmKeys).toEqual(['retention'])
+test('an empty group has only the retention timer', () => {
+  const fixture = new GroupMachineFixture()
+  const a = stable(fixture)
+  fixture.request<'leave'>(leave({ memberId: a.memberId }))
+  fixture.advance(60_000)
+  expect(fixture.timerKeys).toEqual(['retention'])
 })

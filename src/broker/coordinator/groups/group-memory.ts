@@ -3,85 +3,99 @@ import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { CommittedOffset, GroupRecord } from './group-types.ts'
 import type { Member } from './member.ts'
 
-/** Committed offsets outlive their clients by days: they never take the last quarter, so that groups can still meet. */
+/**
+ * The share of group memory that committed offsets may use. Offsets outlive their clients by days, so the
+ * rest is reserved to let members still join.
+ */
 const OFFSETS_SHARE = 3 / 4
-/** Largest share of all memory that one group may have: in members, and in committed offsets. */
+/**
+ * The largest share of group memory that a single group may use for its members, and for its committed
+ * offsets.
+ */
 const GROUP_MEMBERS_SHARE = 1 / 16
 const GROUP_OFFSETS_SHARE = 1 / 8
 
-/** Bytes that things weigh beside their strings and buffers, from measured heaps. A character counts as two bytes. */
+/**
+ * Heap overhead per object, excluding strings and buffers, based on measurements. A character counts as two
+ * bytes.
+ */
 const GROUP_BYTES = 4096
 const MEMBER_BYTES = 1024
 const PROTOCOL_BYTES = 256
 const RECORD_MEMBER_BYTES = 512
-const PENDING_BYTES = 256
+const PENDING_MEMBER_BYTES = 256
 const OFFSET_BYTES = 512
-/** Bytes that an undecided offset of a transaction weighs beside that, by its partition. */
-export const UNDECIDED_BYTES = 256
+/** The additional heap overhead of each pending transactional offset. */
+export const PENDING_OFFSET_BYTES = 256
 const TOPIC_BYTES = 512
-const SUBSCRIBED_BYTES = 80
+const SUBSCRIBED_TOPIC_BYTES = 80
 const CHARACTER_BYTES = 2
 
 /**
- * The memory account of a broker's groups: members and what they say, ids given out, committed offsets. Bounded for all
- * of them together, and for one group by accounts that are parts of these.
+ * Tracks and limits the memory of a broker's consumer groups: members and their metadata, pending member IDs
+ * and committed offsets. There is one limit for all groups, and each group has child accounts with smaller
+ * limits.
  */
 export class GroupMemory {
-  readonly all: ByteAccount
-  /** A part of `all`. */
+  readonly total: ByteAccount
+  /** The account for committed offsets, which also count towards the broker's total. */
   readonly offsets: ByteAccount
   readonly #bytesMax: number
 
-  private constructor(bytesMax: number, all: ByteAccount, offsets: ByteAccount) {
+  private constructor(bytesMax: number, total: ByteAccount, offsets: ByteAccount) {
     this.#bytesMax = bytesMax
-    this.all = all
+    this.total = total
     this.offsets = offsets
   }
 
-  /** The memory of all groups of a broker. */
-  static of(bytesMax: number): GroupMemory {
-    const all = new ByteAccount(bytesMax)
-    return new GroupMemory(bytesMax, all, new ByteAccount(bytesMax * OFFSETS_SHARE, all))
+  /** Creates the root account for all consumer groups of a broker. */
+  static create(bytesMax: number): GroupMemory {
+    const total = new ByteAccount(bytesMax)
+    return new GroupMemory(bytesMax, total, new ByteAccount(bytesMax * OFFSETS_SHARE, total))
   }
 
-  /** The account of one machine within this one, `all` without the offsets: given back as one by `clear()`. */
-  part(): GroupMemory {
-    const all = new ByteAccount(Number.POSITIVE_INFINITY, this.all)
+  /**
+   * Creates a child account for one state machine, which `clear()` releases in one step. The child's `total`
+   * excludes offsets.
+   */
+  createChild(): GroupMemory {
+    const total = new ByteAccount(Number.POSITIVE_INFINITY, this.total)
     const offsets = new ByteAccount(Number.POSITIVE_INFINITY, this.offsets)
-    return new GroupMemory(this.#bytesMax, all, offsets)
+    return new GroupMemory(this.#bytesMax, total, offsets)
   }
 
-  /** An account for the members of one group. */
-  membersOfGroup(): ByteAccount {
-    return new ByteAccount(this.#bytesMax * GROUP_MEMBERS_SHARE, this.all)
+  /** Creates the memory account for the members of one group. */
+  createMembersAccount(): ByteAccount {
+    return new ByteAccount(this.#bytesMax * GROUP_MEMBERS_SHARE, this.total)
   }
 
-  /** An account for the offsets that one group commits. */
-  offsetsOfGroup(): ByteAccount {
+  /** Creates the memory account for the committed offsets of one group. */
+  createOffsetsAccount(): ByteAccount {
     return new ByteAccount(this.#bytesMax * GROUP_OFFSETS_SHARE, this.offsets)
   }
 
   clear(): void {
-    this.all.clear()
+    this.total.clear()
     this.offsets.clear()
   }
 }
 
 /**
- * Why `account` may not grow by `bytes`; NONE: it may. Its own bound is the client's affair and is named by `own`, which
- * clients take for good; where all groups together have no room the client is to come again.
+ * Returns NONE if a group's memory account can grow by `bytes`. Returns `groupLimitError`, which clients
+ * treat as fatal, if the group's own limit is reached, and the retriable COORDINATOR_NOT_AVAILABLE if the
+ * broker-wide limit is reached.
  */
-export function refusedGrowth(account: ByteAccount, bytes: number, own: ErrorName): ErrorName {
-  if (!account.hasRoom(bytes)) return own
+export function checkGroupMemory(account: ByteAccount, bytes: number, groupLimitError: ErrorName): ErrorName {
+  if (!account.fitsLocally(bytes)) return groupLimitError
   return account.fits(bytes) ? 'NONE' : 'COORDINATOR_NOT_AVAILABLE'
 }
 
-/** Bytes of a group with nothing in it. */
+/** Estimates the heap size of an empty group. */
 export function groupBytes(groupId: string): number {
   return GROUP_BYTES + textBytes(groupId)
 }
 
-/** Bytes of a member, with what it says and what it was assigned. */
+/** Estimates the heap size of a group member, including its protocol metadata and assignment. */
 export function memberBytes(
   member: Pick<Member, 'id' | 'instanceId' | 'clientId' | 'clientHost' | 'protocols' | 'assignment'>,
 ): number {
@@ -92,8 +106,11 @@ export function memberBytes(
   return bytes
 }
 
-/** Bytes of the log's copy of a group, as if it shared none with the members. */
-export function recordBytes(record: GroupRecord | null): number {
+/**
+ * Estimates the heap size of a group's persisted record, assuming that it shares no memory with the live
+ * members.
+ */
+export function groupRecordBytes(record: GroupRecord | null): number {
   let bytes = 0
   for (const member of record?.members ?? []) {
     const { memberId, instanceId, clientId, clientHost, subscription, assignment } = member
@@ -103,24 +120,24 @@ export function recordBytes(record: GroupRecord | null): number {
   return bytes
 }
 
-/** Bytes of a member id that was given out. */
-export function pendingBytes(memberId: string): number {
-  return PENDING_BYTES + textBytes(memberId)
+/** Estimates the heap size of a member ID that was issued but not yet used to join. */
+export function pendingMemberBytes(memberId: string): number {
+  return PENDING_MEMBER_BYTES + textBytes(memberId)
 }
 
 export function offsetBytes(committed: Pick<CommittedOffset, 'metadata'>): number {
   return OFFSET_BYTES + textBytes(committed.metadata)
 }
 
-/** Bytes of a topic in which something is committed. */
+/** Estimates the heap overhead of one topic in a group's committed offsets. */
 export function topicBytes(topic: string): number {
   return TOPIC_BYTES + textBytes(topic)
 }
 
-/** Bytes of a remembered subscription. */
+/** Estimates the heap size of a group's cached set of subscribed topics. */
 export function subscriptionBytes(topics: ReadonlySet<string> | null): number {
   let bytes = 0
-  for (const topic of topics ?? []) bytes += SUBSCRIBED_BYTES + textBytes(topic)
+  for (const topic of topics ?? []) bytes += SUBSCRIBED_TOPIC_BYTES + textBytes(topic)
   return bytes
 }
 

@@ -1,25 +1,25 @@
 import { expect, test } from 'vitest'
+import fc from '../../../../test/support/data/property.ts'
 import {
   commitOf,
-  GroupMachineRig,
+  GroupMachineFixture,
   joinOf,
   offsetOf,
   subscription,
-} from '../../../../test/support/group-machine-rig.ts'
-import fc from '../../../../test/support/property.ts'
+} from '../../../../test/support/fixtures/group-machine-fixture.ts'
 import type { Group } from './group.ts'
 import { groupCodec } from './group-codec.ts'
 import {
   groupBytes,
+  groupRecordBytes,
   memberBytes,
   offsetBytes,
-  recordBytes,
   subscriptionBytes,
   topicBytes,
 } from './group-memory.ts'
 import type { GroupCommand, JoinReply } from './group-types.ts'
 
-/** The next step of one random client; ids and generations are what it last heard. */
+/** One random action. A client uses the member ID and generation that it last received. */
 type Step =
   | { readonly kind: 'join'; readonly client: number; readonly style: number }
   | { readonly kind: 'sync' | 'heartbeat' | 'leave' | 'commit' | 'stale'; readonly client: number }
@@ -29,9 +29,9 @@ type Step =
   | { readonly kind: 'advance'; readonly byMs: number }
   | { readonly kind: 'delete' | 'restart' | 'desert' }
 
-const CLIENTS = 6
+const CLIENT_COUNT = 6
 
-const client = fc.nat(CLIENTS - 1)
+const client = fc.nat(CLIENT_COUNT - 1)
 const stepArbitrary: fc.Arbitrary<Step> = fc.oneof(
   { weight: 8, arbitrary: fc.record({ kind: fc.constant('join' as const), client, style: fc.nat(5) }) },
   {
@@ -63,59 +63,65 @@ const stepArbitrary: fc.Arbitrary<Step> = fc.oneof(
 
 const PROTOCOLS = [['range'], ['range', 'sticky'], ['sticky', 'range']]
 
-class Model {
+class GroupModel {
   readonly #config: { readonly initialRebalanceDelayMs: number | null; readonly membersMax: number }
-  rig: GroupMachineRig
-  readonly #known = Array.from({ length: CLIENTS }, () => ({ memberId: '', generation: -1 }))
+  fixture: GroupMachineFixture
+  readonly #clients = Array.from({ length: CLIENT_COUNT }, () => ({ memberId: '', generation: -1 }))
   readonly #joins = new Map<number, number>()
-  /** Member ids as the joins and syncs named them, by ticket. */
-  readonly #asked = new Map<number, string>()
-  /** Tickets that a crash took with it. */
-  readonly #lost = new Set<number>()
-  /** Protocol and leader by generation, since the last crash or deletion. */
+  /** The member ID of each JoinGroup and SyncGroup request, by request ID. */
+  readonly #requestMemberIds = new Map<number, string>()
+  /** IDs of the requests that were lost in a crash. */
+  readonly #lostRequests = new Set<number>()
+  /** The protocol of each generation since the last crash or group deletion. */
   readonly #generations = new Map<number, string>()
   readonly #markers: { readonly at: number; readonly producerId: number; readonly isCommit: boolean }[] = []
 
   constructor(config: { initialRebalanceDelayMs: number | null; membersMax: number }) {
     this.#config = config
-    this.rig = new GroupMachineRig(config)
+    this.fixture = new GroupMachineFixture(config)
   }
 
   run(step: Step): void {
     switch (step.kind) {
       case 'advance':
-        this.rig.advance(step.byMs)
+        this.fixture.advance(step.byMs)
         break
       case 'restart':
         this.#restart()
         break
       case 'delete':
-        this.rig.send({ kind: 'delete-groups', groupIds: ['g'] })
-        if (!this.rig.machine.groups.has('g')) this.#generations.clear()
+        this.fixture.send({ kind: 'delete-groups', groupIds: ['g'] })
+        if (!this.fixture.machine.groups.has('g')) this.#generations.clear()
         break
       case 'desert':
-        for (const [ticket, memberId] of this.#asked)
-          if (this.rig.isParked(ticket)) this.rig.tell({ kind: 'deserted', groupId: 'g', memberId, ticket })
+        for (const [requestId, memberId] of this.#requestMemberIds)
+          if (this.fixture.isParked(requestId))
+            this.fixture.notify({ kind: 'disconnected', groupId: 'g', memberId, requestId })
         break
       case 'end':
-        this.rig.machine.endTransaction(step.client, step.isCommit)
-        this.#markers.push({ at: this.rig.events.length, producerId: step.client, isCommit: step.isCommit })
+        this.fixture.machine.endTransaction(step.client, step.isCommit)
+        this.#markers.push({
+          at: this.fixture.events.length,
+          producerId: step.client,
+          isCommit: step.isCommit,
+        })
         break
       default:
         this.#send(step)
     }
-    this.#learn()
+    this.#collectJoinReplies()
   }
 
   #send(step: Exclude<Step, { kind: 'advance' | 'restart' | 'delete' | 'desert' | 'end' }>): void {
     const command = this.#command(step)
-    const ticket = this.rig.send(command)
-    if (command.kind === 'join' || command.kind === 'sync') this.#asked.set(ticket, command.memberId)
-    if (step.kind === 'join') this.#joins.set(ticket, step.client)
+    const requestId = this.fixture.send(command)
+    if (command.kind === 'join' || command.kind === 'sync')
+      this.#requestMemberIds.set(requestId, command.memberId)
+    if (step.kind === 'join') this.#joins.set(requestId, step.client)
   }
 
   #command(step: Exclude<Step, { kind: 'advance' | 'restart' | 'delete' | 'desert' | 'end' }>): GroupCommand {
-    const { memberId, generation } = this.#known[step.client]!
+    const { memberId, generation } = this.#clients[step.client]!
     const instanceId = step.client === 0 ? 'static' : null
     const member = { groupId: 'g', memberId, generation, instanceId }
     switch (step.kind) {
@@ -123,7 +129,7 @@ class Model {
         return joinOf({
           memberId: step.style === 5 ? '' : memberId,
           instanceId,
-          memberIdRequired: step.style % 2 === 0,
+          isMemberIdRequired: step.style % 2 === 0,
           canSkipAssignment: step.style > 2,
           sessionTimeoutMs: 6_000,
           rebalanceTimeoutMs: 4_000,
@@ -133,7 +139,7 @@ class Model {
           })),
         })
       case 'sync': {
-        const members = [...(this.rig.machine.groups.get('g')?.members.keys() ?? [])]
+        const members = [...(this.fixture.machine.groups.get('g')?.members.keys() ?? [])]
         const assignments = members.map((id) => ({
           memberId: id,
           assignment: Buffer.from(`${generation} ${id}`),
@@ -161,82 +167,85 @@ class Model {
     }
   }
 
-  /** A new coordinator, from the log alone; markers lie in it where they were written. */
-  #replayed(): GroupMachineRig {
-    const fresh = new GroupMachineRig(this.#config, [], this.rig.idsGiven)
+  /** Builds a new coordinator by replaying the log, with transaction markers at their original positions. */
+  #replay(): GroupMachineFixture {
+    const fresh = new GroupMachineFixture(this.#config, [], this.fixture.issuedIdCount)
     const markers = [...this.#markers]
-    const mark = (at: number) => {
+    const applyMarkers = (at: number) => {
       while (markers[0] !== undefined && markers[0].at <= at) {
         const { producerId, isCommit } = markers.shift()!
         fresh.machine.endTransaction(producerId, isCommit)
       }
     }
-    this.rig.events.forEach(({ event, producerId }, index) => {
-      mark(index)
+    this.fixture.events.forEach(({ event, producerId }, index) => {
+      applyMarkers(index)
       const { key, value } = groupCodec.encode(event)
       const decoded = groupCodec.decode(key, value)!
       fresh.events.push({ event, producerId })
       if (producerId === null) fresh.machine.apply(decoded)
       else fresh.machine.applyInTransaction(decoded, producerId)
     })
-    mark(this.rig.events.length)
+    applyMarkers(this.fixture.events.length)
     return fresh
   }
 
   #restart(): void {
-    const fresh = this.#replayed()
+    const fresh = this.#replay()
     fresh.resume()
-    for (const ticket of this.#joins.keys()) this.#lost.add(ticket)
+    for (const requestId of this.#joins.keys()) this.#lostRequests.add(requestId)
     this.#joins.clear()
-    this.#asked.clear()
+    this.#requestMemberIds.clear()
     this.#generations.clear()
-    this.rig = fresh
+    this.fixture = fresh
   }
 
-  #learn(): void {
-    for (const [ticket, who] of this.#joins) {
-      const reply = this.rig.replies.get(ticket) as JoinReply | undefined
+  #collectJoinReplies(): void {
+    for (const [requestId, clientIndex] of this.#joins) {
+      const reply = this.fixture.replies.get(requestId) as JoinReply | undefined
       if (reply === undefined) continue
-      this.#joins.delete(ticket)
-      this.#heard(who, reply)
+      this.#joins.delete(requestId)
+      this.#onJoinReply(clientIndex, reply)
     }
   }
 
-  #heard(who: number, reply: JoinReply): void {
+  #onJoinReply(clientIndex: number, reply: JoinReply): void {
     if (reply.error === 'UNKNOWN_MEMBER_ID' || reply.error === 'FENCED_INSTANCE_ID') {
-      this.#known[who] = { memberId: '', generation: -1 }
+      this.#clients[clientIndex] = { memberId: '', generation: -1 }
     } else if (reply.memberId !== '') {
-      this.#known[who] = { memberId: reply.memberId, generation: reply.generation }
+      this.#clients[clientIndex] = { memberId: reply.memberId, generation: reply.generation }
     }
     if (reply.error !== 'NONE') return
-    const begun = this.#generations.get(reply.generation)
-    if (begun === undefined) this.#generations.set(reply.generation, reply.protocol!)
-    else expect(reply.protocol).toBe(begun)
+    const knownProtocol = this.#generations.get(reply.generation)
+    if (knownProtocol === undefined) this.#generations.set(reply.generation, reply.protocol!)
+    else expect(reply.protocol).toBe(knownProtocol)
     if (reply.members.length > 0)
       expect(reply.members.map(({ memberId }) => memberId)).toContain(reply.memberId)
   }
 
   check(): void {
-    const group = this.rig.machine.groups.get('g')
-    if (group !== undefined) checkGroup(group, this.rig.alarmKeys)
-    checkMemory(this.rig)
+    const group = this.fixture.machine.groups.get('g')
+    if (group !== undefined) checkGroup(group, this.fixture.timerKeys)
+    checkMemory(this.fixture)
   }
 
-  /** Checks the end of a history: after a long silence every request is answered, and the group is empty. */
+  /**
+   * Checks that after a long idle period every request has a response, the group is empty and a replay gives
+   * the same state.
+   */
   finish(): void {
-    this.rig.advance(400_000)
-    this.#learn()
-    expect([...this.#joins.keys()].filter((ticket) => !this.#lost.has(ticket))).toEqual([])
-    expect(this.rig.unanswered).toEqual([])
-    const group = this.rig.machine.groups.get('g')
+    this.fixture.advance(400_000)
+    this.#collectJoinReplies()
+    expect([...this.#joins.keys()].filter((requestId) => !this.#lostRequests.has(requestId))).toEqual([])
+    expect(this.fixture.pendingRequests).toEqual([])
+    const group = this.fixture.machine.groups.get('g')
     if (group !== undefined) expect(group.state).toBe('Empty')
-    expect(this.#replayed().machine.durableState()).toEqual(this.rig.machine.durableState())
+    expect(this.#replay().machine.durableState()).toEqual(this.fixture.machine.durableState())
   }
 }
 
-function checkGroup(group: Group, alarms: readonly string[]): void {
+function checkGroup(group: Group, timerKeys: readonly string[]): void {
   const members = [...group.members.values()]
-  expect(group.joinedCount).toBe(members.filter(({ joinTicket }) => joinTicket !== null).length)
+  expect(group.joinedCount).toBe(members.filter(({ joinRequestId }) => joinRequestId !== null).length)
   for (const [instanceId, memberId] of group.staticMembers)
     expect(group.members.get(memberId)?.instanceId).toBe(instanceId)
   if (members.length > 0) expect(group.members.has(group.leader ?? '')).toBe(true)
@@ -246,44 +255,46 @@ function checkGroup(group: Group, alarms: readonly string[]): void {
     expect(members.length).toBeGreaterThan(0)
     for (const member of members) {
       expect(member.protocols.map(({ name }) => name)).toContain(group.protocol)
-      expect(member.joinTicket).toBeNull()
+      expect(member.joinRequestId).toBeNull()
     }
   }
   if (group.state !== 'CompletingRebalance')
-    expect(members.filter(({ syncTicket }) => syncTicket !== null)).toEqual([])
+    expect(members.filter(({ syncRequestId }) => syncRequestId !== null)).toEqual([])
   if (group.state === 'Stable')
     expect(group.record).toEqual({ ...group.toRecord(), stateTimestampMs: group.record!.stateTimestampMs })
-  if (group.state === 'PreparingRebalance') expect(alarms).toContain('join/g')
-  if (members.some(({ owesSync }) => owesSync) && isInGeneration) expect(alarms).toContain('sync/g')
-  const isWatched = members.some(
-    ({ joinTicket, syncTicket, isDeserted }) => isDeserted || (joinTicket === null && syncTicket === null),
+  if (group.state === 'PreparingRebalance') expect(timerKeys).toContain('join/g')
+  if (members.some(({ isSyncExpected }) => isSyncExpected) && isInGeneration)
+    expect(timerKeys).toContain('sync/g')
+  const needsSessionTimer = members.some(
+    ({ joinRequestId, syncRequestId, isDisconnected }) =>
+      isDisconnected || (joinRequestId === null && syncRequestId === null),
   )
-  if (isWatched || group.pendingMembers.size > 0) expect(alarms).toContain('sessions/g')
+  if (needsSessionTimer || group.pendingMembers.size > 0) expect(timerKeys).toContain('sessions/g')
 }
 
-/** Checks that nothing is counted twice or for ever, whatever came and went. */
-function checkMemory({ memory, machine }: GroupMachineRig): void {
+/** Checks that the memory accounting has no leaks and counts nothing twice. */
+function checkMemory({ memory, machine }: GroupMachineFixture): void {
   let allBytes = 0
   let offsetsBytes = 0
   for (const group of machine.groups.values()) {
-    let keptBytes = 0
-    for (const member of group.members.values()) keptBytes += memberBytes(member)
-    if (group.pendingMembers.size === 0) expect(group.kept.usedBytes).toBe(keptBytes)
-    else expect(group.kept.usedBytes).toBeGreaterThan(keptBytes)
-    allBytes += group.kept.usedBytes + groupBytes(group.id) + recordBytes(group.record)
+    let membersBytes = 0
+    for (const member of group.members.values()) membersBytes += memberBytes(member)
+    if (group.pendingMembers.size === 0) expect(group.memberMemory.usedBytes).toBe(membersBytes)
+    else expect(group.memberMemory.usedBytes).toBeGreaterThan(membersBytes)
+    allBytes += group.memberMemory.usedBytes + groupBytes(group.id) + groupRecordBytes(group.record)
     allBytes += subscriptionBytes(group.subscribedTopics)
-    offsetsBytes += group.offsets.kept.usedBytes
-    if (group.offsets.isEmpty) expect(group.offsets.kept.usedBytes).toBe(0)
+    offsetsBytes += group.offsets.memory.usedBytes
+    if (group.offsets.isEmpty) expect(group.offsets.memory.usedBytes).toBe(0)
     for (const [topic, offsets] of group.offsets.committed) {
-      let leastBytes = topicBytes(topic)
-      for (const stored of offsets.values()) leastBytes += offsetBytes(stored)
-      expect(group.offsets.kept.usedBytes).toBeGreaterThanOrEqual(leastBytes)
+      let bytesMin = topicBytes(topic)
+      for (const stored of offsets.values()) bytesMin += offsetBytes(stored)
+      expect(group.offsets.memory.usedBytes).toBeGreaterThanOrEqual(bytesMin)
     }
   }
-  expect([memory.all.usedBytes, memory.offsets.usedBytes]).toEqual([allBytes + offsetsBytes, offsetsBytes])
+  expect([memory.total.usedBytes, memory.offsets.usedBytes]).toEqual([allBytes + offsetsBytes, offsetsBytes])
 }
 
-test('random members keep the invariants of a group, every request is answered, a replay gives the same', () => {
+test('random requests preserve the group invariants, all get a response and replay to the same state', () => {
   fc.assert(
     fc.property(
       fc.record({
@@ -292,7 +303,7 @@ test('random members keep the invariants of a group, every request is answered, 
       }),
       fc.array(stepArbitrary, { minLength: 1, maxLength: 80 }),
       (config, steps) => {
-        const model = new Model(config)
+        const model = new GroupModel(config)
         for (const step of steps) {
           model.run(step)
           model.check()

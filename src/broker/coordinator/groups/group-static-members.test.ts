@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import {
   commitOf,
-  GroupMachineRig,
+  GroupMachineFixture,
   heartbeat,
   joinOf,
   leave,
@@ -9,56 +9,58 @@ import {
   stateOf,
   subscription,
   sync,
-} from '../../../../test/support/group-machine-rig.ts'
+} from '../../../../test/support/fixtures/group-machine-fixture.ts'
 
 describe('F11: static members', () => {
-  test('F11: a restart in a stable group gets a new id and the same assignment, durably', () => {
-    const rig = new GroupMachineRig()
-    const a = stable(rig, { instanceId: 'i' })
-    const again = rig.ask<'join'>(joinOf({ instanceId: 'i' }))
-    expect(again).toMatchObject({ error: 'NONE', generation: 1, leader: a.memberId, members: [] })
-    expect(again.memberId).not.toBe(a.memberId)
-    expect(rig.machine.groups.get('g')!.record!.members.map(({ memberId }) => memberId)).toEqual([
-      again.memberId,
+  test('F11: persists a new member ID and keeps the assignment when a member of a stable group restarts', () => {
+    const fixture = new GroupMachineFixture()
+    const a = stable(fixture, { instanceId: 'i' })
+    const rejoined = fixture.request<'join'>(joinOf({ instanceId: 'i' }))
+    expect(rejoined).toMatchObject({ error: 'NONE', generation: 1, leader: a.memberId, members: [] })
+    expect(rejoined.memberId).not.toBe(a.memberId)
+    expect(fixture.machine.groups.get('g')!.record!.members.map(({ memberId }) => memberId)).toEqual([
+      rejoined.memberId,
     ])
-    expect(rig.ask<'sync'>(sync(again.memberId, 1)).assignment.toString()).toBe('all')
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1, 'i')).error).toBe('FENCED_INSTANCE_ID')
-    expect(rig.ask<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('UNKNOWN_MEMBER_ID')
+    expect(fixture.request<'sync'>(sync(rejoined.memberId, 1)).assignment.toString()).toBe('all')
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1, 'i')).error).toBe('FENCED_INSTANCE_ID')
+    expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('UNKNOWN_MEMBER_ID')
   })
 
-  test('F11: a leader that understands it is told to leave the assignment alone', () => {
-    const rig = new GroupMachineRig()
-    stable(rig, { instanceId: 'i' })
-    const again = rig.ask<'join'>(joinOf({ instanceId: 'i', canSkipAssignment: true }))
-    expect(again).toMatchObject({ skipAssignment: true, leader: again.memberId })
-    expect(again.members.map(({ memberId }) => memberId)).toEqual([again.memberId])
+  test('F11: sets skipAssignment for a restarted leader that supports it', () => {
+    const fixture = new GroupMachineFixture()
+    stable(fixture, { instanceId: 'i' })
+    const rejoined = fixture.request<'join'>(joinOf({ instanceId: 'i', canSkipAssignment: true }))
+    expect(rejoined).toMatchObject({ skipAssignment: true, leader: rejoined.memberId })
+    expect(rejoined.members.map(({ memberId }) => memberId)).toEqual([rejoined.memberId])
   })
 
-  test('F11: a restart that changes the vote rebalances', () => {
-    const rig = new GroupMachineRig()
-    stable(rig, { instanceId: 'i' })
+  test('F11: rebalances if a restart changes the selected protocol', () => {
+    const fixture = new GroupMachineFixture()
+    stable(fixture, { instanceId: 'i' })
     const protocols = [{ name: 'sticky', metadata: subscription('t') }]
-    expect(rig.ask<'join'>(joinOf({ instanceId: 'i', protocols })).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
+    expect(fixture.request<'join'>(joinOf({ instanceId: 'i', protocols })).error).toBe(
+      'INCONSISTENT_GROUP_PROTOCOL',
+    )
     const both = [...protocols, { name: 'range', metadata: subscription('t') }]
-    expect(rig.ask<'join'>(joinOf({ instanceId: 'i', protocols: both }))).toMatchObject({
+    expect(fixture.request<'join'>(joinOf({ instanceId: 'i', protocols: both }))).toMatchObject({
       generation: 2,
       protocol: 'sticky',
     })
   })
 
-  test('F11: what the fenced one was waiting for is answered', () => {
-    const rig = new GroupMachineRig()
-    stable(rig)
-    rig.advance(5_000)
-    const waiting = rig.send(joinOf({ instanceId: 'i' }))
-    rig.send(joinOf({ instanceId: 'i' }))
-    expect(rig.answered<'join'>(waiting)).toMatchObject({ error: 'FENCED_INSTANCE_ID' })
+  test('F11: fails the pending request of a fenced member with FENCED_INSTANCE_ID', () => {
+    const fixture = new GroupMachineFixture()
+    stable(fixture)
+    fixture.advance(5_000)
+    const waiting = fixture.send(joinOf({ instanceId: 'i' }))
+    fixture.send(joinOf({ instanceId: 'i' }))
+    expect(fixture.replyTo<'join'>(waiting)).toMatchObject({ error: 'FENCED_INSTANCE_ID' })
   })
 
-  test('F11: LeaveGroup names several, each with its own answer', () => {
-    const rig = new GroupMachineRig()
-    const a = stable(rig, { instanceId: 'i' })
-    const reply = rig.ask<'leave'>(
+  test('F11: returns a result for each member of a LeaveGroup request', () => {
+    const fixture = new GroupMachineFixture()
+    const a = stable(fixture, { instanceId: 'i' })
+    const reply = fixture.request<'leave'>(
       leave(
         { memberId: 'x' },
         { memberId: '', instanceId: 'j' },
@@ -77,34 +79,35 @@ describe('F11: static members', () => {
       'NONE',
       'UNKNOWN_MEMBER_ID',
     ])
-    expect(stateOf(rig)).toBe('Empty')
+    expect(stateOf(fixture)).toBe('Empty')
   })
 
-  test('F11: leaving a group that is not there, or has no name', () => {
-    const rig = new GroupMachineRig()
-    expect(rig.ask<'leave'>(leave({ memberId: 'x' }))).toMatchObject({
+  test('F11: rejects LeaveGroup for a nonexistent group or an empty group ID', () => {
+    const fixture = new GroupMachineFixture()
+    expect(fixture.request<'leave'>(leave({ memberId: 'x' }))).toMatchObject({
       error: 'NONE',
       members: [{ memberId: 'x', error: 'UNKNOWN_MEMBER_ID' }],
     })
-    expect(rig.ask<'leave'>({ ...leave(), groupId: '' }).error).toBe('INVALID_GROUP_ID')
+    expect(fixture.request<'leave'>({ ...leave(), groupId: '' }).error).toBe('INVALID_GROUP_ID')
   })
 
-  test('F11: an id that was given out can leave, and nobody rebalances for it', () => {
-    const rig = new GroupMachineRig()
-    stable(rig)
-    const given = rig.ask<'join'>(joinOf({ memberIdRequired: true }))
-    expect(rig.ask<'leave'>(leave({ memberId: given.memberId })).members[0]!.error).toBe('NONE')
-    expect(stateOf(rig)).toBe('Stable')
-    expect(rig.ask<'join'>(joinOf({ memberId: given.memberId })).error).toBe('UNKNOWN_MEMBER_ID')
+  test('F11: lets a pending member leave without a rebalance', () => {
+    const fixture = new GroupMachineFixture()
+    stable(fixture)
+    const assigned = fixture.request<'join'>(joinOf({ isMemberIdRequired: true }))
+    expect(fixture.request<'leave'>(leave({ memberId: assigned.memberId })).members[0]!.error).toBe('NONE')
+    expect(stateOf(fixture)).toBe('Stable')
+    expect(fixture.request<'join'>(joinOf({ memberId: assigned.memberId })).error).toBe('UNKNOWN_MEMBER_ID')
   })
 })
 
-describe('C16: describing', () => {
-  test('C16: metadata and protocol are shown while the group is stable', () => {
-    const rig = new GroupMachineRig()
-    const a = rig.ask<'join'>(joinOf())
-    const described = () => rig.replies.get(rig.send({ kind: 'describe-groups', groupIds: ['g', 'no'] }))
-    expect(described()).toMatchObject({
+describe('C16: DescribeGroups and ListGroups', () => {
+  test('C16: includes member metadata and the protocol only while the group is stable', () => {
+    const fixture = new GroupMachineFixture()
+    const a = fixture.request<'join'>(joinOf())
+    const describeGroups = () =>
+      fixture.replies.get(fixture.send({ kind: 'describe-groups', groupIds: ['g', 'no'] }))
+    expect(describeGroups()).toMatchObject({
       groups: [
         {
           state: 'CompletingRebalance',
@@ -115,8 +118,8 @@ describe('C16: describing', () => {
         { groupId: 'no', state: 'Dead', protocolType: '', protocol: '', members: [] },
       ],
     })
-    rig.ask<'sync'>(sync(a.memberId, 1, { [a.memberId]: 'x' }))
-    expect(described()).toMatchObject({
+    fixture.request<'sync'>(sync(a.memberId, 1, { [a.memberId]: 'x' }))
+    expect(describeGroups()).toMatchObject({
       groups: [
         {
           state: 'Stable',
@@ -135,11 +138,11 @@ describe('C16: describing', () => {
     })
   })
 
-  test('C16: the list has every group with its state', () => {
-    const rig = new GroupMachineRig()
-    stable(rig)
-    rig.ask<'commit'>(commitOf({ groupId: 'simple' }))
-    expect(rig.replies.get(rig.send({ kind: 'list-groups' }))).toEqual({
+  test('C16: lists every group with its state', () => {
+    const fixture = new GroupMachineFixture()
+    stable(fixture)
+    fixture.request<'commit'>(commitOf({ groupId: 'simple' }))
+    expect(fixture.replies.get(fixture.send({ kind: 'list-groups' }))).toEqual({
       kind: 'list-groups',
       groups: [
         { groupId: 'g', protocolType: 'consumer', state: 'Stable' },

@@ -2,20 +2,23 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 
 /**
- * The commands, events and replies of the group machine. Nothing here knows a wire version. Buffers in commands, events
- * and replies belong to the machine once handed over: callers pass copies of what lies in a request frame.
+ * The commands, events and replies of the group state machine, independent of Kafka API versions. The state
+ * machine owns every buffer passed to it, so callers must copy bytes out of the request frame.
  */
 
-/** States of a classic group, as DescribeGroups prints them. A group that is not there is 'Dead'. */
+/** The states of a classic consumer group, as reported by DescribeGroups. An unknown group is 'Dead'. */
 export type GroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
 
-/** One way a member can take part, best first in its list; the metadata is opaque but for consumers. */
+/**
+ * A protocol (such as a partition assignor) that a member offers in JoinGroup, in order of preference. The
+ * coordinator parses the metadata only for consumer groups.
+ */
 export interface GroupProtocol {
   readonly name: string
   readonly metadata: Buffer
 }
 
-/** A member as the log keeps it. */
+/** A group member as persisted in `__consumer_offsets`. */
 export interface MemberRecord {
   readonly memberId: string
   readonly instanceId: string | null
@@ -27,32 +30,41 @@ export interface MemberRecord {
   readonly assignment: Buffer
 }
 
-/** A group as the log keeps it: its last completed generation. No members: empty since `stateTimestampMs`. */
+/**
+ * A group's last completed generation, as persisted in `__consumer_offsets`. A group without members has been
+ * empty since `stateTimestampMs`.
+ */
 export interface GroupRecord {
-  /** '' where no member ever joined. */
+  /** Empty if no member has ever joined. */
   readonly protocolType: string
   readonly generation: number
   readonly protocol: string | null
   readonly leader: string | null
-  /** Wall clock, ms, of the last change of state; -1 in records of old brokers. */
+  /** The wall-clock time of the last state change, or -1 in records written by old brokers. */
   readonly stateTimestampMs: number
   readonly members: readonly MemberRecord[]
 }
 
-/** A committed position in one partition. */
+/** A consumer group's committed offset for one partition. */
 export interface CommittedOffset {
   readonly offset: number
-  /** -1 where the committer did not know it. */
+  /** The leader epoch of the committed offset, or -1 if the client did not send one. */
   readonly leaderEpoch: number
   readonly metadata: string
   readonly commitTimestampMs: number
-  /** Wall clock, ms, at which the committer wanted it gone (commits of version 2 to 4); -1: the broker's retention. */
+  /**
+   * The wall-clock expiry time that the client requested (OffsetCommit v2 to v4), or -1 to use the broker's
+   * retention.
+   */
   readonly expireTimestampMs: number
-  /** ZERO_UUID where the committer did not know it. */
+  /** The ID of the topic, or ZERO_UUID if it was unknown at commit time. */
   readonly topicId: Uuid
 }
 
-/** An event of the group machine: one record in the log of its partition. null in place of a value is a tombstone. */
+/**
+ * An event of the group state machine, stored as one record in `__consumer_offsets`. A null value is a
+ * tombstone.
+ */
 export type GroupEvent =
   | { readonly kind: 'group'; readonly groupId: string; readonly record: GroupRecord | null }
   | {
@@ -63,13 +75,13 @@ export type GroupEvent =
       readonly committed: CommittedOffset | null
     }
 
-/** JoinGroup: to be in the next generation. Parked until that begins. */
+/** A JoinGroup request. The reply is delayed until the next generation starts. */
 export interface JoinCommand {
   readonly kind: 'join'
   readonly groupId: string
-  /** '' asks for a new one. */
+  /** Empty to request a new member ID. */
   readonly memberId: string
-  /** Static membership (KIP-345). */
+  /** The `group.instance.id` of a static member (KIP-345), or null for a dynamic member. */
   readonly instanceId: string | null
   readonly clientId: string
   readonly clientHost: string
@@ -77,27 +89,38 @@ export interface JoinCommand {
   readonly rebalanceTimeoutMs: number
   readonly protocolType: string
   readonly protocols: readonly GroupProtocol[]
-  /** The client comes back with the id it is given before it counts as a member (KIP-394). */
-  readonly memberIdRequired: boolean
-  /** The client understands a leader's answer without the duty to assign (KIP-814). */
+  /**
+   * Whether a new client must repeat the request with its assigned member ID before it becomes a member
+   * (KIP-394).
+   */
+  readonly isMemberIdRequired: boolean
+  /**
+   * Whether the client supports a response that makes it group leader without computing an assignment
+   * (KIP-814).
+   */
   readonly canSkipAssignment: boolean
 }
 
-/** SyncGroup: the leader hands in the assignment, everybody gets their part. Parked until it is there. */
+/**
+ * A SyncGroup request. The reply carries the member's assignment, and is delayed until the group leader has
+ * sent the assignments.
+ */
 export interface SyncCommand {
   readonly kind: 'sync'
   readonly groupId: string
   readonly generation: number
   readonly memberId: string
   readonly instanceId: string | null
-  /** null where the client does not say. */
+  /** Null if the client does not send a protocol type. */
   readonly protocolType: string | null
   readonly protocol: string | null
-  /** The assignments from the leader; empty from everybody else. */
+  /** The assignments computed by the group leader. Empty in requests from other members. */
   readonly assignments: readonly { readonly memberId: string; readonly assignment: Buffer }[]
 }
 
-/** Heartbeat: the member lives, and asks whether its generation still stands. */
+/**
+ * A Heartbeat request, which extends the member's session and checks that its generation is still current.
+ */
 export interface HeartbeatCommand {
   readonly kind: 'heartbeat'
   readonly groupId: string
@@ -106,21 +129,21 @@ export interface HeartbeatCommand {
   readonly instanceId: string | null
 }
 
-/** One member that LeaveGroup names. */
+/** A member listed in a LeaveGroup request. */
 export interface LeavingMember {
-  /** '' with an instance id: an administrator removes a static member. */
+  /** Empty if an administrator removes a static member by its instance ID. */
   readonly memberId: string
   readonly instanceId: string | null
 }
 
-/** LeaveGroup, of members themselves or by an administrator. */
+/** A LeaveGroup request, sent by a member or by an administrator. */
 export interface LeaveCommand {
   readonly kind: 'leave'
   readonly groupId: string
   readonly members: readonly LeavingMember[]
 }
 
-/** A position to commit in one partition. */
+/** The offset to commit for one partition. */
 export interface OffsetToCommit {
   readonly topic: string
   readonly topicId: Uuid
@@ -130,20 +153,23 @@ export interface OffsetToCommit {
   readonly metadata: string
 }
 
-/** OffsetCommit, outside transactions. */
+/** A non-transactional OffsetCommit request. */
 export interface CommitCommand {
   readonly kind: 'commit'
   readonly groupId: string
-  /** -1: a committer that is in no generation. */
+  /** The member's generation, or -1 if the client is not a group member. */
   readonly generation: number
   readonly memberId: string
   readonly instanceId: string | null
-  /** -1: the broker's retention. */
+  /** How long to keep the offsets, or -1 to use the broker's retention. */
   readonly retentionMs: number
   readonly offsets: readonly OffsetToCommit[]
 }
 
-/** Offsets committed inside a transaction: seen by nobody until its marker says commit (KIP-98, KIP-447). */
+/**
+ * A TxnOffsetCommit request. The offsets become visible when the transaction's commit marker is written
+ * (KIP-98, KIP-447).
+ */
 export interface TransactionalCommitCommand {
   readonly kind: 'transactional-commit'
   readonly groupId: string
@@ -165,9 +191,9 @@ export interface TopicPartitions {
 export interface FetchOffsetsCommand {
   readonly kind: 'fetch-offsets'
   readonly groupId: string
-  /** null: everything the group has committed. */
+  /** The partitions to fetch offsets for, or null for all committed offsets of the group. */
   readonly topics: readonly TopicPartitions[] | null
-  /** Partitions with an undecided transactional commit answer UNSTABLE_OFFSET_COMMIT (KIP-447). */
+  /** If true, partitions with a pending transactional commit return UNSTABLE_OFFSET_COMMIT (KIP-447). */
   readonly requireStable: boolean
   /** Hides the offsets of deleted topics. The caller must confirm the IDs with a metadata read barrier. */
   readonly topicIdOf?: TopicIdOf
@@ -180,55 +206,63 @@ export interface DeleteOffsetsCommand {
   readonly topics: readonly TopicPartitions[]
 }
 
-/** DeleteGroups of the groups of one partition. A name that is repeated counts once. */
+/** A DeleteGroups request for groups in one `__consumer_offsets` partition. Duplicate IDs are ignored. */
 export interface DeleteGroupsCommand {
   readonly kind: 'delete-groups'
   readonly groupIds: readonly string[]
 }
 
-/** DescribeGroups of the groups of one partition. */
+/** A DescribeGroups request for groups in one `__consumer_offsets` partition. */
 interface DescribeGroupsCommand {
   readonly kind: 'describe-groups'
   readonly groupIds: readonly string[]
 }
 
-/** Every group of the partition. */
+/** A request to list all groups in one `__consumer_offsets` partition. */
 interface ListGroupsCommand {
   readonly kind: 'list-groups'
 }
 
-/** The IDs of deleted topics, by name. ZERO_UUID stands for the offsets that were stored without a topic ID. */
+/**
+ * The IDs of deleted topics, by name. ZERO_UUID stands for the offsets that were stored without a topic ID.
+ */
 export type DeletedTopics = ReadonlyMap<string, ReadonlySet<Uuid>>
 
 /** Returns the ID of a topic in this broker's metadata image, or null. */
 export type TopicIdOf = (topic: string) => Uuid | null
 
-/** A notice that topics were deleted: so are the offsets in them. To be asked again until that is done. */
+/**
+ * Deletes a batch of the committed offsets of deleted topics. Resubmit the command until the reply has
+ * `isDone`.
+ */
 export interface TopicsDeletedCommand {
   readonly kind: 'topics-deleted'
   readonly topics: DeletedTopics
-  /** Wall clock, ms. An offset without a topic ID that was committed later belongs to a newer topic of the same name. */
+  /**
+   * A wall-clock cutoff. An offset without a topic ID that was committed later belongs to a newer topic of
+   * the same name.
+   */
   readonly untilMs: number
 }
 
-/** A notice that the client is gone that waited for the answer to its JoinGroup or SyncGroup. */
-export interface DesertedCommand {
-  readonly kind: 'deserted'
+/** Reports that a client disconnected while its JoinGroup or SyncGroup request was pending. */
+export interface MemberDisconnectedCommand {
+  readonly kind: 'disconnected'
   readonly groupId: string
-  /** The member id as the request said it. */
+  /** The member ID that the pending request carried. */
   readonly memberId: string
-  /** The ticket of the request. */
-  readonly ticket: number
+  /** Identifies the pending JoinGroup or SyncGroup request. */
+  readonly requestId: number
 }
 
-/** The machine's own alarms. */
+/** The commands that the group state machine schedules for itself with timers. */
 type GroupTimerCommand =
   | { readonly kind: 'sessions-due'; readonly groupId: string }
   | { readonly kind: 'join-due'; readonly groupId: string }
   | { readonly kind: 'sync-due'; readonly groupId: string }
   | { readonly kind: 'retention-due' }
 
-/** Everything that the machine decides. */
+/** Any command of the group state machine. */
 export type GroupCommand =
   | JoinCommand
   | SyncCommand
@@ -242,17 +276,17 @@ export type GroupCommand =
   | DescribeGroupsCommand
   | ListGroupsCommand
   | TopicsDeletedCommand
-  | DesertedCommand
+  | MemberDisconnectedCommand
   | GroupTimerCommand
 
-/** A member as the leader of a generation is told of it. */
+/** An entry of the member list that the group leader receives in its JoinGroup response. */
 export interface JoinReplyMember {
   readonly memberId: string
   readonly instanceId: string | null
   readonly metadata: Buffer
 }
 
-/** The reply to a JoinGroup. With an error only `memberId` says something. */
+/** The reply to JoinGroup. On an error, `memberId` is the only other meaningful field. */
 export interface JoinReply {
   readonly kind: 'join'
   readonly error: ErrorName
@@ -262,7 +296,7 @@ export interface JoinReply {
   readonly leader: string
   readonly skipAssignment: boolean
   readonly memberId: string
-  /** The whole group for the leader, empty for everybody else. */
+  /** All members if the recipient is the group leader, otherwise empty. */
   readonly members: readonly JoinReplyMember[]
 }
 
@@ -291,23 +325,23 @@ export interface LeaveReply {
 /** The reply to a commit. */
 export interface CommitReply {
   readonly kind: 'commit'
-  /** The error of all offsets, when not NONE. */
+  /** An error that applies to all offsets of the request, or NONE. */
   readonly error: ErrorName
-  /** The error of each offset of the command, in its order. */
+  /** The error for each offset, in request order. */
   readonly errors: readonly ErrorName[]
 }
 
 /** The committed offset of one partition. */
 export interface FetchedOffset {
   readonly partition: number
-  /** -1: nothing committed. */
+  /** The committed offset, or -1 if there is none. */
   readonly offset: number
   readonly leaderEpoch: number
   readonly metadata: string
   readonly error: ErrorName
 }
 
-/** The reply to an OffsetFetch, in the order in which it was asked for. */
+/** The reply to OffsetFetch, in request order. */
 export interface FetchOffsetsReply {
   readonly kind: 'fetch-offsets'
   readonly topics: readonly {
@@ -316,7 +350,10 @@ export interface FetchOffsetsReply {
   }[]
 }
 
-/** The reply to an OffsetDelete: the outcome of each partition in its order; no topics where the error is for all. */
+/**
+ * The reply to OffsetDelete, with one result per partition in request order. `topics` is empty on a top-level
+ * error.
+ */
 export interface DeleteOffsetsReply {
   readonly kind: 'delete-offsets'
   readonly error: ErrorName
@@ -326,13 +363,13 @@ export interface DeleteOffsetsReply {
   }[]
 }
 
-/** The reply to a DeleteGroups: the outcome of each group, each once, in the order of the command. */
+/** The reply to DeleteGroups, with one result per distinct group in request order. */
 export interface DeleteGroupsReply {
   readonly kind: 'delete-groups'
   readonly groups: readonly { readonly groupId: string; readonly error: ErrorName }[]
 }
 
-/** A member as administrators see it. */
+/** A member in a DescribeGroups response. */
 interface DescribedMember {
   readonly memberId: string
   readonly instanceId: string | null
@@ -342,7 +379,7 @@ interface DescribedMember {
   readonly assignment: Buffer
 }
 
-/** A group as administrators see it; 'Dead' where there is none. */
+/** A group in a DescribeGroups response. An unknown group has the state 'Dead'. */
 export interface DescribedGroup {
   readonly groupId: string
   readonly state: GroupState
@@ -351,13 +388,13 @@ export interface DescribedGroup {
   readonly members: readonly DescribedMember[]
 }
 
-/** The groups in the order of the command. */
+/** The reply to DescribeGroups, in request order. */
 export interface DescribeGroupsReply {
   readonly kind: 'describe-groups'
   readonly groups: readonly DescribedGroup[]
 }
 
-/** Every group of the partition, in no order. */
+/** The reply to ListGroups: all groups of one `__consumer_offsets` partition, in no particular order. */
 export interface ListGroupsReply {
   readonly kind: 'list-groups'
   readonly groups: readonly {
@@ -369,11 +406,11 @@ export interface ListGroupsReply {
 
 interface TopicsDeletedReply {
   readonly kind: 'topics-deleted'
-  /** false: some of the offsets are gone. */
+  /** False if more offsets may remain to be deleted. */
   readonly isDone: boolean
 }
 
-/** Every reply of the machine. */
+/** Any reply of the group state machine. */
 export type GroupReply =
   | JoinReply
   | SyncReply
@@ -387,7 +424,7 @@ export type GroupReply =
   | ListGroupsReply
   | TopicsDeletedReply
 
-/** The commands that concern one group, and what each is answered with. */
+/** Maps each kind of single-group request to its command and reply types. */
 export interface GroupRequests {
   readonly join: { readonly command: JoinCommand; readonly reply: JoinReply }
   readonly sync: { readonly command: SyncCommand; readonly reply: SyncReply }

@@ -1,61 +1,76 @@
 import { assert } from '../../../base/assert.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import { type GroupMemory, groupBytes, memberBytes, recordBytes, subscriptionBytes } from './group-memory.ts'
+import {
+  type GroupMemory,
+  groupBytes,
+  groupRecordBytes,
+  memberBytes,
+  subscriptionBytes,
+} from './group-memory.ts'
+import { GroupOffsetStore } from './group-offset-store.ts'
 import type { GroupProtocol, GroupRecord, GroupState } from './group-types.ts'
-import { CALM, type Churn, type JoinPhase } from './join-phase.ts'
-import { type Member, memberOfRecord, memberRecord, protocolMetadata } from './member.ts'
-import { GroupOffsets } from './offsets.ts'
+import { type GroupChurn, type JoinPhase, NO_CHURN } from './join-phase.ts'
+import { type Member, memberFromRecord, protocolMetadata, toMemberRecord } from './member.ts'
 import { PendingMembers } from './pending-members.ts'
-import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from './subscription.ts'
+import { CONSUMER_PROTOCOL_TYPE, parseSubscribedTopics } from './subscription.ts'
 
-/** Topics that are read of all members together: some milliseconds. */
+/**
+ * The maximum number of subscribed topics that are parsed for all members of a group: a few milliseconds of
+ * work.
+ */
 const SUBSCRIPTION_ELEMENTS_MAX = 100_000
 
 /**
- * One classic consumer group. `record` and `offsets` are durable: they change only when an event is applied. All else is
- * the working copy of the coordinator that leads now: a generation lives here from the end of its join phase, and in
- * `record` once its leader has handed in the assignment. A new coordinator starts from `record`. All that it keeps is
- * counted in the memory that it is made with, until `forget()`.
+ * A consumer group that uses the classic protocol. `record` and `offsets` are persisted, and change only when
+ * an event is applied. All other fields are the current coordinator's in-memory state, which a new
+ * coordinator rebuilds from `record`. A generation exists in memory from the end of its join phase, and is
+ * persisted when the group leader sends the assignments. The group's memory is charged to `GroupMemory` until
+ * `releaseMemory()`.
  */
 export class Group {
   readonly id: string
-  readonly offsets: GroupOffsets
-  /** Members and ids given out. Bounded for this group, and with all others. */
-  readonly kept: ByteAccount
+  readonly offsets: GroupOffsetStore
+  /**
+   * The memory account for members and pending member IDs, subject to a per-group and a broker-wide limit.
+   */
+  readonly memberMemory: ByteAccount
 
   state: Exclude<GroupState, 'Dead'> = 'Empty'
   generation = 0
-  /** null: no member ever joined. */
+  /** Null if no member has ever joined. */
   protocolType: string | null = null
   protocol: string | null = null
   leader: string | null = null
-  /** The members in the order in which they came. */
+  /** The members by ID, in join order. */
   readonly members = new Map<string, Member>()
-  /** Member ids by instance id. */
+  /** The member IDs of static members, by instance ID. */
   readonly staticMembers = new Map<string, string>()
   readonly pendingMembers: PendingMembers
   joinPhase: JoinPhase | null = null
-  churn: Churn = CALM
-  /** Wall clock, ms. */
+  churn: GroupChurn = NO_CHURN
+  /** The wall-clock time of the last state change. */
   stateTimestampMs = -1
-  /** The time that the alarm for sessions is set to; Infinity: it is not set. Monotonic, ms. */
-  sessionAlarmMs = Number.POSITIVE_INFINITY
-  /** null: not known, because the group is not of consumers, a member's metadata could not be read, or it is too much. */
+  /** The monotonic time at which the session expiry timer fires, or Infinity if the timer is not set. */
+  sessionTimerDueMs = Number.POSITIVE_INFINITY
+  /**
+   * Null if unknown: this is not a consumer group, a member's metadata is malformed, or the subscriptions are
+   * too large.
+   */
   #subscribedTopics: ReadonlySet<string> | null = null
-  readonly #supportCount = new Map<string, number>()
+  readonly #memberCountByProtocol = new Map<string, number>()
   #joinedCount = 0
   #record: GroupRecord | null = null
-  /** The group itself, and its record. */
-  readonly #own: ByteAccount
+  /** The memory account for the group object, its persisted record and its subscribed topics. */
+  readonly #overheadMemory: ByteAccount
 
   constructor(id: string, memory: GroupMemory) {
     this.id = id
-    this.kept = memory.membersOfGroup()
-    this.pendingMembers = new PendingMembers(this.kept)
-    this.offsets = new GroupOffsets(memory.offsetsOfGroup())
-    this.#own = new ByteAccount(Number.POSITIVE_INFINITY, memory.all)
-    this.#own.add(groupBytes(id))
+    this.memberMemory = memory.createMembersAccount()
+    this.pendingMembers = new PendingMembers(this.memberMemory)
+    this.offsets = new GroupOffsetStore(memory.createOffsetsAccount())
+    this.#overheadMemory = new ByteAccount(Number.POSITIVE_INFINITY, memory.total)
+    this.#overheadMemory.add(groupBytes(id))
   }
 
   get record(): GroupRecord | null {
@@ -63,18 +78,21 @@ export class Group {
   }
 
   set record(record: GroupRecord | null) {
-    this.#own.add(recordBytes(record) - recordBytes(this.#record))
+    this.#overheadMemory.add(groupRecordBytes(record) - groupRecordBytes(this.#record))
     this.#record = record
   }
 
-  /** Gives back the memory that the group kept, when it is gone. */
-  forget(): void {
-    this.kept.clear()
-    this.offsets.kept.clear()
-    this.#own.clear()
+  /** Releases the group's memory accounts. Call this when the group is removed. */
+  releaseMemory(): void {
+    this.memberMemory.clear()
+    this.offsets.memory.clear()
+    this.#overheadMemory.clear()
   }
 
-  /** Starts the working copy from the log; every member has its session timeout from now. */
+  /**
+   * Initializes the in-memory state from the persisted record. Every member's session timeout starts at
+   * `monotonicMs`.
+   */
   load(monotonicMs: number): void {
     const record = this.record
     if (record === null) return
@@ -85,12 +103,12 @@ export class Group {
     this.leader = record.leader
     this.stateTimestampMs = record.stateTimestampMs
     for (const member of record.members)
-      this.#insert(memberOfRecord(member, record.protocol, monotonicMs + member.sessionTimeoutMs))
+      this.#insert(memberFromRecord(member, record.protocol, monotonicMs + member.sessionTimeoutMs))
     this.refreshSubscription()
   }
 
-  /** Whether nothing of the group is left: it may be forgotten. */
-  get isGone(): boolean {
+  /** Whether the group has no record, offsets or members left, and can be removed. */
+  get isDead(): boolean {
     return (
       this.record === null &&
       this.offsets.isEmpty &&
@@ -99,8 +117,10 @@ export class Group {
     )
   }
 
-  /** Every member and everybody who was given an id has a JoinGroup parked here. */
-  get everybodyJoined(): boolean {
+  /**
+   * Whether every member has a pending JoinGroup request, and no issued member ID is still waiting to join.
+   */
+  get hasAllMembersJoined(): boolean {
     return this.#joinedCount === this.members.size && this.pendingMembers.size === 0
   }
 
@@ -108,38 +128,44 @@ export class Group {
     return this.#joinedCount
   }
 
-  get isOfConsumers(): boolean {
+  get isConsumerGroup(): boolean {
     return this.protocolType === CONSUMER_PROTOCOL_TYPE
   }
 
-  /** The largest of its members. */
+  /** The largest rebalance timeout of any member. */
   get rebalanceTimeoutMs(): number {
     let largestMs = 0
     for (const member of this.members.values()) largestMs = Math.max(largestMs, member.rebalanceTimeoutMs)
     return largestMs
   }
 
-  /** Whether its live consumers read `topic`; a group of consumers that is not understood reads everything. */
+  /**
+   * Returns whether a member subscribes to `topic`. A consumer group with unknown subscriptions counts as
+   * subscribed to every topic.
+   */
   isSubscribedTo(topic: string): boolean {
-    return this.#subscribedTopics === null ? this.isOfConsumers : this.#subscribedTopics.has(topic)
+    return this.#subscribedTopics === null ? this.isConsumerGroup : this.#subscribedTopics.has(topic)
   }
 
-  /** The topics that its live consumers read; null: they are not known. */
+  /** The topics that the members subscribe to, or null if unknown. */
   get subscribedTopics(): ReadonlySet<string> | null {
     return this.#subscribedTopics
   }
 
-  /** A member with these protocols could join: they are all of the group's type and one is known to everybody. */
-  supports(protocolType: string, protocols: readonly GroupProtocol[]): boolean {
+  /**
+   * Returns whether a member with these protocols can join: the protocol type matches the group's, and all
+   * members support at least one of the protocols.
+   */
+  supportsProtocols(protocolType: string, protocols: readonly GroupProtocol[]): boolean {
     if (this.state === 'Empty') return protocolType !== '' && protocols.length > 0
     return (
       this.protocolType === protocolType &&
-      protocols.some(({ name }) => (this.#supportCount.get(name) ?? 0) === this.members.size)
+      protocols.some(({ name }) => (this.#memberCountByProtocol.get(name) ?? 0) === this.members.size)
     )
   }
 
-  /** Why a request of this member is refused; NONE: it is not. */
-  checkMember(memberId: string, instanceId: string | null): ErrorName {
+  /** Returns NONE if the IDs identify a current member, otherwise UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID. */
+  validateMember(memberId: string, instanceId: string | null): ErrorName {
     if (instanceId !== null) {
       const current = this.staticMembers.get(instanceId)
       if (current === undefined) return 'UNKNOWN_MEMBER_ID'
@@ -148,7 +174,7 @@ export class Group {
     return this.members.has(memberId) ? 'NONE' : 'UNKNOWN_MEMBER_ID'
   }
 
-  /** Adds a member that has joined. The first one gives the group its type and leads it. */
+  /** Adds a member. The first member sets the group's protocol type and becomes the group leader. */
   add(member: Member, protocolType: string): void {
     if (this.members.size === 0) this.protocolType = protocolType
     this.pendingMembers.delete(member.id)
@@ -156,63 +182,70 @@ export class Group {
     this.#insert(member)
   }
 
-  /** Takes a member out; a leader is followed by the oldest member. The caller has answered what it had parked. */
+  /**
+   * Removes a member, whose pending requests must already be completed. If it was the group leader, the
+   * oldest member takes over.
+   */
   remove(member: Member): void {
     assert(
-      member.joinTicket === null && member.syncTicket === null,
+      member.joinRequestId === null && member.syncRequestId === null,
       'a removed group member must have no pending requests',
     )
     this.members.delete(member.id)
-    this.kept.add(-memberBytes(member))
+    this.memberMemory.add(-memberBytes(member))
     if (member.instanceId !== null) this.staticMembers.delete(member.instanceId)
     this.#countProtocols(member.protocols, -1)
     if (this.leader === member.id) this.leader = this.members.keys().next().value ?? null
   }
 
-  /** Puts `next` in the place of a static member, which led if that one did. */
+  /**
+   * Replaces a static member with its new instance, which inherits the group leadership if `previous` had it.
+   */
   replace(previous: Member, next: Member): void {
-    const led = this.leader === previous.id
+    const wasLeader = this.leader === previous.id
     this.remove(previous)
     this.#insert(next)
-    if (led) this.leader = next.id
+    if (wasLeader) this.leader = next.id
   }
 
   setProtocols(member: Member, protocols: readonly GroupProtocol[]): void {
     this.#countProtocols(member.protocols, -1)
-    this.kept.add(-memberBytes(member))
-    member.protocols = distinct(protocols)
-    this.kept.add(memberBytes(member))
+    this.memberMemory.add(-memberBytes(member))
+    member.protocols = distinctProtocols(protocols)
+    this.memberMemory.add(memberBytes(member))
     this.#countProtocols(member.protocols, 1)
   }
 
   assign(member: Member, assignment: Buffer): void {
-    this.kept.add(assignment.length - member.assignment.length)
+    this.memberMemory.add(assignment.length - member.assignment.length)
     member.assignment = assignment
   }
 
-  parkJoin(member: Member, ticket: number): void {
-    assert(member.joinTicket === null, 'a group member must have at most one pending JoinGroup request')
-    member.joinTicket = ticket
-    member.isDeserted = false
+  setPendingJoin(member: Member, requestId: number): void {
+    assert(member.joinRequestId === null, 'a group member must have at most one pending JoinGroup request')
+    member.joinRequestId = requestId
+    member.isDisconnected = false
     this.#joinedCount++
   }
 
-  /** The ticket of the parked JoinGroup, which is no longer parked. */
-  takeJoin(member: Member): number | null {
-    const ticket = member.joinTicket
-    if (ticket !== null) this.#joinedCount--
-    member.joinTicket = null
-    return ticket
+  /** Clears the member's pending JoinGroup request and returns its request ID, or null if there is none. */
+  takePendingJoin(member: Member): number | null {
+    const requestId = member.joinRequestId
+    if (requestId !== null) this.#joinedCount--
+    member.joinRequestId = null
+    return requestId
   }
 
   /**
-   * The protocol that most members put first among those that everybody knows; between equals the one that the
-   * oldest members prefer. Somebody must be there.
+   * Selects the protocol that most members prefer among those that all members support. Older members win
+   * ties. The group must not be empty.
    */
-  vote(): string {
+  selectProtocol(): string {
     const votes = new Map<string, number>()
     for (const member of this.members.values()) {
-      const choice = member.protocols.find(({ name }) => this.#supportCount.get(name) === this.members.size)
+      const choice = member.protocols.find(
+        ({ name }) => this.#memberCountByProtocol.get(name) === this.members.size,
+      )
       assert(choice !== undefined, 'group members must have a protocol in common')
       votes.set(choice.name, (votes.get(choice.name) ?? 0) + 1)
     }
@@ -222,16 +255,16 @@ export class Group {
     return winner
   }
 
-  /** Reads again what the members subscribe to under the chosen protocol. */
+  /** Recomputes the subscribed topics from the members' metadata for the selected protocol. */
   refreshSubscription(): void {
-    this.#own.add(-subscriptionBytes(this.#subscribedTopics))
-    const topics = this.isOfConsumers ? this.#readSubscription() : null
+    this.#overheadMemory.add(-subscriptionBytes(this.#subscribedTopics))
+    const topics = this.isConsumerGroup ? this.#readSubscription() : null
     const bytes = subscriptionBytes(topics)
-    this.#subscribedTopics = this.#own.fits(bytes) ? topics : null
-    if (this.#subscribedTopics !== null) this.#own.add(bytes)
+    this.#subscribedTopics = this.#overheadMemory.fits(bytes) ? topics : null
+    if (this.#subscribedTopics !== null) this.#overheadMemory.add(bytes)
   }
 
-  /** About the bytes of `toRecord()` in the log: what clients have a say in. */
+  /** The approximate encoded size of `toRecord()`, counting only the fields that clients control. */
   get recordBytes(): number {
     let bytes = 0
     for (const member of this.members.values()) {
@@ -242,12 +275,12 @@ export class Group {
     return bytes
   }
 
-  /** Whether there is room in memory for the group as the log is to keep it. */
-  get fitsRecord(): boolean {
-    return this.#own.fits(recordBytes(this.toRecord()) - recordBytes(this.#record))
+  /** Whether the memory limit allows replacing the persisted record with the group's current state. */
+  get hasMemoryForRecord(): boolean {
+    return this.#overheadMemory.fits(groupRecordBytes(this.toRecord()) - groupRecordBytes(this.#record))
   }
 
-  /** The group as the log is to keep it. */
+  /** Returns the group's current state as a record for `__consumer_offsets`. */
   toRecord(): GroupRecord {
     return {
       protocolType: this.protocolType ?? '',
@@ -255,7 +288,7 @@ export class Group {
       protocol: this.protocol,
       leader: this.leader,
       stateTimestampMs: this.stateTimestampMs,
-      members: [...this.members.values()].map((member) => memberRecord(member, this.protocol)),
+      members: [...this.members.values()].map((member) => toMemberRecord(member, this.protocol)),
     }
   }
 
@@ -265,7 +298,7 @@ export class Group {
     if (this.protocol === null) return null
     let elementsLeft = SUBSCRIPTION_ELEMENTS_MAX
     for (const member of this.members.values()) {
-      const subscribed = subscribedTopics(protocolMetadata(member, this.protocol))
+      const subscribed = parseSubscribedTopics(protocolMetadata(member, this.protocol))
       if (subscribed === null) return null
       elementsLeft -= subscribed.length
       if (elementsLeft < 0) return null
@@ -277,22 +310,22 @@ export class Group {
   #insert(member: Member): void {
     assert(!this.members.has(member.id), 'a group member must not be added twice')
     this.members.set(member.id, member)
-    this.kept.add(memberBytes(member))
+    this.memberMemory.add(memberBytes(member))
     if (member.instanceId !== null) this.staticMembers.set(member.instanceId, member.id)
     this.#countProtocols(member.protocols, 1)
   }
 
-  #countProtocols(protocols: readonly GroupProtocol[], step: 1 | -1): void {
+  #countProtocols(protocols: readonly GroupProtocol[], delta: 1 | -1): void {
     for (const { name } of protocols) {
-      const count = (this.#supportCount.get(name) ?? 0) + step
-      if (count === 0) this.#supportCount.delete(name)
-      else this.#supportCount.set(name, count)
+      const count = (this.#memberCountByProtocol.get(name) ?? 0) + delta
+      if (count === 0) this.#memberCountByProtocol.delete(name)
+      else this.#memberCountByProtocol.set(name, count)
     }
   }
 }
 
-/** The first protocol of each name: what a client repeats counts once. */
-export function distinct(protocols: readonly GroupProtocol[]): readonly GroupProtocol[] {
+/** Removes protocols with duplicate names, keeping the first of each. */
+export function distinctProtocols(protocols: readonly GroupProtocol[]): readonly GroupProtocol[] {
   const names = new Set<string>()
   return protocols.filter(({ name }) => !names.has(name) && names.add(name))
 }

@@ -1,76 +1,76 @@
 import { describe, expect, test } from 'vitest'
 import {
-  beginJoinPhase,
-  CALM,
-  churnAtBegin,
-  extendedJoinPhase,
-  isJoinPhaseOver,
+  churnAtRebalanceStart,
+  createJoinPhase,
+  extendJoinPhase,
+  isJoinPhaseComplete,
   joinPhaseDueMs,
-  withNewcomer,
+  NO_CHURN,
+  withNewMember,
 } from './join-phase.ts'
 
-describe('the adaptive rule', () => {
-  test('the first member of an empty group is not kept waiting', () => {
-    const phase = beginJoinPhase(true, true, null, 60_000, CALM, 1_000)
-    expect(isJoinPhaseOver(phase, true, 1_000)).toBe(true)
+describe('adaptive rebalance delay', () => {
+  test('does not delay the first member of an empty group', () => {
+    const phase = createJoinPhase(true, true, null, 60_000, NO_CHURN, 1_000)
+    expect(isJoinPhaseComplete(phase, true, 1_000)).toBe(true)
   })
 
-  test('somebody who was just given an id is waited for, a quarter of a second', () => {
-    const phase = beginJoinPhase(true, true, null, 60_000, CALM, 1_000)
-    expect(isJoinPhaseOver(phase, false, 1_249)).toBe(false)
-    expect(isJoinPhaseOver(phase, false, 1_250)).toBe(true)
+  test('waits 250 ms for a member that was just assigned an ID', () => {
+    const phase = createJoinPhase(true, true, null, 60_000, NO_CHURN, 1_000)
+    expect(isJoinPhaseComplete(phase, false, 1_249)).toBe(false)
+    expect(isJoinPhaseComplete(phase, false, 1_250)).toBe(true)
   })
 
-  test('a newcomer to a calm group is not kept waiting once everybody is there', () => {
-    const churn = churnAtBegin({ generationMs: 1_000, level: 3 }, true, 4_000)
+  test('ends as soon as all members have joined if the group has no recent churn', () => {
+    const churn = churnAtRebalanceStart({ generationStartMs: 1_000, level: 3 }, true, 4_000)
     expect(churn.level).toBe(0)
-    const phase = beginJoinPhase(false, true, null, 60_000, churn, 4_000)
-    expect(isJoinPhaseOver(phase, true, 4_000)).toBe(true)
-    expect(isJoinPhaseOver(phase, false, 63_999)).toBe(false)
-    expect(isJoinPhaseOver(phase, false, 64_000)).toBe(true)
+    const phase = createJoinPhase(false, true, null, 60_000, churn, 4_000)
+    expect(isJoinPhaseComplete(phase, true, 4_000)).toBe(true)
+    expect(isJoinPhaseComplete(phase, false, 63_999)).toBe(false)
+    expect(isJoinPhaseComplete(phase, false, 64_000)).toBe(true)
   })
 
-  test('each newcomer in a row doubles the quiet that is waited for, up to a bound', () => {
-    let churn = { ...CALM, generationMs: 0 }
+  test('doubles the quiet period for each consecutive new member, up to a limit', () => {
+    let churn = { ...NO_CHURN, generationStartMs: 0 }
     const waits: number[] = []
     for (let round = 0; round < 7; round++) {
-      churn = { ...churnAtBegin(churn, true, 10), generationMs: 0 }
-      waits.push(joinPhaseDueMs(beginJoinPhase(false, true, null, 60_000, churn, 10), true) - 10)
+      churn = { ...churnAtRebalanceStart(churn, true, 10), generationStartMs: 0 }
+      waits.push(joinPhaseDueMs(createJoinPhase(false, true, null, 60_000, churn, 10), true) - 10)
     }
     expect(waits).toEqual([100, 200, 400, 800, 1_600, 1_600, 1_600])
   })
 
-  test('the quiet starts again with every newcomer, but not for more than three seconds in all', () => {
-    const churn = { generationMs: 0, level: 4 }
-    let phase = beginJoinPhase(false, true, null, 60_000, churn, 100)
+  test('restarts the quiet period for each new member, for at most three seconds in total', () => {
+    const churn = { generationStartMs: 0, level: 4 }
+    let phase = createJoinPhase(false, true, null, 60_000, churn, 100)
     let nowMs = 100
-    while (!isJoinPhaseOver(phase, true, nowMs)) {
+    while (!isJoinPhaseComplete(phase, true, nowMs)) {
       nowMs += 50
-      phase = withNewcomer(phase, null, churn, nowMs)
+      phase = withNewMember(phase, null, churn, nowMs)
     }
     expect(nowMs).toBe(3_100)
   })
 
-  test('a rebalance that no newcomer began does not pause, however restless the group is', () => {
-    const churn = churnAtBegin({ generationMs: 0, level: 4 }, false, 10)
-    expect(isJoinPhaseOver(beginJoinPhase(false, false, null, 60_000, churn, 10), true, 10)).toBe(true)
+  test('does not delay a rebalance that was not triggered by a new member, regardless of churn', () => {
+    const churn = churnAtRebalanceStart({ generationStartMs: 0, level: 4 }, false, 10)
+    expect(isJoinPhaseComplete(createJoinPhase(false, false, null, 60_000, churn, 10), true, 10)).toBe(true)
   })
 })
 
-describe('the configured delay', () => {
-  test('an empty group waits for it, whoever is there, and no longer', () => {
-    const phase = beginJoinPhase(true, true, 3_000, 10_000, CALM, 0)
-    expect(isJoinPhaseOver(phase, true, 2_999)).toBe(false)
-    expect(isJoinPhaseOver(phase, false, 3_000)).toBe(true)
-    expect(extendedJoinPhase(phase, 3_000, 3_000)).toBeNull()
+describe('configured initial rebalance delay', () => {
+  test('makes an empty group wait exactly that long, whether or not all members have joined', () => {
+    const phase = createJoinPhase(true, true, 3_000, 10_000, NO_CHURN, 0)
+    expect(isJoinPhaseComplete(phase, true, 2_999)).toBe(false)
+    expect(isJoinPhaseComplete(phase, false, 3_000)).toBe(true)
+    expect(extendJoinPhase(phase, 3_000, 3_000)).toBeNull()
   })
 
-  test('it is extended while newcomers come and the rebalance timeout lasts', () => {
-    let phase = beginJoinPhase(true, true, 3_000, 10_000, CALM, 0)
+  test('is extended while new members join, up to the rebalance timeout', () => {
+    let phase = createJoinPhase(true, true, 3_000, 10_000, NO_CHURN, 0)
     const ends: number[] = []
     for (;;) {
-      phase = withNewcomer(phase, 3_000, CALM, phase.deadlineMs - 1)
-      const extended = extendedJoinPhase(phase, 3_000, phase.deadlineMs)
+      phase = withNewMember(phase, 3_000, NO_CHURN, phase.deadlineMs - 1)
+      const extended = extendJoinPhase(phase, 3_000, phase.deadlineMs)
       if (extended === null) break
       phase = extended
       ends.push(phase.deadlineMs)
@@ -78,8 +78,8 @@ describe('the configured delay', () => {
     expect(ends).toEqual([6_000, 9_000, 10_000])
   })
 
-  test('it leaves rebalances of a group that has members alone', () => {
-    const phase = beginJoinPhase(false, true, 3_000, 10_000, { generationMs: 0, level: 5 }, 10)
-    expect(isJoinPhaseOver(withNewcomer(phase, 3_000, CALM, 20), true, 20)).toBe(true)
+  test('does not apply to a group that already has members', () => {
+    const phase = createJoinPhase(false, true, 3_000, 10_000, { generationStartMs: 0, level: 5 }, 10)
+    expect(isJoinPhaseComplete(withNewMember(phase, 3_000, NO_CHURN, 20), true, 20)).toBe(true)
   })
 })

@@ -1,120 +1,145 @@
 /**
- * The join phase of a rebalance, and the rule for when it ends. Everybody who may join has joined, or the deadline
- * passes: that is the protocol. Between the two stands a pause that lets joins which follow each other complete together:
+ * The timing of a rebalance's join phase. By the protocol, the phase ends when all members have joined or the
+ * deadline passes. An additional delay lets joins in quick succession share one rebalance.
  *
- * With a configured delay (`group.initial.rebalance.delay.ms`, KIP-134) an empty group waits that long, and as long
- * again whenever somebody joined meanwhile, up to the largest rebalance timeout. Other rebalances do not pause.
+ * If `group.initial.rebalance.delay.ms` is set (KIP-134), an empty group waits that long, and again each time
+ * a member joined meanwhile, up to the largest rebalance timeout. Other rebalances are not delayed.
  *
- * Without one the rule is adaptive. The first member of an empty group is answered at once; only members that were
- * just given their id are waited for, PENDING_GRACE_MS. A group *churns* when a newcomer begins a rebalance less
- * than CALM_MS after the generation before began: then the phase does not end until no newcomer came for a quiet
- * time of QUIET_MS, doubled with each churning rebalance in a row up to QUIET_MS_MAX, and never longer than
- * HOLD_MS_MAX after it began. A newcomer to a calm group, a leave, an expiry and a changed subscription pause for
- * nobody. A group that becomes empty is calm again.
+ * Otherwise the delay is adaptive:
+ *
+ * - The first member of an empty group gets its response immediately. The group waits only for clients that
+ *   were just issued a member ID, for up to PENDING_GRACE_MS.
+ * - A group churns if a new member triggers a rebalance within CHURN_WINDOW_MS of the previous generation's
+ *   start. The phase then lasts until no new member has joined for QUIET_MS. That time doubles with each
+ *   consecutive such rebalance, up to QUIET_MS_MAX, and the total delay is at most HOLD_MS_MAX.
+ * - Joins without churn, leaves, expired sessions and subscription changes cause no delay.
+ * - The churn is reset when the group becomes empty.
  */
 export interface JoinPhase {
-  /** The group was empty when it began. */
-  readonly initial: boolean
+  /** Whether the group was empty when the rebalance started. */
+  readonly isInitial: boolean
   readonly startedMs: number
-  /** Complete no earlier, even with everybody there. Monotonic, ms. */
+  /** The earliest monotonic time at which the join phase can end, even if all members have joined. */
   readonly holdUntilMs: number
-  /** Complete then, whoever is missing. Monotonic, ms. */
+  /** The monotonic time at which the join phase ends, even if members are missing. */
   readonly deadlineMs: number
-  /** Whether somebody joined since the hold was set. */
-  readonly newcomer: boolean
-  /** The time left of the rebalance timeout for extending a configured delay, ms. */
-  readonly extensionMs: number
+  /** Whether a new member has joined since the delay was last set. */
+  readonly hasNewMember: boolean
+  /** How much of the rebalance timeout is left for extending the configured initial delay. */
+  readonly remainingExtensionMs: number
 }
 
-/** How restless a group has been: kept over its rebalances, forgotten when it becomes empty. */
-export interface Churn {
-  /** Monotonic, ms, of the last generation's begin; null: none since the group was empty. */
-  readonly generationMs: number | null
-  /** Churning rebalances in a row. */
+/**
+ * Tracks rebalances that new members trigger in quick succession, for the adaptive rebalance delay. Reset
+ * when the group becomes empty.
+ */
+export interface GroupChurn {
+  /**
+   * The monotonic time at which the last generation started, or null if none has since the group was empty.
+   */
+  readonly generationStartMs: number | null
+  /** The number of consecutive rebalances that new members triggered shortly after the previous one. */
   readonly level: number
 }
 
-export const CALM: Churn = { generationMs: null, level: 0 }
+export const NO_CHURN: GroupChurn = { generationStartMs: null, level: 0 }
 
-const CALM_MS = 3_000
+const CHURN_WINDOW_MS = 3_000
 const QUIET_MS = 100
 const QUIET_MS_MAX = 1_600
 const HOLD_MS_MAX = 3_000
 const PENDING_GRACE_MS = 250
 
-/** The churn with which a rebalance begins. */
-export function churnAtBegin(churn: Churn, byNewcomer: boolean, nowMs: number): Churn {
-  if (churn.generationMs === null || nowMs - churn.generationMs >= CALM_MS)
-    return { generationMs: churn.generationMs, level: 0 }
-  return byNewcomer ? { generationMs: churn.generationMs, level: churn.level + 1 } : churn
+/**
+ * Returns the group's churn for a rebalance that starts now. The level rises if a new member joins shortly
+ * after the last rebalance, and resets after a stable period.
+ */
+export function churnAtRebalanceStart(
+  churn: GroupChurn,
+  isNewMemberJoin: boolean,
+  nowMs: number,
+): GroupChurn {
+  if (churn.generationStartMs === null || nowMs - churn.generationStartMs >= CHURN_WINDOW_MS)
+    return { generationStartMs: churn.generationStartMs, level: 0 }
+  return isNewMemberJoin ? { generationStartMs: churn.generationStartMs, level: churn.level + 1 } : churn
 }
 
-/** Begins a join phase. `delayMs` null: adaptive. `rebalanceTimeoutMs`: the largest of the members. */
-export function beginJoinPhase(
-  initial: boolean,
-  byNewcomer: boolean,
+/**
+ * Creates the join phase of a new rebalance.
+ * @param delayMs The configured initial rebalance delay, or null for the adaptive delay.
+ * @param rebalanceTimeoutMs The largest rebalance timeout of any member.
+ */
+export function createJoinPhase(
+  isInitial: boolean,
+  isNewMemberJoin: boolean,
   delayMs: number | null,
   rebalanceTimeoutMs: number,
-  churn: Churn,
+  churn: GroupChurn,
   nowMs: number,
 ): JoinPhase {
-  if (initial && delayMs !== null) {
+  if (isInitial && delayMs !== null) {
     return {
-      initial,
+      isInitial,
       startedMs: nowMs,
       holdUntilMs: nowMs + delayMs,
       deadlineMs: nowMs + delayMs,
-      newcomer: false,
-      extensionMs: Math.max(rebalanceTimeoutMs - delayMs, 0),
+      hasNewMember: false,
+      remainingExtensionMs: Math.max(rebalanceTimeoutMs - delayMs, 0),
     }
   }
-  const holdMs = byNewcomer && delayMs === null ? quietMs(churn) : 0
+  const holdMs = isNewMemberJoin && delayMs === null ? quietMs(churn) : 0
   return {
-    initial,
+    isInitial,
     startedMs: nowMs,
     holdUntilMs: nowMs + holdMs,
-    deadlineMs: nowMs + (initial ? PENDING_GRACE_MS : Math.max(rebalanceTimeoutMs, holdMs)),
-    newcomer: false,
-    extensionMs: 0,
+    deadlineMs: nowMs + (isInitial ? PENDING_GRACE_MS : Math.max(rebalanceTimeoutMs, holdMs)),
+    hasNewMember: false,
+    remainingExtensionMs: 0,
   }
 }
 
-/** The phase after one more newcomer came into it. */
-export function withNewcomer(
+/** Returns the join phase updated for a new member that has just joined, which can prolong the delay. */
+export function withNewMember(
   phase: JoinPhase,
   delayMs: number | null,
-  churn: Churn,
+  churn: GroupChurn,
   nowMs: number,
 ): JoinPhase {
-  if (delayMs !== null) return { ...phase, newcomer: true }
+  if (delayMs !== null) return { ...phase, hasNewMember: true }
   const quietUntilMs = Math.min(nowMs + quietMs(churn), phase.startedMs + HOLD_MS_MAX)
   const holdUntilMs = Math.max(phase.holdUntilMs, quietUntilMs)
-  return { ...phase, newcomer: true, holdUntilMs, deadlineMs: Math.max(phase.deadlineMs, holdUntilMs) }
+  return { ...phase, hasNewMember: true, holdUntilMs, deadlineMs: Math.max(phase.deadlineMs, holdUntilMs) }
 }
 
-/** Whether the phase is over. */
-export function isJoinPhaseOver(phase: JoinPhase, everybodyJoined: boolean, nowMs: number): boolean {
-  return nowMs >= phase.deadlineMs || (everybodyJoined && nowMs >= phase.holdUntilMs)
+/**
+ * Returns whether the deadline has passed, or all members have joined and the rebalance delay has elapsed.
+ */
+export function isJoinPhaseComplete(phase: JoinPhase, hasAllMembersJoined: boolean, nowMs: number): boolean {
+  return nowMs >= phase.deadlineMs || (hasAllMembersJoined && nowMs >= phase.holdUntilMs)
 }
 
-/** When to look again, monotonic ms. */
-export function joinPhaseDueMs(phase: JoinPhase, everybodyJoined: boolean): number {
-  return everybodyJoined ? Math.min(phase.holdUntilMs, phase.deadlineMs) : phase.deadlineMs
+/** Returns the monotonic time at which to check again whether the join phase is complete. */
+export function joinPhaseDueMs(phase: JoinPhase, hasAllMembersJoined: boolean): number {
+  return hasAllMembersJoined ? Math.min(phase.holdUntilMs, phase.deadlineMs) : phase.deadlineMs
 }
 
-/** The phase with its delay extended, since that has run out and somebody joined meanwhile; null: it is not extended. */
-export function extendedJoinPhase(phase: JoinPhase, delayMs: number | null, nowMs: number): JoinPhase | null {
-  if (!phase.initial || delayMs === null || !phase.newcomer || phase.extensionMs === 0) return null
-  const moreMs = Math.min(delayMs, phase.extensionMs)
+/**
+ * Extends an elapsed initial rebalance delay if a new member joined during it. Returns the extended phase, or
+ * null if no extension applies.
+ */
+export function extendJoinPhase(phase: JoinPhase, delayMs: number | null, nowMs: number): JoinPhase | null {
+  if (!phase.isInitial || delayMs === null || !phase.hasNewMember || phase.remainingExtensionMs === 0)
+    return null
+  const extensionMs = Math.min(delayMs, phase.remainingExtensionMs)
   return {
     ...phase,
-    holdUntilMs: nowMs + moreMs,
-    deadlineMs: nowMs + moreMs,
-    newcomer: false,
-    extensionMs: phase.extensionMs - moreMs,
+    holdUntilMs: nowMs + extensionMs,
+    deadlineMs: nowMs + extensionMs,
+    hasNewMember: false,
+    remainingExtensionMs: phase.remainingExtensionMs - extensionMs,
   }
 }
 
-function quietMs(churn: Churn): number {
+function quietMs(churn: GroupChurn): number {
   return churn.level === 0 ? 0 : Math.min(QUIET_MS * 2 ** (churn.level - 1), QUIET_MS_MAX)
 }

@@ -1,6 +1,9 @@
 import type { GroupProtocol, MemberRecord } from './group-types.ts'
 
-/** A member of a group while its coordinator leads: what the log keeps of it, and what it is waiting for. */
+/**
+ * The coordinator's in-memory state of a group member: its persisted fields, pending requests and session
+ * deadline.
+ */
 export interface Member {
   readonly id: string
   readonly instanceId: string | null
@@ -8,50 +11,52 @@ export interface Member {
   readonly clientHost: string
   sessionTimeoutMs: number
   rebalanceTimeoutMs: number
-  /** Best first. */
+  /** The supported protocols, in order of preference. */
   protocols: readonly GroupProtocol[]
-  /** The assignment in the last generation that was completed; empty before. */
+  /** The member's assignment in the last completed generation. Empty before the first one. */
   assignment: Buffer
-  /** Whether it has not yet been in any generation. */
+  /** Whether the member has not been part of any generation yet. */
   isNew: boolean
-  /** The ticket of its parked JoinGroup. */
-  joinTicket: number | null
-  /** The ticket of its parked SyncGroup. */
-  syncTicket: number | null
-  /** Whether it is in the current generation and has not asked for its assignment. */
-  owesSync: boolean
-  /** Whether only its parked JoinGroup would tell it its id. */
-  isNameless: boolean
-  /** The connection is gone on which it waits for an answer. */
-  isDeserted: boolean
-  /** The time at which it counts as gone unless it is waiting for an answer. Monotonic, ms. */
+  /** The ID of the member's pending JoinGroup request, or null. */
+  joinRequestId: number | null
+  /** The ID of the member's pending SyncGroup request, or null. */
+  syncRequestId: number | null
+  /** Whether the member is in the current generation but has not sent SyncGroup yet. */
+  isSyncExpected: boolean
+  /** Whether the client can learn its member ID only from the response to its pending JoinGroup request. */
+  isAwaitingMemberId: boolean
+  /** Whether the connection of the member's pending request has closed. */
+  isDisconnected: boolean
+  /** The monotonic time at which the member's session expires, unless it has a pending request. */
   deadlineMs: number
 }
 
-/** Metadata under `protocol`; empty where the member does not have it. */
+/** Returns the member's metadata for `protocol`, or an empty buffer if the member does not support it. */
 export function protocolMetadata(member: Member, protocol: string | null): Buffer {
   return member.protocols.find(({ name }) => name === protocol)?.metadata ?? NO_BYTES
 }
 
-/** Whether two lists hold the same protocols in the same order with the same bytes. */
-export function sameProtocols(a: readonly GroupProtocol[], b: readonly GroupProtocol[]): boolean {
+/** Returns whether two lists have the same protocol names and metadata in the same order. */
+export function areProtocolsEqual(a: readonly GroupProtocol[], b: readonly GroupProtocol[]): boolean {
   if (a.length !== b.length) return false
-  return a.every((one, index) => one.name === b[index]!.name && one.metadata.equals(b[index]!.metadata))
+  return a.every(
+    (protocol, index) => protocol.name === b[index]!.name && protocol.metadata.equals(b[index]!.metadata),
+  )
 }
 
 /**
- * When the member counts as gone: never while it waits for an answer, but for newcomers, whose wait is limited, and for
- * those that nobody would hear it for.
+ * Returns the monotonic time at which the member expires. A member with a pending request never expires,
+ * unless it is new or has disconnected.
  */
 export function effectiveDeadlineMs(member: Member): number {
-  if (member.isNew || member.isDeserted) return member.deadlineMs
-  return member.joinTicket !== null || member.syncTicket !== null
+  if (member.isNew || member.isDisconnected) return member.deadlineMs
+  return member.joinRequestId !== null || member.syncRequestId !== null
     ? Number.POSITIVE_INFINITY
     : member.deadlineMs
 }
 
-/** The member as the log keeps it. */
-export function memberRecord(member: Member, protocol: string | null): MemberRecord {
+/** Returns the persisted form of a group member. */
+export function toMemberRecord(member: Member, protocol: string | null): MemberRecord {
   return {
     memberId: member.id,
     instanceId: member.instanceId,
@@ -64,8 +69,11 @@ export function memberRecord(member: Member, protocol: string | null): MemberRec
   }
 }
 
-/** The member as a new leader finds it in the log: it knows one protocol, the one that was chosen. */
-export function memberOfRecord(record: MemberRecord, protocol: string | null, deadlineMs: number): Member {
+/**
+ * Restores a member from its persisted record. The member supports only the protocol that the group had
+ * selected.
+ */
+export function memberFromRecord(record: MemberRecord, protocol: string | null, deadlineMs: number): Member {
   return {
     id: record.memberId,
     instanceId: record.instanceId,
@@ -76,11 +84,11 @@ export function memberOfRecord(record: MemberRecord, protocol: string | null, de
     protocols: protocol === null ? [] : [{ name: protocol, metadata: record.subscription }],
     assignment: record.assignment,
     isNew: false,
-    joinTicket: null,
-    syncTicket: null,
-    owesSync: false,
-    isNameless: false,
-    isDeserted: false,
+    joinRequestId: null,
+    syncRequestId: null,
+    isSyncExpected: false,
+    isAwaitingMemberId: false,
+    isDisconnected: false,
     deadlineMs,
   }
 }

@@ -1,191 +1,246 @@
-import type { Now } from '../../../machine/machine.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { DecisionContext } from '../../../state-machine/state-machine.ts'
 import type { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
+import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 import type {
-  DesertedCommand,
   HeartbeatCommand,
   LeaveCommand,
   LeaveReply,
   LeavingMember,
+  MemberDisconnectedCommand,
   SyncCommand,
 } from './group-types.ts'
 import { effectiveDeadlineMs, type Member, NO_BYTES } from './member.ts'
-import type { Outcome } from './outcome.ts'
 import {
-  alarmBy,
-  answerSyncs,
-  endJoinPhase,
-  expel,
+  evictMember,
   extendSession,
-  limitSilence,
   rebalance,
-  setState,
+  replyToPendingSyncs,
+  scheduleSessionCheck,
+  setGroupState,
+  setSessionDeadline,
   syncFailure,
   syncReply,
+  tryCompleteJoin,
 } from './rebalance.ts'
 
-/** SyncGroup: parked until the leader's comes, which makes the generation durable and the group stable. */
-export function sync(
+/**
+ * Handles SyncGroup. Requests stay pending until the group leader's request arrives, which persists the
+ * generation and makes the group stable.
+ */
+export function syncGroup(
   group: Group,
   command: SyncCommand,
-  ticket: number,
+  requestId: number,
   config: GroupConfig,
-  now: Now,
-  out: Outcome,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
 ): void {
-  const error = refusedSync(group, command)
+  const error = validateSync(group, command)
   if (error !== 'NONE') {
-    out.answer(ticket, syncFailure(error))
+    decision.reply(requestId, syncFailure(error))
     return
   }
   const member = group.members.get(command.memberId)!
-  member.owesSync = false
+  member.isSyncExpected = false
   if (group.state === 'Stable') {
-    extendSession(group, member, now, out)
-    out.answer(ticket, syncReply(group, member))
+    extendSession(group, member, context, decision)
+    decision.reply(requestId, syncReply(group, member))
   } else {
-    if (member.syncTicket !== null) out.answer(member.syncTicket, syncFailure('REBALANCE_IN_PROGRESS'))
-    member.syncTicket = ticket
-    member.isDeserted = false
-    if (group.leader === member.id) assign(group, command, config, now, out)
+    if (member.syncRequestId !== null)
+      decision.reply(member.syncRequestId, syncFailure('REBALANCE_IN_PROGRESS'))
+    member.syncRequestId = requestId
+    member.isDisconnected = false
+    if (group.leader === member.id) storeAssignments(group, command, config, context, decision)
   }
-  if (!owesAnySync(group)) out.clearTimer(`sync/${group.id}`)
+  if (!isAnySyncExpected(group)) decision.clearTimer(`sync/${group.id}`)
 }
 
-function refusedSync(group: Group, command: SyncCommand): ErrorName {
-  const error = group.checkMember(command.memberId, command.instanceId)
+function validateSync(group: Group, command: SyncCommand): ErrorName {
+  const error = group.validateMember(command.memberId, command.instanceId)
   if (error !== 'NONE') return error
   if (command.generation !== group.generation) return 'ILLEGAL_GENERATION'
-  if (differs(command.protocolType, group.protocolType) || differs(command.protocol, group.protocol))
+  if (isMismatch(command.protocolType, group.protocolType) || isMismatch(command.protocol, group.protocol))
     return 'INCONSISTENT_GROUP_PROTOCOL'
   return group.state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
 }
 
-function differs(said: string | null, known: string | null): boolean {
-  return said !== null && known !== null && said !== known
+function isMismatch(requested: string | null, actual: string | null): boolean {
+  return requested !== null && actual !== null && requested !== actual
 }
 
-/** Makes the assignment durable. One that is too large for a record of the log, or for memory, fails for all, as in Kafka. */
-function assign(group: Group, command: SyncCommand, config: GroupConfig, now: Now, out: Outcome): void {
+/**
+ * Persists the group leader's assignments. If they exceed the record size limit or the memory limit,
+ * SyncGroup fails for all members, as in Kafka.
+ */
+function storeAssignments(
+  group: Group,
+  command: SyncCommand,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
   for (const member of group.members.values()) group.assign(member, NO_BYTES)
   for (const { memberId, assignment } of command.assignments) {
     const member = group.members.get(memberId)
     if (member !== undefined) group.assign(member, assignment)
   }
   const isTooLarge = group.recordBytes > config.groupRecordBytesMax
-  if (isTooLarge || !group.fitsRecord) {
+  if (isTooLarge || !group.hasMemoryForRecord) {
     for (const member of group.members.values()) group.assign(member, NO_BYTES)
-    answerSyncs(group, isTooLarge ? 'UNKNOWN_SERVER_ERROR' : 'COORDINATOR_NOT_AVAILABLE', now, out)
-    rebalance(group, false, config, now, out)
+    replyToPendingSyncs(
+      group,
+      isTooLarge ? 'UNKNOWN_SERVER_ERROR' : 'COORDINATOR_NOT_AVAILABLE',
+      context,
+      decision,
+    )
+    rebalance(group, false, config, context, decision)
     return
   }
-  out.write({ kind: 'group', groupId: group.id, record: group.toRecord() })
-  setState(group, 'Stable', now)
-  answerSyncs(group, 'NONE', now, out)
+  decision.write({ kind: 'group', groupId: group.id, record: group.toRecord() })
+  setGroupState(group, 'Stable', context)
+  replyToPendingSyncs(group, 'NONE', context, decision)
 }
 
-function owesAnySync(group: Group): boolean {
-  for (const member of group.members.values()) if (member.owesSync) return true
+function isAnySyncExpected(group: Group): boolean {
+  for (const member of group.members.values()) if (member.isSyncExpected) return true
   return false
 }
 
-/** Heartbeat: whether the member is still in the generation, and that it lives. */
-export function heartbeat(group: Group, command: HeartbeatCommand, now: Now, out: Outcome): ErrorName {
-  const error = group.checkMember(command.memberId, command.instanceId)
+/** Handles Heartbeat: checks that the member is in the current generation and extends its session. */
+export function handleMemberHeartbeat(
+  group: Group,
+  command: HeartbeatCommand,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): ErrorName {
+  const error = group.validateMember(command.memberId, command.instanceId)
   if (error !== 'NONE') return error
   if (command.generation !== group.generation) return 'ILLEGAL_GENERATION'
-  extendSession(group, group.members.get(command.memberId)!, now, out)
+  extendSession(group, group.members.get(command.memberId)!, context, decision)
   return group.state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
 }
 
-/** LeaveGroup, of members themselves or by an administrator. */
-export function leave(
+/** Handles LeaveGroup, sent by a member or by an administrator. */
+export function leaveGroup(
   group: Group,
   command: LeaveCommand,
   config: GroupConfig,
-  now: Now,
-  out: Outcome,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
 ): LeaveReply {
-  const membersBefore = group.members.size
+  const previousSize = group.members.size
   const members = command.members.map((leaving) => ({
     memberId: leaving.memberId,
     instanceId: leaving.instanceId,
-    error: leaveOne(group, leaving, out),
+    error: removeLeavingMember(group, leaving, decision),
   }))
-  afterLoss(group, membersBefore, config, now, out)
+  onMembersRemoved(group, previousSize, config, context, decision)
   return { kind: 'leave', error: 'NONE', members }
 }
 
-function leaveOne(group: Group, leaving: LeavingMember, out: Outcome): ErrorName {
+function removeLeavingMember(
+  group: Group,
+  leaving: LeavingMember,
+  decision: GroupDecisionBuilder,
+): ErrorName {
   if (group.pendingMembers.delete(leaving.memberId)) return 'NONE'
-  const isRemoval = leaving.memberId === ''
-  if (isRemoval && leaving.instanceId === null) return 'UNKNOWN_MEMBER_ID'
-  const memberId = isRemoval ? (group.staticMembers.get(leaving.instanceId!) ?? '') : leaving.memberId
-  const error = group.checkMember(memberId, leaving.instanceId)
-  if (error === 'NONE') expel(group, group.members.get(memberId)!, 'UNKNOWN_MEMBER_ID', out)
+  const isAdminRemoval = leaving.memberId === ''
+  if (isAdminRemoval && leaving.instanceId === null) return 'UNKNOWN_MEMBER_ID'
+  const memberId = isAdminRemoval ? (group.staticMembers.get(leaving.instanceId!) ?? '') : leaving.memberId
+  const error = group.validateMember(memberId, leaving.instanceId)
+  if (error === 'NONE') evictMember(group, group.members.get(memberId)!, 'UNKNOWN_MEMBER_ID', decision)
   return error
 }
 
-/** Goes on after members are gone: a generation that misses some is followed by another, and a join phase may be over. */
-function afterLoss(group: Group, membersBefore: number, config: GroupConfig, now: Now, out: Outcome): void {
+/**
+ * Starts a rebalance if the current generation has lost members. During a join phase, checks whether the
+ * phase can now end.
+ */
+function onMembersRemoved(
+  group: Group,
+  previousSize: number,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
   const isInGeneration = group.state === 'Stable' || group.state === 'CompletingRebalance'
-  if (!isInGeneration) endJoinPhase(group, config, now, out)
-  else if (group.members.size < membersBefore) rebalance(group, false, config, now, out)
+  if (!isInGeneration) tryCompleteJoin(group, config, context, decision)
+  else if (group.members.size < previousSize) rebalance(group, false, config, context, decision)
 }
 
 /**
- * Handles the loss of a client that waited for an answer. A member whose id only that answer would have told can't come
- * back, and is dropped at once; any other has its session timeout from now.
+ * Handles a client that disconnects during a pending JoinGroup or SyncGroup request. A member that never
+ * learned its ID cannot rejoin, and is removed immediately. For any other member, the session timeout starts
+ * now.
  */
-export function desert(
+export function handleMemberDisconnect(
   group: Group,
-  command: DesertedCommand,
+  command: MemberDisconnectedCommand,
   config: GroupConfig,
-  now: Now,
-  out: Outcome,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
 ): void {
-  const member = waitingFor(group, command)
+  const member = findWaitingMember(group, command)
   if (member === undefined) return
-  if (member.isNameless) {
-    const membersBefore = group.members.size
-    expel(group, member, 'UNKNOWN_MEMBER_ID', out)
-    afterLoss(group, membersBefore, config, now, out)
+  if (member.isAwaitingMemberId) {
+    const previousSize = group.members.size
+    evictMember(group, member, 'UNKNOWN_MEMBER_ID', decision)
+    onMembersRemoved(group, previousSize, config, context, decision)
     return
   }
-  const sessionEndMs = now.monotonicMs + member.sessionTimeoutMs
+  const sessionEndMs = context.monotonicMs + member.sessionTimeoutMs
   const deadlineMs = member.isNew ? Math.min(member.deadlineMs, sessionEndMs) : sessionEndMs
-  member.isDeserted = true
-  limitSilence(group, member, deadlineMs, now, out)
+  member.isDisconnected = true
+  setSessionDeadline(group, member, deadlineMs, context, decision)
 }
 
-/** The member that waits for the answer to this request. Only old clients and static members wait without an id. */
-function waitingFor(group: Group, { memberId, ticket }: DesertedCommand): Member | undefined {
-  const isWaiting = (member: Member) => member.joinTicket === ticket || member.syncTicket === ticket
-  const known = group.members.get(memberId)
-  if (known !== undefined) return isWaiting(known) ? known : undefined
+/**
+ * Finds the member that owns a pending request. Only old clients and static members have pending requests
+ * without a member ID.
+ */
+function findWaitingMember(
+  group: Group,
+  { memberId, requestId }: MemberDisconnectedCommand,
+): Member | undefined {
+  const isWaiting = (member: Member) =>
+    member.joinRequestId === requestId || member.syncRequestId === requestId
+  const namedMember = group.members.get(memberId)
+  if (namedMember !== undefined) return isWaiting(namedMember) ? namedMember : undefined
   for (const member of group.members.values()) if (isWaiting(member)) return member
   return undefined
 }
 
-/** The alarm for sessions: drops who has been silent too long and sets the next alarm. */
-export function expireSessions(group: Group, config: GroupConfig, now: Now, out: Outcome): void {
-  group.sessionAlarmMs = Number.POSITIVE_INFINITY
-  const membersBefore = group.members.size
-  group.pendingMembers.expire(now.monotonicMs)
+/** Removes the members whose sessions have expired, and schedules the next check. */
+export function expireSessions(
+  group: Group,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
+  group.sessionTimerDueMs = Number.POSITIVE_INFINITY
+  const previousSize = group.members.size
+  group.pendingMembers.expire(context.monotonicMs)
   for (const member of [...group.members.values()])
-    if (effectiveDeadlineMs(member) <= now.monotonicMs) expel(group, member, 'UNKNOWN_MEMBER_ID', out)
-  afterLoss(group, membersBefore, config, now, out)
+    if (effectiveDeadlineMs(member) <= context.monotonicMs)
+      evictMember(group, member, 'UNKNOWN_MEMBER_ID', decision)
+  onMembersRemoved(group, previousSize, config, context, decision)
   let nextMs = group.pendingMembers.earliestDeadlineMs
   for (const member of group.members.values()) nextMs = Math.min(nextMs, effectiveDeadlineMs(member))
-  alarmBy(group, nextMs, now, out)
+  scheduleSessionCheck(group, nextMs, context, decision)
 }
 
-/** The alarm for assignments: members that never asked for theirs are dropped. */
-export function expireSyncs(group: Group, config: GroupConfig, now: Now, out: Outcome): void {
+/** Removes the members that did not send SyncGroup within the rebalance timeout, and starts a rebalance. */
+export function expireSyncs(
+  group: Group,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
   if (group.state !== 'CompletingRebalance' && group.state !== 'Stable') return
-  const owing = [...group.members.values()].filter((member) => member.owesSync)
-  if (owing.length === 0) return
-  for (const member of owing) expel(group, member, 'UNKNOWN_MEMBER_ID', out)
-  rebalance(group, false, config, now, out)
+  const unsyncedMembers = [...group.members.values()].filter((member) => member.isSyncExpected)
+  if (unsyncedMembers.length === 0) return
+  for (const member of unsyncedMembers) evictMember(group, member, 'UNKNOWN_MEMBER_ID', decision)
+  rebalance(group, false, config, context, decision)
 }

@@ -1,14 +1,17 @@
 import type { ByteAccount } from '../../../base/byte-account.ts'
-import { pendingBytes } from './group-memory.ts'
+import { pendingMemberBytes } from './group-memory.ts'
 
-/** Member ids that were given out and not yet come back with, and until when each counts (monotonic, ms). */
+/**
+ * The member IDs that were issued with MEMBER_ID_REQUIRED but not yet used to join, each with its monotonic
+ * expiry time.
+ */
 export class PendingMembers {
   readonly #deadlines = new Map<string, number>()
-  readonly #kept: ByteAccount
+  readonly #memory: ByteAccount
 
-  /** `kept` is told of what is kept here. */
-  constructor(kept: ByteAccount) {
-    this.#kept = kept
+  /** @param memory The account that the pending member IDs are charged to. */
+  constructor(memory: ByteAccount) {
+    this.#memory = memory
   }
 
   get size(): number {
@@ -20,13 +23,13 @@ export class PendingMembers {
   }
 
   add(memberId: string, deadlineMs: number): void {
-    if (!this.#deadlines.has(memberId)) this.#kept.add(pendingBytes(memberId))
+    if (!this.#deadlines.has(memberId)) this.#memory.add(pendingMemberBytes(memberId))
     this.#deadlines.set(memberId, deadlineMs)
   }
 
   delete(memberId: string): boolean {
     if (!this.#deadlines.delete(memberId)) return false
-    this.#kept.add(-pendingBytes(memberId))
+    this.#memory.add(-pendingMemberBytes(memberId))
     return true
   }
 
@@ -34,12 +37,12 @@ export class PendingMembers {
     for (const memberId of [...this.#deadlines.keys()]) this.delete(memberId)
   }
 
-  /** Forgets those whose time has come. */
+  /** Removes the member IDs whose deadline has passed. */
   expire(nowMs: number): void {
     for (const [memberId, deadlineMs] of [...this.#deadlines]) if (deadlineMs <= nowMs) this.delete(memberId)
   }
 
-  /** Infinity where there is none. */
+  /** The earliest expiry time of a pending member ID, or Infinity if there is none. */
   get earliestDeadlineMs(): number {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const deadlineMs of this.#deadlines.values()) earliestMs = Math.min(earliestMs, deadlineMs)

@@ -1,146 +1,161 @@
 import { assert } from '../../../base/assert.ts'
-import type { Now } from '../../../machine/machine.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { DecisionContext } from '../../../state-machine/state-machine.ts'
 import type { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
+import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 import type { JoinReply, JoinReplyMember, SyncReply } from './group-types.ts'
 import {
-  beginJoinPhase,
-  CALM,
-  churnAtBegin,
-  extendedJoinPhase,
-  isJoinPhaseOver,
+  churnAtRebalanceStart,
+  createJoinPhase,
+  extendJoinPhase,
+  isJoinPhaseComplete,
   joinPhaseDueMs,
-  withNewcomer,
+  NO_CHURN,
+  withNewMember,
 } from './join-phase.ts'
 import { effectiveDeadlineMs, type Member, NO_BYTES, protocolMetadata } from './member.ts'
-import type { Outcome } from './outcome.ts'
 
 /**
- * The round of a classic group. Empty or Stable -> PreparingRebalance (everybody sends JoinGroup, which is parked) ->
- * CompletingRebalance (a generation has begun, all have been answered; SyncGroup is parked until the leader hands in
- * the assignment) -> Stable. Every function here works on the copy of the coordinator that leads; what is to last is
- * written to `out`.
+ * The rebalance cycle of a classic group:
+ *
+ * - Empty or Stable -> PreparingRebalance: members send JoinGroup, and the responses are delayed.
+ * - CompletingRebalance: a new generation has started. SyncGroup responses wait for the group leader's
+ *   assignments.
+ * - Stable: the assignments are persisted.
+ *
+ * These functions change the coordinator's in-memory state, and write persistent changes to `decision`.
  */
 
 const NO_MEMBERS: readonly JoinReplyMember[] = []
 
-/** Begins a rebalance where the state allows it; else sees whether the one in progress can end. */
+/**
+ * Starts a rebalance unless the group is already preparing one, then completes the join phase if possible.
+ */
 export function rebalance(
   group: Group,
-  byNewcomer: boolean,
+  isNewMemberJoin: boolean,
   config: GroupConfig,
-  now: Now,
-  out: Outcome,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
 ): void {
   if (group.state === 'PreparingRebalance') {
-    if (byNewcomer)
-      group.joinPhase = withNewcomer(
+    if (isNewMemberJoin)
+      group.joinPhase = withNewMember(
         group.joinPhase!,
         config.initialRebalanceDelayMs,
         group.churn,
-        now.monotonicMs,
+        context.monotonicMs,
       )
-  } else beginRebalance(group, byNewcomer, config, now, out)
-  endJoinPhase(group, config, now, out)
+  } else prepareRebalance(group, isNewMemberJoin, config, context, decision)
+  tryCompleteJoin(group, config, context, decision)
 }
 
-function beginRebalance(
+function prepareRebalance(
   group: Group,
-  byNewcomer: boolean,
+  isNewMemberJoin: boolean,
   config: GroupConfig,
-  now: Now,
-  out: Outcome,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
 ): void {
-  if (group.state === 'CompletingRebalance') answerSyncs(group, 'REBALANCE_IN_PROGRESS', now, out)
-  for (const member of group.members.values()) member.owesSync = false
-  out.clearTimer(`sync/${group.id}`)
-  const initial = group.state === 'Empty'
-  group.churn = churnAtBegin(group.churn, byNewcomer, now.monotonicMs)
-  group.joinPhase = beginJoinPhase(
-    initial,
-    byNewcomer,
+  if (group.state === 'CompletingRebalance')
+    replyToPendingSyncs(group, 'REBALANCE_IN_PROGRESS', context, decision)
+  for (const member of group.members.values()) member.isSyncExpected = false
+  decision.clearTimer(`sync/${group.id}`)
+  const isInitial = group.state === 'Empty'
+  group.churn = churnAtRebalanceStart(group.churn, isNewMemberJoin, context.monotonicMs)
+  group.joinPhase = createJoinPhase(
+    isInitial,
+    isNewMemberJoin,
     config.initialRebalanceDelayMs,
     group.rebalanceTimeoutMs,
     group.churn,
-    now.monotonicMs,
+    context.monotonicMs,
   )
-  setState(group, 'PreparingRebalance', now)
+  setGroupState(group, 'PreparingRebalance', context)
 }
 
-/** Ends the join phase if it is over, or sets the alarm for when to look again. */
-export function endJoinPhase(group: Group, config: GroupConfig, now: Now, out: Outcome): void {
+/** Completes the join phase of a rebalance if it is due. Otherwise sets a timer to check again. */
+export function tryCompleteJoin(
+  group: Group,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
   if (group.state !== 'PreparingRebalance') return
   const phase = group.joinPhase
   assert(phase !== null, 'a group in PreparingRebalance must have a join phase')
-  if (isJoinPhaseOver(phase, group.everybodyJoined, now.monotonicMs)) {
-    const extended = extendedJoinPhase(phase, config.initialRebalanceDelayMs, now.monotonicMs)
+  if (isJoinPhaseComplete(phase, group.hasAllMembersJoined, context.monotonicMs)) {
+    const extended = extendJoinPhase(phase, config.initialRebalanceDelayMs, context.monotonicMs)
     if (extended === null) {
-      completeJoin(group, now, out)
+      completeJoin(group, context, decision)
       return
     }
     group.joinPhase = extended
   }
-  const dueMs = joinPhaseDueMs(group.joinPhase!, group.everybodyJoined)
-  out.setTimer(`join/${group.id}`, dueMs - now.monotonicMs, { kind: 'join-due', groupId: group.id })
+  const dueMs = joinPhaseDueMs(group.joinPhase!, group.hasAllMembersJoined)
+  decision.setTimer(`join/${group.id}`, dueMs - context.monotonicMs, { kind: 'join-due', groupId: group.id })
 }
 
-/** Begins the next generation with those who have joined. Static members may be missing until their session ends. */
-function completeJoin(group: Group, now: Now, out: Outcome): void {
+/**
+ * Starts the next generation with the members that have joined. Absent static members stay until their
+ * sessions expire.
+ */
+function completeJoin(group: Group, context: DecisionContext, decision: GroupDecisionBuilder): void {
   for (const member of [...group.members.values()])
-    if (member.joinTicket === null && member.instanceId === null) group.remove(member)
+    if (member.joinRequestId === null && member.instanceId === null) group.remove(member)
   if (group.members.size > 0 && group.joinedCount === 0) {
-    const deadlineMs = now.monotonicMs + group.rebalanceTimeoutMs
-    group.joinPhase = { ...group.joinPhase!, initial: false, holdUntilMs: now.monotonicMs, deadlineMs }
-    out.setTimer(`join/${group.id}`, group.rebalanceTimeoutMs, { kind: 'join-due', groupId: group.id })
+    const deadlineMs = context.monotonicMs + group.rebalanceTimeoutMs
+    group.joinPhase = { ...group.joinPhase!, isInitial: false, holdUntilMs: context.monotonicMs, deadlineMs }
+    decision.setTimer(`join/${group.id}`, group.rebalanceTimeoutMs, { kind: 'join-due', groupId: group.id })
     return
   }
   group.joinPhase = null
-  out.clearTimer(`join/${group.id}`)
+  decision.clearTimer(`join/${group.id}`)
   group.generation = group.generation === GENERATION_MAX ? 1 : group.generation + 1
   if (group.members.size === 0) {
-    becomeEmpty(group, now, out)
+    becomeEmpty(group, context, decision)
     return
   }
-  if (group.members.get(group.leader ?? '')?.joinTicket == null) group.leader = firstJoined(group).id
-  group.protocol = group.vote()
+  if (group.members.get(group.leader ?? '')?.joinRequestId == null) group.leader = firstJoinedMember(group).id
+  group.protocol = group.selectProtocol()
   group.refreshSubscription()
-  group.churn = { ...group.churn, generationMs: now.monotonicMs }
-  setState(group, 'CompletingRebalance', now)
-  answerJoins(group, now, out)
-  out.setTimer(`sync/${group.id}`, group.rebalanceTimeoutMs, { kind: 'sync-due', groupId: group.id })
+  group.churn = { ...group.churn, generationStartMs: context.monotonicMs }
+  setGroupState(group, 'CompletingRebalance', context)
+  replyToPendingJoins(group, context, decision)
+  decision.setTimer(`sync/${group.id}`, group.rebalanceTimeoutMs, { kind: 'sync-due', groupId: group.id })
 }
 
 const GENERATION_MAX = 2 ** 31 - 1
 
-function firstJoined(group: Group): Member {
-  for (const member of group.members.values()) if (member.joinTicket !== null) return member
+function firstJoinedMember(group: Group): Member {
+  for (const member of group.members.values()) if (member.joinRequestId !== null) return member
   assert(false, 'at least one group member must have joined when a rebalance completes')
 }
 
-function becomeEmpty(group: Group, now: Now, out: Outcome): void {
+function becomeEmpty(group: Group, context: DecisionContext, decision: GroupDecisionBuilder): void {
   group.protocol = null
   group.leader = null
-  group.churn = CALM
+  group.churn = NO_CHURN
   group.refreshSubscription()
-  setState(group, 'Empty', now)
-  out.write({ kind: 'group', groupId: group.id, record: group.toRecord() })
+  setGroupState(group, 'Empty', context)
+  decision.write({ kind: 'group', groupId: group.id, record: group.toRecord() })
 }
 
-function answerJoins(group: Group, now: Now, out: Outcome): void {
+function replyToPendingJoins(group: Group, context: DecisionContext, decision: GroupDecisionBuilder): void {
   for (const member of group.members.values()) {
-    const ticket = group.takeJoin(member)
-    if (ticket === null) continue
+    const requestId = group.takePendingJoin(member)
+    if (requestId === null) continue
     member.isNew = false
-    member.isNameless = false
-    member.owesSync = true
-    out.answer(ticket, generationReply(group, member, group.leader === member.id))
-    extendSession(group, member, now, out)
+    member.isAwaitingMemberId = false
+    member.isSyncExpected = true
+    decision.reply(requestId, joinReply(group, member, group.leader === member.id))
+    extendSession(group, member, context, decision)
   }
 }
 
-/** The reply that tells a member of the current generation. */
-export function generationReply(group: Group, member: Member, withMembers: boolean): JoinReply {
+/** Returns a successful JoinGroup reply for the current generation. */
+export function joinReply(group: Group, member: Member, withMembers: boolean): JoinReply {
   return {
     kind: 'join',
     error: 'NONE',
@@ -162,7 +177,7 @@ function replyMembers(group: Group): readonly JoinReplyMember[] {
   }))
 }
 
-/** A refused JoinGroup. */
+/** Returns a JoinGroup error reply. */
 export function joinFailure(error: ErrorName, memberId: string): JoinReply {
   return {
     kind: 'join',
@@ -177,12 +192,12 @@ export function joinFailure(error: ErrorName, memberId: string): JoinReply {
   }
 }
 
-/** A refused SyncGroup. */
+/** Returns a SyncGroup error reply. */
 export function syncFailure(error: ErrorName): SyncReply {
   return { kind: 'sync', error, protocolType: null, protocol: null, assignment: NO_BYTES }
 }
 
-/** The member's assignment in the current generation. */
+/** Returns a successful SyncGroup reply with the member's current assignment. */
 export function syncReply(group: Group, member: Member): SyncReply {
   return {
     kind: 'sync',
@@ -193,59 +208,93 @@ export function syncReply(group: Group, member: Member): SyncReply {
   }
 }
 
-/** Answers every parked SyncGroup: with its assignment, or with `error` for all. */
-export function answerSyncs(group: Group, error: ErrorName, now: Now, out: Outcome): void {
+/**
+ * Completes every pending SyncGroup request: with the member's assignment if `error` is NONE, otherwise with
+ * the error.
+ */
+export function replyToPendingSyncs(
+  group: Group,
+  error: ErrorName,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
   for (const member of group.members.values()) {
-    if (member.syncTicket === null) continue
-    out.answer(member.syncTicket, error === 'NONE' ? syncReply(group, member) : syncFailure(error))
-    member.syncTicket = null
-    extendSession(group, member, now, out)
+    if (member.syncRequestId === null) continue
+    decision.reply(member.syncRequestId, error === 'NONE' ? syncReply(group, member) : syncFailure(error))
+    member.syncRequestId = null
+    extendSession(group, member, context, decision)
   }
 }
 
-/** Answers what the member has parked and takes it out of the group. */
-export function expel(group: Group, member: Member, error: ErrorName, out: Outcome): void {
-  failParked(group, member, error, error === 'UNKNOWN_MEMBER_ID' ? '' : member.id, out)
+/** Fails the member's pending requests and removes the member from the group. */
+export function evictMember(
+  group: Group,
+  member: Member,
+  error: ErrorName,
+  decision: GroupDecisionBuilder,
+): void {
+  failPendingRequests(group, member, error, error === 'UNKNOWN_MEMBER_ID' ? '' : member.id, decision)
   group.remove(member)
 }
 
-/** Answers what the member has parked with `error`; it stays. */
-export function failParked(
+/**
+ * Fails the member's pending JoinGroup and SyncGroup requests with `error`. The member stays in the group.
+ */
+export function failPendingRequests(
   group: Group,
   member: Member,
   error: ErrorName,
   memberId: string,
-  out: Outcome,
+  decision: GroupDecisionBuilder,
 ): void {
-  const joinTicket = group.takeJoin(member)
-  if (joinTicket !== null) out.answer(joinTicket, joinFailure(error, memberId))
-  if (member.syncTicket !== null) out.answer(member.syncTicket, syncFailure(error))
-  member.syncTicket = null
+  const joinRequestId = group.takePendingJoin(member)
+  if (joinRequestId !== null) decision.reply(joinRequestId, joinFailure(error, memberId))
+  if (member.syncRequestId !== null) decision.reply(member.syncRequestId, syncFailure(error))
+  member.syncRequestId = null
 }
 
-/** The member has shown that it lives: its session starts again. */
-export function extendSession(group: Group, member: Member, now: Now, out: Outcome): void {
-  limitSilence(group, member, now.monotonicMs + member.sessionTimeoutMs, now, out)
+/** Restarts the member's session timeout. */
+export function extendSession(
+  group: Group,
+  member: Member,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
+  setSessionDeadline(group, member, context.monotonicMs + member.sessionTimeoutMs, context, decision)
 }
 
-/** The member counts as gone at `deadlineMs`. The alarm only ever moves forward here; it is set anew when it rings. */
-export function limitSilence(group: Group, member: Member, deadlineMs: number, now: Now, out: Outcome): void {
+/**
+ * Sets the monotonic time at which the member expires. This can only move the group's session timer earlier;
+ * the timer is rescheduled when it fires.
+ */
+export function setSessionDeadline(
+  group: Group,
+  member: Member,
+  deadlineMs: number,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
   member.deadlineMs = deadlineMs
-  alarmBy(group, effectiveDeadlineMs(member), now, out)
+  scheduleSessionCheck(group, effectiveDeadlineMs(member), context, decision)
 }
 
-/** Sees to it that the sessions of the group are looked at by `deadlineMs`. */
-export function alarmBy(group: Group, deadlineMs: number, now: Now, out: Outcome): void {
-  if (deadlineMs >= group.sessionAlarmMs) return
-  group.sessionAlarmMs = deadlineMs
-  out.setTimer(`sessions/${group.id}`, deadlineMs - now.monotonicMs, {
+/** Ensures that the group is checked for expired sessions no later than `deadlineMs` (monotonic). */
+export function scheduleSessionCheck(
+  group: Group,
+  deadlineMs: number,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): void {
+  if (deadlineMs >= group.sessionTimerDueMs) return
+  group.sessionTimerDueMs = deadlineMs
+  decision.setTimer(`sessions/${group.id}`, deadlineMs - context.monotonicMs, {
     kind: 'sessions-due',
     groupId: group.id,
   })
 }
 
-/** Changes the state and notes when. */
-export function setState(group: Group, state: Group['state'], now: Now): void {
+/** Changes the group's state and records the time of the change. */
+export function setGroupState(group: Group, state: Group['state'], context: DecisionContext): void {
   group.state = state
-  group.stateTimestampMs = now.wallMs
+  group.stateTimestampMs = context.wallMs
 }

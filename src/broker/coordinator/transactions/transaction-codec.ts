@@ -1,4 +1,3 @@
-import type { EventCodec } from '../../../machine/machine.ts'
 import {
   defaultTransactionLogValue,
   readTransactionLogKey,
@@ -13,14 +12,15 @@ import {
   decodeVersioned,
   encodeRecordKey,
   encodeVersioned,
-  prefixOf,
-} from '../../../protocol/versioned.ts'
+  readVersionPrefix,
+} from '../../../protocol/version-prefix.ts'
+import type { EventCodec } from '../../../state-machine/state-machine.ts'
 import { TRANSACTION_STATES, type TransactionEvent, type TransactionRecord } from './transaction-types.ts'
 
-/** Kafka writes this version where transaction.version is 1 or 2. */
+/** The record version that Kafka writes if `transaction.version` is 1 or 2. */
 const VALUE_VERSION = 1
 
-/** Kafka's records of __transaction_state. */
+/** Encodes and decodes Kafka's `__transaction_state` records. */
 export const transactionCodec: EventCodec<TransactionEvent> = {
   encode({ transactionalId, record }) {
     return {
@@ -30,7 +30,7 @@ export const transactionCodec: EventCodec<TransactionEvent> = {
   },
 
   decode(key, value) {
-    if (key === null || prefixOf(key) !== TRANSACTION_LOG_KEY_TYPE) return null
+    if (key === null || readVersionPrefix(key) !== TRANSACTION_LOG_KEY_TYPE) return null
     const { transactionalId } = decodeRecordKey(readTransactionLogKey, key)
     return { transactionalId, record: value === null ? null : decodeRecord(value) }
   },

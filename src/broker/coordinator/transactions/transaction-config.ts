@@ -1,3 +1,4 @@
+/** The configuration of the transaction coordinator. */
 export interface TransactionConfig {
   /** transaction.max.timeout.ms */
   readonly timeoutMsMax: number
@@ -7,9 +8,15 @@ export interface TransactionConfig {
   readonly idExpirationMs: number
   /** transaction.remove.expired.transaction.cleanup.interval.ms */
   readonly expirationCheckMs: number
-  /** How long a request waits for the markers of the transaction before it; then CONCURRENT_TRANSACTIONS. */
+  /**
+   * How long a request waits for the previous transaction's markers before it fails with
+   * CONCURRENT_TRANSACTIONS.
+   */
   readonly completionWaitMs: number
-  /** The most bytes that all transactional ids may keep in memory, with the partitions of their transactions. */
+  /**
+   * The memory limit for all transactional IDs on a broker, including the partition lists of their
+   * transactions.
+   */
   readonly memoryBytesMax: number
 }
 

@@ -1,9 +1,9 @@
 import { unreachable } from '../../../base/assert.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import type { Now, TicketReply, TimerChange } from '../../../machine/machine.ts'
-import type { HostedDecision, HostedMachine } from '../../../machine/runtime.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { HostedDecision, HostedMachine } from '../../../state-machine/machine-runtime.ts'
+import type { DecisionContext, RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
 import type { TransactionConfig } from './transaction-config.ts'
 import { transactionBytes } from './transaction-memory.ts'
 import type {
@@ -16,7 +16,7 @@ import type {
   ListCommand,
   ListReply,
   MarkersWrittenCommand,
-  ProducerEpoch,
+  ProducerIdAndEpoch,
   TransactionCommand,
   TransactionEvent,
   TransactionRecord,
@@ -24,32 +24,37 @@ import type {
 } from './transaction-types.ts'
 import {
   addToTransaction,
-  completed,
-  EPOCH_MAX,
   type EpochChange,
   endTransaction,
-  fenced,
+  fenceAndAbort,
   initProducer,
-  isDecided,
-  producerAfter,
+  isPrepared,
+  PRODUCER_EPOCH_MAX,
+  producerAfterCompletion,
+  toCompletedRecord,
   verifyInTransaction,
 } from './transitions.ts'
 
-type Decided = HostedDecision<TransactionCommand, TransactionEvent, TransactionReply, CompletionEffect>
-/** Requests that wait for the markers of the transaction before them. */
+type TransactionDecision = HostedDecision<
+  TransactionCommand,
+  TransactionEvent,
+  TransactionReply,
+  CompletionEffect
+>
+/** The commands that can wait for the previous transaction's markers to be written. */
 type WaitingCommand = InitCommand | AddPartitionsCommand
 
 interface Waiter {
-  readonly ticket: number
+  readonly requestId: number
   readonly command: WaitingCommand
 }
 
-/** A decision while it is being made. */
-class Outcome {
-  /** The transactional ids with the events of this decision applied: the state that a later part of it sees. */
+/** Collects the events, replies, timer changes and effects that one command produces. */
+class TransactionDecisionBuilder {
+  /** The records written so far, by transactional ID, so that later steps of the same command see them. */
   readonly records = new Map<string, TransactionRecord>()
   readonly events: TransactionEvent[] = []
-  readonly replies: TicketReply<TransactionReply>[] = []
+  readonly replies: RequestReply<TransactionReply>[] = []
   readonly timers: TimerChange<TransactionCommand>[] = []
   readonly effects: CompletionEffect[] = []
 }
@@ -57,19 +62,25 @@ class Outcome {
 const TIMEOUTS_TIMER = 'timeouts'
 const EXPIRATIONS_TIMER = 'expirations'
 /**
- * Transactions that are aborted, and ids that are forgotten, by one decision. A broker has one machine for each of the fifty
- * partitions of the transaction log, and their alarms may all ring in one turn of the event loop.
+ * The maximum number of transactions that one command aborts, or transactional IDs that it expires. A broker
+ * can run 50 state machines, one per `__transaction_state` partition, whose timers may all fire in one event
+ * loop iteration.
  */
-const ENDED_AT_ONCE = 25
-/** The pause before the next of them are ended: what these bring about is done meanwhile. */
-const MORE_MS = 20
+const EXPIRY_BATCH_SIZE = 25
+/**
+ * The delay between batches of aborts or expirations, in which the work caused by the previous batch can run.
+ */
+const EXPIRY_BATCH_DELAY_MS = 20
 
 /**
- * The state machine of the transaction coordinator: the transactional ids of one partition of __transaction_state, as the
- * coordinator of Kafka 4.3 answers (KIP-98, KIP-360, KIP-890). A transaction is decided when its Prepare record is
- * committed; the markers are then written by others, who are asked for it by an effect, at first and after every restart,
- * until they say that it is done. Where it knowingly differs: a request that comes while markers are written waits a
- * moment before it is sent away with CONCURRENT_TRANSACTIONS.
+ * The state machine for the transactional IDs of one `__transaction_state` partition. Behaves like the
+ * coordinator of Kafka 4.3 (KIP-98, KIP-360, KIP-890).
+ *
+ * A transaction's outcome is final once its Prepare record is committed. The state machine then emits a
+ * `CompletionEffect` to have the markers written, and emits it again after every restart until they are.
+ *
+ * Unlike in Kafka, a request that arrives while markers are being written waits briefly before it fails with
+ * CONCURRENT_TRANSACTIONS.
  */
 export class TransactionMachine
   implements HostedMachine<TransactionCommand, TransactionEvent, TransactionReply, CompletionEffect>
@@ -77,21 +88,28 @@ export class TransactionMachine
   readonly #config: TransactionConfig
   readonly #records = new Map<string, TransactionRecord>()
   /**
-   * When each open transaction began, on the monotonic clock, so that a step of the wall clock does not abort it.
-   * null: it was loaded from the log, and the next check of timeouts derives the time from its timestamp.
+   * The start time of each open transaction on the monotonic clock, so that a wall-clock jump does not abort
+   * it. Null for a transaction loaded from the log, until the next timeout check derives the time from its
+   * timestamp.
    */
-  readonly #ongoing = new Map<string, number | null>()
-  /** The time of the last decision. null while the log is replayed. */
-  #decidedAt: Now | null = null
-  /** The last change of an id's epoch, while it is the epoch: soft but where the log tells it. */
+  readonly #ongoingStartMs = new Map<string, number | null>()
+  /** The clock readings of the most recent command, or null while the log is being replayed. */
+  #lastContext: DecisionContext | null = null
+  /**
+   * The latest epoch bump of each transactional ID, used to recognize retries. Lost on failover unless it can
+   * be derived from the log.
+   */
   readonly #epochChanges = new Map<string, EpochChange>()
   readonly #waiters = new Map<string, Waiter[]>()
-  readonly #kept: ByteAccount
+  readonly #memory: ByteAccount
   readonly #isKnownTopic: (topicId: Uuid) => boolean
   /** The transactional IDs for which `needsBarrier` is true. */
-  readonly #unconfirmed = new Set<string>()
+  readonly #idsNeedingBarrier = new Set<string>()
 
-  /** `memory` is shared by all machines of a broker. `isKnownTopic` looks a topic up in that broker's metadata image. */
+  /**
+   * @param memory The account that all transaction state machines of a broker share.
+   * @param isKnownTopic Returns whether a topic is in this broker's metadata image.
+   */
   constructor(
     config: TransactionConfig,
     memory = new ByteAccount(config.memoryBytesMax),
@@ -99,65 +117,69 @@ export class TransactionMachine
   ) {
     this.#isKnownTopic = isKnownTopic
     this.#config = config
-    this.#kept = new ByteAccount(Number.POSITIVE_INFINITY, memory)
+    this.#memory = new ByteAccount(Number.POSITIVE_INFINITY, memory)
   }
 
-  /** Closes the machine and gives back the memory that it kept. */
+  /** Releases this state machine's share of the transaction memory account. */
   close(): void {
-    this.#kept.clear()
+    this.#memory.clear()
   }
 
-  decide(command: TransactionCommand, ticket: number, now: Now): Decided {
-    this.#decidedAt = now
-    const out = new Outcome()
-    const reply = this.#decide(command, ticket, now, out)
-    // A reply that waited for its commit could time out. The retry could then complete the producer's next transaction.
+  decide(command: TransactionCommand, requestId: number, context: DecisionContext): TransactionDecision {
+    this.#lastContext = context
+    const decision = new TransactionDecisionBuilder()
+    const reply = this.#decide(command, requestId, context, decision)
+    // A reply that waited for its commit could time out. The retry could then complete the producer's next
+    // transaction.
     const isVolatile = command.kind === 'markers-written'
-    if (reply !== null) out.replies.push({ ticket, reply, isVolatile })
-    return out
+    if (reply !== null) decision.replies.push({ requestId, reply, isVolatile })
+    return decision
   }
 
   apply({ transactionalId, record }: TransactionEvent): void {
-    this.#kept.add(
+    this.#memory.add(
       transactionBytes(transactionalId, record ?? undefined) -
         transactionBytes(transactionalId, this.#records.get(transactionalId)),
     )
     if (record === null) {
       this.#records.delete(transactionalId)
-      this.#ongoing.delete(transactionalId)
+      this.#ongoingStartMs.delete(transactionalId)
       this.#epochChanges.delete(transactionalId)
-      this.#unconfirmed.delete(transactionalId)
+      this.#idsNeedingBarrier.delete(transactionalId)
       return
     }
-    this.#noteEpochOf(transactionalId, this.#records.get(transactionalId), record)
+    this.#trackEpochBump(transactionalId, this.#records.get(transactionalId), record)
     this.#records.set(transactionalId, record)
-    if (record.state !== 'Ongoing') this.#ongoing.delete(transactionalId)
-    else if (!this.#ongoing.has(transactionalId))
-      this.#ongoing.set(transactionalId, this.#decidedAt && monotonicStartMs(record, this.#decidedAt))
+    if (record.state !== 'Ongoing') this.#ongoingStartMs.delete(transactionalId)
+    else if (!this.#ongoingStartMs.has(transactionalId))
+      this.#ongoingStartMs.set(
+        transactionalId,
+        this.#lastContext && monotonicStartMs(record, this.#lastContext),
+      )
   }
 
-  resume(): Decided {
-    const out = new Outcome()
+  resume(): TransactionDecision {
+    const decision = new TransactionDecisionBuilder()
     for (const [transactionalId, record] of this.#records) {
-      if (record.state === 'Ongoing' || isDecided(record)) this.#unconfirmed.add(transactionalId)
-      if (isDecided(record)) out.effects.push(completionOf(transactionalId, record))
+      if (record.state === 'Ongoing' || isPrepared(record)) this.#idsNeedingBarrier.add(transactionalId)
+      if (isPrepared(record)) decision.effects.push(completionEffectOf(transactionalId, record))
     }
-    this.#setTimeoutsTimer(out)
-    this.#setExpirationsTimer(out)
-    return out
+    this.#setTimeoutsTimer(decision)
+    this.#setExpirationsTimer(decision)
+    return decision
   }
 
-  /** The ids as the log has them: equal after a replay of the same log. */
+  /** The persisted state of each transactional ID. Replays of the same log give equal results. */
   get records(): ReadonlyMap<string, TransactionRecord> {
     return this.#records
   }
 
   /**
-   * Returns whether a transaction may have written to a topic that this broker's metadata image lacks. The log stores
-   * topic names only, so that is true of every transaction that was loaded from it.
+   * Returns whether a transaction may have written to a topic that is missing from this broker's metadata
+   * image. The log stores only topic names, so this is true of every transaction loaded from the log.
    */
   needsBarrier(transactionalId: string): boolean {
-    return this.#unconfirmed.has(transactionalId)
+    return this.#idsNeedingBarrier.has(transactionalId)
   }
 
   #checkTopics({
@@ -165,143 +187,179 @@ export class TransactionMachine
     topicIds = [],
   }: Pick<AddPartitionsCommand, 'transactionalId' | 'topicIds'>): void {
     if (this.#records.has(transactionalId) && !topicIds.every(this.#isKnownTopic))
-      this.#unconfirmed.add(transactionalId)
+      this.#idsNeedingBarrier.add(transactionalId)
   }
 
-  /** The answer to the command itself; null: it waits, or was an alarm. */
-  #decide(command: TransactionCommand, ticket: number, now: Now, out: Outcome): TransactionReply | null {
+  /**
+   * Dispatches a command. Returns its reply, or null if the reply is delayed or the command came from a
+   * timer.
+   */
+  #decide(
+    command: TransactionCommand,
+    requestId: number,
+    context: DecisionContext,
+    decision: TransactionDecisionBuilder,
+  ): TransactionReply | null {
     switch (command.kind) {
       case 'init':
-        return this.#init(command, ticket, now, out)
+        return this.#init(command, requestId, context, decision)
       case 'add-partitions':
         this.#checkTopics(command)
-        return this.#addPartitions(command, ticket, now, out)
+        return this.#addPartitions(command, requestId, context, decision)
       case 'end':
-        return this.#end(command, now, out)
+        return this.#end(command, context, decision)
       case 'verify-partitions':
         this.#checkTopics(command)
-        return verifyInTransaction(this.#recordOf(command.transactionalId, out), command)
+        return verifyInTransaction(this.#recordOf(command.transactionalId, decision), command)
       case 'markers-written':
-        this.#complete(command, now, out)
+        this.#complete(command, context, decision)
         return { kind: 'markers-written' }
       case 'describe':
         return this.#describe(command.transactionalId)
       case 'list':
-        return this.#list(command, now)
+        return this.#list(command, context)
       case 'timeouts-due':
-        this.#abortTimedOut(now, out)
+        this.#abortTimedOut(context, decision)
         return null
       case 'expirations-due':
-        this.#forgetExpired(now, out)
+        this.#removeExpiredIds(context, decision)
         return null
-      case 'wait-over':
-        this.#endWait(command.transactionalId, command.ticket, out)
+      case 'wait-expired':
+        this.#expireWaiter(command.transactionalId, command.requestId, decision)
         return null
       default:
         return unreachable(command)
     }
   }
 
-  #init(command: InitCommand, ticket: number, now: Now, out: Outcome): TransactionReply | null {
+  #init(
+    command: InitCommand,
+    requestId: number,
+    context: DecisionContext,
+    decision: TransactionDecisionBuilder,
+  ): TransactionReply | null {
     const { transactionalId, expected, timeoutMs } = command
     if (transactionalId === '') return initReply('INVALID_REQUEST')
     if (timeoutMs <= 0 || timeoutMs > this.#config.timeoutMsMax)
       return initReply('INVALID_TRANSACTION_TIMEOUT')
-    const record = this.#recordOf(transactionalId, out)
+    const record = this.#recordOf(transactionalId, decision)
     const lastChange = this.#epochChanges.get(transactionalId) ?? null
-    const transition = initProducer(record, lastChange, command, now)
+    const transition = initProducer(record, lastChange, command, context)
     switch (transition.kind) {
-      case 'answer':
+      case 'reply':
         return initReply(transition.error)
       case 'needs-producer-id':
         return { kind: 'needs-producer-id' }
       case 'wait':
-        return this.#wait(command, ticket, out)
+        return this.#wait(command, requestId, decision)
       case 'abort-first':
-        this.#write(transactionalId, transition.record, out)
-        return this.#wait(command, ticket, out)
+        this.#write(transactionalId, transition.record, decision)
+        return this.#wait(command, requestId, decision)
       case 'write':
-        if (!this.#fits(transactionalId, transition.record)) return initReply('COORDINATOR_NOT_AVAILABLE')
-        this.#noteEpoch(transactionalId, expected?.producerEpoch ?? null, transition.record)
-        this.#write(transactionalId, transition.record, out)
+        if (!this.#hasMemoryFor(transactionalId, transition.record))
+          return initReply('COORDINATOR_NOT_AVAILABLE')
+        this.#setEpochChange(transactionalId, expected?.producerEpoch ?? null, transition.record)
+        this.#write(transactionalId, transition.record, decision)
         return initReply('NONE', transition.record)
     }
   }
 
-  /** A producer that goes on may ask again for the epoch it was given; one that takes over leaves no trace of the last. */
-  #noteEpoch(transactionalId: string, from: number | null, after: TransactionRecord): void {
+  /**
+   * Records an epoch bump, so that the producer can retry with epoch `from`. If `from` is null, a new
+   * producer instance has taken over, and the previous bump is cleared.
+   */
+  #setEpochChange(transactionalId: string, from: number | null, after: TransactionRecord): void {
     if (from === null) this.#epochChanges.delete(transactionalId)
     else this.#epochChanges.set(transactionalId, { from, to: after.producerEpoch })
   }
 
-  /** The end of a transaction may bring a new epoch, its completion a new producer id. */
-  #noteEpochOf(
+  /**
+   * Records the epoch change if ending a transaction bumped the epoch, or completing it rotated the producer
+   * ID.
+   */
+  #trackEpochBump(
     transactionalId: string,
     before: TransactionRecord | undefined,
     after: TransactionRecord,
   ): void {
     if (before === undefined || after.producerEpoch === before.producerEpoch) return
-    if (isDecided(after)) this.#noteEpoch(transactionalId, before.producerEpoch, after)
-    else if (isDecided(before)) this.#noteEpoch(transactionalId, EPOCH_MAX, after)
+    if (isPrepared(after)) this.#setEpochChange(transactionalId, before.producerEpoch, after)
+    else if (isPrepared(before)) this.#setEpochChange(transactionalId, PRODUCER_EPOCH_MAX, after)
   }
 
   #addPartitions(
     command: AddPartitionsCommand,
-    ticket: number,
-    now: Now,
-    out: Outcome,
+    requestId: number,
+    context: DecisionContext,
+    decision: TransactionDecisionBuilder,
   ): TransactionReply | null {
     const { kind, transactionalId } = command
     if (transactionalId === '') return { kind, error: 'INVALID_REQUEST' }
-    const transition = addToTransaction(this.#recordOf(transactionalId, out), command, now)
-    if (transition.kind === 'wait') return this.#wait(command, ticket, out)
-    if (transition.kind === 'answer') return { kind, error: transition.error }
-    if (!this.#fits(transactionalId, transition.record)) return { kind, error: 'COORDINATOR_NOT_AVAILABLE' }
-    this.#write(transactionalId, transition.record, out)
+    const transition = addToTransaction(this.#recordOf(transactionalId, decision), command, context)
+    if (transition.kind === 'wait') return this.#wait(command, requestId, decision)
+    if (transition.kind === 'reply') return { kind, error: transition.error }
+    if (!this.#hasMemoryFor(transactionalId, transition.record))
+      return { kind, error: 'COORDINATOR_NOT_AVAILABLE' }
+    this.#write(transactionalId, transition.record, decision)
     return { kind, error: 'NONE' }
   }
 
-  #end(command: EndCommand, now: Now, out: Outcome): TransactionReply {
+  #end(
+    command: EndCommand,
+    context: DecisionContext,
+    decision: TransactionDecisionBuilder,
+  ): TransactionReply {
     const { kind, transactionalId } = command
     if (transactionalId === '') return { kind, error: 'INVALID_REQUEST', ...NO_PRODUCER }
     const record = this.#records.get(transactionalId)
-    const transition = endTransaction(record, command, now)
+    const transition = endTransaction(record, command, context)
     if (transition.kind === 'needs-producer-id') return transition
-    if (transition.kind === 'answer') {
+    if (transition.kind === 'reply') {
       const { error } = transition
-      return { kind, error, ...(error === 'NONE' ? producerAfter(record!) : NO_PRODUCER) }
+      return { kind, error, ...(error === 'NONE' ? producerAfterCompletion(record!) : NO_PRODUCER) }
     }
-    this.#write(transactionalId, transition.record, out)
-    return { kind, error: 'NONE', ...producerAfter(transition.record) }
+    this.#write(transactionalId, transition.record, decision)
+    return { kind, error: 'NONE', ...producerAfterCompletion(transition.record) }
   }
 
-  /** Must be decided once per transaction: before KIP-890, consecutive transactions have the same producer ID and epoch. */
-  #complete(command: MarkersWrittenCommand, now: Now, out: Outcome): void {
+  /**
+   * Completes a transaction whose markers are written. Must run only once per transaction: before KIP-890,
+   * consecutive transactions have the same producer ID and epoch.
+   */
+  #complete(
+    command: MarkersWrittenCommand,
+    context: DecisionContext,
+    decision: TransactionDecisionBuilder,
+  ): void {
     const { transactionalId, producerId, producerEpoch } = command
     const record = this.#records.get(transactionalId)
-    if (record === undefined || !isDecided(record)) return
+    if (record === undefined || !isPrepared(record)) return
     if (record.producerId !== producerId || record.producerEpoch !== producerEpoch) return
-    this.#write(transactionalId, completed(record, now), out)
-    this.#unconfirmed.delete(transactionalId)
-    this.#goOn(transactionalId, now, out)
+    this.#write(transactionalId, toCompletedRecord(record, context), decision)
+    this.#idsNeedingBarrier.delete(transactionalId)
+    this.#resumeWaiters(transactionalId, context, decision)
   }
 
-  /** Whether there is room for what the id would keep. What does not grow has room: transactions can always end. */
-  #fits(transactionalId: string, record: TransactionRecord): boolean {
-    const present = this.#records.get(transactionalId)
-    const growthBytes = transactionBytes(transactionalId, record) - transactionBytes(transactionalId, present)
-    return this.#kept.fits(growthBytes)
+  /**
+   * Returns whether the new record fits in the memory limit. A record that does not grow always fits, so
+   * transactions can always end.
+   */
+  #hasMemoryFor(transactionalId: string, record: TransactionRecord): boolean {
+    const existing = this.#records.get(transactionalId)
+    const growthBytes =
+      transactionBytes(transactionalId, record) - transactionBytes(transactionalId, existing)
+    return this.#memory.fits(growthBytes)
   }
 
-  #recordOf(transactionalId: string, out: Outcome): TransactionRecord | undefined {
-    return out.records.get(transactionalId) ?? this.#records.get(transactionalId)
+  #recordOf(transactionalId: string, decision: TransactionDecisionBuilder): TransactionRecord | undefined {
+    return decision.records.get(transactionalId) ?? this.#records.get(transactionalId)
   }
 
-  #write(transactionalId: string, record: TransactionRecord, out: Outcome): void {
-    this.#noteEpochOf(transactionalId, this.#recordOf(transactionalId, out), record)
-    out.records.set(transactionalId, record)
-    out.events.push({ transactionalId, record })
-    if (isDecided(record)) out.effects.push(completionOf(transactionalId, record))
+  #write(transactionalId: string, record: TransactionRecord, decision: TransactionDecisionBuilder): void {
+    this.#trackEpochBump(transactionalId, this.#recordOf(transactionalId, decision), record)
+    decision.records.set(transactionalId, record)
+    decision.events.push({ transactionalId, record })
+    if (isPrepared(record)) decision.effects.push(completionEffectOf(transactionalId, record))
   }
 
   #describe(transactionalId: string): DescribeReply {
@@ -311,109 +369,116 @@ export class TransactionMachine
     return { kind: 'describe', error: 'NONE', record }
   }
 
-  #list({ states, producerIds, durationMs }: ListCommand, now: Now): ListReply {
+  #list({ states, producerIds, durationMs }: ListCommand, context: DecisionContext): ListReply {
     const transactions: ListReply['transactions'][number][] = []
     for (const [transactionalId, { state, producerId, startedMs }] of this.#records) {
       if (states.size > 0 && !states.has(state)) continue
       if (producerIds.size > 0 && !producerIds.has(producerId)) continue
-      if (durationMs >= 0 && now.wallMs - startedMs <= durationMs) continue
+      if (durationMs >= 0 && context.wallMs - startedMs <= durationMs) continue
       transactions.push({ transactionalId, producerId, state })
     }
     return { kind: 'list', transactions }
   }
 
-  #abortTimedOut(now: Now, out: Outcome): void {
+  #abortTimedOut(context: DecisionContext, decision: TransactionDecisionBuilder): void {
     let count = 0
-    for (const [transactionalId, knownMs] of this.#ongoing) {
+    for (const [transactionalId, cachedStartMs] of this.#ongoingStartMs) {
       const record = this.#records.get(transactionalId)!
-      const startMs = knownMs ?? monotonicStartMs(record, now)
-      if (knownMs === null) this.#ongoing.set(transactionalId, startMs)
-      if (now.monotonicMs - startMs <= record.timeoutMs) continue
-      if (count++ === ENDED_AT_ONCE) break
-      this.#write(transactionalId, fenced(record, now), out)
+      const startMs = cachedStartMs ?? monotonicStartMs(record, context)
+      if (cachedStartMs === null) this.#ongoingStartMs.set(transactionalId, startMs)
+      if (context.monotonicMs - startMs <= record.timeoutMs) continue
+      if (count++ === EXPIRY_BATCH_SIZE) break
+      this.#write(transactionalId, fenceAndAbort(record, context), decision)
     }
-    this.#setTimeoutsTimer(out, count > ENDED_AT_ONCE)
+    this.#setTimeoutsTimer(decision, count > EXPIRY_BATCH_SIZE)
   }
 
-  #forgetExpired(now: Now, out: Outcome): void {
-    const nowMs = now.expiryMs?.() ?? now.wallMs
+  #removeExpiredIds(context: DecisionContext, decision: TransactionDecisionBuilder): void {
+    const nowMs = context.expiryMs?.() ?? context.wallMs
     let count = 0
     for (const [transactionalId, record] of this.#records) {
-      if (record.state === 'Ongoing' || isDecided(record)) continue
+      if (record.state === 'Ongoing' || isPrepared(record)) continue
       if (record.updatedMs + this.#config.idExpirationMs > nowMs) continue
-      if (count++ === ENDED_AT_ONCE) break
-      out.events.push({ transactionalId, record: null })
+      if (count++ === EXPIRY_BATCH_SIZE) break
+      decision.events.push({ transactionalId, record: null })
     }
-    this.#setExpirationsTimer(out, count > ENDED_AT_ONCE)
+    this.#setExpirationsTimer(decision, count > EXPIRY_BATCH_SIZE)
   }
 
-  #wait(command: WaitingCommand, ticket: number, out: Outcome): null {
+  #wait(command: WaitingCommand, requestId: number, decision: TransactionDecisionBuilder): null {
     const { transactionalId } = command
     const waiters = this.#waiters.get(transactionalId)
-    if (waiters === undefined) this.#waiters.set(transactionalId, [{ ticket, command }])
-    else waiters.push({ ticket, command })
-    out.timers.push({
-      key: waitTimer(ticket),
+    if (waiters === undefined) this.#waiters.set(transactionalId, [{ requestId, command }])
+    else waiters.push({ requestId, command })
+    decision.timers.push({
+      key: waitTimerKey(requestId),
       delayMs: this.#config.completionWaitMs,
-      command: { kind: 'wait-over', transactionalId, ticket },
+      command: { kind: 'wait-expired', transactionalId, requestId },
     })
     return null
   }
 
-  /** Goes on with the requests that waited for the transaction to be complete, in the order of their coming. */
-  #goOn(transactionalId: string, now: Now, out: Outcome): void {
+  /** Processes the requests that were waiting for the transaction to complete, in arrival order. */
+  #resumeWaiters(
+    transactionalId: string,
+    context: DecisionContext,
+    decision: TransactionDecisionBuilder,
+  ): void {
     const waiters = this.#waiters.get(transactionalId) ?? []
     this.#waiters.delete(transactionalId)
-    for (const { command, ticket } of waiters) {
-      out.timers.push({ key: waitTimer(ticket), delayMs: null })
-      const reply = this.#decide(command, ticket, now, out)
-      if (reply !== null) out.replies.push({ ticket, reply })
+    for (const { command, requestId } of waiters) {
+      decision.timers.push({ key: waitTimerKey(requestId), delayMs: null })
+      const reply = this.#decide(command, requestId, context, decision)
+      if (reply !== null) decision.replies.push({ requestId, reply })
     }
   }
 
-  #endWait(transactionalId: string, ticket: number, out: Outcome): void {
+  #expireWaiter(transactionalId: string, requestId: number, decision: TransactionDecisionBuilder): void {
     const waiters = this.#waiters.get(transactionalId) ?? []
-    const waiter = waiters.find((one) => one.ticket === ticket)
+    const waiter = waiters.find((candidate) => candidate.requestId === requestId)
     if (waiter === undefined) return
-    const others = waiters.filter((one) => one !== waiter)
-    if (others.length === 0) this.#waiters.delete(transactionalId)
-    else this.#waiters.set(transactionalId, others)
+    const remaining = waiters.filter((candidate) => candidate !== waiter)
+    if (remaining.length === 0) this.#waiters.delete(transactionalId)
+    else this.#waiters.set(transactionalId, remaining)
     const error = 'CONCURRENT_TRANSACTIONS'
     const { kind } = waiter.command
-    out.replies.push({ ticket, reply: kind === 'init' ? initReply(error) : { kind, error } })
+    decision.replies.push({ requestId, reply: kind === 'init' ? initReply(error) : { kind, error } })
   }
 
-  /** `hasMore`: more are due already. */
-  #setTimeoutsTimer(out: Outcome, hasMore = false): void {
+  /** Schedules the next check for timed-out transactions. `hasMore` means that some are already overdue. */
+  #setTimeoutsTimer(decision: TransactionDecisionBuilder, hasMore = false): void {
     const command: TransactionCommand = { kind: 'timeouts-due' }
-    const delayMs = hasMore ? MORE_MS : this.#config.timeoutCheckMs
-    out.timers.push({ key: TIMEOUTS_TIMER, delayMs, command })
+    const delayMs = hasMore ? EXPIRY_BATCH_DELAY_MS : this.#config.timeoutCheckMs
+    decision.timers.push({ key: TIMEOUTS_TIMER, delayMs, command })
   }
 
-  #setExpirationsTimer(out: Outcome, hasMore = false): void {
+  #setExpirationsTimer(decision: TransactionDecisionBuilder, hasMore = false): void {
     const command: TransactionCommand = { kind: 'expirations-due' }
-    const delayMs = hasMore ? MORE_MS : this.#config.expirationCheckMs
-    out.timers.push({ key: EXPIRATIONS_TIMER, delayMs, command })
+    const delayMs = hasMore ? EXPIRY_BATCH_DELAY_MS : this.#config.expirationCheckMs
+    decision.timers.push({ key: EXPIRATIONS_TIMER, delayMs, command })
   }
 }
 
-const NO_PRODUCER: ProducerEpoch = { producerId: -1, producerEpoch: -1 }
+const NO_PRODUCER: ProducerIdAndEpoch = { producerId: -1, producerEpoch: -1 }
 
-function initReply(error: ErrorName, { producerId, producerEpoch }: ProducerEpoch = NO_PRODUCER): InitReply {
+function initReply(
+  error: ErrorName,
+  { producerId, producerEpoch }: ProducerIdAndEpoch = NO_PRODUCER,
+): InitReply {
   return { kind: 'init', error, producerId, producerEpoch }
 }
 
-function waitTimer(ticket: number): string {
-  return `wait ${ticket}`
+function waitTimerKey(requestId: number): string {
+  return `wait ${requestId}`
 }
 
-function completionOf(transactionalId: string, record: TransactionRecord): CompletionEffect {
+function completionEffectOf(transactionalId: string, record: TransactionRecord): CompletionEffect {
   const { producerId, producerEpoch, state, partitions, clientVersion } = record
   const isCommit = state === 'PrepareCommit'
   return { transactionalId, producerId, producerEpoch, isCommit, partitions, clientVersion }
 }
 
 /** Converts the start of a transaction to the monotonic clock. A start in the future counts as now. */
-function monotonicStartMs({ startedMs }: TransactionRecord, now: Now): number {
-  return now.monotonicMs - Math.max(0, now.wallMs - startedMs)
+function monotonicStartMs({ startedMs }: TransactionRecord, context: DecisionContext): number {
+  return context.monotonicMs - Math.max(0, context.wallMs - startedMs)
 }

@@ -1,12 +1,14 @@
 import type { TransactionRecord } from './transaction-types.ts'
 
-/** Bytes that things weigh beside their names, rounded up from measured heaps. A character counts as two bytes. */
+/**
+ * Heap overhead per object, excluding strings, rounded up from measurements. A character counts as two bytes.
+ */
 const ID_BYTES = 1024
 const TOPIC_BYTES = 256
 const PARTITION_BYTES = 16
 const CHARACTER_BYTES = 2
 
-/** Bytes that a transactional id keeps in memory, with the partitions of its open transaction. */
+/** Estimates the heap size of a transactional ID, including the partitions of its open transaction. */
 export function transactionBytes(transactionalId: string, record: TransactionRecord | undefined): number {
   if (record === undefined) return 0
   let bytes = ID_BYTES + transactionalId.length * CHARACTER_BYTES

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../../test/support/property.ts'
-import { TransactionRig } from '../../../../test/support/transaction-rig.ts'
-import { EPOCH_MAX, isDecided } from './transitions.ts'
+import fc from '../../../../test/support/data/property.ts'
+import { TransactionFixture } from '../../../../test/support/fixtures/transaction-fixture.ts'
+import { isPrepared, PRODUCER_EPOCH_MAX } from './transitions.ts'
 
 type Step =
   | { readonly kind: 'take-over' | 'go-on' | 'complete' | 'restart' }
@@ -15,77 +15,80 @@ type Step =
     }
 
 const clientVersion = fc.constantFrom(0, 2)
-const step: fc.Arbitrary<Step> = fc.oneof(
+const stepArbitrary: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ kind: fc.constantFrom('take-over', 'go-on', 'complete', 'complete', 'restart') }),
   fc.record({ kind: fc.constant('wait'), ms: fc.integer({ min: 1, max: 4000 }) }),
   fc.record({ kind: fc.constant('add'), partition: fc.nat(3), clientVersion }),
   fc.record({ kind: fc.constant('end'), isCommit: fc.boolean(), clientVersion, back: fc.nat(1) }),
 )
 
-/** Checks the invariant of every history: each decided transaction is to be completed, exactly once. */
-function check(rig: TransactionRig): void {
-  const record = rig.machine.records.get('t')
+/**
+ * Checks that the stored state is consistent and that a prepared transaction has exactly one pending
+ * completion.
+ */
+function checkInvariants(fixture: TransactionFixture): void {
+  const record = fixture.machine.records.get('t')
   if (record === undefined) return
-  expect(rig.effects.length).toBe(isDecided(record) ? 1 : 0)
-  expect(record.producerEpoch).toBeLessThanOrEqual(EPOCH_MAX + 1)
-  if (record.state === 'Ongoing' || isDecided(record)) expect(record.startedMs).toBeGreaterThan(0)
+  expect(fixture.effects.length).toBe(isPrepared(record) ? 1 : 0)
+  expect(record.producerEpoch).toBeLessThanOrEqual(PRODUCER_EPOCH_MAX + 1)
+  if (record.state === 'Ongoing' || isPrepared(record)) expect(record.startedMs).toBeGreaterThan(0)
   if (record.state === 'Ongoing') expect(record.partitions.length).toBeGreaterThan(0)
   if (record.state === 'Empty' || record.state.startsWith('Complete')) expect(record.partitions).toEqual([])
 }
 
-describe('whatever is asked of a transactional id', () => {
-  it('epochs only grow, a commit is never told of an abort, and the log says it all', async () => {
+describe('random requests for one transactional ID', () => {
+  it('never decrease the epoch, never report an abort as a commit, and replay to the same state', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
-        let rig = await TransactionRig.start({ timeoutCheckMs: 1000 })
+      fc.asyncProperty(fc.array(stepArbitrary, { maxLength: 40 }), async (steps) => {
+        let fixture = await TransactionFixture.start({ timeoutCheckMs: 1000 })
         let producer = { producerId: 1, producerEpoch: 0 }
         let epochBefore = -1
-        for (const taken of steps) {
-          switch (taken.kind) {
+        for (const action of steps) {
+          switch (action.kind) {
             case 'take-over':
             case 'go-on': {
-              const asked = rig.init(taken.kind === 'go-on' ? producer : null, 5000)
-              while (rig.effects.length > 0) await rig.complete()
-              const { error, producerId, producerEpoch } = await asked
+              const response = fixture.init(action.kind === 'go-on' ? producer : null, 5000)
+              while (fixture.effects.length > 0) await fixture.complete()
+              const { error, producerId, producerEpoch } = await response
               if (error === 'NONE') producer = { producerId, producerEpoch }
               break
             }
             case 'complete':
-              if (rig.effects.length > 0) await rig.complete()
+              if (fixture.effects.length > 0) await fixture.complete()
               break
             case 'restart': {
-              const { records } = rig.machine
-              rig = await rig.restart({ timeoutCheckMs: 1000 })
-              expect(rig.machine.records).toEqual(records)
+              const { records } = fixture.machine
+              fixture = await fixture.restart({ timeoutCheckMs: 1000 })
+              expect(fixture.machine.records).toEqual(records)
               break
             }
             case 'wait':
-              rig.environment.advance(taken.ms)
+              fixture.environment.advance(action.ms)
               break
             case 'add': {
-              const partitions = [{ topic: 'a', partitions: [taken.partition] }]
-              const asked = rig.add(producer, partitions, taken.clientVersion)
-              if (rig.effects.length > 0) await rig.complete()
-              await asked
+              const partitions = [{ topic: 'a', partitions: [action.partition] }]
+              const response = fixture.add(producer, partitions, action.clientVersion)
+              if (fixture.effects.length > 0) await fixture.complete()
+              await response
               break
             }
             case 'end': {
-              const epoch = Math.max(0, producer.producerEpoch - taken.back)
-              const before = rig.machine.records.get('t')
-              const ended = await rig.end(
+              const epoch = Math.max(0, producer.producerEpoch - action.back)
+              const before = fixture.machine.records.get('t')
+              const ended = await fixture.end(
                 { ...producer, producerEpoch: epoch },
-                taken.isCommit,
-                taken.clientVersion,
+                action.isCommit,
+                action.clientVersion,
               )
               if (ended.error !== 'NONE') break
-              const { state } = rig.machine.records.get('t')!
-              expect(state.endsWith(taken.isCommit ? 'Commit' : 'Abort')).toBe(true)
-              if (taken.isCommit && before?.state !== 'Ongoing') expect(state).toBe('CompleteCommit')
-              if (taken.clientVersion === 2) producer = { ...producer, producerEpoch: ended.producerEpoch }
+              const { state } = fixture.machine.records.get('t')!
+              expect(state.endsWith(action.isCommit ? 'Commit' : 'Abort')).toBe(true)
+              if (action.isCommit && before?.state !== 'Ongoing') expect(state).toBe('CompleteCommit')
+              if (action.clientVersion === 2) producer = { ...producer, producerEpoch: ended.producerEpoch }
             }
           }
-          check(rig)
-          const epoch = rig.machine.records.get('t')?.producerEpoch ?? -1
+          checkInvariants(fixture)
+          const epoch = fixture.machine.records.get('t')?.producerEpoch ?? -1
           expect(epoch).toBeGreaterThanOrEqual(epochBefore)
           epochBefore = epoch
         }

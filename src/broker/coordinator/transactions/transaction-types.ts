@@ -2,11 +2,14 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 
 /**
- * The commands, events, replies and effects of the transaction machine (KIP-98, KIP-360, KIP-890). Nothing here knows a
- * wire version.
+ * The commands, events, replies and effects of the transaction state machine (KIP-98, KIP-360, KIP-890),
+ * independent of Kafka API versions.
  */
 
-/** The states of a transaction, in the order of their codes in the log. PrepareEpochFence and Dead are never written down. */
+/**
+ * The transaction states, indexed by their code in `__transaction_state`. PrepareEpochFence and Dead are
+ * never persisted.
+ */
 export const TRANSACTION_STATES = [
   'Empty',
   'Ongoing',
@@ -18,7 +21,7 @@ export const TRANSACTION_STATES = [
   'PrepareEpochFence',
 ] as const
 
-/** The state of a transaction, as DescribeTransactions prints it. */
+/** The state of a transaction, as reported by DescribeTransactions. */
 export type TransactionState = (typeof TRANSACTION_STATES)[number]
 
 export interface TopicPartitions {
@@ -26,38 +29,49 @@ export interface TopicPartitions {
   readonly partitions: readonly number[]
 }
 
-/** The id and epoch of a producer: -1 and -1 where there is none. */
-export interface ProducerEpoch {
+/** A producer ID and its epoch. Both are -1 if there is no producer. */
+export interface ProducerIdAndEpoch {
   readonly producerId: number
   readonly producerEpoch: number
 }
 
-/** A transactional id as the log keeps it. */
-export interface TransactionRecord extends ProducerEpoch {
-  /** The producer id before the last change: another one only where that replaced an id whose epochs were used up. */
+/** The state of a transactional ID, as persisted in `__transaction_state`. */
+export interface TransactionRecord extends ProducerIdAndEpoch {
+  /**
+   * The producer ID before the last update. Differs from `producerId` only if that update replaced an ID
+   * whose epochs were exhausted.
+   */
   readonly previousProducerId: number
-  /** The producer id that counts when the transaction is complete; -1: it stays. */
+  /** The producer ID to switch to when the transaction completes, or -1 to keep the current ID. */
   readonly nextProducerId: number
   readonly timeoutMs: number
   readonly state: TransactionState
   /** The partitions that the open transaction has written to, or may write to. */
   readonly partitions: readonly TopicPartitions[]
-  /** Wall clock, ms. */
+  /** The wall-clock time of the last update. */
   readonly updatedMs: number
-  /** Wall clock, ms, of the start of the last transaction; -1: there was none since the producer was initialized. */
+  /**
+   * The wall-clock start time of the last transaction, or -1 if there was none since the producer was
+   * initialized.
+   */
   readonly startedMs: number
-  /** transaction.version that the client speaks: with 2 every transaction ends with an epoch of its own. */
+  /**
+   * The client's `transaction.version`. In version 2, the end of every transaction bumps the producer epoch.
+   */
   readonly clientVersion: number
 }
 
-/** A change of one transactional id; a record of null means that it is forgotten. */
+/** An update of one transactional ID. A null record is a tombstone. */
 export interface TransactionEvent {
   readonly transactionalId: string
   readonly record: TransactionRecord | null
 }
 
-/** The effect of a decided transaction: its markers are to be written, then 'markers-written' is to be submitted. */
-export interface CompletionEffect extends ProducerEpoch {
+/**
+ * An instruction to write the markers of a prepared transaction, and then to submit a 'markers-written'
+ * command.
+ */
+export interface CompletionEffect extends ProducerIdAndEpoch {
   readonly transactionalId: string
   readonly isCommit: boolean
   readonly partitions: readonly TopicPartitions[]
@@ -69,34 +83,41 @@ export interface InitCommand {
   readonly kind: 'init'
   readonly transactionalId: string
   readonly timeoutMs: number
-  /** The id and epoch that the producer had until now, where it goes on after an error (KIP-360). */
-  readonly expected: ProducerEpoch | null
-  /** A producer id that nobody has; null where the caller hopes that none is needed. */
+  /**
+   * The producer's current ID and epoch if it is recovering from an error (KIP-360), or null for a new
+   * producer instance.
+   */
+  readonly expected: ProducerIdAndEpoch | null
+  /**
+   * An unused producer ID, or null on the first attempt. The reply is 'needs-producer-id' if one is required.
+   */
   readonly freshProducerId: number | null
 }
 
-/** AddPartitionsToTxn, AddOffsetsToTxn, or a first write of version 2. */
-export interface AddPartitionsCommand extends ProducerEpoch {
+/**
+ * Adds partitions to a transaction: for AddPartitionsToTxn, AddOffsetsToTxn, or the first write to a
+ * partition in transaction version 2.
+ */
+export interface AddPartitionsCommand extends ProducerIdAndEpoch {
   readonly kind: 'add-partitions'
   readonly transactionalId: string
   readonly partitions: readonly TopicPartitions[]
-  /** See `TransactionWrite.topicIds`. Absent in a client's request. */
+  /** The topic IDs of the partitions, as known to the partition leader. Absent in a client's request. */
   readonly topicIds?: readonly Uuid[]
   readonly clientVersion: number
 }
 
-/** Whether partitions are part of the producer's transaction. */
-interface VerifyPartitionsCommand extends ProducerEpoch {
+/** Checks whether partitions are part of the producer's open transaction. */
+interface VerifyPartitionsCommand extends ProducerIdAndEpoch {
   readonly kind: 'verify-partitions'
   readonly transactionalId: string
   readonly partitions: readonly TopicPartitions[]
-  /** See `TransactionWrite.topicIds`. Absent in a client's request. */
+  /** The topic IDs of the partitions, as known to the partition leader. Absent in a client's request. */
   readonly topicIds?: readonly Uuid[]
 }
 
-/** EndTxn. */
-/** EndTxn: commits or aborts what the transaction has written. */
-export interface EndCommand extends ProducerEpoch {
+/** An EndTxn request, which commits or aborts the transaction. */
+export interface EndCommand extends ProducerIdAndEpoch {
   readonly kind: 'end'
   readonly transactionalId: string
   readonly isCommit: boolean
@@ -104,8 +125,8 @@ export interface EndCommand extends ProducerEpoch {
   readonly freshProducerId: number | null
 }
 
-/** The notice that all markers are written, from whoever carries out a CompletionEffect. */
-export interface MarkersWrittenCommand extends ProducerEpoch {
+/** Reports that all markers of a prepared transaction are written, so that the transaction can complete. */
+export interface MarkersWrittenCommand extends ProducerIdAndEpoch {
   readonly kind: 'markers-written'
   readonly transactionalId: string
 }
@@ -117,22 +138,21 @@ interface DescribeCommand {
 
 export interface ListCommand {
   readonly kind: 'list'
-  /** Empty: all. */
+  /** The transaction states to list. An empty set matches all. */
   readonly states: ReadonlySet<TransactionState>
-  /** Empty: all. */
+  /** The producer IDs to list. An empty set matches all. */
   readonly producerIds: ReadonlySet<number>
-  /** Selects transactions that began longer ago; negative: all. */
+  /** Lists only transactions that started more than this long ago. A negative value matches all. */
   readonly durationMs: number
 }
 
-/** The machine's own alarms. */
+/** The commands that the transaction state machine schedules for itself with timers. */
 type TransactionTimerCommand =
   | { readonly kind: 'timeouts-due' }
   | { readonly kind: 'expirations-due' }
-  | { readonly kind: 'wait-over'; readonly transactionalId: string; readonly ticket: number }
+  | { readonly kind: 'wait-expired'; readonly transactionalId: string; readonly requestId: number }
 
-/** Everything that the machine can be asked. */
-/** Every command of the transaction machine, by clients and by its timers. */
+/** Any command of the transaction state machine, from a client or a timer. */
 export type TransactionCommand =
   | InitCommand
   | AddPartitionsCommand
@@ -143,17 +163,17 @@ export type TransactionCommand =
   | ListCommand
   | TransactionTimerCommand
 
-export interface InitReply extends ProducerEpoch {
+export interface InitReply extends ProducerIdAndEpoch {
   readonly kind: 'init'
   readonly error: ErrorName
 }
 
-export interface EndReply extends ProducerEpoch {
+export interface EndReply extends ProducerIdAndEpoch {
   readonly kind: 'end'
   readonly error: ErrorName
 }
 
-/** The reply that asks for the command to be submitted again with a fresh producer id. */
+/** Indicates that the caller must allocate a producer ID and resubmit the command with it. */
 export interface NeedsProducerIdReply {
   readonly kind: 'needs-producer-id'
 }
@@ -165,9 +185,9 @@ interface AddPartitionsReply {
 
 export interface VerifyPartitionsReply {
   readonly kind: 'verify-partitions'
-  /** The error of all partitions, when not NONE. */
+  /** An error that applies to all partitions, or NONE. */
   readonly error: ErrorName
-  /** The partitions that are no part of the transaction. */
+  /** The partitions that are not part of the transaction. */
   readonly missing: readonly TopicPartitions[]
 }
 
@@ -192,8 +212,7 @@ interface MarkersWrittenReply {
   readonly kind: 'markers-written'
 }
 
-/** Everything that the machine can answer. */
-/** Every reply of the machine, one kind a kind of command. */
+/** Any reply of the transaction state machine. */
 export type TransactionReply =
   | InitReply
   | EndReply
@@ -204,7 +223,7 @@ export type TransactionReply =
   | ListReply
   | MarkersWrittenReply
 
-/** The commands that concern one id, and what each is answered with. */
+/** Maps each kind of request for a single transactional ID to its command and reply types. */
 export interface TransactionRequests {
   readonly init: { readonly command: InitCommand; readonly reply: InitReply | NeedsProducerIdReply }
   readonly end: { readonly command: EndCommand; readonly reply: EndReply | NeedsProducerIdReply }

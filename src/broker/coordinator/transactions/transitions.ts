@@ -1,40 +1,40 @@
-import type { Now } from '../../../machine/machine.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import { addPartitions, missingPartitions } from './topic-partitions.ts'
+import type { DecisionContext } from '../../../state-machine/state-machine.ts'
+import { addPartitions, missingPartitions } from './partition-set.ts'
 import type {
   AddPartitionsCommand,
   EndCommand,
   InitCommand,
-  ProducerEpoch,
+  ProducerIdAndEpoch,
   TransactionRecord,
   VerifyPartitionsReply,
 } from './transaction-types.ts'
 
-/** The last producer epoch that a client is given. The one above it only ever stands in markers. */
-export const EPOCH_MAX = 32_766
+/** The highest producer epoch that a client receives. The next value is reserved for transaction markers. */
+export const PRODUCER_EPOCH_MAX = 32_766
 
-/** Every transaction of such a client ends with an epoch of its own (KIP-890). */
+/** The first transaction version in which the end of every transaction bumps the producer epoch (KIP-890). */
 const EPOCH_PER_TRANSACTION_SINCE = 2
 
-/** The request changes nothing. */
-interface Answer {
-  readonly kind: 'answer'
+/** A transition that only replies to the request, without changing state. */
+interface ReplyOnly {
+  readonly kind: 'reply'
   readonly error: ErrorName
 }
 
-/** The record takes the place of what was, and the request has succeeded. */
+/** A transition that replaces the stored record. The request succeeds. */
 interface Write {
   readonly kind: 'write'
   readonly record: TransactionRecord
 }
 
-/** The result of a write after which the request is looked at again, when the transaction is aborted. */
+/** A transition that aborts the open transaction. The request is processed again when the abort completes. */
 interface AbortFirst {
   readonly kind: 'abort-first'
   readonly record: TransactionRecord
 }
 
-/** The markers of the transaction before are to be written first. */
+/** A transition that delays the request until the previous transaction's markers are written. */
 interface Wait {
   readonly kind: 'wait'
 }
@@ -46,51 +46,55 @@ interface NeedsProducerId {
 const NEEDS_PRODUCER_ID: NeedsProducerId = { kind: 'needs-producer-id' }
 const WAIT: Wait = { kind: 'wait' }
 
-function answer(error: ErrorName): Answer {
-  return { kind: 'answer', error }
+function replyOnly(error: ErrorName): ReplyOnly {
+  return { kind: 'reply', error }
 }
 
-/** The last change of the epoch, where the client may ask for it again not knowing that it happened. */
+/** The latest bump of a producer epoch, kept to recognize a retry from a client that missed the response. */
 export interface EpochChange {
   readonly from: number
   readonly to: number
 }
 
 /**
- * InitProducerId (G7). A producer that names what it has goes on with the next epoch, or hears that it is fenced; one
- * that does not takes over. An open transaction is aborted first. Epochs that are used up bring a new producer id.
+ * Returns the transition for InitProducerId (G7). A producer that sends its current ID and epoch gets the
+ * next epoch, or PRODUCER_FENCED. A producer that sends neither takes over the transactional ID. An open
+ * transaction is aborted first. If the epochs are exhausted, a new producer ID is assigned.
  */
 export function initProducer(
   record: TransactionRecord | undefined,
   lastChange: EpochChange | null,
   command: InitCommand,
-  now: Now,
-): Answer | Write | AbortFirst | Wait | NeedsProducerId {
-  if (record === undefined) return withNewProducerId(null, command, now)
+  context: DecisionContext,
+): ReplyOnly | Write | AbortFirst | Wait | NeedsProducerId {
+  if (record === undefined) return withNewProducerId(null, command, context)
   const { expected } = command
-  if (isDecided(record)) return WAIT
-  if (expected !== null && !mayGoOn(record, expected)) return answer('PRODUCER_FENCED')
-  if (record.state === 'Ongoing') return { kind: 'abort-first', record: fenced(record, now) }
+  if (isPrepared(record)) return WAIT
+  if (expected !== null && !isSameProducer(record, expected)) return replyOnly('PRODUCER_FENCED')
+  if (record.state === 'Ongoing') return { kind: 'abort-first', record: fenceAndAbort(record, context) }
   const isRetry =
     expected !== null && lastChange?.to === record.producerEpoch && lastChange.from === expected.producerEpoch
-  if (isRetry && record.producerEpoch <= EPOCH_MAX)
-    return initialized(record, { previousProducerId: record.previousProducerId }, command, now)
+  if (isRetry && record.producerEpoch <= PRODUCER_EPOCH_MAX)
+    return reinitialize(record, { previousProducerId: record.previousProducerId }, command, context)
   if (expected !== null && expected.producerEpoch !== record.producerEpoch && !isRetry)
-    return answer('PRODUCER_FENCED')
-  if (record.producerEpoch >= EPOCH_MAX) return withNewProducerId(record, command, now)
-  return initialized(record, { producerEpoch: record.producerEpoch + 1 }, command, now)
+    return replyOnly('PRODUCER_FENCED')
+  if (record.producerEpoch >= PRODUCER_EPOCH_MAX) return withNewProducerId(record, command, context)
+  return reinitialize(record, { producerEpoch: record.producerEpoch + 1 }, command, context)
 }
 
-/** A producer id that was replaced because its epochs were used up is recognized by the last of them. */
-function mayGoOn(record: TransactionRecord, expected: ProducerEpoch): boolean {
+/**
+ * Returns whether `expected` has the current producer ID, or the last epoch of the ID that was replaced when
+ * its epochs were exhausted.
+ */
+function isSameProducer(record: TransactionRecord, expected: ProducerIdAndEpoch): boolean {
   if (expected.producerId === record.producerId) return true
-  return expected.producerId === record.previousProducerId && expected.producerEpoch >= EPOCH_MAX
+  return expected.producerId === record.previousProducerId && expected.producerEpoch >= PRODUCER_EPOCH_MAX
 }
 
 function withNewProducerId(
   record: TransactionRecord | null,
   command: InitCommand,
-  now: Now,
+  context: DecisionContext,
 ): Write | NeedsProducerId {
   const { freshProducerId } = command
   if (freshProducerId === null) return NEEDS_PRODUCER_ID
@@ -105,18 +109,18 @@ function withNewProducerId(
       timeoutMs: command.timeoutMs,
       state: 'Empty',
       partitions: [],
-      updatedMs: now.wallMs,
+      updatedMs: context.wallMs,
       startedMs: -1,
       clientVersion: record?.clientVersion ?? 0,
     },
   }
 }
 
-function initialized(
+function reinitialize(
   record: TransactionRecord,
   change: Partial<TransactionRecord>,
   command: InitCommand,
-  now: Now,
+  context: DecisionContext,
 ): Write {
   return {
     kind: 'write',
@@ -126,174 +130,196 @@ function initialized(
       timeoutMs: command.timeoutMs,
       state: 'Empty',
       partitions: [],
-      updatedMs: now.wallMs,
+      updatedMs: context.wallMs,
       startedMs: -1,
       ...change,
     },
   }
 }
 
-/** The record with its open transaction aborted by somebody else than its producer, whose epoch is no longer right. */
-export function fenced(record: TransactionRecord, now: Pick<Now, 'wallMs'>): TransactionRecord {
+/**
+ * Returns the PrepareAbort record for a coordinator-initiated abort. Bumps the epoch to fence the producer.
+ */
+export function fenceAndAbort(
+  record: TransactionRecord,
+  context: Pick<DecisionContext, 'wallMs'>,
+): TransactionRecord {
   return {
     ...record,
     previousProducerId: record.producerId,
     producerEpoch: record.producerEpoch + 1,
     state: 'PrepareAbort',
-    updatedMs: now.wallMs,
+    updatedMs: context.wallMs,
     clientVersion: EPOCH_PER_TRANSACTION_SINCE,
   }
 }
 
-/** AddPartitionsToTxn, AddOffsetsToTxn, and the partitions that writes of version 2 add by themselves. */
+/**
+ * Returns the transition that adds partitions to a transaction: for AddPartitionsToTxn, AddOffsetsToTxn, or a
+ * write in transaction version 2.
+ */
 export function addToTransaction(
   record: TransactionRecord | undefined,
   command: AddPartitionsCommand,
-  now: Now,
-): Answer | Write | Wait {
-  if (record !== undefined && isDecided(record)) return WAIT
-  const error = producerError(record, command)
-  if (error !== 'NONE') return answer(error)
+  context: DecisionContext,
+): ReplyOnly | Write | Wait {
+  if (record !== undefined && isPrepared(record)) return WAIT
+  const error = validateProducer(record, command)
+  if (error !== 'NONE') return replyOnly(error)
   const { state, partitions } = record!
-  const all = addPartitions(state === 'Ongoing' ? partitions : [], command.partitions)
-  if (state === 'Ongoing' && all === partitions) return answer('NONE')
+  const merged = addPartitions(state === 'Ongoing' ? partitions : [], command.partitions)
+  if (state === 'Ongoing' && merged === partitions) return replyOnly('NONE')
   return {
     kind: 'write',
     record: {
       ...record!,
       previousProducerId: record!.producerId,
       state: 'Ongoing',
-      partitions: all,
-      updatedMs: now.wallMs,
-      startedMs: state === 'Ongoing' ? record!.startedMs : now.wallMs,
+      partitions: merged,
+      updatedMs: context.wallMs,
+      startedMs: state === 'Ongoing' ? record!.startedMs : context.wallMs,
       clientVersion: command.clientVersion,
     },
   }
 }
 
-/** Whether a producer may write to partitions by the transaction that it has open. */
+/** Checks that the partitions are part of the producer's open transaction. */
 export function verifyInTransaction(
   record: TransactionRecord | undefined,
-  command: ProducerEpoch & { readonly partitions: TransactionRecord['partitions'] },
+  command: ProducerIdAndEpoch & { readonly partitions: TransactionRecord['partitions'] },
 ): VerifyPartitionsReply {
-  let error = producerError(record, command)
-  if (error === 'NONE' && isDecided(record!)) error = 'CONCURRENT_TRANSACTIONS'
+  let error = validateProducer(record, command)
+  if (error === 'NONE' && isPrepared(record!)) error = 'CONCURRENT_TRANSACTIONS'
   const missing = error === 'NONE' ? missingPartitions(record!.partitions, command.partitions) : []
   return { kind: 'verify-partitions', error, missing }
 }
 
-function producerError(record: TransactionRecord | undefined, producer: ProducerEpoch): ErrorName {
+function validateProducer(record: TransactionRecord | undefined, producer: ProducerIdAndEpoch): ErrorName {
   if (record === undefined || record.producerId !== producer.producerId) return 'INVALID_PRODUCER_ID_MAPPING'
-  const isCurrent = record.producerEpoch === producer.producerEpoch && record.producerEpoch <= EPOCH_MAX
+  const isCurrent =
+    record.producerEpoch === producer.producerEpoch && record.producerEpoch <= PRODUCER_EPOCH_MAX
   return isCurrent ? 'NONE' : 'PRODUCER_FENCED'
 }
 
-/** EndTxn: of clients whose epoch stays (version 0), or that get a new one with the answer (version 2, G8). */
+/**
+ * Returns the transition for EndTxn. The producer keeps its epoch in transaction version 0, and receives a
+ * new one in version 2 (G8).
+ */
 export function endTransaction(
   record: TransactionRecord | undefined,
   command: EndCommand,
-  now: Now,
-): Answer | Write | NeedsProducerId {
+  context: DecisionContext,
+): ReplyOnly | Write | NeedsProducerId {
   return command.clientVersion >= EPOCH_PER_TRANSACTION_SINCE
-    ? endWithNewEpoch(record, command, now)
-    : endWithSameEpoch(record, command, now)
+    ? endWithNewEpoch(record, command, context)
+    : endWithSameEpoch(record, command, context)
 }
 
 function endWithSameEpoch(
   record: TransactionRecord | undefined,
   command: EndCommand,
-  now: Now,
-): Answer | Write {
-  const error = producerError(record, command)
-  if (error !== 'NONE') return answer(error)
-  if (isDecided(record!)) return answer('CONCURRENT_TRANSACTIONS')
+  context: DecisionContext,
+): ReplyOnly | Write {
+  const error = validateProducer(record, command)
+  if (error !== 'NONE') return replyOnly(error)
+  if (isPrepared(record!)) return replyOnly('CONCURRENT_TRANSACTIONS')
   const { state } = record!
-  if (state === 'Ongoing') return decided(record!, command, record!.producerEpoch, now)
-  if (state === (command.isCommit ? 'CompleteCommit' : 'CompleteAbort')) return answer('NONE')
-  return answer('INVALID_TXN_STATE')
+  if (state === 'Ongoing') return prepareEnd(record!, command, record!.producerEpoch, context)
+  if (state === (command.isCommit ? 'CompleteCommit' : 'CompleteAbort')) return replyOnly('NONE')
+  return replyOnly('INVALID_TXN_STATE')
 }
 
 /**
- * The epoch tells a repeated request from one for the next transaction: it is the one before. An abort that finds
- * nothing to abort is a transaction too, since the client can't know whether the broker has added anything.
+ * Handles EndTxn in transaction version 2. A retry is recognized because it carries the previous epoch. An
+ * abort without an open transaction is processed like any other, because the client cannot know whether the
+ * broker has added a partition.
  */
 function endWithNewEpoch(
   record: TransactionRecord | undefined,
   command: EndCommand,
-  now: Now,
-): Answer | Write | NeedsProducerId {
-  if (record === undefined) return answer('INVALID_PRODUCER_ID_MAPPING')
-  if (isDecided(record)) return answer('CONCURRENT_TRANSACTIONS')
+  context: DecisionContext,
+): ReplyOnly | Write | NeedsProducerId {
+  if (record === undefined) return replyOnly('INVALID_PRODUCER_ID_MAPPING')
+  if (isPrepared(record)) return replyOnly('CONCURRENT_TRANSACTIONS')
   const { state, producerId, producerEpoch } = record
   const isOverflowRetry =
     command.producerId === record.previousProducerId &&
     command.producerId !== producerId &&
-    command.producerEpoch === EPOCH_MAX &&
+    command.producerEpoch === PRODUCER_EPOCH_MAX &&
     producerEpoch === 0
-  if (command.producerId !== producerId && !isOverflowRetry) return answer('INVALID_PRODUCER_ID_MAPPING')
+  if (command.producerId !== producerId && !isOverflowRetry) return replyOnly('INVALID_PRODUCER_ID_MAPPING')
   const isRetry = isOverflowRetry || producerEpoch === command.producerEpoch + 1
   const isComplete = state === 'CompleteCommit' || state === 'CompleteAbort'
-  if (isComplete && isRetry) return repeatedEnd(record, command, now)
-  if (producerEpoch !== command.producerEpoch || producerEpoch > EPOCH_MAX) return answer('PRODUCER_FENCED')
-  if (state !== 'Ongoing' && command.isCommit) return answer('INVALID_TXN_STATE')
-  if (producerEpoch >= EPOCH_MAX && command.freshProducerId === null) return NEEDS_PRODUCER_ID
-  const started = state === 'Ongoing' ? record : { ...record, partitions: [], startedMs: now.wallMs }
-  return decided(started, command, producerEpoch + 1, now)
+  if (isComplete && isRetry) return handleEndRetry(record, command, context)
+  if (producerEpoch !== command.producerEpoch || producerEpoch > PRODUCER_EPOCH_MAX)
+    return replyOnly('PRODUCER_FENCED')
+  if (state !== 'Ongoing' && command.isCommit) return replyOnly('INVALID_TXN_STATE')
+  if (producerEpoch >= PRODUCER_EPOCH_MAX && command.freshProducerId === null) return NEEDS_PRODUCER_ID
+  const started = state === 'Ongoing' ? record : { ...record, partitions: [], startedMs: context.wallMs }
+  return prepareEnd(started, command, producerEpoch + 1, context)
 }
 
-/** Handles EndTxn for a completed transaction. If a timeout used up the last epoch, the producer gets a new ID. */
-function repeatedEnd(
+/**
+ * Handles EndTxn for a completed transaction. If a timeout used up the last epoch, the producer gets a new
+ * ID.
+ */
+function handleEndRetry(
   record: TransactionRecord,
   { isCommit, freshProducerId }: EndCommand,
-  now: Now,
-): Answer | Write | NeedsProducerId {
-  if (record.state !== (isCommit ? 'CompleteCommit' : 'CompleteAbort')) return answer('INVALID_TXN_STATE')
-  if (record.producerEpoch <= EPOCH_MAX) return answer('NONE')
+  context: DecisionContext,
+): ReplyOnly | Write | NeedsProducerId {
+  if (record.state !== (isCommit ? 'CompleteCommit' : 'CompleteAbort')) return replyOnly('INVALID_TXN_STATE')
+  if (record.producerEpoch <= PRODUCER_EPOCH_MAX) return replyOnly('NONE')
   if (freshProducerId === null) return NEEDS_PRODUCER_ID
-  const renewed = { producerId: freshProducerId, producerEpoch: 0, previousProducerId: record.producerId }
-  return { kind: 'write', record: { ...record, ...renewed, updatedMs: now.wallMs } }
+  const rotated = { producerId: freshProducerId, producerEpoch: 0, previousProducerId: record.producerId }
+  return { kind: 'write', record: { ...record, ...rotated, updatedMs: context.wallMs } }
 }
 
-function decided(record: TransactionRecord, command: EndCommand, producerEpoch: number, now: Now): Write {
+function prepareEnd(
+  record: TransactionRecord,
+  command: EndCommand,
+  producerEpoch: number,
+  context: DecisionContext,
+): Write {
   return {
     kind: 'write',
     record: {
       ...record,
       previousProducerId: record.producerId,
-      nextProducerId: producerEpoch > EPOCH_MAX ? command.freshProducerId! : -1,
+      nextProducerId: producerEpoch > PRODUCER_EPOCH_MAX ? command.freshProducerId! : -1,
       producerEpoch,
       state: command.isCommit ? 'PrepareCommit' : 'PrepareAbort',
-      updatedMs: now.wallMs,
+      updatedMs: context.wallMs,
       clientVersion: command.clientVersion,
     },
   }
 }
 
-/** The record of a transactional id once every marker is written. */
-export function completed(record: TransactionRecord, now: Now): TransactionRecord {
+/** Returns the CompleteCommit or CompleteAbort record for a transaction whose markers are all written. */
+export function toCompletedRecord(record: TransactionRecord, context: DecisionContext): TransactionRecord {
   return {
     ...record,
-    ...producerAfter(record),
+    ...producerAfterCompletion(record),
     previousProducerId: record.producerId,
     nextProducerId: -1,
     state: record.state === 'PrepareCommit' ? 'CompleteCommit' : 'CompleteAbort',
     partitions: [],
-    updatedMs: now.wallMs,
+    updatedMs: context.wallMs,
   }
 }
 
-/** The id and epoch that the producer goes on with once the transaction is complete. */
-export function producerAfter(record: TransactionRecord): ProducerEpoch {
+/** Returns the ID and epoch that the producer uses after the transaction completes. */
+export function producerAfterCompletion(record: TransactionRecord): ProducerIdAndEpoch {
   if (record.nextProducerId !== -1) return { producerId: record.nextProducerId, producerEpoch: 0 }
   return { producerId: record.producerId, producerEpoch: record.producerEpoch }
 }
 
 /**
- * Whether the transaction is between the decision and the last marker. What the producer goes on with (`producerAfter`)
- * counts when that is over: until then nobody who asks to change something is told that the id or epoch is wrong, which
- * would be final, but that it is too early (CONCURRENT_TRANSACTIONS). As in Kafka 4.3, EndTxn of clients whose epoch
- * stays looks at that first.
+ * Returns whether the transaction is in PrepareCommit or PrepareAbort, waiting for its markers. The
+ * producer's next ID and epoch (`producerAfterCompletion`) are not valid yet, so requests get the retriable
+ * CONCURRENT_TRANSACTIONS instead of a fatal ID or epoch error. As in Kafka 4.3, EndTxn before transaction
+ * version 2 checks the ID and epoch first.
  */
-export function isDecided(record: TransactionRecord): boolean {
+export function isPrepared(record: TransactionRecord): boolean {
   return record.state === 'PrepareCommit' || record.state === 'PrepareAbort'
 }

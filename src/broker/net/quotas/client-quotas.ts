@@ -1,11 +1,11 @@
-import { ANONYMOUS, BROKER } from '../../../base/access.ts'
 import type { Environment } from '../../../base/environment.ts'
-import type { BucketSize } from '../../../base/rate/bucket.ts'
-import { GATEWAY_CLIENT_ID, type UserQuotas } from '../../../base/user-traffic.ts'
+import type { BucketSize } from '../../../base/rate/token-bucket.ts'
 import type { ApiName } from '../../../protocol/api.ts'
+import { ANONYMOUS, BROKER_PRINCIPAL } from '../../../security/model/access-control.ts'
+import { GATEWAY_CLIENT_ID, type UserQuotas } from '../../model/user-traffic.ts'
 import type { RequestContext } from '../handler.ts'
-import { ClusterUse, NO_OTHERS, type OtherBrokers } from './cluster-use.ts'
-import { MutationCredit } from './mutation-credit.ts'
+import { ClusterQuotaTracker, NO_QUOTA_PEERS, type QuotaPeers } from './cluster-quota-tracker.ts'
+import { ControllerMutationQuota } from './controller-mutation-quota.ts'
 import { QuotaBucket, QuotaBuckets } from './quota-buckets.ts'
 import {
   type AppliedQuota,
@@ -17,11 +17,13 @@ import {
 import type { RequestQuotas } from './request-quotas.ts'
 import { ThrottleCounters } from './throttle-counters.ts'
 
-/** Ms of the event loop's time in a second, of which a request_percentage is a share. */
-const LOOP_MS_OF_PERCENT = 10
+/** One percent of request_percentage allows this much event loop time per second. */
+const LOOP_MS_PER_PERCENT = 10
 
-/** The APIs that keep groups and transactions going: neither charged for their time nor held back. */
-const FREE_APIS: ReadonlySet<ApiName> = new Set<ApiName>([
+/**
+ * The APIs that keep groups and transactions alive. They are neither charged for request time nor throttled.
+ */
+const EXEMPT_APIS: ReadonlySet<ApiName> = new Set<ApiName>([
   'Heartbeat',
   'JoinGroup',
   'SyncGroup',
@@ -41,136 +43,161 @@ type QuotaName =
   | 'request_percentage'
   | 'controller_mutation_rate'
 
-/** Kafka's quotas, and ours that hold over all brokers together. */
+/** Kafka's quota names, plus Millrace's cluster-wide byte rates. */
 type AnyQuotaName = QuotaName | 'cluster_producer_byte_rate' | 'cluster_consumer_byte_rate'
 
-/** A quota that a client is held to, with its bucket. */
-interface HeldQuota extends QuotaClient {
+/** A quota that applies to a client, with its token bucket. */
+interface EnforcedQuota extends QuotaClient {
   readonly name: AnyQuotaName
   readonly bucket: QuotaBucket
-  /** The one of the whole cluster, where there are both: the longer wait counts. */
-  readonly ofCluster: HeldQuota | null
+  /** The cluster-wide quota, if one applies in addition. The longer throttle time wins. */
+  readonly clusterQuota: EnforcedQuota | null
 }
 
-/** The quotas that apply to a connection, found once and again after a change. */
-interface Account {
+/** The quotas that apply to a connection, cached until they change. */
+interface CachedQuotas {
   readonly user: string
   readonly clientId: string
   readonly generation: number
-  readonly quotas: { readonly [Name in QuotaName]: HeldQuota | null }
+  readonly quotas: { readonly [Name in QuotaName]: EnforcedQuota | null }
 }
 
-/** Kafka's windows: what is not used of a quota in so many seconds is saved up. */
-interface QuotaWindows {
+/**
+ * The quota settings. Kafka's sample windows determine how many seconds of unused quota can accumulate as a
+ * burst.
+ */
+interface ClientQuotaOptions {
   /** quota.window.num x quota.window.size.seconds. */
-  readonly savedSeconds: number
+  readonly burstSeconds: number
   /** quota.window.size.seconds. */
   readonly windowSeconds: number
-  /** The same as the first, of controller.quota. */
-  readonly savedMutationSeconds: number
-  /** Whether Kafka's byte rates hold over all brokers together; if not said, over each by itself. */
-  readonly isOfCluster?: () => boolean
-  /** There is no authorizer, so the broker's own clients may be ANONYMOUS, and any client may change quotas. */
+  /** Like `burstSeconds`, from the controller.quota.window settings. */
+  readonly mutationBurstSeconds: number
+  /**
+   * Returns whether Kafka's byte rate quotas apply to the cluster as a whole. Default: they apply per broker.
+   */
+  readonly isClusterWide?: () => boolean
+  /**
+   * There is no authorizer, so the broker's own clients may be ANONYMOUS, and any client may change quotas.
+   */
   readonly isUnrestricted?: boolean
 }
 
 /**
- * Holds clients to their quotas, each broker by itself or all together. A quota is a token bucket: it fills at the rate of the
- * quota, up to what the windows save, and who has taken more than there was is held back until that is made good. The answer comes
- * first and says for how long (KIP-219); the connection is muted for that time.
+ * Enforces client quotas, per broker or cluster-wide. Each quota is a token bucket that refills at the
+ * quota's rate, up to the burst that the quota windows allow. A client that overdraws the bucket is throttled
+ * until the deficit is refilled. The response is sent first and carries the throttle time (KIP-219); then the
+ * connection is muted.
  */
 export class ClientQuotas implements RequestQuotas {
   isActive = false
   readonly throttles = new ThrottleCounters()
-  readonly cluster: ClusterUse
+  readonly cluster: ClusterQuotaTracker
   readonly #table: QuotaTable
-  readonly #windows: QuotaWindows
+  readonly #options: ClientQuotaOptions
   readonly #environment: Environment
   readonly #buckets = new QuotaBuckets((size) => new QuotaBucket(size))
-  readonly #accounts = new WeakMap<object, Account>()
+  readonly #cache = new WeakMap<object, CachedQuotas>()
   #changeCount = 0
 
-  /** `table` may change at any time, if `changed` is called then. */
+  /** Call `onQuotasChanged` after every change to `table`. */
   constructor(
     table: QuotaTable,
-    windows: QuotaWindows,
+    options: ClientQuotaOptions,
     environment: Environment,
-    others: OtherBrokers = NO_OTHERS,
+    peers: QuotaPeers = NO_QUOTA_PEERS,
   ) {
     this.#table = table
-    this.#windows = windows
+    this.#options = options
     this.#environment = environment
-    this.cluster = new ClusterUse(environment, others, (sharers) => this.#heardSize(sharers))
-    this.changed()
+    this.cluster = new ClusterQuotaTracker(environment, peers, (keyParts) =>
+      this.#reportedBucketSize(keyParts),
+    )
+    this.onQuotasChanged()
   }
 
-  changed(): void {
+  onQuotasChanged(): void {
     this.isActive = this.#table.size > 0
     this.#changeCount++
-    this.cluster.changed()
+    this.cluster.onQuotasChanged()
   }
 
-  worked(request: RequestContext, api: ApiName, ms: number): void {
-    if (FREE_APIS.has(api)) return
-    const held = this.#quotaOf(request, 'request_percentage')
-    held?.bucket.charge(ms, this.#environment.monotonicMs(), this.#windows.windowSeconds * 1000)
+  recordRequestTime(request: RequestContext, api: ApiName, ms: number): void {
+    if (EXEMPT_APIS.has(api)) return
+    const quota = this.#quotaOf(request, 'request_percentage')
+    quota?.bucket.charge(ms, this.#environment.monotonicMs(), this.#options.windowSeconds * 1000)
   }
 
-  settled(request: RequestContext, api: ApiName, requestBytes: number): number {
-    if (FREE_APIS.has(api)) return 0
-    const workMs = this.#owed(this.#quotaOf(request, 'request_percentage'))
-    if (api !== 'Produce') return workMs
-    return Math.max(workMs, this.#charge(this.#quotaOf(request, 'producer_byte_rate'), requestBytes))
-  }
-
-  /** How long a consumer is held back for what it has fetched before, ms: until then it gets nothing. */
-  fetchDebtMs(request: RequestContext): number {
-    return this.#owed(this.#quotaOf(request, 'consumer_byte_rate'), this.#windows.windowSeconds * 1000)
-  }
-
-  /** The most bytes that one fetch is to be answered with, so that it owes for no more than it could have saved. */
-  fetchBytesMax(request: RequestContext): number {
-    const held = this.#quotaOf(request, 'consumer_byte_rate')
-    if (held === null) return Number.POSITIVE_INFINITY
-    return Math.min(held.bucket.burst, held.ofCluster?.bucket.burst ?? Number.POSITIVE_INFINITY)
-  }
-
-  /**
-   * Charges fetched records. Returns how long the consumer is held back, ms: a window at most, though it may get nothing for longer.
-   * So its heartbeats come through where it sends them by the same connection.
-   */
-  fetched(request: RequestContext, bytes: number): number {
-    const held = this.#quotaOf(request, 'consumer_byte_rate')
-    return this.#charge(held, bytes, this.#windows.windowSeconds * 1000)
-  }
-
-  /** The credit of a request that creates or deletes partitions; null: it has no bound. */
-  mutationsOf(request: RequestContext, isStrict: boolean): MutationCredit | null {
-    const held = this.isActive ? this.#quotaOf(request, 'controller_mutation_rate') : null
-    if (held === null) return null
-    return new MutationCredit(held.bucket, isStrict, this.#environment, (ms) =>
-      request.muteAfterAnswer(this.#told(held, ms)),
+  recordAndGetThrottleMs(request: RequestContext, api: ApiName, requestBytes: number): number {
+    if (EXEMPT_APIS.has(api)) return 0
+    const requestThrottleMs = this.#currentThrottleMs(this.#quotaOf(request, 'request_percentage'))
+    if (api !== 'Produce') return requestThrottleMs
+    return Math.max(
+      requestThrottleMs,
+      this.#charge(this.#quotaOf(request, 'producer_byte_rate'), requestBytes),
     )
   }
 
-  /** The quotas of a user of the HTTP, Redis or gRPC listener. */
-  ofUser(user: string, clientId: string): UserQuotas {
-    const windowMs = this.#windows.windowSeconds * 1000
-    const held = (name: QuotaName) => this.#heldBy(quotas, user, clientId, name)
+  /**
+   * Returns how long a consumer is still throttled for earlier fetches, in ms, capped at one quota window. It
+   * receives no records meanwhile.
+   */
+  fetchThrottleMs(request: RequestContext): number {
+    return this.#currentThrottleMs(
+      this.#quotaOf(request, 'consumer_byte_rate'),
+      this.#options.windowSeconds * 1000,
+    )
+  }
+
+  /**
+   * Returns the size limit for one fetch response: the burst size of the consumer's quota, which bounds the
+   * resulting deficit.
+   */
+  fetchBytesMax(request: RequestContext): number {
+    const quota = this.#quotaOf(request, 'consumer_byte_rate')
+    if (quota === null) return Number.POSITIVE_INFINITY
+    return Math.min(quota.bucket.burst, quota.clusterQuota?.bucket.burst ?? Number.POSITIVE_INFINITY)
+  }
+
+  /**
+   * Charges fetched bytes and returns the throttle time in ms. The result is capped at one quota window so
+   * that heartbeats on the same connection get through; fetches may stay empty for longer.
+   */
+  recordFetch(request: RequestContext, bytes: number): number {
+    const quota = this.#quotaOf(request, 'consumer_byte_rate')
+    return this.#charge(quota, bytes, this.#options.windowSeconds * 1000)
+  }
+
+  /**
+   * Returns the quota for a request that creates or deletes partitions, or null if the client has no
+   * controller_mutation_rate.
+   */
+  mutationQuotaFor(request: RequestContext, isStrict: boolean): ControllerMutationQuota | null {
+    const quota = this.isActive ? this.#quotaOf(request, 'controller_mutation_rate') : null
+    if (quota === null) return null
+    return new ControllerMutationQuota(quota.bucket, isStrict, this.#environment, (ms) =>
+      request.muteAfterResponse(this.#recordThrottle(quota, ms)),
+    )
+  }
+
+  /** Returns the quotas of a user of the HTTP, Redis or gRPC listener. */
+  forUser(user: string, clientId: string): UserQuotas {
+    const windowMs = this.#options.windowSeconds * 1000
+    const findQuota = (name: QuotaName) => this.#lookUpQuota(quotas, user, clientId, name)
     const quotas: UserQuotas = {
       chargeTime: (ms) => {
-        const time = held('request_percentage')
+        const time = findQuota('request_percentage')
         time?.bucket.charge(ms, this.#environment.monotonicMs(), windowMs)
-        return this.#owed(time)
+        return this.#currentThrottleMs(time)
       },
       chargeBytes: (direction, bytes) => {
-        for (let rate = held(`${direction}r_byte_rate`); rate !== null; rate = rate.ofCluster)
+        for (let rate = findQuota(`${direction}r_byte_rate`); rate !== null; rate = rate.clusterQuota)
           rate.bucket.charge(bytes, this.#environment.monotonicMs())
       },
       throttle: (direction) => {
-        for (let rate = held(`${direction}r_byte_rate`); rate !== null; rate = rate.ofCluster) {
+        for (let rate = findQuota(`${direction}r_byte_rate`); rate !== null; rate = rate.clusterQuota) {
           const delayMs = rate.bucket.waitMs(0, this.#environment.monotonicMs())
-          if (delayMs > 0) return { quota: rate.name, delayMs: this.#told(rate, delayMs) }
+          if (delayMs > 0) return { quota: rate.name, delayMs: this.#recordThrottle(rate, delayMs) }
         }
         return null
       },
@@ -178,91 +205,100 @@ export class ClientQuotas implements RequestQuotas {
     return quotas
   }
 
-  #charge(held: HeldQuota | null, cost: number, throttleMsMax = Number.POSITIVE_INFINITY): number {
-    if (held === null) return 0
-    const owedMs = held.bucket.charge(cost, this.#environment.monotonicMs())
-    const throttleMs = this.#told(held, Math.min(owedMs, throttleMsMax))
-    return Math.max(throttleMs, this.#charge(held.ofCluster, cost, throttleMsMax))
+  #charge(quota: EnforcedQuota | null, cost: number, throttleMsMax = Number.POSITIVE_INFINITY): number {
+    if (quota === null) return 0
+    const delayMs = quota.bucket.charge(cost, this.#environment.monotonicMs())
+    const throttleMs = this.#recordThrottle(quota, Math.min(delayMs, throttleMsMax))
+    return Math.max(throttleMs, this.#charge(quota.clusterQuota, cost, throttleMsMax))
   }
 
-  #owed(held: HeldQuota | null, throttleMsMax = Number.POSITIVE_INFINITY): number {
-    if (held === null) return 0
-    const owedMs = held.bucket.waitMs(0, this.#environment.monotonicMs())
-    const throttleMs = this.#told(held, Math.min(owedMs, throttleMsMax))
-    return Math.max(throttleMs, this.#owed(held.ofCluster, throttleMsMax))
+  #currentThrottleMs(quota: EnforcedQuota | null, throttleMsMax = Number.POSITIVE_INFINITY): number {
+    if (quota === null) return 0
+    const delayMs = quota.bucket.waitMs(0, this.#environment.monotonicMs())
+    const throttleMs = this.#recordThrottle(quota, Math.min(delayMs, throttleMsMax))
+    return Math.max(throttleMs, this.#currentThrottleMs(quota.clusterQuota, throttleMsMax))
   }
 
-  #told(held: HeldQuota, throttleMs: number): number {
-    if (throttleMs > 0) this.throttles.count(held.name, held, throttleMs)
+  #recordThrottle(quota: EnforcedQuota, throttleMs: number): number {
+    if (throttleMs > 0) this.throttles.record(quota.name, quota, throttleMs)
     return throttleMs
   }
 
-  #quotaOf({ connection, clientId }: RequestContext, name: QuotaName): HeldQuota | null {
+  #quotaOf({ connection, clientId }: RequestContext, name: QuotaName): EnforcedQuota | null {
     const { principal } = connection
     const isGateway =
-      principal === ANONYMOUS && clientId === GATEWAY_CLIENT_ID && this.#windows.isUnrestricted
-    if (principal === BROKER || isGateway) return null
-    return this.#heldBy(connection, principal.name, clientId ?? '', name)
+      principal === ANONYMOUS && clientId === GATEWAY_CLIENT_ID && this.#options.isUnrestricted
+    if (principal === BROKER_PRINCIPAL || isGateway) return null
+    return this.#lookUpQuota(connection, principal.name, clientId ?? '', name)
   }
 
-  /** `holder` is the key under which the lookup is cached. */
-  #heldBy(holder: object, user: string, clientId: string, name: QuotaName): HeldQuota | null {
-    const known = this.#accounts.get(holder)
-    const isKnown = known?.generation === this.#generation && known.user === user
-    if (isKnown && known.clientId === clientId) return known.quotas[name]
-    const account = this.#accountOf(user, clientId)
-    this.#accounts.set(holder, account)
-    return account.quotas[name]
+  /**
+   * Returns the client's quota of this name, or null if it has none. The lookup is cached under `cacheKey`.
+   */
+  #lookUpQuota(cacheKey: object, user: string, clientId: string, name: QuotaName): EnforcedQuota | null {
+    const cached = this.#cache.get(cacheKey)
+    const isCurrent = cached?.generation === this.#generation && cached.user === user
+    if (isCurrent && cached.clientId === clientId) return cached.quotas[name]
+    const resolved = this.#resolveQuotas(user, clientId)
+    this.#cache.set(cacheKey, resolved)
+    return resolved.quotas[name]
   }
 
-  /** Another one than before: quotas or buckets are to be looked for again. */
+  /** A number that changes whenever cached quotas and buckets become stale. */
   get #generation(): number {
     return this.#changeCount + this.#buckets.sweepCount + this.cluster.sweepCount
   }
 
-  #accountOf(user: string, clientId: string): Account {
+  #resolveQuotas(user: string, clientId: string): CachedQuotas {
     const generation = this.#generation
     const levels = quotaLevels(this.#table, { user, clientId })
-    const held = (name: AnyQuotaName, ofCluster: HeldQuota | null = null): HeldQuota | null => {
+    const resolve = (name: AnyQuotaName, clusterQuota: EnforcedQuota | null = null): EnforcedQuota | null => {
       const applied = appliedQuota(levels, name)
-      if (applied === null) return ofCluster
+      if (applied === null) return clusterQuota
       const { user, clientId } = applied
-      return { name, user, clientId, bucket: this.#bucketOf(name, applied), ofCluster }
+      return { name, user, clientId, bucket: this.#bucketOf(name, applied), clusterQuota }
     }
     const quotas = {
-      producer_byte_rate: held('producer_byte_rate', held('cluster_producer_byte_rate')),
-      consumer_byte_rate: held('consumer_byte_rate', held('cluster_consumer_byte_rate')),
-      request_percentage: held('request_percentage'),
-      controller_mutation_rate: held('controller_mutation_rate'),
+      producer_byte_rate: resolve('producer_byte_rate', resolve('cluster_producer_byte_rate')),
+      consumer_byte_rate: resolve('consumer_byte_rate', resolve('cluster_consumer_byte_rate')),
+      request_percentage: resolve('request_percentage'),
+      controller_mutation_rate: resolve('controller_mutation_rate'),
     }
     return { user, clientId, generation, quotas }
   }
 
   #bucketOf(name: AnyQuotaName, { value, user, clientId }: AppliedQuota): QuotaBucket {
     const nowMs = this.#environment.monotonicMs()
-    const sharers = [name, user, clientId]
-    if (this.#isOfCluster(name)) return this.cluster.of(sharers, this.#clusterSize(value), nowMs)
-    const { savedSeconds, savedMutationSeconds } = this.#windows
-    const perSecond = name === 'request_percentage' ? value * LOOP_MS_OF_PERCENT : value
-    const burst = perSecond * (name === 'controller_mutation_rate' ? savedMutationSeconds : savedSeconds)
-    return this.#buckets.of(JSON.stringify(sharers), { perSecond, burst }, nowMs)
+    const keyParts = [name, user, clientId]
+    if (this.#isClusterWide(name))
+      return this.cluster.getOrCreate(keyParts, this.#clusterBucketSize(value), nowMs)
+    const { burstSeconds, mutationBurstSeconds } = this.#options
+    const perSecond = name === 'request_percentage' ? value * LOOP_MS_PER_PERCENT : value
+    const burst = perSecond * (name === 'controller_mutation_rate' ? mutationBurstSeconds : burstSeconds)
+    return this.#buckets.getOrCreate(JSON.stringify(keyParts), { perSecond, burst }, nowMs)
   }
 
-  #isOfCluster(name: AnyQuotaName): boolean {
+  #isClusterWide(name: AnyQuotaName): boolean {
     if (name === 'cluster_producer_byte_rate' || name === 'cluster_consumer_byte_rate') return true
-    return this.#windows.isOfCluster?.() === true && name.endsWith('_byte_rate')
+    return this.#options.isClusterWide?.() === true && name.endsWith('_byte_rate')
   }
 
-  /** One window is saved up, so that the sum of a minute is close to the quota. */
-  #clusterSize(perSecond: number): BucketSize {
-    return { perSecond, burst: perSecond * this.#windows.windowSeconds }
+  /**
+   * Returns the size of a cluster-wide bucket. The burst is one window, so that usage over a minute stays
+   * close to the quota.
+   */
+  #clusterBucketSize(perSecond: number): BucketSize {
+    return { perSecond, burst: perSecond * this.#options.windowSeconds }
   }
 
-  /** The size of a bucket of which another broker tells. */
-  #heardSize([name = '', user = '', clientId = '']: readonly string[]): BucketSize | null {
+  /**
+   * Returns the size of a bucket named in another broker's usage report, or null if the quota is unknown
+   * here.
+   */
+  #reportedBucketSize([name = '', user = '', clientId = '']: readonly string[]): BucketSize | null {
     const levels = quotaLevels(this.#table, { user, clientId })
-    const own = levels.filter((level) => level.user === user && level.clientId === clientId)
-    const applied = appliedQuota(own, name)
-    return applied === null ? null : this.#clusterSize(applied.value)
+    const matching = levels.filter((level) => level.user === user && level.clientId === clientId)
+    const applied = appliedQuota(matching, name)
+    return applied === null ? null : this.#clusterBucketSize(applied.value)
   }
 }

@@ -1,13 +1,16 @@
-import { type BucketSize, charge, type FullAtMs, waitMs } from '../../../base/rate/bucket.ts'
+import { type BucketSize, charge, type FullAtMs, waitMs } from '../../../base/rate/token-bucket.ts'
 
-/** The longest time that a client is told to wait, ms: an int32 of the protocol. */
+/** The longest throttle time, which is an int32 in the Kafka protocol. */
 const THROTTLE_MS_MAX = 2 ** 31 - 1
 
-/** The number of buckets from which on those that are full are looked for. */
-const SWEPT_MIN = 1000
+/** Full buckets are not evicted until there are at least this many buckets. */
+const SWEEP_THRESHOLD_MIN = 1000
 const BUCKETS_MAX = 100_000
 
-/** A token bucket that clients share: what they use of a quota, and how long they owe for it. */
+/**
+ * The token bucket of the clients that share a quota. It can be overdrawn, and the deficit determines the
+ * throttle time.
+ */
 export class QuotaBucket {
   #size: BucketSize
   #fullAtMs: FullAtMs = 0
@@ -16,7 +19,7 @@ export class QuotaBucket {
     this.#size = size
   }
 
-  /** The most that may be used at once. */
+  /** The bucket's capacity in tokens. */
   get burst(): number {
     return this.#size.burst
   }
@@ -25,21 +28,24 @@ export class QuotaBucket {
     return this.#fullAtMs <= nowMs
   }
 
-  /** From now on it has another size; what is missing in it stays missing. */
+  /** Changes the rate and capacity, preserving the number of consumed tokens. */
   resize(size: BucketSize, nowMs: number): void {
     if (size.perSecond !== this.#size.perSecond)
       this.#fullAtMs = nowMs + Math.max(0, this.#fullAtMs - nowMs) * (this.#size.perSecond / size.perSecond)
     this.#size = size
   }
 
-  /** The ms until `cost` tokens are there: of 0, until nothing is owed. */
+  /**
+   * Returns the time in ms until `cost` tokens are available. With a cost of 0, that is the time until any
+   * deficit is refilled.
+   */
   waitMs(cost: number, nowMs: number): number {
-    return wholeMs(waitMs(this.#fullAtMs, this.#size, cost, nowMs))
+    return toThrottleMs(waitMs(this.#fullAtMs, this.#size, cost, nowMs))
   }
 
   /**
-   * Takes `cost` tokens out, and returns how long they are owed for; what takes longer than `debtMsMax` is forgiven. `usedMs`: the
-   * moment from which they count, where that is earlier.
+   * Removes `cost` tokens and returns the time in ms until the deficit is refilled. The deficit is capped at
+   * `debtMsMax`. Pass `usedMs` to backdate the charge.
    */
   charge(cost: number, nowMs: number, debtMsMax = THROTTLE_MS_MAX, usedMs = nowMs): number {
     const { perSecond, burst } = this.#size
@@ -48,27 +54,33 @@ export class QuotaBucket {
     return this.waitMs(0, nowMs)
   }
 
-  /** How long it takes until it is full, ms; below 0, for how long it has been. `unused` tokens are taken for not used. */
-  fullInMs(nowMs: number, unused: number): number {
-    return this.#fullAtMs - nowMs - (unused / this.#size.perSecond) * 1000
+  /**
+   * Returns the time in ms until the bucket is full, as if `excludedTokens` had not been charged. Negative if
+   * it has been full for that long.
+   */
+  fullInMs(nowMs: number, excludedTokens: number): number {
+    return this.#fullAtMs - nowMs - (excludedTokens / this.#size.perSecond) * 1000
   }
 
-  /** Takes out as much as is missing elsewhere, if more is left here: it is full at that moment at the earliest. */
-  emptyUntil(fullAtMs: number): void {
+  /**
+   * Removes tokens as needed so that the bucket is not full before `fullAtMs`. Used to match another broker's
+   * bucket.
+   */
+  delayFullUntil(fullAtMs: number): void {
     this.#fullAtMs = Math.max(this.#fullAtMs, fullAtMs)
   }
 }
 
-/** The buckets of one broker by who shares them, of a bounded number. One that is not there is full. */
+/** A bounded map of one broker's quota buckets. A missing bucket is equivalent to a full one. */
 export class QuotaBuckets<Bucket extends QuotaBucket = QuotaBucket> {
   readonly #buckets = new Map<string, Bucket>()
-  readonly #make: (size: BucketSize, key: string) => Bucket
-  #sweptAt = SWEPT_MIN
-  /** How often buckets were dropped: whoever has kept one asks for it again when this has changed. */
+  readonly #create: (size: BucketSize, key: string) => Bucket
+  #sweepThreshold = SWEEP_THRESHOLD_MIN
+  /** The number of eviction passes. When it changes, callers must look up their cached buckets again. */
   sweepCount = 0
 
-  constructor(make: (size: BucketSize, key: string) => Bucket) {
-    this.#make = make
+  constructor(create: (size: BucketSize, key: string) => Bucket) {
+    this.#create = create
   }
 
   get all(): Iterable<Bucket> {
@@ -79,31 +91,31 @@ export class QuotaBuckets<Bucket extends QuotaBucket = QuotaBucket> {
     return this.#buckets.get(key)
   }
 
-  of(key: string, size: BucketSize, nowMs: number): Bucket {
-    const known = this.#buckets.get(key)
-    if (known !== undefined) {
-      known.resize(size, nowMs)
-      return known
+  getOrCreate(key: string, size: BucketSize, nowMs: number): Bucket {
+    const existing = this.#buckets.get(key)
+    if (existing !== undefined) {
+      existing.resize(size, nowMs)
+      return existing
     }
-    if (this.#buckets.size >= this.#sweptAt) this.#sweep(nowMs)
-    const bucket = this.#make(size, key)
+    if (this.#buckets.size >= this.#sweepThreshold) this.#sweep(nowMs)
+    const bucket = this.#create(size, key)
     this.#buckets.set(key, bucket)
     return bucket
   }
 
-  /** Drops full buckets, and the oldest where there are still too many. */
+  /** Evicts full buckets, and then the oldest buckets if there are still too many. */
   #sweep(nowMs: number): void {
     for (const [key, bucket] of this.#buckets) if (bucket.isFull(nowMs)) this.#buckets.delete(key)
     for (const key of this.#buckets.keys()) {
       if (this.#buckets.size <= BUCKETS_MAX / 2) break
       this.#buckets.delete(key)
     }
-    this.#sweptAt = Math.max(SWEPT_MIN, this.#buckets.size * 2)
+    this.#sweepThreshold = Math.max(SWEEP_THRESHOLD_MIN, this.#buckets.size * 2)
     this.sweepCount++
   }
 }
 
-/** Whole ms, as they are told to clients; a hair above a whole number is not one more. */
-function wholeMs(ms: number): number {
+/** Rounds up to whole ms within the protocol's range, ignoring floating-point error just above an integer. */
+function toThrottleMs(ms: number): number {
   return Math.max(0, Math.min(THROTTLE_MS_MAX, Math.ceil(ms - 1e-6)))
 }

@@ -1,22 +1,24 @@
-/** The kinds of names by which quotas find clients, in the order in which an entity has them. */
-const KINDS = ['user', 'client-id', 'ip'] as const
-export type QuotaKind = (typeof KINDS)[number]
+/** The quota entity types, in canonical order. */
+const ENTITY_TYPES = ['user', 'client-id', 'ip'] as const
+export type QuotaEntityType = (typeof ENTITY_TYPES)[number]
 
 /**
- * The clients that quotas are for (KIP-546): a user, a client id, both together, or an address. null stands for all that
- * have no quota of their own.
+ * The clients that a quota applies to (KIP-546): a user, a client id, both, or an IP address. A null name is
+ * the default entity of its type.
  */
-export type QuotaEntity = ReadonlyMap<QuotaKind, string | null>
+export type QuotaEntity = ReadonlyMap<QuotaEntityType, string | null>
 
-export function isQuotaKind(kind: string): kind is QuotaKind {
-  return (KINDS as readonly string[]).includes(kind)
+export function isQuotaEntityType(kind: string): kind is QuotaEntityType {
+  return (ENTITY_TYPES as readonly string[]).includes(kind)
 }
 
-/** The one text for an entity, by which the metadata know it. */
-export function textOfEntity(entity: QuotaEntity): string {
-  return JSON.stringify(KINDS.filter((kind) => entity.has(kind)).map((kind) => [kind, entity.get(kind)]))
+/** Returns the canonical string under which the cluster metadata stores an entity's quotas. */
+export function encodeQuotaEntity(entity: QuotaEntity): string {
+  return JSON.stringify(
+    ENTITY_TYPES.filter((kind) => entity.has(kind)).map((kind) => [kind, entity.get(kind)]),
+  )
 }
 
-export function entityOfText(text: string): QuotaEntity {
-  return new Map(JSON.parse(text) as [QuotaKind, string | null][])
+export function decodeQuotaEntity(text: string): QuotaEntity {
+  return new Map(JSON.parse(text) as [QuotaEntityType, string | null][])
 }

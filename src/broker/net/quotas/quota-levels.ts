@@ -1,49 +1,52 @@
-import { type QuotaEntity, type QuotaKind, textOfEntity } from './quota-entity.ts'
+import { encodeQuotaEntity, type QuotaEntity, type QuotaEntityType } from './quota-entity.ts'
 
-/** Quotas by the text of their entity, each a value by its name. */
+/** The configured quotas: encoded entity -> quota name -> value. */
 export type QuotaTable = ReadonlyMap<string, ReadonlyMap<string, string>>
 
-/** A client as quotas see it. */
+/** The identity by which a client's quotas are looked up. */
 export interface QuotaClient {
   readonly user: string
   readonly clientId: string
 }
 
-/** The quotas of one level, and who shares them: '' where that part does not tell clients apart. */
+/**
+ * The quotas at one precedence level. `user` or `clientId` is '' if the quota is shared regardless of that
+ * field.
+ */
 interface QuotaLevel extends QuotaClient {
   readonly entity: QuotaEntity
   readonly quotas: ReadonlyMap<string, string>
 }
 
-/** The quota that a client is held to, and who shares it. */
+/** The effective quota of a client. `user` and `clientId` identify the clients that share it. */
 export interface AppliedQuota extends QuotaClient {
   readonly value: number
-  /** The clients that it was given to. */
+  /** The entity for which the quota was configured. */
   readonly entity: QuotaEntity
 }
 
-type Part = 'own' | 'default' | 'any'
+type EntityMatch = 'exact' | 'default' | 'any'
 
-/** The levels at which a client may have quotas: what comes first counts (KIP-55). */
-const LEVELS: readonly (readonly [user: Part, clientId: Part])[] = [
-  ['own', 'own'],
-  ['own', 'default'],
-  ['own', 'any'],
-  ['default', 'own'],
+/** The quota levels in order of precedence (KIP-55). */
+const LEVELS: readonly (readonly [user: EntityMatch, clientId: EntityMatch])[] = [
+  ['exact', 'exact'],
+  ['exact', 'default'],
+  ['exact', 'any'],
+  ['default', 'exact'],
   ['default', 'default'],
   ['default', 'any'],
-  ['any', 'own'],
+  ['any', 'exact'],
   ['any', 'default'],
 ]
 
-/** The levels at which there are quotas for this client, the most specific first. */
+/** Returns the precedence levels that have quotas for this client, most specific first. */
 export function quotaLevels(table: QuotaTable, client: QuotaClient): readonly QuotaLevel[] {
   const levels: QuotaLevel[] = []
   for (const [user, clientId] of LEVELS) {
-    const entity = new Map<QuotaKind, string | null>()
-    if (user !== 'any') entity.set('user', user === 'own' ? client.user : null)
-    if (clientId !== 'any') entity.set('client-id', clientId === 'own' ? client.clientId : null)
-    const quotas = table.get(textOfEntity(entity))
+    const entity = new Map<QuotaEntityType, string | null>()
+    if (user !== 'any') entity.set('user', user === 'exact' ? client.user : null)
+    if (clientId !== 'any') entity.set('client-id', clientId === 'exact' ? client.clientId : null)
+    const quotas = table.get(encodeQuotaEntity(entity))
     if (quotas !== undefined)
       levels.push({
         entity,
@@ -55,7 +58,7 @@ export function quotaLevels(table: QuotaTable, client: QuotaClient): readonly Qu
   return levels
 }
 
-/** The one quota of this name that applies: that of the most specific level which has one; null where none does. */
+/** Returns the quota `name` from the most specific level that defines it, or null if no level does. */
 export function appliedQuota(levels: readonly QuotaLevel[], name: string): AppliedQuota | null {
   for (const { entity, quotas, user, clientId } of levels) {
     const value = quotas.get(name)

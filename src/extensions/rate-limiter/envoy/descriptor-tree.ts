@@ -1,10 +1,10 @@
-import { patternOf } from '../pattern.ts'
-import type { Rule } from '../rule.ts'
+import { compileWildcardPattern } from '../rules/descriptor-matcher.ts'
+import type { LimitRule } from '../rules/limit-rule.ts'
 import { compositeKey, type DescriptorStep } from './imported-rule.ts'
 import type { RlsEntry } from './rls-messages.ts'
 
 interface TreeNode<Limit> {
-  /** By composite key. */
+  /** Child nodes by `compositeKey`. */
   readonly children: Map<string, TreeNode<Limit>>
   readonly wildcards: Wildcard<Limit>[]
   limit: Limit | null
@@ -19,11 +19,11 @@ interface Wildcard<Limit> {
 }
 
 /**
- * The imported limits of a domain, matched as envoyproxy/ratelimit matches them. At each level, an entry selects its
- * exact value, else the first matching wildcard, else its key alone. There is no backtracking, and a limit applies
- * only at the descriptor's last entry.
+ * The imported limits of a domain, matched as envoyproxy/ratelimit matches them. At each level, an entry
+ * selects its exact value, else the first matching wildcard, else its key alone. There is no backtracking,
+ * and a limit applies only at the descriptor's last entry.
  */
-export class DescriptorTree<Limit extends { readonly rule: Rule }> {
+export class DescriptorTree<Limit extends { readonly rule: LimitRule }> {
   readonly #root = emptyNode<Limit>()
   readonly hasReplaces: boolean = false
 
@@ -36,11 +36,11 @@ export class DescriptorTree<Limit extends { readonly rule: Rule }> {
       let node = this.#root
       for (const step of path) {
         if (step.wildcard !== undefined) unsorted.add(node)
-        node = childOf(node, step)
+        node = getOrCreateChild(node, step)
       }
       node.limit = limit
     }
-    for (const { wildcards } of unsorted) wildcards.sort((one, other) => one.order - other.order)
+    for (const { wildcards } of unsorted) wildcards.sort((a, b) => a.order - b.order)
   }
 
   /** Returns the limit of a descriptor and the key of its counter, or null if no limit applies. */
@@ -48,7 +48,7 @@ export class DescriptorTree<Limit extends { readonly rule: Rule }> {
     let node = this.#root
     const parts: string[] = []
     for (const entry of entries) {
-      const text = entryText(entry)
+      const text = descriptorEntryKey(entry)
       const exact = node.children.get(text)
       const wildcard = exact === undefined ? node.wildcards.find(({ matches }) => matches(text)) : undefined
       const next = exact ?? wildcard?.node ?? node.children.get(entry.key)
@@ -62,8 +62,8 @@ export class DescriptorTree<Limit extends { readonly rule: Rule }> {
   }
 }
 
-/** The text by which envoyproxy/ratelimit matches and counts an entry of a request. */
-export function entryText({ key, value }: RlsEntry): string {
+/** Returns the `key_value` string by which envoyproxy/ratelimit matches and counts a descriptor entry. */
+export function descriptorEntryKey({ key, value }: RlsEntry): string {
   return `${key}_${value}`
 }
 
@@ -72,15 +72,15 @@ function emptyNode<Limit>(): TreeNode<Limit> {
 }
 
 /** Returns the child for a step, and adds it if it is missing. */
-function childOf<Limit>(parent: TreeNode<Limit>, step: DescriptorStep): TreeNode<Limit> {
+function getOrCreateChild<Limit>(parent: TreeNode<Limit>, step: DescriptorStep): TreeNode<Limit> {
   const text = compositeKey(step)
-  const known = parent.children.get(text)
-  if (known !== undefined) return known
+  const existing = parent.children.get(text)
+  if (existing !== undefined) return existing
   const node = emptyNode<Limit>()
   parent.children.set(text, node)
   if (step.wildcard === undefined) return node
   const { order, anywhere, shared } = step.wildcard
-  const [pattern, prefix] = [patternOf(text), text.slice(0, -1)]
+  const [pattern, prefix] = [compileWildcardPattern(text), text.slice(0, -1)]
   const matches = (entry: string) => (anywhere === true ? pattern(entry) !== null : entry.startsWith(prefix))
   parent.wildcards.push({ order, node, sharedKey: shared === true ? text : null, matches })
   return node

@@ -1,40 +1,46 @@
-import { meterOf } from '../../../base/rate/definition.ts'
-import type { Meter, Verdict } from '../../../base/rate/meter.ts'
-import type { AskedLimit, Level } from '../check-limits.ts'
-import type { HeldLimit } from '../held-limit.ts'
-import type { Action, LimitCheck, Target } from '../limit-check.ts'
-import { type Rule, TEXT_LENGTH_MAX } from '../rule.ts'
-import { digestOf } from '../rule-version.ts'
-import { DescriptorTree, entryText } from './descriptor-tree.ts'
-import { COUNTERS_NAME } from './imported-rule.ts'
+import { createMeter } from '../../../base/rate/limit-definition.ts'
+import type { LimitResult, Meter } from '../../../base/rate/meter.ts'
+import type { CheckableLimit, LimitLevel } from '../checks/evaluate-check.ts'
+import type { LimitAction, LimitCheck, LimitCheckTarget } from '../checks/limit-check.ts'
+import { LIMIT_KEY_LENGTH_MAX, type LimitRule } from '../rules/limit-rule.ts'
+import { stableHashHex } from '../rules/rule-version.ts'
+import type { LeaderLimit } from '../state/leader-limit.ts'
+import { DescriptorTree, descriptorEntryKey } from './descriptor-tree.ts'
+import { ENVOY_COUNTERS_NAME } from './imported-rule.ts'
 
-/** The Envoy names of the limits that one request replaces, collected from its first `checkCount` checks. */
-export interface Replaced {
+/**
+ * The names of the imported limits that an Envoy request skips because of `replaces`, collected from its
+ * first `checkCount` checks.
+ */
+export interface ReplacedLimits {
   readonly names: Set<string>
   checkCount: number
 }
 
-/** The imported limits of a domain at its leader. Valid until a limit of the domain changes. */
+/**
+ * The leader's index of the limits that were imported into a domain from an Envoy configuration. Valid until
+ * a limit of the domain changes.
+ */
 export class ImportedLimits {
-  readonly #tree: DescriptorTree<HeldLimit>
-  readonly #counters: HeldLimit
+  readonly #tree: DescriptorTree<LeaderLimit>
+  readonly #counters: LeaderLimit
 
-  /** Returns null if nothing was imported into the domain. */
+  /** Builds the index, or returns null if nothing was imported into the domain. */
   static of(limits: ReadonlyLimits): ImportedLimits | null {
-    const counters = limits.get(COUNTERS_NAME)
+    const counters = limits.get(ENVOY_COUNTERS_NAME)
     return counters?.rule.envoy === undefined ? null : new ImportedLimits(limits, counters)
   }
 
-  private constructor(limits: ReadonlyLimits, counters: HeldLimit) {
+  private constructor(limits: ReadonlyLimits, counters: LeaderLimit) {
     this.#tree = new DescriptorTree(limits.entries())
     this.#counters = counters
   }
 
   /**
-   * Adds what the next check replaces. Returns false if there is nothing left to add, which must be the case before
-   * the first call to `levelOf`. The checks of an HTTP batch are independent and replace nothing.
+   * Adds the names of the limits that the next check replaces. Call this until it returns false before
+   * calling `resolveLevel`. The checks of an HTTP batch are independent and replace nothing.
    */
-  collectReplaced(checks: readonly LimitCheck[], replaced: Replaced): boolean {
+  collectReplaced(checks: readonly LimitCheck[], replaced: ReplacedLimits): boolean {
     const target = checks[replaced.checkCount]?.target
     if (!this.#tree.hasReplaces || target?.kind !== 'descriptor' || target.envoy === undefined) return false
     replaced.checkCount++
@@ -44,73 +50,75 @@ export class ImportedLimits {
   }
 
   /** Returns the imported limit that applies to a target, or null. */
-  levelOf(target: Target, replaced: Replaced): Level<ImportedLimit> | null {
+  resolveLevel(target: LimitCheckTarget, replaced: ReplacedLimits): LimitLevel<ImportedLimit> | null {
     if (target.kind !== 'descriptor') return null
     const entries =
       target.envoy?.entries ?? Object.entries(target.descriptor).map(([key, value]) => ({ key, value }))
     const override = target.envoy?.override ?? null
     if (override !== null) {
       const rule = { ...this.#counters.rule, ...override }
-      return this.#level(rule, this.#counters, entries.map(entryText).join('_'))
+      return this.#createLevel(rule, this.#counters, entries.map(descriptorEntryKey).join('_'))
     }
     const match = this.#tree.match(entries)
     if (match === null) return null
     const { name, unlimited } = match.limit.rule.envoy!
     if (unlimited === true || (name !== undefined && replaced.names.has(name))) return null
-    return this.#level(match.limit.rule, match.limit, match.key)
+    return this.#createLevel(match.limit.rule, match.limit, match.key)
   }
 
-  #level(rule: Rule, statistics: HeldLimit, descriptor: string): Level<ImportedLimit> {
-    const full = `${rule.window} ${descriptor}`
-    const key = full.length <= TEXT_LENGTH_MAX ? full : `${full.slice(0, 200)}#${digestOf(full)}`
+  #createLevel(rule: LimitRule, statistics: LeaderLimit, descriptor: string): LimitLevel<ImportedLimit> {
+    const fullKey = `${rule.window} ${descriptor}`
+    const key =
+      fullKey.length <= LIMIT_KEY_LENGTH_MAX ? fullKey : `${fullKey.slice(0, 200)}#${stableHashHex(fullKey)}`
     return { limit: new ImportedLimit(rule, statistics, this.#counters), key }
   }
 }
 
 interface ReadonlyLimits {
-  get(name: string): HeldLimit | undefined
-  entries(): Iterable<readonly [string, HeldLimit]>
+  get(name: string): LeaderLimit | undefined
+  entries(): Iterable<readonly [string, LeaderLimit]>
 }
 
-/** An imported limit or an override during one check. It applies its own size and window to the domain's counters. */
-class ImportedLimit implements AskedLimit {
-  readonly rule: Rule
+/**
+ * An imported limit or an override during one check. It applies its own size and window to the domain's
+ * counters.
+ */
+class ImportedLimit implements CheckableLimit {
+  readonly rule: LimitRule
   readonly size: number
   readonly width: number
-  readonly counters: HeldLimit
-  readonly #statistics: HeldLimit
+  readonly counters: LeaderLimit
+  readonly #statistics: LeaderLimit
   readonly #meter: Meter
 
-  constructor(rule: Rule, statistics: HeldLimit, counters: HeldLimit) {
+  constructor(rule: LimitRule, statistics: LeaderLimit, counters: LeaderLimit) {
     this.rule = rule
     this.size = rule.limit
     this.width = counters.width
     this.counters = counters
     this.#statistics = statistics
-    this.#meter = statistics === counters ? meterOf(rule) : statistics.keyed.meter
+    this.#meter = statistics === counters ? createMeter(rule) : statistics.usage.meter
   }
 
   waitMs(key: string, cost: number, _priority: string | null, nowMs: number): number {
-    return this.counters.keyed.withMeter(this.#meter, (keyed) => keyed.waitMs(key, cost, 0, nowMs))
+    return this.counters.usage.withMeter(this.#meter, (usage) => usage.waitMs(key, cost, 0, nowMs))
   }
 
   charge(key: string, cost: number, nowMs: number): null {
-    this.counters.keyed.withMeter(this.#meter, (keyed) => keyed.charge(key, cost, nowMs))
+    this.counters.usage.withMeter(this.#meter, (usage) => usage.charge(key, cost, nowMs))
     return null
   }
 
-  verdict(key: string, waitMs: number, _priority: string | null, nowMs: number): Verdict {
-    const verdict = this.counters.keyed.withMeter(this.#meter, (keyed) =>
-      keyed.verdict(key, waitMs, 0, nowMs),
-    )
-    return { ...verdict, resetMs: this.#meter.endOf!(nowMs) - nowMs }
+  status(key: string, waitMs: number, _priority: string | null, nowMs: number): LimitResult {
+    const status = this.counters.usage.withMeter(this.#meter, (usage) => usage.result(key, waitMs, 0, nowMs))
+    return { ...status, resetMs: this.#meter.windowEndMs!(nowMs) - nowMs }
   }
 
-  count(key: string, cost: number, verdict: Verdict, nowMs: number): void {
-    this.#statistics.count(key, cost, verdict, nowMs, this.size)
+  recordCheck(key: string, cost: number, status: LimitResult, nowMs: number): void {
+    this.#statistics.recordCheck(key, cost, status, nowMs, this.size)
   }
 
-  act(key: string, action: Action, cost: number, nowMs: number): void {
-    this.counters.keyed.withMeter(this.#meter, () => this.counters.act(key, action, cost, nowMs))
+  applyAction(key: string, action: LimitAction, cost: number, nowMs: number): void {
+    this.counters.usage.withMeter(this.#meter, () => this.counters.applyAction(key, action, cost, nowMs))
   }
 }

@@ -1,10 +1,10 @@
 import protobuf from 'protobufjs'
 import { describe, expect, it } from 'vitest'
-import fc from '../../../../test/support/property.ts'
-import { protobufMessage } from '../../../base/protobuf.ts'
-import { type RlsStatus, readRlsRequest, rlsResponse } from './rls-messages.ts'
+import fc from '../../../../test/support/data/property.ts'
+import { encodeProtobuf } from '../../../base/protobuf.ts'
+import { decodeRlsRequest, encodeRlsResponse, type RlsStatus } from './rls-messages.ts'
 
-/** Envoy's messages with some fields that are of no use here, read and written by code that is not ours. */
+/** Envoy's message schemas for an independent protobuf library, including fields that the broker ignores. */
 const { root } = protobuf.parse(`
   syntax = "proto3";
   message Request { string domain = 1; repeated Descriptor descriptors = 2; uint32 hits_addend = 3; fixed64 later = 9; }
@@ -23,8 +23,8 @@ function requestOf(value: object): Buffer {
   return Buffer.from(root.lookupType('Request').encode(value).finish())
 }
 
-describe("Envoy's request", () => {
-  it('is read with all its fields', () => {
+describe('Envoy RateLimitRequest decoding', () => {
+  it('decodes all fields', () => {
     const entries = [
       { key: 'remote_address', value: '10.0.0.1' },
       { key: 'path', value: '/ä' },
@@ -36,7 +36,7 @@ describe("Envoy's request", () => {
       { hitsAddend: {} },
     ]
     const message = requestOf({ domain: 'edge', descriptors, hitsAddend: 4_000_000_000, later: 7 })
-    expect(readRlsRequest(message)).toEqual({
+    expect(decodeRlsRequest(message)).toEqual({
       domain: 'edge',
       descriptors: [
         {
@@ -50,44 +50,44 @@ describe("Envoy's request", () => {
       ],
       hitsAddend: 4_000_000_000,
     })
-    expect(readRlsRequest(Buffer.alloc(0))).toEqual({ domain: '', descriptors: [], hitsAddend: 0 })
+    expect(decodeRlsRequest(Buffer.alloc(0))).toEqual({ domain: '', descriptors: [], hitsAddend: 0 })
   })
 
-  it('is none where a part of it is none', () => {
+  it('returns null for a truncated or corrupt message', () => {
     const message = requestOf({ domain: 'e', descriptors: [{ entries: [{ key: 'a', value: 'b' }] }] })
-    const cut = Array.from(message, (_, length) => readRlsRequest(message.subarray(0, length)))
-    expect(cut.filter((request) => request !== null)).toEqual([
+    const truncated = Array.from(message, (_, length) => decodeRlsRequest(message.subarray(0, length)))
+    expect(truncated.filter((request) => request !== null)).toEqual([
       { domain: '', descriptors: [], hitsAddend: 0 },
       { domain: 'e', descriptors: [], hitsAddend: 0 },
     ])
-    // The length of the value, of the key, and of the entry.
-    for (const place of [4, 7, 10]) {
-      const wrong = Buffer.from(message)
-      wrong[message.length - place + 1] = 0x70
-      expect(readRlsRequest(wrong)).toBeNull()
+    // Corrupt the length of the value, the key and the entry.
+    for (const offsetFromEnd of [4, 7, 10]) {
+      const corrupt = Buffer.from(message)
+      corrupt[message.length - offsetFromEnd + 1] = 0x70
+      expect(decodeRlsRequest(corrupt)).toBeNull()
     }
   })
 
-  it('has whole hits, whatever it says', () => {
-    const hits = protobufMessage([[1, '-5']])
-    const message = protobufMessage([
-      [2, protobufMessage([[3, hits]])],
+  it('treats a hits_addend with the wrong wire type as 0', () => {
+    const hits = encodeProtobuf([[1, '-5']])
+    const message = encodeProtobuf([
+      [2, encodeProtobuf([[3, hits]])],
       [3, '-5'],
     ])
-    expect(readRlsRequest(message)).toMatchObject({ hitsAddend: 0, descriptors: [{ hitsAddend: 0 }] })
+    expect(decodeRlsRequest(message)).toMatchObject({ hitsAddend: 0, descriptors: [{ hitsAddend: 0 }] })
   })
 
-  it('may be any bytes', () => {
+  it('does not throw on arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
-        const request = readRlsRequest(Buffer.from(bytes))
+        const request = decodeRlsRequest(Buffer.from(bytes))
         expect(request === null || request.descriptors.length <= 30).toBe(true)
       }),
     )
   })
 })
 
-it('Envoy reads the answer', () => {
+it('encodes responses that an independent protobuf library can decode', () => {
   const status: RlsStatus = {
     code: 'OVER_LIMIT',
     limit: {
@@ -99,9 +99,9 @@ it('Envoy reads the answer', () => {
     },
   }
   const Response = root.lookupType('Response')
-  const answerOf = (...statuses: RlsStatus[]) =>
-    Response.toObject(Response.decode(rlsResponse(statuses)), { longs: Number })
-  expect(answerOf({ code: 'OK', limit: null }, status)).toEqual({
+  const roundTrip = (...statuses: RlsStatus[]) =>
+    Response.toObject(Response.decode(encodeRlsResponse(statuses)), { longs: Number })
+  expect(roundTrip({ code: 'OK', limit: null }, status)).toEqual({
     overallCode: 2,
     statuses: [
       { code: 1 },
@@ -113,8 +113,8 @@ it('Envoy reads the answer', () => {
       },
     ],
   })
-  const endless: RlsStatus = { code: 'OK', limit: { ...status.limit!, window: null, resetMs: null } }
-  expect(answerOf(endless)).toEqual({
+  const windowless: RlsStatus = { code: 'OK', limit: { ...status.limit!, window: null, resetMs: null } }
+  expect(roundTrip(windowless)).toEqual({
     overallCode: 1,
     statuses: [{ code: 1, currentLimit: { requestsPerUnit: 300, name: 'login' }, limitRemaining: 0 }],
   })

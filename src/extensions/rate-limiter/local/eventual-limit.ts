@@ -1,141 +1,151 @@
 import type { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment } from '../../../base/environment.ts'
-import { KEYS_DEFAULT } from '../../../base/rate/definition.ts'
 import { hashSecret } from '../../../base/rate/key-hash.ts'
 import { KeyedLimit } from '../../../base/rate/keyed-limit.ts'
-import type { Verdict } from '../../../base/rate/meter.ts'
-import type { KeyAnswer, KeyReport } from '../exchange.ts'
-import { changeRule, meterOfRule, type Rule, reservedFrom, syncMsOf } from '../rule.ts'
-import { countCheck, emptyTally, notableOf, type Tally } from '../tally.ts'
-import type { DecidingLimit } from './known-limit.ts'
+import { KEYS_DEFAULT } from '../../../base/rate/limit-definition.ts'
+import type { LimitResult } from '../../../base/rate/meter.ts'
+import { addToCheckStats, type CheckStats, classifyCheck, emptyCheckStats } from '../checks/check-stats.ts'
+import {
+  applyRuleChange,
+  createRuleMeter,
+  type LimitRule,
+  reservedUnits,
+  usageSyncIntervalMs,
+} from '../rules/limit-rule.ts'
+import type { KeySyncResult, KeyUsageReport } from '../state/usage-sync.ts'
+import type { LocalEvaluator } from './cached-limit.ts'
 
-/** A key since it was last told of. */
-interface News {
-  readonly tally: Tally
-  /** The costs that were let pass in the window that ends then. */
+/** A key's local activity since its last report to the leader. */
+interface UnreportedUsage {
+  readonly stats: CheckStats
+  /** Units allowed in the window that ends at `windowEndMs`. */
   used: number
   windowEndMs: number
 }
 
-/** The memory that the news of a key take beside its text, more or less. */
-const NEWS_BYTES = 300
-/** The most numbers in the answer to one report. */
+/** Estimated memory use of a key's unreported usage, excluding the key string. */
+const REPORT_BYTES = 300
+/** Maximum number of usage values in the leader's response to one batch of reports. */
 const CELLS_MAX = 30_000
 
 /**
- * A broker's part of an `eventual` limit: it decides by what the leader last knew of a key and what it has itself let pass since. Twice
- * in each `sync` it tells that of the keys that it was asked about, and hears what others have let pass.
+ * Evaluates an `eventual` rate limit on a non-leader broker, from the leader's last known usage plus what
+ * this broker has allowed since. Twice per `sync` interval, it reports the keys that were checked and
+ * receives their cluster-wide usage.
  */
-export class EventualLimit implements DecidingLimit {
-  rule: Rule
+export class EventualLimit implements LocalEvaluator {
+  rule: LimitRule
   readonly #environment: Environment
-  #keyed: KeyedLimit
-  readonly #news = new Map<string, News>()
-  #toldMs = 0
+  #usage: KeyedLimit
+  readonly #unreported = new Map<string, UnreportedUsage>()
+  #lastReportMs = 0
   readonly #account: ByteAccount
-  readonly #newsAccount: ByteAccount
+  readonly #reportAccount: ByteAccount
 
   /**
-   * Both accounts are its own: for the numbers of keys, of which some make room for others, and for news. Where there is no room for
-   * those, keys go to the leader.
+   * Takes ownership of both memory accounts. When `account` (cached usage) is full, keys are evicted. When
+   * `reportAccount` (unreported usage) is full, checks of new keys go to the leader.
    */
-  constructor(rule: Rule, environment: Environment, account: ByteAccount, newsAccount: ByteAccount) {
+  constructor(rule: LimitRule, environment: Environment, account: ByteAccount, reportAccount: ByteAccount) {
     this.rule = rule
     this.#environment = environment
     this.#account = account
-    this.#newsAccount = newsAccount
-    this.#keyed = this.#emptyUsage(rule)
+    this.#reportAccount = reportAccount
+    this.#usage = this.#resetUsage(rule)
   }
 
-  change(rule: Rule, nowMs: number): void {
+  updateRule(rule: LimitRule, nowMs: number): void {
     // The usage here is a cache of the leader's, so it can be dropped if conversions fall behind.
-    if (this.#keyed.canConvert) changeRule(this.#keyed, this.rule, rule, meterOfRule(rule), nowMs)
-    else this.#keyed = this.#emptyUsage(rule)
+    if (this.#usage.canConvert) applyRuleChange(this.#usage, this.rule, rule, createRuleMeter(rule), nowMs)
+    else this.#usage = this.#resetUsage(rule)
     this.rule = rule
   }
 
-  #emptyUsage(rule: Rule): KeyedLimit {
+  #resetUsage(rule: LimitRule): KeyedLimit {
     const account = this.#account
     account.clear()
     const secret = hashSecret(this.#environment.random())
-    return new KeyedLimit(meterOfRule(rule), { keysMax: rule.keys ?? KEYS_DEFAULT, secret, account })
+    return new KeyedLimit(createRuleMeter(rule), { keysMax: rule.keys ?? KEYS_DEFAULT, secret, account })
   }
 
   close(): void {
     this.#account.clear()
-    this.#newsAccount.clear()
+    this.#reportAccount.clear()
   }
 
   get size(): number {
-    return this.#keyed.limit
+    return this.#usage.limit
   }
 
   get width(): number {
-    return this.#keyed.width
+    return this.#usage.width
   }
 
-  get isQuiet(): boolean {
-    return this.#news.size === 0
+  get isIdle(): boolean {
+    return this.#unreported.size === 0
   }
 
-  decides(key: string): boolean {
-    if (this.#news.has(key)) return true
-    const bytes = NEWS_BYTES + key.length
-    if (!this.#newsAccount.fits(bytes)) return false
-    this.#newsAccount.add(bytes)
-    this.#news.set(key, { tally: emptyTally(), used: 0, windowEndMs: 0 })
+  prepareCheck(key: string): boolean {
+    if (this.#unreported.has(key)) return true
+    const bytes = REPORT_BYTES + key.length
+    if (!this.#reportAccount.fits(bytes)) return false
+    this.#reportAccount.add(bytes)
+    this.#unreported.set(key, { stats: emptyCheckStats(), used: 0, windowEndMs: 0 })
     return true
   }
 
   waitMs(key: string, cost: number, priority: string | null, nowMs: number): number {
-    return this.#keyed.waitMs(key, cost, reservedFrom(this.rule, this.size, priority), nowMs)
+    return this.#usage.waitMs(key, cost, reservedUnits(this.rule, this.size, priority), nowMs)
   }
 
   charge(key: string, cost: number, nowMs: number): null {
-    this.#keyed.charge(key, cost, nowMs)
-    const news = this.#news.get(key)!
-    if (nowMs >= news.windowEndMs) news.used = 0
-    news.windowEndMs = this.#keyed.endOf(nowMs)
-    news.used += cost
+    this.#usage.charge(key, cost, nowMs)
+    const unreported = this.#unreported.get(key)!
+    if (nowMs >= unreported.windowEndMs) unreported.used = 0
+    unreported.windowEndMs = this.#usage.windowEndMs(nowMs)
+    unreported.used += cost
     return null
   }
 
-  verdict(key: string, waitMs: number, priority: string | null, nowMs: number): Verdict {
-    return this.#keyed.verdict(key, waitMs, reservedFrom(this.rule, this.size, priority), nowMs)
+  status(key: string, waitMs: number, priority: string | null, nowMs: number): LimitResult {
+    return this.#usage.result(key, waitMs, reservedUnits(this.rule, this.size, priority), nowMs)
   }
 
-  count(key: string, cost: number, verdict: Verdict): void {
-    const notable = notableOf(this.rule, this.size, verdict)
-    countCheck(this.#news.get(key)!.tally, cost, verdict.allowed, notable)
+  recordCheck(key: string, cost: number, status: LimitResult): void {
+    const outcome = classifyCheck(this.rule, this.size, status)
+    addToCheckStats(this.#unreported.get(key)!.stats, cost, status.allowed, outcome)
   }
 
-  reports(countMax: number): readonly KeyReport[] {
+  takeReports(countMax: number): readonly KeyUsageReport[] {
     const nowMs = this.#environment.monotonicMs()
-    if (nowMs - this.#toldMs < syncMsOf(this.rule) / 2) return []
-    const reports: KeyReport[] = []
-    const rowsMax = Math.ceil(CELLS_MAX / this.#keyed.width)
-    for (const [key, { tally, used, windowEndMs }] of this.#news) {
+    if (nowMs - this.#lastReportMs < usageSyncIntervalMs(this.rule) / 2) return []
+    const reports: KeyUsageReport[] = []
+    const rowsMax = Math.ceil(CELLS_MAX / this.#usage.width)
+    for (const [key, { stats, used, windowEndMs }] of this.#unreported) {
       if (reports.length >= Math.min(countMax, rowsMax)) return reports
-      this.#news.delete(key)
-      this.#newsAccount.add(-NEWS_BYTES - key.length)
-      reports.push({ mode: 'eventual', limit: this.rule.name, key, tally, used, windowEndMs })
+      this.#unreported.delete(key)
+      this.#reportAccount.add(-REPORT_BYTES - key.length)
+      reports.push({ mode: 'eventual', limit: this.rule.name, key, stats, used, windowEndMs })
     }
-    this.#toldMs = nowMs
+    this.#lastReportMs = nowMs
     return reports
   }
 
-  /** Continues the conversion after a change of the rule. Returns whether there was one. */
+  /**
+   * Continues converting the cached usage after a rule change. Returns whether a conversion was in progress.
+   */
   convertSome(nowMs: number): boolean {
-    if (!this.#keyed.isConverting) return false
-    this.#keyed.convertSome(nowMs)
+    if (!this.#usage.isConverting) return false
+    this.#usage.convertBatch(nowMs)
     return true
   }
 
-  answered({ key }: KeyReport, answer: KeyAnswer, _sentMs: number, nowMs: number): void {
-    if (answer.mode !== 'eventual') return
-    for (const row of answer.rows) this.#keyed.restore(row)
-    const news = this.#news.get(key)
-    // The leader has not heard of that yet.
-    if (news !== undefined && nowMs < news.windowEndMs) this.#keyed.charge(key, news.used, nowMs)
+  applySyncResult({ key }: KeyUsageReport, result: KeySyncResult, _sentMs: number, nowMs: number): void {
+    if (result.mode !== 'eventual') return
+    for (const row of result.rows) this.#usage.restore(row)
+    const unreported = this.#unreported.get(key)
+    // Reapply the local usage that the leader has not received yet.
+    if (unreported !== undefined && nowMs < unreported.windowEndMs)
+      this.#usage.charge(key, unreported.used, nowMs)
   }
 }

@@ -1,75 +1,81 @@
 import type { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment } from '../../../base/environment.ts'
-import type { Verdict } from '../../../base/rate/meter.ts'
-import type { KeyAnswer, KeyReport } from '../exchange.ts'
-import { meterOfRule, type Rule, reservedFrom, syncMsOf } from '../rule.ts'
-import { sliceMaxOf } from '../slices.ts'
-import { countCheck, emptyTally, notableOf, type Tally } from '../tally.ts'
-import type { DecidingLimit } from './known-limit.ts'
+import type { LimitResult } from '../../../base/rate/meter.ts'
+import { addToCheckStats, type CheckStats, classifyCheck, emptyCheckStats } from '../checks/check-stats.ts'
+import { createRuleMeter, type LimitRule, reservedUnits, usageSyncIntervalMs } from '../rules/limit-rule.ts'
+import { grantUnitsMax } from '../state/outstanding-grants.ts'
+import type { KeySyncResult, KeyUsageReport } from '../state/usage-sync.ts'
+import type { LocalEvaluator } from './cached-limit.ts'
 
-/** A slice that this broker has. */
-interface OwnSlice {
+/** Quota that this broker has leased from the leader for one key. */
+interface LocalGrant {
   readonly id: number
-  left: number
+  remaining: number
   used: number
-  /** Nothing of it may be used from then on; monotonic. */
-  readonly endsMs: number
+  /** Monotonic time from which the grant may no longer be used. */
+  readonly expiresAtMs: number
 }
 
-/** One key of a leased limit, as this broker knows it; its times are monotonic. */
+/** This broker's state for one key of a `leased` rate limit. All times are monotonic. */
 interface LeasedKey {
-  /** The oldest first. */
-  slices: OwnSlice[]
-  /** Slices that are over, and have not been told of. */
-  over: { readonly id: number; readonly used: number }[]
-  tally: Tally
-  /** The checks since the last report, half of one before, and the sum of the costs. */
-  askedCount: number
-  askedCost: number
-  toldMs: number
-  /** The size of the latest slice: below half of it another is asked for. */
-  amount: number
-  /** Until then nothing is left for anybody, as the leader has said. */
-  refusedUntilMs: number
-  /** No slice is asked for before that. */
-  asksAgainMs: number
-  /** How the key stood when the leader last told, and when that was. */
-  verdict: Verdict
-  verdictMs: number
+  /** Active grants, oldest first. */
+  grants: LocalGrant[]
+  /** Expired or exhausted grants that have not been reported yet. */
+  finishedGrants: { readonly id: number; readonly used: number }[]
+  stats: CheckStats
+  /** Checks since the last report, plus 1 if the key was busy before that report. */
+  checkCount: number
+  requestedCost: number
+  lastReportMs: number
+  /** Size of the latest grant. Another grant is requested when less than half of this remains. */
+  lastGrantUnits: number
+  /**
+   * Until this time, checks that no grant covers are rejected locally, because the leader reported the quota
+   * as exhausted.
+   */
+  rejectUntilMs: number
+  /** Earliest time for another urgent grant request. */
+  nextRequestMs: number
+  /** The key's quota status in the leader's last response, received at `statusAtMs`. */
+  status: LimitResult
+  statusAtMs: number
 }
 
-/** The memory that a key takes beside its text, more or less. */
+/** Estimated memory use of a key's state, excluding the key string. */
 const KEY_BYTES = 600
 
 /**
- * A broker's part of a `leased` limit: it lets pass what it has slices for, and refuses where the leader has just said that nothing is
- * left. A key that is asked about only now and then has no slice, and nor has one of which a slice would be too large a part: those
- * checks go to the leader.
+ * Evaluates a `leased` rate limit on a non-leader broker. It allows checks covered by quota that the leader
+ * granted, and rejects checks if the leader just reported the quota as exhausted. Rarely checked keys and
+ * limits too small to split get no grants, so their checks go to the leader.
  */
-export class LeasedLimit implements DecidingLimit {
-  rule: Rule
+export class LeasedLimit implements LocalEvaluator {
+  rule: LimitRule
   size: number
   readonly width = 1
   readonly #environment: Environment
-  readonly #hurry: () => void
+  readonly #requestSync: () => void
   readonly #keys = new Map<string, LeasedKey>()
-  /** The keys that need a slice at once. */
-  readonly #hungry = new Set<string>()
-  #toldMs = 0
+  /** Keys that need a grant immediately. */
+  readonly #urgentKeys = new Set<string>()
+  #lastReportMs = 0
   readonly #account: ByteAccount
 
-  /** `hurry` is called where a slice is needed at once. Where there is no room in `account`, which is its own, keys go to the leader. */
-  constructor(rule: Rule, environment: Environment, account: ByteAccount, hurry: () => void) {
+  /**
+   * Calls `requestSync` when a grant is needed immediately. Takes ownership of the memory `account`; when it
+   * is full, checks of new keys go to the leader.
+   */
+  constructor(rule: LimitRule, environment: Environment, account: ByteAccount, requestSync: () => void) {
     this.#account = account
     this.rule = rule
-    this.size = meterOfRule(rule).limit
+    this.size = createRuleMeter(rule).limit
     this.#environment = environment
-    this.#hurry = hurry
+    this.#requestSync = requestSync
   }
 
-  change(rule: Rule): void {
+  updateRule(rule: LimitRule): void {
     this.rule = rule
-    this.size = meterOfRule(rule).limit
+    this.size = createRuleMeter(rule).limit
   }
 
   close(): void {
@@ -77,159 +83,162 @@ export class LeasedLimit implements DecidingLimit {
     this.#account.clear()
   }
 
-  get isQuiet(): boolean {
+  get isIdle(): boolean {
     return this.#keys.size === 0
   }
 
-  decides(key: string, cost: number, priority: string | null): boolean {
-    // Only the leader knows how much is left in all.
-    if (cost === 0 || reservedFrom(this.rule, this.size, priority) > 0) return false
+  prepareCheck(key: string, cost: number, priority: string | null): boolean {
+    // Only the leader has the total remaining quota.
+    if (cost === 0 || reservedUnits(this.rule, this.size, priority) > 0) return false
     const nowMs = this.#environment.monotonicMs()
-    let known = this.#keys.get(key)
-    if (known === undefined) {
+    let state = this.#keys.get(key)
+    if (state === undefined) {
       const bytes = KEY_BYTES + key.length
       if (!this.#account.fits(bytes)) return false
       this.#account.add(bytes)
-      known = unknownKey(nowMs)
-      this.#keys.set(key, known)
+      state = createKeyState(nowMs)
+      this.#keys.set(key, state)
     }
-    known.askedCount++
-    known.askedCost += cost
-    endSlices(known, nowMs)
-    const left = leftOf(known)
-    const isLow = left - cost < known.amount / 2 && nowMs >= known.asksAgainMs
-    if (isLow && known.askedCount > 1 && sliceMaxOf(this.size) > 0) {
-      this.#hungry.add(key)
-      this.#hurry()
+    state.checkCount++
+    state.requestedCost += cost
+    retireGrants(state, nowMs)
+    const remaining = remainingUnits(state)
+    const isLow = remaining - cost < state.lastGrantUnits / 2 && nowMs >= state.nextRequestMs
+    if (isLow && state.checkCount > 1 && grantUnitsMax(this.size) > 0) {
+      this.#urgentKeys.add(key)
+      this.#requestSync()
     }
-    return left >= cost || nowMs < known.refusedUntilMs
+    return remaining >= cost || nowMs < state.rejectUntilMs
   }
 
   waitMs(key: string, cost: number): number {
-    const known = this.#keys.get(key)!
-    if (leftOf(known) >= cost) return 0
+    const state = this.#keys.get(key)!
+    if (remainingUnits(state) >= cost) return 0
     if (cost > this.size) return Number.POSITIVE_INFINITY
     const nowMs = this.#environment.monotonicMs()
-    return Math.max(1, known.refusedUntilMs - nowMs, known.verdictMs + known.verdict.retryAfterMs - nowMs)
+    return Math.max(1, state.rejectUntilMs - nowMs, state.statusAtMs + state.status.retryAfterMs - nowMs)
   }
 
   charge(key: string, cost: number): null {
-    const known = this.#keys.get(key)!
-    let left = cost
-    for (const slice of known.slices) {
-      const part = Math.min(left, slice.left)
-      slice.left -= part
-      slice.used += part
-      left -= part
+    const state = this.#keys.get(key)!
+    let remaining = cost
+    for (const grant of state.grants) {
+      const part = Math.min(remaining, grant.remaining)
+      grant.remaining -= part
+      grant.used += part
+      remaining -= part
     }
     return null
   }
 
-  verdict(key: string, waitMs: number): Verdict {
-    const known = this.#keys.get(key)!
-    const passedMs = this.#environment.monotonicMs() - known.verdictMs
+  status(key: string, waitMs: number): LimitResult {
+    const state = this.#keys.get(key)!
+    const elapsedMs = this.#environment.monotonicMs() - state.statusAtMs
     return {
       allowed: waitMs === 0,
-      remaining: known.verdict.remaining + leftOf(known),
-      resetMs: Math.max(1, Math.ceil(known.verdict.resetMs - passedMs)),
+      remaining: state.status.remaining + remainingUnits(state),
+      resetMs: Math.max(1, Math.ceil(state.status.resetMs - elapsedMs)),
       retryAfterMs: Math.ceil(waitMs),
     }
   }
 
-  count(key: string, cost: number, verdict: Verdict): void {
-    const notable = notableOf(this.rule, this.size, verdict)
-    countCheck(this.#keys.get(key)!.tally, cost, verdict.allowed, notable)
+  recordCheck(key: string, cost: number, status: LimitResult): void {
+    const outcome = classifyCheck(this.rule, this.size, status)
+    addToCheckStats(this.#keys.get(key)!.stats, cost, status.allowed, outcome)
   }
 
-  reports(countMax: number): readonly KeyReport[] {
+  takeReports(countMax: number): readonly KeyUsageReport[] {
     const nowMs = this.#environment.monotonicMs()
-    const isBeat = nowMs - this.#toldMs >= syncMsOf(this.rule) / 2
-    const reports: KeyReport[] = []
-    for (const key of isBeat ? this.#keys.keys() : this.#hungry) {
+    const isReportDue = nowMs - this.#lastReportMs >= usageSyncIntervalMs(this.rule) / 2
+    const reports: KeyUsageReport[] = []
+    for (const key of isReportDue ? this.#keys.keys() : this.#urgentKeys) {
       if (reports.length === countMax) break
-      const known = this.#keys.get(key)
-      const report = known === undefined ? null : this.#report(key, known, nowMs)
+      const state = this.#keys.get(key)
+      const report = state === undefined ? null : this.#buildReport(key, state, nowMs)
       if (report !== null) reports.push(report)
     }
-    if (isBeat && reports.length < countMax) this.#toldMs = nowMs
-    this.#hungry.clear()
+    if (isReportDue && reports.length < countMax) this.#lastReportMs = nowMs
+    this.#urgentKeys.clear()
     for (const { key } of reports) {
-      // Whoever has been told of is the last in the next turn.
-      const known = this.#keys.get(key)!
+      // Move reported keys to the end, so that other keys go first next time.
+      const state = this.#keys.get(key)!
       this.#keys.delete(key)
-      this.#keys.set(key, known)
+      this.#keys.set(key, state)
     }
     return reports
   }
 
-  /** null: there is nothing to tell. A key of which nothing is known any more either is forgotten. */
-  #report(key: string, known: LeasedKey, nowMs: number): KeyReport | null {
-    endSlices(known, nowMs)
-    const { tally, over, askedCount, askedCost } = known
-    const syncMs = syncMsOf(this.rule)
-    const isRefused = nowMs < known.refusedUntilMs
-    const holds = leftOf(known)
-    const demand = Math.ceil((askedCost * syncMs) / Math.max(nowMs - known.toldMs, syncMs / 2))
-    const wants = askedCount > 1 && !isRefused ? Math.max(0, demand - holds) : 0
-    known.askedCount = askedCount > 1 ? 1 : 0
-    known.askedCost = 0
-    known.toldMs = nowMs
-    if (wants === 0 && over.length === 0 && tally.usedCost + tally.rejectedCost === 0) {
-      if (askedCount === 0 && holds === 0 && !isRefused) {
+  /**
+   * Returns a key's usage report, or null if there is nothing to report. Evicts the key if it is also idle.
+   */
+  #buildReport(key: string, state: LeasedKey, nowMs: number): KeyUsageReport | null {
+    retireGrants(state, nowMs)
+    const { stats, finishedGrants, checkCount, requestedCost } = state
+    const syncMs = usageSyncIntervalMs(this.rule)
+    const isExhausted = nowMs < state.rejectUntilMs
+    const heldUnits = remainingUnits(state)
+    const demand = Math.ceil((requestedCost * syncMs) / Math.max(nowMs - state.lastReportMs, syncMs / 2))
+    const requestedUnits = checkCount > 1 && !isExhausted ? Math.max(0, demand - heldUnits) : 0
+    state.checkCount = checkCount > 1 ? 1 : 0
+    state.requestedCost = 0
+    state.lastReportMs = nowMs
+    if (requestedUnits === 0 && finishedGrants.length === 0 && stats.usedCost + stats.rejectedCost === 0) {
+      if (checkCount === 0 && heldUnits === 0 && !isExhausted) {
         this.#keys.delete(key)
         this.#account.add(-KEY_BYTES - key.length)
       }
       return null
     }
-    known.tally = emptyTally()
-    known.over = []
-    return { mode: 'leased', limit: this.rule.name, key, tally, over, holds, wants }
+    state.stats = emptyCheckStats()
+    state.finishedGrants = []
+    return { mode: 'leased', limit: this.rule.name, key, stats, finishedGrants, heldUnits, requestedUnits }
   }
 
-  answered({ key }: KeyReport, answer: KeyAnswer, sentMs: number): void {
-    const known = this.#keys.get(key)
-    if (answer.mode !== 'leased' || known === undefined) return
-    const { slice, verdict } = answer
+  applySyncResult({ key }: KeyUsageReport, result: KeySyncResult, sentMs: number): void {
+    const state = this.#keys.get(key)
+    if (result.mode !== 'leased' || state === undefined) return
+    const { grant, status } = result
     const nowMs = this.#environment.monotonicMs()
-    const syncMs = syncMsOf(this.rule)
-    known.verdict = verdict
-    known.verdictMs = nowMs
-    if (slice !== null) {
-      // Counted from before it was given, so that it ends here before the leader's window does.
-      known.slices.push({ id: slice.id, left: slice.amount, used: 0, endsMs: sentMs + slice.lifeMs })
-      known.amount = slice.amount
-    } else known.asksAgainMs = nowMs + syncMs / 4
-    if (!verdict.allowed)
-      known.refusedUntilMs = nowMs + Math.min(syncMs, Math.max(syncMs / 4, verdict.retryAfterMs))
+    const syncMs = usageSyncIntervalMs(this.rule)
+    state.status = status
+    state.statusAtMs = nowMs
+    if (grant !== null) {
+      // Measure the TTL from when the request was sent, so that the grant expires before the leader's window
+      // ends.
+      state.grants.push({ id: grant.id, remaining: grant.amount, used: 0, expiresAtMs: sentMs + grant.ttlMs })
+      state.lastGrantUnits = grant.amount
+    } else state.nextRequestMs = nowMs + syncMs / 4
+    if (!status.allowed)
+      state.rejectUntilMs = nowMs + Math.min(syncMs, Math.max(syncMs / 4, status.retryAfterMs))
   }
 }
 
-const NOTHING_KNOWN: Verdict = { allowed: true, remaining: 0, resetMs: 0, retryAfterMs: 0 }
+const INITIAL_STATUS: LimitResult = { allowed: true, remaining: 0, resetMs: 0, retryAfterMs: 0 }
 
-function unknownKey(nowMs: number): LeasedKey {
+function createKeyState(nowMs: number): LeasedKey {
   return {
-    slices: [],
-    over: [],
-    tally: emptyTally(),
-    askedCount: 0,
-    askedCost: 0,
-    toldMs: nowMs,
-    amount: 0,
-    refusedUntilMs: 0,
-    asksAgainMs: 0,
-    verdict: NOTHING_KNOWN,
-    verdictMs: 0,
+    grants: [],
+    finishedGrants: [],
+    stats: emptyCheckStats(),
+    checkCount: 0,
+    requestedCost: 0,
+    lastReportMs: nowMs,
+    lastGrantUnits: 0,
+    rejectUntilMs: 0,
+    nextRequestMs: 0,
+    status: INITIAL_STATUS,
+    statusAtMs: 0,
   }
 }
 
-function leftOf({ slices }: LeasedKey): number {
-  return slices.reduce((sum, { left }) => sum + left, 0)
+function remainingUnits({ grants }: LeasedKey): number {
+  return grants.reduce((sum, { remaining }) => sum + remaining, 0)
 }
 
-/** Ends slices that are used up or too old. */
-function endSlices(known: LeasedKey, nowMs: number): void {
-  const isOver = ({ left, endsMs }: OwnSlice) => left === 0 || nowMs >= endsMs
-  if (!known.slices.some(isOver)) return
-  for (const { id, used } of known.slices.filter(isOver)) known.over.push({ id, used })
-  known.slices = known.slices.filter((slice) => !isOver(slice))
+/** Moves exhausted and expired grants to `finishedGrants`, for the next report. */
+function retireGrants(state: LeasedKey, nowMs: number): void {
+  const isFinished = ({ remaining, expiresAtMs }: LocalGrant) => remaining === 0 || nowMs >= expiresAtMs
+  if (!state.grants.some(isFinished)) return
+  for (const { id, used } of state.grants.filter(isFinished)) state.finishedGrants.push({ id, used })
+  state.grants = state.grants.filter((grant) => !isFinished(grant))
 }

@@ -1,12 +1,14 @@
-import { type RespCall, respError } from '../../../base/resp-command.ts'
-import { isText } from '../rule.ts'
+import { type RespCall, respError } from '../../api/resp-command.ts'
+import { isLimitKey } from '../rules/limit-rule.ts'
 
-export const KEY_FAULT = respError('ERR the rate limit key must be a UTF-8 string of at most 256 characters')
+export const INVALID_LIMIT_KEY_ERROR = respError(
+  'ERR the rate limit key must be a UTF-8 string of at most 256 characters',
+)
 
-/** The key that a client of Redis names; null: it can be none. */
-export function keyOf(call: RespCall, index: number): string | null {
+/** Returns the rate limit key in a RESP argument, or null if the key is too long or not valid UTF-8. */
+export function parseKeyArgument(call: RespCall, index: number): string | null {
   const key = call.text(index)
-  if (!isText(key)) return null
-  // Bytes that are no text would all be read as this character, and different keys as one.
+  if (!isLimitKey(key)) return null
+  // Invalid UTF-8 decodes to U+FFFD, which would make different keys collide.
   return key.includes('\ufffd') && !Buffer.from(key).equals(call.bytes(index)) ? null : key
 }

@@ -1,9 +1,9 @@
-import { type RespLine, type RespValue, respError } from '../../../base/resp-command.ts'
-import type { Refused } from '../../../machine/answers.ts'
-import { refusalText } from '../problem.ts'
+import type { Rejected } from '../../../state-machine/pending-requests.ts'
+import { type RespLine, type RespValue, respError } from '../../api/resp-command.ts'
+import { limiterUnavailableMessage } from '../http/problems.ts'
 
-/** How a key stands after a check. */
-interface Standing {
+/** The state of a key's quota after a check. */
+interface QuotaStatus {
   readonly allowed: boolean
   readonly limit: number
   readonly remaining: number
@@ -12,20 +12,24 @@ interface Standing {
 }
 
 /**
- * A standing in the form of redis-cell: 0 if it may pass, else 1; the limit; what is left of it; seconds until the same may pass, -1 where
- * it was allowed or never will be; seconds until the limit is reset.
+ * Builds a reply in redis-cell's format, an array of five integers:
+ * - 0 if allowed, otherwise 1
+ * - the limit
+ * - the remaining units
+ * - seconds until a retry can succeed, or -1 if the check was allowed or never can be
+ * - seconds until the limit resets
  */
-export function limitReply({ allowed, limit, remaining, retryAfterMs, resetMs }: Standing): RespValue {
-  const retryAfter = allowed || retryAfterMs === Number.POSITIVE_INFINITY ? -1 : secondsOf(retryAfterMs)
-  return [allowed ? 0 : 1, limit, remaining, retryAfter, secondsOf(resetMs)]
+export function limitReply({ allowed, limit, remaining, retryAfterMs, resetMs }: QuotaStatus): RespValue {
+  const retryAfter = allowed || retryAfterMs === Number.POSITIVE_INFINITY ? -1 : ceilSeconds(retryAfterMs)
+  return [allowed ? 0 : 1, limit, remaining, retryAfter, ceilSeconds(resetMs)]
 }
 
-/** Whole seconds, rounded up: whoever comes then does not come too early. */
-function secondsOf(ms: number): number {
+/** Converts to seconds, rounding up so that clients do not retry too early. */
+function ceilSeconds(ms: number): number {
   return Math.ceil(ms / 1000)
 }
 
-/** The error where the limiter could not be asked. */
-export function refusalError(refused: Refused): RespLine {
-  return respError(`TRYAGAIN ${refusalText(refused)}`)
+/** Builds the TRYAGAIN error that Redis clients receive when the rate limiter is unavailable. */
+export function limiterUnavailableError(rejected: Rejected): RespLine {
+  return respError(`TRYAGAIN ${limiterUnavailableMessage(rejected)}`)
 }

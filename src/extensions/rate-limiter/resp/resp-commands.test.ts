@@ -1,24 +1,24 @@
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/memory-broker.ts'
-import { rateLimiter } from '../system.ts'
+import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { rateLimiterService } from '../service.ts'
 
 const LISTENERS = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }
 
 let broker: MemoryBroker
 let redis: Redis
 beforeAll(async () => {
-  broker = await MemoryBroker.start(LISTENERS, { systems: [rateLimiter.another()] })
+  broker = await MemoryBroker.start(LISTENERS, { services: [rateLimiterService.clone()] })
   redis = new Redis({ host: '127.0.0.1', port: broker.broker.resp!.port, retryStrategy: () => null })
-  await limit('login', { limit: 3, window: '1h' })
-  await limit('per-address?domain=edge', { limit: 1, window: '1h' })
+  await createLimit('login', { limit: 3, window: '1h' })
+  await createLimit('per-address?domain=edge', { limit: 1, window: '1h' })
 })
 afterAll(async () => {
   redis.disconnect()
   await broker.stop()
 })
 
-async function limit(path: string, rule: object): Promise<void> {
+async function createLimit(path: string, rule: object): Promise<void> {
   const headers = { 'content-type': 'application/json' }
   const request = { method: 'PUT', headers, body: JSON.stringify(rule) }
   expect((await fetch(`${broker.httpUrl}/v1/limits/${path}`, request)).status).toBe(201)
@@ -27,7 +27,7 @@ async function limit(path: string, rule: object): Promise<void> {
 describe('CL.THROTTLE', () => {
   const throttle = (...args: (string | number)[]) => redis.call('CL.THROTTLE', ...args)
 
-  it('answers as redis-cell does, field by field', async () => {
+  it('returns the same fields as redis-cell', async () => {
     expect(await throttle('ann', 2, 1, 3600)).toEqual([0, 3, 2, -1, 3600])
     expect(await throttle('ann', 2, 1, 3600, 2)).toEqual([0, 3, 0, -1, 10_800])
     expect(await throttle('ann', 2, 1, 3600)).toEqual([1, 3, 0, 3600, 10_800])
@@ -35,27 +35,27 @@ describe('CL.THROTTLE', () => {
     expect(await throttle('bob', 2, 1, 3600, 0)).toEqual([0, 3, 3, -1, 0])
   })
 
-  it('counts a key on where its limit is changed, and is not changed by others', async () => {
+  it("keeps a key's usage when its limit changes, independently of other keys", async () => {
     expect(await throttle('eve', 9, 1, 3600, 10)).toEqual([0, 10, 0, -1, 36_000])
     expect(await throttle('small', 0, 1, 1)).toEqual([0, 1, 0, -1, 1])
     expect(await throttle('eve', 19, 1, 3600, 0)).toEqual([0, 20, 10, -1, 36_000])
   })
 
-  it('lets pass what its limit says, however many ask at a time', async () => {
+  it('enforces the limit exactly for pipelined requests', async () => {
     const pipeline = redis.pipeline()
     for (let count = 0; count < 2_500; count++) pipeline.call('CL.THROTTLE', 'many', 1_499, 1, 3600)
-    const answers = (await pipeline.exec())!.map(([, answer]) => (answer as number[])[0])
-    expect(answers).toEqual(answers.map((_, index) => (index < 1_500 ? 0 : 1)))
+    const responses = (await pipeline.exec())!.map(([, response]) => (response as number[])[0])
+    expect(responses).toEqual(responses.map((_, index) => (index < 1_500 ? 0 : 1)))
   })
 
-  it('takes no keys that are no text, of which many would be one', async () => {
+  it('rejects non-UTF-8 keys, which would collide after decoding', async () => {
     const address = Buffer.of(0xc0, 0xa8, 0xff, 0xfe)
     await expect(redis.call('CL.THROTTLE', address, 1, 1, 1)).rejects.toThrow('a UTF-8 string')
     await expect(redis.call('LIMIT.CHECK', 'login', address)).rejects.toThrow('a UTF-8 string')
     expect(await throttle('\ufffd', 0, 1, 3600)).toEqual([0, 1, 0, -1, 3600])
   })
 
-  it('is there for a client that has a password for nothing', async () => {
+  it('serves a client that sends a password when none is required', async () => {
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
     const { port } = broker.broker.resp!
     const other = new Redis({ host: '127.0.0.1', port, password: 'secret', retryStrategy: () => null })
@@ -72,13 +72,13 @@ describe('CL.THROTTLE', () => {
     ['ann', 1, 1, 'x'],
     ['ann', 1, 1, 1, 1e9],
     ['ann', 1, 1, 367 * 86_400],
-  ])('refuses numbers that are no limit: %j %j %j %j', async (...args) => {
+  ])('rejects invalid numeric arguments: %j %j %j %j', async (...args) => {
     await expect(throttle(...args)).rejects.toThrow(
       /^ERR CL\.THROTTLE max_burst and quantity must be integers/,
     )
   })
 
-  it('refuses a key that is too long', async () => {
+  it('rejects a key that is too long', async () => {
     await expect(throttle('k'.repeat(257), 1, 1, 1)).rejects.toThrow('at most 256 characters')
   })
 })
@@ -86,19 +86,19 @@ describe('CL.THROTTLE', () => {
 describe('LIMIT.CHECK', () => {
   const check = (...args: (string | number)[]) => redis.call('LIMIT.CHECK', ...args)
 
-  it('asks a limit of the broker, and answers in the same form', async () => {
+  it('checks a stored limit and responds in the CL.THROTTLE format', async () => {
     expect(await check('login', 'ann')).toEqual([0, 3, 2, -1, 1200])
     expect(await check('login', 'ann', 2)).toEqual([0, 3, 0, -1, 1200])
     expect(await check('login', 'ann')).toEqual([1, 3, 0, 1200, 1200])
     expect(await check('edge/per-address', '10.0.0.1')).toEqual([0, 1, 0, -1, 3600])
   })
 
-  it('answers many that come at a time, each for itself', async () => {
+  it('responds to each pipelined check independently', async () => {
     const pipeline = redis.pipeline()
     for (const name of ['login', 'none', 'login', 'edge/per-address', 'login', 'login'])
       pipeline.call('LIMIT.CHECK', name, 'many')
-    const answers = (await pipeline.exec())!.map(([error, answer]) => error?.message ?? answer)
-    expect(answers).toEqual([
+    const responses = (await pipeline.exec())!.map(([error, response]) => error?.message ?? response)
+    expect(responses).toEqual([
       [0, 3, 2, -1, 1200],
       'ERR rate limit none does not exist',
       [0, 3, 1, -1, 1200],
@@ -108,7 +108,7 @@ describe('LIMIT.CHECK', () => {
     ])
   })
 
-  it('refuses what can be no name, key or cost', async () => {
+  it('rejects an invalid name, key or cost', async () => {
     await expect(check('a/b/c', 'ann')).rejects.toThrow(
       /^ERR invalid rate limit name: use name or domain\/name, where each part must have/,
     )

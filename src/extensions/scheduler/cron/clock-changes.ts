@@ -1,49 +1,62 @@
 import type { TimeZone } from '../../../base/time-zone.ts'
 import { nextRun } from './next-run.ts'
-import type { Schedule } from './schedule.ts'
+import type { ParsedSchedule } from './parsed-schedule.ts'
 
-/** A change of a zone's clocks. What they showed is a number too: that of the second since 1970 in which UTC's show it. */
+/**
+ * A change of a time zone's UTC offset, such as a daylight saving transition. Local times are encoded as Unix
+ * seconds, as if they were UTC.
+ */
 export interface ClockChange {
   readonly atS: number
-  /** The time that they would have shown. */
+  /** The local time of the change under the old offset. */
   readonly fromWallS: number
-  /** The time that they showed instead: later, and the times in between were left out, or earlier, and those came twice. */
+  /**
+   * The local time of the change under the new offset. The times in between are skipped if it is after
+   * `fromWallS`, and otherwise repeat.
+   */
   readonly toWallS: number
 }
 
-/** The changes of clocks after `afterMs` and up to `lastMs`. */
+/** Returns the changes of a zone's UTC offset after `afterMs`, up to and including `lastMs`. */
 export function clockChanges(zone: TimeZone, afterMs: number, lastMs: number): ClockChange[] {
-  const found: ClockChange[] = []
+  const changes: ClockChange[] = []
   const lastS = Math.floor(lastMs / 1_000)
-  let stretch = zone.stretchAt(Math.floor(afterMs / 1_000))
-  while (stretch.endS <= lastS) {
-    stretch = zone.stretchAt(stretch.endS)
-    const { startS: atS, offsetBeforeS, offsetS } = stretch
-    if (offsetS !== offsetBeforeS) found.push({ atS, fromWallS: atS + offsetBeforeS, toWallS: atS + offsetS })
+  let period = zone.periodAt(Math.floor(afterMs / 1_000))
+  while (period.endS <= lastS) {
+    period = zone.periodAt(period.endS)
+    const { startS: atS, offsetBeforeS, offsetS } = period
+    if (offsetS !== offsetBeforeS)
+      changes.push({ atS, fromWallS: atS + offsetBeforeS, toWallS: atS + offsetS })
   }
-  return found
+  return changes
 }
 
-/** The times of a schedule's pattern that a change left out, or had come twice: as the clocks show them, in seconds. */
-export function touchedTimes({ timetable }: Schedule, { fromWallS, toWallS }: ClockChange): number[] {
+/**
+ * Returns the local times, in seconds, that match a schedule's cron pattern and that a clock change skips or
+ * repeats.
+ */
+export function affectedLocalTimes(
+  { timetable }: ParsedSchedule,
+  { fromWallS, toWallS }: ClockChange,
+): number[] {
   if (timetable.kind !== 'cron') return []
-  const found: number[] = []
+  const times: number[] = []
   const endS = Math.max(fromWallS, toWallS)
-  let next = timetable.pattern.nextWall(Math.min(fromWallS, toWallS))
+  let next = timetable.pattern.nextLocalTime(Math.min(fromWallS, toWallS))
   while (next !== null && next < endS) {
-    found.push(next)
-    next = timetable.pattern.nextWall(next + 1)
+    times.push(next)
+    next = timetable.pattern.nextLocalTime(next + 1)
   }
-  return found
+  return times
 }
 
-/** The runs from `fromMs` on and before `untilMs`. */
-export function runsBetween(schedule: Schedule, fromMs: number, untilMs: number): number[] {
-  const found: number[] = []
+/** Returns the scheduled times from `fromMs` up to but excluding `untilMs`. */
+export function runsBetween(schedule: ParsedSchedule, fromMs: number, untilMs: number): number[] {
+  const times: number[] = []
   let next = nextRun(schedule, fromMs - 1)
   while (next !== null && next < untilMs) {
-    found.push(next)
+    times.push(next)
     next = nextRun(schedule, next)
   }
-  return found
+  return times
 }

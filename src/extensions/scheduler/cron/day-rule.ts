@@ -1,100 +1,109 @@
-import type { FieldReader, Part } from './field.ts'
-import { DAY } from './field-kind.ts'
+import type { CronFieldParser, CronToken } from './field-parser.ts'
+import { DAY_FIELD } from './field-specs.ts'
 
-/** The last days of months, before which a pattern can begin to count. */
-const BEFORE_LAST_MAX = 30
-const WEEK = 7
+/** The largest `n` in the cron day syntax `L-n`, which means `n` days before the last day of the month. */
+const LAST_DAY_OFFSET_MAX = 30
+const DAYS_PER_WEEK = 7
 
 /**
- * The days that a pattern allows, for all months there can be: a month is told by its length and the weekday of its first. A set of days
- * is a number whose lowest bit is the first.
+ * The days that a cron pattern matches, precomputed for every month length and starting weekday. Days are
+ * stored as a bitmask in which bit 0 is the first day of the month.
  */
 export class DayRule {
-  readonly #daysOfMonths = new Int32Array(4 * WEEK)
+  readonly #masks = new Int32Array(4 * DAYS_PER_WEEK)
 
-  private constructor(daysOf: (length: number, firstWeekday: number) => number) {
+  private constructor(dayMask: (length: number, firstWeekday: number) => number) {
     for (let length = 28; length <= 31; length++)
-      for (let weekday = 0; weekday < WEEK; weekday++)
-        this.#daysOfMonths[(length - 28) * WEEK + weekday] = daysOf(length, weekday)
-  }
-
-  /** The days of a month with that length, whose first is that weekday (0: Sunday). */
-  daysOf(length: number, firstWeekday: number): number {
-    return this.#daysOfMonths[(length - 28) * WEEK + firstWeekday]!
-  }
-
-  isSameAs(other: DayRule): boolean {
-    return this.#daysOfMonths.every((days, index) => days === other.#daysOfMonths[index])
+      for (let weekday = 0; weekday < DAYS_PER_WEEK; weekday++)
+        this.#masks[(length - 28) * DAYS_PER_WEEK + weekday] = dayMask(length, weekday)
   }
 
   /**
-   * Of the fields for the day of the month and of the week. If both are restricted, a day needs to match only one of them, unless
-   * the weekdays start with `+`.
+   * Returns the bitmask of matching days for a month that has `length` days and starts on `firstWeekday` (0
+   * is Sunday).
    */
-  static read(reader: FieldReader, day: Part, weekday: Part): DayRule {
-    const asksForBoth = reader.dialect.name === 'millrace' && weekday.text.startsWith('+')
-    const weekdays = asksForBoth ? { text: weekday.text.slice(1), position: weekday.position + 1 } : weekday
-    const ofMonth = daysOfMonth(reader, day)
-    const ofWeek = daysOfWeek(reader, weekdays)
-    const { anyDay } = reader.dialect
-    const isEither = !asksForBoth && !anyDay.test(day.text) && !anyDay.test(weekdays.text)
+  dayMask(length: number, firstWeekday: number): number {
+    return this.#masks[(length - 28) * DAYS_PER_WEEK + firstWeekday]!
+  }
+
+  equals(other: DayRule): boolean {
+    return this.#masks.every((days, index) => days === other.#masks[index])
+  }
+
+  /**
+   * Parses the day-of-month and day-of-week fields. If both are restricted, a day needs to match only one,
+   * unless the weekdays start with `+`.
+   */
+  static parse(parser: CronFieldParser, day: CronToken, weekday: CronToken): DayRule {
+    const requiresBoth = parser.dialect.name === 'millrace' && weekday.text.startsWith('+')
+    const weekdays = requiresBoth ? { text: weekday.text.slice(1), position: weekday.position + 1 } : weekday
+    const monthMask = parseDaysOfMonth(parser, day)
+    const weekMask = parseDaysOfWeek(parser, weekdays)
+    const { anyDay } = parser.dialect
+    const isEither = !requiresBoth && !anyDay.test(day.text) && !anyDay.test(weekdays.text)
     return new DayRule((length, first) => {
-      const [month, week] = [ofMonth(length, first), ofWeek(length, first)]
+      const [month, week] = [monthMask(length, first), weekMask(length, first)]
       return isEither ? month | week : month & week
     })
   }
 }
 
-type DaysOf = (length: number, firstWeekday: number) => number
+type DayMaskFunction = (length: number, firstWeekday: number) => number
 
-/** Numbers, and `L` (the last), `L-3` (three before it), `15W` (the working day next to the 15th), `LW` (the last working day), `L-3W`. */
-function daysOfMonth(reader: FieldReader, field: Part): DaysOf {
-  const plain: Part[] = []
-  const special: DaysOf[] = []
-  for (const item of reader.itemsOf(field)) {
+/**
+ * Parses the day-of-month field: numbers, `L` (last day), `L-3` (three days earlier), `15W` (workday nearest
+ * the 15th), `LW` (last workday) and `L-3W`.
+ */
+function parseDaysOfMonth(parser: CronFieldParser, field: CronToken): DayMaskFunction {
+  const plain: CronToken[] = []
+  const special: DayMaskFunction[] = []
+  for (const item of parser.splitItems(field)) {
     const beforeLast = /^L(?:-(\d{1,2}))?(W)?$/.exec(item.text)
     const nearest = /^(\d{1,2})W$/.exec(item.text)
     if (beforeLast !== null) {
       const before = Number(beforeLast[1] ?? 0)
-      if (before > BEFORE_LAST_MAX)
-        reader.fault(
+      if (before > LAST_DAY_OFFSET_MAX)
+        parser.addError(
           item.position,
-          `cron day L-${before} is out of range: the offset from the last day of the month must be at most ${BEFORE_LAST_MAX}`,
+          `cron day L-${before} is out of range: the offset from the last day of the month must be at most ${LAST_DAY_OFFSET_MAX}`,
         )
       special.push((length, first) => {
         if (before >= length) return 0
         return beforeLast[2] === undefined
           ? 1 << (length - before - 1)
-          : workingDay(length - before, length, first)
+          : nearestWorkdayMask(length - before, length, first)
       })
     } else if (nearest !== null) {
-      const day = reader.valueOf(DAY, { ...item, text: nearest[1]! })
-      special.push((length, first) => workingDay(day, length, first))
+      const day = parser.parseValue(DAY_FIELD, { ...item, text: nearest[1]! })
+      special.push((length, first) => nearestWorkdayMask(day, length, first))
     } else plain.push(item)
   }
   let days = 0
-  for (const day of reader.valuesOfItems(DAY, plain)) days |= 1 << (day - 1)
+  for (const day of parser.parseItems(DAY_FIELD, plain)) days |= 1 << (day - 1)
   return (length, first) =>
-    special.reduce((all, daysOf) => all | daysOf(length, first), days & ((2 ** length - 1) | 0))
+    special.reduce((mask, dayMask) => mask | dayMask(length, first), days & ((2 ** length - 1) | 0))
 }
 
-/** The day from Monday to Friday that is next to `day` and in the same month. None where the month has no such day. */
-function workingDay(day: number, length: number, firstWeekday: number): number {
+/**
+ * Returns the bit of the workday (Monday to Friday) nearest to `day` in the same month, or 0 if the month is
+ * shorter than `day`.
+ */
+function nearestWorkdayMask(day: number, length: number, firstWeekday: number): number {
   if (!(day <= length)) return 0
-  const weekday = (firstWeekday + day - 1) % WEEK
+  const weekday = (firstWeekday + day - 1) % DAYS_PER_WEEK
   const forSaturday = day === 1 ? 3 : day - 1
   const forSunday = day === length ? day - 2 : day + 1
   const working = weekday === 6 ? forSaturday : weekday === 0 ? forSunday : day
   return 1 << (working - 1)
 }
 
-/** Weekdays, and `MON#2` (the second Monday), `FRIL` or `FRI#L` (the last Friday). */
-function daysOfWeek(reader: FieldReader, field: Part): DaysOf {
-  const plain: Part[] = []
-  const special: DaysOf[] = []
-  const { name, weekday: kind } = reader.dialect
+/** Parses the day-of-week field: weekdays, `MON#2` (second Monday), and `FRIL` or `FRI#L` (last Friday). */
+function parseDaysOfWeek(parser: CronFieldParser, field: CronToken): DayMaskFunction {
+  const plain: CronToken[] = []
+  const special: DayMaskFunction[] = []
+  const { name, weekday: kind } = parser.dialect
   // In Quartz, L alone is the last day of the week.
-  const items = reader.itemsOf(name === 'quartz' && field.text === 'L' ? { ...field, text: 'SAT' } : field)
+  const items = parser.splitItems(name === 'quartz' && field.text === 'L' ? { ...field, text: 'SAT' } : field)
   for (const item of items) {
     const [, named, ordinal = 'L'] = /^(.*?)(?:#(.*)|L)$/.exec(item.text) ?? []
     if (named === undefined) {
@@ -102,32 +111,33 @@ function daysOfWeek(reader: FieldReader, field: Part): DaysOf {
       continue
     }
     if (name === 'quartz' && items.length > 1)
-      reader.fault(item.position, 'the quartz cron dialect does not support L or # in a list of weekdays')
+      parser.addError(item.position, 'the quartz cron dialect does not support L or # in a list of weekdays')
     if (named === '')
-      reader.fault(
+      parser.addError(
         item.position,
         'the day of the week is missing before L or #: for example, FRIL is the last Friday of the month',
       )
-    const weekday = (reader.valueOf(kind, { ...item, text: named }) - kind.first) % WEEK
+    const weekday = (parser.parseValue(kind, { ...item, text: named }) - kind.first) % DAYS_PER_WEEK
     const isLast = ordinal === 'L'
     if (!isLast && !/^[1-5]$/.test(ordinal))
-      reader.fault(
+      parser.addError(
         item.position + named.length + 1,
         `cron weekday ${named}# must be followed by 1 to 5, or L for the last in the month, got ${ordinal || 'nothing'}`,
       )
     special.push((length, first) => {
-      const firstDay = (weekday - first + WEEK) % WEEK
+      const firstDay = (weekday - first + DAYS_PER_WEEK) % DAYS_PER_WEEK
       const day = isLast
-        ? firstDay + WEEK * Math.floor((length - 1 - firstDay) / WEEK)
-        : firstDay + WEEK * (Number(ordinal) - 1)
+        ? firstDay + DAYS_PER_WEEK * Math.floor((length - 1 - firstDay) / DAYS_PER_WEEK)
+        : firstDay + DAYS_PER_WEEK * (Number(ordinal) - 1)
       return day < length ? 1 << day : 0
     })
   }
   let weekdays = 0
-  for (const weekday of reader.valuesOfItems(kind, plain)) weekdays |= 1 << ((weekday - kind.first) % WEEK)
+  for (const weekday of parser.parseItems(kind, plain))
+    weekdays |= 1 << ((weekday - kind.first) % DAYS_PER_WEEK)
   return (length, first) => {
     let days = 0
-    for (let day = 0; day < length; day++) days |= ((weekdays >> ((first + day) % WEEK)) & 1) << day
-    return special.reduce((all, daysOf) => all | daysOf(length, first), days)
+    for (let day = 0; day < length; day++) days |= ((weekdays >> ((first + day) % DAYS_PER_WEEK)) & 1) << day
+    return special.reduce((mask, dayMask) => mask | dayMask(length, first), days)
   }
 }

@@ -1,27 +1,27 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { type Definition, nextRuns, readDefinition, timetableOf } from '../definition.ts'
-import { Timetables } from '../timetables.ts'
+import { nextRuns, parseStoredSchedule, type ScheduleDefinition, validateSchedule } from '../definition.ts'
+import { ParsedScheduleCache } from '../state/schedules/parsed-schedule-cache.ts'
 import type { DialectName } from './dialect.ts'
 import { parseSchedule, type ScheduleSettings } from './parse-schedule.ts'
-import { ScheduleFault } from './schedule-fault.ts'
-import { Zones } from './zones.ts'
+import { ScheduleError } from './schedule-error.ts'
+import { TimeZoneCache } from './time-zone-cache.ts'
 
 /**
- * Lines of `pattern | zone | start | the next runs in UTC`, captured from the parser of Debian's cron 3.0pl1-162, from `ParseStandard` of
- * robfig/cron 3.0.1, and from `CronExpression` of Quartz 2.5.2.
+ * Lines of `pattern | zone | start | the next runs in UTC`, captured from the parser of Debian's cron
+ * 3.0pl1-162, from `ParseStandard` of robfig/cron 3.0.1, and from `CronExpression` of Quartz 2.5.2.
  */
 const REFERENCES = JSON.parse(
   readFileSync(new URL('./dialect-references.json', import.meta.url), 'utf8'),
 ) as Record<DialectName, readonly string[]>
 
-const zones = new Zones()
+const zones = new TimeZoneCache()
 const textOf = (ms: number) => new Date(ms).toISOString().replace(/(:00)?\.000Z/, '')
 
 function runsOf(line: string, dialect?: DialectName): string {
   const [pattern, zone, start] = line.split(' | ') as [string, string, string]
   const schedule = parseSchedule(pattern, { name: 'job', dialect, zone }, zones)
-  if (schedule instanceof ScheduleFault) return 'rejected'
+  if (schedule instanceof ScheduleError) return 'rejected'
   return nextRuns(schedule, Date.parse(`${start}Z`), 5)
     .map(textOf)
     .join(' ')
@@ -29,7 +29,7 @@ function runsOf(line: string, dialect?: DialectName): string {
 
 function errorOf(pattern: string, settings: ScheduleSettings = {}): string | undefined {
   const result = parseSchedule(pattern, settings, zones)
-  return result instanceof ScheduleFault ? result.message : undefined
+  return result instanceof ScheduleError ? result.message : undefined
 }
 
 describe.each(['unix', 'kubernetes', 'quartz'] as const)('a pattern for %s', (dialect) => {
@@ -37,7 +37,7 @@ describe.each(['unix', 'kubernetes', 'quartz'] as const)('a pattern for %s', (di
     expect(runsOf(line, dialect)).toBe(line.split(' | ')[3])
   })
 
-  it('never gets another meaning if the dialect is omitted', () => {
+  it('is either rejected or interpreted identically if the dialect is omitted', () => {
     for (const line of REFERENCES[dialect].filter((one) => /UTC.*\d$/.test(one)))
       expect(['rejected', line.split(' | ')[3]], line).toContain(runsOf(line))
   })
@@ -55,17 +55,17 @@ it.each<[string, ScheduleSettings, string]>([
   expect(errorOf(pattern, settings)).toContain(fix)
 })
 
-it('schedules with one pattern and different dialects do not share their times', () => {
-  const timetables = new Timetables()
+it('schedules with the same pattern but different dialects do not share a timetable', () => {
+  const timetables = new ParsedScheduleCache()
   const firstRunOf = (dialect: DialectName) => {
-    const definition: Definition = { pattern: '0 0 9 ? * 2', dialect, target: { topic: 'jobs' } }
-    return nextRuns(timetables.of({ id: 'a', definition, endMs: null }), Date.UTC(2027, 0), 1).map(textOf)
+    const definition: ScheduleDefinition = { pattern: '0 0 9 ? * 2', dialect, target: { topic: 'jobs' } }
+    return nextRuns(timetables.get({ id: 'a', definition, endMs: null }), Date.UTC(2027, 0), 1).map(textOf)
   }
   expect([firstRunOf('quartz'), firstRunOf('millrace')]).toEqual([['2027-01-04T09:00'], ['2027-01-05T09:00']])
 })
 
 it('a stored pattern that is ambiguous keeps running', () => {
-  const definition: Definition = { pattern: '0 0 9 ? * 2', target: { topic: 'jobs' } }
-  expect(readDefinition('a', definition, zones)).toBeInstanceOf(ScheduleFault)
-  expect(timetableOf({ id: 'a', definition, endMs: null }, zones).timetable.kind).toBe('cron')
+  const definition: ScheduleDefinition = { pattern: '0 0 9 ? * 2', target: { topic: 'jobs' } }
+  expect(validateSchedule('a', definition, zones)).toBeInstanceOf(ScheduleError)
+  expect(parseStoredSchedule({ id: 'a', definition, endMs: null }, zones).timetable.kind).toBe('cron')
 })

@@ -1,37 +1,44 @@
-import { type FieldKind, WEEKDAY } from './field-kind.ts'
+import { type CronFieldSpec, WEEKDAY_FIELD } from './field-specs.ts'
 
 /**
- * The cron syntaxes that a pattern can be written in (ADR 51). `unix` follows Vixie cron as Debian ships it, `kubernetes` follows
- * robfig/cron 3, and `quartz` follows Quartz 2.5. `millrace` is standard cron with the common extensions.
+ * The cron syntaxes that a pattern can be written in (ADR 51). `unix` follows Vixie cron as Debian ships it,
+ * `kubernetes` follows robfig/cron 3, and `quartz` follows Quartz 2.5. `millrace` is standard cron with the
+ * common extensions.
  */
 export const DIALECT_NAMES = ['millrace', 'unix', 'kubernetes', 'quartz'] as const
 export type DialectName = (typeof DIALECT_NAMES)[number]
 
 /** The points in which cron implementations differ. */
-export interface Dialect {
+export interface CronDialect {
   readonly name: DialectName
   readonly fieldCounts: readonly number[]
-  /** The fields, for error messages. */
+  /** A description of the expected cron fields, for error messages. */
   readonly fieldsText: string
-  readonly weekday: FieldKind
+  readonly weekday: CronFieldSpec
   /** The default handling of daylight saving time. */
   readonly dst: 'vixie' | 'literal' | 'quartz'
-  /** Matches syntax that the parser knows but this dialect lacks, in one item of a list. */
+  /** Matches a list item with syntax that the parser accepts but this dialect does not support. */
   readonly unsupported: RegExp | null
-  /** Matches a day field that counts as unrestricted. If neither does, a day needs to match only one of the two. */
+  /**
+   * Matches a day field that counts as unrestricted. If neither does, a day needs to match only one of the
+   * two.
+   */
   readonly anyDay: RegExp
-  /** Matches a minute or hour field that makes the pattern an interval, for the `vixie` mode of daylight saving time. */
+  /**
+   * Matches a minute or hour field that makes the pattern an interval, for the `vixie` mode of daylight
+   * saving time.
+   */
   readonly interval: RegExp
 }
 
 const FIVE_FIELDS = { fieldCounts: [5], fieldsText: '5 fields (minute, hour, day, month, weekday)' }
 
-export const DIALECTS: Readonly<Record<DialectName, Dialect>> = {
+export const DIALECTS: Readonly<Record<DialectName, CronDialect>> = {
   millrace: {
     name: 'millrace',
     fieldCounts: [5, 6, 7],
     fieldsText: `${FIVE_FIELDS.fieldsText}, 6 with leading seconds, or 7 with a trailing year`,
-    weekday: WEEKDAY,
+    weekday: WEEKDAY_FIELD,
     dst: 'vixie',
     unsupported: null,
     anyDay: /[*?]/,
@@ -40,7 +47,7 @@ export const DIALECTS: Readonly<Record<DialectName, Dialect>> = {
   unix: {
     name: 'unix',
     ...FIVE_FIELDS,
-    weekday: WEEKDAY,
+    weekday: WEEKDAY_FIELD,
     dst: 'vixie',
     unsupported: /^H|[?~#+]|^L|W$|(?<!JU)L$|^\w+\//,
     anyDay: /^\*/,
@@ -49,7 +56,7 @@ export const DIALECTS: Readonly<Record<DialectName, Dialect>> = {
   kubernetes: {
     name: 'kubernetes',
     ...FIVE_FIELDS,
-    weekday: { ...WEEKDAY, last: 6 },
+    weekday: { ...WEEKDAY_FIELD, last: 6 },
     dst: 'literal',
     unsupported: /^H|[~#+]|^L|W$|(?<!JU)L$/,
     anyDay: /(?:^|,)[*?](?:\/0*1)?(?:,|$)/,
@@ -59,7 +66,7 @@ export const DIALECTS: Readonly<Record<DialectName, Dialect>> = {
     name: 'quartz',
     fieldCounts: [6, 7],
     fieldsText: '6 fields (second, minute, hour, day, month, weekday), or 7 with a trailing year',
-    weekday: { ...WEEKDAY, first: 1, last: 7 },
+    weekday: { ...WEEKDAY_FIELD, first: 1, last: 7 },
     dst: 'quartz',
     unsupported: /^H|[~+]|#L|\?.|\d-[A-Z]|[A-Z]{3}-\d/,
     anyDay: /\?/,

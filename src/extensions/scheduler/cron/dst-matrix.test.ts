@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest'
 import { nextRun } from './next-run.ts'
 import { parseSchedule } from './parse-schedule.ts'
-import type { DstMode } from './schedule.ts'
-import { ScheduleFault } from './schedule-fault.ts'
-import { Zones } from './zones.ts'
+import type { DstMode } from './parsed-schedule.ts'
+import { ScheduleError } from './schedule-error.ts'
+import { TimeZoneCache } from './time-zone-cache.ts'
 
 const HOUR_MS = 3_600_000
-const zones = new Zones()
+const zones = new TimeZoneCache()
 
-/** The times, in hours and minutes of UTC, at which a pattern runs from one hour of UTC on and before another. */
+/** Returns a pattern's run times as UTC `HH:MM`, for `hours` hours starting at `from`. */
 function runsOf(pattern: string, zone: string, dst: DstMode, from: string, hours: number): string[] {
   const schedule = parseSchedule(pattern, { zone, dst }, zones)
-  if (schedule instanceof ScheduleFault) throw new Error(schedule.message)
+  if (schedule instanceof ScheduleError) throw new Error(schedule.message)
   const fromMs = Date.parse(`${from}:00Z`)
   const found: string[] = []
   for (
@@ -23,9 +23,9 @@ function runsOf(pattern: string, zone: string, dst: DstMode, from: string, hours
   return found
 }
 
-/** In New York 02:00 to 03:00 is left out at 07:00Z. */
+/** New York skips 02:00 to 03:00 at 07:00Z. */
 const FORWARD = ['America/New_York', '2026-03-08T05:00', 4] as const
-/** In New York 01:00 to 02:00 comes at 05:00Z, and again at 06:00Z. */
+/** New York repeats 01:00 to 02:00, starting at 05:00Z and again at 06:00Z. */
 const BACK = ['America/New_York', '2026-11-01T05:00', 3] as const
 const CAIRO = ['Africa/Cairo', '2026-04-23T20:00', 4] as const
 const LORD_HOWE_FORWARD = ['Australia/Lord_Howe', '2026-10-03T15:00', 1] as const
@@ -43,18 +43,18 @@ const halves = (hours: string) =>
     .flatMap((hour) => [`${hour}:00`, `${hour}:30`])
     .join(' ')
 
-describe('when clocks change', () => {
+describe('daylight saving transitions', () => {
   it.each([
-    ['a time that is left out', '30 2 * * *', FORWARD, '07:00', '', ''],
-    ['each half hour, put forward', '*/30 * * * *', FORWARD, ...same(halves('05 06 07 08'))],
-    ['a range of hours', '0 2-4 * * *', FORWARD, '07:00 08:00', '07:00 08:00', '07:00 08:00'],
-    ['several that are left out', '*/1 2 * * *', FORWARD, '', '', ''],
-    ['several times of day that are left out', '5,10 2 * * *', FORWARD, '07:00', '', ''],
-    ['each second hour', '0 */2 * * *', FORWARD, ...same('05:00 08:00')],
-    ['a time that comes twice', '30 1 * * *', BACK, '05:30', '05:30', '05:30 06:30'],
-    ['each hour, put back', '0 * * * *', BACK, '05:00 06:00 07:00', '05:00 07:00', '05:00 06:00 07:00'],
+    ['skipped time', '30 2 * * *', FORWARD, '07:00', '', ''],
+    ['every half hour, spring forward', '*/30 * * * *', FORWARD, ...inAllModes(halves('05 06 07 08'))],
+    ['hour range, spring forward', '0 2-4 * * *', FORWARD, '07:00 08:00', '07:00 08:00', '07:00 08:00'],
+    ['every minute of the skipped hour', '*/1 2 * * *', FORWARD, '', '', ''],
+    ['several skipped fixed times', '5,10 2 * * *', FORWARD, '07:00', '', ''],
+    ['every two hours, spring forward', '0 */2 * * *', FORWARD, ...inAllModes('05:00 08:00')],
+    ['repeated time', '30 1 * * *', BACK, '05:30', '05:30', '05:30 06:30'],
+    ['every hour, fall back', '0 * * * *', BACK, '05:00 06:00 07:00', '05:00 07:00', '05:00 06:00 07:00'],
     [
-      'each half hour, put back',
+      'every half hour, fall back',
       '*/30 * * * *',
       BACK,
       halves('05 06 07'),
@@ -62,18 +62,18 @@ describe('when clocks change', () => {
       halves('05 06 07'),
     ],
     [
-      'each quarter of an hour that comes twice',
+      'every 15 minutes of the repeated hour',
       '*/15 1 * * *',
       BACK,
       quarters('05 06'),
       quarters('05'),
       quarters('05 06'),
     ],
-    ['a range of hours, put back', '0 1-2 * * *', BACK, '05:00 07:00', '05:00 07:00', '05:00 06:00 07:00'],
-    ['midnight that is left out', '0 0 * * *', CAIRO, '22:00', '', ''],
-    ['half an hour that is left out', '15 2 * * *', LORD_HOWE_FORWARD, '15:30', '', ''],
-    ['half an hour that comes twice', '45 1 * * *', LORD_HOWE_BACK, '14:45', '14:45', '14:45 15:15'],
-    ['a day that is left out', '0 12 * * *', APIA, '10:00', '', ''],
+    ['hour range, fall back', '0 1-2 * * *', BACK, '05:00 07:00', '05:00 07:00', '05:00 06:00 07:00'],
+    ['skipped midnight', '0 0 * * *', CAIRO, '22:00', '', ''],
+    ['skipped half hour', '15 2 * * *', LORD_HOWE_FORWARD, '15:30', '', ''],
+    ['repeated half hour', '45 1 * * *', LORD_HOWE_BACK, '14:45', '14:45', '14:45 15:15'],
+    ['skipped day', '0 12 * * *', APIA, '10:00', '', ''],
   ] as const)('%s: %s', (_, pattern, [zone, from, hours], vixie, skip, literal) => {
     const runs = (dst: DstMode) => runsOf(pattern, zone, dst, from, hours).join(' ')
     expect({ vixie: runs('vixie'), skip: runs('skip'), literal: runs('literal') }).toEqual({
@@ -83,7 +83,7 @@ describe('when clocks change', () => {
     })
   })
 
-  it('goes on from any moment of an hour that comes twice', () => {
+  it('finds the next run when starting inside a repeated hour', () => {
     const [zone] = BACK
     expect(runsOf('15 1 * * *', zone, 'literal', '2026-11-01T05:30', 1)).toEqual(['06:15'])
     expect(runsOf('15 1 * * *', zone, 'vixie', '2026-11-01T05:30', 1)).toEqual([])
@@ -92,6 +92,6 @@ describe('when clocks change', () => {
   })
 })
 
-function same(runs: string): readonly [string, string, string] {
+function inAllModes(runs: string): readonly [string, string, string] {
   return [runs, runs, runs]
 }

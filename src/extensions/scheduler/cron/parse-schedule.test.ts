@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest'
 import { dueTime, nextRun } from './next-run.ts'
 import { parseSchedule, type ScheduleSettings } from './parse-schedule.ts'
-import type { Schedule } from './schedule.ts'
-import { ScheduleFault } from './schedule-fault.ts'
-import { Zones } from './zones.ts'
+import type { ParsedSchedule } from './parsed-schedule.ts'
+import { ScheduleError } from './schedule-error.ts'
+import { TimeZoneCache } from './time-zone-cache.ts'
 
-const zones = new Zones()
+const zones = new TimeZoneCache()
 
-function scheduleOf(text: string, settings: ScheduleSettings = {}): Schedule {
+function scheduleOf(text: string, settings: ScheduleSettings = {}): ParsedSchedule {
   const schedule = parseSchedule(text, settings, zones)
-  if (schedule instanceof ScheduleFault) throw new Error(schedule.message)
+  if (schedule instanceof ScheduleError) throw new Error(schedule.message)
   return schedule
 }
 
-/** The first runs from 1 January 2026 on, a Thursday, without what is the same in most. */
+/** Returns the first runs from Thursday, 1 January 2026 onward. Omits the year 2026 and zero seconds. */
 function runsOf(text: string, settings: ScheduleSettings = {}, count = 3): string[] {
   const schedule = scheduleOf(text, settings)
   const found: string[] = []
@@ -23,13 +23,13 @@ function runsOf(text: string, settings: ScheduleSettings = {}, count = 3): strin
   return found
 }
 
-function faultOf(text: string, settings: ScheduleSettings = {}): ScheduleFault {
-  const fault = parseSchedule(text, settings, zones)
-  if (!(fault instanceof ScheduleFault)) throw new Error(`${text} is a schedule`)
-  return fault
+function errorOf(text: string, settings: ScheduleSettings = {}): ScheduleError {
+  const error = parseSchedule(text, settings, zones)
+  if (!(error instanceof ScheduleError)) throw new Error(`expected ${text} to be rejected`)
+  return error
 }
 
-describe('a pattern', () => {
+describe('cron patterns', () => {
   it.each([
     ['30 2 * * *', '01-01T02:30 01-02T02:30 01-03T02:30'],
     ['*/20 9-10 * * mon-fri', '01-01T09:00 01-01T09:20 01-01T09:40'],
@@ -49,7 +49,7 @@ describe('a pattern', () => {
     ['0 0 * * FRI#5', '01-30T00:00 05-29T00:00 07-31T00:00'],
     ['0 0 * * FRIL', '01-30T00:00 02-27T00:00 03-27T00:00'],
     ['0 0 * * 5#L', '01-30T00:00 02-27T00:00 03-27T00:00'],
-    // Either of them, or both.
+    // Day of month OR weekday must match. With `+`, both must match.
     ['0 0 13 * FRI', '01-02T00:00 01-09T00:00 01-13T00:00'],
     ['0 0 13 * +FRI', '02-13T00:00 03-13T00:00 11-13T00:00'],
     ['0 0 */2 * +FRI', '01-09T00:00 01-23T00:00 02-13T00:00'],
@@ -137,13 +137,13 @@ describe('a pattern', () => {
       3,
       '+02:00 is a UTC offset, not a time zone: use an IANA name such as Europe/Berlin, or Etc/GMT-2 for a fixed offset',
     ],
-  ])("'%s' is refused, and told where", (text, position, message) => {
-    expect(faultOf(text)).toEqual({ message, position })
+  ])("rejects '%s' and reports the error position", (text, position, message) => {
+    expect(errorOf(text)).toEqual({ message, position })
   })
 })
 
-describe('H and ~', () => {
-  it('follow from the name of the schedule, and are others in each field', () => {
+describe('hashed values (H and ~)', () => {
+  it('are deterministic and vary with the schedule name', () => {
     expect(runsOf('H H H * *', { name: 'a' })).toEqual(runsOf('H H H * *', { name: 'a' }))
     const names = Array.from({ length: 50 }, (_, index) => `job ${index}`)
     const minutes = new Set(names.map((name) => runsOf('H * * * *', { name }, 1)[0]))
@@ -156,11 +156,11 @@ describe('H and ~', () => {
     ['0 ~3 * * *', /T0[0-3]:00$/],
     ['0 20~ * * *', /T2[0-3]:00$/],
     ['0 0 H 2 *', /02-[012]\dT/],
-  ])('%s stay in their range', (text, expected) => {
+  ])('stay within the range of %s', (text, expected) => {
     for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) expect(runsOf(text, { name }, 1)[0]).toMatch(expected)
   })
 
-  it('begin a step at a place of their own', () => {
+  it('offset the start of a step', () => {
     const [first, second, third, fourth] = runsOf('H/20 * * * *', { name: 'backup' }, 4).map((run) =>
       Number(run.slice(-2)),
     )
@@ -169,20 +169,20 @@ describe('H and ~', () => {
 })
 
 describe('a schedule', () => {
-  it('leaves out excluded times and dates', () => {
+  it('skips excluded times and dates', () => {
     const exclude = ['2026-01-02', '* 9-11 * * SUN']
     expect(runsOf('0 */6 * * *', { exclude: ['2026-01-01'] }, 1)).toEqual(['01-02T00:00'])
     expect(runsOf('0 10 * * *', { exclude }, 3)).toEqual(['01-01T10:00', '01-03T10:00', '01-05T10:00'])
     expect(runsOf('* * * * * *', { exclude: ['* * * 1-11 *'] }, 1)).toEqual(['12-01T00:00'])
   })
 
-  it('runs from its start on, before its end, and no more often than its limit', () => {
+  it('respects its start, end and run limit', () => {
     const [startMs, endMs] = [Date.UTC(2026, 0, 5), Date.UTC(2026, 0, 7)]
     expect(runsOf('@daily', { startMs, endMs }, 9)).toEqual(['01-05T00:00', '01-06T00:00'])
     expect(runsOf('@daily', { startMs, limit: 3 }, 9)).toEqual(['01-05T00:00', '01-06T00:00', '01-07T00:00'])
   })
 
-  it('is late by its jitter, which is always the same for a time', () => {
+  it('delays each run by a deterministic jitter', () => {
     const schedule = scheduleOf('@hourly', { name: 'a', jitterMs: 60_000 })
     const times = Array.from({ length: 100 }, (_, hour) => hour * 3_600_000)
     const delays = times.map((at) => dueTime(schedule, at) - at)
@@ -223,11 +223,14 @@ describe('a schedule', () => {
       'the jitter (delay of each run) is derived from a hash of the schedule name: specify --name',
     ],
     [{ zone: 'Mars' }, 'unknown time zone Mars: use an IANA name such as Europe/Berlin'],
-  ])('with %o is refused', (settings, message) => {
-    expect(faultOf('@daily', settings)).toEqual({ message, position: null })
+  ])('is rejected with the settings %o', (settings, message) => {
+    expect(errorOf('@daily', settings)).toEqual({ message, position: null })
   })
 })
 
-it.each(['constructor', '__proto__'])('the name of the object property %s is not a schedule', (text) => {
-  expect(parseSchedule(text, {}, zones)).toBeInstanceOf(ScheduleFault)
-})
+it.each(['constructor', '__proto__'])(
+  'rejects the Object.prototype property name %s as a pattern',
+  (text) => {
+    expect(parseSchedule(text, {}, zones)).toBeInstanceOf(ScheduleError)
+  },
+)

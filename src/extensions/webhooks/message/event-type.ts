@@ -1,19 +1,19 @@
 import type { RecordHeader } from '../../../protocol/records.ts'
-import { parsedJson } from '../choice/parsed-json.ts'
-import { headerText } from './record-text.ts'
+import { parseRecordJson } from '../filter/parse-record-json.ts'
+import { headerText } from './headers.ts'
 
 /**
- * The type of the event that a record tells of: its header `event-type`, else `ce_type`, else the member `type` of a JSON object. null: it
- * says none. Only a record without those headers has its value parsed, by `json` where that is given.
+ * Returns a record's event type from the `event-type` header, the `ce_type` header or the JSON field `type`,
+ * in that order, or null if it has none. Calls `parseJson` only if neither header is set.
  */
 export function eventTypeOf(
   headers: readonly RecordHeader[],
   value: Buffer | null,
-  json: () => unknown = () => parsedJson(value)?.json,
+  parseJson: () => unknown = () => parseRecordJson(value)?.json,
 ): string | null {
-  const told = headerText(headers, 'event-type') || headerText(headers, 'ce_type')
-  if (told) return told
-  const object = json()
+  const headerType = headerText(headers, 'event-type') || headerText(headers, 'ce_type')
+  if (headerType) return headerType
+  const object = parseJson()
   if (typeof object !== 'object' || object === null || !Object.hasOwn(object, 'type')) return null
   const { type } = object as { readonly type: unknown }
   return typeof type === 'string' && type !== '' ? type : null

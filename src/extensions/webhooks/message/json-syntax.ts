@@ -1,9 +1,9 @@
-import { isBlank, isText } from './record-text.ts'
+import { isJsonWhitespace, isText } from './headers.ts'
 
 const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a]
 const [OPENING_BRACE, OPENING_BRACKET] = [0x7b, 0x5b]
 /** In ASCII, a closing brace or bracket is two codes after the opening one. */
-const TO_CLOSER = 2
+const CLOSER_OFFSET = 2
 const [PLUS, MINUS, DOT, ZERO, NINE, LOWER_E, LOWER_U] = [0x2b, 0x2d, 0x2e, 0x30, 0x39, 0x65, 0x75]
 const LOWER_CASE_BIT = 0x20
 const ESCAPES = new Set(Buffer.from('"\\/bfnrt'))
@@ -12,31 +12,31 @@ const LITERALS = new Map(['true', 'false', 'null'].map((word) => [word.charCodeA
 const INVALID = -1
 
 /**
- * Returns whether the bytes are one JSON text (RFC 8259). Unlike `JSON.parse`, it builds no values, so its time is linear
- * for any size and nesting depth.
+ * Returns whether the bytes are one JSON text (RFC 8259). Unlike `JSON.parse`, it builds no values, so its
+ * time is linear for any size and nesting depth.
  */
 export function isJson(bytes: Buffer): boolean {
   const closers: number[] = []
   for (let at = 0; at !== INVALID; ) {
-    at = skipBlanks(bytes, at)
+    at = skipWhitespace(bytes, at)
     const first = bytes[at]
     if (first === OPENING_BRACE || first === OPENING_BRACKET) {
-      closers.push(first + TO_CLOSER)
-      at = skipBlanks(bytes, at + 1)
-      if (bytes[at] !== first + TO_CLOSER) {
+      closers.push(first + CLOSER_OFFSET)
+      at = skipWhitespace(bytes, at + 1)
+      if (bytes[at] !== first + CLOSER_OFFSET) {
         if (first === OPENING_BRACE) at = skipName(bytes, at)
         continue
       }
     } else at = skipScalar(bytes, at)
     if (at === INVALID) return false
-    at = skipBlanks(bytes, at)
+    at = skipWhitespace(bytes, at)
     while (closers.length > 0 && bytes[at] === closers.at(-1)) {
       closers.pop()
-      at = skipBlanks(bytes, at + 1)
+      at = skipWhitespace(bytes, at + 1)
     }
     if (closers.length === 0) return at === bytes.length && isText(bytes)
     if (bytes[at++] !== COMMA) return false
-    if (closers.at(-1) === OPENING_BRACE + TO_CLOSER) at = skipName(bytes, skipBlanks(bytes, at))
+    if (closers.at(-1) === OPENING_BRACE + CLOSER_OFFSET) at = skipName(bytes, skipWhitespace(bytes, at))
   }
   return false
 }
@@ -45,7 +45,7 @@ export function isJson(bytes: Buffer): boolean {
 function skipName(bytes: Buffer, from: number): number {
   const end = bytes[from] === QUOTE ? skipString(bytes, from) : INVALID
   if (end === INVALID) return INVALID
-  const at = skipBlanks(bytes, end)
+  const at = skipWhitespace(bytes, end)
   return bytes[at] === COLON ? at + 1 : INVALID
 }
 
@@ -84,8 +84,8 @@ function skipDigits(bytes: Buffer, from: number): number {
   return at === from ? INVALID : at
 }
 
-function skipBlanks(bytes: Buffer, from: number): number {
+function skipWhitespace(bytes: Buffer, from: number): number {
   let at = from
-  while (at < bytes.length && isBlank(bytes[at]!)) at++
+  while (at < bytes.length && isJsonWhitespace(bytes[at]!)) at++
   return at
 }

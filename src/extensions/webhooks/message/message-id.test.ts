@@ -5,8 +5,8 @@ import { messageIdOf } from './message-id.ts'
 const header = (key: string, value: string) => ({ key, value: Buffer.from(value) })
 const TOPIC = uuidFromString('AAAAAAAAAAAAAAAAAAAAAQ')!
 
-describe('the id of a message', () => {
-  it('is that of a header which can be signed and sent', () => {
+describe('webhook message ID', () => {
+  it('comes from a record header if that is safe to sign and send', () => {
     const both = [header('idempotency-key', 'key-1'), header('webhook-id', 'evt_1')]
     expect(messageIdOf(TOPIC, 0, 0, both)).toBe('evt_1')
     expect(messageIdOf(TOPIC, 0, 0, both.slice(0, 1))).toBe('key-1')
@@ -16,7 +16,7 @@ describe('the id of a message', () => {
       )
   })
 
-  it('is made of the place in the log, which is the same for ever', () => {
+  it('is otherwise derived from the topic ID, partition and offset', () => {
     const zeros = '0'.repeat(22)
     expect(messageIdOf(ZERO_UUID, 0, 0, [])).toBe(`msg_${zeros}_0_0`)
     expect(messageIdOf(TOPIC, 61, 62, [header('webhook-id', 'a.b')])).toBe(`msg_${zeros.slice(1)}1_z_10`)

@@ -1,18 +1,21 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
-import { headerText } from './record-text.ts'
+import { headerText } from './headers.ts'
 
-const DIGITS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
-/** The digits of 128 bits to the base 62. */
+const BASE62_DIGITS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
+/** The number of base-62 digits needed for 128 bits. */
 const UUID_DIGITS = 22
 
-/** The ids that can be signed and sent: without a dot, which ends the id in what is signed. */
-const USABLE = /^[\x21-\x2d\x2f-\x7e]{1,255}$/
+/**
+ * Matches message IDs that can be signed and sent. Dots are excluded, because a dot ends the ID in the signed
+ * content.
+ */
+const VALID_ID = /^[\x21-\x2d\x2f-\x7e]{1,255}$/
 
 /**
- * The `webhook-id` of a record, by which receivers know what comes again: its header `webhook-id`, else `idempotency-key`, where that is
- * printable ASCII without blanks and dots; else one made of its place in the log. It is the same for ever: on each attempt, from each
- * broker, and when the record is sent again on purpose.
+ * Returns the `webhook-id` by which receivers deduplicate a record. Uses the record's `webhook-id` or else
+ * `idempotency-key` header, if it is printable ASCII without spaces or dots. Otherwise derives the ID from
+ * the topic ID, partition and offset. The ID is stable across retries, brokers and replays.
  */
 export function messageIdOf(
   topicId: Uuid,
@@ -21,36 +24,39 @@ export function messageIdOf(
   headers: readonly RecordHeader[],
 ): string {
   for (const name of ['webhook-id', 'idempotency-key']) {
-    const own = headerText(headers, name)
-    if (own !== null && USABLE.test(own)) return own
+    const provided = headerText(headers, name)
+    if (provided !== null && VALID_ID.test(provided)) return provided
   }
-  return `msg_${uuidDigits(topicId)}_${digitsOf(partition)}_${digitsOf(offset)}`
+  return `msg_${uuidToBase62(topicId)}_${toBase62(partition)}_${toBase62(offset)}`
 }
 
-function digitsOf(count: number): string {
+function toBase62(value: number): string {
   let digits = ''
-  let left = count
+  let remaining = value
   do {
-    digits = DIGITS[left % 62]! + digits
-    left = Math.floor(left / 62)
-  } while (left > 0)
+    digits = BASE62_DIGITS[remaining % 62]! + digits
+    remaining = Math.floor(remaining / 62)
+  } while (remaining > 0)
   return digits
 }
 
-/** Divides the 128 bits by 62 again and again, in eight limbs of 16 bits: small integers, which take no time. */
-function uuidDigits(uuid: Uuid): string {
+/**
+ * Encodes a UUID in base 62, by long division over eight 16-bit limbs so that it needs only fast
+ * small-integer arithmetic.
+ */
+function uuidToBase62(uuid: Uuid): string {
   const limbs = new Uint16Array(8)
   for (let index = 0; index < 8; index++)
     limbs[index] = (uuid.charCodeAt(2 * index) << 8) | uuid.charCodeAt(2 * index + 1)
   let digits = ''
   while (digits.length < UUID_DIGITS) {
-    let rest = 0
+    let remainder = 0
     for (let index = 0; index < 8; index++) {
-      const dividend = (rest << 16) | limbs[index]!
+      const dividend = (remainder << 16) | limbs[index]!
       limbs[index] = (dividend / 62) | 0
-      rest = dividend % 62
+      remainder = dividend % 62
     }
-    digits = DIGITS[rest]! + digits
+    digits = BASE62_DIGITS[remainder]! + digits
   }
   return digits
 }

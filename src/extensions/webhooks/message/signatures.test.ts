@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
-import { keyOf, newSecret, secretProblem } from './secret.ts'
 import {
+  createSigningKeyPair,
   githubSignature,
-  newKeyPair,
   publicKeyOf,
   standardSignatures,
   stripeSignature,
 } from './signatures.ts'
+import { formatSigningSecret, parseSigningSecret, validateSigningSecret } from './signing-secret.ts'
 
-/* The examples of the specification and of its reference libraries. */
+/* Test vectors from the Standard Webhooks specification and its reference libraries. */
 const SECRET = 'whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw'
 const SEED_AND_PUBLIC =
   '6Xb/dCcHpPea21PS1N9VY/NZW723CEc77N4rJCubMbfVKIDij2HKpMKkioLlX0dRqSKJp4AJ6p9lMicMFs6Kvg=='
@@ -19,7 +19,7 @@ const body = Buffer.from('{"test": 2432232314}')
 const delivery = { id: 'msg_p5jXN8AQM9LWM0D4loKWxJek', atSeconds: 1614265330, body, webhookId: null }
 
 describe('signatures', () => {
-  it('are those of Standard Webhooks, one for each secret', () => {
+  it('match the Standard Webhooks test vectors, with one signature per secret', () => {
     expect(standardSignatures([SECRET], delivery)).toBe(V1)
     expect(standardSignatures([`whsk_${SEED_AND_PUBLIC}`], delivery)).toBe(V1A)
     expect(standardSignatures([SECRET, 'hush', `whsk_${SEED_AND_PUBLIC}`], delivery)).toBe(`${V1} ${V1A}`)
@@ -35,7 +35,7 @@ describe('signatures', () => {
     expect(standardSignatures([SECRET], example)).toBe('v1,ARw42xaAApl/nxRo+iPGYwSaMQaOwMo2eyH5JBRA+bQ=')
   })
 
-  it('hold the id of the webhook in v2a, but for one whose dots would make it another', () => {
+  it('cover the webhook ID in v2a, unless dots make the ID ambiguous', () => {
     const secrets = [`whsk_${SEED_AND_PUBLIC}`]
     const signed = standardSignatures(secrets, { ...delivery, webhookId: 'billing' })
     expect(signed).toMatch(/^v1a,\S{88} v2a,\S{88}$/)
@@ -43,24 +43,24 @@ describe('signatures', () => {
     expect(standardSignatures(secrets, { ...delivery, webhookId: 'a.b' })).toBe(V1A)
   })
 
-  it('are those of GitHub and Stripe, whose key is the text of the secret', () => {
+  it('match GitHub and Stripe, which use the secret text as the key', () => {
     expect(githubSignature("It's a Secret to Everybody", Buffer.from('Hello, World!'))).toBe(
       'sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17',
     )
-    const one = stripeSignature(['whsec_test'], 1614265330, body)
-    expect(one).toMatch(/^t=1614265330,v1=98a6304a[0-9a-f]{50}67086d$/)
+    const signature = stripeSignature(['whsec_test'], 1614265330, body)
+    expect(signature).toMatch(/^t=1614265330,v1=98a6304a[0-9a-f]{50}67086d$/)
     expect(stripeSignature(['whsec_test', 'other'], 1614265330, body)).toMatch(
-      new RegExp(`^${one},v1=[0-9a-f]{64}$`),
+      new RegExp(`^${signature},v1=[0-9a-f]{64}$`),
     )
   })
 })
 
 describe('secrets', () => {
-  it('are made of chance, alone or as a pair of keys', () => {
-    expect(newSecret(Buffer.alloc(24))).toBe(`whsec_${'A'.repeat(32)}`)
-    expect(() => newSecret(Buffer.alloc(23))).toThrow('24 to 64 bytes')
+  it('are generated from random bytes, as a shared secret or a key pair', () => {
+    expect(formatSigningSecret(Buffer.alloc(24))).toBe(`whsec_${'A'.repeat(32)}`)
+    expect(() => formatSigningSecret(Buffer.alloc(23))).toThrow('24 to 64 bytes')
     const seed = Buffer.from(SEED_AND_PUBLIC, 'base64').subarray(0, 32)
-    const { secretKey, publicKey } = newKeyPair(seed)
+    const { secretKey, publicKey } = createSigningKeyPair(seed)
     expect(publicKey).toBe(PUBLIC)
     expect(secretKey).toBe(`whsk_${seed.toString('base64')}`)
     expect(standardSignatures([secretKey], delivery)).toBe(V1A)
@@ -70,21 +70,24 @@ describe('secrets', () => {
 
   it.each([
     ['whsec_', 'whsec_ followed by 24 to 64 base64-encoded bytes'],
-    [newSecret(Buffer.alloc(64)).replace('A', 'AAAA'), 'whsec_ followed by 24 to 64 base64-encoded bytes'],
+    [
+      formatSigningSecret(Buffer.alloc(64)).replace('A', 'AAAA'),
+      'whsec_ followed by 24 to 64 base64-encoded bytes',
+    ],
     ['whsec_not base64, but long enough to be one', 'whsec_ followed by 24 to 64 base64-encoded bytes'],
     ['hush', 'whsec_ followed by 24 to 64 base64-encoded bytes'],
     ['whsk_AAAA', '32 or 64 bytes'],
     [PUBLIC, 'a public key'],
-  ])('%s is refused where receivers know Standard Webhooks, with words that help', (secret, problem) => {
-    expect(keyOf(secret)).toBeNull()
-    expect(secretProblem(secret, 'standard')).toContain(problem)
-    expect(secretProblem(secret, 'cloudevents_binary')).toContain(problem)
-    expect(secretProblem(secret, 'github')).toBeNull()
+  ])('%s is rejected in modes that use Standard Webhooks signatures', (secret, error) => {
+    expect(parseSigningSecret(secret)).toBeNull()
+    expect(validateSigningSecret(secret, 'standard')).toContain(error)
+    expect(validateSigningSecret(secret, 'cloudevents_binary')).toContain(error)
+    expect(validateSigningSecret(secret, 'github')).toBeNull()
   })
 
-  it('are any text for GitHub and Stripe, and nothing where nobody signs', () => {
-    expect(secretProblem(SECRET, 'standard')).toBeNull()
-    expect(secretProblem(SECRET, 'raw')).toContain('does not sign requests')
-    expect(secretProblem('', 'stripe')).toContain('1 to 500 characters')
+  it('must be non-empty for Stripe, and are rejected in raw mode', () => {
+    expect(validateSigningSecret(SECRET, 'standard')).toBeNull()
+    expect(validateSigningSecret(SECRET, 'raw')).toContain('does not sign requests')
+    expect(validateSigningSecret('', 'stripe')).toContain('1 to 500 characters')
   })
 })

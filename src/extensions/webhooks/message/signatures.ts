@@ -1,10 +1,10 @@
 import { createHash, createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from 'node:crypto'
 import { assert } from '../../../base/assert.ts'
-import { keyOf } from './secret.ts'
+import { parseSigningSecret } from './signing-secret.ts'
 
-/** The bytes that stand before the seed of an ed25519 key in PKCS #8 (RFC 8410, section 7). */
-const PKCS8_HEAD = Buffer.from('302e020100300506032b657004220420', 'hex')
-const PUBLIC_BYTES = 32
+/** The bytes that precede the seed of an Ed25519 key in PKCS #8 (RFC 8410, section 7). */
+const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex')
+const PUBLIC_KEY_BYTES = 32
 
 /** The parts of a delivery that Standard Webhooks signs. */
 interface SignedDelivery {
@@ -12,45 +12,45 @@ interface SignedDelivery {
   /** The time of this attempt, in seconds since 1970. */
   readonly atSeconds: number
   readonly body: Buffer
-  /** The id of the webhook, which v2a signs too; null: it has none that can be signed. */
+  /** The webhook's name, which v2a signatures also cover, or null to omit v2a signatures. */
   readonly webhookId: string | null
 }
 
-/** The keys of the secrets of a webhook, in their order. */
-type Key = { readonly hmac: Buffer } | { readonly ed25519: KeyObject }
+/** The parsed key of one signing secret. */
+type SigningKey = { readonly hmac: Buffer } | { readonly ed25519: KeyObject }
 
-/** The keys of lists of secrets that are in use: they go with the list. */
-const keysOfLists = new WeakMap<readonly string[], readonly Key[]>()
+/** Caches parsed keys by the identity of the secrets array. An entry is garbage-collected with its array. */
+const keyCache = new WeakMap<readonly string[], readonly SigningKey[]>()
 
-function keysOf(secrets: readonly string[]): readonly Key[] {
-  const known = keysOfLists.get(secrets)
-  if (known !== undefined) return known
-  const keys = secrets.flatMap((secret): Key[] => {
-    const key = keyOf(secret)
+function keysOf(secrets: readonly string[]): readonly SigningKey[] {
+  const cached = keyCache.get(secrets)
+  if (cached !== undefined) return cached
+  const keys = secrets.flatMap((secret): SigningKey[] => {
+    const key = parseSigningSecret(secret)
     if (key === null) return []
     return key.kind === 'hmac' ? [{ hmac: key.bytes }] : [{ ed25519: privateKeyOf(key.seed) }]
   })
-  keysOfLists.set(secrets, keys)
+  keyCache.set(secrets, keys)
   return keys
 }
 
 /**
- * The value of `webhook-signature`: for each `whsec_` a v1; for each `whsk_` a v1a, and a v2a, which has taken its place, where the
- * webhook has an id. Texts that are no secrets of Standard Webhooks sign nothing; '' where none is one. The keys are remembered as long
- * as the list of secrets is, which therefore never changes.
+ * Returns the value of the `webhook-signature` header. Each `whsec_` secret gives a v1 signature. Each
+ * `whsk_` key gives a v1a signature and, if `webhookId` is set, its successor v2a. Other secrets are ignored,
+ * so the result can be empty. Do not mutate `secrets`, because parsed keys are cached by its identity.
  */
 export function standardSignatures(secrets: readonly string[], delivery: SignedDelivery): string {
   const { id, atSeconds, body, webhookId } = delivery
-  const head = `${id}.${atSeconds}.`
+  const prefix = `${id}.${atSeconds}.`
   const signatures: string[] = []
   for (const key of keysOf(secrets)) {
     if ('hmac' in key) {
-      signatures.push(`v1,${createHmac('sha256', key.hmac).update(head).update(body).digest('base64')}`)
+      signatures.push(`v1,${createHmac('sha256', key.hmac).update(prefix).update(body).digest('base64')}`)
       continue
     }
-    const signed = Buffer.concat([Buffer.from(head), body])
+    const signed = Buffer.concat([Buffer.from(prefix), body])
     signatures.push(`v1a,${sign(null, signed, key.ed25519).toString('base64')}`)
-    // With a dot in it, the id could be read as another id and the beginning of what follows.
+    // Dots separate the signed fields, so a name with a dot would be ambiguous.
     if (webhookId === null || webhookId.includes('.')) continue
     const hash = createHash('sha256').update(`${webhookId}.`).update(signed).digest()
     signatures.push(`v2a,${sign(null, hash, key.ed25519).toString('base64')}`)
@@ -58,12 +58,15 @@ export function standardSignatures(secrets: readonly string[], delivery: SignedD
   return signatures.join(' ')
 }
 
-/** The value of GitHub's `X-Hub-Signature-256`. The key is the text of the secret. */
+/** Returns the value of GitHub's `X-Hub-Signature-256` header. The secret's text is the HMAC key. */
 export function githubSignature(secret: string, body: Buffer): string {
   return `sha256=${createHmac('sha256', secret).update(body).digest('hex')}`
 }
 
-/** The value of Stripe's `Stripe-Signature`, with a v1 for each secret, whose text is the key. */
+/**
+ * Returns the value of the `Stripe-Signature` header, with one v1 signature per secret. Each secret's text is
+ * the HMAC key.
+ */
 export function stripeSignature(secrets: readonly string[], atSeconds: number, body: Buffer): string {
   const digests = secrets.map(
     (secret) => `,v1=${createHmac('sha256', secret).update(`${atSeconds}.`).update(body).digest('hex')}`,
@@ -71,28 +74,28 @@ export function stripeSignature(secrets: readonly string[], atSeconds: number, b
   return `t=${atSeconds}${digests.join('')}`
 }
 
-/** An ed25519 key pair as Standard Webhooks writes it: what signs, and what receivers check by. */
+/** An Ed25519 key pair in Standard Webhooks format: `whsk_…` for signing and `whpk_…` for verification. */
 interface KeyPair {
   readonly secretKey: string
   readonly publicKey: string
 }
 
-/** Makes a key pair of 32 unpredictable bytes. */
-export function newKeyPair(seed: Buffer): KeyPair {
+/** Derives an Ed25519 key pair from 32 cryptographically random bytes. */
+export function createSigningKeyPair(seed: Buffer): KeyPair {
   const secretKey = `whsk_${seed.toString('base64')}`
   const publicKey = publicKeyOf(secretKey)
   assert(publicKey !== null, 'an Ed25519 seed must be 32 bytes long')
   return { secretKey, publicKey }
 }
 
-/** The public key (`whpk_…`) for receivers of what a `whsk_…` signs; null: the secret is none. */
+/** Returns the public key (`whpk_…`) of an Ed25519 secret (`whsk_…`), or null for any other secret. */
 export function publicKeyOf(secret: string): string | null {
-  const key = keyOf(secret)
+  const key = parseSigningSecret(secret)
   if (key?.kind !== 'ed25519') return null
   const spki = createPublicKey(privateKeyOf(key.seed)).export({ format: 'der', type: 'spki' })
-  return `whpk_${spki.subarray(-PUBLIC_BYTES).toString('base64')}`
+  return `whpk_${spki.subarray(-PUBLIC_KEY_BYTES).toString('base64')}`
 }
 
 function privateKeyOf(seed: Buffer): KeyObject {
-  return createPrivateKey({ key: Buffer.concat([PKCS8_HEAD, seed]), format: 'der', type: 'pkcs8' })
+  return createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, seed]), format: 'der', type: 'pkcs8' })
 }

@@ -1,45 +1,59 @@
 import { ERROR_CODES } from '../../../../protocol/error-codes.ts'
 import { batchProducerId, type Compression } from '../../../../protocol/record-batch.ts'
-import type { Admission } from '../../../partition/admissions.ts'
+import type { BatchRejection, ValidatedBatch } from '../../../partition/batch-validation.ts'
 import type { Partition } from '../../../partition/partition.ts'
-import type { BatchRefusal, JudgedBatch } from '../../../partition/record-verdicts.ts'
-import { queuedMessage } from '../../../partition/refusal-messages.ts'
-import type { OffsetWaiter } from '../../../partition/waiters.ts'
-import type { PartitionResponse, ProduceAnswer } from './produce-answer.ts'
+import type { OffsetWaiter } from '../../../partition/purgatory.ts'
+import { queuedBatchErrorMessage } from '../../../partition/storage-error-messages.ts'
+import type { TransactionAdmission } from '../../../partition/transaction-admissions.ts'
+import type { PartitionResponse, ProduceResponseBuilder } from './produce-response-builder.ts'
 
-/** Refusals by what the log holds of a producer: one that has stood still knows less of it than a newer leader. */
-const BY_THE_LOG: ReadonlySet<number> = new Set([
+/**
+ * The error codes that depend on the producer state in the log. A deposed leader may return them wrongly,
+ * because its state is outdated.
+ */
+const PRODUCER_STATE_ERRORS: ReadonlySet<number> = new Set([
   ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER,
   ERROR_CODES.INVALID_PRODUCER_EPOCH,
   ERROR_CODES.INVALID_TXN_STATE,
 ])
 
-const LEADER_CHANGED: BatchRefusal = {
+const LEADER_CHANGED: BatchRejection = {
   errorCode: ERROR_CODES.NOT_LEADER_OR_FOLLOWER,
   message: 'the leader of the partition changed while the request was being processed',
   recordErrors: [],
 }
 
-/** Why a batch is not appended, as its producer hears it. */
-export interface ProduceRefusal {
+/** The error that a producer receives for a batch that was not appended. */
+export interface ProduceRejection {
   readonly errorCode: number
   readonly message: string | null
 }
 
-/** One batch of a request on its way into its partition: what is known of it, and where its outcome is told. */
+/**
+ * Tracks one batch of a Produce request from validation to acknowledgement, and records its outcome in the
+ * response.
+ */
 export class PartitionWrite implements OffsetWaiter {
   readonly partition: Partition
-  /** The batch as it came, or bytes of its own where it got another codec. */
+  /** The batch as received, or a new buffer after recompression. */
   batch: Buffer
-  /** The codec that it is to be compressed with before it is appended; null: it stays as it came. */
+  /** The codec to recompress the batch with before appending, or null to append it as received. */
   readonly codec: Compression | null
-  /** null: the partition looks at its size and its records when it is appended. */
-  judged: JudgedBatch | null = null
-  /** Leave to begin a transaction with it. */
-  admission: Admission | null = null
+  /**
+   * The result of validating the batch in advance. If null, the partition checks its size and records during
+   * the append.
+   */
+  validation: ValidatedBatch | null = null
+  /**
+   * The coordinator-verified permission to begin a transaction in the partition with this batch (KIP-890), if
+   * any.
+   */
+  admission: TransactionAdmission | null = null
   readonly #response: PartitionResponse
-  readonly #answer: ProduceAnswer
-  /** The leader epoch in which the request arrived; null if this broker did not lead the partition then. */
+  readonly #responseBuilder: ProduceResponseBuilder
+  /**
+   * The leader epoch in which the request arrived, or null if this broker did not lead the partition then.
+   */
   readonly #leaderEpoch: number | null
   #endOffset = -1
 
@@ -48,44 +62,49 @@ export class PartitionWrite implements OffsetWaiter {
     batch: Buffer,
     codec: Compression | null,
     response: PartitionResponse,
-    answer: ProduceAnswer,
+    responseBuilder: ProduceResponseBuilder,
   ) {
     this.partition = partition
     this.batch = batch
     this.codec = codec
     this.#response = response
-    this.#answer = answer
-    this.#leaderEpoch = partition.replica.answersAsLeader ? partition.replica.leaderEpoch : null
+    this.#responseBuilder = responseBuilder
+    this.#leaderEpoch = partition.replica.isServingAsLeader ? partition.replica.leaderEpoch : null
   }
 
-  get isRefused(): boolean {
+  get isRejected(): boolean {
     return this.#response.errorCode !== 0
   }
 
-  /** Ends the write with a refusal: it is not going to be appended. */
-  refuse({ errorCode, message }: ProduceRefusal): void {
-    this.partition.refused.note(errorCode, batchProducerId(this.batch, 0))
-    this.#answer.fail(this.#response, this.partition.topic, errorCode, message)
+  /** Fails the write and sets the error in the partition's response. Later calls to `append` do nothing. */
+  reject({ errorCode, message }: ProduceRejection): void {
+    this.partition.recentRejections.record(errorCode, batchProducerId(this.batch, 0))
+    this.#responseBuilder.fail(this.#response, this.partition.topic, errorCode, message)
   }
 
-  /** Appends it in this turn, unless it was refused. Returns what it has to wait for before it is appended again; null: it is done. */
+  /**
+   * Appends the batch synchronously, unless it was rejected. Returns null when finished, or a promise to
+   * await before calling `append` again.
+   */
   append(): Promise<unknown> | null {
-    if (this.isRefused) return null
+    if (this.isRejected) return null
     const response = this.#response
     const { partition } = this
-    const { acknowledgement, timeoutMs } = this.#answer
-    // Checks made while the request waited hold for one leadership only. The producer retries, and they are made again.
+    const { acknowledgement, timeoutMs } = this.#responseBuilder
+    // Earlier checks are valid only within one leader epoch. The producer retries, which repeats them.
     const isStale = partition.replica.leaderEpoch !== this.#leaderEpoch
     const appended = isStale
-      ? (partition.refusal(acknowledgement) ?? LEADER_CHANGED)
-      : partition.append(this.batch, acknowledgement, this.judged, this.admission)
+      ? (partition.appendRejection(acknowledgement) ?? LEADER_CHANGED)
+      : partition.append(this.batch, acknowledgement, this.validation, this.admission)
     response.logStartOffset = partition.replica.reportedStartOffset
     if (!('endOffset' in appended)) {
-      if (appended.answered !== undefined) return appended.answered
-      const isGap = appended.errorCode === ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER
-      const errorCode = isGap ? partition.refused.reasonFor(batchProducerId(this.batch, 0)) : 0
+      if (appended.retryAfter !== undefined) return appended.retryAfter
+      const isSequenceGap = appended.errorCode === ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER
+      const errorCode = isSequenceGap
+        ? partition.recentRejections.errorCodeFor(batchProducerId(this.batch, 0))
+        : 0
       if (errorCode !== 0) {
-        this.#answer.fail(
+        this.#responseBuilder.fail(
           response,
           partition.topic,
           errorCode,
@@ -93,34 +112,37 @@ export class PartitionWrite implements OffsetWaiter {
         )
         return null
       }
-      this.refuse(appended)
-      this.#answer.tell(appended.recordErrors, response)
-      if (BY_THE_LOG.has(appended.errorCode)) this.#refuseAsLeader()
+      this.reject(appended)
+      this.#responseBuilder.addRecordErrors(appended.recordErrors, response)
+      if (PRODUCER_STATE_ERRORS.has(appended.errorCode)) this.#confirmRejection()
       return null
     }
     response.baseOffset = appended.baseOffset
     response.logAppendTimeMs = appended.logAppendTimeMs
     this.#endOffset = appended.endOffset
-    this.#answer.awaits()
+    this.#responseBuilder.addPendingWrite()
     const { minInsyncReplicas } = partition
     partition.replica.whenReached(acknowledgement, appended.endOffset, timeoutMs, this, minInsyncReplicas)
     return null
   }
 
-  /** A producer gives up over such a refusal, so it is only told when others still follow this leader. */
-  #refuseAsLeader(): void {
-    const leadership = this.partition.replica.confirmLeadership()
-    if (leadership === null) return
-    this.#answer.awaits()
-    void leadership.then((isLed) => {
-      if (!isLed) this.refuse({ errorCode: ERROR_CODES.NOT_LEADER_OR_FOLLOWER, message: null })
-      this.#answer.reached(true)
+  /**
+   * Delays a producer state error until a quorum confirms this leader, because producers treat such errors as
+   * fatal. A deposed leader returns NOT_LEADER_OR_FOLLOWER instead.
+   */
+  #confirmRejection(): void {
+    const confirmation = this.partition.replica.confirmLeadership()
+    if (confirmation === null) return
+    this.#responseBuilder.addPendingWrite()
+    void confirmation.then((isLeader) => {
+      if (!isLeader) this.reject({ errorCode: ERROR_CODES.NOT_LEADER_OR_FOLLOWER, message: null })
+      this.#responseBuilder.finishPendingWrite(true)
     })
   }
 
-  reached(errorCode: number): void {
+  onComplete(errorCode: number): void {
     const { log } = this.partition
-    if (errorCode !== 0) this.refuse({ errorCode, message: queuedMessage(log.refusal()) })
-    this.#answer.reached(errorCode === 0 && log.writtenEndOffset >= this.#endOffset)
+    if (errorCode !== 0) this.reject({ errorCode, message: queuedBatchErrorMessage(log.appendRejection()) })
+    this.#responseBuilder.finishPendingWrite(errorCode === 0 && log.writtenEndOffset >= this.#endOffset)
   }
 }

@@ -6,94 +6,115 @@ import {
   batchIsTransactional,
   batchProducerId,
   type Compression,
-  checkProducedBatch,
   MACHINE_PRODUCER_ID_MIN,
-  type ProducedBatchFault,
+  type ProducedBatchErrorKind,
+  validateProducedBatch,
 } from '../../../../protocol/record-batch.ts'
 import type { RequestContext } from '../../../net/handler.ts'
 import type { Partition } from '../../../partition/partition.ts'
-import type { PartitionRegistry } from '../../../partition/registry.ts'
-import type { BrokersFor } from '../leader-hints.ts'
-import { PartitionWrite, type ProduceRefusal } from './partition-write.ts'
-import { emptyResponse, type PartitionResponse, ProduceAnswer } from './produce-answer.ts'
+import type { PartitionRegistry } from '../../../partition/partition-registry.ts'
+import type { BrokerEndpointLookup } from '../leader-endpoints.ts'
+import { PartitionWrite, type ProduceRejection } from './partition-write.ts'
+import {
+  createPartitionResponse,
+  type PartitionResponse,
+  ProduceResponseBuilder,
+} from './produce-response-builder.ts'
 
 const TOPIC_IDS_SINCE = 13
-/** D6: older clients can't have meant it. */
+/** The first Produce version whose clients support zstd (D6). */
 const ZSTD_SINCE = 7
-/** The batch in place of `records` that are null. */
-const NOTHING = Buffer.alloc(0)
+/** Substitutes for a null `records` field. */
+const EMPTY_BATCH = Buffer.alloc(0)
 
-/** The work of one produce request, found out once: its writes, and the errors of the partitions that get none. */
+/**
+ * A Produce request after its partitions have been looked up: the writes to perform, and the response under
+ * construction.
+ */
 export interface ProducePlan {
   readonly apiVersion: number
   readonly transactionalId: string | null
-  /** Number of partitions that the request names, also of those refused by name. */
+  /** The number of partitions in the request, including those that were rejected during lookup. */
   readonly partitionCount: number
-  /** The writes: one for each batch that its partition may be asked about, in the order of the request. */
+  /** One write for each batch that passed the partition lookup, in request order. */
   readonly writes: readonly PartitionWrite[]
-  /** Whether one of them is to get another codec. */
-  readonly isRecompressed: boolean
-  /** Whether one of them may have to wait for what is known of a lock. */
-  readonly isFenced: boolean
-  /** The answer, with a place for every partition that the request names; those that are refused by name have their error. */
-  readonly answer: ProduceAnswer
+  /** Whether any batch must be recompressed with its topic's codec. */
+  readonly needsRecompression: boolean
+  /**
+   * Whether any topic checks the fencing tokens of distributed locks, so that its write may wait for a lock
+   * lookup.
+   */
+  readonly hasLockFencing: boolean
+  /**
+   * The response, with an entry for every requested partition. Partitions rejected during lookup already have
+   * their error.
+   */
+  readonly responseBuilder: ProduceResponseBuilder
 }
 
-/** Looks up each partition of the request. The batches themselves are not looked into: that is for `batchRefusal`. */
+/**
+ * Looks up each partition of a Produce request and creates its write. The batches are checked later, by
+ * `validateBatchFraming`.
+ */
 export function planProduce(
   registry: PartitionRegistry,
   request: RequestOf<'Produce'>,
   context: RequestContext,
-  brokersFor: BrokersFor,
+  brokersFor: BrokerEndpointLookup,
 ): ProducePlan {
   const { apiVersion } = context
-  const answer = new ProduceAnswer(request, context, registry, brokersFor)
+  const responseBuilder = new ProduceResponseBuilder(request, context, registry, brokersFor)
   const writes: PartitionWrite[] = []
-  let isRecompressed = false
-  let isFenced = false
+  let needsRecompression = false
+  let hasLockFencing = false
   let partitionCount = 0
   for (const { name, topicId, partitionData } of request.topicData) {
     const topic = apiVersion >= TOPIC_IDS_SINCE ? registry.topicName(topicId) : name
     const partitionResponses: PartitionResponse[] = []
     partitionCount += partitionData.length
     for (const { index, records } of partitionData) {
-      const response = emptyResponse(index)
+      const response = createPartitionResponse(index)
       partitionResponses.push(response)
       const partition = topic === undefined ? undefined : registry.get(topic, index)
-      const refusal = nameRefusal(registry, topic, index, partition, answer)
-      if (refusal !== null) answer.fail(response, topic ?? '', refusal.errorCode, refusal.message)
+      const rejection = validateDestination(registry, topic, index, partition, responseBuilder)
+      if (rejection !== null)
+        responseBuilder.fail(response, topic ?? '', rejection.errorCode, rejection.message)
       else {
-        const batch = (records as Buffer | null) ?? NOTHING
-        const codec = newCodec(partition!, batch, apiVersion)
-        isRecompressed ||= codec !== null
-        isFenced ||= partition!.config.isFenced
-        writes.push(new PartitionWrite(partition!, batch, codec, response, answer))
+        const batch = (records as Buffer | null) ?? EMPTY_BATCH
+        const codec = recompressionCodecOf(partition!, batch, apiVersion)
+        needsRecompression ||= codec !== null
+        hasLockFencing ||= partition!.config.isFenced
+        writes.push(new PartitionWrite(partition!, batch, codec, response, responseBuilder))
       }
     }
-    answer.responses.push({ name, topicId, partitionResponses })
+    responseBuilder.responses.push({ name, topicId, partitionResponses })
   }
   return {
     apiVersion,
     transactionalId: request.transactionalId,
     partitionCount,
     writes,
-    isRecompressed,
-    isFenced,
-    answer,
+    needsRecompression,
+    hasLockFencing,
+    responseBuilder,
   }
 }
 
-/** Why a partition of the request is refused before its batch is looked at. */
-function nameRefusal(
+/**
+ * Returns the error for an unknown partition, an internal topic or an invalid `acks` value, or null if the
+ * batch can proceed.
+ */
+function validateDestination(
   registry: PartitionRegistry,
   topic: string | undefined,
   index: number,
   partition: Partition | undefined,
-  answer: ProduceAnswer,
-): ProduceRefusal | null {
+  responseBuilder: ProduceResponseBuilder,
+): ProduceRejection | null {
   if (topic === undefined) return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID, message: null }
-  if (!answer.acksAreValid) return { errorCode: ERROR_CODES.INVALID_REQUIRED_ACKS, message: null }
-  if (partition === undefined) return { errorCode: registry.absence(topic, index), message: null }
+  if (!responseBuilder.hasValidAcks) return { errorCode: ERROR_CODES.INVALID_REQUIRED_ACKS, message: null }
+  if (partition === undefined)
+    return { errorCode: registry.missingPartitionError(topic, index), message: null }
   if (!registry.isInternal(topic)) return null
   return {
     errorCode: ERROR_CODES.INVALID_TOPIC_EXCEPTION,
@@ -101,21 +122,27 @@ function nameRefusal(
   }
 }
 
-/** The codec that a batch is to get where its frame is right; null: it stays as it is. */
-function newCodec({ config }: Partition, batch: Buffer, apiVersion: number): Compression | null {
+/**
+ * Returns the codec to recompress a batch with, assuming that its framing is valid, or null to store the
+ * batch as received.
+ */
+function recompressionCodecOf({ config }: Partition, batch: Buffer, apiVersion: number): Compression | null {
   const { codec } = config
   if (codec === null || batch.length < BATCH_HEADER_BYTES || codec === batchCompression(batch, 0)) return null
   return codec === 'zstd' && apiVersion < ZSTD_SINCE ? null : codec
 }
 
-/** Why a batch itself is refused: its frame with the CRC, or what this request may not have. Reads all of its bytes. */
-export function batchRefusal(
+/**
+ * Checks a batch's framing and CRC, and that the request may use its codec, producer ID and transactional
+ * flag. Returns the error, or null if the batch passes. Reads every byte of the batch.
+ */
+export function validateBatchFraming(
   batch: Buffer,
   { apiVersion, transactionalId }: ProducePlan,
-): ProduceRefusal | null {
-  const fault = checkProducedBatch(batch, 0, batch.length)
-  if (fault !== null)
-    return { errorCode: FAULT_CODES[fault], message: `the record batch failed validation (${fault})` }
+): ProduceRejection | null {
+  const error = validateProducedBatch(batch, 0, batch.length)
+  if (error !== null)
+    return { errorCode: BATCH_ERROR_CODES[error], message: `the record batch failed validation (${error})` }
   if (apiVersion < ZSTD_SINCE && batchCompression(batch, 0) === 'zstd')
     return {
       errorCode: ERROR_CODES.UNSUPPORTED_COMPRESSION_TYPE,
@@ -131,7 +158,7 @@ export function batchRefusal(
   return null
 }
 
-const FAULT_CODES: Record<ProducedBatchFault, number> = {
+const BATCH_ERROR_CODES: Record<ProducedBatchErrorKind, number> = {
   corrupt: ERROR_CODES.CORRUPT_MESSAGE,
   'invalid-record': ERROR_CODES.INVALID_RECORD,
   'unsupported-compression': ERROR_CODES.UNSUPPORTED_COMPRESSION_TYPE,

@@ -1,72 +1,88 @@
 import type { Environment } from '../../../../base/environment.ts'
-import { Turn } from '../../../../base/turn.ts'
-import type { TransactionGate } from '../../../coordinator/transactions/transaction-gate.ts'
-import type { Answer, Handler } from '../../../net/handler.ts'
-import type { BatchThreads } from '../../../partition/batch-threads.ts'
-import type { PartitionRegistry } from '../../../partition/registry.ts'
-import type { BrokersFor } from '../leader-hints.ts'
-import { AppendOrder } from './append-order.ts'
-import { BatchPreparation } from './batch-preparation.ts'
+import { TimeSlice } from '../../../../base/time-slice.ts'
+import type { TransactionVerifier } from '../../../coordinator/transactions/transaction-verifier.ts'
+import type { Handler, HandlerResult } from '../../../net/handler.ts'
+import type { BatchWorkerPool } from '../../../partition/batch-worker-pool.ts'
+import type { PartitionRegistry } from '../../../partition/partition-registry.ts'
+import type { BrokerEndpointLookup } from '../leader-endpoints.ts'
+import { AppendSequencer } from './append-sequencer.ts'
+import { BatchPreparer } from './batch-preparer.ts'
 import { type ProducePlan, planProduce } from './produce-plan.ts'
-import { RecompressionRooms } from './recompression-room.ts'
-import { appendAdmitted, beginningWrites } from './transaction-admissions.ts'
+import { RecompressionBudget } from './recompression-budget.ts'
+import { verifyAndAppend, writesNeedingVerification } from './transaction-verification.ts'
 
-/** The longest that an answer waits for the next leader of a partition, and how often it looks. */
-const HAND_OVER_MS_MAX = 500
-const LOOK_MS = 10
+/** The maximum time that a Produce response waits for the new leader of a partition to become known. */
+const LEADER_TRANSFER_WAIT_MS_MAX = 500
+const LEADER_POLL_INTERVAL_MS = 10
 
 /**
- * Produce: plans a request, waits for what its batches need, appends them, and answers when that is as durable as `acks`
- * asks: 0 never answers, 1 when it is written, all when it is committed (B3, B4, D1-D12). What needs nothing is appended
- * in the turn in which it came.
+ * Handles Produce: looks up the partitions, validates the batches and appends them (B3, B4, D1-D12). A
+ * request that needs no asynchronous work is appended in the event loop iteration in which it arrived.
+ *
+ * acks=0 gets no response. acks=1 gets one when the batches are written, and acks=all when they are
+ * committed.
  */
 export function produceHandler(
   registry: PartitionRegistry,
-  gate: TransactionGate,
-  threads: BatchThreads,
+  gate: TransactionVerifier,
+  threads: BatchWorkerPool,
   environment: Environment,
-  brokersFor: BrokersFor = () => [],
+  brokersFor: BrokerEndpointLookup = () => [],
 ): Handler<'Produce'> {
-  const preparation = new BatchPreparation(threads, environment)
-  const rooms = new RecompressionRooms()
-  const order = new AppendOrder()
+  const preparer = new BatchPreparer(threads, environment)
+  const recompressionBudget = new RecompressionBudget()
+  const sequencer = new AppendSequencer()
   return (request, context) => {
     const plan = planProduce(registry, request, context, brokersFor)
-    const room = plan.isRecompressed ? rooms.enter() : null
-    const ready = preparation.begin(plan, room)
-    const isFree = ready === null && room === null && !plan.isFenced && order.isFree(plan)
-    if (isFree && beginningWrites(plan).length === 0) {
+    const lease = plan.needsRecompression ? recompressionBudget.acquire() : null
+    const ready = preparer.prepare(plan, lease)
+    const canAppendNow =
+      ready === null && lease === null && !plan.hasLockFencing && sequencer.canAppendNow(plan)
+    if (canAppendNow && writesNeedingVerification(plan).length === 0) {
       for (const write of plan.writes) write.append()
-      return plan.answer.isEarly ? whenLed(plan, environment) : plan.answer.complete()
+      return plan.responseBuilder.hasPendingLeaderTransfer
+        ? respondAfterLeaderTransfer(plan, environment)
+        : plan.responseBuilder.complete()
     }
-    const appended = order.take(plan, ready, () => appendInOrder(plan, gate, environment))
-    if (room !== null) void Promise.allSettled([room.granted, appended]).then(() => rooms.leave())
-    return appended.then(() => whenLed(plan, environment))
+    const appended = sequencer.enqueue(plan, ready, () => appendInOrder(plan, gate, environment))
+    if (lease !== null)
+      void Promise.allSettled([lease.granted, appended]).then(() => recompressionBudget.release())
+    return appended.then(() => respondAfterLeaderTransfer(plan, environment))
   }
 }
 
 /**
- * The answer, once it is known who leads partitions that are just being handed over. Clients that hear of it sooner find no other leader, wait
- * longer after each try, and come late.
+ * Resolves to the response after waiting briefly for leadership transfers to finish. A client that got its
+ * error earlier would find no new leader, back off further on each retry, and resume later.
  */
-async function whenLed({ answer }: ProducePlan, environment: Environment): Promise<Answer<'Produce'>> {
-  const endMs = environment.monotonicMs() + HAND_OVER_MS_MAX
-  while (answer.isEarly && environment.monotonicMs() < endMs)
-    await new Promise<void>((resolve) => environment.setTimer(LOOK_MS, resolve))
-  return answer.complete()
+async function respondAfterLeaderTransfer(
+  { responseBuilder }: ProducePlan,
+  environment: Environment,
+): Promise<HandlerResult<'Produce'>> {
+  const deadlineMs = environment.monotonicMs() + LEADER_TRANSFER_WAIT_MS_MAX
+  while (responseBuilder.hasPendingLeaderTransfer && environment.monotonicMs() < deadlineMs)
+    await new Promise<void>((resolve) => environment.setTimer(LEADER_POLL_INTERVAL_MS, resolve))
+  return responseBuilder.complete()
 }
 
-/** Appends when the batches are ready, and those of the requests before it have been appended. */
-function appendInOrder(plan: ProducePlan, gate: TransactionGate, environment: Environment): Promise<void> {
-  const append = () => appendInTurns(plan, environment)
-  const beginning = beginningWrites(plan)
-  return beginning.length === 0 ? append() : appendAdmitted(gate, plan, beginning, append)
+/**
+ * Verifies any new transaction with its coordinator, then appends the batches. Call this once the batches are
+ * prepared and all earlier requests have been appended.
+ */
+function appendInOrder(
+  plan: ProducePlan,
+  gate: TransactionVerifier,
+  environment: Environment,
+): Promise<void> {
+  const append = () => appendTimeSliced(plan, environment)
+  const unverified = writesNeedingVerification(plan)
+  return unverified.length === 0 ? append() : verifyAndAppend(gate, plan, unverified, append)
 }
 
-async function appendInTurns({ writes }: ProducePlan, environment: Environment): Promise<void> {
-  const turn = new Turn(environment)
+async function appendTimeSliced({ writes }: ProducePlan, environment: Environment): Promise<void> {
+  const timeSlice = new TimeSlice(environment)
   for (const write of writes) {
-    if (turn.isOver) await turn.next()
-    for (let answered = write.append(); answered !== null; answered = write.append()) await answered
+    if (timeSlice.isExpired) await timeSlice.next()
+    for (let retry = write.append(); retry !== null; retry = write.append()) await retry
   }
 }

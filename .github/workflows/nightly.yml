@@ -1,0 +1,48 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  simulate:
+    name: ${{ matrix.harness }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        harness:
+          - cluster --runs 500
+          - raft --runs 50000
+          - raft --model fuzzed --runs 10000
+          - raft --model heartbeats --runs 3000
+          - raft --model elections --runs 1000
+          - raft --model disk --runs 400
+          - storage --runs 20
+          - effects --runs 20000
+          - webhooks --runs 5000
+          - schedules
+          - sessions --runs 1000
+          - fuzz --minutes 20 --untimed
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "26"
+          cache: npm
+      - run: npm ci --no-audit --no-fund
+      - name: Run with fresh seeds
+        env:
+          HARNESS: ${{ matrix.harness }}
+        # Each workflow run has its own range of 100,000 seeds. A re-run repeats the same range.
+        run: |
+          read -ra args <<< "$HARNESS --seed $((10000000 + GITHUB_RUN_NUMBER * 100000))"
+          echo "To reproduce on $GITHUB_SHA: npm run harness -- ${args[*]}" | tee -a "$GITHUB_STEP_SUMMARY"
+          npm run -s harness -- "${args[@]}"

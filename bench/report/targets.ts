@@ -1,0 +1,39 @@
+import { median } from '../../test/support/checkers/statistics.ts'
+import type { Row, SuiteResult, Target } from './result.ts'
+
+/** Whether a row meets a target. `met` is null if there is no measurement. */
+interface TargetResult {
+  readonly target: Target
+  readonly met: boolean | null
+}
+
+/** Returns Millrace's median divided by the reference's, or NaN if either is missing. */
+export function ratioOf({ ours, theirs }: Row): number {
+  return median(ours) / median(theirs ?? [])
+}
+
+/** Checks a row's medians against each of its targets. */
+export function checkTargets(row: Row): TargetResult[] {
+  return (row.bars ?? []).map((target) => {
+    const value = target.of === 'ratio' ? ratioOf(row) : median(row.ours)
+    if (!Number.isFinite(value)) return { target, met: null }
+    const { atLeast = Number.NEGATIVE_INFINITY, atMost = Number.POSITIVE_INFINITY } = target
+    return { target, met: value >= atLeast && value <= atMost }
+  })
+}
+
+/** Counts the total, met and unmeasured targets. */
+export function countTargets(results: readonly SuiteResult[]): {
+  all: number
+  met: number
+  unknown: number
+} {
+  const checked = results.flatMap(({ sections }) =>
+    sections.flatMap(({ rows }) => rows.flatMap((row) => checkTargets(row))),
+  )
+  return {
+    all: checked.length,
+    met: checked.filter(({ met }) => met === true).length,
+    unknown: checked.filter(({ met }) => met === null).length,
+  }
+}

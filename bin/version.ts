@@ -1,1 +1,0 @@
-export { VERSION } from '../src/base/version.ts'

@@ -1,0 +1,104 @@
+import type { BackupManifest, ManifestHeader } from './repository/manifest.ts'
+import { type Extent, type PackRef, readExtents } from './repository/pack.ts'
+import { LiveExtents, partitionRefKey } from './repository/pack-maintenance.ts'
+import { PackReader } from './repository/pack-reader.ts'
+import { mapConcurrently, type Repository } from './repository/repository.ts'
+import { StoreError } from './store/object-store.ts'
+
+/** The result of verifying a backup repository. */
+interface VerificationResult {
+  readonly backupCount: number
+  /** Backups that could not copy the newest records of some partitions, oldest first. */
+  readonly partial: readonly ManifestHeader[]
+  readonly packCount: number
+  readonly byteLength: number
+  /** Error messages. Empty if the repository is intact. */
+  readonly errors: readonly string[]
+}
+
+/**
+ * Verifies that every backup has all of its records. If `isQuick` is true, checks only manifests, pack sizes
+ * and pack indexes. Otherwise also reads all record data and verifies its checksums.
+ */
+export async function verifyRepository(
+  repository: Repository,
+  isQuick: boolean,
+  onProgress: (doneBytes: number, totalBytes: number) => void = () => {},
+): Promise<VerificationResult> {
+  const { store } = repository
+  const errors: string[] = []
+  const headers = await repository.listHeaders((message) => errors.push(message))
+  const backups = await repository.read(headers, (message) => errors.push(message))
+  const backupCount = backups.length + errors.length
+  const packs = new Map<string, PackRef>()
+  for (const backup of backups) for (const pack of backup.packs) packs.set(pack.name, pack)
+  const totalBytes = [...packs.values()].reduce((sum, { byteLength }) => sum + byteLength, 0)
+  const lost = await repository.findLostPacks([...packs.values()])
+  errors.push(...lost.values())
+  const extents = new Map<string, readonly Extent[]>()
+  await mapConcurrently([...packs.values()], async (pack) => {
+    const { name } = pack
+    if (!lost.has(name))
+      await collectStoreError(errors, async () => void extents.set(name, await readExtents(store, pack)))
+  })
+  if (!isQuick) {
+    let doneBytes = 0
+    for (const [name, packExtents] of extents) {
+      const reader = new PackReader(store, packs.get(name)!)
+      for (const extent of packExtents)
+        await collectStoreError(errors, async () => {
+          for await (const bytes of reader.read(extent)) {
+            doneBytes += bytes.length
+            onProgress(doneBytes, totalBytes)
+          }
+        })
+    }
+  }
+  if (errors.length === 0)
+    for (const backup of backups) errors.push(...validateOffsetCoverage(backup, extents))
+  const partial = backups.filter(({ behindCount }) => behindCount > 0)
+  return { backupCount, partial, packCount: packs.size, byteLength: totalBytes, errors }
+}
+
+async function collectStoreError(errors: string[], work: () => Promise<void>): Promise<void> {
+  try {
+    await work()
+  } catch (error) {
+    if (!(error instanceof StoreError) || error.kind === 'unavailable') throw error
+    errors.push(error.message)
+  }
+}
+
+/**
+ * Returns error messages for the partitions of a backup that have missing, duplicate or out-of-order records.
+ */
+function validateOffsetCoverage(
+  backup: BackupManifest,
+  extents: ReadonlyMap<string, readonly Extent[]>,
+): string[] {
+  const live = new LiveExtents(backup.partitions)
+  const endOffsets = new Map(
+    backup.partitions.map((partition) => [partitionRefKey(partition), partition.startOffset]),
+  )
+  const errors: string[] = []
+  for (const pack of backup.packs)
+    for (const extent of extents.get(pack.name)!) {
+      const owner = live.ownerOf(pack, extent)
+      if (owner === null) continue
+      const end = endOffsets.get(partitionRefKey(extent))!
+      // The first extent may begin before the partition's current start offset.
+      if (extent.from < end && end > owner.startOffset)
+        errors.push(
+          `backup ${backup.sequence} has duplicate or out-of-order records in ${owner.topic} [${owner.partition}] from offset ${extent.from}`,
+        )
+      else if (extent.from <= end) endOffsets.set(partitionRefKey(extent), extent.to)
+    }
+  for (const partition of backup.partitions) {
+    const end = endOffsets.get(partitionRefKey(partition))!
+    if (end !== partition.endOffset)
+      errors.push(
+        `backup ${backup.sequence} is missing records of ${partition.topic} [${partition.partition}] from offset ${end}`,
+      )
+  }
+  return errors
+}

@@ -1,0 +1,53 @@
+import type { Meter, MeterRow } from './meter.ts'
+
+/**
+ * Returns the end of the window that contains `nowMs`, in epoch ms. The result is equal for all times in one
+ * window.
+ */
+export type WindowEnd = (nowMs: number) => number
+
+/** Returns consecutive windows of `windowMs`, aligned to the Unix epoch. */
+export function epochAlignedWindows(windowMs: number): WindowEnd {
+  return (nowMs) => (Math.floor(nowMs / windowMs) + 1) * windowMs
+}
+
+/**
+ * A fixed window counter: it admits `limit` units per window and resets at each boundary. Up to twice the
+ * limit can therefore pass around a boundary. A key's row stores the end of the window and the units used.
+ */
+export class FixedWindowMeter implements Meter {
+  readonly kind = 'fixed'
+  readonly width = 2
+  readonly limit: number
+  readonly #windowEnd: WindowEnd
+
+  constructor(limit: number, windowEnd: WindowEnd) {
+    this.limit = limit
+    this.#windowEnd = windowEnd
+  }
+
+  advance({ cells, at }: MeterRow, nowMs: number): void {
+    if (cells[at] === 0) return
+    if (cells[at]! <= nowMs) cells[at + 1] = 0
+    // If the clock jumped back, the usage counts toward the window that is now current.
+    cells[at] = cells[at + 1] === 0 ? 0 : Math.min(cells[at]!, this.#windowEnd(nowMs))
+  }
+
+  available({ cells, at }: MeterRow): number {
+    return this.limit - cells[at + 1]!
+  }
+
+  waitMs(row: MeterRow, cost: number, nowMs: number): number {
+    if (cost > this.limit) return Number.POSITIVE_INFINITY
+    return cost <= this.available(row) ? 0 : row.cells[row.at]! - nowMs
+  }
+
+  charge({ cells, at }: MeterRow, cost: number, nowMs: number): void {
+    cells[at] = this.#windowEnd(nowMs)
+    cells[at + 1] = Math.max(0, cells[at + 1]! + cost)
+  }
+
+  windowEndMs(nowMs: number): number {
+    return this.#windowEnd(nowMs)
+  }
+}

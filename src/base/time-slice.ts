@@ -1,0 +1,30 @@
+import type { Environment } from './environment.ts'
+
+/** How long a task may block the event loop before it yields. */
+const TIME_SLICE_MS = 4
+
+/**
+ * Lets a long-running loop yield to the event loop. After each item, run `if (timeSlice.isExpired) await
+ * timeSlice.next()`. Any shared state may have changed when `next` resolves.
+ */
+export class TimeSlice {
+  readonly #environment: Environment
+  #startMs: number
+
+  constructor(environment: Environment) {
+    this.#environment = environment
+    this.#startMs = environment.monotonicMs()
+  }
+
+  get isExpired(): boolean {
+    return this.#environment.monotonicMs() - this.#startMs > TIME_SLICE_MS
+  }
+
+  /** Yields to the event loop, and then starts a new time slice. */
+  async next(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#environment.setTimer(0, resolve)
+    })
+    this.#startMs = this.#environment.monotonicMs()
+  }
+}

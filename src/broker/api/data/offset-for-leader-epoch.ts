@@ -1,0 +1,39 @@
+import type { ResponseOf } from '../../../protocol/api.ts'
+import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import type { Handler } from '../../net/handler.ts'
+import type { PartitionRegistry } from '../../partition/partition-registry.ts'
+import { findDeposedLeaders } from '../deposed-leaders.ts'
+
+type PartitionResult = ResponseOf<'OffsetForLeaderEpoch'>['topics'][number]['partitions'][number]
+
+/**
+ * Handles OffsetForLeaderEpoch: returns the end offset of a leader epoch, so that a client can detect log
+ * truncation (KIP-320, E15). Leadership is confirmed first, because a deposed leader would report the end of
+ * records that the new leader has replaced.
+ */
+export function offsetForLeaderEpochHandler(registry: PartitionRegistry): Handler<'OffsetForLeaderEpoch'> {
+  return async (request) => {
+    const deposed = await findDeposedLeaders(
+      request.topics.flatMap(({ topic, partitions }) =>
+        partitions.map(({ partition }) => registry.get(topic, partition)),
+      ),
+    )
+    const topics = request.topics.map(({ topic, partitions }) => ({
+      topic,
+      partitions: partitions.map((requested): PartitionResult => {
+        const partition = registry.get(topic, requested.partition)
+        const errorCode =
+          partition === undefined
+            ? registry.missingPartitionError(topic, requested.partition)
+            : deposed.has(partition)
+              ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+              : partition.replica.checkLeader(requested.currentLeaderEpoch)
+        if (partition === undefined || errorCode !== 0)
+          return { errorCode, partition: requested.partition, leaderEpoch: -1, endOffset: -1 }
+        const { epoch, endOffset } = partition.log.endOffsetForEpoch(requested.leaderEpoch)
+        return { errorCode: 0, partition: requested.partition, leaderEpoch: epoch, endOffset }
+      }),
+    }))
+    return { throttleTimeMs: 0, topics }
+  }
+}

@@ -1,0 +1,237 @@
+import { OptionsError } from '../../base/options.ts'
+import type { ClusterAccess } from '../../sdk/kafka/sasl-client.ts'
+import { AclAuthorizer, parseSuperUsers } from '../../security/acl/acl-authorizer.ts'
+import { AclStore } from '../../security/acl/acl-store.ts'
+import { ApiKeys } from '../../security/api-keys/api-keys.ts'
+import { AccessCounters } from '../../security/audit/access-counters.ts'
+import { AuditLog, type AuditWriter } from '../../security/audit/audit-log.ts'
+import { AuditedAuthorizer } from '../../security/audit/audited-authorizer.ts'
+import type { Authenticator, Authorizer } from '../../security/model/access-control.ts'
+import { DelegationTokens } from '../../security/tokens/delegation-tokens.ts'
+import { ensureBootstrapUsers, parseBootstrapUsers } from '../../security/users/bootstrap-users.ts'
+import { PasswordHasher } from '../../security/users/password-hasher.ts'
+import { PasswordVerifier } from '../../security/users/password-verifier.ts'
+import { UserAccounts } from '../../security/users/user-accounts.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { KafkaListener } from '../net/kafka-listener.ts'
+import type { SaslServerOptions } from '../net/sasl-server-authenticator.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { NON_KAFKA_LISTENERS, type NonKafkaListener } from '../options/listeners.ts'
+import type { BrokerSettings } from '../startup/broker-settings.ts'
+import { ClusterKey } from './cluster-key.ts'
+import { createInternalClientAuth } from './internal-client-auth.ts'
+import { ListenerAuthentication } from './listener-authentication.ts'
+import { LoginRecorder } from './login-recorder.ts'
+import { MetadataSecurityStore } from './metadata-security-store.ts'
+
+const SECRET_BYTES = 32
+const BARRIER_NONCE_BYTES = 8
+const RETRY_MS = 1_000
+
+/**
+ * The broker's authentication, authorization and audit components, built from its config and from the users
+ * and ACLs in the cluster metadata.
+ */
+export class BrokerSecurity {
+  readonly tables: MetadataSecurityStore
+  readonly accounts: UserAccounts
+  readonly apiKeys: ApiKeys
+  /** The delegation tokens, or null if `delegation.token.secret.key` is not set. */
+  readonly delegationTokens: DelegationTokens | null
+  /** The store of ACLs, or null if authorization is disabled. */
+  readonly acls: AclStore | null
+  /** The authorizer, or null if authorization is disabled and all operations are allowed. */
+  readonly authorizer: Authorizer | null
+  /**
+   * The authorizer for Kafka APIs, or null if authorization is disabled. It differs from `authorizer` in that
+   * changes are audited per request, not per permission check.
+   */
+  readonly kafkaApiAuthorizer: Authorizer | null
+  readonly counters = new AccessCounters()
+  /** The audit log, or null if auditing is disabled. */
+  readonly audit: AuditLog | null
+  readonly #settings: BrokerSettings
+  readonly clusterKey: ClusterKey
+  readonly #authentication: ListenerAuthentication
+  /** True if neither SASL authentication nor authorization is configured. */
+  readonly #isDisabled: boolean
+  /**
+   * Whether brokers authenticate to Kafka listeners with the cluster key. True if SASL, authorization or even
+   * just TLS is configured.
+   */
+  readonly #isBrokerLoginEnabled: boolean
+
+  private constructor(settings: BrokerSettings, metadata: MetadataNode, writeAudit: AuditWriter) {
+    const { options, environment, logger } = settings
+    this.#settings = settings
+    this.tables = new MetadataSecurityStore(metadata)
+    this.clusterKey = new ClusterKey(this.tables, environment, logger)
+    this.accounts = createUserAccounts(settings, this.tables, this.clusterKey)
+    this.apiKeys = new ApiKeys(this.tables, environment)
+    this.delegationTokens = createDelegationTokens(settings, this.tables)
+    const aclAuthorizer = createAclAuthorizer(options, this.tables)
+    this.acls = aclAuthorizer && new AclStore(this.tables, environment)
+    this.#isDisabled = aclAuthorizer === null && !hasSaslListener(options)
+    this.#isBrokerLoginEnabled =
+      !this.#isDisabled || options.listeners.some(({ name }) => isEncrypted(name, options))
+    this.audit = this.#isDisabled ? null : createAuditLog(settings, writeAudit, this.counters)
+    this.authorizer = aclAuthorizer && new AuditedAuthorizer(aclAuthorizer, this.counters, this.audit)
+    this.kafkaApiAuthorizer =
+      aclAuthorizer && new AuditedAuthorizer(aclAuthorizer, this.counters, this.audit, true)
+    const { accounts, apiKeys, delegationTokens } = this
+    const credentials = { accounts, apiKeys, delegationTokens, clusterKey: this.clusterKey }
+    this.#authentication = new ListenerAuthentication(
+      settings,
+      credentials,
+      new LoginRecorder(settings, this.counters, this.audit),
+    )
+  }
+
+  static async open(
+    settings: BrokerSettings,
+    metadata: MetadataNode,
+    writeAudit: AuditWriter,
+  ): Promise<BrokerSecurity> {
+    const security = new BrokerSecurity(settings, metadata, writeAudit)
+    if (security.#isBrokerLoginEnabled) await security.clusterKey.ensure()
+    await createBootstrapUsers(settings, security)
+    warnIfUnenforced(settings, security.tables)
+    return security
+  }
+
+  close(): void {
+    this.delegationTokens?.close()
+  }
+
+  /** Returns the SASL options of a Kafka listener, or null if the broker has no security configured. */
+  saslOptionsFor(listener: string): SaslServerOptions | null {
+    return this.#isBrokerLoginEnabled ? this.#authentication.createSaslOptions(listener) : null
+  }
+
+  /** Returns the authenticator for the HTTP, Redis or gRPC listener. */
+  authenticatorFor(listener: NonKafkaListener): Authenticator {
+    return this.#authentication.createAuthenticator(listener)
+  }
+
+  /**
+   * Returns the TLS and SASL settings with which the broker's internal Kafka clients connect to a listener,
+   * or null if the broker has no security configured.
+   */
+  internalClientAuthFor(listener: Pick<KafkaListener, 'name' | 'requiredCertificate'>): ClusterAccess | null {
+    if (!this.#isBrokerLoginEnabled) return null
+    const { options, environment } = this.#settings
+    return createInternalClientAuth({
+      // `open` has ensured that the key exists.
+      key: () => this.clusterKey.bytes!,
+      certificate: isEncrypted(listener.name, options) ? () => listener.requiredCertificate : null,
+      randomBytes: (count) => environment.randomBytes(count),
+    })
+  }
+}
+
+function isEncrypted(listener: string, options: BrokerOptions): boolean {
+  return options.protocolOf(listener).endsWith('SSL')
+}
+
+/** Returns whether any listener, including the non-Kafka listeners, has a SASL security protocol. */
+function hasSaslListener(options: BrokerOptions): boolean {
+  const names = [...options.listeners.map(({ name }) => name), ...NON_KAFKA_LISTENERS]
+  return names.some((name) => options.protocolOf(name).startsWith('SASL'))
+}
+
+/**
+ * Logs a warning if stored users or ACLs are not enforced. Security settings are not stored with the data, so
+ * a start without the config file would silently disable them.
+ */
+function warnIfUnenforced({ options, logger }: BrokerSettings, tables: MetadataSecurityStore): void {
+  const users = tables.entries('user').size
+  const resourcesWithAcls = tables.entries('rules').size
+  const areUsersIgnored = users > 0 && !hasSaslListener(options)
+  const areAclsIgnored = resourcesWithAcls > 0 && options.get('authorizer.class.name') === ''
+  if (
+    areAclsIgnored ||
+    (areUsersIgnored && !options.listeners.some(({ name }) => options.requiresAuthentication(name)))
+  )
+    logger.warn(
+      'the data directory has users or ACLs that this configuration does not enforce, so every client has full access; if this broker was secured, restart it with its --config file',
+      { users, resourcesWithAcls },
+    )
+}
+
+/**
+ * Creates a new cluster's initial users from `security.bootstrap.users`, so that an operator can log in.
+ * Retries until they are stored.
+ */
+async function createBootstrapUsers(
+  { options, environment, logger }: BrokerSettings,
+  { accounts, tables }: BrokerSecurity,
+): Promise<void> {
+  const text = options.get('security.bootstrap.users')
+  if (text === null) return
+  const users = parseBootstrapUsers(text)
+  if (users === null)
+    throw new OptionsError([
+      'security.bootstrap.users is malformed: use the value that `millrace security init` generates',
+    ])
+  for (;;) {
+    const nonce = environment.randomBytes(BARRIER_NONCE_BYTES).toString('hex')
+    const error = await ensureBootstrapUsers(users, accounts, tables, nonce)
+    if (error === null) return
+    logger.warn('failed to store the users from security.bootstrap.users; will retry', { reason: error })
+    await new Promise<void>((resolve) => environment.setTimer(RETRY_MS, resolve))
+  }
+}
+
+function createUserAccounts(
+  settings: BrokerSettings,
+  tables: MetadataSecurityStore,
+  key: ClusterKey,
+): UserAccounts {
+  const { environment } = settings
+  const thread = new PasswordHasher(environment)
+  const { hashPassword = (...task) => thread.hash(...task) } = settings
+  const passwordVerifier = new PasswordVerifier(environment.randomBytes(SECRET_BYTES), hashPassword)
+  // Until the cluster key exists, the fake salts for unknown users differ between brokers.
+  const localSecret = environment.randomBytes(SECRET_BYTES)
+  return new UserAccounts(
+    tables,
+    passwordVerifier,
+    () => key.decoySecret ?? localSecret,
+    (count) => environment.randomBytes(count),
+  )
+}
+
+/** Creates the ACL authorizer, or returns null if authorization is disabled. */
+function createAclAuthorizer(options: BrokerOptions, tables: MetadataSecurityStore): AclAuthorizer | null {
+  if (options.get('authorizer.class.name') === '') return null
+  const superUsers = parseSuperUsers(options.get('super.users'))
+  return new AclAuthorizer(tables, {
+    superUsers,
+    isAllowedIfNoAcl: options.get('allow.everyone.if.no.acl.found'),
+  })
+}
+
+function createDelegationTokens(
+  { options, environment }: BrokerSettings,
+  tables: MetadataSecurityStore,
+): DelegationTokens | null {
+  const secret = options.get('delegation.token.secret.key')
+  if (secret === null) return null
+  const settings = {
+    secret,
+    expiryMs: options.get('delegation.token.expiry.time.ms'),
+    lifetimeMsMax: options.get('delegation.token.max.lifetime.ms'),
+    sweepIntervalMs: options.get('delegation.token.expiry.check.interval.ms'),
+  }
+  return new DelegationTokens(tables, settings, environment)
+}
+
+function createAuditLog(
+  { options, environment, logger }: BrokerSettings,
+  write: AuditWriter,
+  counters: AccessCounters,
+): AuditLog | null {
+  if (!options.get('audit.enable')) return null
+  const sampleEvery = options.get('audit.sample.every')
+  return new AuditLog({ write, nodeId: options.nodeId, sampleEvery, environment, logger, counters })
+}

@@ -1,0 +1,94 @@
+import type { Environment } from '../../base/environment.ts'
+import type { Logger } from '../../base/logger.ts'
+import { OptionsError } from '../../base/options.ts'
+import { JwksCache } from '../../security/jwt/jwks-cache.ts'
+import { createJwksSource } from '../../security/jwt/jwks-source.ts'
+import { type JwtClaimRules, JwtValidator } from '../../security/jwt/jwt-validator.ts'
+import { parseJaasOptions } from '../../security/model/jaas-options.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { isLoopback } from '../options/host-and-port.ts'
+
+type Dependencies = { readonly environment: Environment; readonly logger: Logger }
+
+const JWKS_URL_CONFIG = 'sasl.oauthbearer.jwks.endpoint.url'
+/** The prefix of the JAAS options with which Kafka's OAUTHBEARER login module configures unsigned tokens. */
+const UNSECURED_PREFIX = 'unsecured'
+const VALIDATOR_PREFIX = 'unsecuredValidator'
+
+/**
+ * Creates the validator for a listener's OAuth bearer tokens (JWTs).
+ * @throws OptionsError if neither a JWKS URL nor unsigned tokens are configured, or if unsigned tokens would
+ * be accepted over unencrypted remote connections
+ */
+export function createListenerJwtValidator(
+  options: BrokerOptions,
+  listener: string,
+  dependencies: Dependencies,
+): JwtValidator {
+  const { environment, logger } = dependencies
+  const values = options.forListener(listener, 'OAUTHBEARER')
+  const url = values.get(JWKS_URL_CONFIG)
+  if (url === null) return createUnsecuredValidator(options, listener, dependencies)
+  const intervals = {
+    refreshMs: values.get('sasl.oauthbearer.jwks.endpoint.refresh.ms'),
+    retryMs: values.get('sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'),
+    retryMsMax: values.get('sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'),
+  }
+  const keys = new JwksCache(createJwksSource(url, environment), intervals, environment, logger)
+  // Fetch the keys now, so that a wrong URL is logged at startup.
+  void keys.refresh()
+  const rules: JwtClaimRules = {
+    userClaim: values.get('sasl.oauthbearer.sub.claim.name'),
+    scopeClaim: values.get('sasl.oauthbearer.scope.claim.name'),
+    scopes: values.get('sasl.oauthbearer.expected.scope'),
+    audiences: values.get('sasl.oauthbearer.expected.audience'),
+    issuer: values.get('sasl.oauthbearer.expected.issuer'),
+    clockSkewSeconds: values.get('sasl.oauthbearer.clock.skew.seconds'),
+  }
+  return new JwtValidator(keys, rules, environment, logger)
+}
+
+/**
+ * Creates a validator that accepts unsigned tokens, for development. The listener's JAAS config must opt in
+ * with an `unsecured*` option.
+ */
+function createUnsecuredValidator(
+  options: BrokerOptions,
+  listener: string,
+  { environment, logger }: Dependencies,
+): JwtValidator {
+  const jaas = parseJaasOptions(options.forListener(listener, 'OAUTHBEARER').get('sasl.jaas.config') ?? '')
+  if (![...jaas.keys()].some((name) => name.startsWith(UNSECURED_PREFIX)))
+    throw new OptionsError([
+      `${JWKS_URL_CONFIG} is required: listener ${listener} uses OAUTHBEARER and needs the identity provider's keys to verify tokens`,
+    ])
+  if (!isEncrypted(options, listener) && !isLoopbackListener(options, listener))
+    throw new OptionsError([
+      `${JWKS_URL_CONFIG} is required: listener ${listener} accepts remote connections, and unsigned OAUTHBEARER tokens can be forged`,
+    ])
+  logger.warn(
+    'unsigned OAUTHBEARER tokens are accepted: any client of this listener can impersonate any user',
+    {
+      listener,
+    },
+  )
+  const rules: JwtClaimRules = {
+    userClaim: jaas.get(`${VALIDATOR_PREFIX}PrincipalClaimName`) ?? 'sub',
+    scopeClaim: jaas.get(`${VALIDATOR_PREFIX}ScopeClaimName`) ?? 'scope',
+    scopes: (jaas.get(`${VALIDATOR_PREFIX}RequiredScope`) ?? '').split(' ').filter((scope) => scope !== ''),
+    audiences: [],
+    issuer: null,
+    clockSkewSeconds: Number(jaas.get(`${VALIDATOR_PREFIX}AllowableClockSkewMs`) ?? 0) / 1_000,
+  }
+  return new JwtValidator(null, rules, environment, logger)
+}
+
+function isEncrypted(options: BrokerOptions, listener: string): boolean {
+  return options.protocolOf(listener).endsWith('SSL')
+}
+
+function isLoopbackListener(options: BrokerOptions, listener: string): boolean {
+  const address =
+    listener === 'HTTP' ? options.httpListener : options.listeners.find(({ name }) => name === listener)
+  return address !== null && address !== undefined && isLoopback(address.host)
+}

@@ -1,0 +1,254 @@
+import type { Environment, Timer } from '../../base/environment.ts'
+import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
+import {
+  ANONYMOUS,
+  type ApiKeyScope,
+  type Authorizer,
+  type Caller,
+  CLUSTER_RESOURCE_NAME,
+  type Principal,
+} from '../../security/model/access-control.ts'
+import type { Owner, ScopeRule } from '../../security/model/owner.ts'
+import {
+  createPermissionCheck,
+  type Permission,
+  permissionDeniedMessage,
+} from '../../security/model/permissions.ts'
+import { fencedTargetError, findMissingServicePermission } from '../../security/model/service-permissions.ts'
+import type { SecurityStore } from '../../security/security-store.ts'
+import { accountIdOf } from '../../security/users/scram-keys-codec.ts'
+import type { UserAccounts } from '../../security/users/user-accounts.ts'
+import type { DenialOf } from '../../state-machine/service/service-access.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { requiresFence } from '../options/topic-config.ts'
+
+/** The interval at which a broker confirms with the controller that it has the current ACLs. */
+const CONFIRM_INTERVAL_MS = 5_000
+const RETRY_MS = 250
+/**
+ * Services pause if the controller has not confirmed the broker's ACLs for this long. This bounds how long an
+ * isolated broker can use a revoked permission.
+ */
+const STALE_MS_MAX = 30_000
+const STALE_ACLS_REASON = 'the broker cannot confirm with the controller that its ACLs are current'
+/**
+ * An ID that matches no account. Used if a credential became invalid during a request, for example because
+ * its user was deleted.
+ */
+const REVOKED_ACCOUNT_ID = 'ended'
+const CREATE_ON_CLUSTER: Permission = { operation: 'create', type: 'cluster', name: CLUSTER_RESOURCE_NAME }
+
+interface OwnerAuthorizerOptions {
+  readonly security: {
+    /** The ACL authorizer, or null if authorization is disabled. */
+    readonly authorizer: Authorizer | null
+    readonly accounts: Pick<UserAccounts, 'idOf'>
+    readonly tables: Pick<SecurityStore, 'subscribe'>
+  }
+  readonly metadata: Pick<MetadataNode, 'image' | 'subscribe'> & {
+    readonly barrier: Pick<MetadataNode['barrier'], 'pass'>
+  }
+  readonly environment: Environment
+}
+
+interface CachedDenial {
+  readonly version: number
+  readonly owner: Owner | undefined
+  readonly permissionsOf: unknown
+  readonly denial: string | null
+}
+
+/**
+ * Authorizes the background work of built-in services (ADR 45). A definition, such as a webhook or schedule,
+ * runs as its owner, the user who saved it. This class captures the owner and checks the owner's current
+ * permissions.
+ */
+export class OwnerAuthorizer {
+  readonly #options: OwnerAuthorizerOptions
+  /** The authorizer without audit logging, because a paused definition is checked repeatedly. */
+  readonly #authorizer: Authorizer | null
+  readonly #denials = new WeakMap<object, CachedDenial>()
+  /** The names of the topics that have `fence.required`. */
+  readonly #fencedTopics = new Set<string>()
+  #canPause: boolean
+  #onCanPause: (() => void) | null = null
+  #version = 0
+  /** The monotonic time until which the local ACLs count as current, or null if they may be stale. */
+  #currentUntilMs: number | null = null
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(options: OwnerAuthorizerOptions) {
+    const { authorizer, tables } = options.security
+    this.#options = options
+    this.#authorizer = authorizer?.unaudited ?? authorizer
+    this.#canPause = authorizer !== null
+    this.#refreshFencedTopics()
+    options.metadata.subscribe((change) => {
+      const { kind } = change
+      if (kind === 'topic-created' || kind === 'topic-deleted' || kind === 'snapshot-loaded') this.#version++
+      // Topic configs determine which services read a topic, and as which owner.
+      if (kind === 'topic-configs-changed') this.#version++
+      if (kind === 'snapshot-loaded') this.#refreshFencedTopics()
+      else if ('topic' in change) this.#updateFencedTopic(change.topic.name)
+    })
+    if (authorizer === null) return
+    tables.subscribe((table) => {
+      if (table === 'rules' || table === 'role' || table === 'user') this.#version++
+    })
+    void this.#confirmAclsCurrent()
+  }
+
+  #refreshFencedTopics(): void {
+    for (const name of [...this.#fencedTopics, ...this.#options.metadata.image.topics.keys()])
+      this.#updateFencedTopic(name)
+  }
+
+  #updateFencedTopic(name: string): void {
+    const topic = this.#options.metadata.image.topics.get(name)
+    const isFenced = topic !== undefined && requiresFence(topic.configs)
+    if (isFenced === this.#fencedTopics.has(name)) return
+    if (isFenced) this.#fencedTopics.add(name)
+    else this.#fencedTopics.delete(name)
+    this.#version++
+    if (this.#canPause) return
+    this.#canPause = true
+    this.#onCanPause?.()
+  }
+
+  /**
+   * Whether definitions such as webhooks can be paused at all. True if the broker has an authorizer or has
+   * seen a topic with `fence.required`.
+   */
+  get canPause(): boolean {
+    return this.#canPause
+  }
+
+  /** Calls `listener` once, as soon as `canPause` is true. There is only one listener. */
+  whenCanPause(listener: () => void): void {
+    if (this.#canPause) listener()
+    else this.#onCanPause = listener
+  }
+
+  /**
+   * Returns an error message if `permissions` include writing to a topic with `fence.required`, or null
+   * otherwise.
+   */
+  fencedTargetError(permissions: readonly Permission[]): string | null {
+    return this.#fencedTopics.size === 0
+      ? null
+      : fencedTargetError(permissions, (name) => this.#fencedTopics.has(name))
+  }
+
+  /** Whether the broker has an authorizer. */
+  get isEnforced(): boolean {
+    return this.#authorizer !== null
+  }
+
+  /**
+   * A counter for cache invalidation. It increases whenever the result of a permission check may have
+   * changed.
+   */
+  get version(): number {
+    if (this.#currentUntilMs !== null && this.#options.environment.monotonicMs() > this.#currentUntilMs) {
+      this.#currentUntilMs = null
+      this.#version++
+    }
+    return this.#version
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  /**
+   * Returns the owner to store with a definition, such as a webhook, that the caller saves. An API key's
+   * scope is reduced to the rules that grant `permissions`. Returns undefined for an anonymous caller if
+   * authorization is disabled.
+   */
+  ownerOf({ principal, clientHost }: Caller, permissions: readonly Permission[] = []): Owner | undefined {
+    if (principal === ANONYMOUS && !this.isEnforced) return undefined
+    const { name, scope } = principal
+    const accountId = this.#accountIdOf(principal)
+    return {
+      name,
+      clientHost,
+      ...(scope === null ? {} : { scope: rulesGranting(scope, [...permissions, CREATE_ON_CLUSTER]) }),
+      ...(accountId === null ? {} : { accountId }),
+    }
+  }
+
+  #accountIdOf({ name, credential, isRevoked }: Principal): string | null {
+    if (credential !== undefined) return accountIdOf(credential.keys)
+    return isRevoked?.() ? REVOKED_ACCOUNT_ID : this.#options.security.accounts.idOf(name)
+  }
+
+  /**
+   * Returns the reason why a definition may not run as its owner, or null if it may. The result is cached
+   * until `version` changes.
+   */
+  readonly denialOf: DenialOf = (owner, definition, permissionsOf) => {
+    if (!this.#canPause) return null
+    const { version } = this
+    const cached = this.#denials.get(definition)
+    if (cached?.version === version && cached.owner === owner && cached.permissionsOf === permissionsOf)
+      return cached.denial
+    const permissions = permissionsOf(definition)
+    const denial = this.#check(this.#authorizer, owner, permissions) ?? this.fencedTargetError(permissions)
+    this.#denials.set(definition, { version, owner, permissionsOf, denial })
+    return denial
+  }
+
+  #check(
+    authorizer: Authorizer | null,
+    owner: Owner | undefined,
+    permissions: readonly Permission[],
+  ): string | null {
+    if (authorizer === null || permissions.length === 0) return null
+    if (this.#currentUntilMs === null) return STALE_ACLS_REASON
+    const { metadata, security } = this.#options
+    if (owner?.accountId !== undefined && security.accounts.idOf(owner.name) !== owner.accountId)
+      return `the owner, user ${owner.name}, was deleted`
+    const caller = callerOf(owner)
+    const hasTopic = (name: string): boolean => metadata.image.topics.has(name)
+    const missing = findMissingServicePermission(
+      permissions,
+      hasTopic,
+      createPermissionCheck(authorizer, caller),
+    )
+    return missing === null
+      ? null
+      : `the owner lacks a permission: ${permissionDeniedMessage(caller, missing)}`
+  }
+
+  async #confirmAclsCurrent(): Promise<void> {
+    const { environment, metadata } = this.#options
+    const startMs = environment.monotonicMs()
+    const isCurrent = await metadata.barrier.pass()
+    if (this.#isClosed) return
+    if (isCurrent) {
+      if (this.#currentUntilMs === null) this.#version++
+      this.#currentUntilMs = startMs + STALE_MS_MAX
+    }
+    this.#timer = environment.setTimer(
+      isCurrent ? CONFIRM_INTERVAL_MS : RETRY_MS,
+      () => void this.#confirmAclsCurrent(),
+    )
+  }
+}
+
+function callerOf(owner: Owner | undefined): Caller {
+  if (owner === undefined) return { principal: ANONYMOUS, clientHost: '' }
+  const { name, scope, clientHost } = owner
+  return { principal: { name, scope: scope === undefined ? null : createApiKeyScope(scope) }, clientHost }
+}
+
+/**
+ * Reduces an API key's scope to one rule per granted permission. A scope can have thousands of rules, and
+ * every definition stores its own copy.
+ */
+function rulesGranting(scope: ApiKeyScope, permissions: readonly Permission[]): readonly ScopeRule[] {
+  const granted = permissions.filter(({ operation, type, name }) => scope.includes(operation, type, name))
+  return granted.map(({ operation, type, name }) => ({ operation, type, name, pattern: 'literal' }))
+}

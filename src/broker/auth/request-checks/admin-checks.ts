@@ -1,0 +1,173 @@
+import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import {
+  defaultAddRaftVoterResponse,
+  defaultAlterClientQuotasResponse,
+  defaultAlterConfigsResponse,
+  defaultAlterPartitionReassignmentsResponse,
+  defaultAlterReplicaLogDirsResponse,
+  defaultDescribeClientQuotasResponse,
+  defaultDescribeConfigsResponse,
+  defaultDescribeLogDirsResponse,
+  defaultDescribeQuorumResponse,
+  defaultElectLeadersResponse,
+  defaultIncrementalAlterConfigsResponse,
+  defaultListConfigResourcesResponse,
+  defaultListPartitionReassignmentsResponse,
+  defaultRemoveRaftVoterResponse,
+  defaultUnregisterBrokerResponse,
+  defaultUpdateFeaturesResponse,
+} from '../../../protocol/generated/index.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
+import { isProtectedTopic } from '../../../security/model/protected-topics.ts'
+import { THROTTLE_CONFIG_NAMES } from '../../options/topic-config.ts'
+import {
+  chainChecks,
+  passThrough,
+  type RequestChecks,
+  type RequiredPermission,
+  requireClusterPermission,
+  requireForEach,
+  topLevelError,
+} from './request-check.ts'
+import { errorCodeAndMessage } from './security-checks.ts'
+import { checkServiceConfigsOnAlter } from './service-config-checks.ts'
+
+const TOPIC_RESOURCE = 2
+const BROKER_RESOURCE = 4
+const GROUP_RESOURCE = 32
+
+/** The first ElectLeaders version whose response has a top-level error code. */
+const ELECTION_ERROR_SINCE = 1
+
+/** A resource named in a request that describes or alters configs. */
+interface ConfigResource {
+  readonly resourceType: number
+  readonly resourceName: string
+}
+
+/**
+ * Returns a function that maps a config resource to the permission it requires. Topic and group configs are
+ * authorized on the topic or group, and all others on the cluster.
+ */
+function configPermission(operation: 'describe-configs' | 'alter-configs') {
+  const topicPermission: RequiredPermission = { operation, type: 'topic' }
+  const groupPermission: RequiredPermission = { operation, type: 'group' }
+  const clusterPermission: RequiredPermission = { operation, type: 'cluster' }
+  return ({ resourceType }: ConfigResource): RequiredPermission =>
+    resourceType === TOPIC_RESOURCE
+      ? topicPermission
+      : resourceType === GROUP_RESOURCE
+        ? groupPermission
+        : clusterPermission
+}
+
+function aclResourceName({ resourceType, resourceName }: ConfigResource): string {
+  return resourceType === TOPIC_RESOURCE || resourceType === GROUP_RESOURCE
+    ? resourceName
+    : CLUSTER_RESOURCE_NAME
+}
+
+/**
+ * Returns the resource against which a config change is authorized. Replication throttles of protected
+ * internal topics count as cluster configs, like the throttle rates: reassignment tools throttle every topic
+ * that they move, and wildcard ACLs do not cover protected topics.
+ */
+function resourceToAuthorize(
+  resource: ConfigResource & { readonly configs: readonly { readonly name: string }[] },
+): ConfigResource {
+  const { resourceType, resourceName, configs } = resource
+  const isThrottle =
+    resourceType === TOPIC_RESOURCE &&
+    isProtectedTopic(resourceName) &&
+    configs.every(({ name }) => THROTTLE_CONFIG_NAMES.includes(name))
+  return isThrottle ? { resourceType: BROKER_RESOURCE, resourceName } : resource
+}
+
+const alterPermission = configPermission('alter-configs')
+
+function deniedResource({ resourceType, resourceName }: ConfigResource, errorCode: number) {
+  return { ...errorCodeAndMessage(errorCode), resourceType, resourceName }
+}
+
+/** The authorization checks for the cluster administration APIs. */
+export const ADMIN_CHECKS = {
+  ApiVersions: passThrough(),
+  DescribeConfigs: requireForEach(
+    ['resources', 'results'],
+    configPermission('describe-configs'),
+    aclResourceName,
+    (resource, errorCode) => ({ ...deniedResource(resource, errorCode), configs: [] }),
+    defaultDescribeConfigsResponse,
+  ),
+  AlterConfigs: chainChecks(
+    requireForEach(
+      ['resources', 'responses'],
+      alterPermission,
+      aclResourceName,
+      deniedResource,
+      defaultAlterConfigsResponse,
+    ),
+    checkServiceConfigsOnAlter<'AlterConfigs'>(),
+  ),
+  IncrementalAlterConfigs: chainChecks(
+    requireForEach(
+      ['resources', 'responses'],
+      (resource) => alterPermission(resourceToAuthorize(resource)),
+      (resource) => aclResourceName(resourceToAuthorize(resource)),
+      deniedResource,
+      defaultIncrementalAlterConfigsResponse,
+    ),
+    checkServiceConfigsOnAlter<'IncrementalAlterConfigs'>(),
+  ),
+  ListConfigResources: requireClusterPermission(
+    'describe-configs',
+    topLevelError(defaultListConfigResourcesResponse),
+  ),
+  DescribeLogDirs: requireClusterPermission('describe', topLevelError(defaultDescribeLogDirsResponse)),
+  AlterReplicaLogDirs: requireClusterPermission('alter', (errorCode, { dirs }) => ({
+    ...defaultAlterReplicaLogDirsResponse(),
+    results: dirs.flatMap(({ topics }) =>
+      topics.map(({ name, partitions }) => ({
+        topicName: name,
+        partitions: partitions.map((partitionIndex) => ({ partitionIndex, errorCode })),
+      })),
+    ),
+  })),
+  ElectLeaders: requireClusterPermission('alter', (errorCode, { topicPartitions }, apiVersion) => ({
+    ...defaultElectLeadersResponse(),
+    errorCode: apiVersion >= ELECTION_ERROR_SINCE ? errorCode : ERROR_CODES.NONE,
+    replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) => ({
+      topic,
+      partitionResult: partitions.map((partitionId) => ({ ...errorCodeAndMessage(errorCode), partitionId })),
+    })),
+  })),
+  AlterPartitionReassignments: requireClusterPermission('alter', (errorCode, { topics }) => ({
+    ...defaultAlterPartitionReassignmentsResponse(),
+    ...errorCodeAndMessage(errorCode),
+    responses: topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map(({ partitionIndex }) => ({
+        ...errorCodeAndMessage(errorCode),
+        partitionIndex,
+      })),
+    })),
+  })),
+  ListPartitionReassignments: requireClusterPermission(
+    'describe',
+    topLevelError(defaultListPartitionReassignmentsResponse),
+  ),
+  DescribeQuorum: requireClusterPermission('describe', topLevelError(defaultDescribeQuorumResponse)),
+  UpdateFeatures: requireClusterPermission('alter', topLevelError(defaultUpdateFeaturesResponse)),
+  UnregisterBroker: requireClusterPermission('alter', topLevelError(defaultUnregisterBrokerResponse)),
+  AddRaftVoter: requireClusterPermission('alter', topLevelError(defaultAddRaftVoterResponse)),
+  RemoveRaftVoter: requireClusterPermission('alter', topLevelError(defaultRemoveRaftVoterResponse)),
+  DescribeClientQuotas: requireClusterPermission('describe-configs', (errorCode) => ({
+    ...defaultDescribeClientQuotasResponse(),
+    ...errorCodeAndMessage(errorCode),
+    entries: null,
+  })),
+  AlterClientQuotas: requireClusterPermission('alter-configs', (errorCode, { entries }) => ({
+    ...defaultAlterClientQuotasResponse(),
+    entries: entries.map(({ entity }) => ({ ...errorCodeAndMessage(errorCode), entity })),
+  })),
+} satisfies RequestChecks

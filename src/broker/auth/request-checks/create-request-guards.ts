@@ -1,0 +1,35 @@
+import type { ApiName } from '../../../protocol/api.ts'
+import type { Guard, GuardsFor } from '../../net/handler.ts'
+import { ADMIN_CHECKS } from './admin-checks.ts'
+import { DATA_CHECKS } from './data-checks.ts'
+import { GROUP_CHECKS } from './group-checks.ts'
+import type { RequestCheckDependencies } from './request-check.ts'
+import { SECURITY_CHECKS } from './security-checks.ts'
+import { TOPIC_CHECKS } from './topic-checks.ts'
+import { TRANSACTION_CHECKS } from './transaction-checks.ts'
+
+/**
+ * The authorization check of each Kafka API. Serving an API that has no entry here is a compile error in
+ * `createBrokerDispatcher`.
+ */
+const CHECKS = {
+  ...DATA_CHECKS,
+  ...TOPIC_CHECKS,
+  ...GROUP_CHECKS,
+  ...TRANSACTION_CHECKS,
+  ...ADMIN_CHECKS,
+  ...SECURITY_CHECKS,
+}
+
+/**
+ * Creates a guard for every Kafka API. A guard wraps the API's handler and enforces ACLs with the provided
+ * authorizer.
+ */
+export function createRequestGuards(dependencies: RequestCheckDependencies): GuardsFor<keyof typeof CHECKS> {
+  const guards: { [Name in ApiName]?: unknown } = {}
+  for (const [name, check] of Object.entries(CHECKS))
+    guards[name as ApiName] = (check as (dependencies: RequestCheckDependencies) => Guard<never>)(
+      dependencies,
+    )
+  return guards as GuardsFor<keyof typeof CHECKS>
+}

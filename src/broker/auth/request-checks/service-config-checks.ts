@@ -1,0 +1,130 @@
+import type { RequestOf } from '../../../protocol/api.ts'
+import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import {
+  defaultAlterConfigsResponse,
+  defaultCreateTopicsResponse,
+  defaultCreateTopicsResponseTopic,
+} from '../../../protocol/generated/index.ts'
+import {
+  createPermissionCheck,
+  createVisibilityCheck,
+  type Permission,
+  permissionDeniedMessage,
+} from '../../../security/model/permissions.ts'
+import {
+  countedTopicPermissions,
+  delayTopicPermissions,
+  findMissingServicePermission,
+} from '../../../security/model/service-permissions.ts'
+import type { RequestContext } from '../../net/handler.ts'
+import { sourceConfigOf } from '../../options/topic-config.ts'
+import { mapResponse, type RequestCheck, type RequestCheckDependencies } from './request-check.ts'
+
+const TOPIC_RESOURCE = 2
+
+type Configs = readonly { readonly name: string; readonly value: string | null }[]
+type AlterApi = 'AlterConfigs' | 'IncrementalAlterConfigs'
+
+interface Denial {
+  readonly errorCode: number
+  readonly errorMessage: string
+}
+
+/**
+ * Checks that a client that sets `delayed.target` or `counter.enable` has the permissions that the service
+ * will use on its behalf (ADR 45). Returns the error, or null if the configs are allowed.
+ */
+function checkServiceConfigs(
+  { authorizer, topics }: RequestCheckDependencies,
+  { connection }: RequestContext,
+  topic: string,
+  configs: Configs,
+): Denial | null {
+  const { delayedTarget, isCounted } = sourceConfigOf(
+    new Map(configs.map(({ name, value }) => [name, value?.trim() ?? ''])),
+  )
+  const checkPermissions = (config: string, permissions: readonly Permission[]): Denial | null => {
+    const hasTopic = (name: string): boolean => topics.idOf(name) !== null
+    const missing = findMissingServicePermission(
+      permissions,
+      hasTopic,
+      createPermissionCheck(authorizer, connection),
+      createVisibilityCheck(authorizer, connection),
+    )
+    if (missing === null) return null
+    const errorMessage = `Cannot set ${config}: ${permissionDeniedMessage(connection, missing)}`
+    return { errorCode: ERROR_CODES.TOPIC_AUTHORIZATION_FAILED, errorMessage }
+  }
+  return (
+    (delayedTarget === null
+      ? null
+      : checkPermissions('delayed.target', delayTopicPermissions(topic, delayedTarget))) ??
+    (isCounted ? checkPermissions('counter.enable', countedTopicPermissions(topic)) : null)
+  )
+}
+
+/** Splits the items of a request into the allowed items and the error results for the denied items. */
+function splitDenied<Item, DeniedResult>(
+  items: readonly Item[],
+  denialOf: (item: Item) => DeniedResult | null,
+): { readonly allowed: Item[]; readonly denials: DeniedResult[] } {
+  const allowed: Item[] = []
+  const denials: DeniedResult[] = []
+  for (const item of items) {
+    const denial = denialOf(item)
+    if (denial === null) allowed.push(item)
+    else denials.push(denial)
+  }
+  return { allowed, denials }
+}
+
+/**
+ * Authorizes the topic configs in a CreateTopics request that enable a built-in service, such as
+ * `delayed.target`.
+ */
+export const checkServiceConfigsOnCreate: RequestCheck<'CreateTopics'> =
+  (dependencies) => (request, context, handler) => {
+    const { allowed, denials } = splitDenied(request.topics, ({ name, configs }) => {
+      const denial = checkServiceConfigs(dependencies, context, name, configs)
+      return denial && { ...defaultCreateTopicsResponseTopic(), ...denial, name, configs: [] }
+    })
+    if (denials.length === 0) return handler(request, context)
+    const allowedResponse =
+      allowed.length === 0 ? defaultCreateTopicsResponse() : handler({ ...request, topics: allowed }, context)
+    return mapResponse<'CreateTopics'>(allowedResponse, (response) => ({
+      ...response,
+      topics: [...response.topics, ...denials],
+    }))
+  }
+
+/**
+ * Returns the AlterConfigs or IncrementalAlterConfigs check for topic configs that enable a built-in service,
+ * such as `delayed.target`.
+ */
+export function checkServiceConfigsOnAlter<Api extends AlterApi>(): RequestCheck<Api> {
+  // The two APIs differ only in a field that this check does not read.
+  const check: RequestCheck<'AlterConfigs'> = (dependencies) => (request, context, handler) => {
+    const denialOf = ({
+      resourceType,
+      resourceName,
+      configs,
+    }: RequestOf<'AlterConfigs'>['resources'][number]) => {
+      const denial =
+        resourceType === TOPIC_RESOURCE
+          ? checkServiceConfigs(dependencies, context, resourceName, configs)
+          : null
+      return denial && { ...denial, resourceType, resourceName }
+    }
+    const { allowed, denials } = splitDenied(request.resources, denialOf)
+    if (denials.length === 0) return handler(request, context)
+    const allowedResponse =
+      allowed.length === 0
+        ? defaultAlterConfigsResponse()
+        : handler({ ...request, resources: allowed }, context)
+    return mapResponse<'AlterConfigs'>(allowedResponse, (response) => ({
+      ...response,
+      responses: [...response.responses, ...denials],
+    }))
+  }
+  return check as unknown as RequestCheck<Api>
+}

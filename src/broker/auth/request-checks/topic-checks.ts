@@ -1,0 +1,132 @@
+import { TimeSlice } from '../../../base/time-slice.ts'
+import { ZERO_UUID } from '../../../base/uuid.ts'
+import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
+import {
+  type CreateTopicsResponseTopic,
+  defaultCreatePartitionsResponse,
+  defaultCreateTopicsResponse,
+  defaultCreateTopicsResponseTopic,
+  defaultDeleteTopicsResponse,
+} from '../../../protocol/generated/index.ts'
+import { mapTimeSliced } from '../../api/time-sliced.ts'
+import {
+  authorizationErrorCode,
+  chainChecks,
+  mapResponse,
+  type RequestCheck,
+  type RequestCheckDependencies,
+  type RequestChecks,
+  type RequiredPermission,
+  requireForEach,
+  unlessClusterPermission,
+  withoutAudit,
+} from './request-check.ts'
+import { checkServiceConfigsOnCreate } from './service-config-checks.ts'
+import {
+  checkDescribeCluster,
+  checkDescribeTopicPartitions,
+  checkMetadataRequest,
+} from './topic-visibility.ts'
+
+const CREATE: RequiredPermission = { operation: 'create', type: 'topic' }
+const ALTER: RequiredPermission = { operation: 'alter', type: 'topic' }
+const DELETE: RequiredPermission = { operation: 'delete', type: 'topic' }
+const DESCRIBE: RequiredPermission = { operation: 'describe', type: 'topic' }
+const DESCRIBE_CONFIGS: RequiredPermission = { operation: 'describe-configs', type: 'topic' }
+
+/**
+ * Removes a topic's configs from the CreateTopics response if the client may create the topic but has no
+ * DescribeConfigs permission.
+ */
+const redactCreatedConfigs: RequestCheck<'CreateTopics'> = (dependencies) => (request, context, handler) =>
+  mapResponse<'CreateTopics'>(handler(request, context), async (response) => {
+    const redact = (topic: CreateTopicsResponseTopic): CreateTopicsResponseTopic => {
+      if (topic.errorCode !== ERROR_CODES.NONE) return topic
+      const topicConfigErrorCode = authorizationErrorCode(
+        withoutAudit(dependencies),
+        context,
+        DESCRIBE_CONFIGS,
+        topic.name,
+      )
+      if (topicConfigErrorCode === ERROR_CODES.NONE) return topic
+      return { ...topic, topicConfigErrorCode, numPartitions: -1, replicationFactor: -1, configs: [] }
+    }
+    return {
+      ...response,
+      topics: await mapTimeSliced(new TimeSlice(dependencies.environment), response.topics, redact),
+    }
+  })
+
+/** The authorization checks for the APIs that describe, create and delete topics. */
+export const TOPIC_CHECKS = {
+  Metadata: checkMetadataRequest,
+  DescribeTopicPartitions: checkDescribeTopicPartitions,
+  DescribeCluster: checkDescribeCluster,
+  CreateTopics: chainChecks(
+    redactCreatedConfigs,
+    unlessClusterPermission(
+      'create',
+      requireForEach(
+        ['topics', 'topics'],
+        CREATE,
+        ({ name }) => name,
+        ({ name }, errorCode) => ({
+          ...defaultCreateTopicsResponseTopic(),
+          name,
+          errorCode,
+          errorMessage: errorMessage(errorCode),
+          configs: [],
+        }),
+        defaultCreateTopicsResponse,
+      ),
+    ),
+    checkServiceConfigsOnCreate,
+  ),
+  DeleteTopics: unlessClusterPermission(
+    'delete',
+    chainChecks(checkDeleteTopics(DESCRIBE), checkDeleteTopics(DELETE)),
+  ),
+  CreatePartitions: requireForEach(
+    ['topics', 'results'],
+    ALTER,
+    ({ name }) => name,
+    ({ name }, errorCode) => ({ name, errorCode, errorMessage: errorMessage(errorCode) }),
+    defaultCreatePartitionsResponse,
+  ),
+} satisfies RequestChecks
+
+/**
+ * Returns a DeleteTopics check for topics identified by name or, since version 6, by ID. The name behind an
+ * ID is revealed only to a client that may describe the topic.
+ */
+function checkDeleteTopics(permission: RequiredPermission): RequestCheck<'DeleteTopics'> {
+  const canDescribe = permission === DELETE
+  /**
+   * Returns the topic name to authorize, or null to skip the check. A client that may describe a topic may
+   * also learn that it does not exist.
+   */
+  const nameToAuthorize = (name: string | null, { topics }: RequestCheckDependencies): string | null =>
+    name === null || (canDescribe && topics.idOf(name) === null) ? null : name
+  return chainChecks(
+    requireForEach(
+      ['topicNames', 'responses'],
+      permission,
+      nameToAuthorize,
+      (name, errorCode) => ({ name, topicId: ZERO_UUID, errorCode, errorMessage: errorMessage(errorCode) }),
+      defaultDeleteTopicsResponse,
+    ),
+    requireForEach(
+      ['topics', 'responses'],
+      permission,
+      ({ name, topicId }, dependencies) =>
+        nameToAuthorize(name ?? dependencies.topics.nameOf(topicId), dependencies),
+      ({ name, topicId }, errorCode, { topics }) => ({
+        name: canDescribe ? (name ?? topics.nameOf(topicId)) : name,
+        topicId,
+        errorCode,
+        errorMessage: errorMessage(errorCode),
+      }),
+      defaultDeleteTopicsResponse,
+    ),
+  )
+}

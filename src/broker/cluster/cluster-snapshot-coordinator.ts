@@ -1,0 +1,390 @@
+import type { Environment } from '../../base/environment.ts'
+import { type Uuid, uuidToString } from '../../base/uuid.ts'
+import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
+import type { TopicImage } from '../metadata/metadata-image.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
+import { anyValue, booleanValue, boundedString, listOf, objectOf, oneOf } from '../peers/schemas.ts'
+import {
+  ClusterSnapshotParticipant,
+  type CommitGate,
+  type CommittedPartitionRange,
+  isCommittedPartitionRange,
+} from './cluster-snapshot-participant.ts'
+import { LeaderlessPartitionTracker } from './leaderless-partition-tracker.ts'
+
+/**
+ * The peer request that has the controller take a cluster snapshot. The controller then sends each broker a
+ * `STEP_REQUEST` per step.
+ */
+const SNAPSHOT_REQUEST = 'take-snapshot'
+const STEP_REQUEST = 'snapshot-step'
+const SNAPSHOT_MS_MAX = 30_000
+/**
+ * The timeout of the probe step. The later steps use the shorter `STEP_MS_MAX`, because commits are paused
+ * while they run.
+ */
+const PROBE_MS_MAX = 1000
+const STEP_MS_MAX = 300
+/** How long a failed snapshot is retried. Longer than a leader election takes. */
+const RETRY_TIMEOUT_MS = 8000
+const RETRY_MS = 250
+const LISTED_MAX = 20
+const PARTITIONS_MAX = 1_000_000
+
+interface NamedPartition {
+  readonly topic: string
+  /** The topic id in base64url, as Kafka prints it. */
+  readonly topicId: string
+  readonly partition: number
+}
+
+/** A partition in a cluster snapshot, which includes its records in [startOffset, endOffset). */
+interface SnapshotPartition extends NamedPartition {
+  /** The id of the broker that led the partition when the snapshot was taken. */
+  readonly leader: number
+  readonly leaderEpoch: number
+  readonly startOffset: number
+  readonly endOffset: number
+}
+
+/**
+ * A crash-consistent set of offsets across the cluster, as if all brokers had lost power at once. If the
+ * snapshot includes a record, it also includes every record whose acknowledgement that record's producer
+ * could have seen (docs/internals/adr/0028).
+ */
+interface ClusterSnapshot {
+  readonly clusterId: string
+  readonly takenAtMs: number
+  /** The longest time for which any broker paused commits for this snapshot. */
+  readonly pauseMs: number
+  readonly partitions: readonly SnapshotPartition[]
+  /**
+   * Partitions omitted because they have no leader. Internal topics are never omitted, since the rest of the
+   * snapshot would be inconsistent without them.
+   */
+  readonly skippedPartitions: readonly NamedPartition[]
+}
+
+/** The compaction progress of a partition on its leader, with the leader epoch. */
+interface LeaderCompaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | 'leaderEpoch'> {
+  /** No record at or after this offset has caused compaction to remove an earlier record. */
+  readonly compactedTo: number
+}
+
+/**
+ * A failed cluster snapshot. Lists up to 20 partitions without a leader, and up to 20 brokers that did not
+ * respond in time.
+ */
+interface SnapshotRejection {
+  readonly rejected: 'incomplete'
+  readonly partitions: readonly string[]
+  readonly brokers: readonly number[]
+  /** Whether a partial snapshot that skips the leaderless partitions is possible. */
+  readonly isPartialPossible: boolean
+}
+
+interface SnapshotRequest {
+  /** Whether to skip partitions that have had no leader for several seconds, instead of failing. */
+  readonly isPartial: boolean
+}
+
+const STEPS = ['probe', 'pause', 'report', 'resume'] as const
+type Step = (typeof STEPS)[number]
+interface StepRequest {
+  readonly snapshotId: string
+  readonly step: Step
+}
+
+const isSnapshotRequest = objectOf<SnapshotRequest>({ isPartial: booleanValue })
+const isStep = objectOf<StepRequest>({ snapshotId: boundedString(50), step: oneOf(...STEPS) })
+const isRangeList = listOf(isCommittedPartitionRange, PARTITIONS_MAX)
+const isOutcome = objectOf<{ readonly partitions: readonly unknown[] }>({
+  partitions: listOf(anyValue, PARTITIONS_MAX),
+})
+
+const METADATA_PARTITION: NamedPartition = {
+  topic: METADATA_TOPIC,
+  topicId: uuidToString(METADATA_TOPIC_ID),
+  partition: 0,
+}
+
+/** The topics whose partitions a cluster snapshot must cover. */
+interface ExpectedTopics {
+  readonly topics: readonly TopicImage[]
+  /** The metadata log offset at which the topic list was read. */
+  readonly appliedEndOffset: number
+}
+
+interface CoordinatorOptions {
+  readonly metadata: MetadataNode
+  readonly registry: PartitionRegistry
+  /** Null on a standalone broker. */
+  readonly cluster: { readonly peers: PeerNetwork; readonly commits: CommitGate } | null
+  readonly environment: Environment
+}
+
+/**
+ * Takes consistent cluster snapshots for backups, one at a time. Any broker accepts the request and forwards
+ * it to the controller.
+ */
+export class ClusterSnapshotCoordinator {
+  readonly #options: CoordinatorOptions
+  readonly #peers: PeerNetwork | null
+  readonly #participant: ClusterSnapshotParticipant
+  readonly #leaderless: LeaderlessPartitionTracker
+  /** Settles when the last queued snapshot has finished. */
+  #lastSnapshot: Promise<unknown> = Promise.resolve()
+
+  constructor(options: CoordinatorOptions) {
+    this.#options = options
+    const { cluster, registry, environment } = options
+    this.#peers = cluster?.peers ?? null
+    this.#participant = new ClusterSnapshotParticipant({
+      registry,
+      environment,
+      commits: cluster?.commits ?? null,
+    })
+    this.#leaderless = new LeaderlessPartitionTracker(environment)
+    this.#peers?.serve(STEP_REQUEST, isStep, ({ snapshotId, step }) => this.#runStepLocally(snapshotId, step))
+    this.#peers?.serve(SNAPSHOT_REQUEST, isSnapshotRequest, (request) => {
+      if (this.#controllerId !== registry.nodeId)
+        throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
+      return this.#enqueue(request)
+    })
+  }
+
+  /** The broker id of the controller, or null if it is unknown. */
+  get #controllerId(): number | null {
+    const leader = this.#metadataReplica.consensus.leader
+    return leader === null ? null : nodeOfReplica(leader)
+  }
+
+  get #metadataReplica() {
+    return this.#options.registry.privatePartition(METADATA_TOPIC)!.replica
+  }
+
+  /** Collects the compaction progress of each partition from its leader. Does not pause commits. */
+  async compactions(): Promise<readonly LeaderCompaction[]> {
+    const brokers = [...this.#options.metadata.image.brokers.keys()]
+    const reports = await this.#runStep(brokers, '', 'probe', PROBE_MS_MAX)
+    return [...reports.values()].flatMap((ranges) =>
+      (isRangeList(ranges) ? ranges : []).map(([id, partition, leaderEpoch, , , compactedTo]) => {
+        return { topicId: uuidToString(id), partition, leaderEpoch, compactedTo }
+      }),
+    )
+  }
+
+  /** Takes a cluster snapshot, which delays producer acknowledgements by a few milliseconds. */
+  async take(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
+    const { environment, registry } = this.#options
+    const peers = this.#peers
+    const deadlineMs = environment.monotonicMs() + RETRY_TIMEOUT_MS
+    do {
+      const leader = this.#controllerId
+      if (leader === registry.nodeId) return this.#enqueue(request)
+      const canForward = leader !== null && peers !== null
+      const response = canForward
+        ? await tryRequest(peers, leader, SNAPSHOT_REQUEST, request, SNAPSHOT_MS_MAX)
+        : null
+      if (isOutcome(response)) return response as ClusterSnapshot | SnapshotRejection
+      await this.#backOff()
+    } while (environment.monotonicMs() < deadlineMs)
+    return incompleteRejection([METADATA_PARTITION], [])
+  }
+
+  #enqueue(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
+    const snapshot = this.#lastSnapshot.then(() => this.#takeWithRetries(request))
+    this.#lastSnapshot = snapshot.catch(() => {})
+    return snapshot
+  }
+
+  #backOff(): Promise<void> {
+    return new Promise((resolve) => this.#options.environment.setTimer(RETRY_MS, resolve))
+  }
+
+  async #takeWithRetries(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
+    const { environment } = this.#options
+    const deadlineMs = environment.monotonicMs() + RETRY_TIMEOUT_MS
+    for (;;) {
+      const outcome = await this.#attempt(request)
+      if (!('rejected' in outcome) || environment.monotonicMs() >= deadlineMs) return outcome
+      await this.#backOff()
+    }
+  }
+
+  /**
+   * Attempts one snapshot. Probes all brokers first, so that commits are not paused for a snapshot that
+   * cannot succeed.
+   */
+  async #attempt({ isPartial }: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
+    const { environment, metadata } = this.#options
+    const snapshotId = environment.randomBytes(12).toString('base64url')
+    const brokers = [...metadata.image.brokers.keys()]
+    const probed = await this.#runStep(brokers, snapshotId, 'probe', PROBE_MS_MAX)
+    const { missing } = this.#mergeReports(probed, this.#expectedTopics())
+    const areAllOffline = this.#leaderless.observe(missing.map(keyOf))
+    if (missing.length === 0 || (isPartial && areAllOffline && missing.every(canSkip)))
+      return this.#takePaused([...probed.keys()], snapshotId, missing)
+    return incompleteRejection(
+      missing,
+      brokers.filter((broker) => !probed.has(broker)),
+    )
+  }
+
+  /**
+   * Has the brokers pause commits, report their committed offsets and resume. The snapshot is valid only if
+   * every broker stayed paused throughout, and no partitions other than `offline` are missing.
+   */
+  async #takePaused(
+    brokers: readonly number[],
+    snapshotId: string,
+    offline: readonly NamedPartition[],
+  ): Promise<ClusterSnapshot | SnapshotRejection> {
+    const { environment, metadata } = this.#options
+    const paused = await this.#runStep(brokers, snapshotId, 'pause', STEP_MS_MAX)
+    const areAllPaused = brokers.every((broker) => paused.get(broker) === true)
+    const reports = areAllPaused
+      ? await this.#runStep(brokers, snapshotId, 'report', STEP_MS_MAX)
+      : new Map<number, unknown>()
+    // Read the topics before commits resume, while the image still matches the reported metadata offset.
+    const expected = this.#expectedTopics()
+    const takenAtMs = environment.wallMs()
+    const resumed = await this.#runStep(brokers, snapshotId, 'resume', STEP_MS_MAX)
+    const { partitions, missing: skippedPartitions } = this.#mergeReports(reports, expected)
+    const offlineKeys = new Set(offline.map(keyOf))
+    const missing = skippedPartitions.filter((partition) => !offlineKeys.has(keyOf(partition)))
+    const pauseDurationsMs = brokers.map((broker) => resumed.get(broker))
+    const late = brokers.filter((_, index) => typeof pauseDurationsMs[index] !== 'number')
+    if (late.length > 0 || missing.length > 0) return incompleteRejection(areAllPaused ? missing : [], late)
+    const { clusterId } = metadata.image
+    return {
+      clusterId,
+      takenAtMs,
+      pauseMs: Math.ceil(Math.max(...pauseDurationsMs.map(Number))),
+      partitions,
+      skippedPartitions,
+    }
+  }
+
+  /**
+   * Runs one snapshot step on the given brokers. Returns the responses by broker id, without the brokers that
+   * did not respond.
+   */
+  async #runStep(
+    brokers: readonly number[],
+    snapshotId: string,
+    step: Step,
+    timeoutMs: number,
+  ): Promise<ReadonlyMap<number, unknown>> {
+    const { registry } = this.#options
+    const peers = this.#peers
+    const responses = new Map<number, unknown>()
+    const runOn = async (broker: number): Promise<void> => {
+      const isLocal = broker === registry.nodeId
+      const request: StepRequest = { snapshotId, step }
+      const response = isLocal
+        ? await this.#runStepLocally(snapshotId, step)
+        : peers && (await tryRequest(peers, broker, STEP_REQUEST, request, timeoutMs))
+      if (response !== undefined) responses.set(broker, response)
+    }
+    await Promise.all(brokers.map(runOn))
+    return responses
+  }
+
+  async #runStepLocally(snapshotId: string, step: Step): Promise<unknown> {
+    if (step === 'pause') return this.#participant.pause(snapshotId)
+    return step === 'resume' ? this.#participant.resume(snapshotId) : this.#participant.committedRanges()
+  }
+
+  /** Returns the topics that a snapshot must cover, according to the local metadata image. */
+  #expectedTopics(): ExpectedTopics {
+    const { metadata } = this.#options
+    return { topics: [...metadata.image.topics.values()], appliedEndOffset: metadata.appliedEndOffset }
+  }
+
+  /**
+   * Merges the leaders' reports, preferring the highest leader epoch, and lists the partitions that no leader
+   * reported.
+   */
+  #mergeReports(
+    reports: ReadonlyMap<number, unknown>,
+    { topics, appliedEndOffset }: ExpectedTopics,
+  ): { readonly partitions: readonly SnapshotPartition[]; readonly missing: readonly NamedPartition[] } {
+    const rangesByPartition = new Map<string, readonly [leader: number, part: CommittedPartitionRange]>()
+    for (const [leader, ranges] of reports)
+      for (const range of isRangeList(ranges) ? ranges : []) {
+        const key = `${range[0]}${range[1]}`
+        if ((rangesByPartition.get(key)?.[1][2] ?? -1) < range[2]) rangesByPartition.set(key, [leader, range])
+      }
+    const partitions: SnapshotPartition[] = []
+    const missing: NamedPartition[] = []
+    const add = (topic: string, id: Uuid, topicId: string, partition: number): void => {
+      const report = rangesByPartition.get(`${id}${partition}`)
+      if (report === undefined) {
+        missing.push({ topic, topicId, partition })
+        return
+      }
+      const [leader, [, , leaderEpoch, startOffset, endOffset]] = report
+      partitions.push({ topic, topicId, partition, leader, leaderEpoch, startOffset, endOffset })
+    }
+    add(METADATA_TOPIC, METADATA_TOPIC_ID, METADATA_PARTITION.topicId, 0)
+    // The local image matches the snapshot's metadata log only if this broker is the controller and has
+    // applied every committed event.
+    const [metadataPartition] = partitions
+    if (
+      metadataPartition !== undefined &&
+      (metadataPartition.leader !== this.#options.registry.nodeId ||
+        metadataPartition.endOffset !== appliedEndOffset)
+    )
+      missing.push(METADATA_PARTITION)
+    for (const { name, id, partitions: topicPartitions } of topics) {
+      const topicId = uuidToString(id)
+      for (let partition = 0; partition < topicPartitions.length; partition++)
+        add(name, id, topicId, partition)
+    }
+    return { partitions, missing }
+  }
+}
+
+function keyOf({ topicId, partition }: NamedPartition): string {
+  return `${topicId}-${partition}`
+}
+
+function canSkip({ topic }: NamedPartition): boolean {
+  return !isReservedTopic(topic)
+}
+
+/** Builds the rejection for an incomplete snapshot. Partitions that cannot be skipped are listed first. */
+function incompleteRejection(
+  missing: readonly NamedPartition[],
+  brokers: readonly number[],
+): SnapshotRejection {
+  const required = missing.filter((partition) => !canSkip(partition))
+  const listed = [...required, ...missing.filter(canSkip)].slice(0, LISTED_MAX)
+  return {
+    rejected: 'incomplete',
+    partitions: listed.map(({ topic, partition }) => `${topic}:${partition}`),
+    brokers: brokers.slice(0, LISTED_MAX),
+    isPartialPossible: missing.length > 0 && required.length === 0,
+  }
+}
+
+/** Sends a peer request. Resolves to the response, or to undefined if the request failed. */
+async function tryRequest(
+  peers: PeerNetwork,
+  broker: number,
+  name: string,
+  body: unknown,
+  timeoutMs: number,
+): Promise<unknown> {
+  try {
+    return await peers.request(broker, name, body, timeoutMs)
+  } catch (error) {
+    if (error instanceof PeerRequestError) return undefined
+    throw error
+  }
+}

@@ -1,0 +1,118 @@
+import type { Environment, Timer } from '../../base/environment.ts'
+import type { Uuid } from '../../base/uuid.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { isIntegerAtLeast, isUuid } from '../peers/field-validation.ts'
+import type { PeerSchema } from '../peers/schemas.ts'
+
+/**
+ * The longest that a broker pauses commits for a cluster snapshot. After that, commits resume and the
+ * snapshot is invalid.
+ */
+const PAUSE_MS_MAX = 1000
+
+/**
+ * A leader's report of one partition for a cluster snapshot. All offsets in [startOffset, endOffset) are
+ * committed. Compaction has only considered records before `compactedTo` as newer values of a key.
+ *
+ * This is a tuple to keep it small: thousands may be sent while commits are paused.
+ */
+export type CommittedPartitionRange = readonly [
+  topicId: Uuid,
+  partition: number,
+  leaderEpoch: number,
+  startOffset: number,
+  endOffset: number,
+  compactedTo: number,
+]
+
+/** Validates a partition range received from another broker. */
+export const isCommittedPartitionRange: PeerSchema<CommittedPartitionRange> = (
+  value,
+): value is CommittedPartitionRange => {
+  if (!Array.isArray(value) || value.length < 6 || !isUuid(value[0])) return false
+  for (let position = 1; position < 6; position++) if (!isIntegerAtLeast(value[position], 0)) return false
+  return true
+}
+
+/** Pauses and resumes commits on all partition leaders of a broker. */
+export interface CommitGate {
+  /**
+   * Stops advancing commit offsets, so new records are neither acknowledged nor readable. Appends and
+   * replication continue.
+   */
+  pauseCommits(): void
+  /** Resumes commits, and commits the records that were replicated during the pause. */
+  resumeCommits(): void
+}
+
+interface Pause {
+  readonly snapshotId: string
+  readonly sinceMs: number
+  readonly timer: Timer
+}
+
+/**
+ * One broker's side of a cluster snapshot: pauses commits on the partitions that it leads, and reports their
+ * committed offsets.
+ */
+export class ClusterSnapshotParticipant {
+  readonly #registry: PartitionRegistry
+  readonly #environment: Environment
+  /**
+   * Null on a standalone broker, which needs no pause because it reads all offsets in one event loop
+   * iteration.
+   */
+  readonly #commits: CommitGate | null
+  #pause: Pause | null = null
+
+  constructor(options: {
+    readonly registry: PartitionRegistry
+    readonly environment: Environment
+    readonly commits: CommitGate | null
+  }) {
+    this.#registry = options.registry
+    this.#environment = options.environment
+    this.#commits = options.commits
+  }
+
+  /**
+   * Pauses commits for a cluster snapshot. Returns false if they are already paused for a different snapshot.
+   */
+  pause(snapshotId: string): boolean {
+    if (this.#pause !== null) return this.#pause.snapshotId === snapshotId
+    const timer = this.#environment.setTimer(PAUSE_MS_MAX, () => void this.resume(snapshotId))
+    this.#pause = { snapshotId, sinceMs: this.#environment.monotonicMs(), timer }
+    this.#commits?.pauseCommits()
+    return true
+  }
+
+  /**
+   * Resumes commits. Returns the duration of the uninterrupted pause in milliseconds, or null if commits were
+   * no longer paused for this snapshot.
+   */
+  resume(snapshotId: string): number | null {
+    const pause = this.#pause
+    if (pause === null || pause.snapshotId !== snapshotId) return null
+    this.#pause = null
+    pause.timer.cancel()
+    this.#commits?.resumeCommits()
+    return this.#environment.monotonicMs() - pause.sinceMs
+  }
+
+  /**
+   * Returns the committed offset ranges of the partitions that this broker leads, including the metadata log.
+   * A leader counts only if it has committed in its term and a quorum confirms its leadership after this
+   * call. Each range therefore includes every record that was acknowledged or read before the call.
+   */
+  async committedRanges(): Promise<CommittedPartitionRange[]> {
+    const partitions = [...this.#registry.partitions()].filter(({ replica }) => replica.isActiveLeader)
+    const confirmed = await Promise.all(partitions.map(({ replica }) => replica.confirmLeadership() ?? true))
+    return partitions
+      .filter(({ replica }, index) => confirmed[index] && replica.isActiveLeader)
+      .map(({ topicId, index, log, replica }) => {
+        // Followers alone can form the quorum, so the commit offset may be ahead of the local writes.
+        const endOffset = replica.consensus.commit.offset
+        return [topicId, index, replica.leaderEpoch, log.startOffset, endOffset, log.compactedTo]
+      })
+  }
+}

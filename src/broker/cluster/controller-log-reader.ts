@@ -1,0 +1,72 @@
+import { readByteSource } from '../../base/byte-source.ts'
+import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import { PeerRequestError } from '../peers/peer-requests.ts'
+import { integerInRange, objectOf } from '../peers/schemas.ts'
+
+const REQUEST = 'read-metadata-log'
+const REQUEST_MS_MAX = 1000
+const READ_BYTES = 256 * 1024
+
+/** Committed batches of the metadata log. `bytes` is empty at the end of the log. */
+interface LogSlice {
+  /** The requested offset, or the log start offset if that is higher. */
+  readonly fromOffset: number
+  readonly endOffset: number
+  readonly bytes: Buffer
+}
+
+const isSlice = objectOf<LogSlice>({
+  fromOffset: integerInRange(0),
+  endOffset: integerInRange(0),
+  bytes: (value) => Buffer.isBuffer(value),
+})
+
+/**
+ * Reads the metadata log from the controller without storing it locally, and serves such reads for other
+ * brokers.
+ */
+export class ControllerLogReader {
+  readonly #partition: Partition
+  readonly #peers: PeerNetwork
+
+  constructor(partition: Partition, peers: PeerNetwork) {
+    this.#partition = partition
+    this.#peers = peers
+    peers.serve(REQUEST, integerInRange(-1), (offset) => this.#readLocal(offset))
+  }
+
+  /** Reads from `offset`; -1 is before the start of any log. Resolves to null if no controller responds. */
+  async read(offset: number): Promise<LogSlice | null> {
+    const { leader, self } = this.#partition.replica.consensus
+    if (leader === null || leader === self) return null
+    try {
+      const response = await this.#peers.request(nodeOfReplica(leader), REQUEST, offset, REQUEST_MS_MAX)
+      return isSlice(response) ? response : null
+    } catch (error) {
+      if (error instanceof PeerRequestError) return null
+      throw error
+    }
+  }
+
+  /**
+   * Serves a read from the local log, or returns null on a follower. Only a leader is sure to have committed
+   * the entire checkpoint at the start of its log.
+   */
+  async #readLocal(offset: number): Promise<LogSlice | null> {
+    const { log, replica } = this.#partition
+    if (!replica.isActiveLeader) return null
+    const fromOffset = Math.max(offset, log.startOffset)
+    if (fromOffset >= replica.highWatermark)
+      return { fromOffset, endOffset: fromOffset, bytes: Buffer.alloc(0) }
+    const { errorCode, source, endOffset } = await this.#partition.read(
+      fromOffset,
+      READ_BYTES,
+      'uncommitted',
+      true,
+    )
+    const bytes = await readByteSource(source)
+    return errorCode === 0 && bytes.length > 0 ? { fromOffset, endOffset, bytes } : null
+  }
+}

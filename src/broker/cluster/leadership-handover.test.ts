@@ -1,0 +1,72 @@
+import { describe, expect, it } from 'vitest'
+import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
+import { handOverLeaderships } from './leadership-handover.ts'
+
+describe('leadership handover at shutdown', () => {
+  it('transfers leadership to a broker that keeps running', async () => {
+    const group = await ReplicaGroup.open(['1', '2', '3'])
+    const [first, , third] = group.replicas
+    await group.elect(first!)
+    const environment = new ManualEnvironment()
+    const done = handOverLeaderships([first!.partition!], environment, 5_000, (node) => node === 3)
+    await group.settle()
+    environment.advance(10)
+    await done
+    expect(first!.partition!.replica.isActiveLeader).toBe(false)
+    expect(third!.partition!.replica.isActiveLeader).toBe(true)
+  })
+
+  it('returns immediately if all other brokers are also stopping', async () => {
+    const group = await ReplicaGroup.open(['1', '2', '3'])
+    const [first] = group.replicas
+    await group.elect(first!)
+    await handOverLeaderships([first!.partition!], new ManualEnvironment(), 5_000, () => false)
+    expect(first!.partition!.replica.isActiveLeader).toBe(true)
+  })
+
+  it('picks another successor if the first one does not take over', async () => {
+    const group = await ReplicaGroup.open(['1', '2', '3'])
+    const [first, second, third] = group.replicas
+    await group.elect(first!)
+    group.stop(second!, false)
+    group.produce(first!, 'a')
+    await group.pass()
+    const environment = new ManualEnvironment()
+    let isSecondEligible = true
+    const done = handOverLeaderships(
+      [first!.partition!],
+      environment,
+      5_000,
+      (node) => node === 3 || isSecondEligible,
+    )
+    expect(first!.partition!.replica.isResigning).toBe(true)
+    isSecondEligible = false
+    for (let elapsedMs = 0; elapsedMs < 2_000; elapsedMs += 100) {
+      await group.settle()
+      environment.advance(100)
+    }
+    await done
+    expect(third!.partition!.replica.isActiveLeader).toBe(true)
+  })
+})
+
+it.each(['times out', 'loses its only successor'])(
+  'accepts writes again after a transfer that %s',
+  async (ending) => {
+    const group = await ReplicaGroup.open(['1', '2', '3'])
+    const [first, second] = group.replicas
+    await group.elect(first!)
+    group.stop(second!, false)
+    group.produce(first!, 'a')
+    await group.pass()
+    const environment = new ManualEnvironment()
+    let mayLead = true
+    const done = handOverLeaderships([first!.partition!], environment, 500, (node) => node === 2 && mayLead)
+    expect(first!.partition!.replica.isResigning).toBe(true)
+    mayLead = ending === 'times out'
+    environment.advance(mayLead ? 500 : 10)
+    await done
+    expect(first!.partition!.replica.consensus.role).toBe('leader')
+  },
+)

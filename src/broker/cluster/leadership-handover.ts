@@ -1,0 +1,85 @@
+import type { Environment } from '../../base/environment.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import type { Consensus } from '../partition/consensus.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import { anyValue } from '../peers/schemas.ts'
+
+const POLL_INTERVAL_MS = 10
+/**
+ * A transfer that takes longer is cancelled and a successor is chosen again, because the first one may be
+ * down.
+ */
+const TRANSFER_MS_MAX = 1000
+const STOPPING_REQUEST = 'leaving'
+const ANNOUNCE_MS_MAX = 500
+
+/**
+ * Tracks the brokers that are shutting down. They receive no leaderships, which they would only have to hand
+ * on.
+ */
+export class StoppingBrokers {
+  readonly #nodes = new Set<number>()
+
+  /** Clears a broker's shutdown announcement when that broker reconnects. */
+  markReconnected(node: number): void {
+    this.#nodes.delete(node)
+  }
+
+  has(node: number): boolean {
+    return this.#nodes.has(node)
+  }
+
+  /** Starts receiving the shutdown announcements of other brokers. */
+  serve(peers: PeerNetwork): void {
+    peers.serve(STOPPING_REQUEST, anyValue, async (_body, from) => {
+      if (from !== null) this.#nodes.add(from)
+      return null
+    })
+  }
+
+  /**
+   * Notifies the other brokers that this broker, `self`, is shutting down. Resolves when each has responded
+   * or timed out.
+   */
+  async announce(peers: PeerNetwork, self: number, others: readonly number[]): Promise<void> {
+    this.#nodes.add(self)
+    const requests = others.map((node) => peers.request(node, STOPPING_REQUEST, null, ANNOUNCE_MS_MAX))
+    await Promise.allSettled(requests)
+  }
+}
+
+/**
+ * Transfers the leadership of partitions to brokers for which `canLead` is true, as in Kafka's controlled
+ * shutdown. Resolves when no more can be transferred, or after `timeoutMs`. Unfinished transfers are
+ * cancelled, because they block writes.
+ */
+export async function handOverLeaderships(
+  partitions: Iterable<Partition>,
+  environment: Environment,
+  timeoutMs: number,
+  canLead: (node: number) => boolean,
+): Promise<void> {
+  /**
+   * The monotonic time at which each replica's leadership transfer started, or null if it has not started.
+   */
+  const pending = new Map<Consensus, number | null>()
+  for (const { replica } of partitions) if (replica.consensus.isLeading) pending.set(replica.consensus, null)
+  const isEligible = (voter: ReplicaId): boolean => canLead(nodeOfReplica(voter))
+  const deadlineMs = environment.monotonicMs() + timeoutMs
+  for (;;) {
+    const nowMs = environment.monotonicMs()
+    for (const [replica, sinceMs] of pending) {
+      const successor = nowMs < deadlineMs ? replica.bestSuccessor(isEligible) : null
+      if (successor === null) {
+        if (sinceMs !== null && replica.role === 'resigning') replica.cancelTransfer()
+        pending.delete(replica)
+      } else if (replica.role === 'leader') {
+        replica.transferTo(successor)
+        pending.set(replica, nowMs)
+      } else if (sinceMs !== null && nowMs - sinceMs > TRANSFER_MS_MAX) replica.cancelTransfer()
+    }
+    if (pending.size === 0) return
+    await new Promise<void>((resolve) => environment.setTimer(POLL_INTERVAL_MS, resolve))
+  }
+}

@@ -1,0 +1,166 @@
+import type { Environment, Timer } from '../../base/environment.ts'
+import type { Uuid } from '../../base/uuid.ts'
+import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { NotAMemberError } from '../metadata/not-a-member-error.ts'
+import { ReleaseTooOldError } from '../metadata/release-too-old-error.ts'
+import { isUuid } from '../peers/field-validation.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import { boundedString, either, listOf, objectOf, oneOf } from '../peers/schemas.ts'
+import type { AddressBook } from './address-book.ts'
+import type { PeerBroker } from './cluster-join.ts'
+import { isNodeId } from './metadata-command-schema.ts'
+
+const REQUEST = 'membership'
+const CHECK_INTERVAL_MS = 5000
+const REQUEST_MS_MAX = 2000
+/**
+ * The number of consecutive rounds in which a majority of peers must report this broker as removed. A peer's
+ * metadata may be stale.
+ */
+const CONFIRMATION_ROUNDS = 2
+const REASON_LENGTH_MAX = 1000
+
+/**
+ * A peer's view of whether a broker belongs to the cluster. `unknown` means that the peer has not loaded the
+ * metadata. `replaced` means that the node id now belongs to another data directory.
+ */
+type MembershipStatus = 'member' | 'removed' | 'replaced' | 'unknown' | ReleaseTooOld
+
+/** The cluster has finalized feature levels that the broker's release does not support. */
+interface ReleaseTooOld {
+  readonly tooOld: string
+}
+
+const isTooOld = objectOf<ReleaseTooOld>({ tooOld: boundedString(REASON_LENGTH_MAX) })
+
+interface MembershipRequest {
+  readonly nodeId: number
+  readonly directoryId: Uuid
+  /** The feature ranges that the requesting broker supports, encoded as in `PeerIdentity`. */
+  readonly features?: readonly string[] | undefined
+}
+
+const isRequest = objectOf<MembershipRequest>({
+  nodeId: isNodeId,
+  directoryId: isUuid,
+  features: either(listOf(boundedString(100), 100), oneOf(undefined)),
+})
+
+const REASONS = {
+  removed: 'this broker was removed from the cluster',
+  replaced: "another broker, with a different data directory, now has this broker's node id",
+} as const
+
+interface MembershipOptions extends MembershipRequest {
+  readonly peers: PeerNetwork
+  readonly addresses: AddressBook
+  readonly environment: Environment
+  /** Whether this broker currently knows a controller. */
+  readonly hasController: () => boolean
+}
+
+/** Responds to brokers that cannot find a controller and query whether they still belong to the cluster. */
+export function serveMembership(peers: PeerNetwork, metadata: Pick<MetadataNode, 'image'>): void {
+  peers.serveNonMembers(
+    REQUEST,
+    isRequest,
+    async ({ nodeId, directoryId, features }): Promise<MembershipStatus> => {
+      const { brokers, levels, nodeId: selfId } = metadata.image
+      if (!brokers.has(selfId)) return 'unknown'
+      const tooOld = validateHandshakeFeatures(levels, features ?? [])
+      if (tooOld !== null) return { tooOld }
+      const broker = brokers.get(nodeId)
+      if (broker === undefined) return 'removed'
+      return broker.directoryId === null || broker.directoryId === directoryId ? 'member' : 'replaced'
+    },
+  )
+}
+
+/**
+ * Detects that this broker was removed from the cluster while it was offline. A removed broker receives no
+ * more metadata and would wait for a controller forever, so the monitor queries the peers whenever no
+ * controller is known.
+ */
+export class MembershipMonitor {
+  /**
+   * Rejects when a majority of peers report that this broker is no longer a member, or any peer reports that
+   * its release is too old.
+   */
+  readonly ended: Promise<never>
+  readonly #options: MembershipOptions
+  #fail: (error: Error) => void = () => {}
+  #rejectedRounds = 0
+  #timer: Timer | null = null
+  #isQuerying = false
+
+  constructor(options: MembershipOptions) {
+    this.#options = options
+    this.ended = new Promise((_resolve, reject) => {
+      this.#fail = reject
+    })
+    this.ended.catch(() => {})
+    this.#scheduleCheck()
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+  }
+
+  /**
+   * Queries the known peers at once after a report that a release is too old. The report itself comes from an
+   * untrusted source.
+   */
+  checkReleaseCompatibility(): void {
+    if (this.#timer !== null && !this.#isQuerying) void this.#queryPeers()
+  }
+
+  #scheduleCheck(): void {
+    this.#timer = this.#options.environment.setTimer(CHECK_INTERVAL_MS, () => {
+      void this.#check().then(() => {
+        if (this.#timer !== null) this.#scheduleCheck()
+      })
+    })
+  }
+
+  async #check(): Promise<void> {
+    const { hasController } = this.#options
+    const statuses = await this.#queryPeers()
+    const rejections = statuses.filter((status) => status === 'removed' || status === 'replaced')
+    const isRemoved =
+      rejections.length * 2 > statuses.length && !statuses.includes('member') && !hasController()
+    this.#rejectedRounds = isRemoved ? this.#rejectedRounds + 1 : 0
+    if (this.#rejectedRounds < CONFIRMATION_ROUNDS || this.#timer === null) return
+    this.close()
+    this.#fail(new NotAMemberError(REASONS[rejections[0]!]))
+  }
+
+  /**
+   * Returns this broker's membership status according to each known peer, or an empty list while a controller
+   * is known. Rejects `ended` if a peer reports that this release is too old.
+   */
+  async #queryPeers(): Promise<readonly MembershipStatus[]> {
+    const { addresses, nodeId, hasController } = this.#options
+    if (hasController()) return []
+    this.#isQuerying = true
+    const others = addresses.members.filter(({ id }) => id !== nodeId)
+    const statuses = await Promise.all(others.map((peer) => this.#queryPeer(peer)))
+    this.#isQuerying = false
+    const tooOld = statuses.find((status) => isTooOld(status))
+    if (tooOld !== undefined && this.#timer !== null) {
+      this.close()
+      this.#fail(new ReleaseTooOldError(tooOld.tooOld))
+    }
+    return statuses
+  }
+
+  async #queryPeer({ host, port }: PeerBroker): Promise<MembershipStatus> {
+    const { peers, nodeId, directoryId } = this.#options
+    const body: MembershipRequest = { nodeId, directoryId, features: HANDSHAKE_FEATURES }
+    const request = { host, port, name: REQUEST, body, timeoutMs: REQUEST_MS_MAX }
+    const response = await peers.requestAsNonMember(request).catch(() => 'unknown')
+    if (isTooOld(response)) return response
+    return response === 'member' || response === 'removed' || response === 'replaced' ? response : 'unknown'
+  }
+}

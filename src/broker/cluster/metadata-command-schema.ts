@@ -1,0 +1,185 @@
+import { isReplicaId, type ReplicaId } from '../../raft/model/replica-id.ts'
+import type { PeerAddress } from '../metadata/broker-image.ts'
+import type { FeatureRange } from '../metadata/features.ts'
+import type { CommandOf, MetadataCommand } from '../metadata/metadata-command.ts'
+import { isUuid } from '../peers/field-validation.ts'
+import {
+  booleanValue,
+  boundedString,
+  either,
+  integerInRange,
+  listOf,
+  nullOr,
+  objectOf,
+  oneOf,
+  type PeerSchema,
+  pairOf,
+  tripleOf,
+} from '../peers/schemas.ts'
+
+const INT32_MAX = 2 ** 31 - 1
+/** The maximum string length in the Kafka protocol. The metadata state machine validates names further. */
+const TEXT_LENGTH_MAX = 32_767
+const HOST_LENGTH_MAX = 255
+/** A list length that no valid command reaches. The request size limit bounds the total bytes. */
+const ITEMS_MAX = 100_000
+const REPLICAS_MAX = 1000
+const FEATURES_MAX = 100
+const FEATURE_LENGTH_MAX = 100
+/** Feature levels are int16 in the Kafka protocol. */
+const FEATURE_LEVEL_MAX = 32_767
+
+/** Validates a broker id. */
+export const isNodeId = integerInRange(0, INT32_MAX)
+const isIndex = integerInRange(0, INT32_MAX)
+const isInt32 = integerInRange(-INT32_MAX - 1, INT32_MAX)
+const isKafkaString = boundedString(TEXT_LENGTH_MAX)
+const isOwner: PeerSchema<string | undefined> = (value) => value === undefined || isKafkaString(value)
+const isNodeList = listOf(isInt32, REPLICAS_MAX)
+export const isReplicaIdValue: PeerSchema<ReplicaId> = (value): value is ReplicaId =>
+  typeof value === 'string' && isReplicaId(value)
+
+/** Validates the feature level ranges that a broker claims to support. */
+export const isFeatureRangeList = listOf<FeatureRange>(
+  tripleOf(
+    boundedString(FEATURE_LENGTH_MAX),
+    integerInRange(0, FEATURE_LEVEL_MAX),
+    integerInRange(0, FEATURE_LEVEL_MAX),
+  ),
+  FEATURES_MAX,
+)
+
+/** The field schemas of an advertised peer address. */
+export const ADDRESS_FIELDS = {
+  host: boundedString(HOST_LENGTH_MAX),
+  port: integerInRange(1, 65_535),
+} as const
+
+type Fields<Kind extends MetadataCommand['kind']> = Omit<CommandOf<Kind>, 'kind'>
+
+/** The schema of each metadata command's fields, excluding `kind`. */
+const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<Fields<Kind>> } = {
+  'create-topics': objectOf<Fields<'create-topics'>>({
+    topics: listOf(
+      objectOf({
+        name: isKafkaString,
+        partitionCount: isInt32,
+        replicationFactor: isInt32,
+        assignment: nullOr(listOf(objectOf({ index: isInt32, replicas: isNodeList }), ITEMS_MAX)),
+        configs: listOf(pairOf(isKafkaString, nullOr(isKafkaString)), ITEMS_MAX),
+        owner: isOwner,
+      }),
+      ITEMS_MAX,
+    ),
+    validateOnly: booleanValue,
+    internal: booleanValue,
+  }),
+  'delete-topics': objectOf<Fields<'delete-topics'>>({
+    topics: listOf(either(objectOf({ name: isKafkaString }), objectOf({ id: isUuid })), ITEMS_MAX),
+  }),
+  'create-partitions': objectOf<Fields<'create-partitions'>>({
+    topics: listOf(
+      objectOf({ name: isKafkaString, count: isInt32, assignment: nullOr(listOf(isNodeList, ITEMS_MAX)) }),
+      ITEMS_MAX,
+    ),
+    validateOnly: booleanValue,
+  }),
+  'alter-configs': objectOf<Fields<'alter-configs'>>({
+    alterations: listOf(
+      objectOf({
+        resource: oneOf('topic', 'broker', 'group', 'client-metrics', 'client-quota', 'access'),
+        name: isKafkaString,
+        replace: booleanValue,
+        owner: isOwner,
+        changes: listOf(
+          objectOf({
+            name: isKafkaString,
+            operation: oneOf('set', 'delete', 'append', 'subtract'),
+            value: nullOr(isKafkaString),
+          }),
+          ITEMS_MAX,
+        ),
+        preconditions: either(
+          listOf(objectOf({ user: isKafkaString, mechanism: isKafkaString, keys: isKafkaString }), ITEMS_MAX),
+          oneOf(undefined),
+        ),
+      }),
+      ITEMS_MAX,
+    ),
+    validateOnly: booleanValue,
+  }),
+  'allocate-producer-ids': objectOf<Fields<'allocate-producer-ids'>>({ brokerId: isNodeId }),
+  'register-broker': objectOf<Fields<'register-broker'>>({
+    brokerId: nullOr(isNodeId),
+    directoryId: isUuid,
+    incarnation: isUuid,
+    rack: nullOr(isKafkaString),
+    endpoints: listOf(
+      objectOf({
+        listener: isKafkaString,
+        host: boundedString(HOST_LENGTH_MAX),
+        port: integerInRange(0, 65_535),
+      }),
+      100,
+    ),
+    peerAddress: nullOr(objectOf<PeerAddress>(ADDRESS_FIELDS)),
+    isJoining: oneOf(true, false, undefined),
+    features: either(isFeatureRangeList, oneOf(undefined)),
+    isDiskLow: oneOf(true, false, undefined),
+  }),
+  'fence-broker': objectOf<Fields<'fence-broker'>>({ brokerId: isNodeId, brokerEpoch: integerInRange(-1) }),
+  'unfence-broker': objectOf<Fields<'unfence-broker'>>({
+    brokerId: isNodeId,
+    brokerEpoch: integerInRange(-1),
+  }),
+  'finalize-features': objectOf<Fields<'finalize-features'>>({
+    levels: listOf(
+      pairOf(boundedString(FEATURE_LENGTH_MAX), integerInRange(0, FEATURE_LEVEL_MAX)),
+      FEATURES_MAX,
+    ),
+    validateOnly: booleanValue,
+  }),
+  'unregister-broker': objectOf<Fields<'unregister-broker'>>({ brokerId: isInt32 }),
+  'report-partitions': objectOf<Fields<'report-partitions'>>({
+    brokerId: isNodeId,
+    brokerEpoch: integerInRange(-1),
+    generation: either(oneOf(undefined), integerInRange(0)),
+    partitions: listOf(
+      objectOf({
+        topicId: isUuid,
+        partition: isIndex,
+        leaderEpoch: isIndex,
+        minor: integerInRange(0),
+        voters: listOf(isReplicaIdValue, REPLICAS_MAX),
+        learners: either(oneOf(undefined), listOf(isReplicaIdValue, REPLICAS_MAX)),
+        isr: listOf(isNodeId, REPLICAS_MAX),
+      }),
+      ITEMS_MAX,
+    ),
+  }),
+  'change-replicas': objectOf<Fields<'change-replicas'>>({
+    topicId: isUuid,
+    partition: isInt32,
+    replicas: isNodeList,
+    isCancellation: oneOf(undefined, true, false),
+  }),
+  'reconcile-replicas': objectOf<Fields<'reconcile-replicas'>>({}),
+  'adopt-topics': objectOf<Fields<'adopt-topics'>>({
+    brokerId: isNodeId,
+    topics: listOf(objectOf({ name: isKafkaString, id: isUuid, partitionCount: isIndex }), ITEMS_MAX),
+  }),
+}
+
+/**
+ * Validates a metadata command received from a peer. Its fields end up in the metadata log, which every
+ * broker must be able to decode.
+ */
+export function isMetadataCommand(value: unknown): value is MetadataCommand {
+  if (typeof value !== 'object' || value === null || !('kind' in value)) return false
+  const { kind } = value
+  return (
+    typeof kind === 'string' &&
+    Object.hasOwn(COMMAND_SCHEMAS, kind) &&
+    COMMAND_SCHEMAS[kind as keyof typeof COMMAND_SCHEMAS](value)
+  )
+}

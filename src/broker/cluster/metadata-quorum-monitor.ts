@@ -1,0 +1,130 @@
+import type { Environment, Timer } from '../../base/environment.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import type { QuorumReplica, QuorumState } from '../metadata/quorum-state.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
+
+const REQUEST = 'metadata-quorum'
+const REQUEST_MS_MAX = 5000
+const POLL_INTERVAL_MS = 500
+
+const isNull = (body: unknown): body is null => body === null
+
+interface FollowerTimes {
+  lastContactMs: number
+  caughtUpMs: number
+}
+
+/**
+ * Tracks the replication progress of the metadata log on the controller, and serves it to other brokers for
+ * DescribeQuorum.
+ */
+export class MetadataQuorumMonitor {
+  readonly #partition: Partition
+  readonly #peers: PeerNetwork | null
+  readonly #environment: Environment
+  readonly #times = new Map<ReplicaId, FollowerTimes>()
+  /** The log end offset at the last sample, which was taken in `#term`. */
+  #endOffset = 0
+  #term = -1
+  #timer: Timer | null = null
+
+  /** `peers` is null on a standalone broker. */
+  constructor(partition: Partition, peers: PeerNetwork | null, environment: Environment) {
+    this.#partition = partition
+    this.#peers = peers
+    this.#environment = environment
+    peers?.serve(REQUEST, isNull, async () => {
+      const state = await this.#confirmedState()
+      if (state === null) throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
+      return state
+    })
+    if (peers !== null) this.#poll(peers)
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+  }
+
+  /**
+   * Whether this broker is connected to neither the controller nor a majority of `brokers`, the registered
+   * node IDs.
+   */
+  isIsolatedFrom(brokers: Iterable<number>): boolean {
+    const peers = this.#peers
+    const { leader, isLeading } = this.#partition.replica.consensus
+    if (peers === null || isLeading || (leader !== null && peers.isConnected(nodeOfReplica(leader))))
+      return false
+    const nodes = [...brokers]
+    return 2 * (1 + nodes.filter((node) => peers.isConnected(node)).length) <= nodes.length
+  }
+
+  /**
+   * Returns the quorum state from the controller, or null if no controller is known or it does not respond.
+   */
+  async describe(): Promise<QuorumState | null> {
+    const localState = await this.#confirmedState()
+    const { leader } = this.#partition.replica.consensus
+    if (localState !== null || leader === null || this.#peers === null) return localState
+    try {
+      return (await this.#peers.request(nodeOfReplica(leader), REQUEST, null, REQUEST_MS_MAX)) as QuorumState
+    } catch (error) {
+      if (error instanceof PeerRequestError) return null
+      throw error
+    }
+  }
+
+  /**
+   * Returns the quorum state if this broker is the controller and a majority confirms that, otherwise null.
+   */
+  async #confirmedState(): Promise<QuorumState | null> {
+    const state = this.#localState()
+    return state === null || (await this.#partition.replica.confirmLeadership()) === false ? null : state
+  }
+
+  #poll(peers: PeerNetwork): void {
+    if (this.#partition.replica.isActiveLeader) this.#sampleFollowers(peers)
+    this.#timer = this.#environment.setTimer(POLL_INTERVAL_MS, () => this.#poll(peers))
+  }
+
+  #sampleFollowers(peers: PeerNetwork): void {
+    const { consensus } = this.#partition.replica
+    if (consensus.term !== this.#term) this.#times.clear()
+    this.#term = consensus.term
+    const nowMs = this.#environment.wallMs()
+    for (const follower of consensus.followers) {
+      if (!peers.isConnected(nodeOfReplica(follower))) continue
+      const times = this.#times.get(follower) ?? { lastContactMs: nowMs, caughtUpMs: -1 }
+      this.#times.set(follower, times)
+      times.lastContactMs = nowMs
+      if ((consensus.matchOf(follower)?.offset ?? -1) >= this.#endOffset) times.caughtUpMs = nowMs
+    }
+    this.#endOffset = this.#partition.log.endOffset
+  }
+
+  #localState(): QuorumState | null {
+    const { log, replica } = this.#partition
+    const { consensus, highWatermark, leaderEpoch, isActiveLeader } = replica
+    if (!isActiveLeader) return null
+    const nowMs = this.#environment.wallMs()
+    const { current } = consensus.voters
+    const stateOf = (id: ReplicaId): QuorumReplica =>
+      id === consensus.self
+        ? { replica: id, endOffset: log.endOffset, lastContactMs: nowMs, caughtUpMs: nowMs }
+        : {
+            replica: id,
+            endOffset: consensus.matchOf(id)?.offset ?? -1,
+            lastContactMs: -1,
+            caughtUpMs: -1,
+            ...this.#times.get(id),
+          }
+    return {
+      leader: consensus.self,
+      leaderEpoch,
+      highWatermark,
+      voters: current.map(stateOf),
+      observers: consensus.followers.filter((id) => !current.includes(id)).map(stateOf),
+    }
+  }
+}

@@ -1,0 +1,174 @@
+import type { Environment, Timer } from '../../base/environment.ts'
+import type { Logger } from '../../base/logger.ts'
+import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import type { BrokerImage } from '../metadata/broker-image.ts'
+import { brokerStatesOf, isBeingDrained } from '../metadata/broker-states.ts'
+import type { MetadataImage } from '../metadata/metadata-image.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import type { MetadataVoterHandover } from './metadata-voter-handover.ts'
+import { VoterReconciler } from './voter-reconciler.ts'
+
+const CHECK_INTERVAL_MS = 500
+
+/**
+ * Runs the controller's periodic tasks:
+ * - replicates the metadata log to every broker, and chooses its voters
+ * - fences unreachable brokers (KIP-631)
+ * - adds replicas as brokers join, and moves replicas off draining brokers
+ * - unregisters leaving brokers once they are empty and stopped
+ */
+export class MetadataReconciler {
+  readonly #partition: Partition
+  readonly #metadata: MetadataNode
+  readonly #peers: PeerNetwork
+  readonly #environment: Environment
+  readonly #logger: Logger
+  readonly #sessionMs: number
+  readonly #voterHandover: MetadataVoterHandover
+  readonly #voterReconciler = new VoterReconciler()
+  /** The monotonic time at which each broker was last connected. */
+  readonly #lastContactMs = new Map<number, number>()
+  /** A fingerprint of the cluster state for which replicas were last reconciled. */
+  #reconciledKey = ''
+  #timer: Timer | null = null
+  readonly #unsubscribe: () => void
+
+  constructor(options: {
+    readonly partition: Partition
+    readonly metadata: MetadataNode
+    readonly voterHandover: MetadataVoterHandover
+    readonly peers: PeerNetwork
+    readonly environment: Environment
+    readonly logger: Logger
+    readonly sessionMs: number
+  }) {
+    this.#partition = options.partition
+    this.#metadata = options.metadata
+    this.#voterHandover = options.voterHandover
+    this.#peers = options.peers
+    this.#environment = options.environment
+    this.#logger = options.logger
+    this.#sessionMs = options.sessionMs
+    // Start replicating the metadata log to a new broker at once.
+    this.#unsubscribe = this.#metadata.subscribe(({ kind }) => {
+      if (kind === 'broker-registered') this.#environment.setTimer(0, () => this.#reconcileQuorum())
+    })
+    this.#scheduleCheck()
+  }
+
+  close(): void {
+    this.#unsubscribe()
+    this.#timer?.cancel()
+    this.#timer = null
+  }
+
+  #scheduleCheck(): void {
+    this.#timer = this.#environment.setTimer(CHECK_INTERVAL_MS, () => {
+      void this.#check().then(() => {
+        if (this.#timer !== null) this.#scheduleCheck()
+      })
+    })
+  }
+
+  async #check(): Promise<void> {
+    const { brokers } = this.#metadata.image
+    if (!this.#partition.replica.isActiveLeader || brokers.size < 2) {
+      this.#lastContactMs.clear()
+      return
+    }
+    this.#reconcileQuorum()
+    for (const broker of [...brokers.values()]) await this.#updateFencing(broker)
+    await this.#reconcileReplicas()
+    for (const [id, brokerState] of brokerStatesOf(this.#metadata.image))
+      if (brokerState === 'leaving') await this.#unregisterIfDrained(id)
+  }
+
+  #reconcileQuorum(): void {
+    const { consensus, isActiveLeader } = this.#partition.replica
+    const { image } = this.#metadata
+    if (!isActiveLeader || image.brokers.size < 2) return
+    const observers = [...image.brokers.values()].map(metadataReplicaOf)
+    this.#voterReconciler.reconcile(consensus, this.#voterHandover.desiredVoters(), { observers })
+  }
+
+  async #updateFencing({ id, epoch, isFenced }: BrokerImage): Promise<void> {
+    const nowMs = this.#environment.monotonicMs()
+    const isConnected = id === this.#metadata.image.nodeId || this.#peers.isConnected(id)
+    if (isConnected || !this.#lastContactMs.has(id)) this.#lastContactMs.set(id, nowMs)
+    const isSessionExpired = nowMs - this.#lastContactMs.get(id)! > this.#sessionMs
+    if (isFenced ? !isConnected : !isSessionExpired) return
+    const kind = isFenced ? 'unfence-broker' : 'fence-broker'
+    const outcome = await this.#metadata.submit({ kind, brokerId: id, brokerEpoch: epoch })
+    if ('rejected' in outcome || outcome.errorCode !== 0) return
+    if (isFenced) this.#logger.info('broker is reachable again and was unfenced', { node: id })
+    else
+      this.#logger.warn('broker is unreachable and was fenced; clients are no longer directed to it', {
+        node: id,
+      })
+  }
+
+  /**
+   * Unregisters a leaving broker once it is fenced and has no replicas. The state machine would reject the
+   * command before that.
+   */
+  async #unregisterIfDrained(id: number): Promise<void> {
+    const { image } = this.#metadata
+    if (image.brokers.get(id)?.isFenced !== true || hasReplicas(id, image)) return
+    const outcome = await this.#metadata.submit({ kind: 'unregister-broker', brokerId: id })
+    if ('rejected' in outcome || outcome.errorCode !== 0) return
+    this.#logger.info('broker left the cluster', { node: id })
+  }
+
+  /**
+   * Adds or reassigns replicas, once per change of the unfenced brokers, and on every check while a draining
+   * broker still has replicas.
+   */
+  async #reconcileReplicas(): Promise<void> {
+    const { image } = this.#metadata
+    const { brokers } = image
+    const brokerStates = brokerStatesOf(image)
+    for (const id of brokerStates.keys())
+      if (isBeingDrained(brokerStates, id) && hasReplicas(id, image)) this.#reconciledKey = ''
+    const unfenced = [...brokers.values()]
+      .filter(({ isFenced }) => !isFenced)
+      .map(({ id, epoch }) => `${id}.${epoch}`)
+    const stateKeys = [...brokerStates].map(([id, brokerState]) => `${id} ${brokerState}`)
+    const key = [...unfenced.sort(), ...stateKeys, reportedCount(image)].join(' ')
+    if (key === this.#reconciledKey) return
+    const outcome = await this.#metadata.submit({ kind: 'reconcile-replicas' })
+    if ('rejected' in outcome) return
+    if (outcome.changedCount > 0)
+      this.#logger.info(
+        'started adding or reassigning partition replicas after a change in cluster membership',
+        {
+          partitions: outcome.changedCount,
+        },
+      )
+    if (!outcome.hasMore) this.#reconciledKey = key
+  }
+}
+
+/**
+ * Counts the partitions with automatic replication whose first leader has reported. Only those can be
+ * reassigned, and the report can arrive after the last broker has joined.
+ */
+function reportedCount({ topics }: MetadataImage): number {
+  let count = 0
+  for (const { internal, hasDefaultReplication, partitions } of topics.values())
+    if (internal || hasDefaultReplication) for (const { minor } of partitions) if (minor !== -1) count++
+  return count
+}
+
+/** Whether any partition has a replica assigned to the broker. */
+function hasReplicas(id: number, { topics }: MetadataImage): boolean {
+  for (const { partitions } of topics.values())
+    for (const { replicas } of partitions) if (replicas.includes(id)) return true
+  return false
+}
+
+/** Returns the id of a broker's replica of the metadata log. */
+function metadataReplicaOf({ id, directoryId }: BrokerImage): ReplicaId {
+  return replicaIdOf(id, directoryId, FIRST_GENERATION)
+}

@@ -1,0 +1,103 @@
+import type { Uuid } from '../../base/uuid.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { isUuid } from '../peers/field-validation.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import { PeerRequestError, type RequesterConnection } from '../peers/peer-requests.ts'
+import { boundedString, integerInRange, nullOr, objectOf, type PeerSchema } from '../peers/schemas.ts'
+
+const REQUEST_MS_MAX = 35_000
+const TOPIC_LENGTH_MAX = 249
+
+const MACHINE_REQUEST = 'machine'
+const NOT_LEADER = { rejected: 'not-leader' } as const
+
+/** The state machines of one internal topic's partitions that this broker leads. */
+interface LocalMachines {
+  handleForwarded(partition: number, request: unknown, connection: RequesterConnection): Promise<unknown>
+}
+
+/** The wire format of a request to a partition's leader. */
+interface PartitionRequest<Body> {
+  readonly topic: string
+  readonly index: number
+  /** The expected topic id, or null to match the topic by name only. */
+  readonly topicId: Uuid | null
+  readonly body: Body
+}
+
+/**
+ * Sends requests to the broker that leads a partition, and serves such requests. Request bodies and responses
+ * are plain data.
+ */
+export class PartitionLeaderRpc {
+  readonly #peers: PeerNetwork
+  readonly #registry: PartitionRegistry
+  readonly #hosts = new Map<string, LocalMachines>()
+
+  constructor(peers: PeerNetwork, registry: PartitionRegistry) {
+    this.#peers = peers
+    this.#registry = registry
+  }
+
+  /**
+   * Sends a request to a partition's leader. Returns null, without sending, if this broker is the leader or
+   * no leader is known.
+   *
+   * The promise resolves to the response, or to undefined if the request failed and its outcome is unknown.
+   * It resolves to null if `topicId` is given and the leader's topic of that name has a different id.
+   */
+  request(
+    name: string,
+    topic: string,
+    index: number,
+    body: unknown,
+    topicId: Uuid | null = null,
+    client?: string,
+  ): Promise<unknown> | null {
+    const node = this.#registry.leaderNode(topic, index)
+    if (node === null || node === this.#registry.nodeId) return null
+    const request: PartitionRequest<unknown> = { topic, index, topicId, body }
+    return this.#peers.request(node, name, request, REQUEST_MS_MAX, client).catch((error: unknown) => {
+      if (error instanceof PeerRequestError) return undefined
+      throw error
+    })
+  }
+
+  /** Serves requests from other brokers to the state machines of an internal topic. */
+  registerMachines(topic: string, machines: LocalMachines): void {
+    if (this.#hosts.size === 0)
+      this.serve(
+        MACHINE_REQUEST,
+        objectOf({}),
+        async (name, index, body, connection) =>
+          this.#hosts.get(name)?.handleForwarded(index, body, connection) ?? NOT_LEADER,
+      )
+    this.#hosts.set(topic, machines)
+  }
+
+  /** Sends a request to the state machine on a partition's leader. See `request` for the result. */
+  requestMachine(topic: string, index: number, request: unknown, client?: string): Promise<unknown> | null {
+    return this.request(MACHINE_REQUEST, topic, index, request, null, client)
+  }
+
+  /**
+   * Registers the handler for a request name. The handler must not forward the request, so a request to a
+   * stale leader travels only one hop.
+   */
+  serve<Body>(
+    name: string,
+    body: PeerSchema<Body>,
+    handler: (topic: string, index: number, body: Body, connection: RequesterConnection) => Promise<unknown>,
+  ): void {
+    const schema = objectOf<PartitionRequest<Body>>({
+      topic: boundedString(TOPIC_LENGTH_MAX),
+      index: integerInRange(0),
+      topicId: nullOr(isUuid),
+      body,
+    })
+    this.#peers.serve(name, schema, async ({ topic, index, topicId, body: requestBody }, _, connection) => {
+      if (topicId !== null && this.#registry.get(topic, index)?.topicId !== topicId) return null
+      return handler(topic, index, requestBody, connection)
+    })
+  }
+}

@@ -1,0 +1,176 @@
+import type { Environment, Timer } from '../../base/environment.ts'
+import type { Mark } from '../../raft/model/marks.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { PartitionReporter } from './partition-reporter.ts'
+import { VoterReconciler } from './voter-reconciler.ts'
+
+const CHECK_INTERVAL_MS = 500
+/**
+ * How long after losing leadership a broker reports the partition as leaderless, if no other leader has
+ * appeared. Longer than an election takes.
+ */
+const LEADERLESS_REPORT_DELAY_MS = 3000
+
+interface ReportedState {
+  readonly leaderEpoch: number
+  readonly mark: Mark
+  readonly inSync: readonly ReplicaId[]
+  readonly followers: readonly ReplicaId[]
+}
+
+/**
+ * Reconciles the Raft voters of the partitions that this broker leads with their assigned replicas, and
+ * reports leader and ISR changes to the controller.
+ */
+export class PartitionReconciler {
+  readonly #registry: PartitionRegistry
+  readonly #metadata: MetadataNode
+  readonly #environment: Environment
+  readonly #lagMsMax: number
+  readonly #voterReconciler = new VoterReconciler()
+  readonly #reporter: PartitionReporter
+  /**
+   * The last reported state of each partition that this broker leads. Empty in a single-broker cluster, which
+   * needs no reports.
+   */
+  readonly #reported = new Map<Partition, ReportedState>()
+  /** The partitions led by this broker whose voters may differ from their assigned replicas. */
+  readonly #reassigning = new Set<Partition>()
+  /**
+   * Partitions that this broker recently stopped leading, with the time and the leader epoch. They are
+   * reported as leaderless unless the metadata shows a new leader.
+   */
+  readonly #resigned = new Map<Partition, { readonly sinceMs: number; readonly leaderEpoch: number }>()
+  readonly #unsubscribe: (() => void)[]
+  #timer: Timer | null = null
+
+  constructor(options: {
+    readonly registry: PartitionRegistry
+    readonly metadata: MetadataNode
+    readonly environment: Environment
+    /** Kafka's replica.lag.time.max.ms. */
+    readonly lagMsMax: number
+  }) {
+    const { registry, metadata, environment } = options
+    this.#lagMsMax = options.lagMsMax
+    this.#registry = registry
+    this.#metadata = metadata
+    this.#environment = environment
+    this.#reporter = new PartitionReporter(metadata, environment)
+    this.#unsubscribe = [
+      registry.onLeadership((partition, isLed) => {
+        if (isLed) this.#onLeadershipGained(partition)
+        else this.#onLeadershipLost(partition)
+      }),
+      metadata.subscribe((change) => this.#onMetadataChange(change)),
+    ]
+    this.#trackAllLeaders()
+    this.#check()
+  }
+
+  #trackAllLeaders(): void {
+    for (const partition of this.#registry.partitions())
+      if (partition.replica.isActiveLeader && !this.#reported.has(partition))
+        this.#onLeadershipGained(partition)
+  }
+
+  close(): void {
+    for (const unsubscribe of this.#unsubscribe) unsubscribe()
+    this.#timer?.cancel()
+    this.#reporter.close()
+  }
+
+  #onLeadershipGained(partition: Partition): void {
+    this.#resigned.delete(partition)
+    const { brokers, topicsById } = this.#metadata.image
+    if (brokers.size === 1 || !topicsById.has(partition.topicId)) return
+    this.#reassigning.add(partition)
+    this.#report(partition)
+  }
+
+  #report(partition: Partition): void {
+    this.#reported.set(partition, {
+      leaderEpoch: partition.replica.leaderEpoch,
+      mark: partition.replica.consensus.committedMark,
+      inSync: partition.replica.inSync,
+      followers: partition.replica.consensus.followers,
+    })
+    this.#reporter.add(partition)
+  }
+
+  #onLeadershipLost(partition: Partition): void {
+    this.#reassigning.delete(partition)
+    const leaderEpoch = this.#reported.get(partition)?.leaderEpoch
+    this.#reported.delete(partition)
+    if (leaderEpoch !== undefined)
+      this.#resigned.set(partition, { sinceMs: this.#environment.monotonicMs(), leaderEpoch })
+  }
+
+  /**
+   * Reports partitions that got no new leader after this broker stepped down, as happens when a majority of
+   * replicas is down. Otherwise the metadata would direct clients to this broker forever.
+   */
+  #reportLeaderless(): void {
+    const nowMs = this.#environment.monotonicMs()
+    for (const [partition, { sinceMs, leaderEpoch }] of this.#resigned) {
+      if (nowMs - sinceMs < LEADERLESS_REPORT_DELAY_MS) continue
+      this.#resigned.delete(partition)
+      this.#reporter.add(partition, leaderEpoch)
+    }
+  }
+
+  #onMetadataChange(change: MetadataChange): void {
+    if (change.kind === 'replicas-changed')
+      for (const { topic, partitions } of change.topics)
+        for (const index of partitions) this.#startReassignment(topic, index)
+    // A single broker sends no reports, so they start when another broker registers.
+    if (change.kind === 'broker-registered') this.#trackAllLeaders()
+  }
+
+  #startReassignment(topic: TopicImage, index: number): void {
+    const partition = this.#registry.getById(topic.id, index)
+    if (partition?.replica.isActiveLeader) this.#reassigning.add(partition)
+  }
+
+  #check(): void {
+    const { brokers } = this.#metadata.image
+    const isFenced = (replica: ReplicaId): boolean => brokers.get(nodeOfReplica(replica))?.isFenced !== false
+    for (const partition of this.#reassigning) this.#reconcile(partition)
+    for (const [partition, { mark, inSync, followers }] of this.#reported) {
+      const { replica } = partition
+      replica.updateInSync(this.#lagMsMax, isFenced)
+      const { consensus } = replica
+      if (consensus.committedMark !== mark || replica.inSync !== inSync || consensus.followers !== followers)
+        this.#report(partition)
+    }
+    this.#reportLeaderless()
+    this.#timer = this.#environment.setTimer(CHECK_INTERVAL_MS, () => this.#check())
+  }
+
+  #reconcile(partition: Partition): void {
+    const { topicId, index, replica } = partition
+    const image = this.#metadata.image.topicsById.get(topicId)?.partitions[index]
+    if (image === undefined) {
+      this.#reassigning.delete(partition)
+      return
+    }
+    // An image that shows this leader's report also shows every reassignment that an earlier leader carried
+    // out.
+    const isCurrent = image.leaderEpoch === replica.leaderEpoch
+    // Promote only learners that the metadata lists. Any other replica may already have been unassigned and
+    // deleted by its broker (ADR 32).
+    const canVote = (id: ReplicaId): boolean => image.learners.includes(id)
+    const isDone = this.#voterReconciler.reconcile(replica.consensus, image.replicaIds, {
+      canVote,
+      isCurrent,
+    })
+    // Keep reporting until the metadata drops the unassigned learner. A report does not drop it if any
+    // reassignment happened in the meantime.
+    if (image.learners.some((id) => !image.replicaIds.includes(id))) this.#report(partition)
+    else if (isDone) this.#reassigning.delete(partition)
+  }
+}

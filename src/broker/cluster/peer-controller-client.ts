@@ -1,0 +1,146 @@
+import type { Environment } from '../../base/environment.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import type { MetadataCommand, MetadataOutcome, TopicOutcome } from '../metadata/metadata-command.ts'
+import type { TopicImage } from '../metadata/metadata-image.ts'
+import type { ControllerClient, ControllerResult, MetadataNode } from '../metadata/metadata-node.ts'
+import type { PartitionImage } from '../metadata/partition-image.ts'
+import type { Consensus } from '../partition/consensus.ts'
+import type { PeerNetwork } from '../peers/peer-network.ts'
+import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
+import { boundedString, integerInRange, objectOf } from '../peers/schemas.ts'
+import { isMetadataCommand } from './metadata-command-schema.ts'
+
+const REQUEST = 'metadata'
+const REQUEST_MS_MAX = 30_000
+/**
+ * The interval at which a command that no controller accepts is retried, until `RETRY_TIMEOUT_MS` has passed.
+ */
+const RETRY_MS = 50
+const RETRY_TIMEOUT_MS = 10_000
+const APPLIED_REQUEST = 'metadata-applied'
+/**
+ * How long to wait for another broker to apply a metadata change. A slower broker is hung, or behind an
+ * undetected network partition.
+ */
+const APPLY_WAIT_MS_MAX = 500
+const UNAVAILABLE = { rejected: 'unavailable' } as const
+
+/** Forwards metadata commands over the peer network when another broker is the controller. */
+export class PeerControllerClient implements ControllerClient {
+  readonly #peers: PeerNetwork
+  readonly #environment: Environment
+  readonly #replica: Pick<Consensus, 'leader' | 'self' | 'voters' | 'hasFailed'>
+
+  constructor(
+    peers: PeerNetwork,
+    environment: Environment,
+    replica: Pick<Consensus, 'leader' | 'self' | 'voters' | 'hasFailed'>,
+  ) {
+    this.#peers = peers
+    this.#environment = environment
+    this.#replica = replica
+  }
+
+  get voters(): readonly ReplicaId[] {
+    const { current, old } = this.#replica.voters
+    return old === null ? current : [...current, ...old]
+  }
+
+  /** Serves other brokers' forwarded metadata commands, and their requests to wait for a metadata offset. */
+  serve(metadata: MetadataNode): void {
+    this.#peers.serve(REQUEST, isMetadataCommand, async (command) => {
+      const result = await metadata.submitLocal(command)
+      if (result === null) throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
+      if ('rejected' in result)
+        throw new PeerRequestRejection(result.rejected, 'cluster metadata is temporarily read-only')
+      return { ...result, outcome: encodeOutcome(result.outcome) }
+    })
+    this.#peers.serve(APPLIED_REQUEST, integerInRange(0), (endOffset) =>
+      metadata.waitUntilApplied(endOffset, APPLY_WAIT_MS_MAX),
+    )
+  }
+
+  async waitUntilAppliedBy(nodes: readonly number[], endOffset: number): Promise<void> {
+    const connected = nodes.filter((node) => this.#peers.isConnected(node))
+    await Promise.all(
+      connected.map((node) =>
+        this.#peers.request(node, APPLIED_REQUEST, endOffset, APPLY_WAIT_MS_MAX).catch((error: unknown) => {
+          if (!(error instanceof PeerRequestError)) throw error
+        }),
+      ),
+    )
+  }
+
+  async submit(command: MetadataCommand): Promise<ControllerResult | typeof UNAVAILABLE | null> {
+    const deadlineMs = this.#environment.monotonicMs() + RETRY_TIMEOUT_MS
+    while (this.#environment.monotonicMs() < deadlineMs && !this.#replica.hasFailed) {
+      const { leader, self } = this.#replica
+      try {
+        if (leader !== null && leader !== self) return await this.#forward(nodeOfReplica(leader), command)
+      } catch (error) {
+        if (!(error instanceof PeerRequestError)) throw error
+        if (isOutcomeUnknown(error)) return UNAVAILABLE
+      }
+      await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_MS, resolve))
+      if (leader === self) return null
+    }
+    return UNAVAILABLE
+  }
+
+  async #forward(node: number, command: MetadataCommand): Promise<ControllerResult> {
+    const response = await this.#peers.request(node, REQUEST, command, REQUEST_MS_MAX)
+    if (!isResponse(response) || response.outcome.kind !== command.kind)
+      throw new PeerRequestError(
+        'rejected',
+        'the controller sent an invalid response to a metadata change',
+        'invalid-response',
+      )
+    return { outcome: decodeOutcome(response.outcome as MetadataOutcome), endOffset: response.endOffset }
+  }
+}
+
+const isResponse = objectOf<{ readonly outcome: { readonly kind: string }; readonly endOffset: number }>({
+  outcome: objectOf({ kind: boundedString(100) }),
+  endOffset: integerInRange(0),
+})
+
+/** Whether the controller may have executed the command despite the error. */
+function isOutcomeUnknown({ failure, rejection }: PeerRequestError): boolean {
+  if (failure === 'rejected') return rejection !== 'not-leader' && rejection !== 'loading'
+  return failure !== 'unreachable' && failure !== 'overloaded'
+}
+
+/**
+ * The wire format of a topic in a command outcome. It carries only the first partition, since the caller
+ * needs just the partition count and replication factor.
+ */
+interface WireTopic extends Omit<TopicImage, 'configs' | 'partitions'> {
+  readonly configs: readonly (readonly [string, string])[]
+  readonly partitionCount: number
+  readonly partition: PartitionImage
+}
+
+type WireTopicOutcome = Omit<TopicOutcome, 'topic'> & { readonly topic: WireTopic | null }
+
+function encodeOutcome(outcome: MetadataOutcome): unknown {
+  if (!('topics' in outcome) || outcome.kind === 'adopt-topics') return outcome
+  const topics = outcome.topics.map(({ topic, ...rest }): WireTopicOutcome => {
+    if (topic === null) return { ...rest, topic }
+    const { partitions, configs, ...fields } = topic
+    const encoded = { ...fields, configs: [...configs], partitionCount: partitions.length }
+    return { ...rest, topic: { ...encoded, partition: partitions[0]! } }
+  })
+  return { ...outcome, topics }
+}
+
+function decodeOutcome(outcome: MetadataOutcome): MetadataOutcome {
+  if (!('topics' in outcome) || outcome.kind === 'adopt-topics') return outcome
+  const encoded = outcome.topics as unknown as readonly WireTopicOutcome[]
+  const topics = encoded.map(({ topic, ...rest }): TopicOutcome => {
+    if (topic === null) return { ...rest, topic }
+    const { configs, partitionCount, partition, ...fields } = topic
+    const partitions = Array.from({ length: partitionCount }, (_, index) => ({ ...partition, index }))
+    return { ...rest, topic: { ...fields, configs: new Map(configs), partitions } }
+  })
+  return { ...outcome, topics }
+}

@@ -1,0 +1,283 @@
+import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { DecisionContext } from '../../../state-machine/state-machine.ts'
+import { belongsToCurrentTopic, belongsToDeletedTopic } from './deleted-topics.ts'
+import type { Group } from './group.ts'
+import type { GroupConfig } from './group-config.ts'
+import type { GroupDecisionBuilder } from './group-decision-builder.ts'
+import { checkGroupMemory } from './group-memory.ts'
+import type {
+  CommitCommand,
+  CommitReply,
+  CommittedOffset,
+  DeleteOffsetsCommand,
+  DeleteOffsetsReply,
+  FetchedOffset,
+  FetchOffsetsCommand,
+  FetchOffsetsReply,
+  OffsetToCommit,
+  TopicsDeletedCommand,
+  TransactionalCommitCommand,
+} from './group-types.ts'
+import { extendSession } from './rebalance.ts'
+
+/** Handles OffsetCommit. If the command has no generation, the caller creates a missing group first. */
+export function commitGroupOffsets(
+  group: Group,
+  command: CommitCommand,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): CommitReply {
+  const error = validateCommit(group, command)
+  if (error !== 'NONE') return { kind: 'commit', error, errors: command.offsets.map(() => error) }
+  const member = group.members.get(command.memberId)
+  if (member !== undefined) extendSession(group, member, context, decision)
+  const expireTimestampMs = command.retentionMs < 0 ? -1 : context.wallMs + command.retentionMs
+  return writeOffsets(group, command.offsets, expireTimestampMs, config, context, decision)
+}
+
+/**
+ * Returns the error for an OffsetCommit, or NONE. A client without a generation may commit only while the
+ * group is empty, and a member only in the current generation.
+ */
+function validateCommit(group: Group, command: CommitCommand): ErrorName {
+  const { generation, memberId, instanceId } = command
+  if (generation < 0 && group.state === 'Empty') return 'NONE'
+  if (generation < 0 && memberId === '' && instanceId === null) return 'UNKNOWN_MEMBER_ID'
+  const error = group.validateMember(memberId, instanceId)
+  if (error !== 'NONE') return error
+  if (generation !== group.generation) return 'ILLEGAL_GENERATION'
+  return group.state === 'CompletingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
+}
+
+/**
+ * Handles TxnOffsetCommit. Older producers send no member ID or generation, and are accepted in any group
+ * state (KIP-447).
+ */
+export function commitTransactionalOffsets(
+  group: Group,
+  command: TransactionalCommitCommand,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): CommitReply {
+  const { generation, memberId, instanceId } = command
+  const isMember = generation >= 0 || memberId !== '' || instanceId !== null
+  let error: ErrorName = 'NONE'
+  if (isMember && !(generation < 0 && group.state === 'Empty')) {
+    error = group.validateMember(memberId, instanceId)
+    if (error === 'NONE' && generation !== group.generation) error = 'ILLEGAL_GENERATION'
+  }
+  if (error !== 'NONE') return { kind: 'commit', error, errors: command.offsets.map(() => error) }
+  decision.producer = { id: command.producerId, epoch: command.producerEpoch }
+  return writeOffsets(group, command.offsets, -1, config, context, decision)
+}
+
+/**
+ * Writes one event for each valid offset. Rejects offsets that would exceed a memory limit, but never a
+ * replacement of the same size. With an explicit expiry time the leader epoch is dropped, because that record
+ * version has no field for it.
+ */
+function writeOffsets(
+  group: Group,
+  offsets: readonly OffsetToCommit[],
+  expireTimestampMs: number,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+): CommitReply {
+  const hasExpiry = expireTimestampMs !== -1
+  const isInTransaction = decision.producer !== null
+  let growthBytes = 0
+  const errors = offsets.map((entry): ErrorName => {
+    if (entry.metadata.length > config.offsetMetadataLengthMax) return 'OFFSET_METADATA_TOO_LARGE'
+    const addedBytes = group.offsets.growthBytes(
+      entry.topic,
+      entry.partition,
+      entry.metadata,
+      isInTransaction,
+    )
+    if (addedBytes > 0) {
+      const { memory } = group.offsets
+      const error = checkGroupMemory(memory, growthBytes + addedBytes, 'INVALID_COMMIT_OFFSET_SIZE')
+      if (error !== 'NONE') return error
+      growthBytes += addedBytes
+    }
+    decision.write({
+      kind: 'offset',
+      groupId: group.id,
+      topic: entry.topic,
+      partition: entry.partition,
+      committed: {
+        offset: entry.offset,
+        leaderEpoch: hasExpiry ? -1 : entry.leaderEpoch,
+        metadata: entry.metadata,
+        commitTimestampMs: context.wallMs,
+        expireTimestampMs,
+        topicId: entry.topicId,
+      },
+    })
+    return 'NONE'
+  })
+  return { kind: 'commit', error: 'NONE', errors }
+}
+
+/** Handles OffsetFetch. An unknown group is not an error: it has no committed offsets. */
+export function fetchOffsets(group: Group | undefined, command: FetchOffsetsCommand): FetchOffsetsReply {
+  const topics = command.topics ?? committedPartitions(group, command)
+  return {
+    kind: 'fetch-offsets',
+    topics: topics.map(({ topic, partitions }) => ({
+      topic,
+      partitions: partitions.map((partition) => fetchOffset(group, topic, partition, command)),
+    })),
+  }
+}
+
+function committedPartitions(
+  group: Group | undefined,
+  command: FetchOffsetsCommand,
+): readonly { readonly topic: string; readonly partitions: readonly number[] }[] {
+  const byTopic = new Map<string, number[]>()
+  for (const { topic, partition } of group?.offsets.partitions() ?? []) {
+    const isUnstable = command.requireStable && group!.offsets.isPending(topic, partition)
+    if (!isUnstable && visibleOffset(group, topic, partition, command) === undefined) continue
+    const partitions = byTopic.get(topic)
+    if (partitions === undefined) byTopic.set(topic, [partition])
+    else partitions.push(partition)
+  }
+  return [...byTopic].map(([topic, partitions]) => ({ topic, partitions }))
+}
+
+function fetchOffset(
+  group: Group | undefined,
+  topic: string,
+  partition: number,
+  command: FetchOffsetsCommand,
+): FetchedOffset {
+  if (command.requireStable && group?.offsets.isPending(topic, partition))
+    return { partition, offset: -1, leaderEpoch: -1, metadata: '', error: 'UNSTABLE_OFFSET_COMMIT' }
+  const stored = visibleOffset(group, topic, partition, command)
+  if (stored === undefined) return { partition, offset: -1, leaderEpoch: -1, metadata: '', error: 'NONE' }
+  const { offset, leaderEpoch, metadata } = stored
+  return { partition, offset, leaderEpoch, metadata, error: 'NONE' }
+}
+
+function visibleOffset(
+  group: Group | undefined,
+  topic: string,
+  partition: number,
+  { topicIdOf }: FetchOffsetsCommand,
+): CommittedOffset | undefined {
+  const stored = group?.offsets.get(topic, partition)
+  if (stored === undefined || topicIdOf === undefined) return stored
+  return belongsToCurrentTopic(topic, stored, topicIdOf) ? stored : undefined
+}
+
+/** Handles OffsetDelete. Only offsets of topics that no member subscribes to can be deleted (KIP-496). */
+export function deleteOffsets(
+  group: Group | undefined,
+  command: DeleteOffsetsCommand,
+  decision: GroupDecisionBuilder,
+): DeleteOffsetsReply {
+  if (command.groupId === '') return { kind: 'delete-offsets', error: 'INVALID_GROUP_ID', topics: [] }
+  if (group === undefined) return { kind: 'delete-offsets', error: 'GROUP_ID_NOT_FOUND', topics: [] }
+  if (group.state !== 'Empty' && !group.isConsumerGroup)
+    return { kind: 'delete-offsets', error: 'NON_EMPTY_GROUP', topics: [] }
+  const topics = command.topics.map(({ topic, partitions }) => {
+    const error: ErrorName = group.isSubscribedTo(topic) ? 'GROUP_SUBSCRIBED_TO_TOPIC' : 'NONE'
+    return {
+      topic,
+      partitions: partitions.map((partition) => {
+        if (error === 'NONE') deleteOffset(group, topic, partition, decision)
+        return { partition, error }
+      }),
+    }
+  })
+  return { kind: 'delete-offsets', error: 'NONE', topics }
+}
+
+function deleteOffset(group: Group, topic: string, partition: number, decision: GroupDecisionBuilder): void {
+  if (group.offsets.get(topic, partition) === undefined && !group.offsets.isPending(topic, partition)) return
+  decision.write({ kind: 'offset', groupId: group.id, topic, partition, committed: null })
+}
+
+/** Writes a tombstone for every offset of the group. */
+export function deleteAllOffsets(group: Group, decision: GroupDecisionBuilder): void {
+  for (const { topic, partition } of group.offsets.partitions())
+    deleteOffset(group, topic, partition, decision)
+}
+
+/** Deletes the group's offsets for deleted topics. Stops when the decision has `eventsMax` events. */
+export function deleteOffsetsOfTopics(
+  group: Group,
+  { topics, untilMs }: TopicsDeletedCommand,
+  decision: GroupDecisionBuilder,
+  eventsMax: number,
+): void {
+  const { offsets } = group
+  // Either set of topics can be large, so iterate over the smaller one.
+  const topicNames = topics.size > offsets.topicCount ? offsets.topics() : topics.keys()
+  for (const name of topicNames) {
+    if (!topics.has(name)) continue
+    for (const { topic, partition } of offsets.partitionsOf(name)) {
+      if (decision.events.length >= eventsMax) return
+      // One tombstone removes both the committed offset and the pending ones.
+      const storedOffsets = [...offsets.committedAndPending(topic, partition)]
+      if (storedOffsets.every((committed) => belongsToDeletedTopic(topic, committed, topics, untilMs)))
+        deleteOffset(group, topic, partition, decision)
+    }
+  }
+}
+
+/**
+ * Deletes a group's expired offsets (KIP-211), and the group itself if nothing is left. Retention starts:
+ *
+ * - for an empty group, when the group became empty;
+ * - for a topic that no member of an active group subscribes to, at the last commit;
+ * - for standalone consumers, at the last commit.
+ *
+ * An explicit expiry time in the commit takes precedence. Stops when the decision has `eventsMax` events.
+ * Returns the number of offsets checked.
+ */
+export function expireOffsets(
+  group: Group,
+  config: GroupConfig,
+  context: DecisionContext,
+  decision: GroupDecisionBuilder,
+  eventsMax: number,
+): number {
+  const { offsets } = group
+  let checkedCount = 0
+  let isFullyExpired = !offsets.hasPending
+  const nowMs = context.expiryMs?.() ?? context.wallMs
+  for (const [topic, partitions] of offsets.committed)
+    for (const [partition, stored] of partitions) {
+      if (decision.events.length >= eventsMax) return checkedCount
+      checkedCount++
+      if (isExpired(group, topic, stored, config, nowMs) && !offsets.isPending(topic, partition))
+        decision.write({ kind: 'offset', groupId: group.id, topic, partition, committed: null })
+      else isFullyExpired = false
+    }
+  if (isFullyExpired && group.record !== null && group.state === 'Empty' && group.pendingMembers.size === 0)
+    decision.write({ kind: 'group', groupId: group.id, record: null })
+  return checkedCount
+}
+
+function isExpired(
+  group: Group,
+  topic: string,
+  committed: CommittedOffset,
+  config: GroupConfig,
+  nowMs: number,
+): boolean {
+  let sinceMs = committed.commitTimestampMs
+  if (group.protocolType !== null) {
+    if (group.state === 'Empty') {
+      if (group.stateTimestampMs !== -1) sinceMs = group.stateTimestampMs
+    } else if (group.state !== 'Stable' || group.subscribedTopics === null || group.isSubscribedTo(topic))
+      return false
+  }
+  if (committed.expireTimestampMs !== -1) return nowMs >= committed.expireTimestampMs
+  return nowMs - sinceMs >= config.offsetsRetentionMs
+}

@@ -1,0 +1,45 @@
+import type { Uuid } from '../../../base/uuid.ts'
+import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { ProducerIdAndEpoch, TopicPartitions } from './transaction-types.ts'
+
+/**
+ * A request to the transaction coordinator to verify a producer's first transactional write to some
+ * partitions (KIP-890).
+ */
+export interface TransactionAdmissionRequest extends ProducerIdAndEpoch {
+  readonly transactionalId: string
+  readonly partitions: readonly TopicPartitions[]
+  /** The topic IDs of the partitions, as known to the partition leader. */
+  readonly topicIds: readonly Uuid[]
+  /**
+   * If true, the partitions are added to the transaction (KIP-890, version 2). Otherwise they must already be
+   * part of it.
+   */
+  readonly addsPartitions: boolean
+}
+
+export interface TransactionAdmissionResult {
+  /** An error that applies to all partitions, or NONE. */
+  readonly error: ErrorName
+  /** The partitions that are not part of the transaction. */
+  readonly missing: readonly TopicPartitions[]
+}
+
+/**
+ * Verifies transactional writes with the transaction coordinator, which may be on another broker. Results
+ * reflect committed state. Never rejects.
+ */
+export interface TransactionVerifier {
+  admit(write: TransactionAdmissionRequest): Promise<TransactionAdmissionResult>
+}
+
+/** The errors that mean the coordinator is temporarily unavailable, so the producer can retry. */
+const COORDINATOR_UNAVAILABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'COORDINATOR_LOAD_IN_PROGRESS',
+  'COORDINATOR_NOT_AVAILABLE',
+  'NOT_COORDINATOR',
+])
+
+export function isCoordinatorUnavailable(error: ErrorName): boolean {
+  return COORDINATOR_UNAVAILABLE_ERRORS.has(error)
+}

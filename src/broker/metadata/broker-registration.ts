@@ -1,0 +1,171 @@
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import type { BrokerImage } from './broker-image.ts'
+import { retainedReplicaCount } from './broker-states.ts'
+import { initialFeatureLevels, validateFeatureRanges } from './features.ts'
+import type { CommandOf, ItemRejection, OutcomeOf } from './metadata-command.ts'
+import type { MetadataEvent } from './metadata-event.ts'
+import type { MetadataState } from './metadata-image.ts'
+
+/** The largest broker id, which is an int32 in the Kafka protocol. */
+const BROKER_ID_MAX = 2 ** 31 - 1
+
+/**
+ * The maximum number of registered brokers. Every broker tracks all others, and a broker that joins may never
+ * come back.
+ */
+export const BROKERS_MAX = 1000
+
+/**
+ * Returns the outcome and events of a broker registration (KIP-631). A data directory keeps its broker id
+ * permanently. Another directory can take over an id once the previous broker is fenced.
+ */
+export function planRegistration(
+  command: CommandOf<'register-broker'>,
+  state: MetadataState,
+): { readonly outcome: OutcomeOf<'register-broker'>; readonly events: readonly MetadataEvent[] } {
+  const { directoryId, incarnation, rack, endpoints, peerAddress } = command
+  const reject = (errorCode: number, message: string) => ({
+    outcome: { kind: 'register-broker' as const, errorCode, message, brokerId: -1, epoch: -1 },
+    events: [],
+  })
+  const owner = [...state.brokers.values()].find((broker) => broker.directoryId === directoryId)
+  const id = command.brokerId ?? owner?.id ?? nextBrokerId(state)
+  if (owner !== undefined && owner.id !== id)
+    return reject(ERROR_CODES.INVALID_REGISTRATION, `The data directory belongs to broker ${owner.id}`)
+  if (!Number.isInteger(id) || id < 0 || id > BROKER_ID_MAX)
+    return reject(ERROR_CODES.INVALID_REGISTRATION, `Broker id ${id} is out of range`)
+  const existing = state.brokers.get(id)
+  const hasOtherDirectory = existing !== undefined && existing !== owner && existing.directoryId !== null
+  if (hasOtherDirectory && !existing.isFenced)
+    return reject(
+      ERROR_CODES.DUPLICATE_BROKER_REGISTRATION,
+      `Broker id ${id} is in use by another broker that is running or stopped only recently`,
+    )
+  const features = command.features ?? []
+  const error = validateFeatureRanges(state.levels, features)
+  if (error !== null) return reject(ERROR_CODES.UNSUPPORTED_VERSION, error)
+  const registered = (epoch: number) => ({
+    kind: 'register-broker' as const,
+    errorCode: ERROR_CODES.NONE,
+    message: null,
+    brokerId: id,
+    epoch,
+  })
+  if (existing === undefined && state.brokers.size >= BROKERS_MAX)
+    return reject(
+      ERROR_CODES.POLICY_VIOLATION,
+      `The cluster already has the maximum of ${BROKERS_MAX} brokers`,
+    )
+  if (
+    existing !== undefined &&
+    existing === owner &&
+    (command.isJoining || isDuplicateRegistration(command, existing))
+  )
+    return { outcome: registered(existing.epoch), events: [] }
+  const epoch = state.lastIssued.brokerEpoch + 1
+  const broker: BrokerImage = {
+    id,
+    incarnation,
+    epoch,
+    rack,
+    endpoints,
+    directoryId,
+    firstDirectoryId: existing?.firstDirectoryId ?? directoryId,
+    peerAddress,
+    isFenced: command.isJoining === true,
+    features,
+    isDiskLow: command.isDiskLow || undefined,
+  }
+  const bootstrapEvents = isBootstrapped(state) ? [] : [INITIAL_FEATURES_EVENT]
+  return { outcome: registered(epoch), events: [...bootstrapEvents, { kind: 'broker-registered', broker }] }
+}
+
+/** The event that finalizes the feature levels of a new cluster. */
+const INITIAL_FEATURES_EVENT: MetadataEvent = {
+  kind: 'features-finalized',
+  epoch: 1,
+  levels: [...initialFeatureLevels()],
+}
+
+/** Whether a broker was ever registered. */
+function isBootstrapped({ lastIssued, topics }: MetadataState): boolean {
+  return lastIssued.brokerEpoch >= 0 || topics.size > 0
+}
+
+/** Whether the same broker incarnation is already registered with identical values. */
+function isDuplicateRegistration(command: CommandOf<'register-broker'>, existing: BrokerImage): boolean {
+  type Registration = typeof command | BrokerImage
+  const fingerprint = ({ incarnation, rack, endpoints, peerAddress, features, isDiskLow }: Registration) =>
+    JSON.stringify([
+      features ?? [],
+      isDiskLow === true,
+      incarnation,
+      rack,
+      endpoints.map(({ listener, host, port }) => [listener, host, port]),
+      peerAddress && [peerAddress.host, peerAddress.port],
+    ])
+  return fingerprint(command) === fingerprint(existing)
+}
+
+/** Returns a broker id that was never used, or the lowest free id once the int32 range is exhausted. */
+function nextBrokerId({ lastIssued, brokers }: MetadataState): number {
+  if (lastIssued.brokerId < BROKER_ID_MAX) return lastIssued.brokerId + 1
+  let id = 1
+  while (brokers.has(id)) id++
+  return id
+}
+
+/**
+ * Returns the event that fences or unfences a broker, or null if it is already in that state. Rejects an
+ * unknown broker or a stale broker epoch.
+ */
+export function planFencing(
+  { brokerId, brokerEpoch }: { readonly brokerId: number; readonly brokerEpoch: number },
+  isFenced: boolean,
+  state: MetadataState,
+): MetadataEvent | ItemRejection | null {
+  const rejection = validateBrokerEpoch(brokerId, brokerEpoch, state)
+  if (rejection !== null) return rejection
+  if (state.brokers.get(brokerId)?.isFenced === isFenced) return null
+  return { kind: 'fencing-changed', brokerId, isFenced }
+}
+
+/** Returns a rejection if the broker is not registered or `brokerEpoch` is stale, otherwise null. */
+export function validateBrokerEpoch(
+  brokerId: number,
+  brokerEpoch: number,
+  state: MetadataState,
+): ItemRejection | null {
+  const broker = state.brokers.get(brokerId)
+  if (broker === undefined) return notRegisteredError(brokerId)
+  if (broker.epoch === brokerEpoch) return null
+  return {
+    errorCode: ERROR_CODES.STALE_BROKER_EPOCH,
+    message: `Stale broker epoch ${brokerEpoch}: broker ${brokerId} is at epoch ${broker.epoch}`,
+  }
+}
+
+/**
+ * Returns the event that permanently removes a broker, or a rejection if the broker is unknown, is not fenced
+ * or still has replicas.
+ */
+export function planUnregistration(
+  brokerId: number,
+  state: MetadataState,
+): MetadataEvent | ItemRejection | null {
+  const broker = state.brokers.get(brokerId)
+  if (broker === undefined) return notRegisteredError(brokerId)
+  const reject = (message: string): ItemRejection => ({ errorCode: ERROR_CODES.INVALID_REQUEST, message })
+  if (!broker.isFenced)
+    return reject(
+      `Broker ${brokerId} is running or stopped only recently: stop it and wait until the cluster marks it offline`,
+    )
+  const count = retainedReplicaCount(brokerId, state)
+  if (count > 0)
+    return reject(`Broker ${brokerId} still has replicas of ${count} partition(s): reassign them first`)
+  return { kind: 'broker-unregistered', brokerId }
+}
+
+function notRegisteredError(brokerId: number): ItemRejection {
+  return { errorCode: ERROR_CODES.BROKER_ID_NOT_REGISTERED, message: `Broker ${brokerId} is not registered` }
+}

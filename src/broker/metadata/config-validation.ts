@@ -1,0 +1,320 @@
+import { type OptionDefinition, parseOption, splitList, unknownOptionMessage } from '../../base/options.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { brokerOptions, isBrokerOption } from '../options/broker-option-table.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { clientMetricsOptions } from '../options/client-metrics-options.ts'
+import { clientQuotaOptions } from '../options/client-quota-options.ts'
+import { NO_JVM } from '../options/compatibility-reasons.ts'
+import { groupOptions } from '../options/group-options.ts'
+import { brokerOptionDefinitionOf, parseListenerOptionName } from '../options/listener-options.ts'
+import {
+  type DynamicBrokerConfigs,
+  isTopicOption,
+  resolveTopicOption,
+  type StaticSettings,
+} from '../options/resolved-option.ts'
+import { delayedTargetOf, sourceConfigOf, validateTopicDefaults } from '../options/topic-config.ts'
+import { topicOptions } from '../options/topic-options.ts'
+import { isOwnerConfig, ownerChanges } from './config-owners.ts'
+import type { ConfigAlteration, ItemOutcome } from './metadata-command.ts'
+import type { ConfigChange, ConfigResource } from './metadata-event.ts'
+import { configsLengthOf, type MetadataImage } from './metadata-image.ts'
+
+/** The maximum number of configs on one topic, group or broker. */
+const CONFIGS_MAX = 200
+
+/** The maximum total characters in the config names and values of one resource. */
+const CONFIGS_LENGTH_MAX = 256 * 1024
+
+/**
+ * The maximum number of values in one entry of the user, ACL and token tables, for example the ACLs of one
+ * topic.
+ */
+const ACCESS_VALUES_MAX = 10_000
+const ACCESS_LENGTH_MAX = 2 * 1024 * 1024
+
+/** The maximum total characters in the configs of all resources. */
+export const CONFIGS_TOTAL_LENGTH_MAX = 32 * 1024 * 1024
+
+/** A config resource type whose configs have option definitions. */
+type ResourceWithOptions = Exclude<ConfigResource, 'access'>
+
+/** The option definitions of each resource type. */
+const OPTIONS_BY_RESOURCE: {
+  readonly [Resource in ResourceWithOptions]: Readonly<Record<string, OptionDefinition>>
+} = {
+  topic: topicOptions,
+  broker: brokerOptions,
+  group: groupOptions,
+  'client-metrics': clientMetricsOptions,
+  'client-quota': clientQuotaOptions,
+}
+
+/**
+ * Validates a topic's config overrides, individually and in combination. Returns an error message, or null if
+ * they are valid.
+ */
+export function validateTopicConfigs(
+  overrides: ReadonlyMap<string, string>,
+  options: StaticSettings,
+  dynamic: DynamicBrokerConfigs,
+): string | null {
+  const sizeError = validateSize(overrides, 'topic')
+  if (sizeError !== null) return sizeError
+  for (const [name, text] of overrides) {
+    if (isOwnerConfig(name)) continue
+    if (!isTopicOption(name)) return unknownOptionMessage(name, Object.keys(topicOptions))
+    const parsed = parseOption(name, topicOptions[name], text)
+    if ('error' in parsed) return parsed.error
+  }
+  const policy = resolveTopicOption('cleanup.policy', overrides, options, dynamic).value ?? ''
+  if (delayedTargetOf(overrides) !== null && splitList(policy).includes('compact'))
+    return 'delayed.target cannot be combined with cleanup.policy=compact: compaction would delete records before they are delivered to the target topic'
+  const effective = (name: 'min.compaction.lag.ms' | 'max.compaction.lag.ms'): number =>
+    Number(resolveTopicOption(name, overrides, options, dynamic).value)
+  const lagMsMin = effective('min.compaction.lag.ms')
+  const lagMsMax = effective('max.compaction.lag.ms')
+  if (lagMsMin > lagMsMax)
+    return `min.compaction.lag.ms (${lagMsMin}) exceeds max.compaction.lag.ms (${lagMsMax})`
+  return null
+}
+
+/**
+ * Returns a rejection if the config is unknown or cannot be set dynamically on this resource, otherwise null.
+ */
+function validateConfigName(resource: ResourceWithOptions, target: string, name: string): ItemOutcome | null {
+  const definition = optionOf(resource, name)
+  if (definition === null)
+    return reject(
+      NAME_ERROR_CODES[resource],
+      unknownOptionMessage(name, Object.keys(OPTIONS_BY_RESOURCE[resource])),
+    )
+  if (resource !== 'broker') return null
+  const listenerOption = parseListenerOptionName(name)
+  if (PER_LISTENER_OPTIONS.test(name))
+    return reject(
+      ERROR_CODES.INVALID_REQUEST,
+      `${name} must be set per listener, as listener.name.NAME.${name}`,
+    )
+  if (listenerOption !== null && !PER_LISTENER_OPTIONS.test(listenerOption.option))
+    return reject(ERROR_CODES.INVALID_REQUEST, `${name} can only be set at broker startup`)
+  if (definition.dynamic !== true)
+    return reject(ERROR_CODES.INVALID_REQUEST, `${name} can only be set at broker startup`)
+  if (definition.type === 'password')
+    return reject(ERROR_CODES.INVALID_REQUEST, `${name} is a secret and can only be set at broker startup`)
+  if (definition.ignoredReason === NO_JVM) return reject(ERROR_CODES.INVALID_REQUEST, `${name}: ${NO_JVM}`)
+  if (target === '' && (listenerOption !== null || PER_BROKER_OPTIONS.test(name)))
+    return reject(ERROR_CODES.INVALID_REQUEST, `${name} is a per-broker config: specify a broker id`)
+  if (target !== '' && CLUSTER_WIDE_OPTIONS.test(name))
+    return reject(
+      ERROR_CODES.INVALID_REQUEST,
+      `${name} is a cluster-wide config and cannot be set for a single broker`,
+    )
+  return null
+}
+
+/** Options that list broker ids. They must have the same value on every broker. */
+const CLUSTER_WIDE_OPTIONS = /^(maintenance|draining|leaving)\.brokers$/
+
+/** Options that Kafka accepts per broker, but not as a cluster-wide default. */
+const PER_BROKER_OPTIONS = /^(ssl|sasl)\./
+
+/** Options that can be changed dynamically for one listener, but not for all listeners at once. */
+const PER_LISTENER_OPTIONS = /^ssl\.(keystore|truststore)\.location$/
+
+function optionOf(resource: ResourceWithOptions, name: string): OptionDefinition | null {
+  const options = OPTIONS_BY_RESOURCE[resource]
+  if (Object.hasOwn(options, name)) return options[name]!
+  return resource === 'broker' ? brokerOptionDefinitionOf(name) : null
+}
+
+/**
+ * The error code for an invalid config value. Kafka uses a different code for brokers than for topics and
+ * groups.
+ */
+const VALUE_ERROR_CODES: { readonly [Resource in ConfigResource]: number } = {
+  topic: ERROR_CODES.INVALID_CONFIG,
+  group: ERROR_CODES.INVALID_CONFIG,
+  broker: ERROR_CODES.INVALID_REQUEST,
+  'client-metrics': ERROR_CODES.INVALID_CONFIG,
+  'client-quota': ERROR_CODES.INVALID_REQUEST,
+  access: ERROR_CODES.INVALID_REQUEST,
+}
+
+/**
+ * Returns the error code for an invalid value. For client metrics subscriptions, Kafka distinguishes an
+ * out-of-range number from a non-numeric value.
+ */
+function valueErrorCode(resource: ConfigResource, text: string): number {
+  return resource === 'client-metrics' && /^-?\d+$/.test(text)
+    ? ERROR_CODES.INVALID_REQUEST
+    : VALUE_ERROR_CODES[resource]
+}
+
+/** The error code for an unknown config name. */
+const NAME_ERROR_CODES: { readonly [Resource in ResourceWithOptions]: number } = {
+  topic: ERROR_CODES.INVALID_CONFIG,
+  group: ERROR_CODES.INVALID_CONFIG,
+  broker: ERROR_CODES.INVALID_CONFIG,
+  'client-metrics': ERROR_CODES.INVALID_REQUEST,
+  'client-quota': ERROR_CODES.INVALID_REQUEST,
+}
+
+function reject(errorCode: number, message: string): ItemOutcome {
+  return { errorCode, message }
+}
+
+/**
+ * Returns the effective changes of an alteration to the `current` configs, or a rejection. Deleting a config
+ * that is not set is a no-op, even if the name is unknown. Values are validated individually;
+ * `validateResourceConfigs` checks the combined result.
+ */
+export function planConfigChanges(
+  alteration: ConfigAlteration,
+  current: ReadonlyMap<string, string>,
+): { readonly changes: readonly ConfigChange[] } | ItemOutcome {
+  const { resource } = alteration
+  const planned = new Map<string, string | null>()
+  const seenNames = new Set<string>()
+  for (const { name, operation, value } of alteration.changes) {
+    if (seenNames.has(name))
+      return reject(ERROR_CODES.INVALID_REQUEST, `Config ${name} appears more than once in the request`)
+    seenNames.add(name)
+    if (operation === 'delete') {
+      planned.set(name, null)
+      continue
+    }
+    if (value === null) return reject(ERROR_CODES.INVALID_REQUEST, `Config ${name} must have a value`)
+    if (resource === 'access') {
+      planned.set(name, value)
+      continue
+    }
+    const rejection = validateConfigName(resource, alteration.name, name)
+    if (rejection !== null) return rejection
+    const definition = optionOf(resource, name)!
+    if (operation !== 'set' && definition.type !== 'list')
+      return reject(
+        ERROR_CODES.INVALID_CONFIG,
+        `Cannot append to or subtract from config ${name}: it is not a list`,
+      )
+    const text =
+      operation === 'set'
+        ? value.trim()
+        : applyListOperation(operation, current.get(name) ?? definition.default, value)
+    const parsed = parseOption(name, definition, text)
+    if ('error' in parsed) return reject(valueErrorCode(resource, text), parsed.error)
+    planned.set(name, text)
+  }
+  if (alteration.replace) for (const name of current.keys()) if (!seenNames.has(name)) planned.set(name, null)
+  if (resource === 'topic') planOwners(planned, alteration.owner)
+  const changes = [...planned].filter(([name, value]) => (current.get(name) ?? null) !== value)
+  return { changes }
+}
+
+/** Makes the client the owner of the service configs that it sets, and keeps it from deleting an owner. */
+function planOwners(planned: Map<string, string | null>, owner: string | undefined): void {
+  const newValues = new Map<string, string>()
+  for (const [name, value] of planned)
+    if (isOwnerConfig(name)) planned.delete(name)
+    else if (value !== null) newValues.set(name, value)
+  for (const [name, value] of ownerChanges(newValues, owner)) planned.set(name, value)
+}
+
+/**
+ * Validates the complete configs that a resource would have after an alteration. Returns a rejection, or null
+ * if they are valid.
+ */
+export function validateResourceConfigs(
+  { resource, name }: Pick<ConfigAlteration, 'resource' | 'name'>,
+  configs: ReadonlyMap<string, string>,
+  image: MetadataImage,
+  options: BrokerOptions,
+): ItemOutcome | null {
+  const error =
+    validateSize(configs, resource) ?? validateCombination(resource, name, configs, image, options)
+  return error === null ? null : reject(VALUE_ERROR_CODES[resource], error)
+}
+
+function validateCombination(
+  resource: ConfigResource,
+  name: string,
+  configs: ReadonlyMap<string, string>,
+  image: MetadataImage,
+  options: BrokerOptions,
+): string | null {
+  const dynamic = image.dynamicConfigs
+  switch (resource) {
+    case 'topic':
+      return (
+        validateTopicConfigs(configs, options, dynamic) ??
+        validateCounterEnable(image.topics.get(name)?.configs ?? configs, configs, options, dynamic)
+      )
+    case 'group':
+      return validateGroupConfigs(configs, options)
+    case 'client-metrics':
+    case 'client-quota':
+    case 'access':
+      return null
+    case 'broker': {
+      const isLocalBroker = name === String(image.nodeId)
+      if (name !== '' && !isLocalBroker) return null
+      const after = name === '' ? { ...dynamic, cluster: configs } : { ...dynamic, broker: configs }
+      return validateTopicDefaults(options, after) ?? validateTopicConfigs(new Map(), options, after)
+    }
+  }
+}
+
+/**
+ * Returns an error message if `counter.enable` is turned on for an existing compacted topic. Compaction waits
+ * for the counter service only on counted topics, so it may already have dropped increments.
+ */
+function validateCounterEnable(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+  options: StaticSettings,
+  dynamic: DynamicBrokerConfigs,
+): string | null {
+  if (sourceConfigOf(before).isCounted || !sourceConfigOf(after).isCounted) return null
+  const policy = resolveTopicOption('cleanup.policy', before, options, dynamic).value ?? ''
+  return splitList(policy).includes('compact')
+    ? 'counter.enable cannot be turned on for an existing compacted topic, because compaction may have removed increments: set it when you create the topic, or set cleanup.policy=delete first to count the records that remain'
+    : null
+}
+
+function validateSize(configs: ReadonlyMap<string, string>, resource: ConfigResource): string | null {
+  const isAccess = resource === 'access'
+  const countMax = isAccess ? ACCESS_VALUES_MAX : CONFIGS_MAX
+  const lengthMax = isAccess ? ACCESS_LENGTH_MAX : CONFIGS_LENGTH_MAX
+  const label = isAccess ? 'access control entries' : 'configs'
+  if (configs.size > countMax) return `A resource can have at most ${countMax} ${label}`
+  return configsLengthOf(configs) > lengthMax
+    ? `The ${label} of a resource can total at most ${lengthMax} characters`
+    : null
+}
+
+/**
+ * Validates group configs against the broker's bounds. For example, `group.share.min.session.timeout.ms`
+ * bounds `share.session.timeout.ms`.
+ */
+function validateGroupConfigs(configs: ReadonlyMap<string, string>, options: BrokerOptions): string | null {
+  for (const [name, text] of configs) {
+    const dot = name.indexOf('.')
+    const [kind, rest] = [name.slice(0, dot), name.slice(dot + 1).replace(/^num\./, '')]
+    for (const side of ['min', 'max'] as const) {
+      const boundName = `group.${kind}.${side}.${rest}`
+      const bound = isBrokerOption(boundName) ? Number(options.get(boundName)) : Number.NaN
+      if (side === 'min' ? Number(text) < bound : Number(text) > bound)
+        return `${name} is ${text}, which is outside the limit set by ${boundName} (${bound})`
+    }
+  }
+  return null
+}
+
+function applyListOperation(operation: 'append' | 'subtract', current: string | null, value: string): string {
+  const elements = new Set(splitList(current ?? ''))
+  for (const element of splitList(value)) {
+    if (operation === 'append') elements.add(element)
+    else elements.delete(element)
+  }
+  return [...elements].join(',')
+}

@@ -1,0 +1,122 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
+import { directoryOf } from '../../../test/support/fixtures/metadata-cluster.ts'
+import { CLUSTER_ID } from '../../../test/support/fixtures/metadata-fixture.ts'
+import { promisesSettled } from '../../../test/support/runtime/wait.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
+import { encodeBatch } from '../../protocol/records.ts'
+import { BrokerOptions } from '../options/broker-options.ts'
+import { FeatureLevelReconciler } from './feature-level-reconciler.ts'
+import { isAtLevel, SUPPORTED_FEATURE_RANGES } from './features.ts'
+import { metadataEventCodec } from './metadata-event.ts'
+import { MetadataNode } from './metadata-node.ts'
+
+const DELAY_MS = 60_000
+
+describe('FeatureLevelReconciler', () => {
+  const environment = new ManualEnvironment()
+  let metadata: MetadataNode
+  let reconciler: FeatureLevelReconciler
+  let isAutomatic: boolean
+  let lines: readonly string[]
+
+  /**
+   * Two brokers were registered by a release without feature levels. The first has been upgraded and is the
+   * controller.
+   */
+  beforeEach(async () => {
+    isAutomatic = true
+    const captured = recordingLogger('info')
+    lines = captured.lines
+    metadata = new MetadataNode({
+      clusterId: CLUSTER_ID,
+      directoryId: directoryOf('disk 1'),
+      options: BrokerOptions.from({}),
+      environment,
+      logger: captured.logger,
+      controllerClient: null,
+    })
+    const log = new MemoryMachineLog()
+    for (const id of [1, 2]) {
+      const directoryId = directoryOf(`disk ${id}`)
+      const identity = { id, incarnation: directoryId, epoch: id, directoryId, firstDirectoryId: directoryId }
+      const broker = {
+        ...identity,
+        rack: null,
+        endpoints: [],
+        peerAddress: null,
+        isFenced: false,
+        features: [],
+      }
+      log.append(encodeBatch({ records: [metadataEventCodec.encode({ kind: 'broker-registered', broker })] }))
+    }
+    await metadata.becomeController(log)
+    await metadata.register()
+    const delayMs = () => DELAY_MS
+    reconciler = new FeatureLevelReconciler({
+      metadata,
+      environment,
+      logger: captured.logger,
+      isAutomatic: () => isAutomatic,
+      delayMs,
+    })
+  })
+  afterEach(() => {
+    reconciler.close()
+    metadata.close()
+  })
+
+  const registerSecond = (incarnation = 'run') =>
+    metadata.submit({
+      kind: 'register-broker',
+      brokerId: 2,
+      directoryId: directoryOf('disk 2'),
+      incarnation: directoryOf(incarnation),
+      rack: null,
+      endpoints: [],
+      peerAddress: null,
+      features: SUPPORTED_FEATURE_RANGES,
+    })
+
+  async function advance(ms: number): Promise<void> {
+    for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 1000) {
+      environment.advance(1000)
+      await promisesSettled()
+    }
+  }
+
+  const isFinalized = () => isAtLevel(metadata.image, 1)
+
+  it('finalizes a level after all brokers have run the new release for the configured delay', async () => {
+    await advance(2 * DELAY_MS)
+    expect(isFinalized()).toBe(false)
+    await registerSecond()
+    await advance(DELAY_MS - 10_000)
+    expect(isFinalized()).toBe(false)
+    expect(lines.join()).toMatch(
+      /roll back to the previous release until they are finalized.*millrace.version=1/,
+    )
+    // A broker restart resets the delay.
+    await registerSecond('another run')
+    await advance(DELAY_MS - 10_000)
+    expect(isFinalized()).toBe(false)
+    await advance(20_000)
+    expect(isFinalized()).toBe(true)
+  })
+
+  it('waits while a broker is fenced or automatic finalization is disabled', async () => {
+    await registerSecond()
+    const { epoch } = metadata.image.brokers.get(2)!
+    await metadata.submit({ kind: 'fence-broker', brokerId: 2, brokerEpoch: epoch })
+    await advance(2 * DELAY_MS)
+    expect(isFinalized()).toBe(false)
+    isAutomatic = false
+    await metadata.submit({ kind: 'unfence-broker', brokerId: 2, brokerEpoch: epoch })
+    await advance(2 * DELAY_MS)
+    expect(isFinalized()).toBe(false)
+    isAutomatic = true
+    await advance(20_000)
+    expect(isFinalized()).toBe(true)
+  })
+})

@@ -1,0 +1,115 @@
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { balancePreferredLeaders } from './balance-preferred-leaders.ts'
+import type { BrokerAssignment, PartitionAssignment } from './metadata-command.ts'
+import { type PlacementBroker, ReplicaPlacement } from './replica-placement.ts'
+
+/** The Kafka error code and client-facing message for an invalid replica assignment. */
+interface AssignmentError {
+  readonly errorCode: number
+  readonly message: string
+}
+
+/**
+ * Assigns the replicas of new partitions to unfenced brokers (see `ReplicaPlacement`). If there are too few,
+ * fenced brokers get the remaining replicas and catch up when they return. A topic can therefore be created
+ * during a broker restart, provided that a majority of its replicas is online.
+ */
+export function assignReplicas(
+  partitionCount: number,
+  replicationFactor: number,
+  brokers: Iterable<PlacementBroker>,
+  random: number,
+): BrokerAssignment | AssignmentError {
+  const allBrokers = [...brokers]
+  const placement = new ReplicaPlacement(allBrokers, random)
+  const { brokerCount } = placement
+  const missingCount = Math.max(0, replicationFactor - brokerCount)
+  const fencedIds = allBrokers.filter(({ isFenced }) => isFenced).map(({ id }) => id)
+  if (missingCount > fencedIds.length || missingCount * 2 >= replicationFactor)
+    return {
+      errorCode: ERROR_CODES.INVALID_REPLICATION_FACTOR,
+      message: `Replication factor ${replicationFactor} is larger than the number of available brokers (${brokerCount})`,
+    }
+  const placed = Array.from({ length: partitionCount }, () =>
+    placement.place([], replicationFactor - missingCount),
+  )
+  const assignment = balancePreferredLeaders(placed)
+  if (missingCount === 0) return assignment
+  const fencedReplicasFor = (partition: number): number[] =>
+    Array.from({ length: missingCount }, (_, index) => fencedIds[(partition + index) % fencedIds.length]!)
+  return assignment.map((replicas, partition) => [...replicas, ...fencedReplicasFor(partition)])
+}
+
+/**
+ * Returns an error if all brokers assigned to some partition are fenced, so that it could not elect a leader.
+ * Otherwise returns null.
+ */
+export function validateAssignmentOnline(
+  assignment: BrokerAssignment,
+  brokers: ReadonlyMap<number, PlacementBroker>,
+): AssignmentError | null {
+  const isOffline = (replicas: readonly number[]) =>
+    replicas.every((id) => brokers.get(id)?.isFenced !== false)
+  if (!assignment.some(isOffline)) return null
+  return {
+    errorCode: ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
+    message: 'All brokers in the replica assignment are offline',
+  }
+}
+
+/**
+ * Validates the manually assigned replicas of one partition. Returns the error, or null if they are valid.
+ */
+export function validateReplicas(
+  replicas: readonly number[],
+  replicationFactor: number | null,
+  brokers: ReadonlySet<number>,
+): AssignmentError | null {
+  const invalid = (message: string): AssignmentError => ({
+    errorCode: ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
+    message,
+  })
+  if (replicas.length === 0) return invalid('The replica assignment is empty')
+  const seen = new Set<number>()
+  for (const broker of replicas) {
+    if (seen.has(broker)) return invalid(`The replica assignment lists broker ${broker} more than once`)
+    seen.add(broker)
+    if (!brokers.has(broker))
+      return invalid(`The replica assignment lists broker ${broker}, which is not registered`)
+  }
+  if (replicationFactor !== null && replicas.length !== replicationFactor)
+    return invalid(
+      `One partition is assigned ${replicas.length} replica(s), but the others have ${replicationFactor}; all partitions of a topic need the same number`,
+    )
+  return null
+}
+
+/**
+ * Validates a manual assignment and sorts it by partition. The partitions must be numbered consecutively from
+ * 0.
+ */
+export function parseManualAssignment(
+  requested: readonly PartitionAssignment[],
+  brokers: ReadonlySet<number>,
+): BrokerAssignment | AssignmentError {
+  const invalid = (message: string): AssignmentError => ({
+    errorCode: ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
+    message,
+  })
+  const assignment: (readonly number[])[] = []
+  const replicationFactor = requested[0]?.replicas.length ?? 0
+  for (const { index, replicas } of [...requested].sort((a, b) => a.index - b.index)) {
+    if (index === assignment.length - 1) return invalid(`Partition ${index} is assigned more than once`)
+    if (index !== assignment.length)
+      return invalid('Assigned partitions must be numbered consecutively from 0')
+    const error = validateReplicas(replicas, replicationFactor, brokers)
+    if (error !== null) return error
+    assignment.push(replicas)
+  }
+  return assignment
+}
+
+/** Distinguishes an error from a successful replica assignment. */
+export function isAssignmentError(value: BrokerAssignment | AssignmentError): value is AssignmentError {
+  return !Array.isArray(value)
+}

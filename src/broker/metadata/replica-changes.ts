@@ -1,0 +1,361 @@
+import type { Uuid } from '../../base/uuid.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import {
+  FIRST_GENERATION,
+  isReplicaId,
+  nodeOfReplica,
+  type ReplicaId,
+  replicaIdOf,
+} from '../../raft/model/replica-id.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { type BrokerImage, isInCurrentDirectory } from './broker-image.ts'
+import { validateBrokerEpoch } from './broker-registration.ts'
+import { brokerStatesOf, isBeingDrained, placeableBrokers } from './broker-states.ts'
+import { internalReplicationFactor } from './internal-topics.ts'
+import type { BrokerAssignment, CommandOf, ItemRejection, ReportedPartition } from './metadata-command.ts'
+import type { MetadataEvent, ReplicaChange } from './metadata-event.ts'
+import type { MetadataState, TopicImage } from './metadata-image.ts'
+import {
+  isSameList,
+  isSameSet,
+  type PartitionImage,
+  type PartitionReport,
+  type ReplicaAssignment,
+  retainedReplicas,
+} from './partition-image.ts'
+import { validateReplicas } from './replica-assignment.ts'
+import { ReplicaPlacement } from './replica-placement.ts'
+
+/** The maximum number of partitions in one report command, whose event must fit in one batch. */
+const REPORTS_MAX = 10_000
+
+/** The maximum number of partitions that one command reassigns automatically. */
+const REASSIGNMENTS_MAX = 500
+
+/** Converts the broker assignment of new partitions to replica ids. */
+export function initialReplicaIds(assignment: BrokerAssignment, state: MetadataState): ReplicaAssignment {
+  const idsByNode = new Map<number, ReplicaId>()
+  const idOf = (node: number): ReplicaId => {
+    const id = idsByNode.get(node) ?? newReplicaId(node, FIRST_GENERATION, state)
+    idsByNode.set(node, id)
+    return id
+  }
+  return assignment.map((replicas) => replicas.map(idOf))
+}
+
+function newReplicaId(node: number, generation: number, { brokers }: MetadataState): ReplicaId {
+  return replicaIdOf(node, brokers.get(node)?.directoryId ?? null, generation)
+}
+
+/**
+ * Returns the event for a leader's partition reports, or a rejection. Stale and unchanged reports are
+ * skipped, and the result is null if none remain.
+ */
+export function planPartitionReports(
+  { brokerId, brokerEpoch, generation, partitions }: CommandOf<'report-partitions'>,
+  state: MetadataState,
+): MetadataEvent | ItemRejection | null {
+  const rejection = validateBrokerEpoch(brokerId, brokerEpoch, state)
+  if (rejection !== null) return rejection
+  if (partitions.length > REPORTS_MAX || !partitions.every(isWellFormed))
+    return {
+      errorCode: ERROR_CODES.INVALID_REQUEST,
+      message:
+        "A broker's partition state report to the controller contains too many partitions or invalid ones",
+    }
+  const changes = new ChangesByTopic<PartitionReport>()
+  for (const { topicId, partition: index, ...report } of partitions) {
+    const existing = state.topicsById.get(topicId)?.partitions[index]
+    const previous = changes.get(topicId, index) ?? existing
+    if (existing === undefined || previous === undefined || isOlder(report, previous)) continue
+    const learners = mergeLearners(report, existing, generation === state.lastIssued.generation)
+    const isUnchanged =
+      previous === existing &&
+      existing.leader === brokerId &&
+      existing.leaderEpoch === report.leaderEpoch &&
+      existing.minor === report.minor &&
+      isSameSet(existing.voters, report.voters) &&
+      isSameList(existing.learners, learners) &&
+      isSameList(existing.isr, report.isr)
+    if (!isUnchanged) changes.set(topicId, { index, ...report, learners })
+  }
+  return changes.isEmpty ? null : { kind: 'partitions-reported', leader: brokerId, topics: changes.topics() }
+}
+
+/**
+ * Returns a partition's learners after a report. Reports can safely arrive late and in any order:
+ * - A replica that was unassigned before its leader reported it is not added. It may have been deleted, and
+ *   must never vote.
+ * - A learner is removed only if it is unassigned and the report `isCurrent`, that is, newer than the last
+ *   reassignment.
+ */
+function mergeLearners(
+  { voters, learners }: Pick<ReportedPartition, 'voters' | 'learners'>,
+  existing: PartitionImage,
+  isCurrent: boolean,
+): readonly ReplicaId[] {
+  const canRemove = (id: ReplicaId): boolean =>
+    isCurrent && learners !== undefined && !existing.replicaIds.includes(id)
+  const isLearner = (id: ReplicaId): boolean =>
+    learners?.includes(id) === true || (existing.learners.includes(id) && !canRemove(id))
+  return retainedReplicas(existing).filter((id) => isLearner(id) && !voters.includes(id))
+}
+
+function isOlder(report: ReportVersion, existing: ReportVersion): boolean {
+  return report.leaderEpoch === existing.leaderEpoch
+    ? report.minor < existing.minor
+    : report.leaderEpoch < existing.leaderEpoch
+}
+
+type ReportVersion = Pick<PartitionReport, 'leaderEpoch' | 'minor'>
+
+/** Whether a report can be decoded again. It is written to the metadata log exactly as the broker sent it. */
+function isWellFormed({ leaderEpoch, minor, voters, isr }: ReportedPartition): boolean {
+  const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
+  return (
+    isCount(leaderEpoch) &&
+    isCount(minor) &&
+    isr.every(isCount) &&
+    voters.length > 0 &&
+    voters.every(isReplicaId)
+  )
+}
+
+/** Groups partition changes by topic. The last change to a partition wins. */
+class ChangesByTopic<Change extends { readonly index: number }> {
+  readonly #changes = new Map<Uuid, Map<number, Change>>()
+
+  get isEmpty(): boolean {
+    return this.#changes.size === 0
+  }
+
+  get(id: Uuid, index: number): Change | undefined {
+    return this.#changes.get(id)?.get(index)
+  }
+
+  set(id: Uuid, change: Change): void {
+    const topicChanges = this.#changes.get(id) ?? new Map<number, Change>()
+    topicChanges.set(change.index, change)
+    this.#changes.set(id, topicChanges)
+  }
+
+  topics(): { readonly id: Uuid; readonly partitions: readonly Change[] }[] {
+    return [...this.#changes].map(([id, changes]) => ({ id, partitions: [...changes.values()] }))
+  }
+}
+
+/**
+ * Returns the event that reassigns a partition, a rejection, or null if the partition already has these
+ * replicas.
+ */
+export function planReassignment(
+  { topicId, partition: index, replicas, isCancellation }: CommandOf<'change-replicas'>,
+  state: MetadataState,
+): MetadataEvent | ItemRejection | null {
+  const topic = state.topicsById.get(topicId)
+  if (topic === undefined) return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID, message: 'No topic has this id' }
+  const partition = topic.partitions[index]
+  if (partition === undefined)
+    return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, message: 'The partition does not exist' }
+  const error = validateReplicas(replicas, null, new Set(state.brokers.keys()))
+  if (error !== null) return error
+  const generation = state.lastIssued.generation + 1
+  const replicaIds = resolveReplicaIds(partition, replicas, generation, state)
+  if (isSameList(replicaIds, partition.replicaIds)) return null
+  if (!isReported(partition))
+    return {
+      errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE,
+      message: 'The partition has not elected its first leader yet',
+    }
+  return {
+    kind: 'replicas-changed',
+    generation,
+    isFactorExplicit: isCancellation !== true && replicas.length !== partition.replicas.length,
+    topics: [{ id: topicId, partitions: [{ index, replicaIds }] }],
+  }
+}
+
+/**
+ * Whether a partition's first leader has reported. It cannot be reassigned earlier, because its replicas may
+ * still initialize their logs with the original voter set.
+ */
+function isReported({ minor }: PartitionImage): boolean {
+  return minor !== -1
+}
+
+/** Returns a partition's replica ids for the given brokers. A replica that still exists keeps its id. */
+function resolveReplicaIds(
+  partition: PartitionImage,
+  replicas: readonly number[],
+  generation: number,
+  state: MetadataState,
+): ReplicaId[] {
+  const current = retainedReplicas(partition).filter((id) => !isLost(id, state))
+  return replicas.map(
+    (node) => current.find((id) => nodeOfReplica(id) === node) ?? newReplicaId(node, generation, state),
+  )
+}
+
+/** Whether a replica was lost because its broker returned with a different data directory. */
+function isLost(id: ReplicaId, { brokers }: MetadataState): boolean {
+  const broker = brokers.get(nodeOfReplica(id))
+  return broker !== undefined && !isInCurrentDirectory(broker, id)
+}
+
+/**
+ * Plans automatic reassignments: adds replicas if there are enough brokers, and replaces replicas that are
+ * lost or on a draining broker. `event` is null if nothing changes. `hasMore` is true if the per-command
+ * limit was reached.
+ */
+export function planReplicaReconciliation(
+  state: MetadataState,
+  options: BrokerOptions,
+  random: number,
+): { readonly event: MetadataEvent | null; readonly changedCount: number; readonly hasMore: boolean } {
+  const placeable = placeableBrokers(state)
+  const placement = new ReplicaPlacement(placeable, random)
+  const candidates = findReassignmentCandidates(state, options, placement, availableRacksOf(placeable))
+  if (candidates.length === 0) return { event: null, changedCount: 0, hasMore: false }
+  const generation = state.lastIssued.generation + 1
+  const changes = new ChangesByTopic<ReplicaChange>()
+  const brokerStates = brokerStatesOf(state)
+  const isStaying = (id: number): boolean => !isBeingDrained(brokerStates, id)
+  let changedCount = 0
+  let position = 0
+  for (; position < candidates.length && changedCount < REASSIGNMENTS_MAX; position++) {
+    const { topicId, partition, factor, colocated } = candidates[position]!
+    const { index, replicas, replicaIds: previous } = partition
+    const staying = replicas.filter((id) => isStaying(id) && !colocated.includes(id))
+    const target = targetReplicas(replicas, staying, factor, placement)
+    const replicaIds = resolveReplicaIds(partition, target, generation, state)
+    if (isSameList(replicaIds, previous)) continue
+    changes.set(topicId, { index, replicaIds })
+    changedCount++
+  }
+  const hasMore = position < candidates.length
+  if (changes.isEmpty) return { event: null, changedCount, hasMore }
+  const topics = changes.topics()
+  return {
+    event: { kind: 'replicas-changed', generation, isFactorExplicit: false, topics },
+    changedCount,
+    hasMore,
+  }
+}
+
+/**
+ * Returns `replicas` with the brokers outside `staying` replaced, and extended up to `factor`, as far as
+ * brokers are available.
+ */
+function targetReplicas(
+  replicas: readonly number[],
+  staying: readonly number[],
+  factor: number,
+  placement: ReplicaPlacement,
+): readonly number[] {
+  const count = Math.max(replicas.length, factor)
+  if (staying.length === count) return replicas
+  const placed = placement.place(staying, Math.min(count, staying.length + placement.brokerCount))
+  if (staying.length === replicas.length) return placed
+  const added = placed.filter((id) => !staying.includes(id))
+  return [...replicas.map((id) => (staying.includes(id) ? id : (added.shift() ?? id))), ...added]
+}
+
+interface ReassignmentCandidate {
+  readonly topicId: Uuid
+  readonly partition: PartitionImage
+  readonly factor: number
+  /** The brokers whose replica shares a rack with another and should move (see `colocatedReplicas`). */
+  readonly colocated: readonly number[]
+}
+
+const NO_REPLICAS: readonly number[] = []
+
+/** Returns the racks that have a broker which can accept a replica. */
+function availableRacksOf(brokers: readonly BrokerImage[]): ReadonlySet<string> {
+  return new Set(
+    brokers.flatMap(({ rack, isFenced, isDiskLow }) =>
+      rack === null || isFenced || isDiskLow ? [] : [rack],
+    ),
+  )
+}
+
+/**
+ * Returns the replicas that share a rack with an earlier replica and can move to a rack that the partition
+ * does not use. Internal topics are created while brokers are still joining, so their placement would
+ * otherwise depend on the join order.
+ */
+function colocatedReplicas(
+  { replicas }: PartitionImage,
+  { brokers }: MetadataState,
+  availableRacks: ReadonlySet<string>,
+): readonly number[] {
+  const racks = replicas.map((id) => brokers.get(id)?.rack ?? null)
+  const unusedCount = [...availableRacks].filter((rack) => !racks.includes(rack)).length
+  return replicas
+    .filter((_, position) => racks[position] !== null && racks.indexOf(racks[position]!) < position)
+    .slice(0, unusedCount)
+}
+
+/**
+ * Returns the partitions that have had a leader and now have:
+ * - fewer replicas than their target,
+ * - a lost replica on an unfenced broker,
+ * - a replica on a draining broker, or
+ * - in an internal topic, a replica that can move to an unused rack.
+ *
+ * Also records the load of all partitions in `placement`, except those that will grow or move. Those may all
+ * still be on one broker, which would skew the placement.
+ */
+function findReassignmentCandidates(
+  state: MetadataState,
+  options: BrokerOptions,
+  placement: ReplicaPlacement,
+  availableRacks: ReadonlySet<string>,
+): ReassignmentCandidate[] {
+  const cache = new Map<ReplicaId, boolean>()
+  const needsReplacement = (id: ReplicaId): boolean => {
+    const cached = cache.get(id)
+    if (cached !== undefined) return cached
+    const result = isLost(id, state) && state.brokers.get(nodeOfReplica(id))?.isFenced === false
+    cache.set(id, result)
+    return result
+  }
+  const candidates: ReassignmentCandidate[] = []
+  const brokerStates = brokerStatesOf(state)
+  const isDraining = (node: number): boolean => isBeingDrained(brokerStates, node)
+  for (const topic of state.topics.values()) {
+    const factor = targetReplicationFactor(topic, options, placement.brokerCount)
+    const needsRackSpread = topic.internal && topic.hasDefaultReplication
+    for (const partition of topic.partitions) {
+      const colocated = needsRackSpread ? colocatedReplicas(partition, state, availableRacks) : NO_REPLICAS
+      const needsMoreReplicas = isReported(partition) && partition.replicas.length < factor
+      const needsMove =
+        isReported(partition) &&
+        (colocated.length > 0 || (brokerStates.size > 0 && partition.replicas.some(isDraining)))
+      if (!needsMoreReplicas && !needsMove) placement.recordExisting(partition.replicas)
+      if (
+        needsMoreReplicas ||
+        needsMove ||
+        (isReported(partition) && partition.replicaIds.some(needsReplacement))
+      )
+        candidates.push({ topicId: topic.id, partition, factor, colocated })
+    }
+  }
+  return candidates
+}
+
+/**
+ * Returns the replication factor to which a topic is raised automatically, or 0 if its factor was set
+ * explicitly.
+ */
+export function targetReplicationFactor(
+  topic: TopicImage,
+  options: BrokerOptions,
+  brokerCount: number,
+): number {
+  if (!topic.hasDefaultReplication) return 0
+  const factor = topic.internal
+    ? internalReplicationFactor(topic.name, options)
+    : options.get('default.replication.factor')
+  return Math.min(factor, brokerCount)
+}

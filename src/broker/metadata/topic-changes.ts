@@ -1,0 +1,226 @@
+import { assert } from '../../base/assert.ts'
+import { uuidFromString } from '../../base/uuid.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import type { DecisionContext } from '../../state-machine/state-machine.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { unfencedBrokers } from './broker-image.ts'
+import { brokerStatesOf, isBeingDrained, placeableBrokers } from './broker-states.ts'
+import { isOwnerConfig, ownerChanges } from './config-owners.ts'
+import { validateTopicConfigs } from './config-validation.ts'
+import { isInternalTopic, isReservedTopic } from './internal-topics.ts'
+import {
+  BROKER_DEFAULT,
+  type BrokerAssignment,
+  type ItemRejection,
+  type PartitionsAddition,
+  type TopicCreation,
+  type TopicReference,
+} from './metadata-command.ts'
+import type { MetadataEvent } from './metadata-event.ts'
+import type { MetadataImage, MetadataState, TopicImage } from './metadata-image.ts'
+import {
+  assignReplicas,
+  isAssignmentError,
+  parseManualAssignment,
+  validateAssignmentOnline,
+  validateReplicas,
+} from './replica-assignment.ts'
+import { initialReplicaIds } from './replica-changes.ts'
+import { validateTopicName } from './topic-name.ts'
+
+/** The number of attempts to generate an unused topic id before the random source is considered broken. */
+const ID_ATTEMPTS_MAX = 10
+
+type TopicCreated = MetadataEvent & { readonly kind: 'topic-created' }
+
+const reject = (errorCode: number, message: string | null): ItemRejection => ({ errorCode, message })
+
+/**
+ * Returns the event that creates a topic, or a rejection. `remainingPartitions` is how many more partitions
+ * may be created.
+ */
+export function planTopicCreation(
+  creation: TopicCreation,
+  state: MetadataState,
+  options: BrokerOptions,
+  internal: boolean,
+  remainingPartitions: number,
+  context: DecisionContext,
+): TopicCreated | ItemRejection {
+  const { name } = creation
+  const error = validateTopicName(name)
+  if (error !== null) return reject(ERROR_CODES.INVALID_TOPIC_EXCEPTION, error)
+  if (state.topics.has(name))
+    return reject(ERROR_CODES.TOPIC_ALREADY_EXISTS, `Topic '${name}' already exists`)
+  if (!internal && isReservedTopic(name))
+    return reject(
+      ERROR_CODES.INVALID_REQUEST,
+      `Topic ${name} is internal and can only be created by the broker`,
+    )
+  // Periods and underscores collide, so a topic such as `__millrace.locks` would block the creation of an
+  // internal one.
+  const normalized = name.replaceAll('.', '_')
+  const colliding = internal ? null : isReservedTopic(normalized) ? normalized : state.collidingTopic(name)
+  if (colliding !== null)
+    return reject(
+      ERROR_CODES.INVALID_TOPIC_EXCEPTION,
+      `Topic '${name}' collides with the ${isReservedTopic(colliding) ? 'internal' : 'existing'} topic ${colliding}`,
+    )
+  const assignment = planAssignment(creation, state, options, remainingPartitions, context)
+  if ('errorCode' in assignment) return assignment
+  const configs = new Map<string, string>()
+  for (const [option, value] of creation.configs) {
+    if (value === null) return reject(ERROR_CODES.INVALID_CONFIG, `Topic config ${option} must have a value`)
+    if (isOwnerConfig(option)) return reject(ERROR_CODES.INVALID_CONFIG, `Only brokers can set ${option}`)
+    configs.set(option, value.trim())
+  }
+  for (const [option, value] of ownerChanges(configs, creation.owner)) configs.set(option, value)
+  const configError = validateTopicConfigs(configs, options, state.dynamicConfigs)
+  if (configError !== null) return reject(ERROR_CODES.INVALID_CONFIG, configError)
+  return {
+    kind: 'topic-created',
+    name,
+    id: generateTopicId(state, context),
+    internal: isInternalTopic(name),
+    replicaIds: initialReplicaIds(assignment.value, state),
+    configs: [...configs],
+    hasDefaultReplication:
+      creation.assignment === null && (internal || creation.replicationFactor === BROKER_DEFAULT),
+  }
+}
+
+function planAssignment(
+  creation: TopicCreation,
+  state: MetadataState,
+  options: BrokerOptions,
+  remainingPartitions: number,
+  context: DecisionContext,
+): { readonly value: BrokerAssignment } | ItemRejection {
+  if (creation.assignment !== null) {
+    if (creation.partitionCount !== BROKER_DEFAULT)
+      return reject(
+        ERROR_CODES.INVALID_REQUEST,
+        'With a manual replica assignment the number of partitions must be -1',
+      )
+    if (creation.replicationFactor !== BROKER_DEFAULT)
+      return reject(
+        ERROR_CODES.INVALID_REQUEST,
+        'With a manual replica assignment the replication factor must be -1',
+      )
+    if (creation.assignment.length > remainingPartitions) return tooManyPartitions(options)
+    const ordered = parseManualAssignment(creation.assignment, new Set(state.brokers.keys()))
+    if (isAssignmentError(ordered)) return ordered
+    return validateAssignmentOnline(ordered, state.brokers) ?? { value: ordered }
+  }
+  const count =
+    creation.partitionCount === BROKER_DEFAULT ? options.get('num.partitions') : creation.partitionCount
+  if (count < 1)
+    return reject(
+      ERROR_CODES.INVALID_PARTITIONS,
+      'The number of partitions must be positive, or -1 for the default',
+    )
+  const factor =
+    creation.replicationFactor === BROKER_DEFAULT
+      ? defaultReplicationFactor(state, options)
+      : creation.replicationFactor
+  if (factor < 1)
+    return reject(
+      ERROR_CODES.INVALID_REPLICATION_FACTOR,
+      'The replication factor must be positive, or -1 for the default',
+    )
+  if (count > remainingPartitions) return tooManyPartitions(options)
+  const placed = assignReplicas(count, factor, placeableBrokers(state), context.random())
+  return isAssignmentError(placed) ? placed : { value: placed }
+}
+
+/**
+ * Returns the replication factor of a topic that is created without one: `default.replication.factor`, capped
+ * at the number of brokers.
+ */
+export function defaultReplicationFactor(
+  state: Pick<MetadataImage, 'brokerConfigs' | 'brokers'>,
+  options: BrokerOptions,
+): number {
+  const brokerStates = brokerStatesOf(state)
+  const activeBrokers = unfencedBrokers(state.brokers).filter(({ id }) => !isBeingDrained(brokerStates, id))
+  const brokerCount = Math.max(1, activeBrokers.length)
+  return Math.min(options.get('default.replication.factor'), brokerCount)
+}
+
+function tooManyPartitions(options: BrokerOptions): ItemRejection {
+  return reject(
+    ERROR_CODES.POLICY_VIOLATION,
+    `The number of partitions would exceed max.broker.partitions (${options.get('max.broker.partitions')})`,
+  )
+}
+
+function generateTopicId(state: MetadataState, context: DecisionContext): TopicCreated['id'] {
+  for (let attempt = 0; attempt < ID_ATTEMPTS_MAX; attempt++) {
+    const id = uuidFromString(context.uniqueId())
+    assert(id !== null, 'a generated topic id must be 16 bytes long')
+    if (!state.topicsById.has(id)) return id
+  }
+  throw new Error(`failed to generate an unused topic id after ${ID_ATTEMPTS_MAX} attempts`)
+}
+
+/** Returns the topic to delete, or a rejection if it does not exist or is internal. */
+export function planTopicDeletion(
+  reference: TopicReference,
+  state: MetadataState,
+): TopicImage | ItemRejection {
+  const topic = 'id' in reference ? state.topicsById.get(reference.id) : state.topics.get(reference.name)
+  if (topic === undefined)
+    return 'id' in reference
+      ? reject(ERROR_CODES.UNKNOWN_TOPIC_ID, 'No topic has this id')
+      : reject(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The topic does not exist')
+  if (topic.internal)
+    return reject(ERROR_CODES.INVALID_REQUEST, `Topic ${topic.name} is internal and cannot be deleted`)
+  return topic
+}
+
+/** Returns the event that adds partitions to a topic, or a rejection. */
+export function planPartitionsAddition(
+  addition: PartitionsAddition,
+  state: MetadataState,
+  options: BrokerOptions,
+  remainingPartitions: number,
+  context: DecisionContext,
+): (MetadataEvent & { kind: 'partitions-added' }) | ItemRejection {
+  const topic = state.topics.get(addition.name)
+  if (topic === undefined) return reject(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, null)
+  if (topic.internal)
+    return reject(ERROR_CODES.INVALID_REQUEST, `Cannot add partitions to internal topic ${topic.name}`)
+  const from = topic.partitions.length
+  if (addition.count === from)
+    return reject(ERROR_CODES.INVALID_PARTITIONS, `The topic already has ${from} partition(s)`)
+  if (addition.count < from)
+    return reject(
+      ERROR_CODES.INVALID_PARTITIONS,
+      `Topic ${topic.name} has ${from} partition(s) and cannot be reduced to ${addition.count}`,
+    )
+  const addedCount = addition.count - from
+  if (addedCount > remainingPartitions) return tooManyPartitions(options)
+  const eventFor = (assignment: BrokerAssignment) => ({
+    kind: 'partitions-added' as const,
+    id: topic.id,
+    from,
+    replicaIds: initialReplicaIds(assignment, state),
+  })
+  const currentFactor = topic.partitions[0]!.replicas.length
+  if (addition.assignment === null) {
+    const factor = topic.hasDefaultReplication ? defaultReplicationFactor(state, options) : currentFactor
+    const placed = assignReplicas(addedCount, factor, placeableBrokers(state), context.random())
+    return isAssignmentError(placed) ? placed : eventFor(placed)
+  }
+  if (addition.assignment.length !== addedCount)
+    return reject(
+      ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
+      `The request adds ${addedCount} partition(s), but has ${addition.assignment.length} replica assignment(s)`,
+    )
+  const brokers = new Set(state.brokers.keys())
+  for (const replicas of addition.assignment) {
+    const error = validateReplicas(replicas, currentFactor, brokers)
+    if (error !== null) return error
+  }
+  return validateAssignmentOnline(addition.assignment, state.brokers) ?? eventFor(addition.assignment)
+}

@@ -1,0 +1,85 @@
+import type { Gauge, Registry } from 'prom-client'
+import type { MetricFamily, MetricSource } from './metric-family.ts'
+
+/** The body and content type of a response to a Prometheus scrape. */
+interface ScrapeResponse {
+  readonly contentType: string
+  readonly text: string
+}
+
+/**
+ * The Prometheus metrics of one broker. Components keep plain numeric counters, which are read only during a
+ * scrape. Each broker has its own prom-client registry, created on the first scrape.
+ */
+export class BrokerMetrics {
+  readonly #sources: MetricSource[] = []
+  #registry: Registry | null = null
+  #registeredCount = 0
+  #pendingScrape: Promise<ScrapeResponse> | null = null
+
+  add(source: MetricSource): void {
+    this.#sources.push(source)
+  }
+
+  /** All metric families, in the order in which they were added. */
+  get families(): readonly MetricFamily[] {
+    return this.#sources.flatMap(({ families }) => families)
+  }
+
+  /** Collects all metrics in the Prometheus text format. Concurrent callers share one result. */
+  scrape(): Promise<ScrapeResponse> {
+    this.#pendingScrape ??= this.#scrape().finally(() => {
+      this.#pendingScrape = null
+    })
+    return this.#pendingScrape
+  }
+
+  async #scrape(): Promise<ScrapeResponse> {
+    await Promise.all(this.#sources.map((source) => source.prepare?.()))
+    const registry = await this.#updateRegistry()
+    return { contentType: registry.contentType, text: await registry.metrics() }
+  }
+
+  /**
+   * Returns the prom-client registry, after creating it if necessary and registering any new metric families.
+   */
+  async #updateRegistry(): Promise<Registry> {
+    const { Registry } = await import('prom-client')
+    this.#registry ??= new Registry()
+    // The adapter has everything that the registry uses, but the registry's types require prom-client's own
+    // classes.
+    for (const family of this.families.slice(this.#registeredCount))
+      this.#registry.registerMetric(new PromClientAdapter(family) as unknown as Gauge)
+    this.#registeredCount = this.families.length
+    return this.#registry
+  }
+}
+
+/** Adapts a `MetricFamily` to the interface that prom-client's registry reads. */
+class PromClientAdapter {
+  readonly name: string
+  readonly help: string
+  readonly type: MetricFamily['type']
+  readonly aggregator = 'sum'
+  readonly #family: MetricFamily
+
+  constructor(family: MetricFamily) {
+    this.name = family.name
+    this.help = family.help
+    this.type = family.type
+    this.#family = family
+  }
+
+  async get() {
+    const { name, help, type, aggregator } = this
+    const values = Array.from(this.#family.read(), ({ labels, value, suffix }) => ({
+      labels,
+      value,
+      ...(suffix === undefined ? {} : { metricName: `${name}_${suffix}` }),
+    }))
+    return { name, help, type, aggregator, values }
+  }
+
+  /** Does nothing, because the measured components own the counters. */
+  reset(): void {}
+}

@@ -1,0 +1,31 @@
+import { expect, it } from 'vitest'
+import type { ServiceSample } from '../../state-machine/service/service-metric.ts'
+import { serviceMetrics } from './service-metrics.ts'
+
+const metric = { name: 'millrace_jobs', type: 'gauge', labels: ['queue'], help: 'Jobs.' } as const
+
+function jobs(queue: string, value: number): ServiceSample {
+  return { labels: { queue }, value }
+}
+
+function readerOf(samples: readonly ServiceSample[]): () => readonly object[] {
+  const { families } = serviceMetrics([{ metrics: [metric], samples: () => samples }])
+  return () => [...families[0]!.read()]
+}
+
+it('sums samples that have the same labels', () => {
+  expect(readerOf([jobs('a', 1), jobs('b', 2), jobs('a', 4)])()).toEqual([jobs('a', 5), jobs('b', 2)])
+})
+
+it('limits a metric to 100 series and sums the rest as __other', () => {
+  const samples = Array.from({ length: 102 }, (_, index) => jobs(`q${index}`, 1))
+  const read = readerOf(samples)
+  expect(read()).toHaveLength(101)
+  expect(read().at(-1)).toEqual(jobs('__other', 2))
+  // A new series never displaces an existing one. A removed series frees its slot.
+  samples.unshift(jobs('new', 1))
+  expect(read()).not.toContainEqual(jobs('new', 1))
+  expect(read().at(-1)).toEqual(jobs('__other', 3))
+  samples.splice(1, 1)
+  expect(read()[0]).toEqual(jobs('new', 1))
+})

@@ -1,0 +1,20 @@
+/**
+ * The report that each broker gives to `millrace cluster health`. It travels in DescribeConfigs, as the JSON
+ * value of a read-only broker config that is returned only when it is requested by name.
+ */
+
+export const HEALTH_CONFIG = 'millrace.health'
+
+/** Something that makes the cluster unhealthy. */
+export interface HealthProblem {
+  /** A stable name for scripts, such as `replica-behind`. */
+  readonly kind: string
+  readonly message: string
+}
+
+/** The cluster health problems that one broker has detected. */
+export interface HealthReport {
+  /** Only the controller's report covers replica counts and the metadata quorum. */
+  readonly isController: boolean
+  readonly problems: readonly HealthProblem[]
+}

@@ -1,0 +1,315 @@
+import { AssertionError } from '../../base/assert.ts'
+import { readInt16 } from '../../base/bytes.ts'
+import type { Environment } from '../../base/environment.ts'
+import { Histogram } from '../../base/histogram.ts'
+import { LogThrottle } from '../../base/log-throttle.ts'
+import { errorFields, type LogFields, type Logger, type LogLevel } from '../../base/logger.ts'
+import type { Api, ApiName, RequestHeader, ResponseOf } from '../../protocol/api.ts'
+import {
+  API_NAMES,
+  API_TABLE,
+  encodeResponse,
+  readRequestHeader,
+  type ServedApis,
+  servedApis,
+} from '../../protocol/api.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { defaultApiVersionsResponse } from '../../protocol/generated/connection.ts'
+import { MalformedError, Reader } from '../../protocol/reader.ts'
+import { type EncodedFrame, UnwritableError } from '../../protocol/writer.ts'
+import {
+  CLOSE_CONNECTION,
+  type GuardsFor,
+  type HandlersFor,
+  NO_RESPONSE,
+  type RequestContext,
+} from './handler.ts'
+import type { KafkaExchange } from './kafka-exchange.ts'
+import { NO_QUOTAS, type RequestQuotas } from './quotas/request-quotas.ts'
+import { ELEMENT_BYTES, requestElementsMax, UNCHARGED_ELEMENTS_MAX } from './request-limits.ts'
+
+/**
+ * The request metrics of one Kafka API. `failures` counts the requests that failed and closed their
+ * connection.
+ */
+export interface ApiCounters {
+  readonly name: ApiName
+  requests: number
+  responses: number
+  failures: number
+  /** How often each error code has appeared in responses. */
+  readonly errors: Map<number, number>
+  /**
+   * The time in ms from receiving a complete request to encoding its response, or null if timing is disabled.
+   */
+  readonly durations: Histogram | null
+}
+
+interface DispatcherOptions<Served extends ApiName> {
+  readonly handlers: HandlersFor<Served>
+  /** The authorization check of each API. If null or omitted, all requests are allowed. */
+  readonly guards?: GuardsFor<NoInfer<Served>> | null | undefined
+  readonly environment: Environment
+  readonly logger: Logger
+  /** Whether to measure request latency, which costs two clock reads per request. */
+  readonly isTimed?: boolean | undefined
+  /** Default: no quotas. */
+  readonly quotas?: RequestQuotas | undefined
+}
+
+type AnyHandlerResult = ResponseOf<ApiName> | typeof NO_RESPONSE | typeof CLOSE_CONNECTION
+type AnyHandler = (request: unknown, context: RequestContext) => AnyHandlerResult | Promise<AnyHandlerResult>
+type AnyGuard = (request: unknown, context: RequestContext, handler: AnyHandler) => ReturnType<AnyHandler>
+
+interface ApiEntry {
+  readonly api: Api
+  readonly handler: AnyHandler
+  readonly elementsMax: number
+  readonly counters: ApiCounters
+}
+
+const PRODUCE_KEY = API_TABLE.Produce.key
+const API_VERSIONS = API_TABLE.ApiVersions
+
+/** Creates a dispatcher that serves exactly the APIs in `options.handlers`. */
+export function createDispatcher<Served extends ApiName>(
+  options: DispatcherOptions<Served>,
+): RequestDispatcher {
+  const handlers = options.handlers as { readonly [Name in ApiName]?: AnyHandler }
+  const guards = (options.guards ?? {}) as { readonly [Name in ApiName]?: AnyGuard }
+  const isTimed = options.isTimed ?? false
+  const entries: ApiEntry[] = []
+  for (const name of API_NAMES) {
+    const handler = handlers[name]
+    if (handler === undefined) continue
+    // The only place that erases a handler's type. The entry keeps the handler together with the codec of its
+    // API.
+    const api = API_TABLE[name] as Api
+    const elementsMax = requestElementsMax(api.key)
+    const guard = guards[name]
+    const guarded: AnyHandler =
+      guard === undefined ? handler : (request, context) => guard(request, context, handler)
+    entries.push({ api, handler: guarded, elementsMax, counters: createCounters(name, isTimed) })
+  }
+  const log = new LogThrottle(options.logger, options.environment)
+  return new RequestDispatcher(entries, options.environment, log, options.quotas ?? NO_QUOTAS)
+}
+
+/** Decodes Kafka requests, calls the handler of their API and encodes the responses. */
+export class RequestDispatcher {
+  readonly served: ServedApis
+  readonly counters: readonly ApiCounters[]
+  readonly #entries: (ApiEntry | undefined)[] = []
+  readonly #environment: Environment
+  readonly #log: LogThrottle
+  readonly #quotas: RequestQuotas
+
+  constructor(
+    entries: readonly ApiEntry[],
+    environment: Environment,
+    log: LogThrottle,
+    quotas: RequestQuotas,
+  ) {
+    for (const entry of entries) this.#entries[entry.api.key] = entry
+    this.served = servedApis(entries.map((entry) => entry.api.name))
+    this.counters = entries.map((entry) => entry.counters)
+    this.#environment = environment
+    this.#log = log
+    this.#quotas = quotas
+  }
+
+  /** Returns whether this request may be handled while earlier requests of the same API are in flight. */
+  canPipeline(frame: Buffer): boolean {
+    return isProduce(frame)
+  }
+
+  /**
+   * Returns whether the request's buffer may be reused once the response is sent. A handler can opt out with
+   * `keepFrame` (see `Handler`).
+   */
+  canRecycleFrame(frame: Buffer): boolean {
+    return isProduce(frame)
+  }
+
+  /**
+   * Handles one request and settles `exchange`, either synchronously or when the handler's promise settles.
+   *
+   * An invalid request is logged and closes its connection. An unexpected error does the same and logs its
+   * stack, because one client may have caused it and the others must still be served. Only an AssertionError
+   * propagates.
+   */
+  dispatch(exchange: KafkaExchange, frame: Buffer): void {
+    const reader = new Reader(frame)
+    const header = this.#readHeader(exchange, reader)
+    if (header === null) return
+    exchange.apiVersion = header.apiVersion
+    exchange.clientId = header.clientId
+    exchange.correlationId = header.correlationId
+    const api = this.served.find(header.apiKey, header.apiVersion)
+    if (api === undefined) {
+      if (header.apiKey === API_VERSIONS.key)
+        exchange.respond(unsupportedApiVersionsResponse(header.correlationId))
+      else this.#rejectUnsupported(exchange, header)
+      return
+    }
+    const entry = this.#entries[header.apiKey]!
+    entry.counters.requests++
+    if (entry.counters.durations !== null) exchange.startedMs = this.#environment.monotonicMs()
+    if (this.#quotas.isActive) exchange.requestBytes = frame.length
+    this.#handle(exchange, entry, reader)
+  }
+
+  #readHeader(exchange: KafkaExchange, reader: Reader): RequestHeader | null {
+    try {
+      return readRequestHeader(reader)
+    } catch (error) {
+      if (!(error instanceof MalformedError)) throw error
+      this.#logAndClose(exchange, 'malformed request header', { reason: error.message })
+      return null
+    }
+  }
+
+  #rejectUnsupported(exchange: KafkaExchange, header: RequestHeader): void {
+    this.#logAndClose(exchange, 'unsupported request', {
+      apiKey: header.apiKey,
+      apiVersion: header.apiVersion,
+      clientId: header.clientId,
+    })
+  }
+
+  #handle(exchange: KafkaExchange, entry: ApiEntry, reader: Reader): void {
+    let response: AnyHandlerResult | Promise<AnyHandlerResult>
+    const startMs = exchange.requestBytes > 0 ? this.#environment.monotonicMs() : 0
+    try {
+      reader.elementsLeft = entry.elementsMax
+      const request = entry.api.readRequest(reader, exchange.apiVersion)
+      const elements = entry.elementsMax - reader.elementsLeft
+      if (elements > UNCHARGED_ELEMENTS_MAX) exchange.charge(elements * ELEMENT_BYTES)
+      response = entry.handler(request, exchange)
+    } catch (error) {
+      this.#handleError(exchange, entry, error)
+      return
+    }
+    this.#recordRequestTime(exchange, entry, startMs)
+    if (response instanceof Promise) {
+      response.then(
+        (value) => this.#settle(exchange, entry, value),
+        (error: unknown) => this.#handleError(exchange, entry, error),
+      )
+    } else {
+      this.#settle(exchange, entry, response)
+    }
+  }
+
+  /** Charges the event loop time since `startMs` to the client's request quota, if quotas are active. */
+  #recordRequestTime(exchange: KafkaExchange, { api }: ApiEntry, startMs: number): void {
+    if (exchange.requestBytes > 0)
+      this.#quotas.recordRequestTime(exchange, api.name, this.#environment.monotonicMs() - startMs)
+  }
+
+  /**
+   * Charges the request to its quotas and returns how long the client is throttled after the response, in ms.
+   */
+  #throttle(exchange: KafkaExchange, { api }: ApiEntry): number {
+    if (exchange.requestBytes === 0) return 0
+    const throttleMs = this.#quotas.recordAndGetThrottleMs(exchange, api.name, exchange.requestBytes)
+    exchange.muteAfterResponse(throttleMs)
+    return throttleMs
+  }
+
+  #settle(exchange: KafkaExchange, entry: ApiEntry, response: AnyHandlerResult): void {
+    const throttleMs = this.#throttle(exchange, entry)
+    const startMs = exchange.requestBytes > 0 ? this.#environment.monotonicMs() : 0
+    if (response === NO_RESPONSE) {
+      exchange.skipResponse()
+      return
+    }
+    if (response === CLOSE_CONNECTION) {
+      exchange.closeConnection()
+      return
+    }
+    let frame: EncodedFrame
+    try {
+      frame = encodeResponse(
+        entry.api,
+        exchange.apiVersion,
+        exchange.correlationId,
+        throttleMs > 0 ? withThrottleTime(response, throttleMs) : response,
+      )
+    } catch (error) {
+      this.#handleError(exchange, entry, error)
+      return
+    }
+    this.#recordRequestTime(exchange, entry, startMs)
+    const { counters } = entry
+    counters.responses++
+    counters.durations?.record(this.#environment.monotonicMs() - exchange.startedMs)
+    for (const code of frame.errorCodes) counters.errors.set(code, (counters.errors.get(code) ?? 0) + 1)
+    exchange.respond(frame)
+  }
+
+  #handleError(exchange: KafkaExchange, entry: ApiEntry, error: unknown): void {
+    if (error instanceof AssertionError) throw error
+    exchange.keepFrame()
+    entry.counters.failures++
+    const fields = { api: entry.api.name, apiVersion: exchange.apiVersion, clientId: exchange.clientId }
+    if (isExpectedError(error)) {
+      const message = error instanceof MalformedError ? 'malformed request' : 'request failed'
+      this.#logAndClose(exchange, message, { ...fields, reason: error.message })
+    } else {
+      const { reason, stack } = errorFields(error)
+      this.#logAndClose(
+        exchange,
+        'request failed with an internal broker error',
+        { ...fields, reason, stack },
+        'error',
+      )
+    }
+  }
+
+  #logAndClose(exchange: KafkaExchange, message: string, fields: LogFields, level: LogLevel = 'warn'): void {
+    const { id, clientHost, clientPort, listenerName } = exchange.connection
+    const client = `${clientHost}:${clientPort}`
+    this.#log.log(level, `${message}: closing the connection`, {
+      connection: id,
+      client,
+      listener: listenerName,
+      ...fields,
+    })
+    exchange.closeConnection()
+  }
+}
+
+/** Returns the response with `throttleTimeMs` raised to `throttleMs`, if the response has that field. */
+function withThrottleTime(response: ResponseOf<ApiName>, throttleMs: number): ResponseOf<ApiName> {
+  if (!('throttleTimeMs' in response)) return response
+  return { ...response, throttleTimeMs: Math.max(response.throttleTimeMs, throttleMs) }
+}
+
+function isProduce(frame: Buffer): boolean {
+  return frame.length >= 2 && readInt16(frame, 0) === PRODUCE_KEY
+}
+
+/** Returns whether the error was thrown deliberately to close one connection. */
+function isExpectedError(error: unknown): error is Error {
+  if (error instanceof MalformedError || error instanceof UnwritableError) return true
+  return error instanceof Error && 'closesConnection' in error && error.closesConnection === true
+}
+
+/**
+ * Encodes the response to an unsupported ApiVersions version as Kafka 4.3 does (rule A2): a version 0 body
+ * with error 35 and only the version range of ApiVersions.
+ */
+function unsupportedApiVersionsResponse(correlationId: number): EncodedFrame {
+  const { key, versionMin, versionMax } = API_VERSIONS
+  return encodeResponse(API_VERSIONS, 0, correlationId, {
+    ...defaultApiVersionsResponse(),
+    errorCode: ERROR_CODES.UNSUPPORTED_VERSION,
+    apiKeys: [{ apiKey: key, minVersion: versionMin, maxVersion: versionMax }],
+  })
+}
+
+function createCounters(name: ApiName, isTimed: boolean): ApiCounters {
+  const durations = isTimed ? new Histogram() : null
+  return { name, requests: 0, responses: 0, failures: 0, errors: new Map(), durations }
+}

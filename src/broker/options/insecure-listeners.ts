@@ -1,0 +1,34 @@
+import type { BrokerOptions } from './broker-options.ts'
+import { isLoopback } from './host-and-port.ts'
+import type { NonKafkaListener } from './listeners.ts'
+
+/**
+ * Checks that every listener authenticates its clients, binds to loopback, or is allowed by
+ * `listeners.remote`. Endpoints rely on this and do not check client addresses themselves. Returns an error
+ * message that ends with the advice in `alternative`, or null if all listeners pass.
+ */
+export function insecureListenersError(options: BrokerOptions, alternative: string): string | null {
+  const insecure = options.get('listeners.remote') ? [] : insecureListeners(options)
+  if (insecure.length === 0) return null
+  const subject =
+    insecure.length === 1 ? `listener ${insecure[0]} accepts` : `listeners ${insecure.join(' and ')} accept`
+  return `${subject} remote connections without authentication: run 'millrace security init' to set up TLS and users, or ${alternative}`
+}
+
+/** Returns the names of the listeners that accept remote connections without authentication. */
+export function insecureListeners(options: BrokerOptions): readonly string[] {
+  const nonKafkaListeners: Record<NonKafkaListener, { readonly host: string } | null> = {
+    HTTP: options.httpListener,
+    RESP: options.respListener,
+    RLS: options.rlsListener,
+    PEER: options.get('peer.secret') === null ? options.peerListener : null,
+  }
+  return [
+    ...options.listeners,
+    ...Object.entries(nonKafkaListeners).map(([name, address]) => ({ name, host: address?.host })),
+  ]
+    .filter(
+      ({ name, host }) => host !== undefined && !isLoopback(host) && !options.requiresAuthentication(name),
+    )
+    .map(({ name }) => name)
+}

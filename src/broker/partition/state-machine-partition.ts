@@ -1,0 +1,107 @@
+import { AssertionError } from '../../base/assert.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
+import { LeadershipLostError, type MachineLog, TransientLogError } from '../../state-machine/machine-log.ts'
+import type { Rejection } from '../../state-machine/state-machine.ts'
+import { isCorruptOrUnreadable, isResourceExhaustion } from '../../storage/files/storage-error.ts'
+import type { Partition } from './partition.ts'
+import { NO_EPOCH } from './replica.ts'
+
+/** Thrown if the partition rejects an append although the preceding check allowed it. */
+class AppendRejectedError extends Error {
+  override readonly name = 'AppendRejectedError'
+}
+
+/** Adapts a partition of an internal topic to serve as a state machine's log, for one leader epoch. */
+export class StateMachinePartition implements MachineLog {
+  readonly #partition: Partition
+  readonly leaderEpoch: number
+  /**
+   * The commit callback of the current state machine. Only one is stored, so that discarded state machines
+   * are not retained.
+   */
+  #commitCallback: () => void = () => {}
+
+  constructor(partition: Partition) {
+    this.#partition = partition
+    this.leaderEpoch = partition.replica.leaderEpoch
+    // The replica outlives this leadership, and its listener would keep the whole state machine in memory.
+    const unsubscribe = partition.replica.onCommit(() => {
+      if (this.rejection() === 'not-leader') unsubscribe()
+      this.#commitCallback()
+    })
+  }
+
+  get startOffset(): number {
+    return this.#partition.log.startOffset
+  }
+
+  get endOffset(): number {
+    return this.#partition.log.endOffset
+  }
+
+  get highWatermark(): number {
+    return this.#partition.replica.highWatermark
+  }
+
+  rejection(): Rejection | null {
+    const partition = this.#partition
+    if (partition.replica.leaderEpoch !== this.leaderEpoch || partition.replica.checkLeader(NO_EPOCH) !== 0)
+      return 'not-leader'
+    const isSteppingDown = partition.isDraining || partition.replica.isResigning
+    return isSteppingDown || partition.log.appendRejection() !== null ? 'unavailable' : null
+  }
+
+  append(batch: Buffer): number {
+    const appended = this.#partition.appendInternal(batch)
+    if ('endOffset' in appended) return appended.endOffset
+    const message = `${this.#partition.topic}-${this.#partition.index}: ${appended.message}`
+    throw appended.errorCode === ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+      ? new LeadershipLostError(message)
+      : new AppendRejectedError(message)
+  }
+
+  confirmLeadership(): Promise<boolean> | null {
+    return this.#partition.replica.confirmLeadership()
+  }
+
+  advanceStart(offset: number): void {
+    // After a failure, the next checkpoint deletes these records. The log reports its own errors.
+    this.#partition.replica.deleteBefore(offset).catch((error: unknown) => {
+      if (error instanceof AssertionError) throw error
+    })
+  }
+
+  onCommit(callback: () => void): void {
+    this.#commitCallback = callback
+  }
+
+  async replay(onBatch: (batch: Buffer) => void): Promise<void> {
+    try {
+      await this.#replay(onBatch)
+    } catch (error) {
+      if (isCorruptOrUnreadable(error)) this.#partition.reportReadError(error)
+      // Another replica can repair the log while this broker remains its leader.
+      const isRepairable = isCorruptOrUnreadable(error) && this.#partition.log.replica.hasOtherVoters
+      throw isResourceExhaustion(error) || isRepairable
+        ? new TransientLogError(error.message, { cause: error })
+        : error
+    }
+  }
+
+  async #replay(onBatch: (batch: Buffer) => void): Promise<void> {
+    const { log } = this.#partition
+    // Appends from the previous state machine may still be queued, and must be replayed too. On a full disk,
+    // this waits for space.
+    await log.flushAll()
+    const { startOffset } = log
+    const { purgeCount } = log.batches
+    await log.forEachBatchFrom(startOffset, (buffer, position) => {
+      onBatch(buffer.subarray(position, position + batchBytes(buffer, position)))
+    })
+    // The replay may have read a value and then missed the record that deletes it.
+    const hasChanged = log.startOffset !== startOffset || log.batches.purgeCount !== purgeCount
+    if (hasChanged && this.rejection() !== 'not-leader')
+      throw new TransientLogError('records were deleted from the log while it was replayed')
+  }
+}

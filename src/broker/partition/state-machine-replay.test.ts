@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest'
+import { TransientLogError } from '../../state-machine/machine-log.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
+import type { Partition } from './partition.ts'
+import { StateMachinePartition } from './state-machine-partition.ts'
+
+function replayCorruptLog(hasOtherVoters: boolean): Promise<void> {
+  const error = new StorageError('corrupt', '/data/t-0', 'the batch fails its CRC check')
+  const partition = {
+    replica: { leaderEpoch: 1, onCommit: () => () => {} },
+    log: {
+      replica: { hasOtherVoters },
+      batches: {},
+      flushAll: async () => {},
+      forEachBatchFrom: () => Promise.reject(error),
+    },
+    reportReadError: () => 0,
+  }
+  return new StateMachinePartition(partition as unknown as Partition).replay(() => {})
+}
+
+it('the replay of a corrupt log is retriable only if another replica can repair it', async () => {
+  await expect(replayCorruptLog(true)).rejects.toBeInstanceOf(TransientLogError)
+  await expect(replayCorruptLog(false)).rejects.toBeInstanceOf(StorageError)
+})

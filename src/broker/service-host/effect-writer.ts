@@ -1,0 +1,123 @@
+import {
+  batchBytes,
+  batchProducerEpoch,
+  batchProducerId,
+  isBatchCrcValid,
+  MACHINE_PRODUCER_ID_MIN,
+  validateBatchHeader,
+} from '../../protocol/record-batch.ts'
+import type { EffectTargets, OutboxProduceResult } from '../../state-machine/service/outbox-sender.ts'
+import type { PartitionId } from '../../state-machine/service/service-machine.ts'
+import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { NO_EPOCH } from '../partition/replica.ts'
+
+/**
+ * The inter-broker request that writes a state machine's output batch to a partition led by another broker.
+ */
+const DELIVER_EFFECT_REQUEST = 'deliver-effect'
+/** How long to wait for a batch to commit before the sender has to retry. */
+const COMMIT_TIMEOUT_MS = 30_000
+
+/** Returns whether the value is exactly one well-formed record batch with a valid CRC. */
+function isValidBatch(value: unknown): value is Buffer {
+  if (!Buffer.isBuffer(value) || validateBatchHeader(value, 0, value.length) !== null) return false
+  return batchBytes(value, 0) === value.length && isBatchCrcValid(value, 0)
+}
+
+const UNAVAILABLE: OutboxProduceResult = { kind: 'unavailable' }
+
+/**
+ * Writes effects (records that state machines produce for other partitions), forwarding them if another
+ * broker is the leader.
+ *
+ * These batches are exempt from the topic's size and timestamp limits, because a permanently rejected batch
+ * would block all later ones.
+ */
+export class EffectWriter implements EffectTargets {
+  readonly #metadata: MetadataNode
+  readonly #registry: PartitionRegistry
+  readonly #producerIds: ProducerIdAllocator
+  readonly #calls: PartitionLeaderRpc | null
+
+  constructor(options: {
+    metadata: MetadataNode
+    registry: PartitionRegistry
+    producerIds: ProducerIdAllocator
+    calls: PartitionLeaderRpc | null
+  }) {
+    this.#metadata = options.metadata
+    this.#registry = options.registry
+    this.#producerIds = options.producerIds
+    this.#calls = options.calls
+    this.#calls?.serve(DELIVER_EFFECT_REQUEST, isValidBatch, (topic, index, batch) => {
+      const topicId = this.#registry.get(topic, index)?.topicId
+      if (topicId === undefined) return Promise.resolve(UNAVAILABLE)
+      return this.#deliverLocally({ topicId, partition: index }, batch)
+    })
+  }
+
+  async newProducerId(): Promise<number | null> {
+    const allocated = await this.#producerIds.next()
+    return 'producerId' in allocated ? MACHINE_PRODUCER_ID_MIN + allocated.producerId : null
+  }
+
+  async deliver(target: PartitionId, batch: Buffer): Promise<OutboxProduceResult> {
+    const topic = this.#metadata.image.topicsById.get(target.topicId)?.name
+    const { topicId, partition } = target
+    const forwarded =
+      topic === undefined
+        ? null
+        : this.#calls?.request(DELIVER_EFFECT_REQUEST, topic, partition, batch, topicId)
+    if (forwarded === null || forwarded === undefined) return this.#deliverLocally(target, batch)
+    return ((await forwarded) as OutboxProduceResult | null | undefined) ?? UNAVAILABLE
+  }
+
+  async #deliverLocally(
+    { topicId, partition: index }: PartitionId,
+    batch: Buffer,
+  ): Promise<OutboxProduceResult> {
+    const partition = this.#registry.getById(topicId, index)
+    if (partition === undefined) {
+      const isDeleted = await this.#metadata.barrier.isAbsent((image) => image.topicsById.get(topicId))
+      return isDeleted === true ? { kind: 'topic-deleted' } : UNAVAILABLE
+    }
+    if (partition.replica.checkLeader(NO_EPOCH) !== 0) return UNAVAILABLE
+    const result = partition.producers.check(batch, 0, true)
+    switch (result.kind) {
+      case 'ok': {
+        const appended = partition.appendInternal(batch)
+        return 'endOffset' in appended ? waitForCommit(partition, appended.endOffset) : UNAVAILABLE
+      }
+      case 'duplicate':
+        return waitForCommit(partition, result.lastOffset + 1)
+      case 'out-of-order': {
+        const lastSequence = partition.producers.lastSequenceOf(
+          batchProducerId(batch, 0),
+          batchProducerEpoch(batch, 0),
+        )
+        // `lastSequence` may come from uncommitted batches, which can still be truncated.
+        const { kind } = await waitForCommit(partition, partition.log.endOffset)
+        // A deposed leader is missing the batches that its successor accepted, so the sender would write them
+        // twice.
+        if (kind !== 'committed' || (await partition.replica.confirmLeadership()) === false)
+          return UNAVAILABLE
+        return { kind: 'out-of-order', lastSequence }
+      }
+      case 'fenced':
+      case 'in-transaction':
+        return UNAVAILABLE
+    }
+  }
+}
+
+function waitForCommit(partition: Partition, endOffset: number): Promise<OutboxProduceResult> {
+  return new Promise((resolve) => {
+    partition.replica.whenReached('committed', endOffset, COMMIT_TIMEOUT_MS, {
+      onComplete: (errorCode) => resolve(errorCode === 0 ? { kind: 'committed' } : UNAVAILABLE),
+    })
+  })
+}

@@ -1,0 +1,76 @@
+import { expect, it } from 'vitest'
+import { promisesSettled } from '../../../test/support/runtime/wait.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
+import { silentLogger } from '../../base/logger.ts'
+import type { Uuid } from '../../base/uuid.ts'
+import type { BuiltInService } from '../../state-machine/service/define-service.ts'
+import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { RecordLookup } from './record-lookup.ts'
+
+const TOPIC_ID = 'waiting room id ' as Uuid
+const RECREATED_TOPIC_ID = 'made again later' as Uuid
+
+/** Looks up offset 3 in a local partition whose log starts at offset 5. */
+function findIn(topicId: Uuid, replica: { lastStableOffset: number; isConfirmed: boolean }) {
+  const partition = {
+    topic: 'room',
+    topicId,
+    index: 0,
+    log: { startOffset: 5, endOffset: 9, sizeBytes: 100 },
+    replica: { ...replica, isActiveLeader: true, confirmLeadership: async () => replica.isConfirmed },
+  }
+  const registry = {
+    get: () => partition,
+    getById: (id: Uuid) => (id === topicId ? partition : undefined),
+  } as unknown as PartitionRegistry
+  const lookups = new RecordLookup({
+    metadata: { image: { topicsById: new Map([[TOPIC_ID, { name: 'room' }]]) } } as unknown as MetadataNode,
+    registry,
+    calls: { serve: () => {}, request: () => null } as unknown as PartitionLeaderRpc,
+    batchThreads: {} as BatchWorkerPool,
+    environment: new ManualEnvironment(),
+    logger: silentLogger,
+  }).forService({ sources: null, partitionCount: 1 } as BuiltInService)
+  return lookups.find({ topicId: TOPIC_ID, partition: 0 }, [3])
+}
+
+it('only the confirmed leader of the same topic id reports a record as deleted', async () => {
+  const confirmed = { lastStableOffset: 9, isConfirmed: true }
+  expect(await findIn(TOPIC_ID, confirmed)).toEqual({ records: [], endOffset: 4 })
+  expect(await findIn(TOPIC_ID, { ...confirmed, isConfirmed: false })).toBeNull()
+  expect(await findIn(TOPIC_ID, { ...confirmed, lastStableOffset: 3 })).toBeNull()
+  expect(await findIn(RECREATED_TOPIC_ID, confirmed)).toBeNull()
+})
+
+it('retries topic creation promptly only if the controller was unavailable', async () => {
+  const environment = new ManualEnvironment()
+  const attempts: string[] = []
+  const metadata = {
+    image: { topics: new Map() },
+    async createTopics(creations: readonly { readonly name: string }[]) {
+      const { name } = creations[0]!
+      attempts.push(name)
+      return name === 'unreached'
+        ? { rejected: 'unavailable' }
+        : { topics: [{ message: 'there is no room' }] }
+    },
+  }
+  const lookups = new RecordLookup({
+    metadata: metadata as unknown as MetadataNode,
+    registry: {} as PartitionRegistry,
+    calls: null,
+    batchThreads: {} as BatchWorkerPool,
+    environment,
+    logger: silentLogger,
+  }).forService({ sources: null, partitionCount: 1 } as BuiltInService)
+  for (let second = 0; second < 10; second++) {
+    for (const name of ['unreached', 'refused']) lookups.createTopic(name)
+    await promisesSettled()
+    environment.advance(1_000)
+  }
+  expect(attempts.filter((name) => name === 'unreached')).toHaveLength(10)
+  expect(attempts.filter((name) => name === 'refused')).toHaveLength(1)
+})

@@ -1,0 +1,266 @@
+import type { Environment, Timer } from '../../base/environment.ts'
+import type { Logger } from '../../base/logger.ts'
+import { type RecordCursor, readRecord } from '../../protocol/records.ts'
+import type { BuiltInService } from '../../state-machine/service/define-service.ts'
+import type { FoundRecords, RecordLookups } from '../../state-machine/service/record-lookups.ts'
+import type { SourceRecord } from '../../state-machine/service/service-machine.ts'
+import { cloneRecord } from '../../state-machine/service/source-records.ts'
+import { isInternalTopic, serviceTopicSpec } from '../metadata/internal-topics.ts'
+import { BROKER_DEFAULT } from '../metadata/metadata-command.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { sourceConfigOf } from '../options/topic-config.ts'
+import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
+import type { Partition } from '../partition/partition.ts'
+import { SourcePartition } from '../partition/source-partition.ts'
+import { either, integerInRange, listOf, objectOf } from '../peers/schemas.ts'
+import { type LeaderRouting, PartitionLeaderQuery } from './partition-leader-query.ts'
+import type { SourceDependencies } from './source-reader-manager.ts'
+
+/** The inter-broker request that fetches the records at specific offsets of a partition. */
+const SOURCE_RECORDS_REQUEST = 'source-records'
+const OFFSETS_MAX = 10_000
+/** The delay before retrying a topic creation that the controller rejected. */
+const CREATE_FAILED_RETRY_MS = 10_000
+/**
+ * The delay before retrying a topic creation if the controller was unavailable, for example during a
+ * failover.
+ */
+const UNAVAILABLE_RETRY_MS = 1_000
+/** The soft limit on the total size of the records that one lookup returns. A single record may exceed it. */
+const RESULT_BYTES_MAX = 4 * 1024 * 1024
+/** The largest gap between requested offsets that a lookup scans through. A larger gap starts a new read. */
+const SCAN_GAP_MAX = 200
+/** How long a partition reader is cached after use. It may hold a large decompressed batch. */
+const CACHE_TTL_MS = 500
+
+/** The offsets to fetch, optionally with a size limit per record (`ServiceSources.recordBytesMax`). */
+type Lookup = readonly number[] | BoundedLookup
+
+interface BoundedLookup {
+  readonly offsets: readonly number[]
+  readonly recordBytesMax: number
+}
+
+const isOffsets = listOf(integerInRange(0), OFFSETS_MAX)
+const isLookup = either(
+  isOffsets,
+  objectOf<BoundedLookup>({ offsets: isOffsets, recordBytesMax: integerInRange(0) }),
+)
+
+/**
+ * Fetches records by offset for services that store only record positions, such as delayed delivery. Also
+ * creates missing topics that the services write to.
+ */
+export class RecordLookup {
+  readonly #metadata: MetadataNode
+  readonly #batchThreads: BatchWorkerPool
+  readonly #environment: Environment
+  readonly #logger: Logger
+  readonly #recordsQuery: PartitionLeaderQuery<Lookup, FoundRecords>
+  /**
+   * The monotonic time of the next allowed creation attempt, by topic name. Infinity while an attempt is in
+   * progress.
+   */
+  readonly #nextCreateAttemptMs = new Map<string, number>()
+  /**
+   * The most recently used partition reader, cached because the next lookup is likely to hit the same batch.
+   * Null if there is none or it is in use.
+   */
+  #cached: { readonly partition: Partition; readonly source: SourcePartition; readonly timer: Timer } | null =
+    null
+
+  constructor(options: LeaderRouting & SourceDependencies) {
+    this.#metadata = options.metadata
+    this.#batchThreads = options.batchThreads
+    this.#environment = options.environment
+    this.#logger = options.logger
+    this.#recordsQuery = new PartitionLeaderQuery(
+      options,
+      SOURCE_RECORDS_REQUEST,
+      isLookup,
+      (partition, lookup: Lookup) =>
+        'offsets' in lookup
+          ? this.#findLocally(partition, lookup.offsets, lookup.recordBytesMax)
+          : this.#findLocally(partition, lookup, Number.POSITIVE_INFINITY),
+    )
+  }
+
+  /** Returns the record lookup and topic creation functions for one service. */
+  forService({ sources, partitionCount }: BuiltInService): RecordLookups {
+    const recordBytesMax = sources?.recordBytesMax
+    return {
+      find: (source, offsets) =>
+        this.#recordsQuery.send(source, recordBytesMax === undefined ? offsets : { offsets, recordBytesMax }),
+      configOf: (topicId) => {
+        const topic = this.#metadata.image.topicsById.get(topicId)
+        return topic === undefined ? null : sourceConfigOf(topic.configs)
+      },
+      passBarrier: () => this.#metadata.barrier.pass(),
+      createTopic: (name) => {
+        const nextMs = this.#nextCreateAttemptMs.get(name) ?? 0
+        if (this.#environment.monotonicMs() < nextMs || this.#metadata.image.topics.has(name)) return
+        this.#nextCreateAttemptMs.set(name, Number.POSITIVE_INFINITY)
+        const topicSpec = name === sources?.copiesTopic ? serviceTopicSpec(name, partitionCount) : undefined
+        const creation = isInternalTopic(name)
+          ? this.#metadata.ensureInternalTopic(name, topicSpec).then((topic) => topic && 0)
+          : this.#createTopic(name)
+        void creation.then((retryMs) => {
+          if (retryMs === 0) this.#nextCreateAttemptMs.delete(name)
+          else
+            this.#nextCreateAttemptMs.set(
+              name,
+              this.#environment.monotonicMs() + (retryMs ?? UNAVAILABLE_RETRY_MS),
+            )
+        })
+      },
+    }
+  }
+
+  /**
+   * Creates a topic with the broker defaults. Resolves to 0 on success, to the retry delay in milliseconds on
+   * failure, or to null if the controller is unavailable.
+   */
+  async #createTopic(name: string): Promise<number | null> {
+    const creation = {
+      name,
+      partitionCount: BROKER_DEFAULT,
+      replicationFactor: BROKER_DEFAULT,
+      assignment: null,
+      configs: [],
+    }
+    const outcome = await this.#metadata.createTopics([creation], false)
+    if ('rejected' in outcome) return null
+    const reason = outcome.topics[0]!.message
+    if (reason === null) return 0
+    this.#logger.error(
+      'failed to create a topic that a built-in service, such as schedules or webhooks, writes to',
+      { topic: name, reason },
+    )
+    return CREATE_FAILED_RETRY_MS
+  }
+
+  async #findLocally(
+    partition: Partition,
+    offsets: readonly number[],
+    recordBytesMax: number,
+  ): Promise<FoundRecords | null> {
+    // A new leader may not know the committed offset yet.
+    if (offsets.at(-1)! >= partition.replica.lastStableOffset) return null
+    const source = this.#acquireSource(partition)
+    // A service's own copy of a record is slightly larger than the original, which may be deleted by now.
+    const bytesMax = isInternalTopic(partition.topic) ? Number.POSITIVE_INFINITY : recordBytesMax
+    const search = new OffsetSearch(source, offsets, bytesMax)
+    try {
+      await search.run(bytesPerRecord(partition))
+    } catch {
+      return null
+    }
+    this.#cacheSource(partition, source)
+    // The caller treats missing records as deleted, which only a confirmed leader can guarantee.
+    if (search.hasMissingRecords && (await partition.replica.confirmLeadership()) === false) return null
+    return { records: search.records, endOffset: search.endOffset }
+  }
+
+  #acquireSource(partition: Partition): SourcePartition {
+    const cached = this.#cached
+    if (cached?.partition !== partition)
+      return new SourcePartition(partition, this.#batchThreads, this.#environment)
+    cached.timer.cancel()
+    this.#cached = null
+    return cached.source
+  }
+
+  #cacheSource(partition: Partition, source: SourcePartition): void {
+    this.#cached?.timer.cancel()
+    const timer = this.#environment.setTimer(CACHE_TTL_MS, () => {
+      this.#cached = null
+    })
+    this.#cached = { partition, source, timer }
+  }
+}
+
+function bytesPerRecord({ log }: Partition): number {
+  return log.sizeBytes / Math.max(1, log.endOffset - log.startOffset)
+}
+
+/** Collects the records at an ascending list of offsets from one partition. */
+class OffsetSearch {
+  readonly records: SourceRecord[] = []
+  endOffset = 0
+  hasMissingRecords = false
+  readonly #source: SourcePartition
+  readonly #offsets: readonly number[]
+  readonly #recordBytesMax: number
+  #nextIndex = 0
+  #byteLength = 0
+
+  constructor(source: SourcePartition, offsets: readonly number[], recordBytesMax: number) {
+    this.#recordBytesMax = recordBytesMax
+    this.#source = source
+    this.#offsets = offsets
+  }
+
+  /** Reads until all requested offsets are covered or the result reaches `RESULT_BYTES_MAX`. */
+  async run(bytesPerRecord: number): Promise<void> {
+    const { startOffset } = this.#source
+    let position = startOffset
+    this.#skipMissingBefore(startOffset)
+    while (this.#nextIndex < this.#offsets.length && this.#byteLength < RESULT_BYTES_MAX) {
+      const from = Math.max(position, this.#offsets[this.#nextIndex]!)
+      const bytesMax = Math.ceil(this.#runLength() * bytesPerRecord)
+      position = await this.#source.visit(from, (record) => this.#visitRecord(record), bytesMax)
+      // Any remaining offsets before this position do not exist or belong to aborted transactions.
+      this.#skipMissingBefore(position)
+    }
+    const isComplete = this.#nextIndex === this.#offsets.length
+    this.endOffset = isComplete ? this.#offsets.at(-1)! + 1 : this.#offsets[this.#nextIndex]!
+  }
+
+  /**
+   * Returns how many offsets the next read spans: from the next requested offset up to the first gap larger
+   * than `SCAN_GAP_MAX`.
+   */
+  #runLength(): number {
+    const offsets = this.#offsets
+    let last = this.#nextIndex
+    while (last + 1 < offsets.length && offsets[last + 1]! - offsets[last]! <= SCAN_GAP_MAX) last++
+    return offsets[last]! - offsets[this.#nextIndex]! + 1
+  }
+
+  /** Skips the remaining requested offsets below `offset`, whose records are not in the log. */
+  #skipMissingBefore(offset: number): void {
+    while (this.#nextIndex < this.#offsets.length && this.#offsets[this.#nextIndex]! < offset) {
+      this.#nextIndex++
+      this.hasMissingRecords = true
+    }
+  }
+
+  /** Collects the record if its offset was requested. Returns false to stop the current read. */
+  #visitRecord(cursor: RecordCursor): boolean {
+    this.#skipMissingBefore(cursor.offset)
+    if (this.#offsets[this.#nextIndex] === cursor.offset) {
+      if (this.#byteLength >= RESULT_BYTES_MAX) return false
+      this.#nextIndex++
+      const byteLength = cursor.recordEnd - cursor.recordPosition
+      const { id: source, topic } = this.#source
+      if (byteLength > this.#recordBytesMax) {
+        const { offset, timestamp } = cursor
+        this.records.push({
+          source,
+          topic,
+          offset,
+          timestamp,
+          key: null,
+          value: null,
+          headers: [],
+          isTooLarge: true,
+        })
+      } else {
+        this.#byteLength += byteLength
+        this.records.push({ source, topic, ...cloneRecord(readRecord(cursor)) })
+      }
+    }
+    const next = this.#offsets[this.#nextIndex]
+    return next !== undefined && next - cursor.offset <= SCAN_GAP_MAX
+  }
+}

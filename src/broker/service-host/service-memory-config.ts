@@ -1,0 +1,45 @@
+import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { parseNumbersByName, SERVICE_WEIGHT_DEFAULT } from '../options/service-options.ts'
+import { dynamicNumber, dynamicOption } from '../startup/dynamic-option.ts'
+
+/**
+ * Returns a live view of the `service.memory.*` limits for one service. `services` names all hosted services,
+ * which divide the memory by weight.
+ */
+export function createServiceMemoryConfig(
+  service: string,
+  services: readonly string[],
+  options: BrokerOptions,
+  metadata: MetadataNode,
+): MemoryConfig {
+  const userPercent = dynamicNumber('service.memory.per.user.percent', options, metadata)
+  const overrides = memoize(
+    dynamicOption('service.memory.per.user.overrides', options, metadata),
+    parseNumbersByName,
+  )
+  // Without an authorizer, any client can delete any state, so a share per user would protect nothing.
+  const hasAuthorizer = options.get('authorizer.class.name') !== ''
+  return {
+    totalBytes: dynamicNumber('service.memory.bytes', options, metadata),
+    fraction: memoize(dynamicOption('service.memory.weights', options, metadata), (entries) => {
+      const weights = parseNumbersByName(entries)
+      const weightOf = (name: string) => weights.get(name) ?? SERVICE_WEIGHT_DEFAULT
+      return weightOf(service) / services.reduce((sum, name) => sum + weightOf(name), 0)
+    }),
+    userPercent: (user) => (hasAuthorizer ? (overrides().get(user) ?? userPercent()) : 100),
+    hasOverride: (user) => hasAuthorizer && overrides().has(user),
+    resourcePercent: dynamicNumber('service.memory.per.resource.percent', options, metadata),
+  }
+}
+
+/** Returns a getter that calls `compute` again only when the result of `source` changes. */
+function memoize<Source, Value>(source: () => Source, compute: (source: Source) => Value): () => Value {
+  let last: { readonly source: Source; readonly value: Value } | null = null
+  return () => {
+    const current = source()
+    if (last === null || last.source !== current) last = { source: current, value: compute(current) }
+    return last.value
+  }
+}

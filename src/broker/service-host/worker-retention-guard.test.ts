@@ -1,0 +1,71 @@
+import { expect, it } from 'vitest'
+import { ManualEnvironment } from '../../base/environment.ts'
+import type { Partition } from '../partition/partition.ts'
+import { WorkerRetentionGuard } from './worker-retention-guard.ts'
+
+/** Stubs a partition whose retention would delete up to offset 90, or up to 40 with doubled retention. */
+function createFixture(neededOffset: number | null, { isLed = true, topic = 'orders' } = {}) {
+  const service = { partitionCount: 6, neededByAny: async () => neededOffset }
+  const log = {
+    startOffset: 0,
+    startOffsetAfterRetention: (_nowMs: number, times = 1) => (times === 1 ? 90 : 40),
+  }
+  const guard = new WorkerRetentionGuard(service, new ManualEnvironment())
+  return {
+    log,
+    from: () =>
+      guard.firstNeededOffset({ topic, log, replica: { isActiveLeader: isLed } } as unknown as Partition),
+  }
+}
+
+it('retention keeps records that workers have not processed', async () => {
+  expect(await createFixture(70).from()).toBe(70)
+  expect(await createFixture(Number.POSITIVE_INFINITY).from()).toBe(Number.POSITIVE_INFINITY)
+})
+
+it('retention is at most doubled, even if worker progress is unknown', async () => {
+  expect(await createFixture(10).from()).toBe(40)
+  expect(await createFixture(null).from()).toBe(40)
+})
+
+it('a follower leaves the log start offset to its leader', async () => {
+  expect(await createFixture(70, { isLed: false }).from()).toBe(0)
+})
+
+it('workers are not queried for internal topics or if there is nothing to delete', () => {
+  const idle = createFixture(7)
+  idle.log.startOffset = 90
+  expect(idle.from()).toBeNull()
+  expect(createFixture(7, { topic: '__consumer_offsets' }).from()).toBeNull()
+})
+
+it('retention keeps the records of a paused webhook until a day after it resumes, unless the disk is nearly full', async () => {
+  let pausedFrom = 10
+  const service = {
+    partitionCount: 6,
+    neededByAny: async ({ isPausedOnly }: { isPausedOnly?: boolean }) => (isPausedOnly ? pausedFrom : 10),
+  }
+  const environment = new ManualEnvironment()
+  const log = { ...createFixture(10).log, isLowOnSpace: false }
+  const partition = { topic: 'orders', log, replica: { isActiveLeader: true } } as unknown as Partition
+  const guard = new WorkerRetentionGuard(service, environment, { canPause: true })
+  expect(await guard.firstNeededOffset(partition)).toBe(10)
+  log.isLowOnSpace = true
+  expect(await guard.firstNeededOffset(partition)).toBe(40)
+  log.isLowOnSpace = false
+  pausedFrom = Number.POSITIVE_INFINITY
+  expect(await guard.firstNeededOffset(partition)).toBe(10)
+  environment.advance(24 * 3_600_000)
+  expect(await guard.firstNeededOffset(partition)).toBe(40)
+})
+
+it('retention keeps the scheduled calls of a paused webhook', async () => {
+  const service = { partitionCount: 6, neededByAny: async () => 10 }
+  const partition = {
+    topic: '__webhook_calls',
+    log: createFixture(10).log,
+    replica: { isActiveLeader: true },
+  }
+  const guard = new WorkerRetentionGuard(service, new ManualEnvironment(), { canPause: true })
+  expect(await guard.firstNeededOffset(partition as unknown as Partition)).toBe(10)
+})

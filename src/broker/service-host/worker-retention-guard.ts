@@ -1,0 +1,82 @@
+import type { Environment } from '../../base/environment.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../extensions/formats/webhook-calls.ts'
+import type { RunningService } from '../../state-machine/service/define-service.ts'
+import type { SourceStart } from '../../state-machine/service/shell-command.ts'
+import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
+import { isInternalTopic } from '../metadata/internal-topics.ts'
+import type { Partition } from '../partition/partition.ts'
+
+/**
+ * Records that a worker has not processed are kept for up to this multiple of the topic's retention time and
+ * size.
+ */
+const RETENTION_MULTIPLIER = 2
+/**
+ * How long workers may catch up after a paused definition, such as a webhook, resumes. After that,
+ * `RETENTION_MULTIPLIER` applies again.
+ */
+const CATCH_UP_GRACE_MS = 24 * 3_600_000
+
+/**
+ * Delays the deletion of records that a service's workers, such as webhook delivery, have not processed yet.
+ *
+ * Records are kept for up to twice the topic's retention time and size. After that they are deleted, and the
+ * workers report the gap. If a definition is paused because its owner is missing a permission, the only limit
+ * is disk space (ADR 45).
+ */
+export class WorkerRetentionGuard {
+  readonly #service: Pick<RunningService, 'neededByAny' | 'partitionCount'>
+  readonly #environment: Environment
+  readonly #owners: Pick<OwnerAuthorizer, 'canPause'>
+  /**
+   * The monotonic time at which a paused definition, such as a webhook, was last found to need each
+   * partition's records.
+   */
+  readonly #pausedAtMs = new WeakMap<Partition, number>()
+
+  constructor(
+    service: Pick<RunningService, 'neededByAny' | 'partitionCount'>,
+    environment: Environment,
+    owners: Pick<OwnerAuthorizer, 'canPause'> = { canPause: false },
+  ) {
+    this.#owners = owners
+    this.#service = service
+    this.#environment = environment
+  }
+
+  /**
+   * Returns the first offset that retention must keep, or null if normal retention applies. On a follower the
+   * offset is 0, because followers adopt the leader's log start offset.
+   */
+  firstNeededOffset(partition: Partition): Promise<number> | null {
+    const { log, replica, topic, topicId, index } = partition
+    const isReadableByWorkers = topic === WEBHOOK_CALLS_TOPIC || !isInternalTopic(topic)
+    if (this.#service.partitionCount === 0 || !isReadableByWorkers) return null
+    const nowMs = this.#environment.wallMs()
+    const desiredStartOffset = log.startOffsetAfterRetention(nowMs)
+    if (desiredStartOffset === log.startOffset) return null
+    if (!replica.isActiveLeader) return Promise.resolve(0)
+    const startOffsetMin = log.startOffsetAfterRetention(nowMs, RETENTION_MULTIPLIER)
+    const source = { topicId, partition: index }
+    const query = { source, startOffset: log.startOffset, desiredStartOffset, isFormer: true }
+    return this.#service.neededByAny(query).then(async (result) => {
+      const neededOffset = result ?? 0
+      const isNeededByPaused =
+        neededOffset < desiredStartOffset && (await this.#isNeededByPausedDefinition(partition, query))
+      return isNeededByPaused ? neededOffset : Math.max(neededOffset, startOffsetMin)
+    })
+  }
+
+  /**
+   * Resolves to whether a definition that is paused, or was recently, may need records that retention would
+   * delete.
+   */
+  async #isNeededByPausedDefinition(partition: Partition, query: SourceStart): Promise<boolean> {
+    if (!this.#owners.canPause || partition.log.isLowOnSpace) return false
+    const pausedOffset = await this.#service.neededByAny({ ...query, isPausedOnly: true })
+    if (pausedOffset === null) return true
+    const nowMs = this.#environment.monotonicMs()
+    if (pausedOffset < query.desiredStartOffset) this.#pausedAtMs.set(partition, nowMs)
+    return nowMs - (this.#pausedAtMs.get(partition) ?? Number.NEGATIVE_INFINITY) < CATCH_UP_GRACE_MS
+  }
+}

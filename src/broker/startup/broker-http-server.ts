@@ -1,0 +1,310 @@
+import type { Environment } from '../../base/environment.ts'
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import { apiReferenceRoutes } from '../../gateway/http/api-reference.ts'
+import { backupRoutes, type ClusterSnapshotProvider } from '../../gateway/http/backup-routes.ts'
+import type { LocalBrokerAddress } from '../../gateway/http/gateway-kafka-client.ts'
+import { HealthProbes, healthRoutes } from '../../gateway/http/health.ts'
+import type { HttpListener, HttpListenerOptions } from '../../gateway/http/http-listener.ts'
+import { HttpRoutes } from '../../gateway/http/http-routes.ts'
+import { LazyHttpListener } from '../../gateway/http/lazy-http-listener.ts'
+import { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
+import { openApiRoute } from '../../gateway/http/openapi.ts'
+import { profileRoutes } from '../../gateway/http/profile-routes.ts'
+import { Profiler } from '../../gateway/http/profiler.ts'
+import { recordRoutes } from '../../gateway/http/record-routes.ts'
+import { RoleStore } from '../../security/acl/role-store.ts'
+import { type AclRouteContext, aclAndRoleRoutes } from '../../security/acl/routes.ts'
+import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
+import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
+import type { DataDirectory } from '../../storage/directory/data-directory.ts'
+import type { FileSystem } from '../../storage/files/file-system.ts'
+import { MeteredFileSystem } from '../../storage/files/metered-file-system.ts'
+import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import type { BrokerSecurity } from '../auth/broker-security.ts'
+import { DeferredEndpointAuth } from '../auth/deferred-endpoint-auth.ts'
+import { openListenerTls } from '../auth/listener-tls.ts'
+import type { BrokerHealth } from '../cluster/broker-health.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { authMetrics } from '../metrics/auth-metrics.ts'
+import { BrokerMetrics } from '../metrics/broker-metrics.ts'
+import { type ClockState, clockMetrics } from '../metrics/clock-metrics.ts'
+import { coordinatorMetrics, type HostStats } from '../metrics/coordinator-metrics.ts'
+import { endpointMetrics } from '../metrics/endpoint-metrics.ts'
+import { EventLoopDelayMonitor } from '../metrics/event-loop-delay-monitor.ts'
+import { scalarMetric } from '../metrics/metric-family.ts'
+import { networkMetrics, peerMetrics } from '../metrics/network-metrics.ts'
+import { processMetrics } from '../metrics/process-metrics.ts'
+import { quotaMetrics } from '../metrics/quota-metrics.ts'
+import { replicationMetrics } from '../metrics/replication-metrics.ts'
+import { type ServiceMemoryStats, serviceMemoryMetrics } from '../metrics/service-memory-metrics.ts'
+import {
+  pausedDefinitionMetrics,
+  type ServiceMetricProvider,
+  serviceMetrics,
+} from '../metrics/service-metrics.ts'
+import { directoryMetrics, diskMetrics, logMaintenanceMetrics } from '../metrics/storage-metrics.ts'
+import { type SeriesLimits, topicMetrics } from '../metrics/topic-metrics.ts'
+import type { KafkaListener } from '../net/kafka-listener.ts'
+import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
+import type { RequestDispatcher } from '../net/request-dispatcher.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { isWildcard } from '../options/listeners.ts'
+import type { Compactor } from '../partition/compactor.ts'
+import type { LogMaintenance } from '../partition/log-maintenance.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { Scrubber } from '../partition/scrubber.ts'
+import type { BoundAddress, BrokerSettings } from './broker-settings.ts'
+import type { Coordinators } from './coordinators.ts'
+
+/** The broker components that the HTTP server needs for its metrics and routes once the broker is ready. */
+export interface HttpServerComponents extends Pick<Coordinators, 'coordinator' | 'transactions'> {
+  readonly registry: PartitionRegistry
+  readonly metadata: MetadataNode
+  readonly health: BrokerHealth
+  readonly dispatcher: RequestDispatcher
+  readonly listeners: readonly KafkaListener[]
+  readonly compactor: Compactor
+  readonly logMaintenance: LogMaintenance
+  readonly scrubber: Scrubber
+  readonly clock: ClockState
+  readonly quotas: ClientQuotas
+  readonly security: BrokerSecurity
+  readonly clusterSnapshots: ClusterSnapshotProvider
+  /** The inter-broker connection counters, or null if the broker has no inter-broker listener. */
+  readonly peers: { readonly relayedCount: number } | null
+  /** The built-in services, by name. */
+  readonly services: ReadonlyMap<string, HostStats & ServiceMetricProvider & ServiceMemoryStats>
+  /**
+   * Counts paused webhooks, schedules and other service definitions. Null if the broker hosts no services.
+   */
+  readonly pauseMonitor: Parameters<typeof pausedDefinitionMetrics>[0]
+}
+
+const CLOSE_TIMEOUT_MS = 2000
+
+/**
+ * The broker's HTTP server: health checks, metrics, profiling and the REST API.
+ *
+ * It opens before the data directory and closes last, so that health checks work during recovery and
+ * shutdown. A broker without an HTTP listener never loads this module.
+ */
+export class BrokerHttpServer {
+  readonly health = new HealthProbes()
+  readonly metrics = new BrokerMetrics()
+  /** The broker's file system, wrapped to collect disk metrics. */
+  readonly fileSystem: MeteredFileSystem
+  readonly #environment: Environment
+  readonly #options: BrokerOptions
+  readonly #loopDelay: EventLoopDelayMonitor
+  readonly #profiler: Profiler
+  readonly #records: LazyRecordHandlers
+  /**
+   * The stores behind the ACL and role routes. Undefined until the broker is ready, and null if it has no
+   * authorizer.
+   */
+  #aclContext: AclRouteContext | null | undefined
+  /** Takes cluster snapshots for backups. Null until the broker is ready. */
+  #clusterSnapshots: ClusterSnapshotProvider | null = null
+  #security: BrokerSecurity | null = null
+  readonly #auth: DeferredEndpointAuth
+  #listener: HttpListener | LazyHttpListener | null = null
+  #recoveryStartedMs = 0
+
+  private constructor(options: BrokerOptions, environment: Environment, fileSystem: FileSystem) {
+    this.#options = options
+    this.#environment = environment
+    this.#loopDelay = new EventLoopDelayMonitor(environment)
+    this.#profiler = new Profiler(environment)
+    this.#records = new LazyRecordHandlers(environment)
+    this.#auth = new DeferredEndpointAuth(options, 'HTTP')
+    this.fileSystem = new MeteredFileSystem(fileSystem, environment)
+  }
+
+  /**
+   * Starts the server on the `http.listener` address.
+   * @throws the operating system's error, such as EADDRINUSE, if the address cannot be bound
+   */
+  static async open(settings: BrokerSettings): Promise<BrokerHttpServer> {
+    const { options, environment, logger, fileSystem } = settings
+    const server = new BrokerHttpServer(options, environment, fileSystem ?? nodeFileSystem)
+    const { health, metrics } = server
+    metrics.add(processMetrics(server.#loopDelay))
+    metrics.add({
+      families: [
+        scalarMetric('gauge', 'millrace_ready', '1 if the broker is ready for clients, otherwise 0.', () =>
+          health.isReady ? 1 : 0,
+        ),
+      ],
+    })
+    metrics.add(diskMetrics(server.fileSystem))
+    metrics.add(endpointMetrics(settings.admission?.endpoints ?? []))
+    const routes = new HttpRoutes()
+    routes.add(...healthRoutes(health), metricsRoute(metrics, server.#loopDelay))
+    const isExplicitlyConfigured = settings.isHttpListenerOptional !== true
+    routes.add(...profileRoutes(isExplicitlyConfigured ? server.#profiler : null))
+    routes.add(...recordRoutes(server.#records))
+    routes.add(
+      ...aclAndRoleRoutes(() => server.#aclContext),
+      ...apiKeyRoutes(() => server.#auth.apiKeyContext),
+    )
+    routes.add(clusterKeyRoute(() => server.#security))
+    routes.add(...backupRoutes(() => server.#clusterSnapshots), ...(settings.httpRoutes ?? []))
+    for (const service of settings.services ?? []) routes.add(...service.routes)
+    routes.add(openApiRoute(routes), ...apiReferenceRoutes())
+    const listenerOptions = {
+      ...options.httpListener!,
+      routes,
+      isRouterPreloaded: isExplicitlyConfigured,
+      environment,
+      logger,
+      connectionsMax: options.get('http.max.connections'),
+      descriptors: settings.descriptors,
+      admission: settings.admission,
+      bodyBytesMax: options.get('http.request.max.bytes'),
+      headerTimeoutMs: options.get('http.header.timeout.ms'),
+      security: server.#auth,
+      hostNames: options.hostNames,
+      encryption: await openListenerTls(settings, { name: 'HTTP' }),
+    }
+    server.#listener =
+      isExplicitlyConfigured || listenerOptions.encryption !== null
+        ? await openListener(listenerOptions)
+        : await LazyHttpListener.open(listenerOptions)
+    // On the default listener, event loop sampling starts only with the first scrape.
+    if (isExplicitlyConfigured) server.#loopDelay.start()
+    server.#recoveryStartedMs = environment.monotonicMs()
+    logger.info('serving HTTP', { ...server.address })
+    return server
+  }
+
+  /** The bound address of the HTTP listener. */
+  get address(): BoundAddress {
+    return { host: this.#options.httpListener!.host, port: this.#listener?.port ?? 0 }
+  }
+
+  /** Reports that log recovery has finished, and registers the metrics of the data directory. */
+  onRecovered(directory: DataDirectory): void {
+    const recoveryDurationMs = this.#environment.monotonicMs() - this.#recoveryStartedMs
+    this.health.phase = 'loading'
+    this.health.isDiskFull = () => directory.health.isRejectingProduce
+    this.metrics.add(directoryMetrics(directory, this.fileSystem, recoveryDurationMs))
+  }
+
+  /**
+   * Reports that the broker is ready for clients, registers the remaining metrics and enables the routes that
+   * need a running broker.
+   */
+  onReady(components: HttpServerComponents): void {
+    const { coordinator, transactions, registry } = components
+    const limits = this.#seriesLimits()
+    this.metrics.add(networkMetrics(components.dispatcher.counters, components.listeners))
+    this.metrics.add(peerMetrics(components.peers))
+    this.metrics.add(quotaMetrics(components.quotas))
+    this.metrics.add(authMetrics(components.security.counters))
+    this.metrics.add(topicMetrics(registry, limits))
+    this.metrics.add(
+      replicationMetrics(
+        registry,
+        ({ topicId, index }) =>
+          components.metadata.image.topicsById.get(topicId)?.partitions[index]?.replicas.length ?? 0,
+      ),
+    )
+    this.metrics.add(coordinatorMetrics(coordinator, transactions, registry, limits, components.services))
+    this.metrics.add(
+      logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
+    )
+    this.metrics.add(clockMetrics(components.clock))
+    this.metrics.add(serviceMetrics(components.services.values()))
+    this.metrics.add(pausedDefinitionMetrics(components.pauseMonitor))
+    this.metrics.add(serviceMemoryMetrics(components.services))
+    const { acls, tables, audit } = components.security
+    this.#aclContext = acls && { acls, roles: new RoleStore(tables, acls, this.#environment), audit }
+    this.#clusterSnapshots = components.clusterSnapshots
+    this.#security = components.security
+    this.#auth.attach(components.security)
+    if (components.listeners.length > 0)
+      this.#records.open(this.#localBrokerAddress(registry.nodeId, components.listeners, components.security))
+    this.health.countLaggingReplicas = () => components.health.countUnready()
+    this.health.phase = 'ready'
+  }
+
+  onDraining(): void {
+    this.health.phase = 'draining'
+    void this.#records.drain()
+  }
+
+  onFailed(error: Error): void {
+    this.health.failure = error.message
+  }
+
+  /** Stops event loop sampling and profiling, and closes the internal Kafka clients and the listener. */
+  async close(): Promise<void> {
+    this.#loopDelay.close()
+    this.#profiler.stop()
+    await this.#records.close()
+    await this.#listener?.close(CLOSE_TIMEOUT_MS)
+  }
+
+  /**
+   * Returns the address and credentials with which HTTP routes connect to this broker as a Kafka client.
+   * Prefers the first listener that requires no client certificate.
+   */
+  #localBrokerAddress(
+    nodeId: number,
+    listeners: readonly KafkaListener[],
+    security: BrokerSecurity,
+  ): LocalBrokerAddress {
+    const index = Math.max(
+      0,
+      listeners.findIndex(({ requiredCertificate }) => requiredCertificate === null),
+    )
+    const listener = listeners[index]!
+    const { port } = listener
+    const { host } = this.#options.listeners[index]!
+    return {
+      nodeId,
+      host: isWildcard(host) ? '127.0.0.1' : host,
+      port,
+      access: security.internalClientAuthFor(listener),
+    }
+  }
+
+  #seriesLimits(): SeriesLimits {
+    return {
+      topicsMax: this.#options.get('metrics.topics.max'),
+      partitionsMax: this.#options.get('metrics.partitions.max'),
+      groupsMax: this.#options.get('metrics.groups.max'),
+    }
+  }
+}
+
+/** Opens the HTTP listener eagerly, so that all HTTP code is loaded before the first client connects. */
+async function openListener(options: HttpListenerOptions): Promise<HttpListener> {
+  const { HttpListener } = await import('../../gateway/http/http-listener.ts')
+  return HttpListener.open(options)
+}
+
+function metricsRoute(metrics: BrokerMetrics, loopDelay: EventLoopDelayMonitor): HttpRoute {
+  return {
+    method: 'GET',
+    path: '/metrics',
+    requires: { operation: 'describe', type: 'cluster' },
+    isPlain: true,
+    operation: 'getMetrics',
+    summary: 'Get Prometheus metrics',
+    description: 'Returns the current metrics of this broker. In a cluster, scrape every broker.',
+    example: { response: '# TYPE millrace_ready gauge\nmillrace_ready 1\n' },
+    responseSchemas: {
+      200: {
+        type: 'string',
+        contentMediaType: 'text/plain',
+        description: 'The metrics in the Prometheus text format.',
+      },
+    },
+    async handle() {
+      loopDelay.start()
+      const { contentType, text } = await metrics.scrape()
+      return { status: 200, contentType, body: text }
+    },
+  }
+}

@@ -1,0 +1,83 @@
+import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
+import type { Environment } from '../../base/environment.ts'
+import type { HttpSender } from '../../base/http-sender.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Network } from '../../base/network.ts'
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
+import type { saltPassword } from '../../protocol/scram/keys.ts'
+import type { BuiltInService } from '../../state-machine/service/define-service.ts'
+import type { FileSystem } from '../../storage/files/file-system.ts'
+import type { ClusterClock } from '../cluster/cluster-clock.ts'
+import type { RequestDispatcher } from '../net/request-dispatcher.ts'
+import type { SaslServerOptions } from '../net/sasl-server-authenticator.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+
+/** Returns the SASL options of the named Kafka listener, or null if authentication is disabled. */
+type SaslOptionsLookup = (listener: string) => SaslServerOptions | null
+
+/** The configuration and injectable dependencies that `Broker.start` takes. */
+export interface BrokerSettings {
+  readonly options: BrokerOptions
+  readonly environment: Environment
+  readonly logger: Logger
+  /**
+   * True if `peer.listener` was not set explicitly. A single broker then runs without the inter-broker
+   * listener if the address cannot be bound.
+   */
+  readonly isPeerListenerOptional?: boolean
+  /**
+   * True if `http.listener` was not set explicitly. The profiling endpoints are then disabled, and the broker
+   * runs without HTTP if the address cannot be bound.
+   */
+  readonly isHttpListenerOptional?: boolean
+  /** The file system of the data directory. Default: the real file system. */
+  readonly fileSystem?: FileSystem
+  /** The network for inter-broker connections. Default: real TCP sockets. */
+  readonly network?: Network
+  /** The network that replaces `network` if inter-broker TLS is configured. */
+  readonly encryptedNetwork?: Network | undefined
+  /**
+   * Opens one Kafka listener for each entry of the `listeners` config. Default: real TCP listeners. Cannot be
+   * combined with an HTTP listener.
+   */
+  readonly openClientListeners?: (
+    dispatcher: RequestDispatcher,
+    saslOptionsFor: SaslOptionsLookup,
+  ) => Promise<readonly ClientListener[]>
+  /** Hashes client passwords. Default: hashing on a worker thread. */
+  readonly hashPassword?: typeof saltPassword
+  /** Additional routes to serve if the broker has an HTTP listener. */
+  readonly httpRoutes?: readonly HttpRoute[]
+  /** The file descriptor budget. Default: the process-wide budget. */
+  readonly descriptors?: DescriptorBudget
+  /** The limits and queues of the HTTP, Redis and gRPC listeners. Set by `Broker.start`. */
+  readonly admission?: AdmissionControl
+  /** The built-in services to host. Default: all of them. */
+  readonly services?: readonly BuiltInService[]
+  /**
+   * The client for outbound HTTP requests of services, such as webhook deliveries. Closed with the broker.
+   * Default: a client on the real network.
+   */
+  readonly sender?: HttpSender
+  /** The process ID that is reported to another process that finds the data directory locked. */
+  readonly processId?: number
+}
+
+/** Broker settings plus the cluster clock. The `environment` field is the one that `clock` provides. */
+export interface SettingsWithClock extends BrokerSettings {
+  readonly clock: ClusterClock
+}
+
+/** The broker's handle to an open listener for Kafka clients. */
+export interface ClientListener {
+  readonly port: number
+  /** Stops accepting connections. Resolves when in-flight requests have completed, or after `timeoutMs`. */
+  close(timeoutMs: number): Promise<void>
+}
+
+/** The host and the actual port to which a listener is bound. */
+export interface BoundAddress {
+  readonly host: string
+  readonly port: number
+}

@@ -1,0 +1,104 @@
+import type { BrokerSecurity } from '../auth/broker-security.ts'
+import { DeferredEndpointAuth } from '../auth/deferred-endpoint-auth.ts'
+import { openListenerTls } from '../auth/listener-tls.ts'
+import type { NonKafkaListener } from '../options/listeners.ts'
+import type { BoundAddress, BrokerSettings } from './broker-settings.ts'
+
+/** A handle to an open gRPC or Redis listener. */
+interface GatewayListener {
+  readonly port: number
+  close(timeoutMs: number): Promise<void>
+}
+
+/**
+ * How long shutdown waits for in-flight requests. It is short because Envoy times out after 20 ms by default,
+ * and Redis clients also expect fast responses.
+ */
+const CLOSE_TIMEOUT_MS = 1_000
+
+/**
+ * The listeners that expose built-in services over third-party protocols: Envoy's rate limit service (gRPC)
+ * and the Redis protocol (RESP).
+ */
+export class GatewayListeners {
+  readonly #listeners: GatewayListener[] = []
+  #rls: BoundAddress | null = null
+  #resp: BoundAddress | null = null
+
+  /**
+   * Opens the configured listeners, and closes them all if one fails. The code for a protocol is imported
+   * only if its listener is configured.
+   */
+  static async open(settings: BrokerSettings, security: BrokerSecurity): Promise<GatewayListeners> {
+    const listeners = new GatewayListeners()
+    try {
+      await listeners.#open(settings, security)
+    } catch (error) {
+      await listeners.close()
+      throw error
+    }
+    return listeners
+  }
+
+  async #open(settings: BrokerSettings, security: BrokerSecurity): Promise<void> {
+    const { options, services = [], environment, logger, descriptors, admission } = settings
+    const { rlsListener, respListener } = options
+    const createAuth = (listener: NonKafkaListener): DeferredEndpointAuth => {
+      const auth = new DeferredEndpointAuth(options, listener)
+      auth.attach(security)
+      return auth
+    }
+    const dependencies = { environment, logger, descriptors, admission }
+    if (rlsListener !== null) {
+      const { RlsListener } = await import('../../gateway/rls/rls-listener.ts')
+      const methods = services.flatMap((service) => service.methods)
+      this.#rls = this.#add(
+        rlsListener,
+        await RlsListener.open({
+          ...rlsListener,
+          methods,
+          connectionsMax: options.get('rls.max.connections'),
+          security: createAuth('RLS'),
+          encryption: await openListenerTls(settings, { name: 'RLS', protocol: 'h2' }),
+          ...dependencies,
+        }),
+      )
+      logger.info('serving rate limits over gRPC', { ...this.#rls })
+    }
+    if (respListener !== null) {
+      const { RespListener } = await import('../../gateway/resp/resp-listener.ts')
+      const commands = services.flatMap((service) => service.commands)
+      this.#resp = this.#add(
+        respListener,
+        await RespListener.open({
+          ...respListener,
+          commands,
+          connectionsMax: options.get('resp.max.connections'),
+          security: createAuth('RESP'),
+          encryption: await openListenerTls(settings, { name: 'RESP' }),
+          ...dependencies,
+        }),
+      )
+      logger.info('serving the Redis protocol', { ...this.#resp })
+    }
+  }
+
+  #add({ host }: { readonly host: string }, listener: GatewayListener): BoundAddress {
+    this.#listeners.push(listener)
+    return { host, port: listener.port }
+  }
+
+  /** The bound address of Envoy's rate limit service (RLS), or null if it is not configured. */
+  get rls(): BoundAddress | null {
+    return this.#rls
+  }
+
+  /** The bound address of the Redis protocol listener, or null if it is not configured. */
+  get resp(): BoundAddress | null {
+    return this.#resp
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)))
+  }
+}

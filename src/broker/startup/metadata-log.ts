@@ -1,0 +1,193 @@
+import type { Logger } from '../../base/logger.ts'
+import type { Uuid } from '../../base/uuid.ts'
+import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import type { DataDirectory } from '../../storage/directory/data-directory.ts'
+import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
+import { readUnsafeRecoveries } from '../../storage/inspection/unsafe-recovery-history.ts'
+import type { Log } from '../../storage/log/log.ts'
+import type { ClusterMember } from '../cluster/cluster-member.ts'
+import { readStoredPeerAddresses } from '../cluster/stored-peer-addresses.ts'
+import { FeatureLevelReconciler } from '../metadata/feature-level-reconciler.ts'
+import { KAFKA_METADATA_TOPIC, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
+import type { DiscoveredTopic } from '../metadata/metadata-command.ts'
+import { MetadataNode } from '../metadata/metadata-node.ts'
+import { RETAIN_ALL_POLICY, type TopicConfig } from '../options/topic-config.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { isDamagedSoleReplica } from '../partition/replica.ts'
+import { StateMachinePartition } from '../partition/state-machine-partition.ts'
+import type { BrokerSettings, SettingsWithClock } from './broker-settings.ts'
+import { dynamicOption } from './dynamic-option.ts'
+
+/**
+ * The segment size of the metadata log. It bounds how much obsolete data remains after each periodic
+ * snapshot.
+ */
+const SEGMENT_BYTES = 64 * 1024
+
+/**
+ * Opens the metadata log, an ordinary partition that is hidden from clients, and registers this broker in the
+ * cluster.
+ */
+export async function openMetadata(
+  { options, environment, logger, clock }: SettingsWithClock,
+  directory: DataDirectory,
+  registry: PartitionRegistry,
+  defaults: TopicConfig,
+  cluster: { readonly member: ClusterMember | null; readonly hasJoined: boolean },
+): Promise<MetadataNode> {
+  const { clusterId, directoryId } = directory
+  const { member, hasJoined } = cluster
+  const self = localReplicaId(directory, options.nodeId)
+  await verifyMetadataLog(directory)
+  const partition = await registry.openPrivate({
+    name: METADATA_TOPIC,
+    id: METADATA_TOPIC_ID,
+    replicas: [{ index: 0, self, voters: hasJoined ? null : [self], isPreferred: !hasJoined }],
+    internal: true,
+    config: {
+      ...defaults,
+      ...RETAIN_ALL_POLICY,
+      retentionMs: -1,
+      retentionBytes: -1,
+      segmentBytesMax: SEGMENT_BYTES,
+      durability: 'fsync',
+      minInsyncReplicas: 1,
+    },
+  })
+  const remoteMetadata = member?.createControllerClient(partition) ?? null
+  const metadata = new MetadataNode({
+    clusterId,
+    directoryId,
+    options,
+    environment,
+    logger,
+    controllerClient: remoteMetadata,
+  })
+  // If the disk fails while startup is waiting for other brokers, stop waiting and fail.
+  directory.health.onFailure(() => metadata.close())
+  // A single broker leads the log and loads the image immediately. Other brokers receive the image from the
+  // leader.
+  if (partition.replica.isActiveLeader) await metadata.becomeController(new StateMachinePartition(partition))
+  if (remoteMetadata !== null) {
+    member!.discoverPeers(await readStoredPeerAddresses(partition))
+    member!.attachMetadata(partition, metadata, remoteMetadata, registry)
+  }
+  try {
+    const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
+    await (member === null ? registered : Promise.race([registered, member.membershipEnded]))
+    const otherBrokerIds = () => [...metadata.image.brokers.keys()].filter((id) => id !== options.nodeId)
+    const isFenced = (id: number) => metadata.image.brokers.get(id)?.isFenced === true
+    await clock.trackBrokers(member === null ? () => [] : otherBrokerIds, isFenced)
+    // After a disk failure the image may be arbitrarily stale, so it must not be used to open or delete logs.
+    if (directory.health.failure !== null) throw directory.health.failure
+    member?.removeUnregisteredPeers()
+  } catch (error) {
+    metadata.close()
+    throw error
+  }
+  const reconciler = new FeatureLevelReconciler({
+    metadata,
+    environment,
+    logger,
+    isAutomatic: dynamicOption('features.auto.activation', options, metadata),
+    delayMs: dynamicOption('features.auto.activation.delay.ms', options, metadata),
+  })
+  metadata.onClose(() => reconciler.close())
+  return metadata
+}
+
+/**
+ * Reads the whole metadata log before anything is derived from it. A corrupt log that has other replicas is
+ * marked as damaged, so that it is replicated again. @throws StorageError `corrupt` if the log is damaged and
+ * has no other replica
+ */
+async function verifyMetadataLog(directory: DataDirectory): Promise<void> {
+  const log = directory.get(METADATA_TOPIC, 0)
+  if (log === undefined) return
+  try {
+    await log.forEachBatchFrom(log.startOffset, () => {})
+  } catch (error) {
+    if (!isCorruptOrUnreadable(error)) throw error
+    log.replica.markDamaged(error)
+  }
+  if (log.damage !== null && isDamagedSoleReplica(log, localReplicaId(directory, directory.nodeId)))
+    throw new StorageError(
+      'corrupt',
+      log.path,
+      `the only copy of the metadata log is damaged: ${log.damage.message}`,
+    )
+}
+
+/**
+ * Returns the replica ID of the local metadata log. The controller derives the ID of a non-voter from its
+ * directory ID, so an imported log gets that ID too. Only a log that already has a legacy ID, based on the
+ * node ID alone, keeps it.
+ */
+function localReplicaId(directory: DataDirectory, nodeId: number): ReplicaId {
+  const replica = directory.get(METADATA_TOPIC, 0)?.replica
+  const legacyId = replicaIdOf(nodeId, null, FIRST_GENERATION)
+  const isLegacy =
+    replica?.id === '' ? replica.marks.last().voters.includes(legacyId) : replica?.id === legacyId
+  return isLegacy ? legacyId : replicaIdOf(nodeId, directory.directoryId, FIRST_GENERATION)
+}
+
+/**
+ * Reconciles the data directory with the metadata at startup, and imports topics that were copied into it,
+ * for example from Kafka.
+ *
+ * Returns the IDs of the topics that the cluster has or once had. Broker registration has acted as a read
+ * barrier, so any of these topics that is missing from the metadata image was deleted.
+ */
+export async function reconcileLogs(
+  { fileSystem = nodeFileSystem, logger }: BrokerSettings,
+  directory: DataDirectory,
+  metadata: MetadataNode,
+): Promise<ReadonlySet<Uuid>> {
+  const deletions = metadata.takeDeletions()
+  const unknownLogs = [...directory.logs.values()].filter(
+    ({ topic, topicId }) =>
+      topic !== METADATA_TOPIC && topic !== KAFKA_METADATA_TOPIC && !metadata.image.topicsById.has(topicId),
+  )
+  const clusterTopicIds = new Set(metadata.image.topicsById.keys())
+  if (unknownLogs.length === 0) return clusterTopicIds
+  // After an unsafe recovery, topics that were never deleted may be missing from the metadata.
+  const recoveries = await readUnsafeRecoveries(fileSystem, directory.path)
+  const mayHaveMissedDeletions = !deletions.isComplete && recoveries.every(({ isTold }) => isTold)
+  const importedLogs = new Set<Log | undefined>()
+  for (const { topic, partition, outcome } of directory.recoveryReports)
+    if (outcome === 'adopted') importedLogs.add(directory.get(topic, partition))
+  const topicsToImport = new Map<string, DiscoveredTopic>()
+  for (const log of unknownLogs) {
+    const { topic: name, topicId: id, partition } = log
+    const wasDeleted = deletions.names.has(id) || (mayHaveMissedDeletions && wasRegistered(log))
+    const partitionCount = Math.max(topicsToImport.get(name)?.partitionCount ?? 0, partition + 1)
+    if (wasDeleted && !importedLogs.has(log)) clusterTopicIds.add(id)
+    else topicsToImport.set(name, { name, id: topicsToImport.get(name)?.id ?? id, partitionCount })
+  }
+  await importTopics([...topicsToImport.values()], metadata, logger)
+  return clusterTopicIds
+}
+
+/**
+ * Returns whether the log's topic has ever been in this cluster's metadata. A log copied from elsewhere has
+ * no replica ID or voters until it is imported.
+ */
+function wasRegistered({ replica }: Log): boolean {
+  return replica.id !== '' || replica.marks.last().voters.length > 0
+}
+
+async function importTopics(
+  topics: readonly DiscoveredTopic[],
+  metadata: MetadataNode,
+  logger: Logger,
+): Promise<void> {
+  if (topics.length === 0) return
+  const outcomes = await metadata.adoptTopics(topics)
+  for (const [index, { name, partitionCount }] of topics.entries())
+    logger.info('importing a topic found in the data directory', {
+      topic: name,
+      partitions: partitionCount,
+      outcome: 'rejected' in outcomes ? outcomes.rejected : outcomes[index],
+    })
+}

@@ -1,0 +1,232 @@
+import { existsSync } from 'node:fs'
+import type { Command } from 'commander'
+import { createBackup } from '../../backup/create-backup.ts'
+import { selectBackupsToPrune } from '../../backup/retention.ts'
+import { verifyRepository } from '../../backup/verify-repository.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { type HttpOption, withHttpOption } from '../common/http/broker-http-client.ts'
+import type { Io } from '../common/io/io.ts'
+import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
+import { renderTable } from '../common/io/table.ts'
+import { parseDurationMs } from '../common/option-parsers.ts'
+import {
+  backupToJson,
+  formatBackupSummary,
+  formatCount,
+  formatPartialWarning,
+  formatStalePartitions,
+} from './backup-format.ts'
+import {
+  createBackupSource,
+  lockStore,
+  openRepository,
+  type PartialOption,
+  parseBackupRate,
+  type RepositoryAccessOptions,
+  withPartialOption,
+  withRepository,
+  withRepositoryArgument,
+  withStore,
+} from './repository-access.ts'
+import { addBackupRestoreCommand } from './restore-command.ts'
+import {
+  type RetentionOptions,
+  retentionPolicyFromOptions,
+  withRetentionOptions,
+} from './retention-options.ts'
+import { addBackupRotateKeyCommand } from './rotate-key-command.ts'
+import { addBackupScheduleCommand } from './schedule-command.ts'
+
+interface CreateOptions extends RepositoryAccessOptions, HttpOption, PartialOption {
+  readonly rate?: number
+  readonly wait: number
+}
+
+/** Implements `backup create`: creates one incremental backup of the cluster. */
+async function backupCreate(
+  { io, json, cluster }: CliSession,
+  location: string,
+  { rate, wait, partial = false, ...options }: CreateOptions,
+): Promise<number> {
+  io.lowerPriority()
+  const backup = await withStore(io, location, options, async (store) => {
+    const lock = await lockStore(io, store, wait)
+    const progress = new ProgressBar(io, 'backup')
+    try {
+      const repository = await openRepository(io, store, options, true)
+      return await createBackup({
+        ...{ repository, lock, environment: io.environment, bytesPerSecond: rate ?? null },
+        ...{ source: createBackupSource(io, cluster, options), isPartial: partial },
+        onProgress: ({ doneOffsetCount, totalOffsetCount, newBytes }) =>
+          progress.update(doneOffsetCount, totalOffsetCount, formatBytes(newBytes)),
+      })
+    } finally {
+      progress.clear()
+      await lock.release()
+    }
+  })
+  if (json) await io.out(`${JSON.stringify(backupToJson(backup))}\n`)
+  else io.log(formatBackupSummary(backup))
+  const warning = formatPartialWarning(backup)
+  if (warning !== null) io.log(warning)
+  return EXIT_OK
+}
+
+/** Implements `backup list`: lists the backups in a repository, oldest first. */
+async function backupList(
+  io: Io,
+  json: boolean,
+  location: string,
+  options: RepositoryAccessOptions,
+): Promise<number> {
+  if (!location.startsWith('s3://') && !existsSync(location))
+    throw new CliError(`cannot list backups: directory ${location} does not exist`, EXIT_NOT_FOUND)
+  const heads = await withRepository(io, location, options, (repository) =>
+    repository.listHeaders((errorMessage) => io.log(errorMessage)),
+  )
+  if (json) for (const head of heads) await io.out(`${JSON.stringify(backupToJson(head))}\n`)
+  else if (heads.length === 0) io.log('no backups')
+  else {
+    const isPartial = heads.some(({ behindCount }) => behindCount > 0)
+    const columns = [
+      { title: 'BACKUP', numeric: true },
+      { title: 'CREATED', name: true },
+      { title: 'PARTITIONS', numeric: true },
+      { title: 'NEW', numeric: true },
+      { title: 'TOTAL', numeric: true },
+      ...(isPartial ? [{ title: 'BEHIND' }] : []),
+    ]
+    const rows = heads.map((head) => [
+      ...[head.sequence, new Date(head.takenAtMs).toISOString(), head.partitionCount],
+      ...[formatBytes(head.newBytes), formatBytes(head.byteLength)],
+      ...(isPartial ? [formatStalePartitions(head)] : []),
+    ])
+    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  }
+  return EXIT_OK
+}
+
+/**
+ * Implements `backup verify`: checks all backups in a repository, and returns exit code 1 if any is corrupt.
+ */
+async function backupVerify(
+  io: Io,
+  json: boolean,
+  location: string,
+  { quick = false, ...options }: RepositoryAccessOptions & { readonly quick?: boolean },
+): Promise<number> {
+  const progress = new ProgressBar(io, 'verify')
+  const verified = await withRepository(io, location, options, (repository) =>
+    verifyRepository(repository, quick, (doneBytes, totalBytes) =>
+      progress.update(doneBytes, totalBytes, formatBytes(doneBytes)),
+    ),
+  ).finally(() => progress.clear())
+  const { backupCount, partial, packCount, byteLength, errors } = verified
+  if (backupCount === 0) throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
+  const counts = { backups: backupCount, partial: partial.length, packs: packCount, bytes: byteLength }
+  if (json) await io.out(`${JSON.stringify({ ...counts, errors })}\n`)
+  else {
+    for (const errorMessage of errors) io.log(errorMessage)
+    const outcome = errors.length === 0 ? 'no errors' : formatCount(errors.length, 'error')
+    io.log(
+      `verified ${formatCount(backupCount, 'backup')} (${formatBytes(byteLength)} in ${formatCount(packCount, 'pack file')}): ${outcome}`,
+    )
+    const last = partial.at(-1)
+    if (last !== undefined)
+      io.log(`partial backups: ${partial.length}; most recent: ${formatPartialWarning(last)}`)
+  }
+  return errors.length === 0 ? EXIT_OK : EXIT_FAILED
+}
+
+/** Implements `backup prune`: deletes the backups that the `--keep-*` options do not retain. */
+async function backupPrune(
+  io: Io,
+  json: boolean,
+  location: string,
+  { dryRun = false, ...options }: RepositoryAccessOptions & RetentionOptions & { readonly dryRun?: boolean },
+): Promise<number> {
+  const policy = retentionPolicyFromOptions(options)
+  const { gone: expired, byteLength } = await withRepository(io, location, options, async (repository) => {
+    const lock = await lockStore(io, repository.store, 0)
+    try {
+      const heads = await repository.listHeaders()
+      const expired = selectBackupsToPrune(heads, policy, io.environment.wallMs())
+      return {
+        gone: expired,
+        byteLength: dryRun ? null : await repository.delete(expired, () => lock.isHeld),
+      }
+    } finally {
+      await lock.release()
+    }
+  })
+  if (json) for (const head of expired) await io.out(`${JSON.stringify(backupToJson(head))}\n`)
+  else if (byteLength === null) io.log(`would delete ${formatCount(expired.length, 'backup')}`)
+  else io.log(`deleted ${formatCount(expired.length, 'backup')} and freed ${formatBytes(byteLength)}`)
+  return EXIT_OK
+}
+
+/** Registers the `backup` command and its subcommands. */
+export function addBackupCommands(program: Command, runner: CommandRunner): void {
+  const backup = program.command('backup').description('back up and restore a cluster')
+  const create = withPartialOption(withHttpOption(withRepositoryArgument(backup.command('create'))))
+    .description('create an incremental backup of the whole cluster in a directory or in S3')
+    .option(
+      '--rate <bytes>',
+      'maximum bytes per second to read from the brokers, such as 50M',
+      parseBackupRate,
+    )
+    .option(
+      '--wait <duration>',
+      'how long to wait if another process has locked the backup repository',
+      parseDurationMs,
+      60_000,
+    )
+    .action((location: string, options: CreateOptions) =>
+      runner.runClient(create, (session) => backupCreate(session, location, options)),
+    )
+  runner.addDetails(
+    create,
+    'If you pass a key for the first backup, the repository is encrypted with AES-256-GCM, and every later command needs the key. A key is 32 random bytes in base64 or hex.',
+  )
+  runner.addExamples(
+    create,
+    'millrace backup create /mnt/backups/orders',
+    'millrace backup create s3://backups/orders --rate 50M --key-file backup.key',
+  )
+  addBackupScheduleCommand(backup, runner)
+  const list = withRepositoryArgument(backup.command('list'))
+    .description('list the backups in a repository')
+    .action((location: string, options: RepositoryAccessOptions) =>
+      runner.runLocal(list, (io, json) => backupList(io, json, location, options)),
+    )
+  runner.addDetails(
+    list,
+    'NEW is the amount of data that the backup added. TOTAL is the amount that a restore writes. For a partial backup, BEHIND names the partitions that are out of date.',
+  )
+  runner.addExamples(list, 'millrace backup list /mnt/backups/orders')
+  const check = withRepositoryArgument(backup.command('verify'))
+    .description('verify the checksums of all backups in a repository')
+    .option('--quick', 'only check that all backup files exist and have the expected size')
+    .action((location: string, options: RepositoryAccessOptions & { readonly quick?: boolean }) =>
+      runner.runLocal(check, (io, json) => backupVerify(io, json, location, options)),
+    )
+  runner.addDetails(
+    check,
+    'Exits with code 1 if a backup is corrupt, and with code 3 if the repository has no backups.',
+  )
+  runner.addExamples(check, 'millrace backup verify /mnt/backups/orders')
+  addBackupRestoreCommand(backup, runner)
+  const prune = withRetentionOptions(withRepositoryArgument(backup.command('prune')))
+    .description('delete the backups that no --keep option selects; the newest is always kept')
+    .option('--dry-run', 'report which backups would be deleted without deleting them')
+    .action(
+      (
+        location: string,
+        options: RepositoryAccessOptions & RetentionOptions & { readonly dryRun?: boolean },
+      ) => runner.runLocal(prune, (io, json) => backupPrune(io, json, location, options)),
+    )
+  runner.addExamples(prune, 'millrace backup prune /mnt/backups/orders --keep-within 2d --keep-daily 30')
+  addBackupRotateKeyCommand(backup, runner)
+}

@@ -1,0 +1,64 @@
+import type { ManifestHeader } from '../../backup/repository/manifest.ts'
+import { formatBytes } from '../common/io/progress-bar.ts'
+import { formatDuration } from '../common/time-arguments.ts'
+
+const LISTED_NAMES_MAX = 10
+
+/** Formats a count with a regular noun: "1 backup", "2 backups". */
+export function formatCount(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
+/** Converts a backup's metadata to its `--json` output. */
+export function backupToJson({ sequence, takenAtMs, clusterId, ...rest }: ManifestHeader): object {
+  return {
+    backup: sequence,
+    createdAt: new Date(takenAtMs).toISOString(),
+    clusterId,
+    partitions: rest.partitionCount,
+    bytes: rest.byteLength,
+    newBytes: rest.newBytes,
+    behindPartitions: rest.behindCount,
+    behind: rest.behind,
+  }
+}
+
+/** Formats the one-line message that reports a newly created backup. */
+export function formatBackupSummary({
+  sequence,
+  takenAtMs,
+  newBytes,
+  byteLength,
+  partitionCount,
+}: ManifestHeader): string {
+  const createdAt = new Date(takenAtMs).toISOString()
+  return `created backup ${sequence} at ${createdAt}: ${formatBytes(newBytes)} new, ${formatBytes(byteLength)} total, ${formatCount(partitionCount, 'partition')}`
+}
+
+/**
+ * Lists the partitions that are out of date in a partial backup. Returns an empty string for a complete
+ * backup.
+ */
+export function formatStalePartitions({ behindCount, behind }: ManifestHeader): string {
+  const names = behind.slice(0, LISTED_NAMES_MAX)
+  return names.join(', ') + (behindCount > names.length ? ` and ${behindCount - names.length} more` : '')
+}
+
+/**
+ * Returns a warning that names the out-of-date partitions of a partial backup, or null if the backup is
+ * complete.
+ */
+export function formatPartialWarning(head: ManifestHeader): string | null {
+  if (head.behindCount === 0) return null
+  return `backup ${head.sequence} IS PARTIAL. These partitions were offline or unreadable, so it has only their previously copied records: ${formatStalePartitions(head)}`
+}
+
+/**
+ * Describes the age of the last successful backup. `lastMs` is its Unix time, or null if no backup has
+ * succeeded.
+ */
+export function formatBackupAge(lastMs: number | null, nowMs: number): string {
+  return lastMs === null
+    ? 'there is no successful backup yet'
+    : `the last successful backup is ${formatDuration(Math.max(0, nowMs - lastMs))} old`
+}

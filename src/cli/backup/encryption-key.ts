@@ -1,0 +1,110 @@
+import { exec } from 'node:child_process'
+import { createReadStream } from 'node:fs'
+import type { Command } from 'commander'
+import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import type { Io } from '../common/io/io.ts'
+
+/**
+ * The source of a backup encryption key. The key itself is never an argument, which other users could see.
+ */
+export interface EncryptionKeyOptions {
+  readonly keyFile?: string | undefined
+  readonly keyCommand?: string | undefined
+}
+
+/** Maximum number of bytes to read from a key file or key command. */
+const TEXT_BYTES_MAX = 4096
+const COMMAND_MS_MAX = 60_000
+
+/** Adds `--key-file` and `--key-command` to a command. */
+export function withKeyOptions(command: Command): Command {
+  return command
+    .option(
+      '--key-file <file>',
+      "file with the repository's encryption key (default: $MILLRACE_BACKUP_KEY_FILE)",
+    )
+    .option(
+      '--key-command <command>',
+      'shell command that prints the encryption key (default: $MILLRACE_BACKUP_KEY_COMMAND)',
+    )
+}
+
+/**
+ * Returns the backup encryption key that the options or environment variables specify, or null if none is
+ * set.
+ * @throws CliError if the key is unreadable or invalid
+ */
+export function resolveRepositoryKey(
+  { variables }: Io,
+  options: EncryptionKeyOptions,
+): Promise<Buffer | null> {
+  if (options.keyFile !== undefined || options.keyCommand !== undefined) return readEncryptionKey(options)
+  return readEncryptionKey({
+    keyFile: variables['MILLRACE_BACKUP_KEY_FILE'],
+    keyCommand: variables['MILLRACE_BACKUP_KEY_COMMAND'],
+  })
+}
+
+/**
+ * Reads a key, or returns null if no source is given. An empty source is an error, not "no encryption".
+ * @throws CliError
+ */
+export async function readEncryptionKey({
+  keyFile,
+  keyCommand,
+}: EncryptionKeyOptions): Promise<Buffer | null> {
+  if (keyFile === '' || keyCommand === '')
+    throw new CliError('the encryption key file or command must not be empty', EXIT_USAGE)
+  if (keyFile !== undefined && keyCommand !== undefined)
+    throw new CliError('specify either a key file or a key command, not both', EXIT_USAGE)
+  if (keyFile !== undefined) return parseKey(await readKeyFile(keyFile), `key file ${keyFile}`)
+  return keyCommand === undefined
+    ? null
+    : parseKey(await runKeyCommand(keyCommand), 'output of the key command')
+}
+
+/**
+ * Parses a 32-byte key in hex or base64. Passphrases are rejected, because no slow hash protects the key
+ * against guessing.
+ */
+function parseKey(text: string, source: string): Buffer {
+  const key = text.trim()
+  if (/^[0-9a-f]{64}$/i.test(key)) return Buffer.from(key, 'hex')
+  if (/^[\w+/-]{43}=?$/.test(key)) return Buffer.from(key, 'base64')
+  throw new CliError(
+    `the ${source} is not an encryption key: expected 32 random bytes in base64 or hex, such as the output of 'openssl rand -base64 32'`,
+    EXIT_USAGE,
+  )
+}
+
+async function readKeyFile(path: string): Promise<string> {
+  let text = ''
+  try {
+    for await (const chunk of createReadStream(path, { encoding: 'utf8', end: TEXT_BYTES_MAX })) text += chunk
+  } catch (error) {
+    throw new CliError(`cannot read the key file: ${(error as Error).message}`, EXIT_USAGE)
+  }
+  return text
+}
+
+/**
+ * Runs the `--key-command` and returns its stdout. Errors omit the command line and stdout, because either
+ * can contain a secret.
+ */
+function runKeyCommand(command: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const child = exec(
+      command,
+      { timeout: COMMAND_MS_MAX, maxBuffer: TEXT_BYTES_MAX },
+      (error, stdout, stderr) => {
+        if (error === null) return resolve(stdout)
+        const reason =
+          typeof error.code === 'number'
+            ? `exited with code ${error.code}`
+            : `did not print at most ${TEXT_BYTES_MAX} bytes and exit within ${COMMAND_MS_MAX / 1_000} s`
+        reject(new CliError(`the key command ${reason}${stderr.trim() === '' ? '' : `: ${stderr.trim()}`}`))
+      },
+    )
+    child.stdin?.end()
+  })
+}

@@ -1,0 +1,216 @@
+import { hostname } from 'node:os'
+import { resolve } from 'node:path'
+import { type Command, InvalidArgumentError } from 'commander'
+import {
+  type ClusterSnapshot,
+  type CompactionProgress,
+  PartitionReadError,
+} from '../../backup/cluster-source.ts'
+import { KafkaClusterSource } from '../../backup/kafka-cluster-source.ts'
+import { Repository } from '../../backup/repository/repository.ts'
+import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
+import { openObjectStore } from '../../backup/store/open-store.ts'
+import type { Compactions, Snapshot } from '../../sdk/http/generated/paths.ts'
+import type { Cluster } from '../../sdk/kafka/cluster.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE } from '../common/cli-error.ts'
+import { BrokerHttpClient, type HttpOption, problemError } from '../common/http/broker-http-client.ts'
+import type { Io } from '../common/io/io.ts'
+import { parseDirectory } from '../common/option-parsers.ts'
+import { type EncryptionKeyOptions, resolveRepositoryKey, withKeyOptions } from './encryption-key.ts'
+
+/** Options of every `backup` command that specify how to access the backup repository. */
+export interface RepositoryAccessOptions extends EncryptionKeyOptions {
+  readonly endpoint?: string
+  readonly region?: string
+}
+
+const AUTH_ERROR_STATUSES: ReadonlySet<number> = new Set([401, 403])
+/** How long a command waits for the repository lock before it logs that it is waiting. */
+const LOCK_WAIT_NOTICE_MS = 1_000
+const NO_NODE_WARNING = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'
+const UNITS: Readonly<Record<string, number>> = { '': 1, k: 1e3, M: 1e6, G: 1e9 }
+
+/** The `--partial` option of the commands that create backups. */
+export interface PartialOption {
+  readonly partial?: boolean
+}
+
+/** Adds `--partial`, which lets a backup succeed despite offline or unreadable partitions. */
+export function withPartialOption(command: Command): Command {
+  return command.option(
+    '--partial',
+    'do not fail the backup on offline or unreadable partitions; keep their records from earlier backups',
+  )
+}
+
+/** Adds the `<repository>` argument, the S3 options and the encryption key options to a backup command. */
+export function withRepositoryArgument(command: Command): Command {
+  return withKeyOptions(command)
+    .argument('<repository>', 'backup repository: a directory or s3://BUCKET/PREFIX', parseRepositoryLocation)
+    .option('--endpoint <url>', 'URL of an S3-compatible store, such as MinIO (default: $AWS_ENDPOINT_URL)')
+    .option('--region <name>', 'S3 region (default: from the AWS environment variables or config files)')
+}
+
+/**
+ * Parses a backup repository location. URLs other than `s3://` are rejected, because they would be mistaken
+ * for local directory names.
+ */
+function parseRepositoryLocation(text: string): string {
+  if (/^\w[\w+.-]+:\//.test(text) && !/^s3:\/\/[^/]/.test(text))
+    throw new InvalidArgumentError('expected a directory or s3://BUCKET/PREFIX.')
+  return parseDirectory(text)
+}
+
+/** Parses a rate such as `500k` or `50M` into bytes per second. */
+export function parseBackupRate(text: string): number {
+  const [, count, unit] = /^(\d{1,12})([kMG]?)B?$/.exec(text) ?? []
+  const rate = Number(count) * (UNITS[unit ?? ''] ?? 0)
+  if (!(rate > 0)) throw new InvalidArgumentError('expected bytes per second, such as 500k or 50M.')
+  return rate
+}
+
+/**
+ * Runs `work` on an existing repository, which is decrypted with the key from the options. Throws CliError.
+ */
+export function withRepository<Result>(
+  io: Io,
+  location: string,
+  options: RepositoryAccessOptions,
+  work: (repository: Repository) => Promise<Result>,
+): Promise<Result> {
+  return withStore(io, location, options, async (store) =>
+    work(await openRepository(io, store, options, false)),
+  )
+}
+
+/** Reads the key and opens the repository. With `isForBackup`, the caller must hold the store's lock. */
+export async function openRepository(
+  io: Io,
+  store: ObjectStore,
+  options: EncryptionKeyOptions,
+  isForBackup: boolean,
+): Promise<Repository> {
+  const key = await resolveRepositoryKey(io, options)
+  return Repository.open(store, {
+    key,
+    isForBackup,
+    randomBytes: (count) => io.environment.randomBytes(count),
+  })
+}
+
+/** Runs `work` on the raw objects of a repository. Store errors become a CliError. */
+export async function withStore<Result>(
+  io: Io,
+  location: string,
+  { endpoint, region }: RepositoryAccessOptions,
+  work: (store: ObjectStore) => Promise<Result>,
+): Promise<Result> {
+  const resolvedLocation = location.startsWith('s3://') ? location : resolve(location)
+  const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL } = io.variables
+  // Suppress the AWS SDK's warning that its next release needs a newer Node.js. It is irrelevant to users.
+  if (location.startsWith('s3://')) io.variables[NO_NODE_WARNING] ??= 'true'
+  const options = { endpoint: endpoint ?? AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL, region }
+  try {
+    return await work(await openObjectStore(resolvedLocation, options, io.environment))
+  } catch (error) {
+    throw translateBackupError(error)
+  }
+}
+
+/**
+ * Converts object store errors, disk errors and errors from moved partitions to a CliError. Returns other
+ * errors unchanged.
+ */
+export function translateBackupError(error: unknown): unknown {
+  if (error instanceof StoreError) {
+    const code =
+      error.kind === 'missing' ? EXIT_NOT_FOUND : error.kind === 'rejected' ? EXIT_USAGE : EXIT_FAILED
+    return new CliError(error.message, code)
+  }
+  if (error instanceof StorageError) return new CliError(error.message)
+  if (error instanceof PartitionReadError)
+    return new CliError(
+      `could not read a consistent backup: ${error.message} (retry, or use --partial to back up all other partitions)`,
+    )
+  return error
+}
+
+/** Acquires the backup repository lock. Logs the current holder if the wait exceeds one second. */
+export function lockStore(
+  io: Io,
+  store: ObjectStore,
+  timeoutMs: number,
+  isStopped: () => boolean = () => false,
+): Promise<StoreLock> {
+  const holder = `${hostname()}, process ${process.pid}`
+  const startMs = io.environment.monotonicMs()
+  let hasLoggedWait = false
+  return store.lock(holder, timeoutMs, (message) => {
+    if (isStopped())
+      throw new CliError(
+        'interrupted while waiting for the backup repository lock, which another process holds',
+      )
+    if (hasLoggedWait || io.environment.monotonicMs() - startMs < LOCK_WAIT_NOTICE_MS) return
+    hasLoggedWait = true
+    io.log(`waiting for the backup repository lock: ${message}`)
+  })
+}
+
+/**
+ * Creates a backup source that reads records over the Kafka protocol and requests cluster snapshots over
+ * HTTP.
+ */
+export function createBackupSource(io: Io, cluster: Cluster, options: HttpOption): KafkaClusterSource {
+  const http = new BrokerHttpClient(io, options)
+  return new KafkaClusterSource(cluster, {
+    async takeSnapshot(isPartial) {
+      const response = await http.requestJson('POST', '/v1/backups/snapshots', { partial: isPartial })
+      // A retry cannot fix missing permissions, so report a usage error.
+      if (AUTH_ERROR_STATUSES.has(response.status))
+        throw new CliError(problemError(response).message, EXIT_USAGE)
+      const { partial_possible: isPartialPossible } = response.body as { readonly partial_possible?: unknown }
+      const hint =
+        !isPartial && isPartialPossible === true ? ' (use --partial to back up all other partitions)' : ''
+      if (!response.isOk) throw problemError(response, hint)
+      return snapshotFromResponse(response.body as Snapshot)
+    },
+    async compactions() {
+      const response = await http.requestJson('GET', '/v1/backups/compactions')
+      if (!response.isOk) throw problemError(response)
+      return compactionsFromResponse(response.body as Compactions)
+    },
+  })
+}
+
+/** Converts the HTTP response to the form that the backup code uses. */
+function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
+  return {
+    clusterId: snapshot.cluster_id,
+    takenAtMs: snapshot.created_at_ms,
+    pauseMs: snapshot.pause_ms,
+    partitions: snapshot.partitions.map((entry) => ({
+      topic: entry.topic,
+      topicId: entry.topic_id,
+      partition: entry.partition,
+      leader: entry.leader,
+      leaderEpoch: entry.leader_epoch,
+      startOffset: entry.start_offset,
+      endOffset: entry.end_offset,
+    })),
+    skippedPartitions: snapshot.skipped_partitions.map(({ topic, topic_id: topicId, partition }) => ({
+      topic,
+      topicId,
+      partition,
+    })),
+  }
+}
+
+function compactionsFromResponse({ partitions }: Compactions): readonly CompactionProgress[] {
+  return partitions.map((entry) => ({
+    topicId: entry.topic_id,
+    partition: entry.partition,
+    leaderEpoch: entry.leader_epoch,
+    compactedTo: entry.compacted_to,
+  }))
+}

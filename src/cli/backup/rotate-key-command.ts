@@ -1,0 +1,51 @@
+import type { Command } from 'commander'
+import { keyIdOf, rotateKey } from '../../backup/repository/data-key.ts'
+import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { Io } from '../common/io/io.ts'
+import { readEncryptionKey, resolveRepositoryKey } from './encryption-key.ts'
+import { type RepositoryAccessOptions, withRepositoryArgument, withStore } from './repository-access.ts'
+
+interface RotateOptions extends RepositoryAccessOptions {
+  readonly newKeyFile?: string
+  readonly newKeyCommand?: string
+}
+
+async function backupRotateKey(
+  io: Io,
+  json: boolean,
+  location: string,
+  options: RotateOptions,
+): Promise<number> {
+  const oldKey = await resolveRepositoryKey(io, options)
+  if (oldKey === null) throw new CliError('pass the current key with --key-file or --key-command', EXIT_USAGE)
+  const newKey = await readEncryptionKey({ keyFile: options.newKeyFile, keyCommand: options.newKeyCommand })
+  if (newKey === null)
+    throw new CliError('pass the new key with --new-key-file or --new-key-command', EXIT_USAGE)
+  await withStore(io, location, options, (store) =>
+    rotateKey(store, oldKey, newKey, (count) => io.environment.randomBytes(count)),
+  )
+  const keyId = keyIdOf(newKey)
+  if (json) await io.out(`${JSON.stringify({ keyId })}\n`)
+  else io.log(`rotated the encryption key; the repository now requires the key with ID ${keyId}`)
+  return EXIT_OK
+}
+
+/** Registers the `backup rotate-key` command. */
+export function addBackupRotateKeyCommand(backup: Command, runner: CommandRunner): void {
+  const command = withRepositoryArgument(backup.command('rotate-key'))
+    .description('replace the encryption key of a repository without rewriting its backups')
+    .option('--new-key-file <file>', 'file with the new encryption key')
+    .option('--new-key-command <command>', 'shell command that prints the new encryption key')
+    .action((location: string, options: RotateOptions) =>
+      runner.runLocal(command, (io, json) => backupRotateKey(io, json, location, options)),
+    )
+  runner.addDetails(
+    command,
+    'Backups can continue during the rotation. If the command is interrupted, keep both keys and run it again.',
+  )
+  runner.addExamples(
+    command,
+    'millrace backup rotate-key /mnt/backups/orders --key-file backup.key --new-key-file new-backup.key',
+  )
+}

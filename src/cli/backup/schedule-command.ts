@@ -1,0 +1,289 @@
+import { rename, writeFile } from 'node:fs/promises'
+import type { Command } from 'commander'
+import { createBackup } from '../../backup/create-backup.ts'
+import type { BackupManifest } from '../../backup/repository/manifest.ts'
+import type { Repository } from '../../backup/repository/repository.ts'
+import { type BackupRetentionPolicy, selectBackupsToPrune } from '../../backup/retention.ts'
+import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
+import { ClientError } from '../../sdk/kafka/client-error.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import { type GlobalOptions, openCluster } from '../common/connection/cli-session.ts'
+import { type HttpOption, withHttpOption } from '../common/http/broker-http-client.ts'
+import type { Io } from '../common/io/io.ts'
+import { parseDurationMs } from '../common/option-parsers.ts'
+import { backupToJson, formatBackupAge, formatBackupSummary, formatPartialWarning } from './backup-format.ts'
+import {
+  createBackupSource,
+  lockStore,
+  openRepository,
+  type PartialOption,
+  parseBackupRate,
+  type RepositoryAccessOptions,
+  translateBackupError,
+  withPartialOption,
+  withRepositoryArgument,
+  withStore,
+} from './repository-access.ts'
+import {
+  hasRetentionOptions,
+  type RetentionOptions,
+  retentionPolicyFromOptions,
+  withRetentionOptions,
+} from './retention-options.ts'
+
+interface BackupScheduleOptions
+  extends RepositoryAccessOptions,
+    HttpOption,
+    RetentionOptions,
+    PartialOption,
+    GlobalOptions {
+  readonly every: number
+  readonly rate?: number
+  readonly metrics?: string
+}
+
+/**
+ * The retention policy without `--keep-*` options: every backup of the last hour, then hourly, daily and
+ * monthly backups.
+ */
+const DEFAULT_RETENTION: BackupRetentionPolicy = {
+  last: 1,
+  withinMs: 3_600_000,
+  hourly: 48,
+  daily: 30,
+  weekly: 0,
+  monthly: 12,
+}
+const PRUNE_INTERVAL_MS = 600_000
+const RETRY_DELAY_MS = 1_000
+const RETRY_DELAY_MS_MAX = 10_000
+
+/** Creates backups at an interval until stopped, and retries through broker and repository outages. */
+class BackupScheduler {
+  readonly #io: Io
+  readonly #json: boolean
+  readonly #store: ObjectStore
+  readonly #options: BackupScheduleOptions
+  readonly #policy: BackupRetentionPolicy
+  #lock: StoreLock | null = null
+  /**
+   * The open repository, valid while the lock is held. It caches the data key, so a key rotation does not
+   * interrupt the schedule.
+   */
+  #repository: Repository | null = null
+  #lastBackupMs: number | null = null
+  #behindCount = 0
+  #failureCount = 0
+  #hasSucceeded = false
+  #lastPruneMs = Number.NEGATIVE_INFINITY
+  #isStopped = false
+  #wake: () => void = () => {}
+
+  constructor(io: Io, json: boolean, store: ObjectStore, options: BackupScheduleOptions) {
+    this.#io = io
+    this.#json = json
+    this.#store = store
+    this.#options = options
+    this.#policy = hasRetentionOptions(options) ? retentionPolicyFromOptions(options) : DEFAULT_RETENTION
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#wake()
+  }
+
+  async run(): Promise<void> {
+    const { environment } = this.#io
+    try {
+      while (!this.#isStopped) {
+        const startMs = environment.monotonicMs()
+        const pauseMs = await this.#attemptBackup()
+        await this.#writeMetrics()
+        await this.#sleep(startMs + pauseMs - environment.monotonicMs())
+      }
+    } finally {
+      await this.#lock?.release()
+    }
+  }
+
+  /**
+   * Attempts one backup. Returns the time in ms from the start of this attempt to the next.
+   * @throws CliError or ClientError on a permanent error before the first successful backup
+   */
+  async #attemptBackup(): Promise<number> {
+    const { environment } = this.#io
+    try {
+      const repository = await this.#lockedRepository()
+      const backup = await this.#backup(repository)
+      this.#lastBackupMs = backup.takenAtMs
+      this.#behindCount = backup.behindCount
+      this.#hasSucceeded = true
+      this.#failureCount = 0
+      if (this.#json) await this.#io.out(`${JSON.stringify(backupToJson(backup))}\n`)
+      else this.#io.log(formatBackupSummary(backup))
+      const warning = formatPartialWarning(backup)
+      if (warning !== null) this.#io.log(warning)
+      if (environment.monotonicMs() - this.#lastPruneMs >= PRUNE_INTERVAL_MS) await this.#prune(repository)
+      return this.#options.every
+    } catch (caught) {
+      // The repository may have been emptied or replaced.
+      if (caught instanceof StoreError && caught.kind !== 'unavailable') this.#repository = null
+      const error = translateBackupError(caught)
+      if (!(error instanceof CliError || error instanceof ClientError)) throw error
+      if (!this.#hasSucceeded && isPermanentError(error)) throw error
+      const pauseMs = Math.min(RETRY_DELAY_MS_MAX, RETRY_DELAY_MS * 2 ** this.#failureCount)
+      this.#failureCount++
+      this.#io.log(
+        `backup failed and will be retried: ${error.message}; ${formatBackupAge(this.#lastBackupMs, environment.wallMs())}`,
+      )
+      return pauseMs
+    }
+  }
+
+  async #lockedRepository(): Promise<Repository> {
+    if (this.#lock?.isHeld !== true) {
+      await this.#lock?.release()
+      this.#lock = null
+      this.#repository = null
+      // Wait indefinitely: this process may be a standby that takes over when another scheduler stops.
+      this.#lock = await lockStore(this.#io, this.#store, Number.POSITIVE_INFINITY, () => this.#isStopped)
+    }
+    if (this.#repository !== null) return this.#repository
+    const repository = await openRepository(this.#io, this.#store, this.#options, true)
+    const last = (await repository.listHeaders((errorMessage) => this.#io.log(errorMessage))).at(-1)
+    this.#lastBackupMs = last?.takenAtMs ?? null
+    this.#behindCount = last?.behindCount ?? 0
+    this.#repository = repository
+    return repository
+  }
+
+  async #backup(repository: Repository): Promise<BackupManifest> {
+    const { rate, bootstrap, partial = false } = this.#options
+    const cluster = await openCluster(this.#io, bootstrap)
+    try {
+      return await createBackup({
+        ...{ repository, lock: this.#lock!, environment: this.#io.environment },
+        source: createBackupSource(this.#io, cluster, this.#options),
+        ...{ bytesPerSecond: rate ?? null, isPartial: partial },
+      })
+    } finally {
+      cluster.close()
+    }
+  }
+
+  async #prune(repository: Repository): Promise<void> {
+    try {
+      const expired = selectBackupsToPrune(
+        await repository.listHeaders(),
+        this.#policy,
+        this.#io.environment.wallMs(),
+      )
+      await repository.delete(expired, () => this.#lock!.isHeld)
+    } catch (error) {
+      // The new backup is valid even if pruning finds corruption, so the schedule continues as usual.
+      if (!(error instanceof StoreError) || error.kind !== 'corrupt') throw error
+      this.#io.log(`old backups were not pruned: ${error.message}`)
+    }
+    this.#lastPruneMs = this.#io.environment.monotonicMs()
+  }
+
+  /** Writes the `--metrics` file for the textfile collector of the Prometheus node exporter. */
+  async #writeMetrics(): Promise<void> {
+    const { metrics } = this.#options
+    if (metrics === undefined) return
+    const lines = [
+      '# HELP millrace_backup_last_timestamp_seconds Unix time of the last successful backup.',
+      '# TYPE millrace_backup_last_timestamp_seconds gauge',
+      `millrace_backup_last_timestamp_seconds ${(this.#lastBackupMs ?? 0) / 1_000}`,
+      '# HELP millrace_backup_failures Failed backup attempts since the last successful backup.',
+      '# TYPE millrace_backup_failures gauge',
+      `millrace_backup_failures ${this.#failureCount}`,
+      '# HELP millrace_backup_partitions_behind Partitions that are out of date in the last backup because they were offline or unreadable.',
+      '# TYPE millrace_backup_partitions_behind gauge',
+      `millrace_backup_partitions_behind ${this.#behindCount}`,
+    ]
+    try {
+      await writeFile(`${metrics}.tmp`, `${lines.join('\n')}\n`)
+      await rename(`${metrics}.tmp`, metrics)
+    } catch (error) {
+      this.#io.log(
+        `cannot write the metrics file ${metrics}: ${error instanceof Error ? error.message : String(error)}`,
+      )
+    }
+  }
+
+  async #sleep(delayMs: number): Promise<void> {
+    if (this.#isStopped || delayMs <= 0) return
+    await new Promise<void>((resolve) => {
+      const timer = this.#io.environment.setTimer(delayMs, resolve)
+      this.#wake = () => {
+        timer.cancel()
+        resolve()
+      }
+    })
+  }
+}
+
+/**
+ * Returns whether retrying cannot fix an error, as with a wrong repository, missing permissions or a
+ * different cluster ID.
+ */
+function isPermanentError(error: CliError | ClientError): boolean {
+  if (error instanceof CliError) return error.exitCode === EXIT_USAGE || error.exitCode === EXIT_NOT_FOUND
+  return !error.retriable
+}
+
+/** Implements `backup schedule`: creates and prunes backups periodically until interrupted. */
+async function backupSchedule(
+  io: Io,
+  json: boolean,
+  location: string,
+  options: BackupScheduleOptions,
+): Promise<number> {
+  io.lowerPriority()
+  return withStore(io, location, options, async (store) => {
+    // A standby must report a wrong key now, not when it takes over.
+    await openRepository(io, store, options, false).catch((error: unknown) => {
+      const translated = translateBackupError(error)
+      if (!(translated instanceof CliError) || isPermanentError(translated)) throw translated
+    })
+    const scheduler = new BackupScheduler(io, json, store, options)
+    const unsubscribe = io.onInterrupt(() => scheduler.stop())
+    try {
+      await scheduler.run()
+      return EXIT_OK
+    } finally {
+      unsubscribe()
+    }
+  })
+}
+
+/** Registers the `backup schedule` command. */
+export function addBackupScheduleCommand(backup: Command, runner: CommandRunner): void {
+  const command = withRetentionOptions(
+    withPartialOption(withHttpOption(withRepositoryArgument(backup.command('schedule')))),
+  )
+    .description('create backups at an interval and prune old ones, until stopped')
+    .option('--every <duration>', 'interval between the starts of two backups', parseDurationMs, 10_000)
+    .option(
+      '--rate <bytes>',
+      'maximum bytes per second to read from the brokers, such as 50M',
+      parseBackupRate,
+    )
+    .option('--metrics <file>', 'write backup metrics to this file for the Prometheus textfile collector')
+    .action((location: string) =>
+      runner.runLocal(command, (io, json) =>
+        backupSchedule(io, json, location, command.optsWithGlobals<BackupScheduleOptions>()),
+      ),
+    )
+  runner.addDetails(
+    command,
+    'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. It retries while brokers or the repository are unavailable.',
+  )
+  runner.addExamples(
+    command,
+    'millrace backup schedule /mnt/backups/orders',
+    'millrace backup schedule s3://backups/orders --every 1m --keep-within 2d --keep-daily 30',
+  )
+}

@@ -1,0 +1,479 @@
+import type { Command } from 'commander'
+import { planRebalance } from '../../broker/metadata/rebalance-plan.ts'
+import type { BrokerState } from '../../broker/model/broker-state.ts'
+import { alterBrokerState, describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
+import { ClientError } from '../../sdk/kafka/client-error.ts'
+import {
+  type BrokerDescription,
+  describeBrokers,
+  describeLogDirectories,
+  describeMetadataVoters,
+} from '../../sdk/kafka/cluster-admin.ts'
+import { electLeaders } from '../../sdk/kafka/election-admin.ts'
+import {
+  fetchReassignmentProgress,
+  listOngoingReassignments,
+  reassign,
+} from '../../sdk/kafka/reassignments.ts'
+import { delay } from '../../sdk/kafka/retry.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
+import {
+  formatPartitions,
+  listAllPartitions,
+  type ResolvedPartition,
+  targetReplicas,
+} from '../common/names/resolve-partitions.ts'
+import { parseByteRate, parseNonNegative } from '../common/option-parsers.ts'
+import { parseWaitMs } from '../common/reassignments.ts'
+import { fetchBalanceInput } from './balance-input.ts'
+import { applyBalancePlan, waitForRebalance } from './rebalance-command.ts'
+
+const POLL_INTERVAL_MS = 500
+/**
+ * If no reassignment runs for this long during a drain, the CLI concludes that no broker can take the
+ * remaining replicas.
+ */
+const DRAIN_STALL_MS = 5000
+/** A generous timeout for another broker to replace a leaving voter in the metadata quorum. */
+const VOTER_REPLACEMENT_MS_MAX = 30_000
+/** Racks needed to survive the loss of one rack. With fewer, one rack holds a majority of the replicas. */
+const RACKS_MIN = 3
+
+/** The options of `broker maintenance`, `broker drain` and `broker decommission`. */
+interface StateChangeOptions {
+  readonly disable?: boolean
+  readonly cancel?: boolean
+  readonly dryRun?: boolean
+  readonly wait?: string
+}
+
+/** The options of `broker add`. */
+interface AddOptions {
+  readonly dryRun?: boolean
+  readonly throttle?: number
+  readonly wait?: string
+}
+
+/**
+ * Returns the broker with this ID, and the list of all brokers.
+ * @throws CliError if the broker does not exist
+ */
+async function findBroker(
+  { cluster }: CliSession,
+  id: number,
+): Promise<{ readonly broker: BrokerDescription; readonly brokers: readonly BrokerDescription[] }> {
+  const { brokers } = await cluster.withRetries({}, () => describeBrokers(cluster))
+  const broker = brokers.find(({ brokerId }) => brokerId === id)
+  if (broker !== undefined) return { broker, brokers }
+  const ids = brokers.map(({ brokerId }) => brokerId).join(', ')
+  throw new CliError(`broker ${id} does not exist (broker IDs in this cluster: ${ids})`, EXIT_NOT_FOUND)
+}
+
+/** Returns a broker and the active brokers that can take over from it. Throws CliError if there are none. */
+async function findSuccessors(
+  session: CliSession,
+  id: number,
+): Promise<{ readonly broker: BrokerDescription; readonly successors: readonly number[] }> {
+  const [{ broker, brokers }, states] = await Promise.all([
+    findBroker(session, id),
+    describeBrokerStates(session.cluster),
+  ])
+  const successors = brokers
+    .filter(({ brokerId, fenced }) => brokerId !== id && !fenced && !states.has(brokerId))
+    .map(({ brokerId }) => brokerId)
+  if (successors.length === 0)
+    throw new CliError(
+      `no other active broker can take over from broker ${id}: start another broker first`,
+      EXIT_FAILED,
+    )
+  return { broker, successors }
+}
+
+/** Throws CliError if a replica on the broker cannot move, so that an impossible drain changes nothing. */
+async function checkDrainable(
+  session: CliSession,
+  { brokerId: id, fenced }: BrokerDescription,
+  successors: readonly number[],
+): Promise<void> {
+  const partitions = await replicasOn(session, id)
+  const leaderless = partitions.filter(({ leaderId }) => leaderId < 0)
+  if (fenced && leaderless.length > 0)
+    throw new CliError(
+      `${partitionNames(leaderless)} cannot move without a leader, so nothing was changed: start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'`,
+      EXIT_FAILED,
+    )
+  const moves = await listOngoingReassignments(session.cluster)
+  const stuck = partitions.filter((partition) => {
+    const targets = targetReplicas(partition, moves)
+    return targets.includes(id) && successors.every((successor) => targets.includes(successor))
+  })
+  if (stuck.length > 0)
+    throw new CliError(
+      `no other broker can take the replicas of ${partitionNames(stuck)}, so nothing was changed: add a broker first, or lower the replication factor with 'millrace partition move'`,
+      EXIT_FAILED,
+    )
+}
+
+/** Warns if removing a broker leaves too few racks to survive a rack failure. */
+async function warnAboutRacks(session: CliSession, id: number): Promise<void> {
+  const { brokers } = await findBroker(session, id)
+  const racksOf = (subset: readonly BrokerDescription[]) => new Set(subset.flatMap(({ rack }) => rack ?? []))
+  const remaining = racksOf(brokers.filter(({ brokerId }) => brokerId !== id))
+  if (racksOf(brokers).size >= RACKS_MIN && remaining.size < RACKS_MIN)
+    session.io.log(
+      `warning: without broker ${id}, only racks ${[...remaining].join(' and ')} remain, and the loss of one rack can stop the cluster`,
+    )
+}
+
+function partitionNames(partitions: readonly ResolvedPartition[]): string {
+  return formatPartitions(partitions.map(({ topic, index }) => ({ topic, partition: index })))
+}
+
+/**
+ * Runs `wait`. If it fails, extends the error with the state that the broker remains in and the command that
+ * undoes it.
+ */
+async function waitWithUndoHint(
+  { cluster }: CliSession,
+  id: number,
+  wait: () => Promise<void>,
+): Promise<void> {
+  try {
+    await wait()
+  } catch (error) {
+    const brokerState = error instanceof CliError ? (await describeBrokerStates(cluster)).get(id) : undefined
+    if (brokerState === undefined) throw error
+    const undo = brokerState === 'maintenance' ? `maintenance ${id} --disable` : `drain ${id} --cancel`
+    throw new CliError(
+      `${(error as CliError).message}. Broker ${id} remains in the ${brokerState} state: to undo that, run 'millrace broker ${undo}'`,
+      EXIT_FAILED,
+    )
+  }
+}
+
+/**
+ * Implements `broker maintenance`: moves leadership off a broker, which keeps its replicas as a follower.
+ * `--disable` reverts this.
+ */
+async function brokerMaintenance(
+  session: CliSession,
+  id: number,
+  options: StateChangeOptions,
+): Promise<number> {
+  const waitMs = parseWaitMs(options.wait)
+  const previousState = (await describeBrokerStates(session.cluster)).get(id)
+  if (previousState === 'draining' || previousState === 'leaving')
+    throw new CliError(
+      `cannot change maintenance mode while broker ${id} is ${previousState}: run 'millrace broker drain ${id} --cancel' first`,
+      EXIT_FAILED,
+    )
+  if (options.disable === true) {
+    const exitCode = await reactivateBroker(
+      session,
+      id,
+      'is out of maintenance mode and can lead partitions again',
+    )
+    await restoreLeadership(session, id)
+    return exitCode
+  }
+  await findSuccessors(session, id)
+  await alterBrokerState(session.cluster, id, 'maintenance')
+  const unreplicated = (await replicasOn(session, id)).filter(({ replicas }) => replicas.length === 1)
+  if (unreplicated.length > 0 && !session.json)
+    session.io.log(
+      `broker ${id} remains the leader of partitions that have no other replica: ${partitionNames(unreplicated)}`,
+    )
+  const listLedPartitions = async (): Promise<readonly ResolvedPartition[]> =>
+    (await listAllPartitions(session, true)).filter(({ leaderId }) => leaderId === id)
+  if (waitMs !== null)
+    await waitWithUndoHint(session, id, () =>
+      waitUntilEmpty(session, waitMs, 'transferring leadership', listLedPartitions),
+    )
+  return printState(
+    session,
+    id,
+    'maintenance',
+    `broker ${id} is in maintenance mode: other brokers take over as leaders until you run 'millrace broker maintenance ${id} --disable'`,
+  )
+}
+
+/** Implements `broker drain` and `broker decommission`: moves all of a broker's replicas to other brokers. */
+async function brokerDrain(
+  session: CliSession,
+  id: number,
+  brokerState: BrokerState,
+  options: StateChangeOptions,
+): Promise<number> {
+  const { cluster } = session
+  const waitMs = parseWaitMs(options.wait)
+  if (options.cancel === true) {
+    if (waitMs !== null || options.dryRun === true)
+      throw new CliError('--cancel cannot be used with --wait or --dry-run', EXIT_USAGE)
+    const exitCode = await reactivateBroker(
+      session,
+      id,
+      'is active again and keeps its remaining replicas; it is no longer being drained',
+    )
+    const leaving = (await listOngoingReassignments(cluster)).filter(({ removing }) => removing.includes(id))
+    if (leaving.length > 0)
+      await reassign(
+        cluster,
+        leaving.map((move) => ({ ...move, replicas: null })),
+      )
+    return exitCode
+  }
+  if (brokerState === 'leaving' && !(await isMember(session, id)))
+    return printState(
+      session,
+      id,
+      'removed',
+      `broker ${id} is not in the cluster; it may have been removed already`,
+    )
+  const { broker, successors } = await findSuccessors(session, id)
+  const { fenced } = broker
+  await checkDrainable(session, broker, successors)
+  if (!session.json) await warnAboutRacks(session, id)
+  if (options.dryRun === true) return printDrainEstimate(session, id, fenced)
+  await alterBrokerState(cluster, id, brokerState)
+  if (waitMs !== null)
+    await waitWithUndoHint(session, id, async () => {
+      await waitUntilEmpty(session, waitMs, 'draining', () => replicasOn(session, id), id)
+      if (brokerState === 'leaving') await waitForVoterRemoval(session, id)
+    })
+  const next =
+    brokerState === 'leaving'
+      ? fenced
+        ? 'the cluster unregisters it automatically'
+        : 'once it is drained and you stop it, the cluster unregisters it in about 10 seconds'
+      : 'pass --cancel to return it to service'
+  const state = waitMs === null ? 'is moving its replicas to other brokers' : 'has no replicas left'
+  return printState(session, id, brokerState, `broker ${id} ${state}: ${next}`)
+}
+
+/**
+ * Waits until a drained broker is no longer a voter in the metadata quorum.
+ * @throws CliError after 30 s
+ */
+async function waitForVoterRemoval({ cluster, io: { environment } }: CliSession, id: number): Promise<void> {
+  const deadlineMs = environment.monotonicMs() + VOTER_REPLACEMENT_MS_MAX
+  while ((await describeMetadataVoters(cluster)).includes(id)) {
+    if (environment.monotonicMs() > deadlineMs)
+      throw new CliError(
+        `broker ${id} is still a voter in the metadata quorum, and no other broker has replaced it: do not stop it yet`,
+        EXIT_FAILED,
+      )
+    await delay(environment, POLL_INTERVAL_MS)
+  }
+}
+
+async function isMember({ cluster }: CliSession, id: number): Promise<boolean> {
+  const { brokers } = await cluster.withRetries({}, () => describeBrokers(cluster))
+  return brokers.some(({ brokerId }) => brokerId === id)
+}
+
+/**
+ * Runs a preferred leader election for the partitions that prefer this broker. Failures are ignored, because
+ * automatic leader rebalancing retries later.
+ */
+async function restoreLeadership(session: CliSession, id: number): Promise<void> {
+  const partitions = (await listAllPartitions(session, true))
+    .filter(({ replicas, leaderId }) => replicas[0] === id && leaderId !== id)
+    .map(({ topic, index }) => ({ topic, partition: index }))
+  if (partitions.length === 0) return
+  await electLeaders(session.cluster, partitions, 'preferred').catch((error: unknown) => {
+    if (!(error instanceof ClientError)) throw error
+  })
+}
+
+async function reactivateBroker(session: CliSession, id: number, message: string): Promise<number> {
+  await findBroker(session, id)
+  await alterBrokerState(session.cluster, id, null)
+  return printState(session, id, 'active', `broker ${id} ${message}`)
+}
+
+async function printState(
+  { io, json }: CliSession,
+  id: number,
+  state: string,
+  text: string,
+): Promise<number> {
+  if (json) await io.out(`${JSON.stringify({ broker: id, state })}\n`)
+  else io.log(text)
+  return EXIT_OK
+}
+
+async function replicasOn(session: CliSession, id: number): Promise<readonly ResolvedPartition[]> {
+  return (await listAllPartitions(session, true)).filter(({ replicas }) => replicas.includes(id))
+}
+
+/** Prints how many replicas and bytes a drain would move off a broker. */
+async function printDrainEstimate(session: CliSession, id: number, isFenced: boolean): Promise<number> {
+  const { io, json, cluster } = session
+  const partitions = await replicasOn(session, id)
+  const directories = isFenced ? [] : await describeLogDirectories(cluster, id)
+  const bytes = directories.flatMap(({ logs }) => logs).reduce((sum, log) => sum + log.bytes, 0)
+  if (json) await io.out(`${JSON.stringify({ broker: id, replicas: partitions.length, bytes })}\n`)
+  else
+    io.log(
+      `dry run: ${partitions.length} replicas (${formatBytes(bytes)}) would move from broker ${id} to other brokers`,
+    )
+  return EXIT_OK
+}
+
+/** Explains why partitions are still on a broker, so that the user can decide whether to keep waiting. */
+function explainRemaining(partitions: readonly ResolvedPartition[], hasNoReassignments: boolean): string {
+  if (partitions.every(({ leaderId }) => leaderId < 0))
+    return "These partitions cannot move because they have no leader: run 'millrace cluster health'"
+  if (hasNoReassignments)
+    return 'No reassignment has started yet; there may be no broker that can take these replicas'
+  return partitions.every(({ replicas }) => replicas.length === 1)
+    ? 'These partitions have no other replica'
+    : 'The operation continues in the background'
+}
+
+/**
+ * Polls `listRemaining` until it returns no partitions, and shows progress. The cluster continues the
+ * operation if the wait ends early.
+ * @throws CliError on timeout or interruption, or if the drain stalls or is cancelled
+ */
+async function waitUntilEmpty(
+  session: CliSession,
+  waitMs: number,
+  label: string,
+  listRemaining: () => Promise<readonly ResolvedPartition[]>,
+  drainingId: number | null = null,
+): Promise<void> {
+  const { io, cluster } = session
+  const { environment } = io
+  const deadlineMs = environment.monotonicMs() + waitMs
+  const progress = new ProgressBar(io, label)
+  let isStopped = false
+  const unsubscribe = io.onInterrupt(() => {
+    isStopped = true
+  })
+  try {
+    for (
+      let total = 0, lastActiveMs = environment.monotonicMs();
+      ;
+      await delay(environment, POLL_INTERVAL_MS)
+    ) {
+      const partitions = await listRemaining()
+      if (partitions.length === 0) return
+      total = Math.max(total, partitions.length)
+      const names = partitionNames(partitions)
+      const moves =
+        drainingId === null
+          ? []
+          : (await listOngoingReassignments(cluster)).filter(({ removing }) => removing.includes(drainingId))
+      const nowMs = environment.monotonicMs()
+      if (moves.length > 0) lastActiveMs = nowMs
+      const isStuck = drainingId !== null && nowMs - lastActiveMs > DRAIN_STALL_MS
+      if (isStuck && !(await describeBrokerStates(cluster)).has(drainingId))
+        throw new CliError(
+          `the drain was cancelled by another client: broker ${drainingId} keeps ${names}`,
+          EXIT_FAILED,
+        )
+      if (isStuck)
+        throw new CliError(
+          `no other broker can take the replicas of ${names}: add a broker and the drain resumes, or lower the replication factor with 'millrace partition move'`,
+          EXIT_FAILED,
+        )
+      if (isStopped || nowMs + POLL_INTERVAL_MS > deadlineMs)
+        throw new CliError(
+          `stopped waiting, and the broker still has ${names}. ${explainRemaining(partitions, drainingId !== null && moves.length === 0)}`,
+          EXIT_FAILED,
+        )
+      const fractions = io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, moves)
+      const doneCount = total - partitions.length
+      const copied = fractions.reduce((sum, fraction) => sum + fraction, doneCount)
+      progress.update(copied, total, `${doneCount} of ${total} partitions`)
+    }
+  } finally {
+    unsubscribe()
+    progress.clear()
+  }
+}
+
+/**
+ * Implements `broker add`: moves a fair share of replicas and leaders to a broker that has joined the
+ * cluster.
+ */
+async function brokerAdd(session: CliSession, id: number, options: AddOptions): Promise<number> {
+  const waitMs = parseWaitMs(options.wait)
+  const shouldApply = options.dryRun !== true
+  if (!(await isMember(session, id)))
+    throw new CliError(`broker ${id} has not joined the cluster: start it with --join first`, EXIT_NOT_FOUND)
+  if (shouldApply) await alterBrokerState(session.cluster, id, null)
+  const { brokers, partitions } = await fetchBalanceInput(session)
+  const candidates = brokers.map((broker) => (broker.id === id ? { ...broker, isEligible: true } : broker))
+  const plan = planRebalance(candidates, partitions, id)
+  if (plan.length === 0 && !session.json)
+    session.io.log(`nothing to move: broker ${id} already has, or is receiving, its share of replicas`)
+  const exitCode = await applyBalancePlan(session, plan, shouldApply, options.throttle)
+  if (exitCode !== EXIT_OK || !shouldApply || waitMs === null) return exitCode
+  return waitForRebalance(session, plan, waitMs, options.throttle)
+}
+
+/** Registers `broker add`, `maintenance`, `drain` and `decommission`. */
+export function addBrokerLifecycleCommands(broker: Command, runner: CommandRunner): void {
+  const add = broker
+    .command('add')
+    .argument('<id>', 'broker ID', parseNonNegative)
+    .description('move a share of replicas and leaders to a newly joined broker')
+    .option('-d, --dry-run', 'show the reassignment plan without applying it')
+    .option(
+      '--throttle <rate>',
+      'limit replication to this many bytes per second, such as 20MB; --wait removes the limit when done',
+      parseByteRate,
+    )
+    .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
+    .action((id: number, options: AddOptions) =>
+      runner.runClient(add, (session) => brokerAdd(session, id, options)),
+    )
+  runner.addExamples(add, 'millrace broker add 4 --wait 1h')
+  const maintenance = broker
+    .command('maintenance')
+    .argument('<id>', 'broker ID', parseNonNegative)
+    .description('move leadership off a broker and assign it no new replicas')
+    .option('--disable', 'take the broker out of maintenance mode')
+    .option('--wait <duration>', 'wait up to this long until the broker leads no partitions, such as 1m')
+    .action((id: number, options: StateChangeOptions) =>
+      runner.runClient(maintenance, (session) => brokerMaintenance(session, id, options)),
+    )
+  runner.addDetails(
+    maintenance,
+    'In maintenance mode, the broker keeps its replicas and continues as a follower. It remains the leader of partitions that no other broker can lead.',
+  )
+  runner.addExamples(
+    maintenance,
+    'millrace broker maintenance 3 --wait 1m',
+    'millrace broker maintenance 3 --disable',
+  )
+  const addDrainCommand = (name: string, brokerState: BrokerState, description: string): void => {
+    const drain = broker
+      .command(name)
+      .argument('<id>', 'broker ID', parseNonNegative)
+      .description(description)
+      .option('-d, --dry-run', 'show how much data would move off the broker, without moving it')
+      .option('--cancel', 'stop moving replicas and return the broker to service')
+      .option('--wait <duration>', 'wait up to this long until the broker has no replicas, such as 1h')
+      .action((id: number, options: StateChangeOptions) =>
+        runner.runClient(drain, (session) => brokerDrain(session, id, brokerState, options)),
+      )
+    runner.addDetails(
+      drain,
+      'If a replica cannot move to another broker, the command fails and changes nothing. Otherwise the ' +
+        "cluster moves the broker's replicas in the background, even after this command exits or --wait expires.",
+    )
+    runner.addExamples(drain, `millrace broker ${name} 3 --wait 1h`)
+  }
+  addDrainCommand('drain', 'draining', 'move all replicas off a broker, which stays in the cluster')
+  addDrainCommand(
+    'decommission',
+    'leaving',
+    'drain a broker, then remove it from the cluster once it has stopped',
+  )
+}

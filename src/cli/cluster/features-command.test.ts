@@ -1,0 +1,55 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
+import { describeFeatureState } from './features-command.ts'
+
+let broker: MemoryBroker
+beforeAll(async () => {
+  broker = await MemoryBroker.start()
+})
+afterAll(() => broker.stop())
+const cli = (args: string) => runCli(broker.port, args)
+
+it('shows the feature levels of a new cluster as finalized', async () => {
+  expect((await cli('cluster features')).lines).toEqual([
+    'FEATURE              LEVEL  STATE',
+    'metadata.version        25  finalized',
+    'millrace.version         1  finalized',
+    'transaction.version      2  finalized',
+  ])
+  expect((await cli('cluster features --upgrade')).exitCode).toBe(0)
+  expect((await cli('cluster describe')).lines).toContain(
+    'metadata.version 25, millrace.version 1, transaction.version 2',
+  )
+  expect(jsonOf(await cli('cluster health --json'))).toMatchObject([{ healthy: true, pendingFeatures: [] }])
+})
+
+it('turns automatic finalization off with --hold and on with --no-hold', async () => {
+  const isAutomatic = async () => (await cli('config get broker 1 features.auto.activation')).lines.join()
+  expect((await cli('cluster features --hold')).notes).toEqual([
+    "automatic finalization is off: after a rolling upgrade, finalize new feature levels with 'millrace cluster features --upgrade'",
+  ])
+  expect(await isAutomatic()).toMatch(/false/)
+  expect((await cli('cluster features --hold --json')).notes).toEqual([])
+  expect((await cli('cluster features --upgrade')).notes.join()).toContain('turn it back on with --no-hold')
+  await cli('cluster features --no-hold')
+  expect((await cli('cluster features')).notes).toEqual([])
+  expect(await isAutomatic()).toMatch(/true/)
+})
+
+it('explains why a feature level is not finalized', () => {
+  const feature = { feature: 'millrace.version', level: 1, supportedLevel: 1 }
+  const brokers = [
+    { broker: 1, max: 2 },
+    { broker: 2, max: 1 },
+  ]
+  expect(describeFeatureState({ ...feature, brokers })).toBe(
+    'broker 2 runs an older release that does not support level 2',
+  )
+  expect(describeFeatureState({ ...feature, brokers: [...brokers, { broker: 3, max: 1 }] })).toMatch(
+    /^brokers 2 and 3 run /,
+  )
+  expect(describeFeatureState({ ...feature, supportedLevel: 2, brokers: brokers.slice(0, 1) })).toMatch(
+    /you can roll back/,
+  )
+})

@@ -1,0 +1,239 @@
+import type { Command } from 'commander'
+import type { BrokerState } from '../../broker/model/broker-state.ts'
+import { ClientError } from '../../sdk/kafka/client-error.ts'
+import {
+  type ClusterHealth,
+  checkClusterHealth,
+  type UnwritableDisk,
+} from '../../sdk/kafka/cluster-health.ts'
+import { delay } from '../../sdk/kafka/retry.ts'
+import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { CliError, EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import { type GlobalOptions, openCluster } from '../common/connection/cli-session.ts'
+import type { Io } from '../common/io/io.ts'
+import { formatPartitions } from '../common/names/resolve-partitions.ts'
+import { parseCount } from '../common/option-parsers.ts'
+import { parseDuration } from '../common/time-arguments.ts'
+import { describeFeatureState, featureToJson } from './features-command.ts'
+
+const POLL_INTERVAL_MS = 250
+
+/** The options of `cluster health`. */
+interface HealthOptions extends GlobalOptions {
+  readonly wait?: string
+  /** Minimum number of live brokers for the cluster to count as healthy. */
+  readonly brokers?: number
+}
+
+/**
+ * Implements `cluster health`: checks the cluster. With `--wait`, polls until the cluster is healthy or the
+ * timeout expires.
+ */
+async function clusterHealthCheck(io: Io, json: boolean, options: HealthOptions): Promise<number> {
+  const waitMs = options.wait === undefined ? 0 : parseDuration(options.wait)
+  if (waitMs === null)
+    throw new CliError(`invalid --wait '${options.wait}': expected a duration such as 30s`, EXIT_USAGE)
+  const { environment } = io
+  const brokersMin = options.brokers ?? 1
+  const deadlineMs = environment.monotonicMs() + waitMs
+  let stopped = false
+  const unsubscribe = io.onInterrupt(() => {
+    stopped = true
+  })
+  try {
+    for (;;) {
+      const result = await fetchHealth(io, options)
+      const isLastAttempt = stopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs
+      if (isLastAttempt && result instanceof Error) throw result
+      if (!(result instanceof Error) && (isLastAttempt || isHealthy(result, brokersMin)))
+        return await printHealth(io, json, result, brokersMin)
+      io.setStatus('waiting for the cluster')
+      await delay(environment, POLL_INTERVAL_MS)
+    }
+  } finally {
+    unsubscribe()
+    io.setStatus('')
+  }
+}
+
+/**
+ * Fetches the cluster's health over a new connection. Connection and request errors are returned instead of
+ * thrown.
+ */
+async function fetchHealth(io: Io, options: GlobalOptions): Promise<ClusterHealth | Error> {
+  try {
+    const cluster = await openCluster(io, options.bootstrap)
+    try {
+      return await checkClusterHealth(cluster)
+    } finally {
+      cluster.close()
+    }
+  } catch (error) {
+    if (error instanceof ClientError) return error
+    if (error instanceof CliError && error.exitCode === EXIT_UNREACHABLE) return error
+    throw error
+  }
+}
+
+/**
+ * Returns whether the cluster has a controller, at least `brokersMin` live brokers and no broker, disk or
+ * replication issue. It then has the full fault tolerance of its replication factors.
+ */
+function isHealthy(health: ClusterHealth, brokersMin: number): boolean {
+  const { hasController, unreachable, fenced, duplicateAddresses, isolated, disks } = health
+  const { leaderless, offline, underReplicated } = health
+  const issues = [
+    unreachable,
+    fenced,
+    duplicateAddresses,
+    isolated,
+    disks,
+    leaderless,
+    offline,
+    underReplicated,
+  ]
+  const isComplete = hasController && liveBrokerCount(health) >= brokersMin
+  return isComplete && health.problems.length === 0 && issues.every((result) => result.length === 0)
+}
+
+function liveBrokerCount({ brokers, fenced, unreachable }: ClusterHealth): number {
+  return brokers - fenced.length - unreachable.length
+}
+
+async function printHealth(
+  io: Io,
+  json: boolean,
+  health: ClusterHealth,
+  brokersMin: number,
+): Promise<number> {
+  const healthy = isHealthy(health, brokersMin)
+  if (json) await io.out(`${JSON.stringify({ healthy, ...healthToJson(health) })}\n`)
+  else {
+    const { brokers, topics, partitions } = health
+    const colour = healthy ? 32 : 31
+    const status = healthy ? 'healthy' : 'unhealthy'
+    const styledStatus = io.stdoutColour ? `\x1b[${colour}m${status}\x1b[39m` : status
+    await io.out(`${styledStatus}: brokers ${brokers}, topics ${topics}, partitions ${partitions}\n`)
+    for (const line of formatFindings(health, brokersMin)) await io.out(`${line}\n`)
+  }
+  return healthy ? EXIT_OK : EXIT_FAILED
+}
+
+function healthToJson(health: ClusterHealth): object {
+  const { isolated, duplicateAddresses, disks, brokerStates, reassigning, unfinalizedFeatures, ...rest } =
+    health
+  return {
+    ...rest,
+    isolated,
+    duplicateAddresses,
+    disks: disks.map(({ brokerId, path, state }) => ({ brokerId, path, state })),
+    brokerStates: brokerStates.map(({ brokerId, state: brokerState }) => ({ brokerId, state: brokerState })),
+    reassigning,
+    pendingFeatures: unfinalizedFeatures.map(featureToJson),
+  }
+}
+
+function formatFindings(health: ClusterHealth, brokersMin: number): string[] {
+  const { hasController, unreachable, isolated, disks, leaderless, offline, underReplicated } = health
+  const liveCount = liveBrokerCount(health)
+  return [
+    ...(liveCount < brokersMin ? [`expected at least ${brokersMin} live brokers, found ${liveCount}`] : []),
+    ...(hasController ? [] : ['the cluster has no active controller']),
+    ...unreachable.map((brokerId) => `broker ${brokerId} is not responding`),
+    ...formatMissingBrokers(health),
+    ...isolated.map(
+      (brokerId) =>
+        `broker ${brokerId} reports a different broker list than the majority: it may be isolated by a network partition`,
+    ),
+    ...disks.map(({ brokerId, path, state }) => `broker ${brokerId} ${DISK_ERROR_MESSAGES[state](path)}`),
+    ...partitionFinding('partitions without a leader', leaderless),
+    ...partitionFinding(
+      'partitions with an offline replica (corrupt log or failed disk; check the broker log)',
+      offline,
+    ),
+    ...partitionFinding('under-replicated partitions', underReplicated),
+    ...health.problems.map(({ brokerId, message }) => `broker ${brokerId}: ${message}`),
+    ...formatOngoingOperations(health),
+    ...health.unfinalizedFeatures.map(
+      (entry) => `feature ${entry.feature} is at level ${entry.level}: ${describeFeatureState(entry)}`,
+    ),
+  ]
+}
+
+/** Returns one line for each ongoing operator action: maintenance, drain, decommission or reassignment. */
+function formatOngoingOperations({ brokerStates, reassigning }: ClusterHealth): string[] {
+  return [
+    ...brokerStates.map(
+      ({ brokerId, state: brokerState }) => `broker ${brokerId} ${BROKER_STATE_MESSAGES[brokerState]}`,
+    ),
+    ...partitionFinding('partitions being reassigned', reassigning),
+  ]
+}
+
+const BROKER_STATE_MESSAGES: Readonly<Record<BrokerState, string>> = {
+  maintenance: 'is in maintenance mode: other brokers take over as leaders',
+  draining: 'is draining: its replicas move to other brokers',
+  leaving: 'is being decommissioned: stop it once it has no replicas left',
+}
+
+/** Returns one line for each fenced broker, and for each address that several brokers advertise. */
+function formatMissingBrokers({ fenced, duplicateAddresses }: ClusterHealth): string[] {
+  const lines = fenced.map((brokerId) => {
+    const sameAddressIds = duplicateAddresses.find((ids) => ids.includes(brokerId)) ?? []
+    const successor = sameAddressIds.find((id) => !fenced.includes(id))
+    const unregisterHint = `then 'millrace broker unregister ${brokerId}'`
+    return successor === undefined
+      ? `broker ${brokerId} is fenced (no heartbeats): restart it. If it is permanently lost, run 'millrace partition move --from ${brokerId}', ${unregisterHint}`
+      : `broker ${brokerId} is down, and broker ${successor} now uses its address: run 'millrace partition move --from ${brokerId} --to ${successor}', ${unregisterHint}`
+  })
+  const addressConflicts = duplicateAddresses
+    .map((ids) => ids.filter((id) => !fenced.includes(id)))
+    .filter((ids) => ids.length > 1)
+    .map(
+      (ids) =>
+        `brokers ${ids.join(' and ')} advertise the same address, so clients can reach only one of them`,
+    )
+  return [...lines, ...addressConflicts]
+}
+
+const DISK_ERROR_MESSAGES: Readonly<Record<UnwritableDisk['state'], (path: string) => string>> = {
+  full: (path) =>
+    `is out of disk space in ${path} and rejects writes: add space, delete topics, or lower their retention and restart the broker if that frees nothing within 20 seconds ('millrace cluster logdirs' shows the largest topics)`,
+  failed: (path) => `cannot use its data directory ${path}: check the disk and the broker log`,
+}
+
+function partitionFinding(label: string, partitions: readonly TopicPartition[]): string[] {
+  return partitions.length === 0 ? [] : [`${label}: ${formatPartitions(partitions)}`]
+}
+
+/** Registers the `cluster health` command. */
+export function addClusterHealthCommand(cluster: Command, runner: CommandRunner): void {
+  const health = cluster
+    .command('health')
+    .description('check brokers, disks and replication; exit with code 1 if unhealthy')
+    .option(
+      '--wait <duration>',
+      'wait up to this long for the cluster to start and become healthy, such as 30s',
+    )
+    .option(
+      '--brokers <count>',
+      'minimum number of live brokers for the cluster to count as healthy',
+      parseCount,
+    )
+    .action(() =>
+      runner.runLocal(health, (io, json) =>
+        clusterHealthCheck(io, json, health.optsWithGlobals<HealthOptions>()),
+      ),
+    )
+  runner.addDetails(
+    health,
+    'A cluster is healthy if it has a controller and a complete metadata quorum, every broker responds, ' +
+      'reaches the others and can write to its disk, and every partition has a leader and all its ' +
+      'replicas, caught up and free of known corruption. Hanging transactions and wrong clocks are failures. ' +
+      'Reassignments that keep the replica count, maintenance and pending feature levels are only listed.',
+    'In scripts, use --wait before you restart the next broker. Use --brokers during startup, ' +
+      'because the cluster only knows about brokers that have already joined.',
+  )
+  runner.addExamples(health, 'millrace cluster health', 'millrace cluster health --brokers 3 --wait 30s')
+}

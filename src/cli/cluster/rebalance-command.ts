@@ -1,0 +1,117 @@
+import type { Command } from 'commander'
+import { planRebalance, type RebalanceMove } from '../../broker/metadata/rebalance-plan.ts'
+import { ClientError } from '../../sdk/kafka/client-error.ts'
+import { electLeaders } from '../../sdk/kafka/election-admin.ts'
+import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
+import { listTopics } from '../../sdk/kafka/topic-admin.ts'
+import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { formatBytes } from '../common/io/progress-bar.ts'
+import { parseByteRate } from '../common/option-parsers.ts'
+import { cancelReassignments, parseWaitMs, startReassignments, waitForPlan } from '../common/reassignments.ts'
+import { fetchBalanceInput } from './balance-input.ts'
+
+/** The options of `cluster rebalance`. */
+interface RebalanceOptions {
+  readonly yes?: boolean
+  readonly throttle?: number
+  readonly wait?: string
+  readonly cancel?: boolean
+}
+
+/**
+ * Implements `cluster rebalance`: prints a plan that evens out data, replicas and leaders across brokers.
+ * `--yes` applies the plan.
+ */
+async function clusterRebalance(session: CliSession, options: RebalanceOptions): Promise<number> {
+  const shouldApply = options.yes === true
+  const waitMs = parseWaitMs(options.wait)
+  if (options.cancel === true) {
+    if (shouldApply || waitMs !== null)
+      throw new CliError('--cancel cannot be used with --yes or --wait', EXIT_USAGE)
+    const topics = (await listTopics(session.cluster)).map(({ name }) => name)
+    const exitCode = await cancelReassignments(session, null)
+    await clearReplicationThrottle(session.cluster, topics)
+    return exitCode
+  }
+  const { brokers, partitions } = await fetchBalanceInput(session)
+  const plan = planRebalance(brokers, partitions)
+  if (plan.length === 0 && !session.json) session.io.log('the cluster is already balanced')
+  const exitCode = await applyBalancePlan(session, plan, shouldApply, options.throttle)
+  if (exitCode !== EXIT_OK || !shouldApply) {
+    if (!shouldApply && plan.length > 0 && !session.json)
+      session.io.log('dry run: pass --yes to apply this plan and rebalance the cluster')
+    return exitCode
+  }
+  return waitMs === null ? EXIT_OK : waitForRebalance(session, plan, waitMs, options.throttle)
+}
+
+/**
+ * Prints a rebalance plan and the amount of data it copies, and starts it if `shouldApply` is true. Returns
+ * the exit code.
+ */
+export async function applyBalancePlan(
+  session: CliSession,
+  plan: readonly RebalanceMove[],
+  shouldApply: boolean,
+  bytesPerSecond: number | undefined,
+): Promise<number> {
+  const copiedBytes = plan.reduce((sum, move) => sum + move.copiedBytes, 0)
+  const copying = plan.filter(({ before, replicas }) => replicas.some((id) => !before.includes(id)))
+  if (plan.length > 0 && !session.json)
+    session.io.log(
+      `partitions to reassign: ${copying.length} (${formatBytes(copiedBytes)} to copy); preferred leader changes only: ${plan.length - copying.length}`,
+    )
+  if (shouldApply && bytesPerSecond !== undefined && copying.length > 0)
+    await setReplicationThrottle(session.cluster, copying, bytesPerSecond)
+  const plans = plan.map((move) => ({ ...move, hasLeader: true }))
+  const exitCode = await startReassignments(session, plans, !shouldApply)
+  if (exitCode !== EXIT_OK && bytesPerSecond !== undefined)
+    await clearReplicationThrottle(
+      session.cluster,
+      copying.map(({ topic }) => topic),
+    )
+  return exitCode
+}
+
+/**
+ * Waits for a rebalance plan to finish, removes the replication throttle and elects the preferred leaders.
+ */
+export async function waitForRebalance(
+  session: CliSession,
+  plan: readonly RebalanceMove[],
+  waitMs: number,
+  bytesPerSecond: number | undefined,
+): Promise<number> {
+  const exitCode = await waitForPlan(session, plan, waitMs, bytesPerSecond !== undefined)
+  // Ignore failed elections, because automatic leader rebalancing retries them later.
+  if (plan.length > 0)
+    await electLeaders(session.cluster, plan, 'preferred').catch((error: unknown) => {
+      if (!(error instanceof ClientError)) throw error
+    })
+  return exitCode
+}
+
+/** Registers the `cluster rebalance` command. */
+export function addClusterRebalanceCommand(cluster: Command, runner: CommandRunner): void {
+  const rebalance = cluster
+    .command('rebalance')
+    .description('balance data, replicas and leaders across brokers (dry run without --yes)')
+    .option('--yes', 'apply the rebalance plan')
+    .option(
+      '--throttle <rate>',
+      'limit replication to this many bytes per second, such as 20MB; --wait removes the limit when done',
+      parseByteRate,
+    )
+    .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
+    .option('--cancel', 'cancel all reassignments in the cluster and remove replication throttles')
+    .action((options: RebalanceOptions) =>
+      runner.runClient(rebalance, (session) => clusterRebalance(session, options)),
+    )
+  runner.addDetails(
+    rebalance,
+    'The rebalance plan never reduces the number of racks that a partition spans. It skips brokers that are fenced, draining or in maintenance mode.',
+  )
+  runner.addExamples(rebalance, 'millrace cluster rebalance', 'millrace cluster rebalance --yes --wait 1h')
+}

@@ -1,0 +1,135 @@
+import { keepProcessAlive } from '../../../base/environment.ts'
+import { parseBootstrap } from '../../../sdk/kafka/address.ts'
+import {
+  ClientError,
+  ConnectionError,
+  InvalidOperationError,
+  KafkaError,
+  SecurityError,
+  TimeoutError,
+} from '../../../sdk/kafka/client-error.ts'
+import { Cluster } from '../../../sdk/kafka/cluster.ts'
+import { StallTracker } from '../../../sdk/kafka/stall-tracker.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE, EXIT_USAGE } from '../cli-error.ts'
+import type { Io } from '../io/io.ts'
+import { NOT_FOUND_ERRORS, withNameSuggestions } from '../names/name-suggestions.ts'
+import { BOOTSTRAP_ENV, loadCommandConfig, securityHint } from './command-config.ts'
+import { reportWaitReasons } from './report-wait-reasons.ts'
+
+export const BOOTSTRAP_DEFAULT = '127.0.0.1:9092'
+const KAFKA_PORT = 9092
+
+/** The context of a CLI command that is connected to a cluster over the Kafka protocol. */
+export interface CliSession {
+  readonly io: Io
+  readonly json: boolean
+  readonly cluster: Cluster
+}
+
+/** The global `--bootstrap` and `--json` options. */
+export interface GlobalOptions {
+  readonly bootstrap?: string
+  readonly json?: boolean
+}
+
+/**
+ * Connects to the cluster, runs `action` and disconnects. Prints failures on stderr and returns the exit
+ * code.
+ */
+export async function withSession(
+  io: Io,
+  options: GlobalOptions,
+  action: (session: CliSession) => Promise<number>,
+): Promise<number> {
+  const json = options.json === true
+  return withErrorReporting(io, json, async () => {
+    const waitReasons = new StallTracker(io.environment)
+    const stopReporting = reportWaitReasons(io, json, waitReasons)
+    try {
+      const cluster = await openCluster(io, options.bootstrap, waitReasons)
+      try {
+        return await action({ io, json, cluster })
+      } catch (error) {
+        throw await withNameSuggestions(cluster, error)
+      } finally {
+        cluster.close()
+      }
+    } finally {
+      stopReporting()
+    }
+  })
+}
+
+/**
+ * Runs `action` and returns its exit code. A CliError or ClientError is printed in one line and converted to
+ * an exit code.
+ */
+export async function withErrorReporting(
+  io: Io,
+  json: boolean,
+  action: () => Promise<number>,
+): Promise<number> {
+  // Keep the process alive during retry backoffs, because the environment's timers do not.
+  const release = keepProcessAlive()
+  try {
+    return await action()
+  } catch (error) {
+    return printError(io, json, error)
+  } finally {
+    release()
+  }
+}
+
+/** Prints a CliError or ClientError on stderr and returns its exit code. Rethrows any other error. */
+export function printError(io: Io, json: boolean, error: unknown): number {
+  if (!(error instanceof CliError || error instanceof ClientError)) throw error
+  const exitCode = exitCodeForError(error)
+  const code = error instanceof KafkaError ? error.name : undefined
+  if (json) io.log(JSON.stringify({ error: error.message, code, exitCode }))
+  else io.log(`${io.stderrColour ? '\x1b[31merror:\x1b[39m' : 'error:'} ${error.message}`)
+  return exitCode
+}
+
+function exitCodeForError(error: CliError | ClientError): number {
+  if (error instanceof CliError) return error.exitCode
+  if (error instanceof KafkaError && NOT_FOUND_ERRORS.has(error.name)) return EXIT_NOT_FOUND
+  if (error instanceof ConnectionError || error instanceof TimeoutError) return EXIT_UNREACHABLE
+  if (error instanceof InvalidOperationError) return EXIT_USAGE
+  return EXIT_FAILED
+}
+
+/**
+ * Connects to the brokers from `--bootstrap`, MILLRACE_BOOTSTRAP, the command config file or the default, in
+ * that order of precedence.
+ * @throws CliError or ClientError if the settings are invalid or the connection fails
+ */
+export async function openCluster(
+  io: Io,
+  bootstrapOption: string | undefined,
+  waitReasons = new StallTracker(io.environment),
+): Promise<Cluster> {
+  const config = loadCommandConfig(io)
+  const text = bootstrapOption ?? io.variables[BOOTSTRAP_ENV] ?? config.bootstrap ?? BOOTSTRAP_DEFAULT
+  const bootstrap = parseBootstrap(text, KAFKA_PORT)
+  if (bootstrap === null)
+    throw new CliError(
+      `invalid bootstrap address '${text}': expected HOST:PORT, or a comma-separated list`,
+      EXIT_USAGE,
+    )
+  try {
+    return await Cluster.open({
+      bootstrap,
+      environment: io.environment,
+      clientId: 'millrace-cli',
+      stalls: waitReasons,
+      ...config.security,
+    })
+  } catch (error) {
+    if (!(error instanceof ConnectionError || error instanceof TimeoutError)) throw error
+    const hint =
+      error instanceof SecurityError
+        ? securityHint(io, 'security.protocol, ssl.truststore.location and sasl.mechanism')
+        : "start a broker with 'millrace start', or pass its address with --bootstrap HOST:PORT"
+    throw new CliError(`cannot reach a broker: ${error.message} (${hint})`, EXIT_UNREACHABLE)
+  }
+}

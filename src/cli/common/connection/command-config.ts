@@ -1,0 +1,172 @@
+import { readFileSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import { fileURLToPath } from 'node:url'
+import { OptionsError } from '../../../base/options.ts'
+import { parsePropertyEntries } from '../../../broker/options/properties.ts'
+import type {
+  ClientSecurity,
+  PasswordLogin,
+  SaslOptions,
+  TlsOptions,
+} from '../../../sdk/kafka/client-security.ts'
+import { parseJaasOptions } from '../../../security/model/jaas-options.ts'
+import { CliError, EXIT_USAGE } from '../cli-error.ts'
+import type { Io } from '../io/io.ts'
+import { loadClientKeyStore, loadClientTrustStore } from './key-stores.ts'
+import { unknownSettingWarnings } from './known-client-settings.ts'
+
+/**
+ * Environment variable with the path of the client properties file. `--command-config` sets it, so child
+ * processes inherit the path.
+ */
+export const COMMAND_CONFIG_ENV = 'MILLRACE_COMMAND_CONFIG'
+/**
+ * Environment variable with the Kafka bootstrap addresses. `--bootstrap` sets it, so child processes inherit
+ * the addresses.
+ */
+export const BOOTSTRAP_ENV = 'MILLRACE_BOOTSTRAP'
+
+/** The connection settings that the CLI reads from the `--command-config` file. */
+export interface CommandConfig {
+  readonly security: ClientSecurity
+  /** The value of `bootstrap.servers`. */
+  readonly bootstrap?: string
+  /** The value of `http.url`: the address of the broker's HTTP API. */
+  readonly http?: string
+  /** The value of `http.api.key`. HTTP requests send it instead of the user name and password. */
+  readonly apiKey?: string
+}
+
+const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
+const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER']
+
+/**
+ * Command invocations that have already warned about unknown settings. The file is reloaded for each
+ * connection, but warnings are printed once.
+ */
+const warnedCommands = new WeakSet<Io>()
+
+/**
+ * Loads the `--command-config` file and warns about unknown settings. Returns an empty config if no file is
+ * specified.
+ * @throws CliError if the file is unreadable or invalid
+ */
+export function loadCommandConfig(io: Io): CommandConfig {
+  const path = io.variables[COMMAND_CONFIG_ENV]
+  if (path === undefined || path === '') return { security: {} }
+  try {
+    const properties = parsePropertyEntries(readText(path))
+    if (!warnedCommands.has(io))
+      for (const warning of unknownSettingWarnings(properties)) io.log(`${path}: ${warning}`)
+    warnedCommands.add(io)
+    return parseCommandConfig(new Map(properties.map(({ name, value }) => [name, value])))
+  } catch (error) {
+    if (error instanceof OptionsError) throw new CliError(`${path}: ${error.message}`, EXIT_USAGE)
+    throw error
+  }
+}
+
+/**
+ * Returns the suggested fix for a TLS or SASL mismatch: check `settings` in the config file, or pass a config
+ * file if none was given.
+ */
+export function securityHint(io: Io, settings: string): string {
+  return io.variables[COMMAND_CONFIG_ENV]
+    ? `check ${settings} in the --command-config file`
+    : "pass TLS and login settings with --command-config FILE, such as the client.properties from 'millrace security init'"
+}
+
+/**
+ * Extracts the connection settings from Java or librdkafka client properties, and ignores all others.
+ * @throws OptionsError if a setting is invalid
+ */
+function parseCommandConfig(properties: ReadonlyMap<string, string>): CommandConfig {
+  const protocol = (properties.get('security.protocol') ?? 'PLAINTEXT').toUpperCase()
+  if (!PROTOCOLS.includes(protocol))
+    throw new OptionsError([
+      `invalid security.protocol '${protocol}': expected one of ${PROTOCOLS.join(', ')}`,
+    ])
+  const bootstrap = properties.get('bootstrap.servers') ?? properties.get('metadata.broker.list')
+  const http = properties.get('http.url')
+  const apiKey = properties.get('http.api.key')
+  return {
+    security: {
+      ...(protocol.endsWith('SSL') ? { ssl: parseTlsOptions(properties) } : {}),
+      ...(protocol.startsWith('SASL') ? { sasl: parseSaslOptions(properties) } : {}),
+    },
+    ...(bootstrap === undefined ? {} : { bootstrap }),
+    ...(http === undefined ? {} : { http }),
+    ...(apiKey === undefined ? {} : { apiKey }),
+  }
+}
+
+function parseTlsOptions(properties: ReadonlyMap<string, string>): TlsOptions {
+  const identification = properties.get('ssl.endpoint.identification.algorithm')
+  const skipsHostnameCheck = identification !== undefined && /^(none)?$/i.test(identification)
+  return {
+    ...loadClientTrustStore(properties, readText),
+    ...loadClientKeyStore(properties, readBytes),
+    ...(skipsHostnameCheck ? { checkServerIdentity: () => undefined } : {}),
+    ...(properties.get('enable.ssl.certificate.verification') === 'false'
+      ? { rejectUnauthorized: false }
+      : {}),
+  }
+}
+
+function parseSaslOptions(properties: ReadonlyMap<string, string>): SaslOptions {
+  const configured = properties.get('sasl.mechanism') ?? properties.get('sasl.mechanisms')
+  const mechanism = (configured ?? '').toUpperCase()
+  if (!MECHANISMS.includes(mechanism))
+    throw new OptionsError([
+      `sasl.mechanism ${configured === undefined ? 'is not set' : `${mechanism} is not supported`}: expected one of ${MECHANISMS.join(', ')}`,
+    ])
+  if (mechanism === 'OAUTHBEARER') return parseOauthOptions(properties)
+  const jaas = parseJaasOptions(properties.get('sasl.jaas.config') ?? '')
+  const username = properties.get('sasl.username') ?? jaas.get('username')
+  const password = properties.get('sasl.password') ?? jaas.get('password')
+  if (username === undefined || password === undefined)
+    throw new OptionsError([
+      `the SASL ${username === undefined ? 'username' : 'password'} is missing: set sasl.username and sasl.password, or sasl.jaas.config`,
+    ])
+  const isToken = jaas.get('tokenauth') === 'true'
+  return { mechanism: mechanism.toLowerCase() as PasswordLogin['mechanism'], username, password, isToken }
+}
+
+/**
+ * Builds SASL OAUTHBEARER options. The token file is read at every login, because another process refreshes
+ * it.
+ */
+function parseOauthOptions(properties: ReadonlyMap<string, string>): SaslOptions {
+  const url = properties.get('sasl.oauthbearer.token.endpoint.url') ?? ''
+  if (!url.startsWith('file:'))
+    throw new OptionsError([
+      'the millrace CLI reads OAUTHBEARER tokens only from a file: set sasl.oauthbearer.token.endpoint.url=file:///PATH',
+    ])
+  const path = fileURLToPath(url)
+  return {
+    mechanism: 'oauthbearer',
+    oauthBearerProvider: async () => {
+      try {
+        return { value: (await readFile(path, 'utf8')).trim() }
+      } catch (error) {
+        throw new CliError(`cannot read the OAuth token file: ${(error as Error).message}`, EXIT_USAGE)
+      }
+    },
+  }
+}
+
+function readText(path: string): string {
+  return readBytes(path).toString()
+}
+
+function readBytes(path: string): Buffer {
+  try {
+    return readFileSync(path)
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    throw new CliError(
+      code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`,
+      EXIT_USAGE,
+    )
+  }
+}

@@ -1,0 +1,100 @@
+import { createServer, type RequestListener, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { afterEach, expect, it } from 'vitest'
+import { FakeIo } from '../../../../test/support/fakes/fake-io.ts'
+import { advanceUntilSettled, until } from '../../../../test/support/runtime/wait.ts'
+import { ManualEnvironment } from '../../../base/environment.ts'
+import { parseHttpBrokers } from '../option-parsers.ts'
+import { BrokerHttpClient } from './broker-http-client.ts'
+
+const servers: Server[] = []
+
+afterEach(() => {
+  for (const server of servers.splice(0)) {
+    server.close()
+    server.closeAllConnections()
+  }
+})
+
+/** Starts an HTTP server on a free port that passes the liveness check. Returns its address. */
+function serve(listener: RequestListener): Promise<string> {
+  return listen((request, response) => {
+    if (request.url === '/health/live') response.end()
+    else listener(request, response)
+  })
+}
+
+async function listen(listener: RequestListener): Promise<string> {
+  const server = createServer(listener)
+  servers.push(server)
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+/** Creates a handler that sends one server-sent event and closes the stream. */
+const sendEvent =
+  (value: number): RequestListener =>
+  (_request, response) =>
+    response.writeHead(200, { 'content-type': 'text/event-stream' }).end(`id: 0\ndata: ${value}\n\n`)
+
+it('sends the request to the first reachable broker', async () => {
+  const stopped = await serve(() => {})
+  await new Promise((resolve) => servers.pop()!.close(resolve))
+  const healthy = await serve((_request, response) => response.end('{}'))
+  const http = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(`${stopped},http://${healthy}`) })
+  expect(await http.requestJson('GET', '/')).toEqual({
+    status: 200,
+    isOk: true,
+    body: {},
+    sentCredentials: false,
+  })
+  const unreachable = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(`${stopped},${stopped}`) })
+  await expect(unreachable.request('/')).rejects.toThrow(
+    `cannot reach the broker's HTTP API at ${stopped} or ${stopped} (`,
+  )
+})
+
+it('skips a broker whose liveness check hangs', async () => {
+  const environment = new ManualEnvironment()
+  const received: (string | undefined)[] = []
+  const hanging = await listen(({ url }) => received.push(url))
+  const healthy = await serve((_request, response) => response.end('{}'))
+  const http = new BrokerHttpClient(new FakeIo(environment), {
+    http: parseHttpBrokers(`${hanging},${healthy}`),
+  })
+  const response = http.requestJson('PUT', '/v1/locks/a', {})
+  await until(() => received.length > 0)
+  environment.advance(2_000)
+  expect(await response).toMatchObject({ isOk: true })
+  expect(received).toEqual(['/health/live'])
+})
+
+it('switches to another broker after a request times out', async () => {
+  const hanging = await serve(() => {})
+  const healthy = await serve((_request, response) => response.end('{}'))
+  const http = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(`${hanging},${healthy}`) })
+  const late = http.request('/', { signal: AbortSignal.timeout(0) })
+  await expect(late).rejects.toThrow(`the HTTP request to the broker at ${hanging} timed out`)
+  expect((await http.request('/')).ok).toBe(true)
+})
+
+it('resumes an interrupted event stream on any broker until it gets a 404', async () => {
+  const environment = new ManualEnvironment()
+  let count = 0
+  const first = await serve((request, response) => {
+    if (++count === 1) sendEvent(1)(request, response)
+    else if (count === 2) response.writeHead(503).end('{"detail":"the limiter is loading"}')
+    else request.socket.destroy()
+  })
+  const second = await serve((request, response) => {
+    if (++count < 6) sendEvent(count)(request, response)
+    else response.writeHead(404).end('{"detail":"it is gone"}')
+  })
+  const http = new BrokerHttpClient(new FakeIo(environment), { http: parseHttpBrokers(`${first},${second}`) })
+  const events: unknown[] = []
+  const watch = async (): Promise<void> => {
+    for await (const event of http.events('/', new AbortController().signal)) events.push(event)
+  }
+  await expect(advanceUntilSettled(environment, watch())).rejects.toThrow('it is gone')
+  expect(events).toEqual([1, 4, 5])
+})

@@ -1,0 +1,78 @@
+import { CliError, EXIT_NOT_FOUND, EXIT_USAGE } from '../cli-error.ts'
+
+/**
+ * Returns the candidates that fully match at least one regular expression, in their original order.
+ * @throws CliError if nothing matches. `noun` names the resource type in the message.
+ */
+export function matchingNames(
+  expressions: readonly string[],
+  candidates: readonly string[],
+  noun: string,
+): string[] {
+  const patterns = expressions.map(compileAnchored)
+  const names = candidates.filter((name) => patterns.some((pattern) => pattern.test(name)))
+  if (names.length > 0) return names
+  throw new CliError(`no ${noun} matches ${expressions.join(' or ')}`, EXIT_NOT_FOUND)
+}
+
+function compileAnchored(text: string): RegExp {
+  try {
+    return new RegExp(`^(?:${text})$`)
+  } catch (error) {
+    throw new CliError(error instanceof Error ? error.message : String(error), EXIT_USAGE)
+  }
+}
+
+/** A topic and its selected partitions. `partitions` is null if the whole topic is selected. */
+export interface TopicSelection {
+  readonly topic: string
+  readonly partitions: readonly number[] | null
+}
+
+/**
+ * Parses `orders` or `orders:0,1,2`, the syntax of the Kafka tools and rpk.
+ * @throws CliError if the text is invalid
+ */
+export function parseTopicSelection(text: string): TopicSelection {
+  const [topic = '', list, ...rest] = text.split(':')
+  if (
+    topic === '' ||
+    rest.length > 0 ||
+    list === '' ||
+    (list !== undefined && !/^\d{1,9}(,\d{1,9})*$/.test(list))
+  )
+    throw new CliError(`invalid --topic '${text}': expected NAME or NAME:PARTITION,PARTITION`, EXIT_USAGE)
+  return { topic, partitions: list === undefined ? null : list.split(',').map(Number) }
+}
+
+/**
+ * Parses repeated `--topic` options. Returns null if there are none.
+ * @throws CliError if a value is invalid, or if `partition` is given without exactly one topic
+ */
+export function parseTopicSelections(
+  texts: readonly string[] | undefined,
+  partition: number | undefined,
+): TopicSelection[] | null {
+  if (partition !== undefined && texts?.length !== 1)
+    throw new CliError('--partition requires exactly one --topic', EXIT_USAGE)
+  const selections = texts?.map(parseTopicSelection) ?? null
+  if (partition === undefined || selections === null) return selections
+  return selections.map(({ topic, partitions }) => ({
+    topic,
+    partitions: [...(partitions ?? []), partition],
+  }))
+}
+
+/** Returns whether the selections include a partition. Null selects every partition. */
+export function isPartitionSelected(
+  selections: readonly TopicSelection[] | null,
+  topic: string,
+  partition: number,
+): boolean {
+  if (selections === null) return true
+  return selections.some(
+    (selection) =>
+      selection.topic === topic &&
+      (selection.partitions === null || selection.partitions.includes(partition)),
+  )
+}

@@ -1,0 +1,64 @@
+import { isKafkaError } from '../../../sdk/kafka/client-error.ts'
+import type { TopicMetadata } from '../../../sdk/kafka/metadata-cache.ts'
+import type { OngoingReassignment } from '../../../sdk/kafka/reassignments.ts'
+import { findTopic, listTopics } from '../../../sdk/kafka/topic-admin.ts'
+import type { TopicPartition } from '../../../sdk/kafka/topic-partition.ts'
+import { unknownPartitionMessage } from '../../../sdk/kafka/unknown-partition-message.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_USAGE } from '../cli-error.ts'
+import type { CliSession } from '../connection/cli-session.ts'
+
+/** Maximum number of partitions to name in one message. */
+const LISTED_NAMES_MAX = 5
+
+/** A partition's metadata together with its topic name. */
+export type ResolvedPartition = TopicMetadata['partitions'][number] & { readonly topic: string }
+
+/**
+ * Resolves a `TOPIC` or `TOPIC:PARTITION` argument to partition metadata.
+ * @throws KafkaError or CliError if the topic or partition does not exist
+ */
+export async function resolvePartitions({ cluster }: CliSession, arg: string): Promise<ResolvedPartition[]> {
+  const [, topic, index] = /^(.+?)(?::(\d{1,9}))?$/.exec(arg) ?? []
+  if (topic === undefined || topic.endsWith(':'))
+    throw new CliError(`invalid partition '${arg}': expected TOPIC:PARTITION, such as orders:0`, EXIT_USAGE)
+  const { partitions } = await findTopic(cluster, topic).catch((error: unknown) => {
+    if (!/^\d+$/.test(arg) || !isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
+    throw new CliError(
+      `topic ${arg} does not exist: to refer to partition ${arg} of a topic, write TOPIC:${arg}`,
+      EXIT_NOT_FOUND,
+    )
+  })
+  const selected = partitions.filter((partition) => index === undefined || partition.index === Number(index))
+  if (selected.length === 0)
+    throw new CliError(unknownPartitionMessage(topic, partitions.length, Number(index)), EXIT_NOT_FOUND)
+  return selected.map((partition) => ({ topic, ...partition }))
+}
+
+/** Returns the partitions of all topics, optionally including internal topics. */
+export async function listAllPartitions(
+  { cluster }: CliSession,
+  includeInternal: boolean,
+): Promise<ResolvedPartition[]> {
+  const topics = (await listTopics(cluster)).filter((topic) => includeInternal || !topic.internal)
+  return topics.flatMap(({ name, partitions }) => partitions.map((entry) => ({ topic: name, ...entry })))
+}
+
+/**
+ * Returns the broker IDs of a partition's replicas, without the replicas that an ongoing reassignment
+ * removes.
+ */
+export function targetReplicas(
+  { topic, index, replicas }: ResolvedPartition,
+  moves: readonly OngoingReassignment[],
+): readonly number[] {
+  const move = moves.find((entry) => entry.topic === topic && entry.partition === index)
+  return move === undefined ? replicas : replicas.filter((id) => !move.removing.includes(id))
+}
+
+/** Formats partitions for a message: the first five by name, then the number of remaining partitions. */
+export function formatPartitions(partitions: readonly TopicPartition[]): string {
+  const names = partitions.slice(0, LISTED_NAMES_MAX).map(({ topic, partition }) => `${topic} [${partition}]`)
+  const more =
+    partitions.length > LISTED_NAMES_MAX ? `, and ${partitions.length - LISTED_NAMES_MAX} more` : ''
+  return `${names.join(', ')}${more}`
+}

@@ -1,0 +1,216 @@
+import { isSameSet } from '../../broker/metadata/partition-image.ts'
+import {
+  fetchReassignmentProgress,
+  listOngoingReassignments,
+  type OngoingReassignment,
+  reassign,
+} from '../../sdk/kafka/reassignments.ts'
+import { clearReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
+import { delay } from '../../sdk/kafka/retry.ts'
+import { partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { CliError, EXIT_FAILED, EXIT_OK, EXIT_USAGE } from './cli-error.ts'
+import { type CliSession, printError } from './connection/cli-session.ts'
+import { ProgressBar } from './io/progress-bar.ts'
+import { renderTable } from './io/table.ts'
+import { formatPartitions, listAllPartitions } from './names/resolve-partitions.ts'
+import { parseDuration } from './time-arguments.ts'
+
+const POLL_INTERVAL_MS = 500
+/** Time allowed for a metadata change to reach all brokers. */
+const METADATA_PROPAGATION_MS = 2000
+
+/** A planned change of a partition's replica assignment from `before` to `replicas`. */
+export interface PlannedReassignment extends TopicPartition {
+  readonly before: readonly number[]
+  readonly replicas: readonly number[]
+  readonly hasLeader: boolean
+}
+
+/**
+ * Parses the `--wait` option into milliseconds. Returns null if the option is absent.
+ * @throws CliError if the value is not a duration
+ */
+export function parseWaitMs(wait: string | undefined): number | null {
+  const waitMs = wait === undefined ? null : parseDuration(wait)
+  if (wait !== undefined && waitMs === null)
+    throw new CliError(`invalid --wait '${wait}': expected a duration such as 10m`, EXIT_USAGE)
+  return waitMs
+}
+
+/**
+ * Starts partition reassignments and prints them. With `dryRun`, only prints them. Reports rejected
+ * reassignments and returns the exit code.
+ */
+export async function startReassignments(
+  { io, json, cluster }: CliSession,
+  plans: readonly PlannedReassignment[],
+  dryRun: boolean,
+): Promise<number> {
+  const results = dryRun || plans.length === 0 ? [] : await reassign(cluster, plans)
+  const errors = results.flatMap(({ error }) => (error === null ? [] : [error]))
+  const isRejected = ({ topic, partition }: PlannedReassignment): boolean =>
+    results.some((entry) => entry.error !== null && entry.topic === topic && entry.partition === partition)
+  const accepted = errors.length === 0 ? plans : plans.filter((plan) => !isRejected(plan))
+  if (json)
+    for (const { topic, partition, before, replicas } of accepted)
+      await io.out(`${JSON.stringify({ topic, partition, before, replicas, executed: !dryRun })}\n`)
+  else if (accepted.length > 0) {
+    const rows = accepted.map(({ topic, partition, before, replicas }) => [
+      topic,
+      partition,
+      before.join(','),
+      replicas.join(','),
+    ])
+    const columns = [...PARTITION_COLUMNS, { title: 'BEFORE' }, { title: 'AFTER' }]
+    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  }
+  const exitCodes = errors.map((error) => printError(io, json, error))
+  const leaderless = accepted.filter(({ hasLeader }) => !hasLeader)
+  if (leaderless.length > 0 && !json)
+    io.log(
+      `these partitions have no leader, so their reassignment starts only after one is elected: ${formatPartitions(leaderless)}`,
+    )
+  return exitCodes[0] ?? EXIT_OK
+}
+
+/** Cancels the ongoing reassignments of `partitions`, or of all partitions if null. Returns the exit code. */
+export async function cancelReassignments(
+  session: CliSession,
+  partitions: readonly TopicPartition[] | null,
+): Promise<number> {
+  const { io, json, cluster } = session
+  const moves = filterReassignments(await listOngoingReassignments(cluster), partitions)
+  const results =
+    moves.length === 0
+      ? []
+      : await reassign(
+          cluster,
+          moves.map((move) => ({ ...move, replicas: null })),
+        )
+  let exitCode = EXIT_OK
+  for (const { topic, partition, error } of results) {
+    if (error !== null) exitCode = printError(io, json, error)
+    else if (json) await io.out(`${JSON.stringify({ topic, partition, cancelled: true })}\n`)
+  }
+  const cancelled = results.filter(({ error }) => error === null)
+  if (!json)
+    io.log(
+      cancelled.length === 0
+        ? 'no reassignments in progress'
+        : `cancelled the reassignment of ${formatPartitions(cancelled)}`,
+    )
+  return exitCode
+}
+
+/**
+ * Waits until the reassignments of `partitions` (all if null) finish. The reassignments continue if the wait
+ * ends early.
+ * @throws CliError on timeout or interruption, or if the final assignment differs from `planned`
+ */
+export async function waitForReassignments(
+  session: CliSession,
+  partitions: readonly TopicPartition[] | null,
+  waitMs: number,
+  planned: readonly TargetAssignment[],
+): Promise<number> {
+  const { io, json, cluster } = session
+  const { environment } = io
+  const deadlineMs = environment.monotonicMs() + waitMs
+  const progress = new ProgressBar(io, 'moving')
+  let isStopped = false
+  const unsubscribe = io.onInterrupt(() => {
+    isStopped = true
+  })
+  try {
+    for (let total = 0, lastActiveMs = environment.monotonicMs(); ; ) {
+      const moves = filterReassignments(await listOngoingReassignments(cluster), partitions)
+      total = Math.max(total, moves.length)
+      const remaining = moves.length > 0 ? moves : await findMismatches(session, planned)
+      if (remaining.length === 0) {
+        if (!json) io.log('reassignment complete')
+        return EXIT_OK
+      }
+      if (moves.length > 0) lastActiveMs = environment.monotonicMs()
+      else if (environment.monotonicMs() - lastActiveMs > METADATA_PROPAGATION_MS)
+        throw new CliError(
+          `the replicas of ${formatPartitions(remaining)} do not match the plan: the reassignment was cancelled or replaced by another one`,
+          EXIT_FAILED,
+        )
+      if (isStopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs)
+        throw new CliError(
+          `stopped waiting for the reassignment of ${formatPartitions(remaining)}, which continues in the background: run 'millrace partition move' to see progress, or add --cancel to cancel it`,
+          EXIT_FAILED,
+        )
+      const fractions = io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, moves)
+      const doneCount = total - moves.length
+      const copiedCount = fractions.reduce((sum, fraction) => sum + fraction, doneCount)
+      progress.update(copiedCount, total, `${doneCount} of ${total} partitions`)
+      await delay(environment, POLL_INTERVAL_MS)
+    }
+  } finally {
+    unsubscribe()
+    progress.clear()
+  }
+}
+
+/**
+ * Waits for a reassignment plan to finish, then removes its replication throttle, even if the plan was
+ * cancelled. Unfinished reassignments keep the throttle.
+ */
+export async function waitForPlan(
+  session: CliSession,
+  plan: readonly TargetAssignment[],
+  waitMs: number,
+  isThrottled: boolean,
+): Promise<number> {
+  const { io, json, cluster } = session
+  try {
+    return plan.length === 0 ? EXIT_OK : await waitForReassignments(session, plan, waitMs, plan)
+  } finally {
+    if (isThrottled) {
+      await clearReplicationThrottle(
+        cluster,
+        plan.map(({ topic }) => topic),
+      )
+      if (!json && (await listOngoingReassignments(cluster)).length > 0)
+        io.log(
+          "the replication throttle stays in place: when all reassignments have finished, remove it with 'millrace cluster rebalance --cancel'",
+        )
+    }
+  }
+}
+
+type TargetAssignment = TopicPartition & { readonly replicas: readonly number[] }
+
+/** Returns the planned partitions whose current replicas differ from the plan. Ignores deleted partitions. */
+async function findMismatches(
+  session: CliSession,
+  planned: readonly TargetAssignment[],
+): Promise<readonly TargetAssignment[]> {
+  if (planned.length === 0) return planned
+  const allPartitions = await listAllPartitions(session, true)
+  const currentReplicas = new Map(
+    allPartitions.map(({ topic, index, replicas }) => [partitionKey(topic, index), replicas]),
+  )
+  return planned.filter(
+    ({ topic, partition, replicas }) =>
+      !isSameSet(currentReplicas.get(partitionKey(topic, partition)) ?? replicas, replicas),
+  )
+}
+
+/** Returns the reassignments that affect `partitions`, or all reassignments if `partitions` is null. */
+export function filterReassignments(
+  moves: readonly OngoingReassignment[],
+  partitions: readonly TopicPartition[] | null,
+): readonly OngoingReassignment[] {
+  if (partitions === null) return moves
+  return moves.filter(({ topic, partition }) =>
+    partitions.some((entry) => entry.topic === topic && entry.partition === partition),
+  )
+}
+
+/** The table columns that identify a partition. */
+export const PARTITION_COLUMNS = [
+  { title: 'TOPIC', name: true },
+  { title: 'PARTITION', numeric: true },
+]

@@ -1,0 +1,80 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { constants } from 'node:os'
+import { CliError } from './cli-error.ts'
+import type { Io } from './io/io.ts'
+
+/** Options for a child process that may run only while a lock or lease is held. */
+interface ChildProcessOptions {
+  /** The executable and its arguments, or a single string to run in a shell. */
+  readonly command: readonly string[] | string
+  readonly variables: Readonly<Record<string, string>>
+  /** Text for the child's stdin. If unset, the child inherits stdin. */
+  readonly input?: string
+  /** Aborts when the user interrupts the command. The child then receives SIGTERM. */
+  readonly stopped: AbortSignal
+  /** Aborts when the lock or lease is lost. The child then receives SIGTERM, followed by SIGKILL. */
+  readonly lost: AbortSignal
+  /** Time between SIGTERM and SIGKILL after the lock or lease is lost. */
+  readonly graceMs: number
+}
+
+/**
+ * Runs a child process and returns its exit code. The child gets its own process group, so termination also
+ * reaches its descendants.
+ * @throws CliError if the program cannot be started
+ */
+export async function runChildProcess(
+  io: Io,
+  { command, variables, input, stopped, lost, graceMs }: ChildProcessOptions,
+): Promise<number> {
+  stopped.throwIfAborted()
+  const child = spawnDetached(command, { ...io.variables, ...variables }, input)
+  const kill = (signal: NodeJS.Signals): void => {
+    try {
+      process.kill(-child.pid!, signal)
+    } catch {
+      // All processes in the group have already exited.
+    }
+  }
+  const terminate = (): void => kill('SIGTERM')
+  const terminateThenKill = (): void => {
+    terminate()
+    io.environment.setTimer(graceMs, () => kill('SIGKILL'))
+  }
+  stopped.addEventListener('abort', terminate)
+  lost.addEventListener('abort', terminateThenKill)
+  try {
+    const [code, signal] = (await once(child, 'exit').catch((error: NodeJS.ErrnoException) => {
+      const name = typeof command === 'string' ? command : command[0]
+      throw new CliError(`cannot run ${name}: ${describeSpawnError(error, name!)}`)
+    })) as [number | null, NodeJS.Signals | null]
+    if (lost.aborted) kill('SIGKILL')
+    return code ?? 128 + constants.signals[signal!]
+  } finally {
+    stopped.removeEventListener('abort', terminate)
+    lost.removeEventListener('abort', terminateThenKill)
+  }
+}
+
+function describeSpawnError(error: NodeJS.ErrnoException, name: string): string {
+  if (error.code !== 'ENOENT') return error.message
+  return name.includes(' ')
+    ? `program not found; to run a shell command, use -- sh -c '${name}'`
+    : 'the program, or the interpreter in its #! line, was not found'
+}
+
+function spawnDetached(
+  command: readonly string[] | string,
+  env: NodeJS.ProcessEnv,
+  input: string | undefined,
+): ChildProcess {
+  const [file, ...args] = typeof command === 'string' ? [command] : command
+  const options = { detached: true, shell: typeof command === 'string', env }
+  if (input === undefined) return spawn(file!, args, { ...options, stdio: 'inherit' })
+  const child = spawn(file!, args, { ...options, stdio: ['pipe', 'inherit', 'inherit'] })
+  // The child may exit without reading its stdin.
+  child.stdin!.on('error', () => {})
+  child.stdin!.end(input)
+  return child
+}

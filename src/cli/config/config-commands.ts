@@ -1,0 +1,189 @@
+import { type Command, InvalidArgumentError } from 'commander'
+import {
+  alterConfigs,
+  type ConfigChanges,
+  type ConfigKind,
+  type ConfigResource,
+  describeConfigs,
+} from '../../sdk/kafka/config-admin.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { renderTable } from '../common/io/table.ts'
+import { checkBrokerExists } from '../common/names/check-broker-exists.ts'
+import { parsePairs } from '../common/option-parsers.ts'
+import { configChangesToJson, formatConfigChanges } from './config-change-format.ts'
+
+/** The broker argument that selects the cluster-wide default configs. */
+const ALL_BROKERS = 'all'
+const KINDS: readonly ConfigKind[] = ['topic', 'broker', 'group']
+
+/**
+ * Implements `config get`: prints a resource's config overrides. Default values are included only with
+ * `--all` or if requested by name.
+ */
+async function configGet(
+  session: CliSession,
+  resource: ConfigResource,
+  names: readonly string[],
+  options: { all?: boolean },
+): Promise<number> {
+  const { io, json, cluster } = session
+  checkResource(session, resource)
+  const entries = await describeConfigs(cluster, resource, names.length > 0 ? names : null)
+  const unknown = names.find((name) => !entries.some((entry) => entry.name === name))
+  const visible = names.length > 0 || options.all === true ? entries : entries.filter((entry) => entry.own)
+  if (json) {
+    for (const { name, value, origin, readOnly, sensitive } of visible)
+      await io.out(
+        `${JSON.stringify({ ...resourceToJson(resource), config: name, value, source: origin, readOnly, sensitive })}\n`,
+      )
+  } else if (visible.length === 0) {
+    if (unknown === undefined) io.log('no config overrides (use --all to show defaults)')
+  } else {
+    const rows = visible.map(({ name, value, origin, sensitive }) => [
+      name,
+      sensitive ? '(hidden)' : (value ?? '-'),
+      origin,
+    ])
+    const columns = [{ title: 'CONFIG', name: true }, { title: 'VALUE' }, { title: 'SOURCE' }]
+    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  }
+  if (unknown === undefined) return EXIT_OK
+  throw unknownConfigError(resource, unknown)
+}
+
+function unknownConfigError(resource: ConfigResource, entry: string): CliError {
+  return new CliError(
+    `unknown ${resource.kind} config ${entry}: run 'millrace config get ${resource.kind} ${displayName(resource)} --all' to list valid names`,
+    EXIT_NOT_FOUND,
+  )
+}
+
+/**
+ * Atomically applies the changes of `config set`, `config unset` or `topic alter` to one resource. Reports
+ * configs that cannot be unset because they have no override.
+ */
+export async function applyConfigChanges(
+  session: CliSession,
+  resource: ConfigResource,
+  requested: ConfigChanges,
+  options: { dryRun?: boolean },
+): Promise<number> {
+  const { io, json, cluster } = session
+  const dryRun = options.dryRun === true
+  checkResource(session, resource)
+  const notSet = await findAlreadyUnset(session, resource, requested)
+  const changes = new Map([...requested].filter(([name]) => !notSet.includes(name)))
+  if (changes.size > 0) await alterConfigs(cluster, resource, changes, { validateOnly: dryRun })
+  if (json) {
+    const configs = configChangesToJson(changes)
+    await io.out(`${JSON.stringify({ ...resourceToJson(resource), configs, executed: !dryRun })}\n`)
+    return EXIT_OK
+  }
+  const { kind, name } = resource
+  const subject = kind === 'broker' && name === '' ? 'all brokers' : `${kind} ${name}`
+  if (changes.size > 0)
+    io.log(`${dryRun ? 'would change' : 'changed'} ${subject}: ${formatConfigChanges(changes)}`)
+  if (notSet.length > 0) io.log(`not set on ${subject}: ${notSet.join(', ')}`)
+  return EXIT_OK
+}
+
+/** Returns the configs that `changes` unsets although the resource does not override them. */
+async function findAlreadyUnset(
+  { cluster }: CliSession,
+  resource: ConfigResource,
+  changes: ConfigChanges,
+): Promise<string[]> {
+  const names = [...changes].filter(([, change]) => change === null).map(([name]) => name)
+  if (names.length === 0) return []
+  const entries = new Map(
+    (await describeConfigs(cluster, resource, names)).map((entry) => [entry.name, entry]),
+  )
+  return names.filter((name) => {
+    const entry = entries.get(name)
+    if (entry === undefined) throw unknownConfigError(resource, name)
+    return !entry.own
+  })
+}
+
+function checkResource({ cluster }: CliSession, { kind, name }: ConfigResource): void {
+  if (kind === 'broker' && name !== '') checkBrokerExists(cluster, Number(name))
+}
+
+function resourceToJson(resource: ConfigResource): Record<string, string> {
+  return { [resource.kind]: displayName(resource) }
+}
+
+function displayName({ kind, name }: ConfigResource): string {
+  return kind === 'broker' && name === '' ? ALL_BROKERS : name
+}
+
+function parseResource(kind: ConfigKind, name: string): ConfigResource {
+  if (kind !== 'broker') return { kind, name }
+  if (name === ALL_BROKERS) return { kind, name: '' }
+  if (/^\d{1,10}$/.test(name)) return { kind, name }
+  throw new CliError(`invalid broker '${name}': expected a broker ID or '${ALL_BROKERS}'`, EXIT_USAGE)
+}
+
+function parseKind(text: string): ConfigKind {
+  const kind = KINDS.find((candidate) => candidate === text)
+  if (kind === undefined) throw new InvalidArgumentError(`expected one of ${KINDS.join(', ')}.`)
+  return kind
+}
+
+const KIND_HELP = 'resource type: topic, broker or group'
+const NAME_HELP = `topic or group name, broker ID, or '${ALL_BROKERS}' for the cluster-wide broker defaults`
+
+/** Registers the `config` command and its subcommands. */
+export function addConfigCommands(program: Command, runner: CommandRunner): void {
+  const config = program.command('config').description('manage topic, broker and group configs')
+  const get = config
+    .command('get')
+    .description('show the config overrides of a topic, broker or group')
+    .argument('<type>', KIND_HELP, parseKind)
+    .argument('<name>', NAME_HELP)
+    .argument('[config...]', 'show these configs, even if they are not overridden')
+    .option('-a, --all', 'include default and inherited values')
+    .action((kind: ConfigKind, name: string, entries: string[], options: { all?: boolean }) =>
+      runner.runClient(get, (session) => configGet(session, parseResource(kind, name), entries, options)),
+    )
+  runner.addExamples(get, 'millrace config get topic orders', 'millrace config get broker 1 --all')
+  const set = config
+    .command('set')
+    .description('set configs atomically, without a restart')
+    .argument('<type>', KIND_HELP, parseKind)
+    .argument('<name>', NAME_HELP)
+    .argument('<config=value...>', 'configs to set')
+    .option('--dry-run', 'validate the change without applying it')
+    .action((kind: ConfigKind, name: string, pairs: string[], options: { dryRun?: boolean }) =>
+      runner.runClient(set, (session) => {
+        const changes = new Map(parseConfigPairs(pairs))
+        return applyConfigChanges(session, parseResource(kind, name), changes, options)
+      }),
+    )
+  runner.addExamples(set, 'millrace config set topic orders retention.ms=86400000 max.message.bytes=2000000')
+  const unset = config
+    .command('unset')
+    .description('remove config overrides, restoring the defaults')
+    .argument('<type>', KIND_HELP, parseKind)
+    .argument('<name>', NAME_HELP)
+    .argument('<config...>', 'configs to reset')
+    .option('--dry-run', 'validate the change without applying it')
+    .action((kind: ConfigKind, name: string, entries: string[], options: { dryRun?: boolean }) =>
+      runner.runClient(unset, (session) => {
+        const changes = new Map(entries.map((entry) => [entry, null] as const))
+        return applyConfigChanges(session, parseResource(kind, name), changes, options)
+      }),
+    )
+  runner.addExamples(unset, 'millrace config unset topic orders retention.ms')
+}
+
+function parseConfigPairs(pairs: readonly string[]): readonly (readonly [string, string])[] {
+  try {
+    return parsePairs(pairs)
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error
+    throw new CliError('invalid config argument: expected NAME=VALUE', EXIT_USAGE)
+  }
+}

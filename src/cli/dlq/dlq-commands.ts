@@ -1,0 +1,145 @@
+import type { Command } from 'commander'
+import { isDeadLetter, parseDeadLetterInfo } from '../../sdk/consumer/dead-letter.ts'
+import { recordToJson } from '../../sdk/kafka/json-record.ts'
+import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
+import { findTopic, listTopics } from '../../sdk/kafka/topic-admin.ts'
+import { groupByTopic } from '../../sdk/kafka/topic-partition.ts'
+import { EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { renderTable } from '../common/io/table.ts'
+import { parseCount } from '../common/option-parsers.ts'
+import { formatTimestamp } from '../common/time-arguments.ts'
+import { describeDeadLetterPartitions, readNewestRecords } from './dead-letter-reader.ts'
+import { addRedriveCommand } from './redrive-command.ts'
+
+/** Matches conventional dead-letter topic names: orders.dlq, orders-dlq, orders.DLT, orders-dlt. */
+const DLQ_NAME_PATTERN = /[.-](?:dlq|dlt)$/i
+/** The number of newest records per partition that `dlq list` inspects. */
+const SAMPLE_SIZE = 20
+
+interface ShowOptions {
+  readonly count: number
+}
+
+/**
+ * Implements `dlq list`: lists dead-letter topics with their record counts and most common failure reason.
+ */
+async function dlqList(session: CliSession): Promise<number> {
+  const { io, json, cluster } = session
+  const topics = (await listTopics(cluster)).filter(({ internal }) => !internal)
+  const partitions = topics.flatMap(({ name, partitions: list }) =>
+    list.filter(({ leaderId }) => leaderId >= 0).map(({ index }) => ({ topic: name, partition: index })),
+  )
+  const newest = groupByTopic(await readNewestRecords(cluster, partitions, SAMPLE_SIZE))
+  const rows: (string | number)[][] = []
+  for (const { name, partitions: list } of topics) {
+    const samples = newest.get(name) ?? []
+    if (!DLQ_NAME_PATTERN.test(name) && !isDeadLetter(samples.at(-1)?.headers ?? [])) continue
+    const ranges = await describeDeadLetterPartitions(cluster, name, list.length, false)
+    const records = ranges.reduce((sum, { start, end }) => sum + end - start, 0)
+    const pending = ranges.reduce(
+      (sum, { start, end, redriven }) => sum + redriven.countPending(start, end),
+      0,
+    )
+    const newestAt = samples.length === 0 ? null : formatTimestamp(samples.at(-1)!.timestampMs)
+    const reasons = countReasons(samples)
+    if (json)
+      await io.out(`${JSON.stringify({ topic: name, records, pending, newest: newestAt, reasons })}\n`)
+    else rows.push([name, records, pending, newestAt ?? '-', reasons[0]?.reason ?? '-'])
+  }
+  if (json) return EXIT_OK
+  if (rows.length === 0) {
+    io.log('no dead-letter topics found')
+    return EXIT_OK
+  }
+  const columns = [
+    { title: 'TOPIC', name: true },
+    { title: 'RECORDS', numeric: true },
+    { title: 'PENDING', numeric: true },
+    { title: 'NEWEST' },
+    { title: 'REASON' },
+  ]
+  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  return EXIT_OK
+}
+
+/** Counts the failure reasons in the headers of dead-lettered records, most frequent first. */
+function countReasons(samples: readonly ConsumedRecord[]): { reason: string; count: number }[] {
+  const counts = new Map<string, number>()
+  for (const { headers } of samples) {
+    const reason = parseDeadLetterInfo(headers)?.reason ?? null
+    if (reason !== null) counts.set(reason, (counts.get(reason) ?? 0) + 1)
+  }
+  return [...counts].map(([reason, count]) => ({ reason, count })).sort((a, b) => b.count - a.count)
+}
+
+/**
+ * Implements `dlq show`: prints the newest records of a dead-letter topic with their source and failure
+ * reason.
+ */
+async function dlqShow(session: CliSession, topic: string, { count }: ShowOptions): Promise<number> {
+  const { io, json, cluster } = session
+  const partitions = (await findTopic(cluster, topic)).partitions.map(({ index }) => ({
+    topic,
+    partition: index,
+  }))
+  const records = (await readNewestRecords(cluster, partitions, count)).slice(-count)
+  if (json) {
+    for (const record of records)
+      await io.out(
+        `${JSON.stringify({ ...recordToJson(record, false), origin: parseDeadLetterInfo(record.headers) })}\n`,
+      )
+    return EXIT_OK
+  }
+  if (records.length === 0) {
+    io.log(`no records in ${topic}`)
+    return EXIT_OK
+  }
+  const rows = records.map(({ partition, offset, timestampMs, key, value, headers }) => {
+    const origin = parseDeadLetterInfo(headers)
+    const location = [origin?.topic, origin?.partition, origin?.offset].filter((part) => part !== null)
+    return [
+      `${partition}/${offset}`,
+      formatTimestamp(timestampMs),
+      origin === null ? '-' : location.join('/'),
+      origin?.reason ?? '-',
+      key?.toString() ?? '-',
+      value?.toString() ?? '-',
+    ]
+  })
+  const columns = [
+    { title: 'OFFSET', name: true },
+    { title: 'TIME', name: true },
+    { title: 'SOURCE', name: true },
+    { title: 'REASON' },
+    { title: 'KEY' },
+    { title: 'VALUE' },
+  ]
+  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  return EXIT_OK
+}
+
+/** Registers the `dlq` command and its subcommands. */
+export function addDlqCommands(program: Command, runner: CommandRunner): void {
+  const group = program.command('dlq').description('inspect and redrive dead-letter topics')
+  const list = group
+    .command('list')
+    .alias('ls')
+    .description('list dead-letter topics and how many records await a redrive')
+    .action(() => runner.runClient(list, dlqList))
+  runner.addDetails(
+    list,
+    'Lists topics whose name ends in .dlq, -dlq, .dlt or -dlt, and topics whose newest record has dead-letter headers. PENDING counts the records that have not been redriven. REASON is the most common failure reason among the newest records.',
+  )
+  runner.addExamples(list, 'millrace dlq list')
+  const show = group
+    .command('show <topic>')
+    .description('show the newest dead-lettered records with their source and failure reason')
+    .option('-n, --count <count>', 'number of records to show', parseCount, 10)
+    .action((topic: string, options: ShowOptions) =>
+      runner.runClient(show, (session) => dlqShow(session, topic, options)),
+    )
+  runner.addExamples(show, 'millrace dlq show billing.dlq', 'millrace dlq show billing.dlq --count 1 --json')
+  addRedriveCommand(group, runner)
+}

@@ -1,0 +1,128 @@
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { FakeIo } from '../../../test/support/fakes/fake-io.ts'
+import { loadPackagesExcept } from '../../../test/support/fakes/missing-packages.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
+import { systemEnvironment } from '../../base/environment.ts'
+import { misparsesEscapedKeys } from '../../base/json-text.ts'
+import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import { runCli } from '../program.ts'
+import {
+  checkAddons,
+  checkClock,
+  checkNodeVersion,
+  checkOpenFiles,
+  diagnoseFsyncLatency,
+} from './host-checks.ts'
+
+const folder = testDirectory()
+
+interface CheckResult {
+  readonly check: string
+  readonly status: string
+  readonly message: string
+}
+
+async function doctor(
+  data: string,
+  listen = '127.0.0.1:0',
+  ...extraArgs: readonly string[]
+): Promise<{ exitCode: number; results: CheckResult[] }> {
+  const io = new FakeIo(systemEnvironment)
+  const exitCode = await runCli(['doctor', '--json', '--data', data, '--listen', listen, ...extraArgs], io)
+  return {
+    exitCode,
+    results: io.outText
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => JSON.parse(line) as CheckResult),
+  }
+}
+
+const statusOf = (results: readonly CheckResult[], check: string): string | undefined =>
+  results.find((diagnosis) => diagnosis.check.startsWith(check))?.status
+
+describe('doctor', () => {
+  it('checks a data directory that does not exist yet without leaving files behind', async () => {
+    const { results } = await doctor(join(folder, 'a', 'b'))
+    expect(statusOf(results, 'data directory')).toBe('ok')
+    expect(statusOf(results, 'node')).toBe(misparsesEscapedKeys() ? 'warn' : 'ok')
+    expect(statusOf(results, 'port')).toBe('ok')
+    expect(results.map(({ check }) => check)).toEqual(
+      expect.arrayContaining(['disk', 'fsync', 'clock', 'memory']),
+    )
+    expect(readdirSync(folder)).toEqual([])
+  })
+
+  it('fails if the port or the data directory is in use', async () => {
+    const server = createServer()
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+    const { port } = server.address() as { port: number }
+    const data = join(folder, 'used')
+    mkdirSync(data)
+    const lock = await nodeFileSystem.lock(join(data, '.lock'), 'process 1')
+    const { exitCode, results } = await doctor(data, `127.0.0.1:${port}`, '--http', `127.0.0.1:${port}`)
+    lock.release()
+    server.close()
+    expect(exitCode).toBe(1)
+    expect(results.filter(({ status }) => status === 'fail').map(({ message }) => message)).toEqual([
+      expect.stringContaining('already in use: stop the process that uses this port'),
+      expect.stringContaining('choose another port with --http'),
+      expect.stringContaining('in use by process 1'),
+    ])
+  })
+
+  it('fails if the data path is not a directory or the Raft journal is corrupt', async () => {
+    const file = join(folder, 'file')
+    writeFileSync(file, '')
+    expect(statusOf((await doctor(file)).results, 'data directory')).toBe('fail')
+    const data = join(folder, 'damaged')
+    mkdirSync(data)
+    writeFileSync(join(data, 'raft.snapshot'), 'nonsense')
+    const { exitCode, results } = await doctor(data)
+    expect(exitCode).toBe(1)
+    expect(results.find(({ check }) => check === 'journal')).toMatchObject({
+      status: 'fail',
+      message: expect.stringContaining(`millrace log check ${data}`),
+    })
+  })
+
+  it('prints one line per check', async () => {
+    const io = new FakeIo(systemEnvironment)
+    await runCli(['doctor', '--data', join(folder, 'c'), '--listen', '127.0.0.1:0'], io)
+    expect(io.outText).toMatch(/^(?:ok {4}|warn {2})node {18}Node \d+.*\nok {4}addons {16}all/)
+  })
+})
+
+describe('individual doctor checks', () => {
+  it.each([
+    [checkNodeVersion('20.18.1', false), 'fail'],
+    [checkNodeVersion('20.19.0', false), 'ok'],
+    [checkNodeVersion('26.15.1', false), 'ok'],
+    [checkNodeVersion('26.10.0', true), 'warn'],
+    [checkOpenFiles('Max open files            256                  256                  files'), 'fail'],
+    [checkOpenFiles('Max open files            4096                 4096                 files'), 'warn'],
+    [checkOpenFiles('Max open files            unlimited            unlimited            files'), 'ok'],
+    [checkOpenFiles(null), 'ok'],
+    [checkClock(0, null), 'fail'],
+    [checkClock(1_800_000_000_000, 1_800_000_060_000), 'fail'],
+    [checkClock(1_800_000_000_000, 1_800_000_000_900), 'ok'],
+    [diagnoseFsyncLatency([0.001, 0.002, 0.003]), 'warn'],
+    [diagnoseFsyncLatency([1, 2, 30]), 'ok'],
+    [diagnoseFsyncLatency([30, 40, 50]), 'warn'],
+  ])('%j', (diagnosis, expected) => {
+    expect(diagnosis.status).toBe(expected)
+  })
+
+  it('reports a missing native package only if its fallback is missing too', () => {
+    const checkWithout = (...missing: string[]) => checkAddons(loadPackagesExcept(...missing))
+    expect(checkWithout('fs-ext', 'lz4')).toMatchObject([{ status: 'ok' }])
+    expect(checkWithout('fs-ext', 'koffi')).toContainEqual({
+      check: 'addons',
+      status: 'fail',
+      message: expect.stringMatching(/^the broker cannot start: .*neither fs-ext nor koffi loads.*npm ci/),
+    })
+  })
+})

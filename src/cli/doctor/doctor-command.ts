@@ -1,0 +1,122 @@
+import type { Command } from 'commander'
+import type { FileSystem } from '../../storage/files/file-system.ts'
+import { EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { Io } from '../common/io/io.ts'
+import {
+  collectKeyValues,
+  parseDirectory,
+  parseHttpAddress,
+  parseListenAddress,
+} from '../common/option-parsers.ts'
+import {
+  type BrokerConfigFlags,
+  buildBrokerOptions,
+  resolveStartupSettings,
+} from '../start/startup-settings.ts'
+import {
+  checkAddons,
+  checkDataDirectory,
+  checkMemory,
+  checkNodeVersion,
+  checkOpenFiles,
+  checkPort,
+  type Diagnosis,
+  type DiagnosisStatus,
+} from './host-checks.ts'
+import { checkSecurity } from './security-checks.ts'
+
+/** The options of `doctor`. They have the same meaning as for `start`. */
+type DoctorOptions = Omit<BrokerConfigFlags, 'advertise'>
+
+const STATUS_LABELS: Readonly<Record<DiagnosisStatus, string>> = { ok: 'ok', warn: 'warn', fail: 'FAIL' }
+const COLOURS: Readonly<Record<DiagnosisStatus, number>> = { ok: 32, warn: 33, fail: 31 }
+
+/**
+ * Implements `doctor`: checks whether this machine is ready to run a broker. Returns exit code 1 if a check
+ * fails.
+ */
+async function doctor(
+  io: Io,
+  json: boolean,
+  options: DoctorOptions,
+  fileSystem: FileSystem,
+): Promise<number> {
+  const settings = resolveStartupSettings(options)
+  // Force --insecure, so that unauthenticated listeners are reported as a finding instead of aborting the
+  // checks.
+  const brokerOptions = buildBrokerOptions(resolveStartupSettings({ ...options, insecure: true }))
+  const { dataDirectory, listeners, httpListener } = brokerOptions
+  const ignored = settings.ignored.map(
+    ({ location, message }): Diagnosis => ({
+      check: location,
+      status: 'warn',
+      message: `${message}: the broker ignores this setting`,
+    }),
+  )
+  const results: Diagnosis[] = [
+    ...ignored,
+    checkNodeVersion(),
+    ...checkAddons(),
+    checkOpenFiles(),
+    checkMemory(),
+  ]
+  for (const { host, port } of listeners) results.push(await checkPort({ host, port }, '--listen'))
+  if (httpListener !== null) results.push(await checkPort(httpListener, '--http'))
+  const file = options.config ?? null
+  const { values } = settings
+  results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs: io.environment.wallMs() }))
+  results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)))
+  const failedCount = results.filter(({ status }) => status === 'fail').length
+  if (json) for (const diagnosis of results) await io.out(`${JSON.stringify(toJson(diagnosis))}\n`)
+  else await io.out(results.map((diagnosis) => formatDiagnosis(io, diagnosis)).join(''))
+  if (!json)
+    io.log(
+      failedCount === 0
+        ? 'no checks failed'
+        : `${failedCount} ${failedCount === 1 ? 'check' : 'checks'} failed`,
+    )
+  return failedCount === 0 ? EXIT_OK : EXIT_FAILED
+}
+
+function toJson({ check, status, message }: Diagnosis): object {
+  return { check, status: STATUS_LABELS[status].toLowerCase(), message }
+}
+
+const CHECK_COLUMNS = 20
+
+function formatDiagnosis(io: Io, { check, status, message }: Diagnosis): string {
+  const label = STATUS_LABELS[status].padEnd(4)
+  const styledLabel = io.stdoutColour ? `\x1b[${COLOURS[status]}m${label}\x1b[39m` : label
+  return `${styledLabel}  ${check.padEnd(CHECK_COLUMNS)}  ${message}\n`
+}
+
+/** Registers the `doctor` command. */
+export function addDoctorCommand(program: Command, runner: CommandRunner): void {
+  const command = program
+    .command('doctor')
+    .description('check whether this machine is ready to run a broker')
+    .option('--data <directory>', 'data directory to check', parseDirectory)
+    .option('--listen <host:port>', 'Kafka listener address to check', parseListenAddress)
+    .option('--http <host:port>', 'HTTP listener address to check', parseHttpAddress)
+    .option('--config <file>', "broker config file in Kafka's server.properties format")
+    .option(
+      '--set <name=value>',
+      'set a broker config, overriding the file and other options; repeatable',
+      collectKeyValues,
+    )
+    .action((options: DoctorOptions) =>
+      runner.runLocal(command, async (io, json) => {
+        const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
+        return doctor(io, json, options, nodeFileSystem)
+      }),
+    )
+  runner.addDetails(
+    command,
+    "Pass doctor the options that you would pass to 'millrace start'. The checks cover the Node.js version, native " +
+      'addons, the open file limit, memory, ports, security settings, the data directory, disk ' +
+      'space, fsync latency and the clock. Each check reports ok, warn or FAIL. The exit code is 1 ' +
+      'if any check fails.',
+  )
+  runner.addExamples(command, 'millrace doctor --data /var/lib/millrace --listen 0.0.0.0:9092')
+}

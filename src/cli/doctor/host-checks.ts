@@ -1,0 +1,425 @@
+import { existsSync, readFileSync, statSync } from 'node:fs'
+import { access, constants, mkdtemp, open, readdir, rm, stat, statfs } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import { createServer } from 'node:net'
+import { freemem, totalmem } from 'node:os'
+import { dirname, join } from 'node:path'
+import type { Environment } from '../../base/environment.ts'
+import { misparsesEscapedKeys } from '../../base/json-text.ts'
+import { loadBlockDecoder } from '../../protocol/compression-lz4-block.ts'
+import { isCrc32cNative } from '../../protocol/crc32c.ts'
+import { type Address, formatAddress } from '../../sdk/kafka/address.ts'
+import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
+import type { FileSystem } from '../../storage/files/file-system.ts'
+import { bindFlock } from '../../storage/files/flock.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
+import { loadJournal } from '../../storage/journal/journal-loader.ts'
+import { formatBytes } from '../common/io/progress-bar.ts'
+
+/**
+ * The outcome of a `millrace doctor` check. `warn` means that the setup works but could be improved. `fail`
+ * means that a broker would fail or lose acknowledged data.
+ */
+export type DiagnosisStatus = 'ok' | 'warn' | 'fail'
+
+/** The result of one `millrace doctor` check. */
+export interface Diagnosis {
+  readonly check: string
+  readonly status: DiagnosisStatus
+  readonly message: string
+}
+
+const NODE_MIN = [20, 19] as const
+const OPEN_FILES_MIN = 1_024
+const OPEN_FILES_RECOMMENDED = 16_384
+const FREE_BYTES_MIN = 64 * 1024 * 1024
+const FREE_BYTES_RECOMMENDED = 2 * 1024 ** 3
+const MEMORY_BYTES_MIN = 256 * 1024 * 1024
+const SYNC_ROUNDS = 20
+const SLOW_FSYNC_MS = 20
+const IMPLAUSIBLE_FSYNC_MS = 0.02
+const SYNC_BYTES = 4_096
+const CLOCK_SKEW_MS_MAX = 5_000
+/** 2024-01-01, which predates Millrace. A system clock that shows an earlier time is wrong. */
+const CLOCK_MS_MIN = 1_704_067_200_000
+
+const require = createRequire(import.meta.url)
+
+/** Checks that the running Node.js version is supported and has no known JSON.parse bug. */
+export function checkNodeVersion(
+  version = process.versions.node,
+  hasJsonBug = misparsesEscapedKeys(),
+): Diagnosis {
+  if (hasJsonBug)
+    return {
+      check: 'node',
+      status: 'warn',
+      message: `Node ${version} has a JSON.parse bug that can corrupt object keys with escape sequences: install the latest release of Node 22, 24 or 26`,
+    }
+  const [major = 0, minor = 0] = version.split('.').map(Number)
+  const isOld = major < NODE_MIN[0] || (major === NODE_MIN[0] && minor < NODE_MIN[1])
+  return isOld
+    ? {
+        check: 'node',
+        status: 'fail',
+        message: `Node ${version} is too old: install ${NODE_MIN.join('.')} or later`,
+      }
+    : { check: 'node', status: 'ok', message: `Node ${version}` }
+}
+
+type PackageLoader = (name: string) => unknown
+
+/** The features that need a native package. Each probe throws if no package for the feature loads. */
+const NATIVE_FEATURES: readonly {
+  probe(load: PackageLoader): unknown
+  status: DiagnosisStatus
+  impact: string
+}[] = [
+  { probe: bindFlock, status: 'fail', impact: 'the broker cannot start' },
+  { probe: (load) => load('snappy'), status: 'warn', impact: 'snappy batches cannot be read or written' },
+  { probe: loadBlockDecoder, status: 'warn', impact: 'lz4 batches cannot be read' },
+  {
+    probe: (load) => load('koffi'),
+    status: 'warn',
+    impact: 'fetch responses are copied through memory instead of using sendfile(2)',
+  },
+]
+
+/** Checks that native packages load. The optional fs-ext and lz4 may be missing if their fallbacks load. */
+export function checkAddons(load: PackageLoader = require): Diagnosis[] {
+  const missing: Diagnosis[] = []
+  for (const { probe, status, impact } of NATIVE_FEATURES) {
+    try {
+      probe(load)
+    } catch (error) {
+      const [reason] = (error instanceof Error ? error.message : String(error)).split('\n')
+      missing.push({
+        check: 'addons',
+        status,
+        message: `${impact}: ${reason}. Run 'npm ci --include=optional'`,
+      })
+    }
+  }
+  if (!isCrc32cNative)
+    missing.push({
+      check: 'addons',
+      status: 'warn',
+      message: "failed to load @node-rs/crc32, so checksums are slower: run 'npm install --include=optional'",
+    })
+  return missing.length > 0
+    ? missing
+    : [{ check: 'addons', status: 'ok', message: 'all required native addons loaded' }]
+}
+
+/** Checks the process's file descriptor limit. */
+export function checkOpenFiles(limits: string | null = readText('/proc/self/limits')): Diagnosis {
+  const check = 'open files'
+  const match = limits === null ? null : /^Max open files\s+(\d+|unlimited)/m.exec(limits)
+  if (match === null || match === undefined)
+    return { check, status: 'ok', message: 'cannot read the open file limit on this system' }
+  const limit = match[1] === 'unlimited' ? Number.POSITIVE_INFINITY : Number(match[1])
+  if (limit < OPEN_FILES_MIN)
+    return {
+      check,
+      status: 'fail',
+      message: `the open file limit of ${limit} is too low for partitions and connections: raise it with 'ulimit -n ${OPEN_FILES_RECOMMENDED}'`,
+    }
+  if (limit < OPEN_FILES_RECOMMENDED)
+    return {
+      check,
+      status: 'warn',
+      message: `the open file limit of ${limit} is enough for about ${Math.floor(limit / 4)} partitions: for more, run 'ulimit -n ${OPEN_FILES_RECOMMENDED}'`,
+    }
+  return { check, status: 'ok', message: `limit ${match[1]}` }
+}
+
+/** Checks how much memory is free for a broker, within the limit of its container. */
+export function checkMemory(): Diagnosis {
+  const limitText = readText('/sys/fs/cgroup/memory.max')?.trim()
+  const limit = limitText === undefined || limitText === 'max' ? Number.POSITIVE_INFINITY : Number(limitText)
+  const available = /^MemAvailable:\s+(\d+) kB/m.exec(readText('/proc/meminfo') ?? '')
+  const free = Math.min(limit, available === null ? freemem() : Number(available[1]) * 1024)
+  const message = `${formatBytes(free)} of ${formatBytes(Math.min(limit, totalmem()))} available`
+  return free < MEMORY_BYTES_MIN
+    ? {
+        check: 'memory',
+        status: 'fail',
+        message: `${message}: a broker needs at least ${formatBytes(MEMORY_BYTES_MIN)} of memory`,
+      }
+    : { check: 'memory', status: 'ok', message }
+}
+
+/**
+ * Checks that an address can be bound. `option` is the flag that the failure message suggests for choosing
+ * another address.
+ */
+export function checkPort(address: Address, option: '--listen' | '--http'): Promise<Diagnosis> {
+  const check = `port ${formatAddress(address)}`
+  return new Promise((resolve) => {
+    const server = createServer()
+    server.once('error', (error: NodeJS.ErrnoException) =>
+      resolve({ check, status: 'fail', message: describePortError(error, option) }),
+    )
+    server.listen({ host: address.host, port: address.port, exclusive: true }, () =>
+      server.close(() => resolve({ check, status: 'ok', message: 'free' })),
+    )
+  })
+}
+
+function describePortError(error: NodeJS.ErrnoException, option: string): string {
+  switch (error.code) {
+    case 'EADDRINUSE':
+      return `already in use: stop the process that uses this port (possibly another broker), or choose another port with ${option}`
+    case 'EACCES':
+      return `permission denied: choose a port of 1024 or higher with ${option}`
+    case 'EADDRNOTAVAIL':
+      return `not an address of this machine: choose another address with ${option}`
+    default:
+      return error.message
+  }
+}
+
+/**
+ * Checks that the system clock is plausible and agrees with `fileMs`, the modification time of a newly
+ * written file.
+ */
+export function checkClock(nowMs: number, fileMs: number | null): Diagnosis {
+  const now = new Date(nowMs).toISOString()
+  if (nowMs < CLOCK_MS_MIN)
+    return {
+      check: 'clock',
+      status: 'fail',
+      message: `the system time ${now} is wrong: set the clock, because record timestamps and retention depend on it`,
+    }
+  if (fileMs !== null && Math.abs(fileMs - nowMs) > CLOCK_SKEW_MS_MAX)
+    return {
+      check: 'clock',
+      status: 'fail',
+      message: `the system time is ${now}, but a new file has the timestamp ${new Date(fileMs).toISOString()}: synchronize this machine and its file server with NTP`,
+    }
+  return { check: 'clock', status: 'ok', message: now }
+}
+
+/** File systems with durability or locking risks, keyed by their statfs(2) type. */
+const RISKY_FILE_SYSTEMS: Readonly<
+  Record<number, { name: string; status: DiagnosisStatus; reason: string }>
+> = {
+  16914836: {
+    name: 'tmpfs',
+    status: 'warn',
+    reason: "the data directory's file system is in memory, so all data is lost on reboot",
+  },
+  2240043254: {
+    name: 'ramfs',
+    status: 'warn',
+    reason: "the data directory's file system is in memory, so all data is lost on reboot",
+  },
+  26985: {
+    name: 'NFS',
+    status: 'warn',
+    reason: 'fsync and file locks are only as reliable as the NFS server',
+  },
+  4283649346: {
+    name: 'CIFS',
+    status: 'fail',
+    reason: 'file locks and fsync are not reliable on this file system',
+  },
+  2035054128: {
+    name: 'overlayfs',
+    status: 'warn',
+    reason: 'data is deleted with the container; mount a volume for the data directory',
+  },
+}
+
+/**
+ * Checks a data directory's permissions, free disk space, fsync latency, lock, Raft journal and file
+ * timestamps.
+ */
+export async function checkDataDirectory(
+  path: string,
+  fileSystem: FileSystem,
+  environment: Environment,
+): Promise<Diagnosis[]> {
+  const results: Diagnosis[] = []
+  const exists = existsSync(path)
+  const directory = exists ? path : nearestExistingParent(path)
+  const writable = await access(directory, constants.W_OK | constants.X_OK).then(
+    () => true,
+    () => false,
+  )
+  if (exists && !statSync(path).isDirectory()) {
+    results.push({
+      check: 'data directory',
+      status: 'fail',
+      message: `${path} is not a directory: choose another data directory with --data`,
+    })
+    return [...results, checkClock(environment.wallMs(), null)]
+  }
+  if (!writable) {
+    results.push({
+      check: 'data directory',
+      status: 'fail',
+      message: `no permission to write to ${directory}: change its owner, or choose another data directory with --data`,
+    })
+    return [...results, checkClock(environment.wallMs(), null)]
+  }
+  results.push({ check: 'data directory', status: 'ok', message: exists ? path : `${path} will be created` })
+  results.push(...(await checkDiskSpace(directory)))
+  const probe = await probeDisk(directory, environment)
+  results.push(probe.diagnosis, checkClock(environment.wallMs(), probe.fileMs))
+  if (exists) results.push(...(await checkLockAndJournal(path, fileSystem)))
+  return results
+}
+
+function nearestExistingParent(path: string): string {
+  let current = path
+  while (!existsSync(current) && dirname(current) !== current) current = dirname(current)
+  return current
+}
+
+async function checkDiskSpace(directory: string): Promise<Diagnosis[]> {
+  const { bavail, bsize, type, ffree, files } = await statfs(directory)
+  const free = bavail * bsize
+  const check = 'disk'
+  const results: Diagnosis[] = []
+  const message = `${formatBytes(free)} free`
+  if (free < FREE_BYTES_MIN)
+    results.push({
+      check,
+      status: 'fail',
+      message: `${message}: free up disk space, or choose another data directory with --data`,
+    })
+  else if (free < FREE_BYTES_RECOMMENDED)
+    results.push({
+      check,
+      status: 'warn',
+      message: `${message}: the broker rejects writes when the disk is full, so consider setting log.retention.bytes`,
+    })
+  else results.push({ check, status: 'ok', message })
+  if (files > 0 && ffree < 1_000)
+    results.push({
+      check,
+      status: 'fail',
+      message: `only ${ffree} inodes are free: the broker will fail to create files`,
+    })
+  const risk = RISKY_FILE_SYSTEMS[type]
+  if (risk !== undefined)
+    results.push({ check, status: risk.status, message: `${risk.name}: ${risk.reason}` })
+  return results
+}
+
+/**
+ * Measures fsync latency by repeatedly writing and syncing a small file, as a broker does for each group
+ * commit.
+ */
+async function probeDisk(
+  directory: string,
+  environment: Environment,
+): Promise<{ diagnosis: Diagnosis; fileMs: number | null }> {
+  const check = 'fsync'
+  let folder: string | null = null
+  try {
+    folder = await mkdtemp(join(directory, '.millrace-doctor-'))
+    const path = join(folder, 'probe')
+    const file = await open(path, 'w')
+    const block = Buffer.alloc(SYNC_BYTES, 1)
+    const durationsMs: number[] = []
+    try {
+      for (let round = 0; round < SYNC_ROUNDS; round++) {
+        await file.write(block, 0, block.length, round * SYNC_BYTES)
+        const startMs = environment.monotonicMs()
+        await file.datasync()
+        durationsMs.push(environment.monotonicMs() - startMs)
+      }
+    } finally {
+      await file.close()
+    }
+    return {
+      diagnosis: diagnoseFsyncLatency(durationsMs.sort((a, b) => a - b)),
+      fileMs: (await stat(path)).mtimeMs,
+    }
+  } catch (error) {
+    return {
+      diagnosis: { check, status: 'fail', message: error instanceof Error ? error.message : String(error) },
+      fileMs: null,
+    }
+  } finally {
+    if (folder !== null) await rm(folder, { recursive: true, force: true })
+  }
+}
+
+/**
+ * Warns if the median fsync is slow enough to hurt acks=all writes, or too fast to be durable. `durationsMs`
+ * must be in ascending order.
+ */
+export function diagnoseFsyncLatency(durationsMs: readonly number[]): Diagnosis {
+  const check = 'fsync'
+  const median = durationsMs[Math.floor(durationsMs.length / 2)]!
+  const message = `${median.toFixed(2)} ms (slowest of ${durationsMs.length}: ${durationsMs.at(-1)!.toFixed(2)} ms)`
+  if (median > SLOW_FSYNC_MS)
+    return {
+      check,
+      status: 'warn',
+      message: `${message}: the disk is slow, and every acks=all write waits for fsync; increase linger.ms in producers to batch more`,
+    }
+  if (median < IMPLAUSIBLE_FSYNC_MS)
+    return {
+      check,
+      status: 'warn',
+      message: `${message}: fsync is too fast for a physical disk; check that the storage keeps data after a power failure`,
+    }
+  return { check, status: 'ok', message }
+}
+
+/** Checks that no other process has locked the data directory and that its Raft journal loads. */
+async function checkLockAndJournal(path: string, fileSystem: FileSystem): Promise<Diagnosis[]> {
+  const results: Diagnosis[] = []
+  const names = await readdir(path)
+  if (names.includes('.lock')) {
+    try {
+      const holder = readText(join(path, '.lock')) ?? ''
+      const lock = await fileSystem.lock(join(path, '.lock'), holder)
+      lock.release()
+      results.push({ check: 'lock', status: 'ok', message: 'not held by any process' })
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      results.push({
+        check: 'lock',
+        status: 'fail',
+        message: `${error.message}: stop that process, or choose another data directory with --data`,
+      })
+      return results
+    }
+  }
+  try {
+    await checkDirectoryFormat(fileSystem, path)
+    const journal = await loadJournal(fileSystem, path)
+    const shutdownState = journal.wasCleanShutdown
+      ? 'shut down cleanly'
+      : 'not shut down cleanly: the next start will run log recovery'
+    results.push({
+      check: 'journal',
+      status: 'ok',
+      message: `${journal.groups.size} partitions, ${shutdownState}`,
+    })
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error
+    results.push({
+      check: 'journal',
+      status: 'fail',
+      message:
+        error.fault === 'unsupported-format'
+          ? error.message
+          : `${error.message}: run 'millrace log check ${path}'`,
+    })
+  }
+  return results
+}
+
+function readText(path: string): string | null {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,82 @@
+import type { Command } from 'commander'
+import { deleteOffsets, fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
+import { deleteGroup, describeGroup } from '../../sdk/kafka/group-admin.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { forEachName } from '../common/names/name-arguments.ts'
+import { isPartitionSelected, parseTopicSelections } from '../common/names/name-selection.ts'
+import { collectStrings, parseNonNegative } from '../common/option-parsers.ts'
+import { addGroupResetCommand } from './reset-offsets-command.ts'
+
+/**
+ * Implements `group delete`: deletes consumer groups and their offsets. Continues if a group cannot be
+ * deleted.
+ */
+async function groupDelete(session: CliSession, names: readonly string[]): Promise<number> {
+  return forEachName(session, names, async (name) => {
+    await deleteGroup(session.cluster, name)
+    if (session.json) await session.io.out(`${JSON.stringify({ group: name, deleted: true })}\n`)
+    else session.io.log(`deleted group ${name}`)
+  })
+}
+
+/** The options of `group delete-offsets`. */
+interface DeleteOffsetsOptions {
+  readonly topic: readonly string[]
+  readonly partition?: number
+}
+
+/**
+ * Implements `group delete-offsets`: deletes a consumer group's committed offsets for the selected topics.
+ */
+async function groupDeleteOffsets(
+  session: CliSession,
+  groupId: string,
+  options: DeleteOffsetsOptions,
+): Promise<number> {
+  const { io, json, cluster } = session
+  const selections = parseTopicSelections(options.topic, options.partition)
+  // Throws if the group does not exist.
+  await describeGroup(cluster, groupId)
+  const offsets = (await fetchCommittedOffsets(cluster, groupId)).filter(({ topic, partition }) =>
+    isPartitionSelected(selections, topic, partition),
+  )
+  if (offsets.length === 0)
+    throw new CliError(
+      `group ${groupId} has no committed offsets for ${options.topic.join(', ')}`,
+      EXIT_NOT_FOUND,
+    )
+  await deleteOffsets(cluster, groupId, offsets)
+  for (const { topic, partition, offset } of offsets)
+    if (json)
+      await io.out(`${JSON.stringify({ group: groupId, topic, partition, before: offset, deleted: true })}\n`)
+    else io.log(`deleted committed offset ${offset} of group ${groupId} for ${topic} [${partition}]`)
+  return EXIT_OK
+}
+
+/** Registers `group reset-offsets`, `delete` and `delete-offsets`. */
+export function addGroupChangeCommands(group: Command, runner: CommandRunner): void {
+  addGroupResetCommand(group, runner)
+  const remove = group
+    .command('delete')
+    .argument('<name...>', 'group IDs')
+    .description('delete empty consumer groups and their committed offsets')
+    .action((names: string[]) => runner.runClient(remove, (session) => groupDelete(session, names)))
+  runner.addExamples(remove, 'millrace group delete billing')
+  const removeOffsets = group
+    .command('delete-offsets')
+    .argument('<group>', 'group ID')
+    .alias('offset-delete')
+    .description("delete a group's committed offsets for topics it no longer consumes")
+    .requiredOption(
+      '-t, --topic <name>',
+      'topic, or NAME:PARTITION,PARTITION for specific partitions; repeatable',
+      collectStrings,
+    )
+    .option('-p, --partition <number>', 'only this partition; requires exactly one --topic', parseNonNegative)
+    .action((name: string, options: DeleteOffsetsOptions) =>
+      runner.runClient(removeOffsets, (session) => groupDeleteOffsets(session, name, options)),
+    )
+  runner.addExamples(removeOffsets, 'millrace group delete-offsets billing --topic orders')
+}

@@ -1,0 +1,28 @@
+import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { CliError } from '../common/cli-error.ts'
+
+/** One line in a file of exported consumer group offsets. */
+export interface OffsetFileEntry extends TopicPartition {
+  readonly offset: number
+}
+
+/** Formats offsets as `TOPIC PARTITION OFFSET` lines, which `parseOffsetFile` reads. */
+export function formatOffsetFile(offsets: readonly OffsetFileEntry[]): string {
+  return offsets.map(({ topic, partition, offset }) => `${topic} ${partition} ${offset}\n`).join('')
+}
+
+/**
+ * Parses `TOPIC PARTITION OFFSET` lines. Fields are separated by spaces, tabs or commas (as in exports from
+ * Kafka's tools). Skips empty lines and `#` comments.
+ * @throws CliError with the line number if a line is invalid
+ */
+export function parseOffsetFile(text: string, path: string): OffsetFileEntry[] {
+  return text.split('\n').flatMap((line, index) => {
+    const trimmed = line.trim()
+    if (trimmed === '' || trimmed.startsWith('#')) return []
+    const [, topic, partition, offset] = /^"?([^\s,"]+)"?[\s,]+(\d{1,9})[\s,]+(\d{1,15})$/.exec(trimmed) ?? []
+    if (topic === undefined)
+      throw new CliError(`invalid line ${index + 1} in ${path}: expected TOPIC PARTITION OFFSET`)
+    return [{ topic, partition: Number(partition), offset: Number(offset) }]
+  })
+}

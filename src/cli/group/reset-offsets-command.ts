@@ -1,0 +1,256 @@
+import { readFileSync } from 'node:fs'
+import type { Command } from 'commander'
+import { isKafkaError } from '../../sdk/kafka/client-error.ts'
+import { commitOffsets, fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
+import { describeGroup } from '../../sdk/kafka/group-admin.ts'
+import { resolveOffsets, type StartOffsetQuery } from '../../sdk/kafka/offset-lookup.ts'
+import { findTopic } from '../../sdk/kafka/topic-admin.ts'
+import { partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { POSITION_HELP } from '../common/help-text.ts'
+import { renderTable } from '../common/io/table.ts'
+import {
+  isPartitionSelected,
+  parseTopicSelections,
+  type TopicSelection,
+} from '../common/names/name-selection.ts'
+import { collectStrings, parseInteger, parseNonNegative } from '../common/option-parsers.ts'
+import { parsePosition } from '../common/time-arguments.ts'
+import { type OffsetFileEntry, parseOffsetFile } from './offset-file.ts'
+
+/** The options of `group reset-offsets`. */
+interface ResetOptions {
+  readonly to?: string
+  readonly shiftBy?: number
+  readonly toGroup?: string
+  readonly toFile?: string
+  readonly topic?: readonly string[]
+  readonly partition?: number
+  readonly execute?: boolean
+}
+
+interface OffsetReset extends TopicPartition {
+  readonly before: number | null
+  readonly after: number
+  readonly end: number
+}
+
+/**
+ * Implements `group reset-offsets`: prints a consumer group's new offset for each partition. `--execute`
+ * commits the offsets.
+ */
+async function groupResetOffsets(
+  session: CliSession,
+  groupId: string,
+  options: ResetOptions,
+): Promise<number> {
+  const { to, shiftBy, toGroup, toFile } = options
+  if ([to, shiftBy, toGroup, toFile].filter((value) => value !== undefined).length !== 1)
+    throw new CliError('specify exactly one of --to, --shift-by, --to-group or --to-file', EXIT_USAGE)
+  const selections = parseTopicSelections(options.topic, options.partition)
+  const executed = options.execute === true
+  await checkGroupInactive(
+    session,
+    groupId,
+    selections !== null || toGroup !== undefined || toFile !== undefined,
+  )
+  const resets = await planResets(session, groupId, options, selections)
+  if (executed)
+    await commitOffsets(
+      session.cluster,
+      groupId,
+      resets.map(({ topic, partition, after }) => ({ topic, partition, offset: after })),
+    )
+  await printResets(session, groupId, resets, executed)
+  return EXIT_OK
+}
+
+async function printResets(
+  { io, json }: CliSession,
+  groupId: string,
+  resets: readonly OffsetReset[],
+  executed: boolean,
+): Promise<void> {
+  if (json) {
+    for (const { topic, partition, before, after, end } of resets)
+      await io.out(
+        `${JSON.stringify({ group: groupId, topic, partition, before, after, end, lag: end - after, executed })}\n`,
+      )
+    return
+  }
+  const rows = resets.map(({ topic, partition, before, after, end }) => [
+    topic,
+    partition,
+    before ?? '-',
+    after,
+    end,
+    end - after,
+  ])
+  const columns = [
+    { title: 'TOPIC', name: true },
+    ...['PARTITION', 'COMMITTED', 'NEW', 'END', 'LAG'].map((title) => ({ title, numeric: true })),
+  ]
+  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  io.log(executed ? `reset the offsets of group ${groupId}` : 'dry run: pass --execute to reset the offsets')
+}
+
+/**
+ * Throws if a consumer group has members, because they commit their own offsets. A missing group is allowed
+ * only with `canCreate`, when the options specify the partitions.
+ */
+async function checkGroupInactive(
+  { cluster }: CliSession,
+  groupId: string,
+  canCreate: boolean,
+): Promise<void> {
+  try {
+    const { members } = await describeGroup(cluster, groupId)
+    if (members.length > 0)
+      throw new CliError(
+        `cannot reset offsets while group ${groupId} has ${members.length} active member${members.length === 1 ? '' : 's'}: stop its consumers first`,
+      )
+  } catch (error) {
+    if (!isKafkaError(error, 'GROUP_ID_NOT_FOUND') || !canCreate) throw error
+  }
+}
+
+async function planResets(
+  session: CliSession,
+  groupId: string,
+  options: ResetOptions,
+  selections: readonly TopicSelection[] | null,
+): Promise<OffsetReset[]> {
+  const { cluster } = session
+  const committed = await fetchCommittedOffsets(cluster, groupId)
+  const before = new Map(
+    committed.map(({ topic, partition, offset }) => [partitionKey(topic, partition), offset]),
+  )
+  const targets = await resolveTargetOffsets(session, groupId, options, selections, committed)
+  const resolveAt = (kind: 'earliest' | 'latest'): Promise<Map<string, number>> =>
+    resolveOffsets(
+      cluster,
+      targets.map(({ topic, partition }) => ({ topic, partition, start: { kind } })),
+    )
+  const [starts, ends] = await Promise.all([resolveAt('earliest'), resolveAt('latest')])
+  return targets.map(({ topic, partition, offset }) => {
+    const key = partitionKey(topic, partition)
+    const end = ends.get(key)!
+    const after = Math.min(end, Math.max(starts.get(key)!, offset))
+    return { topic, partition, before: before.get(key) ?? null, after, end }
+  })
+}
+
+/** Returns the requested offset for each partition, before it is clamped to the log's start and end. */
+async function resolveTargetOffsets(
+  session: CliSession,
+  groupId: string,
+  options: ResetOptions,
+  selections: readonly TopicSelection[] | null,
+  committed: readonly OffsetFileEntry[],
+): Promise<OffsetFileEntry[]> {
+  const { to, shiftBy, toGroup, toFile } = options
+  if (toGroup !== undefined || toFile !== undefined) {
+    const sourceOffsets =
+      toFile === undefined ? await fetchCommittedOffsets(session.cluster, toGroup!) : readOffsets(toFile)
+    const selected = sourceOffsets.filter(({ topic, partition }) =>
+      isPartitionSelected(selections, topic, partition),
+    )
+    if (selected.length > 0) return selected
+    const suffix = selections === null ? '' : ' for the topics given with --topic'
+    throw new CliError(`${toFile ?? `group ${toGroup}`} has no offsets${suffix}`, EXIT_NOT_FOUND)
+  }
+  const partitions = await selectedPartitions(session, groupId, selections, committed)
+  if (shiftBy !== undefined) {
+    const selectedKeys = new Set(partitions.map(({ topic, partition }) => partitionKey(topic, partition)))
+    return committed
+      .filter(({ topic, partition }) => selectedKeys.has(partitionKey(topic, partition)))
+      .map(({ topic, partition, offset }) => ({ topic, partition, offset: offset + shiftBy }))
+  }
+  const start = parsePosition(to!, session.io.environment.wallMs(), '--to')
+  const queries = partitions.map((entry): StartOffsetQuery => ({ ...entry, start }))
+  const offsets = await resolveOffsets(session.cluster, queries)
+  return partitions.map(({ topic, partition }) => {
+    return { topic, partition, offset: offsets.get(partitionKey(topic, partition))! }
+  })
+}
+
+/**
+ * Returns the selected partitions. Without selections, returns all partitions of the topics for which the
+ * group has committed offsets.
+ */
+async function selectedPartitions(
+  { cluster }: CliSession,
+  groupId: string,
+  selections: readonly TopicSelection[] | null,
+  committed: readonly OffsetFileEntry[],
+): Promise<TopicPartition[]> {
+  const topics = new Set((selections ?? committed).map(({ topic }) => topic))
+  if (topics.size === 0)
+    throw new CliError(
+      `group ${groupId} has no committed offsets: specify topics with --topic`,
+      EXIT_NOT_FOUND,
+    )
+  const selected: TopicPartition[] = []
+  for (const topic of [...topics].sort()) {
+    const { partitions } = await findTopic(cluster, topic)
+    const requested = (selections ?? []).flatMap((selection) =>
+      selection.topic === topic ? (selection.partitions ?? []) : [],
+    )
+    const missing = requested.find((partition) => partition >= partitions.length)
+    if (missing !== undefined) throw new CliError(`topic ${topic} has no partition ${missing}`, EXIT_USAGE)
+    for (const { index } of partitions)
+      if (isPartitionSelected(selections, topic, index)) selected.push({ topic, partition: index })
+  }
+  return selected
+}
+
+function readOffsets(path: string): OffsetFileEntry[] {
+  try {
+    return parseOffsetFile(readFileSync(path, 'utf8'), path)
+  } catch (error) {
+    if (error instanceof CliError) throw error
+    const { code, message } = error as NodeJS.ErrnoException
+    throw new CliError(code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`)
+  }
+}
+
+/** Registers the `group reset-offsets` command. */
+export function addGroupResetCommand(group: Command, runner: CommandRunner): void {
+  const reset = group
+    .command('reset-offsets')
+    .argument('<group>', 'group ID')
+    .alias('seek')
+    .description("reset a group's committed offsets (dry run without --execute)")
+    .option('--to <position>', "reset the group's offsets to this position (see below)")
+    .option(
+      '--shift-by <number>',
+      'move the committed offsets by this amount; negative values move back',
+      parseInteger,
+    )
+    .option('--to-group <name>', 'copy the committed offsets of another group')
+    .option('--to-file <path>', 'read offsets from a file with one TOPIC PARTITION OFFSET per line')
+    .option(
+      '-t, --topic <name>',
+      'topic, or NAME:PARTITION,PARTITION; repeatable (default: all topics with committed offsets)',
+      collectStrings,
+    )
+    .option('-p, --partition <number>', 'only this partition; requires exactly one --topic', parseNonNegative)
+    .option('--execute', "commit the group's new offsets (default: dry run)")
+    .action((name: string, options: ResetOptions) =>
+      runner.runClient(reset, (session) => groupResetOffsets(session, name, options)),
+    )
+  runner.addDetails(
+    reset,
+    'Stop the consumers of the group first. Offsets outside the log are clamped to its start or ' +
+      'end. A group that does not exist is created if you pass --topic, --to-group or --to-file.',
+    ...POSITION_HELP,
+  )
+  runner.addExamples(
+    reset,
+    'millrace group reset-offsets billing --to 2h',
+    'millrace group reset-offsets billing --topic orders --shift-by -100 --execute',
+    'millrace group reset-offsets billing-2 --to-group billing --execute',
+  )
+}

@@ -1,0 +1,149 @@
+import { readFile } from 'node:fs/promises'
+import { isDeepStrictEqual } from 'node:util'
+import { type Command, Option } from 'commander'
+import type { LimitRule } from '../../extensions/rate-limiter/rules/limit-rule.ts'
+import { CliError, EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { Io } from '../common/io/io.ts'
+import type { EnvoyImportOptions, LocatedRule } from './envoy-config.ts'
+import { type DomainOptions, formatLimitFields, LimitsClient } from './limits-client.ts'
+
+/** The options of `limit import`. */
+interface ImportOptions extends DomainOptions, EnvoyImportOptions {
+  readonly dryRun?: boolean
+}
+
+/** A planned change to one rate limit. `before` is undefined for a creation, and `after` for a deletion. */
+interface LimitChange {
+  readonly client: LimitsClient
+  readonly domain: string
+  readonly name: string
+  readonly location: string
+  readonly before: LimitRule | undefined
+  readonly after: LimitRule | undefined
+}
+
+/** The rate limit fields that are set from the imported files. */
+const FILE_FIELDS = ['name', 'algorithm', 'limit', 'window', 'shadow', 'envoy']
+/** The rate limit fields that an operator can set and that an import preserves. */
+const PRESERVED_FIELDS = ['events', 'on_error', 'keys']
+
+/**
+ * Implements `limit import`: synchronizes each domain's imported rate limits with envoyproxy/ratelimit
+ * configuration files.
+ */
+async function limitImport(io: Io, json: boolean, names: string[], options: ImportOptions): Promise<number> {
+  const files = await Promise.all(names.map(async (name) => ({ name, text: await readText(name) })))
+  // Imported lazily, because no other command needs the YAML parser.
+  const { convertEnvoyConfig } = await import('./envoy-config.ts')
+  const domains = convertEnvoyConfig(files, options)
+  const changes: LimitChange[] = []
+  for (const [domain, rules] of domains)
+    changes.push(...(await diffLimits(io, new LimitsClient(io, { ...options, domain }), domain, rules)))
+  if (options.dryRun !== true) await applyAll(changes)
+  for (const { domain, name, before, after } of changes) {
+    const action = after === undefined ? 'delete' : before === undefined ? 'create' : 'replace'
+    const verb = options.dryRun === true ? `would ${action}` : `${action}d`
+    if (json) await io.out(`${JSON.stringify({ action, domain, ...(after ?? before) })}\n`)
+    else
+      io.log(
+        `${verb} rate limit ${name}: ${after ? formatLimitFields(after).join(', ') : 'no longer in the file'}`,
+      )
+  }
+  if (json) return EXIT_OK
+  for (const [domain, { length }] of domains)
+    io.log(`${length} imported ${length === 1 ? 'rate limit' : 'rate limits'} in domain ${domain}`)
+  return EXIT_OK
+}
+
+async function readText(file: string): Promise<string> {
+  try {
+    return await readFile(file, 'utf8')
+  } catch (error) {
+    throw new CliError(`cannot read ${file}: ${error instanceof Error ? error.message : String(error)}`)
+  }
+}
+
+/** Returns the changes that make a domain's imported rate limits match `rules`. */
+async function diffLimits(
+  io: Io,
+  client: LimitsClient,
+  domain: string,
+  rules: readonly LocatedRule[],
+): Promise<readonly LimitChange[]> {
+  const current = new Map((await client.list()).map((limit) => [limit.name, limit]))
+  const toRule = (limit: LimitRule) => pick(limit, [...FILE_FIELDS, ...PRESERVED_FIELDS]) as LimitRule
+  const changes: LimitChange[] = []
+  for (const { rule, location } of rules) {
+    const { name } = rule
+    const limit = current.get(name)
+    current.delete(name)
+    if (limit !== undefined && limit.envoy === undefined)
+      throw new CliError(
+        `${location}: domain ${domain} already has a rate limit ${name} that was not imported; delete it, or set another name in rate_limit`,
+      )
+    const [before, after] = [limit && toRule(limit), { ...rule, ...pick(limit ?? {}, PRESERVED_FIELDS) }]
+    if (!isDeepStrictEqual(before, after)) changes.push({ client, domain, name, location, before, after })
+  }
+  const { location } = rules[0]!
+  for (const [name, limit] of current) {
+    if (limit.envoy !== undefined)
+      changes.push({ client, domain, name, location, before: toRule(limit), after: undefined })
+    else if (limit.match !== undefined)
+      io.log(
+        `warning: rate limit ${name} in domain ${domain} was not imported, and also applies to Envoy's requests`,
+      )
+  }
+  return changes
+}
+
+function pick(object: object, names: readonly string[]): object {
+  return Object.fromEntries(Object.entries(object).filter(([name]) => names.includes(name)))
+}
+
+/**
+ * Applies rate limit changes in order. If one fails, rolls back the earlier ones, because a partial import
+ * would allow or reject the wrong requests.
+ */
+async function applyAll(changes: readonly LimitChange[]): Promise<void> {
+  const put = ({ client, name }: LimitChange, rule: LimitRule | undefined) =>
+    rule ? client.set(rule) : client.delete(name)
+  for (const [index, change] of changes.entries()) {
+    try {
+      await put(change, change.after)
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error
+      let outcome = 'the earlier changes were undone'
+      try {
+        for (const applied of changes.slice(0, index).toReversed()) await put(applied, applied.before)
+      } catch (undoError) {
+        if (!(undoError instanceof CliError)) throw undoError
+        outcome = 'the import is incomplete, so run it again'
+      }
+      throw new CliError(
+        `${change.location}: cannot change rate limit ${change.name}: ${error.message}; ${outcome}`,
+      )
+    }
+  }
+}
+
+/** Defines the options, help and action of `limit import` on a subcommand that the caller created. */
+export function defineLimitImportCommand(command: Command, runner: CommandRunner): void {
+  command
+    .description('import rate limits from envoyproxy/ratelimit configuration files')
+    .option('--dry-run', 'show the changes without applying them')
+    .addOption(
+      new Option(
+        '--wildcards <position>',
+        'where a * is a wildcard in your version of envoyproxy/ratelimit',
+      ).choices(['trailing', 'anywhere']),
+    )
+    .action((files: string[], options: ImportOptions) =>
+      runner.runLocal(command, (io, json) => limitImport(io, json, files, options)),
+    )
+  runner.addDetails(
+    command,
+    'Pass all files of a domain in one command. Previously imported limits that are not in the files are deleted.',
+  )
+  runner.addExamples(command, 'millrace limit import ratelimit.yaml --dry-run')
+}

@@ -1,0 +1,146 @@
+import { type Command, InvalidArgumentError } from 'commander'
+import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
+import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import type { Io } from '../common/io/io.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
+import { renderTable } from '../common/io/table.ts'
+import { parseCount } from '../common/option-parsers.ts'
+import { formatTimestamp, parsePosition } from '../common/time-arguments.ts'
+import { type LimitRateOptions, limitRuleFromOptions, withRateOptions } from './limit-options.ts'
+import { LimitSimulator } from './limit-simulator.ts'
+import { readTopicHistory } from './topic-history.ts'
+
+/** Returns the rate limit key that a record is counted under. */
+type KeyExtractor = (record: ConsumedRecord) => string
+
+/** The options of `limit simulate`. */
+interface SimulateOptions extends LimitRateOptions {
+  readonly by?: KeyExtractor
+  readonly from: string
+  readonly until: string
+  readonly top: number
+}
+
+/**
+ * Implements `limit simulate`: replays a topic's records against a rate limit and prints the keys that would
+ * have been rejected.
+ */
+async function limitSimulate(session: CliSession, topic: string, options: SimulateOptions): Promise<number> {
+  const { io, json, cluster } = session
+  const { by = extractRecordKey, top } = options
+  if (options.algorithm === 'concurrency')
+    throw new CliError(
+      'cannot simulate a concurrency limit because records do not show how long each request took; choose another --algorithm',
+      EXIT_USAGE,
+    )
+  const definition = limitRuleFromOptions('simulated', options)
+  const nowMs = io.environment.wallMs()
+  const from = parsePosition(options.from, nowMs)
+  const until = parsePosition(options.until, nowMs, '--until')
+  const simulator = new LimitSimulator(definition, io.environment.random())
+  await replayRecords(io, readTopicHistory(cluster, topic, from, until), (record) =>
+    simulator.check(by(record), record.timestampMs),
+  )
+  const { checked, rejected, rejectedKeyCount } = simulator
+  const keys = simulator.mostRejected(top)
+  if (json) {
+    await io.out(
+      `${JSON.stringify({ topic, records: checked, rejected, rejectedKeys: rejectedKeyCount, keys })}\n`,
+    )
+    return EXIT_OK
+  }
+  const rows = keys.map((row) => [row.key === '' ? '-' : row.key, row.rejected, formatTimestamp(row.firstMs)])
+  const columns = [{ title: 'KEY', name: true }, { title: 'REJECTED', numeric: true }, { title: 'FIRST' }]
+  if (rows.length > 0)
+    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  const keySummary =
+    rejected === 0 ? '' : `, from ${rejectedKeyCount} ${rejectedKeyCount === 1 ? 'key' : 'keys'}`
+  io.log(`the rate limit would have rejected ${rejected} of ${checked} records${keySummary}`)
+  return EXIT_OK
+}
+
+/** Passes each record to `onRecord` until the history ends or the user interrupts. */
+async function replayRecords(
+  io: Io,
+  history: AsyncIterable<readonly ConsumedRecord[]>,
+  onRecord: (record: ConsumedRecord) => void,
+): Promise<void> {
+  const progress = new ProgressBar(io, 'reading')
+  let isStopped = false
+  const unsubscribe = io.onInterrupt(() => {
+    isStopped = true
+  })
+  let count = 0
+  try {
+    for await (const records of history) {
+      for (const record of records) onRecord(record)
+      count += records.length
+      progress.update(count, null, `${count} records`)
+      if (isStopped) break
+    }
+  } finally {
+    unsubscribe()
+    progress.clear()
+  }
+}
+
+function extractRecordKey({ key }: ConsumedRecord): string {
+  return key?.toString() ?? ''
+}
+
+/** Parses `--by`, the source of the rate limit key: `key`, `all`, `header:NAME` or `value:FIELD`. */
+function parseKeyExtractor(text: string): KeyExtractor {
+  if (text === 'key') return extractRecordKey
+  if (text === 'all') return () => ''
+  const [, part, name = ''] = /^(header|value):(.+)$/s.exec(text) ?? []
+  if (part === 'header')
+    return ({ headers }) => headers.find(({ key }) => key === name)?.value?.toString() ?? ''
+  if (part === 'value') return ({ value }) => extractJsonField(value, name.split('.'))
+  throw new InvalidArgumentError('expected key, all, header:NAME or value:FIELD.')
+}
+
+/**
+ * Returns the field at `path` in a JSON record value as text, or an empty string if the field is missing or
+ * the JSON is invalid.
+ */
+function extractJsonField(value: Buffer | null, path: readonly string[]): string {
+  let current: unknown
+  try {
+    current = JSON.parse(value?.toString() ?? '')
+  } catch {
+    return ''
+  }
+  for (const name of path) {
+    if (typeof current !== 'object' || current === null || !Object.hasOwn(current, name)) return ''
+    current = (current as Readonly<Record<string, unknown>>)[name]
+  }
+  return typeof current === 'string' ? current : JSON.stringify(current)
+}
+
+/** Registers the `limit simulate` command. */
+export function addLimitSimulateCommand(group: Command, runner: CommandRunner): void {
+  const command = withRateOptions(group.command('simulate <topic>'))
+    .description('replay a topic against a rate limit to see which keys it would reject')
+    .option(
+      '--by <source>',
+      'what to rate-limit records by: key (default), all, header:NAME or value:FIELD (JSON)',
+      parseKeyExtractor,
+    )
+    .option(
+      '--from <position>',
+      'position in the topic to start at, in the same format as consume --from',
+      'beginning',
+    )
+    .option('--until <position>', 'position in the topic to stop at', 'end')
+    .option('--top <count>', 'number of most-rejected keys to show', parseCount, 20)
+    .action((topic: string, options: SimulateOptions) =>
+      runner.runClient(command, (session) => limitSimulate(session, topic, options)),
+    )
+  runner.addExamples(
+    command,
+    'millrace limit simulate logins --limit 3 --window 1m',
+    'millrace limit simulate requests --limit 100 --window 1s --by value:user --from 1d',
+  )
+}

@@ -1,0 +1,62 @@
+import type { Command } from 'commander'
+import { withLock } from '../../sdk/http/client.ts'
+import { CliError } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { Io } from '../common/io/io.ts'
+import { parseDurationMs } from '../common/option-parsers.ts'
+import { runChildProcess } from '../common/run-child-process.ts'
+import { type LockAcquireOptions, withAcquireOptions, withLockClient } from './lock-api.ts'
+
+/** The fraction of the lock's TTL between SIGTERM and SIGKILL for a program that has lost the lock. */
+const GRACE_FRACTION = 1 / 8
+
+/**
+ * Implements `lock run`: runs a program while holding a distributed lock, and terminates it if the lock is
+ * lost. Returns the program's exit code.
+ */
+function lockRun(
+  io: Io,
+  name: string,
+  args: readonly string[],
+  options: LockAcquireOptions,
+): Promise<number> {
+  return withLockClient(io, name, options, (client, lockOptions) =>
+    withLock(client, name, lockOptions, async ({ token, lost }) => {
+      const variables = { MILLRACE_LOCK_TOKEN: String(token) }
+      const graceMs = options.ttl * GRACE_FRACTION
+      const code = await runChildProcess(io, {
+        command: args,
+        variables,
+        stopped: lockOptions.signal,
+        lost,
+        graceMs,
+      })
+      if (lost.aborted)
+        throw new CliError(
+          `lost lock ${name}, so ${args[0]} was terminated; another client may now hold the lock`,
+        )
+      return code
+    }),
+  )
+}
+
+/** Defines the options, help and action of `lock run` on a subcommand that the caller created. */
+export function defineLockRunCommand(command: Command, runner: CommandRunner): void {
+  withAcquireOptions(command)
+    .argument('<command...>', 'the program to run and its arguments, after --')
+    .description('run a program while holding a lock; terminate it if the lock is lost')
+    .option('--wait <duration>', 'maximum time to wait for the lock (default: no limit)', parseDurationMs)
+    .action((name: string, args: string[], options: LockAcquireOptions) =>
+      runner.runLocal(command, (io) => lockRun(io, name, args, options)),
+    )
+  runner.addDetails(
+    command,
+    'Waits for the lock, renews it while the program runs, and releases it when the program exits. The program receives the fencing token in MILLRACE_LOCK_TOKEN. The exit code is that of the program.',
+    'If the lock is lost, or cannot be renewed for three quarters of --ttl, the program and its children receive SIGTERM, then SIGKILL after another eighth of --ttl. The exit code is then 1.',
+  )
+  runner.addExamples(
+    command,
+    'millrace lock run report -- ./make-report',
+    'millrace lock run leader --ttl 10s -- ./serve',
+  )
+}

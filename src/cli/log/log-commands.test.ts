@@ -1,0 +1,410 @@
+import { describe, expect, it } from 'vitest'
+import { FakeIo } from '../../../test/support/fakes/fake-io.ts'
+import {
+  append,
+  baseOffsets,
+  openAsLeader,
+  openDirectory,
+  openTestLog,
+  readAll,
+} from '../../../test/support/fixtures/storage.ts'
+import { groupCodec } from '../../broker/coordinator/groups/group-codec.ts'
+import type { GroupEvent } from '../../broker/coordinator/groups/group-types.ts'
+import { type MetadataEvent, metadataEventCodec } from '../../broker/metadata/metadata-event.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
+import { encodeBatch } from '../../protocol/records.ts'
+import { encodeFormatFile } from '../../storage/directory/directory-format.ts'
+import type { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { DEFAULT_LOG_CONFIG } from '../../storage/log/log-config.ts'
+import { logCheck, logRepair } from './log-commands.ts'
+import { logDump } from './log-dump.ts'
+
+const LOG = '/data/t-0/00000000000000000000.log'
+
+interface CommandResult {
+  exitCode: number
+  out: string
+  notes: string[]
+  lines: string[]
+}
+
+async function capture(action: (io: FakeIo) => Promise<number>): Promise<CommandResult> {
+  const io = new FakeIo()
+  const exitCode = await action(io)
+  return { exitCode, out: io.outText, notes: io.notes, lines: io.outText.split('\n').slice(0, -1) }
+}
+
+const check = (fileSystem: MemoryFileSystem, path = '/data'): Promise<CommandResult> =>
+  capture((io) => logCheck(io, false, fileSystem, path, {}))
+const repair = (fileSystem: MemoryFileSystem, yes = false, path = '/data'): Promise<CommandResult> =>
+  capture((io) => logRepair(io, false, fileSystem, path, { yes }))
+
+/** Creates a data directory with one partition: ten batches of two records, across several segments. */
+async function createDataDirectory(mode: 'closed' | 'killed'): Promise<MemoryFileSystem> {
+  const config = { ...DEFAULT_LOG_CONFIG, segmentBytesMax: 700, indexIntervalBytes: 100 }
+  const { fileSystem, directory, log } = await openTestLog({ config })
+  for (let batch = 0; batch < 10; batch++) append(log, { records: 2, valueBytes: 40 })
+  await log.flushAll()
+  if (mode === 'killed') return fileSystem.kill()
+  await directory.close()
+  return fileSystem
+}
+
+const lastLog = async (fileSystem: MemoryFileSystem): Promise<string> => {
+  const names = await fileSystem.list('/data/t-0')
+  return `/data/t-0/${names.filter((name) => name.endsWith('.log')).at(-1)!}`
+}
+
+describe('log check', () => {
+  it.each(['closed', 'killed'] as const)('finds no problems after the broker was %s', async (mode) => {
+    const { exitCode, out } = await check(await createDataDirectory(mode))
+    expect(out).toMatch(/^1 partition, \d segments, 10 batches, 20 records, .*: no problems found\n$/)
+    expect(exitCode).toBe(0)
+  })
+
+  it('reports the file and position of a corrupt batch, and continues past it', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    const second = fileSystem.peek(LOG).readInt32BE(8) + 12
+    fileSystem.poke(LOG, second + 70, Buffer.from([0xff]))
+    const { exitCode, lines } = await check(fileSystem)
+    expect(exitCode).toBe(1)
+    expect(lines).toEqual([
+      `damaged: ${LOG} at byte ${second}: the batch fails its CRC check, after offset 1 (acknowledged records are missing)`,
+      expect.stringMatching(/9 batches, 18 records, .*: 1 damaged$/),
+    ])
+  })
+
+  it('distinguishes a torn write from corruption', async () => {
+    const fileSystem = await createDataDirectory('killed')
+    const path = await lastLog(fileSystem)
+    const { length } = fileSystem.peek(path)
+    fileSystem.poke(path, length, Buffer.alloc(30, 7))
+    const { exitCode, lines } = await check(fileSystem)
+    expect(exitCode).toBe(1)
+    expect(lines[0]).toBe(
+      `torn: ${path} at byte ${length}: the file ends in the middle of a batch: incomplete write`,
+    )
+  })
+
+  it('detects missing acknowledged records', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    const path = await lastLog(fileSystem)
+    await fileSystem.unlink(path)
+    const { exitCode, out } = await check(fileSystem)
+    expect(exitCode).toBe(1)
+    expect(out).toContain('acknowledged records are missing')
+  })
+
+  it('detects an invalid index entry and an invalid producer snapshot', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    fileSystem.poke(LOG.replace('.log', '.index'), 4, Buffer.from([0, 0, 0, 1]))
+    fileSystem.poke('/data/t-0/00000000000000000002.snapshot', 0, Buffer.from('nothing'))
+    const { exitCode, out } = await check(fileSystem)
+    expect(exitCode).toBe(1)
+    expect(out).toContain(
+      `stale: ${LOG.replace('.log', '.index')} at byte 0: an index entry points to byte 1, which is not the start of a batch`,
+    )
+    expect(out).toContain(
+      'stale: /data/t-0/00000000000000000002.snapshot: invalid producer snapshot: truncated',
+    )
+  })
+
+  it('reports a bad transaction index as torn in the active segment and stale in older ones', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    const [first, last] = [LOG, await lastLog(fileSystem)].map((path) => path.replace('.log', '.txnindex'))
+    for (const path of [first!, last!]) fileSystem.poke(path, 0, Buffer.alloc(20))
+    const { lines } = await check(fileSystem)
+    expect(lines).toContain(`stale: ${first} at byte 0: invalid entry in the index of aborted transactions`)
+    expect(lines).toContain(`torn: ${last} at byte 0: invalid entry in the index of aborted transactions`)
+  })
+
+  it('detects a corrupt Raft journal', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    fileSystem.poke('/data/raft.journal', 40, Buffer.from([0xff]))
+    const { exitCode, out } = await check(fileSystem)
+    expect(exitCode).toBe(1)
+    expect(out).toMatch(/^damaged: \/data\/raft.journal at byte \d+: /m)
+    const io = new FakeIo()
+    await logRepair(io, false, fileSystem, '/data', {})
+    expect(io.notes.join()).toContain('never with an older copy')
+    expect(io.notes.join()).not.toContain('restore')
+  })
+
+  it('accepts a partition directory or a segment file, and rejects other paths', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    expect(await check(fileSystem, '/data/t-0')).toMatchObject({ exitCode: 0 })
+    expect((await check(fileSystem, LOG)).out).toContain('1 segment,')
+    await expect(check(fileSystem, '/nowhere')).rejects.toMatchObject({ exitCode: 3 })
+    await expect(check(fileSystem, '/data/meta.properties')).rejects.toMatchObject({ exitCode: 2 })
+  })
+
+  it('fails while a broker has locked the directory', async () => {
+    const { fileSystem, directory } = await openTestLog()
+    for (const attempt of [check, repair])
+      await expect(attempt(fileSystem)).rejects.toThrow(/the data directory is locked: .*in use by process/)
+    await directory.close()
+    expect(await check(fileSystem)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('supports JSON output', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    const { lines } = await capture((io) => logCheck(io, true, fileSystem, '/data', {}))
+    expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ batches: 10, records: 20, ok: true }])
+  })
+})
+
+describe('log repair', () => {
+  it('previews a repair, applies it with --yes, and saves the truncated bytes', async () => {
+    const fileSystem = await createDataDirectory('killed')
+    const path = await lastLog(fileSystem)
+    const { length } = fileSystem.peek(path)
+    fileSystem.poke(path, length, Buffer.from('half a batch'))
+    const savedPath = `${path.slice(0, -'.log'.length)}.${length}.torn`
+    const truncation = `truncate ${path} at byte ${length}, saving 12 bytes of an incomplete write to ${savedPath}`
+    const planned = await repair(fileSystem)
+    expect(planned).toMatchObject({
+      exitCode: 1,
+      notes: ['dry run: pass --yes to apply these repairs to the log files'],
+    })
+    expect(planned.lines).toContain(`would ${truncation}`)
+    expect(fileSystem.peek(path)).toHaveLength(length + 12)
+    const done = await repair(fileSystem, true)
+    expect(done.exitCode).toBe(0)
+    expect(done.lines).toContain(`done: ${truncation}`)
+    expect(fileSystem.peek(path)).toHaveLength(length)
+    expect(fileSystem.peek(savedPath).toString()).toBe('half a batch')
+    const log = await openAsLeader(await openDirectory(fileSystem))
+    expect(log.endOffset).toBe(20)
+  })
+
+  it('rebuilds indexes and deletes invalid producer snapshots', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    fileSystem.poke(LOG.replace('.log', '.timeindex'), 0, Buffer.alloc(12, 0x7f))
+    fileSystem.poke('/data/t-0/00000000000000000900.snapshot', 0, Buffer.from('nothing'))
+    expect(await repair(fileSystem, true)).toMatchObject({ exitCode: 0 })
+    expect(await check(fileSystem)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('loses no data after a power failure at any step', async () => {
+    for (let step = 0; ; step++) {
+      const before = await createDataDirectory('killed')
+      const path = await lastLog(before)
+      const { length } = before.peek(path)
+      before.poke(path, length, Buffer.from('half a batch'))
+      const start = before.operationCount
+      before.onOperation = ({ index }) => (index === start + step ? 'io' : null)
+      const failed = await repair(before, true).then(
+        () => false,
+        () => true,
+      )
+      before.onOperation = null
+      const after = before.crash()
+      const isTruncated = after.peek(path).length === length
+      const savedPath = `${path.slice(0, -'.log'.length)}.${length}.torn`
+      if (isTruncated) expect(after.peek(savedPath).toString()).toBe('half a batch')
+      expect(await repair(after, true)).toMatchObject({ exitCode: 0 })
+      expect(after.peek(path)).toHaveLength(length)
+      if (!failed) break
+    }
+  })
+
+  it('reports corruption without changing the file', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    fileSystem.poke(LOG, 70, Buffer.from([0xff]))
+    const before = fileSystem.peek(LOG)
+    const { exitCode, notes } = await repair(fileSystem, true)
+    expect(exitCode).toBe(1)
+    expect(notes).toEqual([expect.stringContaining('cannot repair 1 damaged location without losing data')])
+    expect(fileSystem.peek(LOG)).toEqual(before)
+  })
+
+  it('does nothing to an intact log', async () => {
+    expect(await repair(await createDataDirectory('closed'), true)).toMatchObject({
+      exitCode: 0,
+      notes: ['nothing to repair in the log files'],
+    })
+  })
+})
+
+describe('log dump', () => {
+  const dump = (
+    fileSystem: MemoryFileSystem,
+    path: string,
+    options = {},
+    json = false,
+  ): Promise<CommandResult> => capture((io) => logDump(io, json, fileSystem, [path], options))
+
+  it('prints batches and records starting at an offset', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    const { lines } = await dump(fileSystem, LOG, { records: true, fromOffset: 3, batches: 1 })
+    expect(lines[0]).toBe(LOG)
+    expect(lines[1]).toMatch(
+      /^offsets 2-3 {2}position \d+ {2}bytes \d+ {2}records 2 {2}epoch 1 {2}time 2023-.* {2}crc [0-9a-f]{8}$/,
+    )
+    expect(lines.slice(2)).toEqual([
+      expect.stringMatching(/^ {4}offset 2 {2}time .* {2}key null {2}value (\\x02){40}$/),
+      expect.stringMatching(/^ {4}offset 3 /),
+    ])
+    const json = await dump(fileSystem, '/data/t-0', {}, true)
+    expect(json.lines.map((line) => JSON.parse(line).batch.baseOffset)).toEqual([
+      0, 2, 4, 6, 8, 10, 12, 14, 16, 18,
+    ])
+  })
+
+  it('prints indexes, the journal and the text files', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    expect((await dump(fileSystem, LOG.replace('.log', '.index'))).lines[1]).toMatch(
+      /^offset \d+ {2}position \d+$/,
+    )
+    expect((await dump(fileSystem, '/data/raft.journal')).lines[1]).toMatch(
+      /^lsn 1 .* type create .* topic t /,
+    )
+    expect((await dump(fileSystem, '/data/meta.properties')).out).toContain('node.id=1')
+  })
+
+  it('decodes the records of internal topics', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    const event: GroupEvent = {
+      kind: 'offset',
+      groupId: 'g',
+      topic: 't',
+      partition: 3,
+      committed: null,
+    }
+    const batch = encodeBatch({ records: [{ timestamp: 0, ...groupCodec.encode(event) }] })
+    const path = '/data/__consumer_offsets-0/00000000000000000000.log'
+    fileSystem.poke(path, 0, batch)
+    const { lines } = await dump(fileSystem, path, { decode: true })
+    expect(lines[2]).toBe(`    offset 0  ${JSON.stringify(event)}`)
+    const json = await dump(fileSystem, path, { decode: true }, true)
+    expect(JSON.parse(json.lines[1]!)).toEqual({ file: path, record: { offset: 0, timestamp: 0, event } })
+    expect((await dump(fileSystem, LOG, { decode: true, batches: 1 })).lines[2]).toContain('key null')
+  })
+
+  it('redacts user credentials with or without --decode', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    const event: MetadataEvent = {
+      kind: 'configs-changed',
+      resource: 'access',
+      name: 'user:ann',
+      changes: [['SCRAM-SHA-256', '4096:keys']],
+    }
+    const batch = encodeBatch({ records: [{ timestamp: 0, ...metadataEventCodec.encode(event) }] })
+    const path = '/data/__millrace_metadata-0/00000000000000000000.log'
+    fileSystem.poke(path, 0, batch)
+    const redacted = JSON.stringify({ ...event, changes: [['SCRAM-SHA-256', '(hidden)']] })
+    for (const mode of [{ decode: true }, { records: true }])
+      expect((await dump(fileSystem, path, mode)).lines[2]).toBe(`    offset 0  ${redacted}`)
+  })
+
+  it('marks corrupt batches and reports where a file becomes unreadable', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    const { length } = fileSystem.peek(LOG)
+    fileSystem.poke(LOG, 70, Buffer.from([0xff]))
+    fileSystem.poke(LOG, length, Buffer.alloc(80, 0xff))
+    const { exitCode, lines, notes } = await dump(fileSystem, LOG)
+    expect(exitCode).toBe(1)
+    expect(lines[1]).toMatch(/INVALID$/)
+    expect(notes).toEqual([`${LOG} at byte ${length}: no record batch starts at this position`])
+  })
+})
+
+describe('log repair --accept-loss', () => {
+  const accept = (fileSystem: MemoryFileSystem, yes: boolean): Promise<CommandResult> =>
+    capture((io) => logRepair(io, false, fileSystem, '/data/t-0', { acceptLoss: true, yes }))
+
+  /** Returns the byte position of each batch in a segment. */
+  function positionsIn(bytes: Buffer): number[] {
+    const positions: number[] = []
+    for (let at = 0; at < bytes.length; at += batchBytes(bytes, at)) positions.push(at)
+    return positions
+  }
+
+  const corruptions: readonly [string, string[], (fileSystem: MemoryFileSystem) => Promise<unknown>][] = [
+    [
+      'corrupt byte',
+      ['records 2 to 3'],
+      async (disk) => disk.poke(LOG, positionsIn(disk.peek(LOG))[1]! + 70, Buffer.from([0xff])),
+    ],
+    [
+      'invalid batch length',
+      ['records 2 to 3'],
+      async (disk) => disk.poke(LOG, positionsIn(disk.peek(LOG))[1]! + 8, Buffer.from([0x7f])),
+    ],
+    ['missing first segment', ['records 0 to 7'], async (disk) => disk.unlink(LOG)],
+    ['missing last segment', ['records 16 to 19'], async (disk) => disk.unlink(await lastLog(disk))],
+    [
+      'two corrupt batches',
+      ['records 0 to 1', 'records 4 to 5'],
+      async (disk) => {
+        const positions = positionsIn(disk.peek(LOG))
+        for (const index of [0, 2]) disk.poke(LOG, positions[index]! + 70, Buffer.from([0xff]))
+      },
+    ],
+  ]
+
+  it.each(corruptions)(
+    'reports the lost records and makes the log usable again: %s',
+    async (_name, lost, damage) => {
+      const fileSystem = await createDataDirectory('closed')
+      await damage(fileSystem)
+      const planned = await accept(fileSystem, false)
+      expect(planned.lines).toEqual(lost.map((records) => `would discard: ${records} of t [0]`))
+      expect(planned.exitCode).toBe(1)
+      const done = await accept(fileSystem, true)
+      expect(done.lines.slice(0, lost.length)).toEqual(
+        lost.map((records) => `discarded: ${records} of t [0]`),
+      )
+      expect(done.exitCode).toBe(0)
+      const directory = await openDirectory(fileSystem)
+      const log = await openAsLeader(directory)
+      expect([log.damage, log.endOffset]).toEqual([null, 20])
+      append(log)
+      await log.flushAll()
+      const offsets = baseOffsets(await readAll(log))
+      const discarded = lost.flatMap((records) => {
+        const [from, to] = records.match(/\d+/g)!.map(Number)
+        return Array.from({ length: (to! + 1 - from!) / 2 }, (_, index) => from! + 2 * index)
+      })
+      const all = Array.from({ length: 11 }, (_, index) => 2 * index)
+      expect(offsets.filter((offset) => !discarded.includes(offset))).toEqual(
+        all.filter((offset) => !discarded.includes(offset)),
+      )
+      await directory.close()
+      expect((await accept(fileSystem, false)).notes).toContainEqual(
+        expect.stringContaining('no records are missing'),
+      )
+    },
+  )
+
+  it('loses no further records after a power failure at any step', async () => {
+    for (let step = 0; ; step += 3) {
+      const before = await createDataDirectory('closed')
+      before.poke(LOG, positionsIn(before.peek(LOG))[1]! + 70, Buffer.from([0xff]))
+      const start = before.operationCount
+      before.onOperation = ({ index }) => (index === start + step ? 'io' : null)
+      await accept(before, true).catch(() => {})
+      const isComplete = before.operationCount <= start + step
+      const after = before.crash()
+      expect(await accept(after, true)).toMatchObject({ exitCode: 0 })
+      const log = await openAsLeader(await openDirectory(after))
+      expect(baseOffsets(await readAll(log)).filter((offset) => offset !== 2)).toEqual([
+        0, 4, 6, 8, 10, 12, 14, 16, 18,
+      ])
+      if (isComplete) break
+    }
+  })
+})
+
+it.each(['/data', '/data/t-0', LOG])(
+  'does not check or repair %s in another format version',
+  async (path) => {
+    const fileSystem = await createDataDirectory('killed')
+    fileSystem.poke('/data/format-version', 0, encodeFormatFile(1))
+    await expect(check(fileSystem, path)).rejects.toThrow('has format version 1')
+    for (const options of [{}, { acceptLoss: true }, { removeOtherReplicas: true }])
+      await expect(
+        logRepair(new FakeIo(), false, fileSystem, path, { ...options, yes: true }),
+      ).rejects.toThrow('has format version 1')
+  },
+)

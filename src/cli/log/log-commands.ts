@@ -1,0 +1,531 @@
+import type { Command } from 'commander'
+import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
+import { loadCompression } from '../../protocol/compression.ts'
+import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
+import type { FileLock, FileSystem } from '../../storage/files/file-system.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
+import { CORRUPT_JOURNAL_ADVICE, isJournalPath } from '../../storage/inspection/corrupt-journal-advice.ts'
+import type { Finding, FindingKind, RepairAction } from '../../storage/inspection/finding.ts'
+import {
+  forceSingleVoter,
+  hasRemoteReplicas,
+  isVoter,
+  losesQuorumWithout,
+  otherVotersOf,
+} from '../../storage/inspection/force-single-voter.ts'
+import { resolveInspectionTarget } from '../../storage/inspection/inspection-target.ts'
+import { checkLog, type LogCheckReport } from '../../storage/inspection/log-check.ts'
+import { applyRepair, collectRepairs, savedDataPath } from '../../storage/inspection/log-repair.ts'
+import { planLossyRepairs } from '../../storage/inspection/lossy-repair.ts'
+import { recordUnsafeRecovery } from '../../storage/inspection/unsafe-recovery-history.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { Io } from '../common/io/io.ts'
+import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
+import { parseCount, parseOffset } from '../common/option-parsers.ts'
+import { type DumpOptions, logDump } from './log-dump.ts'
+import { readLeaderEpochs } from './read-leader-epochs.ts'
+import { reportTransaction } from './transaction-report.ts'
+
+/** The options of `log check`. */
+interface CheckCommandOptions {
+  /** Checks only batch framing, CRCs and offsets, without decoding records. */
+  readonly quick?: boolean
+}
+
+/**
+ * Implements `log check`: verifies every log file under `path`. Returns exit code 1 if a file is damaged,
+ * torn or stale.
+ */
+export async function logCheck(
+  io: Io,
+  json: boolean,
+  fileSystem: FileSystem,
+  path: string,
+  options: CheckCommandOptions,
+): Promise<number> {
+  return withDirectoryLock(fileSystem, path, 'if-exists', async () => {
+    const report = await checkWithProgress(io, fileSystem, path, options.quick !== true)
+    await printReport(io, json, report)
+    return exitCodeForReport(report)
+  })
+}
+
+/** Options of `log repair`. */
+interface RepairOptions {
+  /** Applies the repairs. Without it, the command is a dry run. */
+  readonly yes?: boolean
+  /** Permanently discards damaged or missing records. */
+  readonly acceptLoss?: boolean
+  /**
+   * Makes the local replicas the only replicas of their partitions, because the others are permanently lost.
+   */
+  readonly removeOtherReplicas?: boolean
+  /**
+   * IDs of the permanently lost brokers, for `removeOtherReplicas`. Partitions that still have a quorum
+   * without them are not changed.
+   */
+  readonly lost?: readonly number[] | undefined
+}
+
+/**
+ * Implements `log repair`: fixes the findings of `log check` that can be fixed without data loss. Lossy
+ * repairs need their own options. Changes nothing without `yes`.
+ */
+export async function logRepair(
+  io: Io,
+  json: boolean,
+  fileSystem: FileSystem,
+  path: string,
+  options: RepairOptions,
+): Promise<number> {
+  return withDirectoryLock(fileSystem, path, 'always', async () => {
+    if (options.acceptLoss === true) {
+      const count = await acceptLosses(io, json, fileSystem, path, options.yes === true)
+      if (count > 0 && options.yes !== true) return EXIT_FAILED
+    }
+    if (options.removeOtherReplicas === true) {
+      const count = await removeOtherReplicas(io, json, fileSystem, path, options)
+      if (count > 0 && options.yes !== true) return EXIT_FAILED
+    }
+    const before = await checkWithProgress(io, fileSystem, path, false)
+    const repairs = collectRepairs(before.findings)
+    if (!json) await printReport(io, json, before)
+    for (const repair of repairs) {
+      if (options.yes === true) await applyRepair(fileSystem, repair)
+      const { action, path: file } = repair
+      const done = options.yes === true
+      if (json) await io.out(`${JSON.stringify({ action, file, savedTo: savedDataPath(repair), done })}\n`)
+      else await io.out(`${done ? 'done:' : 'would'} ${formatRepair(repair)}\n`)
+    }
+    const damaged = before.findings.filter(({ kind }) => kind === 'damaged').length
+    if (damaged > 0 && !hasDamagedJournal(before)) {
+      io.log(
+        `cannot repair ${damaged} damaged ${damaged === 1 ? 'location' : 'locations'} without losing data: restore the files from a backup, or discard the damaged records with --accept-loss`,
+      )
+      if (await hasRemoteReplicas(fileSystem, path)) io.log(RESTORE_FROM_REPLICA_HINT)
+    }
+    if (repairs.length === 0) {
+      if (damaged === 0) io.log('nothing to repair in the log files')
+      return damaged > 0 ? EXIT_FAILED : EXIT_OK
+    }
+    if (options.yes !== true) {
+      io.log('dry run: pass --yes to apply these repairs to the log files')
+      return EXIT_FAILED
+    }
+    return exitCodeForReport(await checkWithProgress(io, fileSystem, path, false))
+  })
+}
+
+const RESTORE_FROM_REPLICA_HINT =
+  "other brokers have replicas of this data: if one is intact, delete the damaged partition's directory here instead of using --accept-loss, and this broker will replicate it again on startup"
+
+/**
+ * Prints the offsets of damaged or missing records, and discards them if `shouldApply` is true. Returns the
+ * number of lost offsets plus missing partition directories.
+ */
+async function acceptLosses(
+  io: Io,
+  json: boolean,
+  fileSystem: FileSystem,
+  path: string,
+  shouldApply: boolean,
+): Promise<number> {
+  let count = 0
+  let hasOtherReplicas = false
+  let missingCount = 0
+  for (const loss of await planLossyRepairs(fileSystem, path)) {
+    hasOtherReplicas ||= loss.lostRanges.length > 0 && otherVotersOf(loss.group).length > 0
+    if (shouldApply) await loss.accept()
+    if (loss.isMissing) {
+      missingCount++
+      io.log(
+        `${shouldApply ? 'recreated' : 'would recreate'} the missing directory of ${loss.topic} [${loss.partition}], without its records`,
+      )
+    }
+    for (const { from, to } of loss.lostRanges) {
+      count += to - from
+      const { topic, partition } = loss
+      const fields = { action: 'accept-loss', topic, partition, firstOffset: from, lastOffset: to - 1 }
+      if (json) await io.out(`${JSON.stringify({ ...fields, done: shouldApply })}\n`)
+      else {
+        const range = to - from === 1 ? `record ${from}` : `records ${from} to ${to - 1}`
+        await io.out(`${shouldApply ? 'discarded' : 'would discard'}: ${range} of ${topic} [${partition}]\n`)
+      }
+    }
+    for (const part of loss.resolvedTransactions)
+      await reportTransaction(io, json, loss, part, part.outcome, shouldApply)
+  }
+  if (count + missingCount === 0) io.log('no records are missing, so --accept-loss has no effect')
+  else if (!shouldApply)
+    io.log(
+      `dry run: ${count} ${count === 1 ? 'offset' : 'offsets'} would be left permanently empty by --accept-loss. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
+    )
+  if (hasOtherReplicas && !shouldApply) io.log(RESTORE_FROM_REPLICA_HINT)
+  return count + missingCount
+}
+
+/**
+ * Prints the partitions that unsafe recovery would reduce to their local replica, and recovers them if
+ * `options.yes` is set. Returns the number of partitions.
+ */
+async function removeOtherReplicas(
+  io: Io,
+  json: boolean,
+  fileSystem: FileSystem,
+  path: string,
+  options: RepairOptions,
+): Promise<number> {
+  const shouldApply = options.yes === true
+  const logs = await planLossyRepairs(fileSystem, path)
+  if (logs.some(({ lostRanges }) => lostRanges.length > 0))
+    throw new CliError(
+      "records are missing from this broker's logs: run 'millrace log repair --accept-loss' first to list and discard them",
+    )
+  // A new disk has many replicas that never started replicating. Recover such a replica only if the user
+  // named it.
+  const isExplicitPartition = logs.length === 1 && logs[0]!.directory !== path.replace(/\/+$/, '')
+  const isUninitialized = ({ group }: LocalReplica): boolean => group.marks.last().voters.length === 0
+  const replicated = logs.filter(
+    (log) => otherVotersOf(log.group).length > 0 || (isExplicitPartition && isUninitialized(log)),
+  )
+  const replicas = isExplicitPartition ? replicated : selectReplicasToRecover(io, replicated, options.lost)
+  if (shouldApply && replicas.length > 0) await applyUnsafeRecovery(io, fileSystem, replicas)
+  const allRemovedBrokers = new Set<number>()
+  for (const replica of replicas) {
+    const { topic, partition, group, endOffset } = replica
+    const removedBrokers = otherReplicaBrokers(group)
+    for (const node of removedBrokers) allRemovedBrokers.add(node)
+    const fields = {
+      action: 'remove-other-replicas',
+      topic,
+      partition,
+      endOffset,
+      removedBrokers,
+      done: shouldApply,
+    }
+    if (json) await io.out(`${JSON.stringify(fields)}\n`)
+    else {
+      const removal =
+        removedBrokers.length === 0
+          ? 'as an empty log'
+          : `removing the ${removedBrokers.length === 1 ? 'replica on broker' : 'replicas on brokers'} ${removedBrokers.join(' and ')}`
+      const summary = `${topic} [${partition}] up to offset ${endOffset}, ${removal}`
+      await io.out(`${shouldApply ? 'recovered' : 'would recover'} from this replica: ${summary}\n`)
+    }
+    for (const part of replica.openTransactions)
+      await reportTransaction(io, json, replica, part, 'unknown', shouldApply)
+  }
+  if (replicas.length === 0)
+    io.log(
+      replicated.length === 0
+        ? 'nothing to recover: these partitions have no voting replicas on other brokers, so they cannot have lost quorum and need no unsafe recovery'
+        : 'nothing to recover: no partition needs to be recovered from this broker, so unsafe recovery changed nothing',
+    )
+  else
+    io.log(
+      `records stored only on ${allRemovedBrokers.size === 0 ? 'the lost replica' : `broker ${[...allRemovedBrokers].join(' and ')}`} ${shouldApply ? 'are' : 'would be'} lost, and you must never start a broker with that old data again${shouldApply ? '' : ". This was a dry run: pass --yes to proceed, but only for partitions that 'millrace cluster health' reports without a leader"}`,
+    )
+  return replicas.length
+}
+
+/** Records the unsafe recovery, and makes `replicas` the only replicas of their partitions. */
+async function applyUnsafeRecovery(
+  io: Io,
+  fileSystem: FileSystem,
+  replicas: readonly LocalReplica[],
+): Promise<void> {
+  const { directory } = replicas[0]!
+  const partitions = replicas.map(({ topic, partition, endOffset, group }) => {
+    return { topic, partition, endOffset, without: otherReplicaBrokers(group) }
+  })
+  const user = io.variables['SUDO_USER'] ?? io.variables['USER'] ?? 'unknown'
+  const epochs = await readLeaderEpochs(fileSystem, directory)
+  await recordUnsafeRecovery(fileSystem, directory, { atMs: io.environment.wallMs(), user, partitions })
+  await forceSingleVoter(
+    fileSystem,
+    directory,
+    replicas.map((replica) => ({
+      group: replica.group,
+      endOffset: replica.endOffset,
+      knownTerm: epochs.get(replica.group.topicId, replica.partition),
+      abortOpenTransactions: (term) => replica.abortOpenTransactions(term, io.environment.wallMs()),
+    })),
+  )
+}
+
+type LocalReplica = Awaited<ReturnType<typeof planLossyRepairs>>[number]
+
+/**
+ * Selects the local replicas for unsafe recovery if the user named no partition. The selection is
+ * conservative, because a recovered replica overrides all others, even intact replicas on healthy brokers.
+ * @throws CliError if `lost` is not given and more than two other brokers have replicas
+ */
+function selectReplicasToRecover(
+  io: Io,
+  replicated: readonly LocalReplica[],
+  lost: readonly number[] | undefined,
+): LocalReplica[] {
+  const otherBrokers = [...new Set(replicated.flatMap(({ group }) => otherReplicaBrokers(group)))].sort(
+    (a, b) => a - b,
+  )
+  if (lost === undefined && otherBrokers.length > 2)
+    throw new CliError(
+      `brokers ${otherBrokers.join(', ')} also have replicas of these partitions: specify which of them are permanently lost with 'millrace unsafe-recover --lost-brokers'`,
+      EXIT_USAGE,
+    )
+  return replicated.filter(({ topic, partition, endOffset, group }) => {
+    if (lost !== undefined && !losesQuorumWithout(group, lost)) return false
+    const survivors = lost === undefined ? [] : otherSurvivors(group, lost, otherBrokers)
+    if (survivors.length > 0) {
+      io.log(
+        `skipped ${topic} [${partition}]: broker ${survivors.join(' and ')} can also recover it. This replica has term ${group.marks.last().term} and ends at offset ${endOffset}. If no other survivor recovers it by itself, name ${topic}:${partition} on the one with the highest term, then offset`,
+      )
+      return false
+    }
+    // Recover the metadata log even from a non-voter: every broker replicates it, and the cluster cannot run
+    // without it.
+    if (isVoter(group) || topic === METADATA_TOPIC) return true
+    io.log(
+      `skipped ${topic} [${partition}]: this replica was still catching up (at offset ${endOffset}) and may lack records; name the partition explicitly to run unsafe recovery from it`,
+    )
+    return false
+  })
+}
+
+/**
+ * Returns the other surviving brokers that could recover a partition. If two brokers recovered it, their logs
+ * would diverge.
+ */
+function otherSurvivors(
+  group: LocalReplica['group'],
+  lost: readonly number[],
+  brokers: readonly number[],
+): number[] {
+  const surviving = (nodes: readonly number[]): number[] => nodes.filter((node) => !lost.includes(node))
+  const voters = surviving(otherReplicaBrokers(group))
+  // If no metadata voter is left, any broker could take over: all of them replicate the metadata log.
+  return group.topic === METADATA_TOPIC && voters.length === 0 && !isVoter(group)
+    ? surviving(brokers)
+    : voters
+}
+
+/** Returns the sorted IDs of the other brokers that have a replica of a partition. */
+function otherReplicaBrokers(group: Parameters<typeof otherVotersOf>[0]): number[] {
+  return [...new Set(otherVotersOf(group).map(nodeOfReplica))].sort((a, b) => a - b)
+}
+
+async function checkWithProgress(
+  io: Io,
+  fileSystem: FileSystem,
+  path: string,
+  readsRecords: boolean,
+): Promise<LogCheckReport> {
+  await loadCompression()
+  const progress = new ProgressBar(io, 'checking')
+  try {
+    return await checkLog(fileSystem, path, {
+      shouldDecodeRecords: readsRecords,
+      onProgress: (done, total) =>
+        progress.update(done, total, `${formatBytes(done)} of ${formatBytes(total)}`),
+    })
+  } finally {
+    progress.clear()
+  }
+}
+
+function hasDamagedJournal({ findings }: LogCheckReport): boolean {
+  return findings.some(({ kind, path }) => kind === 'damaged' && isJournalPath(path))
+}
+
+/** Returns exit code 1 if a log check has any finding that is not merely informational. */
+function exitCodeForReport(report: LogCheckReport): number {
+  return report.findings.some(({ kind }) => kind !== 'note') ? EXIT_FAILED : EXIT_OK
+}
+
+const COLOURS: Readonly<Record<FindingKind, number>> = { damaged: 31, torn: 33, stale: 33, note: 2 }
+
+async function printReport(io: Io, json: boolean, report: LogCheckReport): Promise<void> {
+  const { findings, ...counts } = report
+  if (json) {
+    for (const { kind, path, position, message, repairs } of findings)
+      await io.out(
+        `${JSON.stringify({ kind, file: path, position, message, repairs: repairs.map(({ action }) => action) })}\n`,
+      )
+    await io.out(`${JSON.stringify({ ...counts, ok: exitCodeForReport(report) === EXIT_OK })}\n`)
+    return
+  }
+  for (const finding of findings) await io.out(`${formatFinding(io, finding)}\n`)
+  const { partitions, segments, batches, records, bytes } = counts
+  await io.out(
+    `${partitions} partition${partitions === 1 ? '' : 's'}, ${segments} segment${segments === 1 ? '' : 's'}, ${batches} batches, ${records} records, ${formatBytes(bytes)}: ${summarizeFindings(report)}\n`,
+  )
+  if (hasDamagedJournal(report)) io.log(`the journal cannot be repaired: ${CORRUPT_JOURNAL_ADVICE}`)
+}
+
+function formatFinding(io: Io, { kind, path, position, message }: Finding): string {
+  const label = io.stdoutColour ? `\x1b[${COLOURS[kind]}m${kind}\x1b[0m` : kind
+  const location = position === null ? path : `${path} at byte ${position}`
+  return `${label}: ${location}: ${message}`
+}
+
+function summarizeFindings({ findings }: LogCheckReport): string {
+  const count = (kind: FindingKind): number => findings.filter((finding) => finding.kind === kind).length
+  const parts = (['damaged', 'torn', 'stale'] as const)
+    .map((kind) => [count(kind), kind] as const)
+    .filter(([number]) => number > 0)
+    .map(([number, kind]) => `${number} ${kind}`)
+  return parts.length === 0 ? 'no problems found' : parts.join(', ')
+}
+
+function formatRepair(repair: RepairAction): string {
+  switch (repair.action) {
+    case 'truncate':
+      return `truncate ${repair.path} at byte ${repair.position}, saving ${repair.byteLength} bytes of an incomplete write to ${savedDataPath(repair)}`
+    case 'quarantine':
+      return `rename ${repair.path} to ${savedDataPath(repair)}`
+    case 'rebuild-indexes':
+      return `rebuild the indexes of ${repair.path}`
+    case 'remove':
+      return `remove ${repair.path}, which the broker rebuilds from the log`
+  }
+}
+
+/**
+ * Runs `action` while holding the lock of the data directory that contains `path`. In `if-exists` mode, locks
+ * only if the lock file already exists.
+ */
+async function withDirectoryLock(
+  fileSystem: FileSystem,
+  path: string,
+  mode: 'always' | 'if-exists',
+  action: () => Promise<number>,
+): Promise<number> {
+  let lock: FileLock | null = null
+  try {
+    const { directory } = await resolveInspectionTarget(fileSystem, path)
+    if (directory !== null) await checkDirectoryFormat(fileSystem, directory)
+    const lockPath = directory === null ? null : `${directory}/.lock`
+    if (lockPath !== null && (mode === 'always' || (await fileSystem.stat(lockPath)) !== null))
+      lock = await fileSystem.lock(lockPath, `process ${process.pid}\n`)
+    return await action()
+  } catch (error) {
+    throw translateStorageError(error)
+  } finally {
+    lock?.release()
+  }
+}
+
+/** Converts a StorageError to a CliError with a suitable exit code. Returns other errors unchanged. */
+function translateStorageError(error: unknown): unknown {
+  if (!(error instanceof StorageError)) return error
+  switch (error.fault) {
+    case 'missing':
+      return new CliError(error.message, EXIT_NOT_FOUND)
+    case 'mismatch':
+      return new CliError(error.message, EXIT_USAGE)
+    case 'locked':
+      return new CliError(
+        `the data directory is locked: ${error.message}; stop that process first ('millrace log dump' works while a broker is running)`,
+      )
+    default:
+      return new CliError(
+        error.fault === 'corrupt' && isJournalPath(error.path)
+          ? `${error.message} (${CORRUPT_JOURNAL_ADVICE})`
+          : error.message,
+      )
+  }
+}
+
+const CHECK_FINDINGS_HELP = `  damaged   stored data is corrupt or missing; restore it from a replica or backup
+  torn      a crash left an incomplete write; no acknowledged record is lost
+  stale     an index or other derived file must be rebuilt from the log
+  note      information only`
+const PATH_HELP = 'data directory, partition directory or .log file'
+
+async function localFileSystem(): Promise<FileSystem> {
+  return (await import('../../storage/files/node-file-system.ts')).nodeFileSystem
+}
+
+/** Registers the `log` command and its subcommands. */
+export function addLogCommands(program: Command, runner: CommandRunner): void {
+  const log = program.command('log').description('inspect, check and repair log files on disk')
+  const dump = log
+    .command('dump')
+    .description('print the contents of segment, index, snapshot and journal files')
+    .argument('<path...>', 'files or partition directories')
+    .option('--records', 'also print the records in each batch')
+    .option('--decode', 'like --records, but decode internal topics (offsets, transactions, metadata)')
+    .option('--from-offset <offset>', 'start at the batch that contains this offset', parseOffset)
+    .option('--batches <count>', 'maximum number of batches per file', parseCount)
+    .action((paths: string[], options: DumpOptions) =>
+      runner.runLocal(dump, async (io, json) => {
+        try {
+          return await logDump(io, json, await localFileSystem(), paths, options)
+        } catch (error) {
+          throw translateStorageError(error)
+        }
+      }),
+    )
+  runner.addDetails(
+    dump,
+    'This command only reads, so you can use it while the broker runs, and on Kafka data ' +
+      'directories. A batch with a wrong CRC is marked INVALID, and the exit code is 1.',
+  )
+  runner.addExamples(
+    dump,
+    'millrace log dump millrace-data/orders-0 --records --from-offset 1000 --batches 10',
+    'millrace log dump millrace-data/orders-0/00000000000000000000.index',
+    'millrace log dump millrace-data/__consumer_offsets-7 --decode',
+  )
+  const checkCommand = log
+    .command('check')
+    .description('check segments, indexes, snapshots and the journal for corruption (read-only)')
+    .argument('<path>', PATH_HELP)
+    .option('--quick', 'check batch framing, CRCs and offsets without decoding records')
+    .action((path: string, options: CheckCommandOptions) =>
+      runner.runLocal(checkCommand, async (io, json) =>
+        logCheck(io, json, await localFileSystem(), path, options),
+      ),
+    )
+  runner.addDetails(
+    checkCommand,
+    "Stop the broker first. The exit code is 1 if the check reports any finding other than 'note':",
+    CHECK_FINDINGS_HELP,
+  )
+  runner.addExamples(checkCommand, 'millrace log check millrace-data')
+  addLogRepairCommand(log, runner)
+}
+
+function addLogRepairCommand(log: Command, runner: CommandRunner): void {
+  const repair = log
+    .command('repair')
+    .description('truncate incomplete writes and rebuild indexes (dry run without --yes)')
+    .argument('<path>', PATH_HELP)
+    .option('--accept-loss', 'permanently discard damaged or missing records')
+    .option(
+      '--remove-other-replicas',
+      "make this broker's replica the only one, when the other replicas are permanently lost (see unsafe-recover)",
+    )
+    .option('--yes', 'apply the repairs to the log files (default: dry run)')
+    .action((path: string, options: RepairOptions) =>
+      runner.runLocal(repair, async (io, json) =>
+        logRepair(io, json, await localFileSystem(), path, options),
+      ),
+    )
+  runner.addDetails(
+    repair,
+    'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +
+      'exit code is 1 while any problem remains.',
+    'Use --accept-loss only as a last resort: the discarded offsets stay empty forever. If ' +
+      "another broker has an intact replica, delete the partition's directory here instead, and the " +
+      'broker replicates it again.',
+  )
+  runner.addExamples(
+    repair,
+    'millrace log repair millrace-data',
+    'millrace log repair millrace-data --yes',
+    'millrace log repair millrace-data/orders-0 --accept-loss',
+  )
+}

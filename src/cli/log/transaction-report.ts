@@ -1,0 +1,40 @@
+import type { RecoveredTransactionOutcome } from '../../storage/inspection/transaction-outcomes.ts'
+import type { TransactionPart } from '../../storage/inspection/transaction-scanner.ts'
+import type { Io } from '../common/io/io.ts'
+
+const REASONS: Readonly<Record<RecoveredTransactionOutcome, string>> = {
+  committed: 'a producer snapshot and the index of aborted transactions prove the commit',
+  aborted: 'the index of aborted transactions lists the transaction',
+  unknown: 'the outcome of the transaction is unknown, and it may have been committed',
+}
+
+/**
+ * Prints whether a log repair commits or aborts the surviving records of a transaction whose marker may be
+ * lost.
+ */
+export async function reportTransaction(
+  io: Io,
+  json: boolean,
+  log: {
+    readonly topic: string
+    readonly partition: number
+    readonly group: { readonly startOffset: number }
+  },
+  { producerId, firstOffset, lastOffset, recordCount }: TransactionPart,
+  outcome: RecoveredTransactionOutcome,
+  done: boolean,
+): Promise<void> {
+  const { topic, partition, group } = log
+  if (recordCount === 0 || lastOffset < group.startOffset) return
+  const isCommitted = outcome === 'committed'
+  if (json) {
+    const action = isCommitted ? 'commit-transaction' : 'abort-transaction'
+    const records = { topic, partition, producerId, firstOffset, lastOffset, recordCount }
+    await io.out(`${JSON.stringify({ action, ...records, outcome, done })}\n`)
+    return
+  }
+  const verb = `${done ? 'treated' : 'would treat'} as ${isCommitted ? 'committed' : 'aborted'}`
+  const records = `${recordCount} ${recordCount === 1 ? 'record' : 'records'} of producer ${producerId}`
+  const location = `at offsets ${firstOffset} to ${lastOffset} of ${topic} [${partition}]`
+  await io.out(`${verb}: ${records} ${location} (${REASONS[outcome]})\n`)
+}

@@ -1,0 +1,150 @@
+import type { Command } from 'commander'
+import { type ElectionType, electLeaders } from '../../sdk/kafka/election-admin.ts'
+import { listOngoingReassignments, reassign } from '../../sdk/kafka/reassignments.ts'
+import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import { type CliSession, printError } from '../common/connection/cli-session.ts'
+import { renderTable } from '../common/io/table.ts'
+import { listAllPartitions, resolvePartitions, targetReplicas } from '../common/names/resolve-partitions.ts'
+import { parseNonNegative } from '../common/option-parsers.ts'
+import { addPartitionMoveCommand } from './move-command.ts'
+import { addPartitionReassignCommand } from './reassign-command.ts'
+
+/**
+ * Implements `partition describe`: prints the leader and replicas of the given partitions, or of all
+ * partitions.
+ */
+async function partitionDescribe(session: CliSession, args: readonly string[]): Promise<number> {
+  const { io, json } = session
+  const resolved = await Promise.all(args.map((arg) => resolvePartitions(session, arg)))
+  const partitions = args.length === 0 ? await listAllPartitions(session, false) : resolved.flat()
+  if (json) {
+    for (const { topic, index, leaderId, leaderEpoch, replicas, inSync } of partitions) {
+      const fields = { topic, partition: index, leader: leaderId < 0 ? null : leaderId, leaderEpoch }
+      await io.out(`${JSON.stringify({ ...fields, replicas, inSync })}\n`)
+    }
+    return EXIT_OK
+  }
+  if (partitions.length === 0) {
+    io.log('no partitions')
+    return EXIT_OK
+  }
+  const rows = partitions.map(({ topic, index, leaderId, leaderEpoch, replicas, inSync }) => [
+    topic,
+    index,
+    leaderId < 0 ? 'none' : leaderId,
+    leaderEpoch,
+    replicas.join(','),
+    inSync.join(','),
+  ])
+  const columns = [
+    { title: 'TOPIC', name: true },
+    { title: 'PARTITION', numeric: true },
+    { title: 'LEADER', numeric: true },
+    { title: 'EPOCH', numeric: true },
+    { title: 'REPLICAS' },
+    { title: 'IN SYNC' },
+  ]
+  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  return EXIT_OK
+}
+
+/** Implements `partition transfer`: makes broker `to` the preferred leader and elects it. */
+async function partitionTransfer(session: CliSession, arg: string, to: number): Promise<number> {
+  const { io, json, cluster } = session
+  const moves = await listOngoingReassignments(cluster)
+  for (const metadata of await resolvePartitions(session, arg)) {
+    const { topic, index: partition, leaderId } = metadata
+    const replicas = targetReplicas(metadata, moves)
+    if (!replicas.includes(to))
+      throw new CliError(
+        `broker ${to} has no replica of ${topic} [${partition}]: choose one of brokers ${replicas.join(', ')}`,
+        EXIT_NOT_FOUND,
+      )
+    const setReplicaOrder = async (order: readonly number[]): Promise<void> => {
+      const [result] = await reassign(cluster, [{ topic, partition, replicas: order }])
+      if (result !== undefined && result.error !== null) throw result.error
+    }
+    if (replicas[0] !== to) await setReplicaOrder([to, ...replicas.filter((id) => id !== to)])
+    const [election] = await electLeaders(cluster, [{ topic, partition }], 'preferred')
+    if (election !== undefined && election.error !== null) {
+      if (replicas[0] !== to) await setReplicaOrder(replicas)
+      throw election.error
+    }
+    if (json)
+      await io.out(
+        `${JSON.stringify({ topic, partition, leader: to, before: leaderId < 0 ? null : leaderId })}\n`,
+      )
+    else if (leaderId === to) io.log(`broker ${to} is already the leader of ${topic} [${partition}]`)
+    else io.log(`broker ${to} is now the leader and preferred leader of ${topic} [${partition}]`)
+  }
+  return EXIT_OK
+}
+
+/**
+ * Implements `partition elect`: requests a preferred leader election, or an unclean election with
+ * `--unclean`.
+ */
+async function partitionElect(
+  session: CliSession,
+  args: readonly string[],
+  { unclean }: { unclean?: boolean },
+): Promise<number> {
+  const { io, json, cluster } = session
+  const type: ElectionType = unclean === true ? 'unclean' : 'preferred'
+  const resolved = await Promise.all(args.map((arg) => resolvePartitions(session, arg)))
+  const selected = resolved.flat().map(({ topic, index }): TopicPartition => ({ topic, partition: index }))
+  const elections = await electLeaders(cluster, args.length === 0 ? null : selected, type)
+  let exitCode = EXIT_OK
+  for (const { topic, partition, changed, error } of elections) {
+    if (error !== null) exitCode = printError(io, json, error)
+    else if (json) await io.out(`${JSON.stringify({ topic, partition, changed })}\n`)
+  }
+  const count = elections.filter(({ changed }) => changed).length
+  if (!json && exitCode === EXIT_OK)
+    io.log(
+      count === 0
+        ? 'no leader elections were needed'
+        : `elected a new leader for ${count} partition${count === 1 ? '' : 's'}`,
+    )
+  return exitCode
+}
+
+/** Registers the `partition` command and its subcommands. */
+export function addPartitionCommands(program: Command, runner: CommandRunner): void {
+  const partition = program.command('partition').description('reassign partitions and elect leaders')
+  const describe = partition
+    .command('describe')
+    .argument('[topic:partition...]', 'partitions such as orders:0, or whole topics')
+    .description('show the leader and replicas of partitions or topics (default: all)')
+    .action((args: string[]) => runner.runClient(describe, (session) => partitionDescribe(session, args)))
+  runner.addExamples(describe, 'millrace partition describe orders:0', 'millrace partition describe orders')
+  const transfer = partition
+    .command('transfer')
+    .argument('<topic:partition>', 'a partition such as orders:0, or a whole topic')
+    .description('make another replica the leader and preferred leader of a partition')
+    .requiredOption(
+      '--to <id>',
+      'ID of the new leader, which must have a replica of the partition',
+      parseNonNegative,
+    )
+    .action((arg: string, { to }: { to: number }) =>
+      runner.runClient(transfer, (session) => partitionTransfer(session, arg, to)),
+    )
+  runner.addExamples(transfer, 'millrace partition transfer orders:0 --to 2')
+  addPartitionMoveCommand(partition, runner)
+  addPartitionReassignCommand(partition, runner)
+  const elect = partition
+    .command('elect')
+    .argument('[topic:partition...]', 'partitions such as orders:0, or whole topics')
+    .description('run a preferred leader election (default: all partitions)')
+    .option(
+      '--unclean',
+      'elect an out-of-sync replica, which can lose records; Kafka only, Millrace brokers reject this',
+    )
+    .action((args: string[], options: { unclean?: boolean }) =>
+      runner.runClient(elect, (session) => partitionElect(session, args, options)),
+    )
+  runner.addExamples(elect, 'millrace partition elect', 'millrace partition elect orders:0')
+}

@@ -1,0 +1,73 @@
+import { readFile } from 'node:fs/promises'
+import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { CliError, EXIT_FAILED, EXIT_USAGE } from '../common/cli-error.ts'
+
+/**
+ * A partition's replica assignment in a kafka-reassign-partitions.sh plan file. The first replica is the
+ * preferred leader.
+ */
+export interface ReassignmentEntry extends TopicPartition {
+  readonly replicas: readonly number[]
+}
+
+const isNonNegativeInt32 = (value: unknown): value is number =>
+  Number.isSafeInteger(value) && (value as number) >= 0 && (value as number) < 2 ** 31
+
+/**
+ * Reads a reassignment plan: `{"version": 1, "partitions": [{"topic", "partition", "replicas"}]}`. Ignores
+ * `log_dirs`.
+ * @throws CliError if the file is unreadable or invalid
+ */
+export async function readReassignmentFile(path: string): Promise<ReassignmentEntry[]> {
+  const parsed = (await readJson(path)) as { readonly partitions?: unknown } | null
+  const partitions = parsed?.partitions
+  if (!Array.isArray(partitions))
+    throw new CliError(`${path} is not a reassignment plan: the "partitions" array is missing`, EXIT_USAGE)
+  const plan = partitions.map((entry: Partial<Record<string, unknown>> | null, index) => {
+    const { topic, partition, replicas } = entry ?? {}
+    if (
+      typeof topic === 'string' &&
+      isNonNegativeInt32(partition) &&
+      Array.isArray(replicas) &&
+      replicas.every(isNonNegativeInt32)
+    )
+      return { topic, partition, replicas }
+    throw new CliError(
+      `${path}: entry ${index + 1} of "partitions" needs "topic" (a name), "partition" (a number) and "replicas" (a list of broker IDs)`,
+      EXIT_USAGE,
+    )
+  })
+  const seen = new Set<string>()
+  for (const { topic, partition } of plan) {
+    const name = `${topic} [${partition}]`
+    if (seen.has(name)) throw new CliError(`${path} lists partition ${name} more than once`, EXIT_USAGE)
+    seen.add(name)
+  }
+  return plan
+}
+
+/** Formats a reassignment plan as one line of JSON in the format of kafka-reassign-partitions.sh. */
+export function formatReassignmentFile(partitions: readonly ReassignmentEntry[]): string {
+  const entries = partitions.map(({ topic, partition, replicas }) => ({ topic, partition, replicas }))
+  return `${JSON.stringify({ version: 1, partitions: entries })}\n`
+}
+
+/**
+ * Reads the topic names from a topics-to-move file: `{"version": 1, "topics": [{"topic"}]}`.
+ * @throws CliError if the file is unreadable or invalid
+ */
+export async function readTopicsFile(path: string): Promise<string[]> {
+  const parsed = (await readJson(path)) as { readonly topics?: unknown } | null
+  const topics = Array.isArray(parsed?.topics) ? parsed.topics : []
+  const names = topics.map((entry: { readonly topic?: unknown } | null) => entry?.topic)
+  if (names.length > 0 && names.every((name) => typeof name === 'string')) return names
+  throw new CliError(`${path} is not a topic list: expected {"topics": [{"topic": "NAME"}]}`, EXIT_USAGE)
+}
+
+async function readJson(path: string): Promise<unknown> {
+  try {
+    return JSON.parse(await readFile(path, 'utf8'))
+  } catch (error) {
+    throw new CliError(`cannot read ${path}: ${error instanceof Error ? error.message : error}`, EXIT_FAILED)
+  }
+}

@@ -1,0 +1,307 @@
+import { type Command, InvalidArgumentError } from 'commander'
+import {
+  encodeQuotaEntity,
+  isQuotaEntityType,
+  type QuotaEntity,
+  type QuotaEntityType,
+} from '../../broker/net/quotas/quota-entity.ts'
+import { appliedQuota, quotaLevels } from '../../broker/net/quotas/quota-levels.ts'
+import { alterQuotas, describeQuotas } from '../../sdk/kafka/quota-admin.ts'
+import { ANONYMOUS } from '../../security/model/access-control.ts'
+import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { renderTable } from '../common/io/table.ts'
+import { parsePairs } from '../common/option-parsers.ts'
+
+type EntityNames = ReadonlyMap<QuotaEntityType, string | null>
+/**
+ * The quota entity's `--name` and `--default` values as passed, including duplicates. A null name means the
+ * default entity.
+ */
+type EntityArguments = readonly (readonly [kind: QuotaEntityType, name: string | null])[]
+
+/** Maps each per-broker quota that has a cluster-wide variant to the name of that variant. */
+const CLUSTER_QUOTA_NAMES: ReadonlyMap<string, string> = new Map([
+  ['producer_byte_rate', 'cluster_producer_byte_rate'],
+  ['consumer_byte_rate', 'cluster_consumer_byte_rate'],
+])
+
+const QUOTAS = {
+  clients: [
+    ...['producer_byte_rate', 'consumer_byte_rate', 'request_percentage', 'controller_mutation_rate'],
+    ...CLUSTER_QUOTA_NAMES.values(),
+  ],
+  addresses: ['connection_creation_rate'],
+} as const satisfies Readonly<Record<string, readonly string[]>>
+
+/** The value that removes a quota. */
+const NONE = 'none'
+const KINDS_HELP = 'user, client-id or ip'
+
+interface SetOptions {
+  readonly dryRun?: boolean
+  readonly cluster?: boolean
+}
+
+/** Implements `quota set`: atomically sets or removes the quotas of a user, client ID or IP address. */
+async function quotaSet(
+  { io, json, cluster }: CliSession,
+  pairs: readonly string[],
+  {
+    name: names,
+    dryRun = false,
+    cluster: isClusterWide = false,
+  }: SetOptions & { readonly name: EntityNames },
+): Promise<number> {
+  if (names.size === 0)
+    throw new CliError(
+      'specify which clients the quota applies to with --name or --default, such as --name client-id=loader',
+      EXIT_USAGE,
+    )
+  const quotas = isClusterWide ? toClusterQuotas(parseQuotas(pairs)) : parseQuotas(pairs)
+  checkQuotas(names, quotas)
+  await alterQuotas(cluster, names, quotas, { validateOnly: dryRun })
+  if (json) {
+    const change = {
+      clients: Object.fromEntries(names),
+      quotas: Object.fromEntries(quotas),
+      executed: !dryRun,
+    }
+    await io.out(`${JSON.stringify(change)}\n`)
+  } else {
+    const changes = Array.from(quotas, ([quota, value]) => `${quota}=${value ?? NONE}`).join(', ')
+    io.log(`${dryRun ? 'would change' : 'changed'} the quotas of ${formatEntity(names)}: ${changes}`)
+  }
+  return EXIT_OK
+}
+
+/** Implements `quota list`: lists all configured client quotas. */
+async function quotaList({ io, json, cluster }: CliSession): Promise<number> {
+  const entries = await describeQuotas(cluster)
+  if (json) {
+    for (const { names, quotas } of entries)
+      await io.out(
+        `${JSON.stringify({ clients: Object.fromEntries(names), quotas: Object.fromEntries(quotas) })}\n`,
+      )
+    return EXIT_OK
+  }
+  if (entries.length === 0) {
+    io.log('no quotas')
+    return EXIT_OK
+  }
+  const rows = entries.flatMap(({ names, quotas }) =>
+    Array.from(quotas, ([quota, value]) => [formatEntity(names), quota, value]),
+  )
+  const columns = [{ title: 'ENTITY', name: true }, { title: 'QUOTA' }, { title: 'VALUE', numeric: true }]
+  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  return EXIT_OK
+}
+
+/**
+ * Implements `quota describe`: prints a client's effective quotas and the entity on which each is configured.
+ */
+async function quotaDescribe({ io, json, cluster }: CliSession, names: EntityNames): Promise<number> {
+  const entries = await describeQuotas(cluster)
+  const applied = effectiveQuotas(names, entries)
+  if (json) {
+    for (const { quota, value, entity } of applied)
+      await io.out(`${JSON.stringify({ quota, value, from: Object.fromEntries(entity) })}\n`)
+    return EXIT_OK
+  }
+  if (applied.length === 0) {
+    io.log('no quota applies to this client')
+    return EXIT_OK
+  }
+  const rows = applied.map(({ quota, value, entity }) => [quota, value, formatEntity(entity)])
+  const columns = [{ title: 'QUOTA', name: true }, { title: 'VALUE', numeric: true }, { title: 'SOURCE' }]
+  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  return EXIT_OK
+}
+
+interface EffectiveQuota {
+  readonly quota: string
+  readonly value: number
+  readonly entity: QuotaEntity
+}
+
+/** Resolves the quotas that apply to a client. A client without a user name is treated as anonymous. */
+function effectiveQuotas(
+  names: EntityNames,
+  entries: Awaited<ReturnType<typeof describeQuotas>>,
+): readonly EffectiveQuota[] {
+  const stringifyValues = (quotas: ReadonlyMap<string, number>) =>
+    new Map(Array.from(quotas, ([quota, value]) => [quota, String(value)]))
+  const table = new Map(
+    entries.map(({ names: entry, quotas }) => [
+      encodeQuotaEntity(entry as QuotaEntity),
+      stringifyValues(quotas),
+    ]),
+  )
+  const quotas = new Set(entries.flatMap((entry) => [...entry.quotas.keys()]))
+  const ip = names.get('ip')
+  const ipLevels = [...new Set([ip ?? null, null])].flatMap((name) => {
+    const entity: QuotaEntity = new Map([['ip', name]])
+    const found = ip === undefined ? undefined : table.get(encodeQuotaEntity(entity))
+    return found === undefined ? [] : [{ entity, quotas: found, user: '', clientId: '' }]
+  })
+  const client = { user: names.get('user') ?? ANONYMOUS.name, clientId: names.get('client-id') ?? '' }
+  const levels = [...ipLevels, ...quotaLevels(table, client)]
+  return [...quotas].flatMap((quota) => {
+    const applied = appliedQuota(levels, quota)
+    return applied === null ? [] : [{ quota, value: applied.value, entity: applied.entity }]
+  })
+}
+
+function parseQuotas(pairs: readonly string[]): ReadonlyMap<string, number | null> {
+  try {
+    return new Map(
+      parsePairs(pairs).map(([quota, text]) => {
+        const value = text === NONE ? null : Number(text)
+        if (text.trim() === '' || Number.isNaN(value))
+          throw new CliError(
+            `invalid value '${text}' for ${quota}: expected a number without a unit, or ${NONE}`,
+            EXIT_USAGE,
+          )
+        return [quota, value]
+      }),
+    )
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error
+    throw new CliError(`expected QUOTA=NUMBER to set a quota, or QUOTA=${NONE} to remove it`, EXIT_USAGE)
+  }
+}
+
+/**
+ * Renames quotas to their cluster-wide variants.
+ * @throws CliError if a quota has no such variant
+ */
+function toClusterQuotas(quotas: ReadonlyMap<string, number | null>): ReadonlyMap<string, number | null> {
+  const validNames = [...CLUSTER_QUOTA_NAMES.keys()].join(' and ')
+  return new Map(
+    Array.from(quotas, ([quota, value]) => {
+      const name = CLUSTER_QUOTA_NAMES.get(quota)
+      if (name === undefined)
+        throw new CliError(
+          `${quota} cannot be set cluster-wide; --cluster supports only ${validNames}`,
+          EXIT_USAGE,
+        )
+      return [name, value]
+    }),
+  )
+}
+
+/** The option that selects each category of quota entity, for error messages. */
+const ENTITY_OPTION_HINTS = {
+  addresses: '--name ip=ADDRESS',
+  clients: '--name client-id=ID or user=NAME',
+} as const
+
+/**
+ * Throws CliError if a quota name is invalid for the entity type. Unlike the broker's error, the message
+ * lists the valid names. Removals are not checked.
+ */
+function checkQuotas(names: EntityNames, quotas: ReadonlyMap<string, number | null>): void {
+  const [category, otherCategory] = names.has('ip')
+    ? (['addresses', 'clients'] as const)
+    : (['clients', 'addresses'] as const)
+  const validNames: readonly string[] = QUOTAS[category]
+  for (const [quota, value] of quotas) {
+    if (value === null || validNames.includes(quota)) continue
+    const isOtherCategory = (QUOTAS[otherCategory] as readonly string[]).includes(quota)
+    const hint = isOtherCategory
+      ? `this quota applies to ${otherCategory} (use ${ENTITY_OPTION_HINTS[otherCategory]})`
+      : `expected one of ${validNames.join(', ')}`
+    throw new CliError(`${quota} is not a valid quota for ${category}: ${hint}`, EXIT_USAGE)
+  }
+}
+
+function formatEntity(names: ReadonlyMap<string, string | null>): string {
+  return Array.from(names, ([kind, name]) => `${kind} ${name ?? '(default)'}`).join(', ')
+}
+
+function collectName(text: string, previous: EntityArguments = []): EntityArguments {
+  const [[kind, name]] = parsePairs([text]) as [[string, string]]
+  return [...previous, [parseEntityType(kind), name]]
+}
+
+function collectDefault(text: string, previous: EntityArguments = []): EntityArguments {
+  return [...previous, [parseEntityType(text), null]]
+}
+
+/**
+ * Converts entity arguments to a map by entity type.
+ * @throws CliError if a type appears twice, because one name would silently replace the other
+ */
+function toEntityNames(args: EntityArguments): EntityNames {
+  const names = new Map<QuotaEntityType, string | null>()
+  for (const [kind, name] of args) {
+    if (names.has(kind))
+      throw new CliError(
+        `${kind} was specified twice; give only one --name or --default per entity type`,
+        EXIT_USAGE,
+      )
+    names.set(kind, name)
+  }
+  return names
+}
+
+function parseEntityType(kind: string): QuotaEntityType {
+  if (isQuotaEntityType(kind)) return kind
+  throw new InvalidArgumentError(`expected the entity type ${KINDS_HELP}.`)
+}
+
+/** Registers the `quota` command and its subcommands. */
+export function addQuotaCommands(program: Command, runner: CommandRunner): void {
+  const quota = program.command('quota').description('manage client quotas')
+  const set = quota
+    .command('set')
+    .description('set or remove quotas for a user, client ID or IP address')
+    .argument(
+      '<quota=value...>',
+      `quotas to set, such as producer_byte_rate=1000000; the value ${NONE} removes a quota`,
+    )
+    .option(
+      '--name <type=name>',
+      `entity that the quota applies to; type is ${KINDS_HELP}; repeatable`,
+      collectName,
+    )
+    .option(
+      '--default <type>',
+      `set the default quota for an entity type: ${KINDS_HELP}; repeatable`,
+      collectDefault,
+    )
+    .option('--cluster', 'enforce the byte rate quota across all brokers combined instead of per broker')
+    .option('--dry-run', 'validate the change without applying it')
+    .action((pairs: string[], options: SetOptions & { name?: EntityArguments; default?: EntityArguments }) =>
+      runner.runClient(set, (session) => {
+        const name = toEntityNames([...(options.name ?? []), ...(options.default ?? [])])
+        return quotaSet(session, pairs, { ...options, name })
+      }),
+    )
+  runner.addDetails(
+    set,
+    'Quotas for users and client IDs: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate. Quota for IP addresses: connection_creation_rate.',
+    'The change is atomic: if one quota is invalid, none is applied.',
+  )
+  runner.addExamples(
+    set,
+    'millrace quota set producer_byte_rate=1000000 --name client-id=loader',
+    'millrace quota set consumer_byte_rate=5000000 request_percentage=50 --default client-id',
+    'millrace quota set producer_byte_rate=1000000 --cluster --name client-id=loader',
+  )
+  const list = quota
+    .command('list')
+    .alias('ls')
+    .description('list all quotas')
+    .action(() => runner.runClient(list, quotaList))
+  runner.addExamples(list, 'millrace quota list')
+  const describe = quota
+    .command('describe')
+    .description('show the effective quotas of a client and where each is configured')
+    .option('--name <type=name>', `identity of the client; type is ${KINDS_HELP}; repeatable`, collectName)
+    .action(({ name = [] }: { name?: EntityArguments }) =>
+      runner.runClient(describe, (session) => quotaDescribe(session, toEntityNames(name))),
+    )
+  runner.addExamples(describe, 'millrace quota describe --name client-id=loader')
+}

@@ -1,0 +1,386 @@
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { Consumer } from '../../sdk/kafka/consumer.ts'
+import { GroupConsumer } from '../../sdk/kafka/group-consumer.ts'
+import { recordToJson } from '../../sdk/kafka/json-record.ts'
+import { type IsolationLevel, resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
+import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
+import { findTopic } from '../../sdk/kafka/topic-admin.ts'
+import { partitionKey, type StartPosition, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { unknownPartitionMessage } from '../../sdk/kafka/unknown-partition-message.ts'
+import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { CONSUME_HELP } from '../common/help-text.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
+import { REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
+import { collectIntegers, collectPairs, parseCount } from '../common/option-parsers.ts'
+import { parsePosition, splitRange } from '../common/time-arguments.ts'
+import { createConsumeFilter } from './consume-filter.ts'
+import { compileOutputFormat } from './output-format.ts'
+
+/** The options of `consume`. */
+interface ConsumeOptions {
+  readonly from: string
+  readonly group?: string
+  readonly count?: number
+  readonly partition?: readonly number[]
+  readonly regex?: boolean
+  readonly exitAtEnd?: boolean
+  readonly until?: string
+  readonly format: string
+  readonly base64?: boolean
+  readonly readUncommitted?: boolean
+  readonly key?: string
+  readonly value?: string
+  readonly header?: readonly (readonly [string, string])[]
+}
+
+const POLL_TIMEOUT_MS = 500
+
+type Position = TopicPartition & { offset: number }
+
+/** The common interface of a standalone consumer and a group consumer. */
+interface RecordSource {
+  poll(timeoutMs: number): Promise<ConsumedRecord[]>
+  positions(): Position[]
+  /** The first polled but unprinted record of each partition. A group consumer does not commit past it. */
+  readonly unprinted: Map<string, Position>
+  close(): Promise<void>
+}
+
+/**
+ * Implements `consume`: prints records until interrupted, or until `--count` or the end position is reached.
+ */
+async function consume(
+  session: CliSession,
+  args: readonly string[],
+  options: ConsumeOptions,
+): Promise<number> {
+  const { io, json } = session
+  const nowMs = io.environment.wallMs()
+  const { start, until } = parseRange(options, nowMs)
+  if (options.group !== undefined && options.partition !== undefined)
+    throw new CliError(
+      '--partition cannot be used with --group, because the group assigns partitions',
+      EXIT_USAGE,
+    )
+  const filter = createConsumeFilter(options)
+  const print = json ? jsonPrinter(options.base64 === true) : compileOutputFormat(options.format)
+  const isolationLevel: IsolationLevel = options.readUncommitted === true ? 0 : 1
+  const topics = await resolveTopicNames(session, args, options)
+  const partitions = await selectPartitions(session, topics, options.partition)
+  const stop = until ?? (options.exitAtEnd === true ? ({ kind: 'latest' } as const) : null)
+  const ends = stop === null ? null : await resolveEndOffsets(session, partitions, stop, isolationLevel)
+  const source =
+    options.group === undefined
+      ? await openStandaloneSource(session, partitions, start, isolationLevel, ends, until === null)
+      : openGroupSource(session, options.group, topics, start, isolationLevel)
+  if (source === null) return EXIT_OK
+  const countMax = options.count ?? Number.POSITIVE_INFINITY
+  return printAll(session, source, { print, filter, countMax, ends })
+}
+
+/**
+ * Parses the start position and the exclusive end position of `consume`. `until` is null if no end position
+ * is given.
+ */
+function parseRange(
+  { from, until, exitAtEnd }: ConsumeOptions,
+  nowMs: number,
+): { start: StartPosition; until: StartPosition | null } {
+  const range = splitRange(from)
+  const endOptionCount = [range !== null, until !== undefined, exitAtEnd === true].filter(Boolean).length
+  if (endOptionCount > 1)
+    throw new CliError('use only one of --until, --exit-at-end or a range in --from', EXIT_USAGE)
+  const [first, last] = range ?? [from, until]
+  const start = parsePosition(first, nowMs)
+  const end = last === undefined ? null : parsePosition(last, nowMs, range === null ? '--until' : '--from')
+  if (start.kind === 'offset' && end?.kind === 'offset' && end.offset <= start.offset)
+    throw new CliError(
+      `the offset range is empty: the end ${end.offset} (exclusive) must be greater than the start ${start.offset}`,
+      EXIT_USAGE,
+    )
+  return { start, until: end }
+}
+
+/** Specifies how `consume` filters and formats records, and when it stops. */
+interface PrintOptions {
+  readonly print: (record: ConsumedRecord) => Buffer
+  readonly filter: ((record: ConsumedRecord) => boolean) | null
+  readonly countMax: number
+  readonly ends: ReadonlyMap<string, number> | null
+}
+
+async function printAll(session: CliSession, source: RecordSource, options: PrintOptions): Promise<number> {
+  const { io } = session
+  const { print, filter, countMax, ends } = options
+  const progress = new ProgressBar(io, 'reading')
+  let readCount = 0
+  let stopped = false
+  const unsubscribe = io.onInterrupt(() => {
+    stopped = true
+  })
+  let remaining = countMax
+  try {
+    while (!stopped && remaining > 0 && !(ends !== null && hasReachedEnds(source, ends))) {
+      const fetched = await source.poll(POLL_TIMEOUT_MS)
+      const polled = filterBeforeEnds(fetched, ends)
+      markUnprinted(source, fetched[polled.length])
+      const records = (filter === null ? polled : polled.filter(filter)).slice(0, remaining)
+      readCount += polled.length
+      // If stdout is a terminal, the printed records already show progress.
+      if (io.columns === null) progress.update(readCount, null, `${readCount} records`)
+      if (records.length === 0) continue
+      try {
+        await io.out(Buffer.concat(records.map(print)))
+      } catch (error) {
+        markUnprinted(source, records[0])
+        throw error
+      }
+      remaining -= records.length
+      if (remaining === 0) markUnprinted(source, polled[polled.indexOf(records.at(-1)!) + 1])
+    }
+  } finally {
+    unsubscribe()
+    progress.clear()
+    await source.close()
+  }
+  return EXIT_OK
+}
+
+function markUnprinted({ unprinted }: RecordSource, record: ConsumedRecord | undefined): void {
+  if (record === undefined) return
+  const { topic, partition, offset } = record
+  const key = partitionKey(topic, partition)
+  unprinted.set(key, { topic, partition, offset: Math.min(offset, unprinted.get(key)?.offset ?? offset) })
+}
+
+/** Drops the records at or after their partition's end offset. Returns all records if `ends` is null. */
+function filterBeforeEnds(
+  records: ConsumedRecord[],
+  ends: ReadonlyMap<string, number> | null,
+): ConsumedRecord[] {
+  if (ends === null) return records
+  return records.filter(
+    ({ topic, partition, offset }) => offset < (ends.get(partitionKey(topic, partition)) ?? 0),
+  )
+}
+
+function hasReachedEnds(source: RecordSource, ends: ReadonlyMap<string, number>): boolean {
+  const positions = source.positions()
+  return (
+    positions.length > 0 &&
+    positions.every(
+      ({ topic, partition, offset }) => offset >= (ends.get(partitionKey(topic, partition)) ?? 0),
+    )
+  )
+}
+
+function jsonPrinter(base64: boolean): (record: ConsumedRecord) => Buffer {
+  return (record) => Buffer.from(`${JSON.stringify(recordToJson(record, base64))}\n`)
+}
+
+async function selectPartitions(
+  { cluster }: CliSession,
+  topics: readonly string[],
+  indexes: readonly number[] | undefined,
+): Promise<TopicPartition[]> {
+  const partitions: TopicPartition[] = []
+  for (const topic of topics) {
+    const metadata = await findTopic(cluster, topic)
+    const missing = indexes?.find((index) => metadata.partitions[index] === undefined)
+    if (missing !== undefined)
+      throw new CliError(unknownPartitionMessage(topic, metadata.partitions.length, missing), EXIT_USAGE)
+    for (const { index } of metadata.partitions)
+      if (indexes === undefined || indexes.includes(index)) partitions.push({ topic, partition: index })
+  }
+  return partitions
+}
+
+/**
+ * Resolves `stop` to an exclusive end offset for each partition. An explicit offset is capped at the current
+ * log end.
+ */
+async function resolveEndOffsets(
+  { cluster }: CliSession,
+  partitions: readonly TopicPartition[],
+  stop: StartPosition,
+  isolationLevel: IsolationLevel,
+): Promise<Map<string, number>> {
+  const resolveAt = (start: StartPosition): Promise<Map<string, number>> =>
+    resolveOffsets(
+      cluster,
+      partitions.map((partition) => ({ ...partition, start })),
+      isolationLevel,
+    )
+  if (stop.kind !== 'offset') return resolveAt(stop)
+  const ends = await resolveAt({ kind: 'latest' })
+  for (const [key, end] of ends) ends.set(key, Math.min(end, stop.offset))
+  return ends
+}
+
+/**
+ * Opens a consumer without a group, and skips partitions that have no records in the range. Returns null if
+ * all are skipped.
+ *
+ * A start offset beyond the end of every partition is an error. With `isExact`, a start offset that was
+ * already deleted is also an error.
+ */
+async function openStandaloneSource(
+  session: CliSession,
+  partitions: readonly TopicPartition[],
+  start: StartPosition,
+  isolationLevel: IsolationLevel,
+  ends: ReadonlyMap<string, number> | null,
+  isExact: boolean,
+): Promise<RecordSource | null> {
+  const { cluster } = session
+  const offsets = await resolveOffsets(
+    cluster,
+    partitions.map((entry) => ({ ...entry, start })),
+    isolationLevel,
+  )
+  const nonEmpty = partitions.filter(({ topic, partition }) => {
+    const key = partitionKey(topic, partition)
+    return ends === null || offsets.get(key)! < ends.get(key)!
+  })
+  if (start.kind === 'offset' && nonEmpty.length < partitions.length)
+    await checkStartOffset(session, partitions, start.offset)
+  if (nonEmpty.length === 0) return null
+  const consumer = new Consumer(cluster, {
+    isolationLevel,
+    offsetReset: start.kind === 'offset' && isExact ? 'fail' : 'earliest',
+  })
+  consumer.assign(
+    nonEmpty.map(({ topic, partition }) => ({
+      topic,
+      partition,
+      offset: offsets.get(partitionKey(topic, partition))!,
+    })),
+  )
+  return toRecordSource(consumer, new Map())
+}
+
+function toRecordSource(consumer: Consumer | GroupConsumer, unprinted: Map<string, Position>): RecordSource {
+  return {
+    unprinted,
+    poll: (timeoutMs) => consumer.poll(timeoutMs),
+    positions: () => consumer.positions(),
+    close: async () => consumer.close(),
+  }
+}
+
+/**
+ * Warns about partitions that end before the start offset.
+ * @throws CliError if all partitions end before it
+ */
+async function checkStartOffset(
+  { cluster, io }: CliSession,
+  partitions: readonly TopicPartition[],
+  offset: number,
+): Promise<void> {
+  const latest = partitions.map((entry) => ({ ...entry, start: { kind: 'latest' } as const }))
+  const ends = await resolveOffsets(cluster, latest)
+  const endOf = ({ topic, partition }: TopicPartition): number => ends.get(partitionKey(topic, partition))!
+  const longest = partitions.reduce((a, b) => (endOf(b) > endOf(a) ? b : a))
+  if (endOf(longest) < offset) {
+    const label = `${longest.topic} [${longest.partition}]${partitions.length > 1 ? ', the longest partition,' : ''}`
+    throw new CliError(`offset ${offset} is out of range: ${label} ends at offset ${endOf(longest)}`)
+  }
+  const count = partitions.filter((entry) => endOf(entry) < offset).length
+  if (count > 0)
+    io.log(
+      `skipping ${count} partition${count === 1 ? ' that ends' : 's that end'} before offset ${offset}, the --from position`,
+    )
+}
+
+function openGroupSource(
+  { cluster, io }: CliSession,
+  groupId: string,
+  topics: readonly string[],
+  start: StartPosition,
+  isolationLevel: IsolationLevel,
+): RecordSource {
+  const unprinted = new Map<string, Position>()
+  const consumer = new GroupConsumer(cluster, {
+    groupId,
+    topics,
+    start,
+    fetchOptions: { isolationLevel },
+    unprocessedOffsets: () => unprinted.values(),
+    onAssigned: (partitions) => {
+      // After a rebalance, reading restarts from the committed offsets.
+      unprinted.clear()
+      io.log(
+        partitions.length === 0
+          ? `group ${groupId}: no partitions assigned to this consumer`
+          : `group ${groupId}: assigned ${partitions.map(({ topic, partition }) => `${topic} [${partition}]`).join(', ')}`,
+      )
+    },
+  })
+  return toRecordSource(consumer, unprinted)
+}
+
+function parseFormat(text: string): string {
+  try {
+    compileOutputFormat(text)
+    return text
+  } catch (error) {
+    if (error instanceof CliError) throw new InvalidArgumentError(error.message)
+    throw error
+  }
+}
+
+/** Registers the `consume` command. */
+export function addConsumeCommand(program: Command, runner: CommandRunner): void {
+  const command = program
+    .command('consume')
+    .argument('<topic...>', 'topics to read')
+    .description('read records from topics and print them')
+    .option(
+      '-o, --from <position>',
+      'position to start at (see below), or a range such as 10-20',
+      'beginning',
+    )
+    .option('-g, --group <name>', 'join this consumer group, resume from its offsets and commit progress')
+    .option(
+      '-p, --partition <number>',
+      'read only these partitions (comma-separated); repeatable',
+      collectIntegers,
+    )
+    .option('-r, --regex', REGEX_HELP)
+    .option('-n, --count <number>', 'stop after this many records', parseCount)
+    .option('--key <text>', 'print only records whose key contains this text or matches /regex/')
+    .option('--value <text>', 'print only records whose value contains this text or matches /regex/')
+    .option(
+      '--header <name=text>',
+      'print only records whose header contains this text or matches /regex/; repeatable',
+      collectPairs,
+    )
+    .option(
+      '-e, --exit-at-end',
+      'exit at the current end of each partition instead of waiting for new records',
+    )
+    .option('--until <position>', 'stop before this position, or at the current end if that comes first')
+    .addOption(
+      new Option(
+        '-f, --format <text>',
+        'output format for each record, with % tokens such as %k and %v (see below)',
+      )
+        .argParser(parseFormat)
+        .default('%v\\n', '%v\\n'),
+    )
+    .option('--base64', 'with --json, always encode keys, values and header values as base64')
+    .option('--read-uncommitted', 'include records from open and aborted transactions')
+    .action((topics: string[], options: ConsumeOptions) =>
+      runner.runClient(command, (session) => consume(session, topics, options)),
+    )
+  runner.addDetails(command, ...CONSUME_HELP)
+  runner.addExamples(
+    command,
+    'millrace consume orders --from 1h --format "%p:%o %k=%v\\n"',
+    'millrace consume orders -o -10 -e',
+    'millrace consume orders payments --group billing --json',
+    'millrace consume orders --exit-at-end --key customer-17 --value "/error|failed/i"',
+  )
+}

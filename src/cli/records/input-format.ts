@@ -1,0 +1,83 @@
+import type { OutgoingRecord, RecordHeader } from '../../sdk/kafka/record.ts'
+import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { type BinaryEncoding, type FormatPart, parseFormatString } from './format-string.ts'
+
+const TOKENS = 'kvpTh'
+
+interface Field {
+  readonly token: string
+  readonly encoding: BinaryEncoding | null
+  /** The bytes that terminate the field, or null if the field extends to the end of the line. */
+  readonly delimiter: Buffer | null
+}
+
+/**
+ * Compiles a `produce --format` string into a function that parses an input line into a record.
+ *
+ * The tokens are %k (key), %v (value), %p (partition), %T (timestamp in ms) and %h (headers as
+ * `name=value,…`). Each field ends at the literal that follows it, or at the end of the line. `%k{hex}` and
+ * `%v{base64}` decode binary data.
+ * @throws CliError if the format is invalid. The returned function throws CliError if a line does not match.
+ */
+export function compileInputFormat(format: string): (line: Buffer, lineNumber: number) => OutgoingRecord {
+  const parts = parseFormatString(format.replace(/\\n$/, ''), TOKENS)
+  const prefix = Buffer.isBuffer(parts[0]) ? parts[0] : Buffer.alloc(0)
+  const fields = toFields(parts)
+  return (line, lineNumber) => {
+    const fail = (reason: string): never => {
+      throw new CliError(`input line ${lineNumber} ${reason}`)
+    }
+    if (!line.subarray(0, prefix.length).equals(prefix))
+      fail(`does not start with '${prefix}', which --format requires`)
+    let record: OutgoingRecord = { key: null, value: null, headers: [] }
+    let position = prefix.length
+    for (const { token, encoding, delimiter } of fields) {
+      const next = delimiter === null ? line.length : line.indexOf(delimiter, position)
+      if (next < 0) return fail(`has no '${delimiter}' after %${token}, which --format requires`)
+      const bytes = line.subarray(position, next)
+      record = { ...record, ...parseField(token, decodeField(bytes, encoding), fail) }
+      position = next + (delimiter?.length ?? 0)
+    }
+    if (position < line.length) fail('has extra text after the end of the --format pattern')
+    return record
+  }
+}
+
+function toFields(parts: readonly FormatPart[]): Field[] {
+  const fields: Field[] = []
+  for (const [index, part] of parts.entries()) {
+    if (Buffer.isBuffer(part)) continue
+    const next = parts[index + 1]
+    if (next !== undefined && !Buffer.isBuffer(next))
+      throw new CliError(`--format needs a separator between %${part.token} and %${next.token}`, EXIT_USAGE)
+    if (fields.some(({ token }) => token === part.token))
+      throw new CliError(`--format contains %${part.token} more than once`, EXIT_USAGE)
+    fields.push({ ...part, delimiter: next ?? null })
+  }
+  if (fields.length === 0)
+    throw new CliError('--format must contain at least one of %k %v %p %T %h', EXIT_USAGE)
+  return fields
+}
+
+function decodeField(bytes: Buffer, encoding: BinaryEncoding | null): Buffer {
+  return encoding === null ? bytes : Buffer.from(bytes.toString('latin1'), encoding)
+}
+
+function parseField(token: string, bytes: Buffer, fail: (reason: string) => never): Partial<OutgoingRecord> {
+  if (token === 'k') return { key: bytes }
+  if (token === 'v') return { value: bytes }
+  const text = bytes.toString('utf8')
+  if (token === 'h') return { headers: parseHeaders(text, fail) }
+  if (!/^\d{1,15}$/.test(text))
+    return fail(`has '${text}' for %${token}, which must be a non-negative integer`)
+  return token === 'p' ? { partition: Number(text) } : { timestampMs: Number(text) }
+}
+
+function parseHeaders(text: string, fail: (reason: string) => never): RecordHeader[] {
+  if (text === '') return []
+  return text.split(',').map((pair) => {
+    const equals = pair.indexOf('=')
+    if (equals <= 0) return fail(`has an invalid header '${pair}': expected name=value`)
+    return { key: pair.slice(0, equals), value: Buffer.from(pair.slice(equals + 1)) }
+  })
+}

@@ -1,0 +1,447 @@
+import { createReadStream } from 'node:fs'
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
+import { isKafkaError } from '../../sdk/kafka/client-error.ts'
+import { Producer, type ProducerOptions } from '../../sdk/kafka/producer.ts'
+import type { OutgoingRecord, ProduceReceipt, RecordHeader } from '../../sdk/kafka/record.ts'
+import { findOrAutoCreateTopic, findTopic } from '../../sdk/kafka/topic-admin.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import { type CliSession, printError } from '../common/connection/cli-session.ts'
+import { PRODUCE_HELP } from '../common/help-text.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
+import { LINE_BYTES_MAX, splitLines } from '../common/io/split-lines.ts'
+import { suggestNames } from '../common/names/name-suggestions.ts'
+import { collectPairs, collectStrings, parseCount, parseNonNegative } from '../common/option-parsers.ts'
+import { RateThrottle } from '../common/rate-throttle.ts'
+import { compileInputFormat } from './input-format.ts'
+import { parseJsonRecordLine } from './json-record-line.ts'
+
+/** The options of `produce`. */
+interface ProduceOptions {
+  readonly keySeparator?: string
+  readonly emptyAsNull?: boolean
+  readonly header?: readonly (readonly [string, string])[]
+  readonly partition?: number
+  readonly acks: -1 | 0 | 1
+  readonly compression: Compression
+  readonly idempotent: boolean
+  /** The key of every record. */
+  readonly key?: string
+  /** Whether each input line is a JSON record in the format of `consume --json`. */
+  readonly fromJson?: boolean
+  /** The format string that splits an input line into record fields. */
+  readonly format?: string
+  /** Whether all of the input, or each file, is the value of one record. */
+  readonly singleRecord?: boolean
+  /** Maximum number of records per second. */
+  readonly rate?: number
+  /** Files to read instead of stdin. */
+  readonly file?: readonly string[]
+}
+
+/** The number of unacknowledged records at which `produce` pauses reading its input. */
+const IN_FLIGHT_MAX = 20_000
+
+/**
+ * Implements `produce`: sends each input line as a record. Stops at the first failure, and reports the
+ * records that were stored.
+ */
+async function produce(session: CliSession, topic: string, options: ProduceOptions): Promise<number> {
+  const { io, cluster, json } = session
+  checkOptions(options)
+  const target = new TargetTopic(session, topic)
+  await target.checkExists()
+  const producer = new Producer(cluster, producerOptions(options))
+  const tracker = new SendTracker(session, topic)
+  const headers = (options.header ?? []).map(
+    ([key, value]): RecordHeader => ({ key, value: Buffer.from(value) }),
+  )
+  const parseRecord = createRecordParser(options, headers)
+  if (io.isInteractive && options.file === undefined) {
+    target.warnIfMissing()
+    io.log('type one record per line; press Ctrl-D to finish')
+  }
+  let unsubscribe = (): void => {}
+  const abandoned = new Promise<void>((resolve) => {
+    unsubscribe = io.onInterrupt(() => {
+      if (tracker.isStopped) {
+        tracker.failPending()
+        resolve()
+      }
+      tracker.stop()
+    })
+  })
+  const throttle = options.rate === undefined ? null : new RateThrottle(io.environment, options.rate)
+  const progress = new ProgressBar(io, 'producing')
+  try {
+    let line = 0
+    for await (const bytes of tracker.untilStopped(readInputs(session, options))) {
+      line++
+      const record = parseRecord(bytes, line)
+      if (line === 1) await target.ensureExists()
+      if (throttle !== null) await throttle.acquire()
+      if (!io.isInteractive || options.file !== undefined) progress.update(line, null, `${line} records`)
+      tracker.track(producer.send(topic, record))
+      if (tracker.pendingCount >= IN_FLIGHT_MAX) await Promise.race([producer.flush(), abandoned])
+      await tracker.flushOutput()
+    }
+  } catch (error) {
+    tracker.fail(error)
+  }
+  tracker.stop()
+  await Promise.race([producer.close(), abandoned])
+  unsubscribe()
+  progress.clear()
+  await tracker.flushOutput()
+  const hasWritten = tracker.total > 0
+  const messages = hasWritten || tracker.failure !== null ? tracker.summary() : [target.emptyInputMessage]
+  if (!json) for (const text of messages) io.log(text)
+  return tracker.failure === null ? EXIT_OK : printError(io, json, tracker.failure)
+}
+
+function checkOptions({ fromJson, key, keySeparator, format, singleRecord }: ProduceOptions): void {
+  if (key !== undefined && keySeparator !== undefined)
+    throw new CliError('--key cannot be used with --key-separator', EXIT_USAGE)
+  if (fromJson === true && (key !== undefined || keySeparator !== undefined))
+    throw new CliError('--from-json cannot be used with --key or --key-separator', EXIT_USAGE)
+  if (format !== undefined && (fromJson === true || keySeparator !== undefined))
+    throw new CliError('--format cannot be used with --from-json or --key-separator', EXIT_USAGE)
+  if (singleRecord === true && (fromJson === true || keySeparator !== undefined || format !== undefined))
+    throw new CliError(
+      '--single-record cannot be used with --from-json, --format or --key-separator',
+      EXIT_USAGE,
+    )
+}
+
+/**
+ * Yields each line of stdin or of the `--file` inputs. With `--single-record`, yields each input as one
+ * buffer.
+ */
+async function* readInputs(
+  { io }: CliSession,
+  { file, singleRecord }: ProduceOptions,
+): AsyncGenerator<Buffer> {
+  for (const input of file === undefined ? [io.input()] : file.map(fileChunks)) {
+    if (singleRecord === true) yield await readAll(input)
+    else yield* splitLines(input)
+  }
+}
+
+async function readAll(chunks: AsyncIterable<Buffer>): Promise<Buffer> {
+  const parts: Buffer[] = []
+  let byteCount = 0
+  for await (const chunk of chunks) {
+    parts.push(chunk)
+    byteCount += chunk.length
+    if (byteCount > LINE_BYTES_MAX)
+      throw new CliError(`the input exceeds the limit of ${LINE_BYTES_MAX} bytes for one record`)
+  }
+  return Buffer.concat(parts)
+}
+
+function producerOptions(options: ProduceOptions): ProducerOptions {
+  const { acks, compression } = options
+  return { acks, compression, idempotent: options.idempotent && acks === -1 }
+}
+
+/**
+ * The topic that `produce` writes to. A missing topic is auto-created only when the first record is read, and
+ * only if the broker allows it.
+ */
+class TargetTopic {
+  readonly #session: CliSession
+  readonly #topic: string
+  /** Set if the topic does not exist, with an optional "did you mean" hint. Null if the topic exists. */
+  #missing: { readonly suggestion: string | null } | null = null
+
+  constructor(session: CliSession, topic: string) {
+    this.#session = session
+    this.#topic = topic
+  }
+
+  /** Checks whether the topic exists, without triggering auto-creation. */
+  async checkExists(): Promise<void> {
+    const { cluster } = this.#session
+    try {
+      await findTopic(cluster, this.#topic)
+    } catch (error) {
+      if (!isKafkaError(error)) throw error
+      if (error.name === 'UNKNOWN_TOPIC_OR_PARTITION')
+        this.#missing = { suggestion: await suggestNames(cluster, { kind: 'topic', name: this.#topic }) }
+      else if (!error.retriable) throw error
+    }
+  }
+
+  /** Warns an interactive user that the topic does not exist, before the first record is typed. */
+  warnIfMissing(): void {
+    if (this.#missing === null) return
+    const { suggestion } = this.#missing
+    this.#session.io.log(
+      `topic ${this.#topic} does not exist yet${suggestion === null ? '' : ` (${suggestion})`}`,
+    )
+  }
+
+  /**
+   * Auto-creates the topic if necessary. Call it before sending the first record.
+   * @throws CliError if the topic is missing and auto-creation is disabled
+   */
+  async ensureExists(): Promise<void> {
+    const { cluster, io, json } = this.#session
+    const topic = this.#topic
+    try {
+      const policy = { timeoutMs: 5_000, backoffMs: 50, backoffMsMax: 500 }
+      const { partitions } = await cluster.withRetries(
+        { topics: [topic] },
+        () => findOrAutoCreateTopic(cluster, topic),
+        policy,
+      )
+      if (this.#missing === null) return
+      const { suggestion } = this.#missing
+      if (json) io.log(JSON.stringify({ topic, partitions: partitions.length, created: true }))
+      else
+        io.log(
+          `auto-created topic ${topic} with ${partitions.length} partition${partitions.length === 1 ? '' : 's'}${suggestion === null ? '' : ` (${suggestion})`}`,
+        )
+    } catch (error) {
+      if (!isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
+      const suggestion = this.#missing?.suggestion ?? null
+      throw new CliError(
+        `topic ${topic} does not exist, and automatic topic creation is disabled: ${suggestion ?? `create it with 'millrace topic create ${topic}'`}`,
+        EXIT_NOT_FOUND,
+      )
+    }
+  }
+
+  /** The message to print if the input had no records. */
+  get emptyInputMessage(): string {
+    const suffix = this.#missing === null ? '' : `, and topic ${this.#topic} was not created`
+    return `the input was empty: no records were produced${suffix}`
+  }
+}
+
+/**
+ * Returns a function that converts an input line to a record according to the `produce` options. Line numbers
+ * start at 1.
+ */
+function createRecordParser(
+  options: ProduceOptions,
+  headers: readonly RecordHeader[],
+): (line: Buffer, lineNumber: number) => OutgoingRecord {
+  const { keySeparator, partition, emptyAsNull, fromJson, format } = options
+  const key = options.key === undefined ? null : Buffer.from(options.key)
+  const read = createLineParser(format, fromJson, keySeparator)
+  return (line, lineNumber) => {
+    const record = read(line, lineNumber)
+    const isEmpty = fromJson !== true && record.value?.length === 0
+    return {
+      ...record,
+      key: record.key ?? key,
+      value: isEmpty && emptyAsNull === true ? null : (record.value ?? null),
+      headers: [...headers, ...(record.headers ?? [])],
+      ...(partition === undefined ? {} : { partition }),
+    }
+  }
+}
+
+function createLineParser(
+  format: string | undefined,
+  fromJson: boolean | undefined,
+  keySeparator: string | undefined,
+): (line: Buffer, lineNumber: number) => OutgoingRecord {
+  if (format !== undefined) return compileInputFormat(format)
+  if (fromJson === true) return parseJsonRecordLine
+  if (keySeparator === undefined) return (line) => ({ key: null, value: line })
+  return (line, lineNumber) => {
+    const end = line.indexOf(keySeparator)
+    if (end < 0)
+      throw new CliError(`input line ${lineNumber} does not contain the key separator '${keySeparator}'`)
+    return { key: line.subarray(0, end), value: line.subarray(end + Buffer.byteLength(keySeparator)) }
+  }
+}
+
+async function* fileChunks(path: string): AsyncGenerator<Buffer> {
+  try {
+    for await (const chunk of createReadStream(path)) yield chunk as Buffer
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    throw new CliError(code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`)
+  }
+}
+
+/** Tracks the acknowledgments and failures of produced records, and reports their offsets. */
+class SendTracker {
+  readonly #session: CliSession
+  readonly #topic: string
+  readonly #ranges = new Map<number, { count: number; first: number; last: number }>()
+  readonly #lines: string[] = []
+  #wake: (() => void) | null = null
+  #isStopped = false
+  pendingCount = 0
+  /** The first error, or null. An error stops the reading of input. */
+  failure: unknown = null
+
+  constructor(session: CliSession, topic: string) {
+    this.#session = session
+    this.#topic = topic
+  }
+
+  track(sent: Promise<ProduceReceipt>): void {
+    this.pendingCount++
+    sent.then(
+      (receipt) => this.#onAcknowledged(receipt),
+      (error: unknown) => {
+        this.pendingCount--
+        this.fail(error)
+      },
+    )
+  }
+
+  fail(error: unknown): void {
+    this.failure ??= error
+    this.stop()
+  }
+
+  /** Records a failure if any records are still unacknowledged. */
+  failPending(): void {
+    const { pendingCount } = this
+    if (pendingCount === 0) return
+    const [records, pronoun] =
+      pendingCount === 1 ? ['1 record was', 'it'] : [`${pendingCount} records were`, 'they']
+    this.fail(
+      new CliError(`interrupted before ${records} acknowledged: ${pronoun} may or may not have been stored`),
+    )
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  /** Writes the buffered `--json` acknowledgment lines to stdout. */
+  async flushOutput(): Promise<void> {
+    if (this.#lines.length > 0) await this.#session.io.out(this.#lines.splice(0).join(''))
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#wake?.()
+  }
+
+  /** Yields input lines until `stop` is called. A pending read is then abandoned. */
+  async *untilStopped(lines: AsyncGenerator<Buffer>): AsyncGenerator<Buffer> {
+    while (!this.#isStopped) {
+      const next = await new Promise<IteratorResult<Buffer> | null>((resolve, reject) => {
+        this.#wake = () => resolve(null)
+        lines.next().then(resolve, reject)
+      })
+      if (next === null || next.done === true) return
+      yield next.value
+    }
+  }
+
+  /** The number of records that were sent successfully. */
+  get total(): number {
+    return [...this.#ranges.values()].reduce((sum, { count }) => sum + count, 0)
+  }
+
+  summary(): string[] {
+    const { total } = this
+    const lines = [`produced ${total} record${total === 1 ? '' : 's'} to ${this.#topic}`]
+    for (const [partition, { count, first, last }] of [...this.#ranges].sort(([a], [b]) => a - b)) {
+      const offsets =
+        first < 0 ? 'offsets unknown' : first === last ? `offset ${first}` : `offsets ${first} to ${last}`
+      lines.push(`  partition ${partition}: ${count} (${offsets})`)
+    }
+    return lines
+  }
+
+  #onAcknowledged({ topic, partition, offset, timestampMs }: ProduceReceipt): void {
+    this.pendingCount--
+    if (this.#session.json)
+      this.#lines.push(`${JSON.stringify({ topic, partition, offset, timestamp: timestampMs })}\n`)
+    const range = this.#ranges.get(partition)
+    if (range === undefined) this.#ranges.set(partition, { count: 1, first: offset, last: offset })
+    else {
+      range.count++
+      range.first = Math.min(range.first, offset)
+      range.last = Math.max(range.last, offset)
+    }
+  }
+}
+
+function parseFormat(text: string): string {
+  try {
+    compileInputFormat(text)
+    return text
+  } catch (error) {
+    if (error instanceof CliError) throw new InvalidArgumentError(error.message)
+    throw error
+  }
+}
+
+/** Creates the `--acks` option of `produce` and `bench`. */
+export function acksOption(description: string): Option {
+  return new Option('--acks <all|1|0>', description).argParser(parseAcks).default(-1, 'all')
+}
+
+function parseAcks(text: string): -1 | 0 | 1 {
+  if (text === 'all' || text === '-1') return -1
+  if (text === '0') return 0
+  if (text === '1') return 1
+  throw new InvalidArgumentError('expected all, 1 or 0.')
+}
+
+/** Registers the `produce` command. */
+export function addProduceCommand(program: Command, runner: CommandRunner): void {
+  const command = program
+    .command('produce')
+    .argument('<topic>', 'topic to write to')
+    .description('write each line of stdin to a topic as a record')
+    .option(
+      '-K, --key-separator <text>',
+      'split each line into key and value at the first occurrence of this text',
+    )
+    .option('-k, --key <text>', 'key for every record')
+    .option('--from-json', 'read each line as a JSON record, in the format of consume --json')
+    .option('-f, --format <text>', 'parse each line with this pattern (see below)', parseFormat)
+    .option('-H, --header <name=value>', 'add this header to every record; repeatable', collectPairs)
+    .option(
+      '-p, --partition <number>',
+      'partition for every record (default: by key hash; sticky without a key)',
+      parseNonNegative,
+    )
+    .addOption(
+      acksOption('acknowledgments to wait for: a majority of the replicas, the leader only, or none'),
+    )
+    .addOption(
+      new Option('-z, --compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'),
+    )
+    .option(
+      '--no-idempotent',
+      'disable the idempotent producer, so a retry can store records twice; implied by --acks 1 and --acks 0',
+    )
+    .option('-Z, --empty-as-null', 'send empty values as null (tombstones in a compacted topic)')
+    .option('--rate <number>', 'maximum records per second', parseCount)
+    .option('--file <path>', 'read from this file instead of stdin; repeatable', collectStrings)
+    .option('--single-record', 'send all of stdin, or each file, as one record')
+    .allowExcessArguments()
+    .action((topic: string, options: ProduceOptions) =>
+      runner.runClient(command, async (session) => {
+        const [, ...extraArgs] = command.args
+        if (extraArgs.length > 0)
+          throw new CliError(
+            `produce reads records from stdin, not from arguments: echo '${extraArgs.join(' ')}' | millrace produce ${topic}`,
+            EXIT_USAGE,
+          )
+        return produce(session, topic, options)
+      }),
+    )
+  runner.addDetails(command, ...PRODUCE_HELP)
+  runner.addExamples(
+    command,
+    'echo hello | millrace produce greetings',
+    'millrace produce orders --key-separator : --compression zstd --file orders.txt',
+    "millrace produce orders --format '%k %v'",
+    'millrace consume orders --exit-at-end --json | millrace produce orders-copy --from-json',
+  )
+}

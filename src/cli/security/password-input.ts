@@ -1,0 +1,52 @@
+import { readFileSync } from 'node:fs'
+import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import type { Io } from '../common/io/io.ts'
+
+/** Maximum password length that a broker accepts, in characters. */
+const PASSWORD_LENGTH_MAX = 4_096
+const RANDOM_BYTES = 24
+
+/** Generates a random password of letters, digits, `-` and `_`. */
+export function randomPassword({ environment }: Io): string {
+  return environment.randomBytes(RANDOM_BYTES).toString('base64url')
+}
+
+/**
+ * Reads a new password from the first line of a file or piped stdin, or prompts twice without echo. Passwords
+ * are never arguments, because other users could read them in the process list.
+ * @throws CliError if the password is unreadable, empty, too long or not confirmed
+ */
+export async function readNewPassword(io: Io, path: string | undefined): Promise<string> {
+  const password = path === undefined ? await readFromStdin(io) : readPasswordFile(path)
+  if (password === '') throw new CliError('the password must not be empty', EXIT_USAGE)
+  if (password.length > PASSWORD_LENGTH_MAX)
+    throw new CliError(`the password must be at most ${PASSWORD_LENGTH_MAX} characters long`, EXIT_USAGE)
+  return password
+}
+
+async function readFromStdin(io: Io): Promise<string> {
+  if (!io.isInteractive) {
+    let text = ''
+    for await (const chunk of io.input()) {
+      text += chunk.toString('latin1')
+      if (text.includes('\n') || text.length > PASSWORD_LENGTH_MAX * 4) break
+    }
+    return firstLine(Buffer.from(text, 'latin1').toString())
+  }
+  const [password, confirmation] = await io.promptSecrets(['Password: ', 'Confirm password: '])
+  if (confirmation !== password)
+    throw new CliError('the passwords do not match; nothing was changed', EXIT_USAGE)
+  return password!
+}
+
+function readPasswordFile(path: string): string {
+  try {
+    return firstLine(readFileSync(path, 'utf8'))
+  } catch (error) {
+    throw new CliError(`cannot read the password file: ${(error as Error).message}`, EXIT_USAGE)
+  }
+}
+
+function firstLine(text: string): string {
+  return text.split(/\r?\n/, 1)[0]!
+}

@@ -1,0 +1,157 @@
+import { type Command, Option } from 'commander'
+import { SCRAM_MECHANISMS, type ScramMechanism } from '../../protocol/scram/keys.ts'
+import { isKafkaError } from '../../sdk/kafka/client-error.ts'
+import type { Cluster } from '../../sdk/kafka/cluster.ts'
+import { describeUserMechanisms, describeUsers, setPassword } from '../../sdk/kafka/user-admin.ts'
+import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import { renderTable } from '../common/io/table.ts'
+import { randomPassword, readNewPassword } from './password-input.ts'
+import { writeUserConfigFiles } from './user-config-files.ts'
+import { addUserDeleteCommand } from './user-delete-command.ts'
+
+interface PasswordOptions {
+  readonly passwordFile?: string
+  /** The directory for generated client config files. If set, the password is generated randomly. */
+  readonly files?: string
+}
+
+/** Implements `user add`: creates a user with credentials for all password mechanisms. */
+async function userAdd(session: CliSession, name: string, options: PasswordOptions): Promise<number> {
+  if (await userExists(session.cluster, name))
+    throw new CliError(
+      `user ${name} already exists; use 'millrace user passwd' to change the password`,
+      EXIT_FAILED,
+    )
+  return await printResult(
+    session,
+    name,
+    'added',
+    await assignPassword(session, name, SCRAM_MECHANISMS, options),
+  )
+}
+
+/** Implements `user passwd`: replaces a user's password and keeps the user's SCRAM mechanisms. */
+async function userPasswd(session: CliSession, name: string, options: PasswordOptions): Promise<number> {
+  const mechanisms = await describeUserMechanisms(session.cluster, name)
+  return await printResult(session, name, 'changed', await assignPassword(session, name, mechanisms, options))
+}
+
+/**
+ * Sets a user's password from a file, stdin or a prompt. With `--files`, generates a random password and
+ * writes it to new client config files. Returns the paths of the written files.
+ */
+async function assignPassword(
+  session: CliSession,
+  user: string,
+  mechanisms: readonly ScramMechanism[],
+  { passwordFile, files: directory }: PasswordOptions,
+): Promise<readonly string[]> {
+  const { cluster, io } = session
+  if (directory === undefined) {
+    await setPassword(cluster, user, await readNewPassword(io, passwordFile), mechanisms)
+    return []
+  }
+  const password = randomPassword(io)
+  const files = await writeUserConfigFiles(session, directory, { user, password, mechanisms })
+  try {
+    await setPassword(cluster, user, password, mechanisms)
+  } catch (error) {
+    files.rollBack()
+    throw error
+  }
+  return files.writtenPaths
+}
+
+/** Implements `user list`: lists all users that have SCRAM credentials. */
+async function userList({ io, json, cluster }: CliSession): Promise<number> {
+  const users = await describeUsers(cluster, null)
+  users.sort((a, b) => (a.name < b.name ? -1 : 1))
+  if (json) {
+    for (const { name, iterations } of users)
+      await io.out(`${JSON.stringify({ user: name, iterations: Object.fromEntries(iterations) })}\n`)
+    return EXIT_OK
+  }
+  if (users.length === 0) {
+    io.log('no users')
+    return EXIT_OK
+  }
+  const rows = users.map(({ name, iterations }) => [name, [...iterations.keys()].join(', ')])
+  const columns = [{ title: 'USER', name: true }, { title: 'MECHANISMS' }]
+  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  return EXIT_OK
+}
+
+async function userExists(cluster: Cluster, name: string): Promise<boolean> {
+  try {
+    await describeUserMechanisms(cluster, name)
+    return true
+  } catch (error) {
+    if (isKafkaError(error, 'RESOURCE_NOT_FOUND')) return false
+    throw error
+  }
+}
+
+async function printResult(
+  { io, json }: CliSession,
+  user: string,
+  outcome: 'added' | 'changed',
+  files: readonly string[],
+): Promise<number> {
+  if (json) {
+    const fileFields = files.length === 0 ? {} : { files }
+    await io.out(`${JSON.stringify({ user, [outcome]: true, ...fileFields })}\n`)
+    return EXIT_OK
+  }
+  for (const path of files) await io.out(`${path}\n`)
+  io.log(outcome === 'changed' ? `changed the password of user ${user}` : `${outcome} user ${user}`)
+  return EXIT_OK
+}
+
+function withPasswordOptions(command: Command): Command {
+  const files = new Option(
+    '--files <directory>',
+    'generate a random password and write ready-to-use client config files to this directory',
+  )
+  return command
+    .option('--password-file <file>', 'read the password from the first line of this file')
+    .addOption(files.conflicts('passwordFile'))
+}
+
+/** Registers the `user` command and its subcommands. */
+export function addUserCommands(program: Command, runner: CommandRunner): void {
+  const user = program.command('user').description('manage users and passwords')
+  const add = withPasswordOptions(user.command('add <name>'))
+    .description('add a user; the password is prompted for or read from stdin unless an option provides it')
+    .action((name: string, options: PasswordOptions) =>
+      runner.runClient(add, (session) => userAdd(session, name, options)),
+    )
+  runner.addDetails(
+    add,
+    "The new user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. If the broker has an authorizer, grant permissions with 'millrace acl add'.",
+    '--files requires a SASL_SSL connection. It writes ca.pem and settings for Java, kcat, KafkaJS, curl and redis-cli, and never overwrites a file.',
+  )
+  runner.addExamples(
+    add,
+    'millrace user add alice --files ./alice',
+    'millrace user add billing --password-file billing.password',
+  )
+  const list = user
+    .command('list')
+    .alias('ls')
+    .description('list users and their SCRAM mechanisms')
+    .action(() => runner.runClient(list, userList))
+  runner.addExamples(list, 'millrace user list')
+  const passwd = withPasswordOptions(user.command('passwd <name>'))
+    .description("change a user's password")
+    .action((name: string, options: PasswordOptions) =>
+      runner.runClient(passwd, (session) => userPasswd(session, name, options)),
+    )
+  runner.addDetails(
+    passwd,
+    "After a password change, open Kafka connections stay authenticated until they close or connections.max.reauth.ms passes. The user's API keys and delegation tokens remain valid.",
+  )
+  runner.addExamples(passwd, 'millrace user passwd alice')
+  addUserDeleteCommand(user, runner)
+}

@@ -1,0 +1,85 @@
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { describe, expect, it } from 'vitest'
+import { parse, parseAllDocuments } from 'yaml'
+import type { BrokerOptions } from '../../broker/options/broker-options.ts'
+import { parseAddress } from '../../sdk/kafka/address.ts'
+import { buildBrokerOptions, resolveStartupSettings } from './startup-settings.ts'
+
+const readDeployFile = (name: string): string =>
+  readFileSync(new URL(`../../../deploy/${name}`, import.meta.url), 'utf8')
+const CONFIG = fileURLToPath(new URL('../../../deploy/broker.properties', import.meta.url))
+
+/** Resolves the broker options from a `millrace start` command line and deploy/broker.properties. */
+function optionsOf(args: readonly string[]): BrokerOptions {
+  const string = { type: 'string' as const }
+  const options = {
+    config: string,
+    advertise: string,
+    peers: string,
+    set: { ...string, multiple: true as const },
+  }
+  const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true })
+  expect(positionals).toEqual(['start'])
+  expect(values.config).toBe('/etc/millrace/broker.properties')
+  const set = (values.set ?? []).map((one) => [
+    one.slice(0, one.indexOf('=')),
+    one.slice(one.indexOf('=') + 1),
+  ])
+  const settings = resolveStartupSettings({
+    config: CONFIG,
+    set: Object.fromEntries(set) as Record<string, string>,
+    ...(values.advertise && { advertise: parseAddress(values.advertise)! }),
+    ...(values.peers && { peers: values.peers.split(',').map((one) => parseAddress(one)!) }),
+  })
+  expect(settings.ignored).toEqual([])
+  return buildBrokerOptions(settings)
+}
+
+const INITIAL_BROKERS = 'peer.initial.brokers'
+
+describe('deployment files', () => {
+  it('configure a three-broker cluster for Docker Compose', () => {
+    const { services } = parse(readDeployFile('compose.yaml'), { merge: true }) as {
+      services: Record<string, { command: string[]; ports: string[] }>
+    }
+    const names = Object.keys(services)
+    for (const [index, name] of names.entries()) {
+      const options = optionsOf(services[name]!.command)
+      expect(options.nodeId).toBe(index + 1)
+      expect(options.get(INITIAL_BROKERS)).toEqual(names.map((one) => `${one}:9192`))
+      const ports = options.listeners.map(({ port }) => port)
+      expect(services[name]!.ports).toContain(`127.0.0.1:${ports[1]}:${ports[1]}`)
+    }
+    expect(names).toHaveLength(3)
+  })
+
+  it('configure a three-broker cluster for Kubernetes', () => {
+    const documents = parseAllDocuments(readDeployFile('kubernetes.yaml')).map((one) => one.toJS() as never)
+    const { spec } = documents.find(({ kind }) => kind === 'StatefulSet')! as {
+      spec: { replicas: number; template: { spec: { containers: { args: string[] }[] } } }
+    }
+    const [script] = spec.template.spec.containers[0]!.args
+    for (let index = 0; index < spec.replicas; index++) {
+      const line = script!
+        .replace(/\$\(\(.*?\)\)/, `${index + 1}`)
+        .replaceAll('$HOSTNAME', `millrace-${index}`)
+        .replaceAll('"', '')
+      const [exec, command, ...args] = line.trim().split(/\s+/)
+      expect([exec, command]).toEqual(['exec', 'millrace'])
+      const options = optionsOf(args)
+      expect(options.nodeId).toBe(index + 1)
+      expect(options.get(INITIAL_BROKERS)![index]).toBe(options.get('peer.advertised.listener'))
+    }
+  })
+
+  it('configure a broker for systemd', () => {
+    const [, line] = /^ExecStart=(.*)$/m.exec(readDeployFile('millrace.service'))!
+    const args = line!
+      .replace('$MILLRACE_OPTIONS', '--peers a.example:9192,b.example:9192')
+      .split(' ')
+      .slice(2)
+    expect(optionsOf(args).get(INITIAL_BROKERS)).toHaveLength(2)
+  })
+})

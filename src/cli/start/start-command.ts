@@ -1,0 +1,238 @@
+import { type Command, Option } from 'commander'
+import type { LogFields, Logger, LogLevel } from '../../base/logger.ts'
+import type { BrokerOptions } from '../../broker/options/broker-options.ts'
+import { formatAddress } from '../../sdk/kafka/address.ts'
+import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
+import type { Io } from '../common/io/io.ts'
+import {
+  collectKeyValues,
+  collectPeers,
+  HTTP_DEFAULT,
+  parseAdvertisedAddress,
+  parseDirectory,
+  parseHttpAddress,
+  parseListenAddress,
+  parsePeerAddress,
+} from '../common/option-parsers.ts'
+import { VERSION } from '../common/version.ts'
+import { translateBrokerError } from './broker-errors.ts'
+import { createBrokerLogger, LOG_FORMATS, LOG_LEVELS, type LogFormat } from './broker-logger.ts'
+import type { RunningBroker, StartBroker } from './start-broker.ts'
+import { formatStartupBanner } from './startup-banner.ts'
+import {
+  type BrokerConfigFlags,
+  buildBrokerOptions,
+  DATA_DEFAULT,
+  PEER_DEFAULT,
+  resolveStartupSettings,
+} from './startup-settings.ts'
+
+/** The options of `start`. An omitted setting falls back to the config file, then to the default. */
+export interface StartOptions extends BrokerConfigFlags {
+  readonly logLevel: LogLevel
+  /** The log output format. Default: `pretty` on a terminal, otherwise `json`. */
+  readonly logFormat?: LogFormat
+}
+
+const LOG_FLUSH_TIMEOUT_MS = 1000
+
+/** Implements `start`: runs a broker until SIGINT, SIGTERM or a fatal error. */
+export async function runStartCommand(
+  io: Io,
+  json: boolean,
+  options: StartOptions,
+  startBroker: StartBroker,
+): Promise<number> {
+  const settings = resolveStartupSettings(options)
+  const brokerOptions = buildBrokerOptions(settings)
+  const isTerminal = io.stderrColumns !== null
+  const format = options.logFormat ?? (isTerminal ? 'pretty' : 'json')
+  const logger = createBrokerLogger({
+    level: options.logLevel,
+    format,
+    hasColour: io.stderrColour,
+    wallMs: () => io.environment.wallMs(),
+    write: (line) => io.tryLog(line),
+  })
+  for (const { location, message } of settings.ignored)
+    logger.warn(`ignored a setting in the config file: ${message}`, { location })
+  io.ignoreOutputErrors()
+  io.onUncaughtError((error) => {
+    const { message, stack } = error instanceof Error ? error : new Error(String(error))
+    logger.error('unexpected internal error, shutting down', { reason: message, stack })
+    io.exitImmediately(EXIT_FAILED)
+  })
+  try {
+    await runBroker(io, json, brokerOptions, logger, () =>
+      startBroker(brokerOptions, settings.defaults, io.environment, logger),
+    )
+    return EXIT_OK
+  } catch (error) {
+    // With JSON logs, write the fatal error as a log entry too, so that log collectors can parse it.
+    if (!(error instanceof CliError) || json || format === 'pretty') throw error
+    logger.error('fatal error, shutting down', { reason: error.message })
+    return error.exitCode
+  } finally {
+    await io.flushLog(LOG_FLUSH_TIMEOUT_MS)
+  }
+}
+
+async function runBroker(
+  io: Io,
+  json: boolean,
+  options: BrokerOptions,
+  logger: Logger,
+  startBroker: () => Promise<RunningBroker>,
+): Promise<void> {
+  let broker: RunningBroker
+  try {
+    broker = await startBroker()
+  } catch (error) {
+    throw translateBrokerError(error, options)
+  }
+  const stopped = waitForShutdown(io, broker)
+  const showsBanner = !json && io.columns !== null
+  if (json) await io.out(`${JSON.stringify(readyJson(broker))}\n`)
+  else if (showsBanner) await io.out(formatStartupBanner(io, broker, options))
+  if (!json && !(showsBanner && io.stderrColumns !== null)) logger.info('ready', readyLogFields(broker))
+  const reason = await stopped
+  if (reason instanceof Error) {
+    await broker.close().catch(() => {})
+    throw translateBrokerError(reason, options)
+  }
+  if (showsBanner) io.log('shutting down (press Ctrl-C again to exit immediately)')
+  else logger.info('stopping')
+  await broker.close()
+  if (!showsBanner) logger.info('stopped')
+}
+
+/**
+ * Resolves to null on SIGINT or SIGTERM, or to the error if the broker fails. A second signal exits the
+ * process immediately.
+ */
+function waitForShutdown(io: Io, broker: RunningBroker): Promise<Error | null> {
+  return new Promise((resolve) => {
+    let isStopping = false
+    io.onInterrupt(() => {
+      if (isStopping) io.exitImmediately(EXIT_FAILED)
+      isStopping = true
+      resolve(null)
+    })
+    broker.onFailure(resolve)
+  })
+}
+
+function readyJson({ listeners, http, nodeId, clusterId, dataDirectory }: RunningBroker): object {
+  const [first] = listeners
+  return {
+    ready: true,
+    host: first?.host,
+    port: first?.port,
+    listeners,
+    http,
+    nodeId,
+    clusterId,
+    dataDirectory,
+    version: VERSION,
+  }
+}
+
+function readyLogFields({ listeners, http, nodeId, clusterId, dataDirectory }: RunningBroker): LogFields {
+  return {
+    listeners: listeners.map(formatAddress).join(','),
+    http: http === null ? undefined : formatAddress(http),
+    nodeId,
+    clusterId,
+    dataDirectory,
+    version: VERSION,
+  }
+}
+
+/** Registers the `start` command. */
+export function addStartCommand(program: Command, runner: CommandRunner): void {
+  const command = program
+    .command('start')
+    .description('start a broker')
+    .option(
+      '--data <directory>',
+      `data directory; created if missing (default: ${DATA_DEFAULT})`,
+      parseDirectory,
+    )
+    .option(
+      '--listen <host:port>',
+      `address of the Kafka listener; :PORT binds all interfaces, and port 0 picks a free port (default: ${BOOTSTRAP_DEFAULT})`,
+      parseListenAddress,
+    )
+    .option(
+      '--advertise <host:port>',
+      'address to advertise to clients, if it differs from --listen (NAT, containers)',
+      parseAdvertisedAddress,
+    )
+    .option('--config <file>', "broker config file in Kafka's server.properties format")
+    .option(
+      '--set <name=value>',
+      'set a broker config, overriding the file and other options; repeatable',
+      collectKeyValues,
+    )
+    .option(
+      '--http <host:port>',
+      `address for the HTTP API, health checks and metrics; setting it also enables profiling (default: ${HTTP_DEFAULT})`,
+      parseHttpAddress,
+    )
+    .option(
+      '--insecure',
+      'allow listeners without authentication to accept clients on other machines, which then have full access',
+    )
+    .option(
+      '--peer <host:port>',
+      `address of the listener for traffic between brokers (default: ${PEER_DEFAULT})`,
+      parseListenAddress,
+    )
+    .option(
+      '--join <host:port>',
+      'join the cluster of the broker with this --peer address; later starts use it to find brokers that moved',
+      parsePeerAddress,
+    )
+    .option(
+      '--peers <host:port,...>',
+      'on first start, form a new cluster from these --peer addresses; give every broker the same list; later starts use it to find brokers that moved',
+      collectPeers,
+    )
+    .addOption(new Option('--log-level <level>', 'minimum log level').choices(LOG_LEVELS).default('info'))
+    .addOption(
+      new Option(
+        '--log-format <format>',
+        'log format (default: pretty on a terminal, otherwise json)',
+      ).choices(LOG_FORMATS),
+    )
+    .action((options: StartOptions) =>
+      runner.runLocal(command, async (io, json) => {
+        const { startBroker } = await import('./start-broker.ts')
+        return runStartCommand(io, json, options, startBroker)
+      }),
+    )
+  addStartHelp(command, runner)
+}
+
+function addStartHelp(command: Command, runner: CommandRunner): void {
+  runner.addDetails(
+    command,
+    '--set overrides the other options, which override the --config file. An unknown config name ' +
+      'is an error in --set, and a warning in the file.',
+    'If the default HTTP or peer port is in use, the broker logs a warning and starts without ' +
+      'that listener. If you chose the address, startup fails instead. To disable either listener, ' +
+      'use --set http.listener=none or --set peer.listener=none.',
+    'SIGINT or SIGTERM starts a graceful shutdown, and a second signal exits immediately. With ' +
+      '--json, the broker prints one object with "ready":true and its addresses on stdout when ' +
+      'clients can connect.',
+  )
+  runner.addExamples(
+    command,
+    'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',
+    'millrace start --http :9644 --insecure',
+    'millrace start --data ./second --listen 127.0.0.1:9093 --peer 127.0.0.1:9193 --join 127.0.0.1:9192',
+    'millrace start --set auto.create.topics.enable=false --set num.partitions=4',
+  )
+}

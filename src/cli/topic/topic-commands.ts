@@ -1,0 +1,372 @@
+import type { Command } from 'commander'
+import { isKafkaError } from '../../sdk/kafka/client-error.ts'
+import type { TopicMetadata } from '../../sdk/kafka/metadata-cache.ts'
+import {
+  createTopic,
+  deleteTopic,
+  describeTopic,
+  findTopic,
+  listTopics,
+  type TopicDescription,
+} from '../../sdk/kafka/topic-admin.ts'
+import type { TopicSpecification } from '../../sdk/kafka/topic-specification.ts'
+import { EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
+import type { Io } from '../common/io/io.ts'
+import { renderTable } from '../common/io/table.ts'
+import { forEachName, REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
+import { collectKeyValues, parseCount } from '../common/option-parsers.ts'
+import { addTopicChangeCommands } from './change-commands.ts'
+
+/** The options of `topic create`. */
+interface TopicCreateOptions {
+  readonly partitions?: number
+  readonly replicationFactor?: number
+  readonly config?: Readonly<Record<string, string>>
+  readonly delay?: boolean
+  readonly ifNotExists?: boolean
+  readonly dryRun?: boolean
+}
+
+/**
+ * Implements `topic create`: creates topics with the same settings. Continues if a topic cannot be created.
+ */
+async function topicCreate(
+  session: CliSession,
+  names: readonly string[],
+  options: TopicCreateOptions,
+): Promise<number> {
+  const { partitions, replicationFactor, config } = options
+  return forEachName(session, names, async (name) => {
+    const replicas = replicationFactor === undefined ? {} : { replicationFactor }
+    const baseSpec = { name, configs: config ?? {}, ...replicas }
+    const spec = partitions === undefined ? baseSpec : { ...baseSpec, partitions }
+    if (options.delay !== true) {
+      await createAndReport(session, spec, options)
+      return
+    }
+    const partitionCount = await createAndReport(session, spec, options).catch((error) => {
+      if (isKafkaError(error, 'TOPIC_ALREADY_EXISTS'))
+        session.io.log(
+          `pass --if-not-exists to keep the existing topic ${name} and create only ${name}.delay, the topic that holds its delayed records`,
+        )
+      throw error
+    })
+    const delayTopic = { name: `${name}.delay`, configs: { 'delayed.target': name }, ...replicas }
+    // Use the same partition count, because a delayed record is delivered to the partition with the same
+    // index.
+    await createDelayTopic(
+      session,
+      partitionCount < 0 ? delayTopic : { ...delayTopic, partitions: partitionCount },
+      name,
+      options,
+    )
+  })
+}
+
+/**
+ * Creates the delay topic that holds records for `target` until they are due. Even with `--if-not-exists`, an
+ * existing topic is accepted only if it delivers to `target`.
+ */
+async function createDelayTopic(
+  session: CliSession,
+  delayTopic: TopicSpecification,
+  target: string,
+  options: TopicCreateOptions,
+): Promise<void> {
+  try {
+    await createAndReport(session, delayTopic, { ...options, ifNotExists: false })
+  } catch (error) {
+    if (!isKafkaError(error, 'TOPIC_ALREADY_EXISTS')) throw error
+    const { configs } = await describeTopic(session.cluster, delayTopic.name)
+    if (configs['delayed.target'] !== target) {
+      const fixCommand = `millrace config set topic ${delayTopic.name} delayed.target=${target}`
+      session.io.log(
+        `topic ${delayTopic.name} exists but is not a delay topic for ${target}: to make it one, run '${fixCommand}'. Its records are then delivered to ${target} when they are due`,
+      )
+      throw error
+    }
+    await createAndReport(session, delayTopic, options)
+  }
+}
+
+/**
+ * Creates one topic and prints the result. Returns its partition count, or -1 if the broker does not report
+ * it.
+ */
+async function createAndReport(
+  { io, json, cluster }: CliSession,
+  specification: TopicSpecification,
+  { ifNotExists, dryRun }: TopicCreateOptions,
+): Promise<number> {
+  const { name } = specification
+  const validateOnly = dryRun === true
+  try {
+    const created = await createTopic(cluster, specification, { validateOnly })
+    const { partitions, replicationFactor } = created
+    if (json)
+      await io.out(
+        `${JSON.stringify({ topic: name, partitions, replicationFactor, created: !validateOnly })}\n`,
+      )
+    else {
+      const verb = validateOnly ? 'would create' : 'created'
+      io.log(`${verb} topic ${name}${formatLayout(partitions, replicationFactor)}`)
+      if (replicationFactor === 2 && created.needsMajority)
+        io.log(
+          'note: writes need a majority of replicas, so with 2 replicas both must be up; use 3 to tolerate a broker failure',
+        )
+    }
+    return partitions
+  } catch (error) {
+    if (ifNotExists !== true || !isKafkaError(error, 'TOPIC_ALREADY_EXISTS')) throw error
+    const { partitions } = await findTopic(cluster, name)
+    const replicationFactor = partitions[0]?.replicas.length ?? 0
+    if (json)
+      await io.out(
+        `${JSON.stringify({ topic: name, partitions: partitions.length, replicationFactor, created: false })}\n`,
+      )
+    else io.log(`topic ${name} already exists${formatLayout(partitions.length, replicationFactor)}`)
+    return partitions.length
+  }
+}
+
+function formatLayout(partitions: number, replicationFactor: number): string {
+  if (partitions < 0) return ''
+  return `: ${formatCount(partitions, 'partition')}, replication factor ${replicationFactor}`
+}
+
+function formatCount(number: number, noun: string): string {
+  return `${number} ${noun}${number === 1 ? '' : 's'}`
+}
+
+/** The options of `topic list`. */
+interface TopicListOptions {
+  readonly internal?: boolean
+  readonly regex?: boolean
+}
+
+/**
+ * Implements `topic list`: prints the partition count and replication factor of the given topics, or of all
+ * topics.
+ */
+async function topicList(
+  session: CliSession,
+  args: readonly string[],
+  options: TopicListOptions,
+): Promise<number> {
+  const { io } = session
+  const allTopics = await listTopics(session.cluster)
+  const selected =
+    args.length === 0
+      ? allTopics.filter(({ internal }) => options.internal === true || !internal).map(({ name }) => name)
+      : await resolveTopicNames(session, args, options)
+  const topics = allTopics.filter(({ name }) => selected.includes(name))
+  const missing = selected.find((arg) => !allTopics.some(({ name }) => name === arg))
+  if (session.json) {
+    for (const { name, partitions, internal } of topics)
+      await io.out(
+        `${JSON.stringify({ topic: name, partitions: partitions.length, replicationFactor: partitions[0]?.replicas.length ?? 0, internal })}\n`,
+      )
+  } else if (topics.length > 0) await io.out(formatTopicTable(io, topics))
+  else if (missing === undefined) io.log('no topics')
+  if (missing !== undefined) await findTopic(session.cluster, missing)
+  return EXIT_OK
+}
+
+function formatTopicTable({ columns, stdoutColour }: Io, topics: readonly TopicMetadata[]): string {
+  const rows = topics.map(({ name, partitions }) => [
+    name,
+    partitions.length,
+    partitions[0]?.replicas.length ?? 0,
+  ])
+  const header = [
+    { title: 'TOPIC', name: true },
+    { title: 'PARTITIONS', numeric: true },
+    { title: 'REPLICAS', numeric: true },
+  ]
+  return renderTable(header, rows, { columns, colour: stdoutColour })
+}
+
+/**
+ * Implements `topic describe`: prints details of the given topics, or of all non-internal topics. Continues
+ * if a topic does not exist.
+ */
+async function topicDescribe(
+  session: CliSession,
+  args: readonly string[],
+  options: { regex?: boolean },
+): Promise<number> {
+  const selected =
+    args.length > 0 ? await resolveTopicNames(session, args, options) : await listUserTopics(session)
+  if (selected.length === 0) session.io.log('no topics')
+  return forEachName(session, selected, async (name, index) => {
+    const topic = await describeTopic(session.cluster, name)
+    if (session.json) await session.io.out(`${JSON.stringify(topicToJson(topic))}\n`)
+    else await session.io.out(`${index > 0 ? '\n' : ''}${formatTopic(session, topic)}`)
+  })
+}
+
+async function listUserTopics(session: CliSession): Promise<string[]> {
+  return (await listTopics(session.cluster)).filter(({ internal }) => !internal).map(({ name }) => name)
+}
+
+function topicToJson(topic: TopicDescription): object {
+  return {
+    topic: topic.name,
+    id: topic.id,
+    internal: topic.internal,
+    configs: topic.configs,
+    partitions: topic.partitions.map(
+      ({ partition, leaderId, leaderEpoch, replicas, inSync, start, end }) => ({
+        partition,
+        leader: leaderId,
+        leaderEpoch,
+        replicas,
+        inSync,
+        start,
+        end,
+      }),
+    ),
+  }
+}
+
+function formatTopic(session: CliSession, topic: TopicDescription): string {
+  const { io } = session
+  const configs = Object.entries(topic.configs).map(([name, value]) => `${name}=${value ?? '(hidden)'}`)
+  const name = io.stdoutColour ? `\x1b[1m${topic.name}\x1b[22m` : topic.name
+  const table = renderTable(
+    [
+      { title: 'PARTITION', numeric: true },
+      { title: 'LEADER', numeric: true },
+      { title: 'START', numeric: true },
+      { title: 'END', numeric: true },
+      { title: 'REPLICAS' },
+      { title: 'IN SYNC' },
+    ],
+    topic.partitions.map(({ partition, leaderId, replicas, inSync, start, end }) => [
+      partition,
+      leaderId < 0 ? 'none' : leaderId,
+      start ?? '-',
+      end ?? '-',
+      replicas.join(','),
+      inSync.join(','),
+    ]),
+    { columns: io.columns, colour: io.stdoutColour },
+  )
+  const configLine =
+    configs.length === 0 ? 'configuration: all defaults' : `configuration: ${configs.join(' ')}`
+  return `${name}  id ${topic.id}${topic.internal ? '  internal' : ''}\n${configLine}\n${table}`
+}
+
+/** The options of `topic delete`. */
+interface TopicDeleteOptions {
+  readonly regex?: boolean
+  readonly execute?: boolean
+}
+
+/**
+ * Implements `topic delete`: deletes topics, and continues if one does not exist. With `--regex`, it is a dry
+ * run unless `--execute` is passed.
+ */
+async function topicDelete(
+  session: CliSession,
+  args: readonly string[],
+  options: TopicDeleteOptions,
+): Promise<number> {
+  const { io, json, cluster } = session
+  const executed = options.regex !== true || options.execute === true
+  const names = await resolveTopicNames(session, args, options)
+  const exitCode = await forEachName(session, names, async (name) => {
+    if (executed) await deleteTopic(cluster, name)
+    if (json) await io.out(`${JSON.stringify({ topic: name, deleted: executed })}\n`)
+    else if (executed) io.log(`deleted topic ${name}`)
+    else await io.out(`${name}\n`)
+  })
+  if (!executed && !json)
+    io.log(`dry run: pass --execute to delete ${formatCount(names.length, 'topic')} permanently`)
+  return exitCode
+}
+
+/** Registers the `topic` command and its subcommands. */
+export function addTopicCommands(program: Command, runner: CommandRunner): void {
+  const topic = program.command('topic').description('manage topics')
+  addTopicCreateCommand(topic, runner)
+  const list = topic
+    .command('list')
+    .argument('[name...]', 'topics to list (default: all)')
+    .alias('ls')
+    .description('list topics')
+    .option('-i, --internal', 'include internal topics')
+    .option('-r, --regex', REGEX_HELP)
+    .action((args: string[], options: TopicListOptions) =>
+      runner.runClient(list, (session) => topicList(session, args, options)),
+    )
+  runner.addExamples(list, 'millrace topic list --internal', "millrace topic list --regex 'orders-.*'")
+  const describe = topic
+    .command('describe')
+    .argument('[name...]', 'topic names')
+    .description('show partitions, leaders, offsets and config overrides (default: all topics)')
+    .option('-r, --regex', REGEX_HELP)
+    .action((args: string[], options: { regex?: boolean }) =>
+      runner.runClient(describe, (session) => topicDescribe(session, args, options)),
+    )
+  runner.addDetails(
+    describe,
+    'START is the first offset in the partition. END is the offset that the next record will get.',
+  )
+  runner.addExamples(describe, 'millrace topic describe orders')
+  addTopicChangeCommands(topic, runner)
+  const remove = topic
+    .command('delete')
+    .argument('<name...>', 'topic names')
+    .description('permanently delete topics and their records')
+    .option('-r, --regex', `${REGEX_HELP}; dry run without --execute`)
+    .option('--execute', 'with --regex, delete the matching topics')
+    .action((args: string[], options: TopicDeleteOptions) =>
+      runner.runClient(remove, (session) => topicDelete(session, args, options)),
+    )
+  runner.addExamples(
+    remove,
+    'millrace topic delete orders',
+    "millrace topic delete --regex 'test-.*' --execute",
+  )
+}
+
+function addTopicCreateCommand(topic: Command, runner: CommandRunner): void {
+  const create = topic
+    .command('create')
+    .argument('<name...>', 'topic names')
+    .description('create topics')
+    .option(
+      '-p, --partitions <count>',
+      "number of partitions (default: the broker's num.partitions)",
+      parseCount,
+    )
+    .option(
+      '-r, --replication-factor <count>',
+      "replicas per partition (default: the broker's default.replication.factor)",
+      parseCount,
+    )
+    .option('-c, --config <name=value>', 'set a topic config; repeatable', collectKeyValues)
+    .option(
+      '--delay',
+      'also create the delay topic NAME.delay, which delivers its records to NAME when they are due',
+    )
+    .option('--if-not-exists', 'succeed without changes if the topic already exists')
+    .option('-d, --dry-run', 'validate the request without creating topics')
+    .action((names: string[], options: TopicCreateOptions) =>
+      runner.runClient(create, (session) => topicCreate(session, names, options)),
+    )
+  runner.addDetails(
+    create,
+    'Writes need a majority of the replicas. With 3 replicas, one broker can be down. With 2 ' +
+      'replicas, both must be up.',
+  )
+  runner.addExamples(
+    create,
+    'millrace topic create orders --partitions 6 --config cleanup.policy=compact',
+    'millrace topic create orders payments -p 6 --if-not-exists',
+    'millrace topic create orders --delay',
+  )
+}

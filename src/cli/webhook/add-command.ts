@@ -1,0 +1,199 @@
+import { readFile } from 'node:fs/promises'
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { ORDERINGS } from '../../extensions/webhooks/definition.ts'
+import { WEBHOOK_MODES } from '../../extensions/webhooks/message/settings.ts'
+import { RETRY_PROFILES } from '../../extensions/webhooks/worker/retry-policy.ts'
+import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import { BrokerHttpClient, bodyOrThrow, type FencedHttpOptions } from '../common/http/broker-http-client.ts'
+import type { Io } from '../common/io/io.ts'
+import {
+  collectKeyValues,
+  collectPairs,
+  collectStrings,
+  parseCount,
+  parseDurationMs,
+} from '../common/option-parsers.ts'
+import { describeBlockedWebhook, omitUndefined, type WebhookResponse, webhookPath } from './webhook-api.ts'
+
+interface AddOptions extends FencedHttpOptions {
+  readonly file?: string
+  readonly topic?: readonly string[]
+  readonly eventType?: readonly string[]
+  readonly match?: readonly (readonly [string, string])[]
+  readonly mode?: string
+  readonly envelope?: true
+  readonly header?: Readonly<Record<string, string>>
+  readonly secret?: string
+  readonly ordering?: string
+  readonly concurrency?: number
+  readonly rate?: { readonly limit: number; readonly window: string }
+  readonly timeout?: number
+  readonly retry?: string
+  readonly deadLetter?: string
+  readonly fromBeginning?: true
+}
+
+/** Implements `webhook add`: creates or replaces a webhook. */
+async function webhookAdd(
+  io: Io,
+  json: boolean,
+  id: string,
+  url: string | undefined,
+  options: AddOptions,
+): Promise<number> {
+  const definition = {
+    ...(options.file === undefined ? {} : await readDefinitionFile(options.file)),
+    ...buildDefinition(url, options),
+  }
+  for (const [field, message] of [
+    ['url', 'missing webhook URL: run millrace webhook add <name> <url>'],
+    ['topics', 'missing source topic for the webhook: pass --topic <name>'],
+  ] as const)
+    if (!(field in definition)) throw new CliError(message, EXIT_USAGE)
+  const response = await new BrokerHttpClient(io, options).requestJson('PUT', webhookPath(id), definition)
+  const webhook = bodyOrThrow(response) as WebhookResponse
+  if (json) {
+    await io.out(`${JSON.stringify(webhook)}\n`)
+    return EXIT_OK
+  }
+  const isNew = response.status === 201
+  io.log(
+    `${isNew ? 'created' : 'updated'} webhook ${id}: delivers ${webhook.topics.join(', ')} to ${webhook.url}`,
+  )
+  const blocked = describeBlockedWebhook(webhook)
+  if (blocked !== null) io.log(blocked)
+  for (const topic of webhook.state.missing_topics)
+    io.log(`topic ${topic} does not exist yet; webhook delivery starts when it is created`)
+  // Do not echo a secret that the user supplied.
+  if (webhook.secret !== undefined && !('secret' in definition)) await printSigningSecret(io, webhook.secret)
+  return EXIT_OK
+}
+
+/** Prints a webhook signing secret, with a reminder that it cannot be retrieved again. */
+export async function printSigningSecret(io: Io, secret: string): Promise<void> {
+  io.log(
+    'save this signing secret now; webhook receivers need it to verify requests, and it is not shown again',
+  )
+  await io.out(`${secret}\n`)
+}
+
+function buildDefinition(url: string | undefined, options: AddOptions): object {
+  const { match, rate } = options
+  const headers = [...new Set(match?.map(([header]) => header))]
+  return omitUndefined({
+    url,
+    topics: options.topic,
+    event_types: options.eventType,
+    filter:
+      match &&
+      headers.map((header) => ({
+        header,
+        in: match.filter(([name]) => name === header).map(([, value]) => value),
+      })),
+    mode: options.mode,
+    body: options.envelope && 'envelope',
+    headers: options.header,
+    secret: options.secret,
+    ordering: options.ordering,
+    concurrency: options.concurrency,
+    rate_limit: rate,
+    timeout_ms: options.timeout,
+    retry: options.retry && { profile: options.retry },
+    dead_letter: options.deadLetter,
+    starts_at: options.fromBeginning && 'earliest',
+  })
+}
+
+async function readDefinitionFile(file: string): Promise<object> {
+  let text: string
+  try {
+    text = await readFile(file, 'utf8')
+  } catch (error) {
+    throw new CliError(`cannot read ${file}: ${error instanceof Error ? error.message : String(error)}`)
+  }
+  try {
+    const value: unknown = JSON.parse(text)
+    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value
+  } catch {
+    // Invalid JSON is reported below.
+  }
+  throw new CliError(`invalid webhook definition in ${file}: the file must contain a JSON object`)
+}
+
+/** Parses a request rate such as `100/1s`. */
+function parseRate(text: string): NonNullable<AddOptions['rate']> {
+  const [, limit, count = '1', unit] = /^(\d{1,9})\/(\d{1,9})?(ms|s|m|h|d)$/.exec(text) ?? []
+  if (limit === undefined)
+    throw new InvalidArgumentError('expected a request count and a duration, such as 100/1s.')
+  return { limit: Number(limit), window: `${count}${unit}` }
+}
+
+/** Defines the options, help and action of `webhook add` on a subcommand that the caller created. */
+export function defineWebhookAddCommand(command: Command, runner: CommandRunner): void {
+  command
+    .description('create or replace a webhook')
+    .option('--topic <name>', 'topic whose records the webhook delivers; repeatable', collectStrings)
+    .option(
+      '--event-type <type>',
+      'deliver only records of this event type to the webhook, such as order.paid or order.*; repeatable',
+      collectStrings,
+    )
+    .option(
+      '--match <header=value>',
+      'deliver only records with this header value to the webhook; repeat a header to accept any of several values',
+      collectPairs,
+    )
+    .addOption(
+      new Option('--mode <mode>', 'webhook request format and signature scheme (default: standard)').choices(
+        WEBHOOK_MODES,
+      ),
+    )
+    .option('--envelope', 'wrap each record value in a JSON envelope in the webhook request')
+    .option(
+      '--header <name=value>',
+      'extra HTTP header to send with every webhook request; repeatable',
+      collectKeyValues,
+    )
+    .option('--secret <secret>', 'webhook signing secret (default: keep the current secret, or generate one)')
+    .addOption(
+      new Option(
+        '--ordering <order>',
+        'webhook delivery order: none, per key or per partition (default: none)',
+      ).choices(ORDERINGS),
+    )
+    .option(
+      '--concurrency <count>',
+      'maximum number of concurrent webhook requests (default: 10)',
+      parseCount,
+    )
+    .option('--rate <count/duration>', 'maximum webhook request rate, such as 100/1s', parseRate)
+    .option('--timeout <duration>', 'timeout for each webhook request (default: 15s)', parseDurationMs)
+    .addOption(
+      new Option(
+        '--retry <profile>',
+        'retry schedule for failed webhook deliveries: standard starts after 1 second and lasts about 28 hours, short lasts about 30 seconds, long has fewer early retries than standard (default: standard)',
+      ).choices(RETRY_PROFILES),
+    )
+    .option(
+      '--dead-letter <topic>',
+      'topic for records whose last delivery attempt failed (default: the source topic name plus .dlq)',
+    )
+    .option('--from-beginning', "also deliver the records that are already in the webhook's topics")
+    .option('--file <path>', 'read the webhook definition from a JSON file; flags override it')
+    .action((id: string, url: string | undefined, options: AddOptions) =>
+      runner.runLocal(command, (io, json) => webhookAdd(io, json, id, url, options)),
+    )
+  runner.addDetails(
+    command,
+    'The command replaces the whole webhook definition, so settings that you omit return to their defaults. A generated signing secret is printed only once.',
+    'Some webhook settings have no flag. Pass them with --file, in the format that "millrace webhook describe --json" prints.',
+    'The webhook URL must use HTTPS on port 443 and resolve to a public address, unless the broker config egress.allowed.networks allows its address (SSRF protection).',
+  )
+  runner.addExamples(
+    command,
+    'millrace webhook add shop https://shop.example/hook --topic orders',
+    'millrace webhook add eu https://eu.example/hook --topic orders --match region=eu --rate 100/1s',
+    'millrace webhook add shop --file shop.json',
+  )
+}

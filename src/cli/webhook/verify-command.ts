@@ -1,0 +1,117 @@
+import { readFile } from 'node:fs/promises'
+import { type Command, InvalidArgumentError } from 'commander'
+import { CliError, EXIT_OK } from '../common/cli-error.ts'
+import type { CommandRunner } from '../common/command-runner.ts'
+import type { Io } from '../common/io/io.ts'
+import { collectStrings, parseDurationMs } from '../common/option-parsers.ts'
+import { verifyDelivery } from './verify-delivery.ts'
+
+/** The options of `webhook verify`. */
+interface VerifyOptions {
+  readonly secret: readonly string[]
+  readonly header?: Readonly<Record<string, string>>
+  readonly headers?: string
+  readonly body?: string
+  readonly tolerance?: number
+}
+
+const TOLERANCE_MS = 5 * 60_000
+
+/** Implements `webhook verify`: verifies the signature of a captured webhook request. */
+async function webhookVerify(io: Io, json: boolean, options: VerifyOptions): Promise<number> {
+  const { secret, header = {}, tolerance = TOLERANCE_MS } = options
+  const headers = {
+    ...(options.headers === undefined ? {} : parseHeaders((await readBytes(options.headers)).toString())),
+    ...header,
+  }
+  const body = options.body === undefined ? await readStdin(io) : await readBytes(options.body)
+  const { signedBy, problem } = verifyDelivery({ headers, body }, secret, io.environment.wallMs(), tolerance)
+  if (problem !== null) throw new CliError(problem)
+  if (json) await io.out(`${JSON.stringify({ signedBy })}\n`)
+  else io.log(`the webhook signature in the ${signedBy} header is valid`)
+  return EXIT_OK
+}
+
+async function readStdin(io: Io): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  for await (const chunk of io.input()) chunks.push(chunk)
+  return Buffer.concat(chunks)
+}
+
+async function readBytes(path: string): Promise<Buffer> {
+  try {
+    return await readFile(path)
+  } catch (error) {
+    throw new CliError(`cannot read ${path}: ${error instanceof Error ? error.message : String(error)}`)
+  }
+}
+
+/**
+ * Parses HTTP headers from a JSON object, as found in logs, or from one header per line, as curl and browsers
+ * show them.
+ */
+function parseHeaders(text: string): Record<string, string> {
+  const parsed = text.trimStart().startsWith('{') ? parseJsonHeaders(text) : parseHeaderLines(text)
+  return Object.fromEntries(parsed.map(([name, value]) => [name.toLowerCase(), String(value)]))
+}
+
+function parseJsonHeaders(text: string): readonly (readonly [string, unknown])[] {
+  try {
+    return Object.entries(JSON.parse(text) as object)
+  } catch {
+    throw new CliError('the --headers file starts with { but is not valid JSON')
+  }
+}
+
+function parseHeaderLines(text: string): readonly (readonly [string, string])[] {
+  return text.split('\n').flatMap((line) => {
+    const pair = parseHeaderLine(line)
+    return pair === null ? [] : [pair]
+  })
+}
+
+function parseHeaderLine(line: string): readonly [string, string] | null {
+  const [, name, value] = /^\s*([\w-]+)\s*[:=]\s*(.*?)\s*$/.exec(line) ?? []
+  return name === undefined ? null : [name.toLowerCase(), value!]
+}
+
+/** Collects a repeatable `name: value` header option into an object. */
+function collectHeader(
+  text: string,
+  previous: Readonly<Record<string, string>> = {},
+): Record<string, string> {
+  const pair = parseHeaderLine(text)
+  if (pair === null) throw new InvalidArgumentError("expected a header in the form 'name: value'.")
+  return { ...previous, [pair[0]]: pair[1] }
+}
+
+/** Registers the `webhook verify` command. */
+export function addWebhookVerifyCommand(group: Command, runner: CommandRunner): void {
+  const command = group
+    .command('verify')
+    .description('verify the signature of a received webhook request and explain any mismatch')
+    .requiredOption(
+      '--secret <secret>',
+      'signing secret or public key (whpk_...) of the webhook; repeatable',
+      collectStrings,
+    )
+    .option('-H, --header <name: value>', 'header of the received request; repeatable', collectHeader)
+    .option('--headers <file>', 'file with the request headers, one per line or as a JSON object')
+    .option('--body <file>', 'file with the exact bytes of the request body (default: stdin)')
+    .option(
+      '--tolerance <duration>',
+      "maximum difference between the webhook request's signed timestamp and the current time (default: 5m)",
+      parseDurationMs,
+    )
+    .action((options: VerifyOptions) =>
+      runner.runLocal(command, (io, json) => webhookVerify(io, json, options)),
+    )
+  runner.addDetails(
+    command,
+    'Checks the webhook-signature, stripe-signature and x-hub-signature-256 headers. Exits with 1 if no signature is valid. This command does not contact a broker.',
+  )
+  runner.addExamples(
+    command,
+    'millrace webhook verify --secret whsec_... --headers headers.txt --body body.json',
+  )
+}

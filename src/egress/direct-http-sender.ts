@@ -1,0 +1,205 @@
+import type { DescriptorBudget } from '../base/descriptor-budget.ts'
+import type { Environment, Timer } from '../base/environment.ts'
+import type {
+  HttpSender,
+  OutboundRequest,
+  OutboundResponse,
+  PendingRequest,
+  SendErrorCode,
+  TlsIdentity,
+} from '../base/http-sender.ts'
+import type { IpNetwork } from '../base/ip-network.ts'
+import { DeferredResponses } from './deferred-responses.ts'
+import { type Destination, parseDestination } from './destination.ts'
+import { DnsCache, type DnsLookup } from './dns-cache.ts'
+import { type BrokerListeners, EgressPolicy } from './egress-policy.ts'
+import { HttpExchange } from './http-exchange.ts'
+import type { OriginPool } from './origin-pool.ts'
+
+interface DirectHttpSenderOptions {
+  readonly environment: Environment
+  /** The networks that may be reached with any scheme and port. See `EgressPolicy`. */
+  readonly allowed: readonly IpNetwork[]
+  readonly listeners: BrokerListeners
+  /** Resolves when broker startup has finished, so that the ports of `listeners` are known. */
+  readonly started: Promise<void>
+  readonly lookup: DnsLookup
+  /**
+   * The process's file descriptor budget. Outbound connections count as client connections. Default:
+   * unlimited.
+   */
+  readonly descriptors?: DescriptorBudget | undefined
+}
+
+const POOLS_MAX = 4_000
+/** The time after which an unused connection pool is closed. */
+const IDLE_MS = 30_000
+/** The age at which even a busy connection pool is replaced, so that DNS changes take effect. */
+const POOL_AGE_MS_MAX = 120_000
+const DESTINATIONS_MAX = 10_000
+const NO_IDENTITY: TlsIdentity = {}
+
+/**
+ * Sends outbound HTTP requests without a proxy, subject to the `EgressPolicy`. DNS results are cached for a
+ * few seconds. All addresses of a host are checked, and connections use only those addresses, which prevents
+ * DNS rebinding. A blocked request fails identically whether or not the target is listening.
+ */
+export class DirectHttpSender implements HttpSender {
+  readonly #environment: Environment
+  readonly #descriptors: DescriptorBudget | undefined
+  readonly #policy: EgressPolicy
+  readonly #started: Promise<void>
+  readonly #dnsCache: DnsCache
+  readonly #deferredResponses: DeferredResponses
+  /** A cache of parsed URLs, keyed by the original text. */
+  readonly #destinations = new Map<string, Destination>()
+  /** The connection pools, keyed by origin and TLS identity. */
+  readonly #pools = new Map<string, OriginPool>()
+  /** Pools that accept no new requests and are finishing those in flight. */
+  readonly #closing = new Set<OriginPool>()
+  #sweepTimer: Timer | null = null
+  #isClosed = false
+
+  constructor({ environment, descriptors, allowed, listeners, started, lookup }: DirectHttpSenderOptions) {
+    this.#environment = environment
+    this.#descriptors = descriptors
+    this.#deferredResponses = new DeferredResponses(environment)
+    this.#policy = new EgressPolicy(allowed, listeners)
+    this.#started = started
+    this.#dnsCache = new DnsCache(lookup, environment)
+  }
+
+  send(
+    request: OutboundRequest,
+    pending?: Set<PendingRequest>,
+  ): Promise<OutboundResponse | { readonly error: SendErrorCode }> {
+    const exchange = new HttpExchange(request, this.#environment, this.#deferredResponses, pending)
+    const destination = this.#destinationOf(request.url)
+    if (typeof destination === 'string') exchange.fail('blocked')
+    else {
+      const pool = this.#pools.get(poolKey(destination, request.identity))
+      const isChecked = pool !== undefined && pool.addresses === this.#dnsCache.cached(destination.host)
+      if (isChecked) this.#dispatch(request, exchange, destination, pool)
+      else void this.#resolveAndDispatch(request, exchange, destination)
+    }
+    return exchange.response
+  }
+
+  async validateUrl(url: string): Promise<string | null> {
+    const destination = this.#destinationOf(url)
+    if (typeof destination === 'string') return destination
+    const addresses = await this.#dnsCache.resolve(destination.host)
+    // Accept the URL if DNS is temporarily unavailable, because the name may resolve later.
+    if (addresses === null) return null
+    if (addresses.length === 0)
+      return `the webhook host ${destination.host} does not resolve to an IP address`
+    return (await this.#isAllowed(destination, addresses)) ? null : this.#policy.blockedReason(destination)
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#sweepTimer?.cancel()
+    const pools = [...this.#pools.values(), ...this.#closing]
+    this.#pools.clear()
+    await Promise.all(pools.map((pool) => pool.destroy()))
+  }
+
+  #destinationOf(url: string): Destination | string {
+    const cached = this.#destinations.get(url)
+    if (cached !== undefined) return cached
+    const destination = parseDestination(url)
+    if (typeof destination === 'string') return destination
+    if (this.#destinations.size >= DESTINATIONS_MAX) this.#destinations.clear()
+    this.#destinations.set(url, destination)
+    return destination
+  }
+
+  /**
+   * Checks the egress policy. During startup the policy blocks every port of this host, so a denial is
+   * checked again after startup.
+   */
+  async #isAllowed(destination: Destination, addresses: readonly string[]): Promise<boolean> {
+    if (this.#policy.isAllowed(destination, addresses)) return true
+    await this.#started
+    return this.#policy.isAllowed(destination, addresses)
+  }
+
+  /** Resolves the host name, checks its addresses against the egress policy, and sends the request. */
+  async #resolveAndDispatch(
+    request: OutboundRequest,
+    exchange: HttpExchange,
+    destination: Destination,
+  ): Promise<void> {
+    const addresses = await this.#dnsCache.resolve(destination.host)
+    if (addresses === null || addresses.length === 0) return exchange.fail('dns_error')
+    if (!(await this.#isAllowed(destination, addresses))) return exchange.fail('blocked')
+    // Load undici lazily, on the first request.
+    const { OriginPool } = await import('./origin-pool.ts')
+    if (exchange.isSettled) return
+    if (this.#isClosed) return exchange.fail('network_error')
+    const key = poolKey(destination, request.identity)
+    const pool =
+      this.#pools.get(key) ??
+      OriginPool.create({
+        origin: destination.origin,
+        identity: request.identity ?? NO_IDENTITY,
+        environment: this.#environment,
+        descriptors: this.#descriptors,
+      })
+    if (pool === null) return exchange.fail('tls_error')
+    pool.addresses = addresses
+    if (!this.#pools.has(key)) this.#addPool(key, pool)
+    this.#dispatch(request, exchange, destination, pool)
+  }
+
+  #addPool(key: string, pool: OriginPool): void {
+    if (this.#pools.size >= POOLS_MAX) this.#closePool(this.#leastRecentlyUsedKey())
+    this.#pools.set(key, pool)
+    this.#sweepTimer ??= this.#environment.setTimer(IDLE_MS, () => this.#closeIdle())
+  }
+
+  #dispatch(
+    request: OutboundRequest,
+    exchange: HttpExchange,
+    { origin, path }: Destination,
+    pool: OriginPool,
+  ): void {
+    const { method, headers, body } = request
+    pool.lastUsedMs = this.#environment.monotonicMs()
+    pool.dispatch({ origin, path, method, headers, body }, exchange)
+  }
+
+  #leastRecentlyUsedKey(): string {
+    let oldestKey = ''
+    let oldestMs = Number.POSITIVE_INFINITY
+    for (const [key, { lastUsedMs }] of this.#pools) {
+      if (lastUsedMs >= oldestMs) continue
+      oldestKey = key
+      oldestMs = lastUsedMs
+    }
+    return oldestKey
+  }
+
+  #closeIdle(): void {
+    const nowMs = this.#environment.monotonicMs()
+    for (const [key, { createdMs, lastUsedMs }] of this.#pools)
+      if (nowMs - lastUsedMs >= IDLE_MS || nowMs - createdMs >= POOL_AGE_MS_MAX) this.#closePool(key)
+    this.#sweepTimer =
+      this.#pools.size === 0 ? null : this.#environment.setTimer(IDLE_MS, () => this.#closeIdle())
+  }
+
+  /** Removes a pool, and closes its connections once its in-flight requests have finished. */
+  #closePool(key: string): void {
+    const pool = this.#pools.get(key)!
+    this.#pools.delete(key)
+    this.#closing.add(pool)
+    void pool.close().then(() => this.#closing.delete(pool))
+  }
+}
+
+/** Returns the connection pool key. URLs share a pool if they have the same origin and TLS identity. */
+function poolKey({ origin }: Destination, identity: TlsIdentity = NO_IDENTITY): string {
+  const { certificate, key, authority } = identity
+  if (identity === NO_IDENTITY) return origin
+  return [origin, certificate, key, authority].join('\0')
+}

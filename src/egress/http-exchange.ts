@@ -1,0 +1,149 @@
+import type { Dispatcher } from 'undici'
+import type { Environment, Timer } from '../base/environment.ts'
+import type { OutboundRequest, OutboundResponse, PendingRequest, SendErrorCode } from '../base/http-sender.ts'
+import { classifySendError } from './classify-send-error.ts'
+import type { DeferredResponses } from './deferred-responses.ts'
+
+/** The lowest status of a final response. Lower statuses (1xx) are informational. */
+const FINAL_STATUS_MIN = 200
+/**
+ * Limits 1xx responses. Each costs as much to read as a final response, and a server could send them until
+ * the timeout.
+ */
+const INFORMATIONAL_RESPONSES_MAX = 20
+
+/** How much of an oversized response body is read and discarded so that the connection can be reused. */
+const DRAIN_BYTES_MAX = 64 * 1024
+const DRAIN_MS_MAX = 1_000
+
+type Settle = (response: OutboundResponse | { readonly error: SendErrorCode }) => void
+
+/**
+ * The undici handler for one outbound request. It collects the response up to its size limit and enforces the
+ * timeout.
+ */
+export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest {
+  readonly response: Promise<OutboundResponse | { readonly error: SendErrorCode }>
+  readonly #timer: Timer
+  readonly #deferredResponses: DeferredResponses
+  readonly #environment: Environment
+  readonly #pending: Set<PendingRequest> | undefined
+  /** Limits the time spent discarding an oversized body. Null if the body has not exceeded its limit. */
+  #drainTimer: Timer | null = null
+  #settle: Settle | null = null
+  #controller: Dispatcher.DispatchController | null = null
+  /** Whether the request is waiting because no further connection can be opened now. */
+  isQueued = false
+  /** Called when undici has finished with the request. */
+  onDone: () => void = () => {}
+  #informationalCount = 0
+  #status = 0
+  #headers: Readonly<Record<string, string>> = {}
+  #chunks: Buffer[] = []
+  #bytesLeft: number
+
+  constructor(
+    { timeoutMs, responseBytesMax }: OutboundRequest,
+    environment: Environment,
+    deferredResponses: DeferredResponses,
+    pending: Set<PendingRequest> | undefined,
+  ) {
+    this.#pending = pending?.add(this)
+    this.#deferredResponses = deferredResponses
+    this.#environment = environment
+    this.#bytesLeft = responseBytesMax
+    this.response = new Promise((resolve) => {
+      this.#settle = resolve
+    })
+    this.#timer = environment.setTimer(timeoutMs, () => this.abort())
+  }
+
+  abort(): void {
+    this.fail(this.isQueued ? 'overloaded' : 'timeout')
+    this.#controller?.abort(new Error('timeout'))
+  }
+
+  /** Whether the request has received its response or has failed. */
+  get isSettled(): boolean {
+    return this.#settle === null
+  }
+
+  fail(error: SendErrorCode): void {
+    this.#takeResolver()?.({ error })
+  }
+
+  onRequestStart(controller: Dispatcher.DispatchController): void {
+    // Nothing has been sent yet. Throw, because an abort would close a reusable connection.
+    if (this.isSettled) throw new Error('the webhook request timed out while waiting for a connection')
+    this.#controller = controller
+  }
+
+  onResponseStart(
+    controller: Dispatcher.DispatchController,
+    status: number,
+    headers: Record<string, unknown>,
+  ): void {
+    if (status < FINAL_STATUS_MIN) {
+      this.#informationalCount++
+      if (this.#informationalCount > INFORMATIONAL_RESPONSES_MAX)
+        controller.abort(new Error('the webhook receiver sent too many informational (1xx) responses'))
+      return
+    }
+    this.#status = status
+    // undici returns a repeated header as an array.
+    for (const name in headers) {
+      const value = headers[name]
+      if (Array.isArray(value)) headers[name] = value.join(', ')
+    }
+    this.#headers = headers as Record<string, string>
+  }
+
+  onResponseData(controller: Dispatcher.DispatchController, chunk: Buffer): void {
+    if (!this.isSettled)
+      this.#chunks.push(chunk.length > this.#bytesLeft ? chunk.subarray(0, this.#bytesLeft) : chunk)
+    this.#bytesLeft -= chunk.length
+    if (this.#bytesLeft >= 0) return
+    const abort = (): void =>
+      controller.abort(new Error('stopped reading the webhook response at its size limit'))
+    if (!this.isSettled) {
+      this.#deliverResponse()
+      this.#drainTimer = this.#environment.setTimer(DRAIN_MS_MAX, abort)
+    }
+    if (this.#bytesLeft < -DRAIN_BYTES_MAX) abort()
+  }
+
+  onResponseEnd(): void {
+    this.#deliverResponse()
+    this.#finish()
+  }
+
+  onResponseError(_: Dispatcher.DispatchController, error: Error): void {
+    this.fail(classifySendError(error))
+    this.#finish()
+  }
+
+  #finish(): void {
+    this.#drainTimer?.cancel()
+    this.onDone()
+  }
+
+  #deliverResponse(): void {
+    const body = this.#chunks.length === 1 ? this.#chunks[0]! : Buffer.concat(this.#chunks)
+    const response = { status: this.#status, headers: this.#headers, body: body.toString() }
+    const settle = this.#takeResolver()
+    if (settle !== null) this.#deferredResponses.add(() => settle(response))
+  }
+
+  /**
+   * Marks the request as settled and returns the function that resolves `response`, or null if it was already
+   * settled.
+   */
+  #takeResolver(): Settle | null {
+    const settle = this.#settle
+    this.#settle = null
+    this.#chunks = []
+    this.#timer.cancel()
+    this.#pending?.delete(this)
+    return settle
+  }
+}

@@ -1,0 +1,188 @@
+import type { Readable } from 'node:stream'
+import type { Fence } from '../../broker/model/fencing-token.ts'
+import type { UserTraffic } from '../../broker/model/user-traffic.ts'
+import type { Caller, Operation, ResourceType } from '../../security/model/access-control.ts'
+import type { Permission, PermissionCheck } from '../../security/model/permissions.ts'
+import type { IdempotencyKey } from './idempotency-key.ts'
+
+/** An HTTP request as passed to a route handler. Do not retain it after responding. */
+export interface HttpRequest extends Caller {
+  /** Checks a permission of the client, for cases that the route's `requires` cannot express. */
+  readonly isAllowed: PermissionCheck
+  /**
+   * Checks a permission in order to filter a list. Unlike `isAllowed`, it writes no audit record, because no
+   * request is denied.
+   */
+  readonly isVisible: PermissionCheck
+  /** The values of the route's `:name` path parameters. */
+  readonly parameters: Readonly<Record<string, string>>
+  readonly query: Readonly<Record<string, string>>
+  /**
+   * The parsed JSON body, or undefined if there is none. Validated only if the route declares a body schema.
+   */
+  readonly body: unknown
+  /** The request headers, by lowercase name. */
+  readonly headers?: Readonly<Record<string, string>>
+  /**
+   * The Idempotency-Key of a write request. Set only if the client sent one and the route has `isIdempotent`.
+   */
+  readonly idempotency?: IdempotencyKey
+  /**
+   * The lock and fencing token sent with a write request. The write must have no effect if the lock has a
+   * newer holder.
+   */
+  readonly fence?: Fence
+  /** The user's quotas and share of the event loop. Absent if the route has `isPlain`. */
+  readonly traffic?: UserTraffic
+  /**
+   * Resolves when the streamed response data is no longer buffered, or the client has disconnected. Absent if
+   * the route has `isPlain`.
+   */
+  readonly flushed?: () => Promise<void>
+  /** Fires if the client disconnects before the response is sent. */
+  readonly aborted: AbortSignal
+}
+
+/**
+ * The response of an HTTP route. A stream body is sent incrementally, and a stream error closes the
+ * connection.
+ */
+export interface HttpResponse {
+  readonly status: number
+  readonly contentType: string
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body: string | Buffer | Readable
+}
+
+/**
+ * A JSON Schema. Its `description` appears in the OpenAPI document. The extension `x-also` gives an
+ * alternative form that is also accepted. Only Millrace's own client uses that form, because a union would
+ * force generated clients to wrap every value.
+ */
+export type JsonSchema = Readonly<Record<string, unknown>> & { readonly [OPENAPI_SCHEMA]?: JsonSchema }
+
+/**
+ * The key under which a validation schema stores its replacement for the OpenAPI document. Validation uses
+ * lists of types, which give short error messages, whereas client generators need a named schema for each
+ * alternative.
+ */
+export const OPENAPI_SCHEMA = Symbol('described as')
+
+/** One example call for the API reference. A test validates each part against its schema. */
+interface HttpExample {
+  /** A value for every path parameter, and for any query parameter or header that the call needs. */
+  readonly parameters?: Readonly<Record<string, string | number | boolean>>
+  /** The request body. */
+  readonly request?: unknown
+  /** The body of the 2xx responses. A string if the media type is not JSON. */
+  readonly response?: unknown
+}
+
+/**
+ * The optional schemas and documentation of a route, published in `/openapi.json`. A request that violates
+ * the schemas is rejected before the handler runs.
+ */
+interface HttpRouteSchema {
+  /**
+   * The OpenAPI `operationId`, such as `listLimits`, which names the method in generated clients. Default:
+   * derived from the path.
+   */
+  readonly operation?: string
+  /**
+   * The operation's OpenAPI tag. Default: `Broker`. Each tag is described in `gateway/http/openapi-tags.ts`.
+   */
+  readonly group?: string
+  /** A short imperative title without a final period, such as "List rate limits". */
+  readonly summary?: string
+  /**
+   * The description of the operation, in full sentences (Markdown). The required permission is appended
+   * automatically.
+   */
+  readonly description?: string
+  /** Response descriptions by status. Default: the `description` of the schema in `responseSchemas`. */
+  readonly responses?: Readonly<Record<number, string>>
+  readonly example?: HttpExample
+  /** Leaves the route out of the OpenAPI document. For static assets. */
+  readonly isUnlisted?: boolean
+  /** The schemas of the path parameters, by name. */
+  readonly parameters?: Readonly<Record<string, JsonSchema>>
+  /**
+   * The schemas of the query parameters, by name. If set, unknown parameters are rejected and missing ones
+   * get their default.
+   */
+  readonly query?: Readonly<Record<string, JsonSchema>>
+  readonly body?: JsonSchema
+  /** If true, a missing request body is treated as `{}`. */
+  readonly isBodyOptional?: boolean
+  /**
+   * If true, the handler validates the path, the body and string query parameters, in order to give better
+   * error messages. Their schemas are then only documentation.
+   */
+  readonly isSelfValidating?: boolean
+  /**
+   * The response body schemas by status, excluding problem responses. A schema with a `title` is published
+   * once, under that name.
+   */
+  readonly responseSchemas?: Readonly<Record<number, JsonSchema>>
+}
+
+/**
+ * The access check that runs before a route's handler:
+ *
+ * - `nothing`: the route is public, even if the listener requires authentication.
+ * - `authentication`: any client that the listener admits is served. The handler checks permissions itself.
+ * - An operation on the cluster, or on the resource named by the path or query parameter `nameParameter`.
+ */
+type RouteAccess =
+  | 'nothing'
+  | 'authentication'
+  | { readonly operation: Operation; readonly type: 'cluster' }
+  | {
+      readonly operation: Operation
+      readonly type: Exclude<ResourceType, 'cluster'>
+      readonly nameParameter: string
+    }
+
+/** An endpoint of the HTTP listener: its method, path, access check and handler. */
+export interface HttpRoute extends HttpRouteSchema {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  /** The path pattern. A segment of the form `:name` matches any single segment. */
+  readonly path: string
+  readonly requires: RouteAccess
+  /**
+   * Returns further required permissions, e.g. on resources named in the body. The body has been validated,
+   * unless the route has `isSelfValidating`.
+   */
+  extraPermissions?(request: HttpRequest): Iterable<Permission>
+  /**
+   * If true, the route writes detailed audit records of its changes. The permission check then audits only
+   * denials.
+   */
+  readonly isSelfAuditing?: boolean
+  /**
+   * If true, the listener serves the route directly, on a fast path. Only for a GET without path or query
+   * parameters whose response is not a stream.
+   */
+  readonly isPlain?: boolean
+  /**
+   * Whether the client controls how long the response takes, either always or depending on the body. Limited
+   * by `http.max.waiting.requests`.
+   */
+  readonly longPolls?: true | ((body: unknown) => boolean)
+  /**
+   * If true, a retry with the same Idempotency-Key gets the original response, and a request with a stale
+   * fencing token is not executed. Other routes reject these headers.
+   */
+  readonly isIdempotent?: boolean
+  /**
+   * If true, responses have an ETag and the route supports If-Match and If-None-Match. See
+   * `conditional-requests.ts`.
+   */
+  readonly isVersioned?: boolean
+  handle(request: HttpRequest): HttpResponse | Promise<HttpResponse>
+}
+
+/** Creates an HTTP response with a JSON body. */
+export function jsonResponse(status: number, value: object): HttpResponse {
+  return { status, contentType: 'application/json', body: `${JSON.stringify(value)}\n` }
+}

@@ -1,0 +1,6 @@
+/** The Idempotency-Key of an HTTP request, used to recognize retries. */
+export interface IdempotencyKey {
+  readonly key: string
+  /** A hash of the method, path, query and body. Reusing the key for a different request is an error. */
+  readonly requestHash: string
+}

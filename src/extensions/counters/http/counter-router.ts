@@ -1,0 +1,180 @@
+import type { Int64 } from '../../../base/int64.ts'
+import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
+import { ownershipFields } from '../../../security/model/owner.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { RoutePort } from '../../../state-machine/service/define-service.ts'
+import type { SourceEnd, SourceTopic, SourceTopics } from '../../../state-machine/service/source-topics.ts'
+import type { HttpRequest } from '../../api/http-route.ts'
+import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
+import type { CounterChange, CounterChangeResult } from '../state/counter-change-batch.ts'
+import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from '../state/counter-command.ts'
+import type { CounterEntry } from '../state/counter-event.ts'
+import { mergeNamespacePages, type NamespaceSummary } from '../state/namespace-page.ts'
+import { submitCounterChanges } from '../submit-counter-changes.ts'
+
+type ReplyWith<Member extends string> = Extract<CounterReply, Readonly<Record<Member, unknown>>>
+
+/**
+ * Routes counter operations from the HTTP handlers to the state machines that own the counters, and combines
+ * the replies.
+ */
+export class CounterRouter {
+  readonly #port: RoutePort<CounterCommand, CounterReply, CounterQuery>
+
+  constructor(port: RoutePort<CounterCommand, CounterReply, CounterQuery>) {
+    this.#port = port
+  }
+
+  /**
+   * Sends each operation to the state machine that owns its counter. Resolves to the results in request
+   * order, once they are durable. If one state machine rejects the request, others may still have applied
+   * their operations. With an Idempotency-Key, the entire request is safe to retry.
+   */
+  async change(
+    namespace: string,
+    changes: readonly CounterChange[],
+    request: HttpRequest | null,
+  ): Promise<readonly CounterChangeResult[] | Rejected> {
+    const indexesByMachine = new Map<string, number[]>()
+    for (const [index, { name }] of changes.entries()) {
+      const key = counterMachineKey(namespace, name)
+      const existing = indexesByMachine.get(key)
+      if (existing === undefined) indexesByMachine.set(key, [index])
+      else existing.push(index)
+    }
+    const results: CounterChangeResult[] = []
+    const rejections = await Promise.all(
+      [...indexesByMachine].map(async ([key, indexes]) => {
+        const machineChanges = indexes.map((index) => changes[index]!)
+        const machineResults = await submitCounterChanges(this.#port, key, namespace, machineChanges, request)
+        for (const [position, index] of indexes.entries())
+          results[index] = machineResults[position] as CounterChangeResult
+        return machineResults.find(isRejected)
+      }),
+    )
+    return rejections.find((rejection) => rejection !== undefined) ?? results
+  }
+
+  /**
+   * Reads a counter's value, optionally with a sketch and the sum of its increments in the last `windowS`
+   * seconds.
+   */
+  async value(
+    namespace: string,
+    name: string,
+    windowS: number | null = null,
+    options: Pick<CounterQuery, 'sketch' | 'sinceS'> = {},
+  ): Promise<CounterValue | Rejected> {
+    if (await this.#port.isUnused()) return { value: null, offsets: null, window: null }
+    const found = this.#port.sourceTopics?.find(namespace) ?? null
+    const source = found && { topicId: found.topicId, partitionCount: found.partitionCount }
+    const query: CounterQuery = { namespace, name, source, windowS, ...options }
+    return (await this.#port.query(counterMachineKey(namespace, name), query)) as CounterValue | Rejected
+  }
+
+  /** Starts tracking time-window sums for a counter. */
+  async trackWindows(namespace: string, name: string): Promise<ReplyWith<'hasWindows'> | Rejected> {
+    const reply = await this.#port.submit(
+      counterMachineKey(namespace, name),
+      { kind: 'track-windows', namespace, name },
+      null,
+    )
+    return reply as ReplyWith<'hasWindows'> | Rejected
+  }
+
+  /**
+   * Waits until the counter reflects all records currently in its source topic. Resolves to false on timeout.
+   */
+  async catchUp(namespace: string, name: string): Promise<boolean | Rejected> {
+    const topics = this.#port.sourceTopics
+    const source = topics?.find(namespace) ?? null
+    if (topics === null || source === null) return true
+    const sourceEnds = await this.#fetchSourceEnds(topics, source, [])
+    if (sourceEnds === null) return { rejected: 'not-leader' }
+    const endOffsets = sourceEnds.map(({ endOffset }) => endOffset)
+    const command: CounterCommand = { kind: 'catch-up', topicId: source.topicId, endOffsets }
+    const reply = await this.#port.submit(counterMachineKey(namespace, name), command, null)
+    return isRejected(reply) ? reply : !(reply as ReplyWith<'isBehind'>).isBehind
+  }
+
+  /**
+   * Returns the HTTP response fields that report how far the namespace's source topic has been counted.
+   * Returns no fields if `offsets` is null, which means that there is no source topic.
+   */
+  async progressFields(namespace: string, offsets: readonly number[] | null): Promise<object> {
+    if (offsets === null) return {}
+    const source = this.#port.sourceTopics?.find(namespace)
+    const ownership = ownershipFields(source?.owner, source?.denial)
+    return { as_of_offset: offsets, lag_ms: await this.#lagMs(namespace, offsets), ...ownership }
+  }
+
+  /**
+   * Returns the age in milliseconds of the oldest uncounted record in the source topic, or null if unknown.
+   */
+  async #lagMs(namespace: string, offsets: readonly number[]): Promise<number | null> {
+    const topics = this.#port.sourceTopics
+    const source = topics?.find(namespace) ?? null
+    const sourceEnds = topics && source && (await this.#fetchSourceEnds(topics, source, offsets))
+    return sourceEnds === null ? null : Math.max(0, ...sourceEnds.map(({ lagMs }) => lagMs))
+  }
+
+  async #fetchSourceEnds(
+    topics: SourceTopics,
+    { topicId, partitionCount }: SourceTopic,
+    offsets: readonly number[],
+  ): Promise<readonly SourceEnd[] | null> {
+    const requests = Array.from({ length: partitionCount }, (_, partition) =>
+      topics.endOf({ topicId, partition }, offsets[partition] ?? Number.MAX_SAFE_INTEGER),
+    )
+    const sourceEnds = (await Promise.all(requests)).filter((sourceEnd) => sourceEnd !== null)
+    return sourceEnds.length === partitionCount ? sourceEnds : null
+  }
+
+  /** Waits one second, then returns the counter's value, or null if the counter does not exist. */
+  async pollValue(namespace: string, name: string): Promise<Int64 | null | Rejected> {
+    const reply = await this.#port.submit(
+      counterMachineKey(namespace, name),
+      { kind: 'watch', namespace, name },
+      null,
+    )
+    return isRejected(reply) ? reply : (reply as ReplyWith<'value'>).value
+  }
+
+  /** Lists a page of the namespaces that have counters or settings. */
+  async namespaces(
+    page: PageRequest,
+    { principal }: HttpRequest,
+  ): Promise<readonly NamespaceSummary[] | Rejected> {
+    if (await this.#port.isUnused()) return []
+    const replies = await Promise.all(
+      COUNTER_MACHINE_KEYS.map((key) => this.#port.submit(key, { kind: 'namespaces', page }, { principal })),
+    )
+    const pages: (readonly NamespaceSummary[])[] = []
+    for (const reply of replies) {
+      if (isRejected(reply)) return reply
+      pages.push((reply as ReplyWith<'namespaces'>).namespaces)
+    }
+    return mergeNamespacePages(pages, page)
+  }
+
+  /** Lists up to `limit` counters whose names start with `prefix` and sort after `after`, in name order. */
+  async page(
+    namespace: string,
+    prefix: string,
+    after: string,
+    limit: number,
+    request?: HttpRequest,
+  ): Promise<readonly CounterEntry[] | Rejected> {
+    if (await this.#port.isUnused()) return []
+    const found: CounterEntry[] = []
+    const page = { prefix, after, limit }
+    const origin = request === undefined ? null : { principal: request.principal }
+    // Query the state machines one at a time, because each scans all of its counter names.
+    for (const key of COUNTER_MACHINE_KEYS) {
+      const reply = await this.#port.submit(key, { kind: 'page', namespace, page }, origin)
+      if (isRejected(reply)) return reply
+      found.push(...(reply as ReplyWith<'counts'>).counts)
+    }
+    return found.sort(([a], [b]) => compareStrings(a, b)).slice(0, limit)
+  }
+}

@@ -1,0 +1,54 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
+import { counterService } from '../service.ts'
+
+let broker: MemoryBroker
+beforeAll(async () => {
+  broker = await MemoryBroker.withServices(counterService.clone())
+})
+afterAll(() => broker.stop())
+
+const checkedFetch = openApiFetch()
+
+async function request(path: string, body?: object) {
+  const response = await checkedFetch(`${broker.httpUrl}/v1/counters/${path}`, {
+    method: body === undefined ? 'GET' : 'POST',
+    headers: body === undefined ? {} : { 'content-type': 'application/json' },
+    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+  })
+  return { status: response.status, body: (await response.json()) as Record<string, unknown> }
+}
+
+const PART = { origin: 'berlin', epoch: 7, up: '12', down: '2' }
+
+it('returns the local and imported parts of a counter, including after a restart', async () => {
+  expect(await request('web/home/parts')).toMatchObject({ status: 404 })
+  expect(await request('web/home/parts', PART)).toEqual({ status: 200, body: { name: 'home', value: '10' } })
+  await request('web', { name: 'home', by: -3 })
+  const { body } = await request('web/home/parts')
+  expect(body).toEqual({
+    name: 'home',
+    own: { epoch: expect.any(Number), up: '0', down: '3' },
+    imported: { berlin: { epoch: 7, up: '12', down: '2' } },
+  })
+  await broker.restart()
+  expect((await request('web/home/parts')).body).toEqual(body)
+  expect((await request('web/home/parts', { ...PART, up: '13' })).body['value']).toBe('8')
+})
+
+it.each([
+  [{ ...PART, origin: 'a b' }, 'origin must have 1 to 249 letters'],
+  [{ ...PART, epoch: -1 }, 'epoch must be an integer'],
+  [{ ...PART, up: 12 }, 'up must be a string that contains a non-negative integer'],
+  [{ ...PART, down: '-2' }, 'down must be a string that contains a non-negative integer'],
+  [{ origin: 'berlin', epoch: 1, up: '1' }, 'down is required'],
+  [{ ...PART, value: '3' }, 'unknown field "value"'],
+  [[PART], 'expected a JSON object'],
+])('rejects an invalid counter part: %j', async (body, detail) => {
+  expect(await request('web/other/parts', body)).toMatchObject({
+    status: 400,
+    body: { detail: expect.stringContaining(detail) },
+  })
+  expect(await request('web/other')).toMatchObject({ status: 404 })
+})

@@ -1,0 +1,106 @@
+import { expect, it } from 'vitest'
+import { settled } from '../../../../test/support/runtime/wait.ts'
+import { ManualEnvironment } from '../../../base/environment.ts'
+import { ANONYMOUS } from '../../../security/model/access-control.ts'
+import { ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { CounterChange } from '../state/counter-change-batch.ts'
+import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'
+import { GroupCommitter } from './group-committer.ts'
+
+it('submits grouped changes as one command and returns a result for each', async () => {
+  const port = new ServicePort<CounterCommand, CounterReply, CounterQuery>()
+  const environment = new ManualEnvironment()
+  port.attach({
+    isUnused: async () => false,
+    environment,
+    isLeaderFor: () => true,
+    query: async () => ({ rejected: 'not-leader' }),
+    submit: async () => ({ changed: [{ value: 7 }, { error: 'not-found' }] }),
+  })
+  const group = new GroupCommitter(port, environment, '0')
+  const responses: unknown[] = []
+  const enqueue = (change: CounterChange) =>
+    group.enqueue({
+      principal: ANONYMOUS,
+      namespace: 'web',
+      change,
+      respond: (response) => void responses.push(response),
+      fail: () => {},
+    })
+  environment.inOneIteration(() => {
+    enqueue({ kind: 'add', name: 'home', by: 1 })
+    enqueue({ kind: 'delete', name: 'about' })
+  })
+  await settled()
+  expect(responses).toEqual([{ value: 7 }, { error: 'not-found' }])
+})
+
+/**
+ * Creates a commit group whose state machine replies when `commit` is called. `batchSizes` records the number
+ * of changes in each command.
+ */
+function createFixture() {
+  const environment = new ManualEnvironment()
+  const port = new ServicePort<CounterCommand, CounterReply, CounterQuery>()
+  const batchSizes: number[] = []
+  const responses: (() => void)[] = []
+  port.attach({
+    isUnused: async () => false,
+    environment,
+    isLeaderFor: () => true,
+    query: async () => ({ value: null, offsets: null, window: null }),
+    submit: (_key, command) => {
+      const count = command.kind === 'change' ? command.changes.length : 0
+      batchSizes.push(count)
+      return new Promise((resolve) => {
+        responses.push(() => resolve({ changed: Array.from({ length: count }, () => ({ value: 1 })) }))
+      })
+    },
+  })
+  const group = new GroupCommitter(port, environment, '0')
+  let completedCount = 0
+  const enqueue = (count: number): void =>
+    environment.inOneIteration(() => {
+      for (let left = count; left > 0; left--)
+        group.enqueue({
+          principal: ANONYMOUS,
+          namespace: 'web',
+          change: { kind: 'add', name: 'home', by: 1 },
+          respond: () => void completedCount++,
+          fail: () => {},
+        })
+    })
+  const commit = async (tookMs: number): Promise<void> => {
+    environment.advance(tookMs)
+    responses.shift()!()
+    await settled()
+  }
+  return { environment, batchSizes, enqueue, commit, completedCount: () => completedCount }
+}
+
+it('adds changes that arrive during a commit to the next group', async () => {
+  const { batchSizes, enqueue, commit, completedCount } = createFixture()
+  enqueue(3)
+  for (let turn = 0; turn < 5; turn++) enqueue(2)
+  expect(batchSizes).toEqual([3])
+  await commit(0.5)
+  expect(batchSizes).toEqual([3, 10])
+  await commit(0.5)
+  expect(completedCount()).toBe(13)
+})
+
+it('lingers briefly after a slow commit so that the same clients can join the next group', async () => {
+  const { environment, batchSizes, enqueue, commit } = createFixture()
+  enqueue(3)
+  enqueue(2)
+  await commit(8)
+  expect(batchSizes).toEqual([3])
+  enqueue(3)
+  expect(batchSizes).toEqual([3, 5])
+  await commit(8)
+  enqueue(1)
+  environment.advance(1)
+  expect(batchSizes).toEqual([3, 5])
+  environment.advance(1)
+  expect(batchSizes).toEqual([3, 5, 1])
+})

@@ -1,0 +1,57 @@
+import { Redis } from 'ioredis'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { counterService } from '../service.ts'
+
+const LISTENERS = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }
+
+let broker: MemoryBroker
+let redis: Redis
+beforeAll(async () => {
+  broker = await MemoryBroker.start(LISTENERS, { services: [counterService.clone()] })
+  redis = new Redis({ host: '127.0.0.1', port: broker.broker.resp!.port, retryStrategy: () => null })
+})
+afterAll(async () => {
+  redis.disconnect()
+  await broker.stop()
+})
+
+it('responds to PFADD and PFCOUNT as Redis does', async () => {
+  expect(await redis.pfcount('seen:mon', 'tue')).toBe(0)
+  expect(await redis.pfadd('seen:mon', 'ann', 'bob', 'ann')).toBe(1)
+  expect(await redis.pfadd('seen:mon', 'bob')).toBe(0)
+  expect(await redis.pfadd('tue', 'bob', Buffer.of(0xff), Buffer.of(0xfe))).toBe(1)
+  expect(await redis.pfcount('seen:mon')).toBe(2)
+  expect(await redis.pfcount('seen:mon', 'tue', 'nobody')).toBe(4)
+  const uniques = await (await fetch(`${broker.httpUrl}/v1/counters/seen/mon/uniques`)).json()
+  expect(uniques).toEqual({ name: 'mon', uniques: 2 })
+  await expect(redis.pfadd('web:', 'ann')).rejects.toThrow(
+    'ERR invalid counter key (expected namespace:name or name)',
+  )
+  await expect(redis.pfmerge('all', 'web:')).rejects.toThrow(
+    'ERR invalid counter key (expected namespace:name or name)',
+  )
+})
+
+it('merges small and large sketches with PFMERGE', async () => {
+  const many = Array.from({ length: 5_000 }, (_, index) => `visitor ${index}`)
+  for (let at = 0; at < many.length; at += 1_000) await redis.pfadd('many', ...many.slice(at, at + 1_000))
+  await redis.pfadd('few', 'ann', 'visitor 7')
+  expect(await redis.pfmerge('all', 'many', 'few')).toBe('OK')
+  expect(await redis.pfmerge('all', 'few')).toBe('OK')
+  expect(await redis.pfcount('all')).toBe(await redis.pfcount('many', 'few'))
+  expect(await redis.pfadd('all', ...many.slice(0, 1_000))).toBe(0)
+  await broker.restart()
+  const uniques = await (await fetch(`${broker.httpUrl}/v1/counters/default/all/uniques`)).json()
+  expect(Math.abs((uniques as { uniques: number }).uniques / 5_001 - 1)).toBeLessThan(0.03)
+})
+
+it('executes pipelined commands in order', async () => {
+  const other = new Redis({ host: '127.0.0.1', port: broker.broker.resp!.port, retryStrategy: () => null })
+  const pipeline = other.pipeline()
+  pipeline.pfadd('order', 'a').pfcount('order').pfadd('order', 'a', 'b').pfcount('order').del('order')
+  pipeline.pfcount('order').pfadd('order', 'a').pfcount('order').get('order')
+  const responses = (await pipeline.exec())!.map(([, response]) => response)
+  other.disconnect()
+  expect(responses).toEqual([1, 1, 1, 2, 1, 0, 1, 1, '0'])
+})

@@ -1,0 +1,104 @@
+import type { Int64 } from '../../../base/int64.ts'
+import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import type { CounterEvent } from './counter-event.ts'
+import { HistoryChanges } from './history/history-changes.ts'
+import type { MemoryReservations } from './memory-reservations.ts'
+import { ContributionChanges } from './multi-cluster/contribution-changes.ts'
+import type { NamespaceState } from './namespace-state.ts'
+import type { SketchUnion, SketchUpdate } from './sketches/sketch-changes.ts'
+import { DistinctWindowChanges } from './windows/distinct-window-changes.ts'
+import { type CalendarCache, WindowChanges } from './windows/window-changes.ts'
+
+/** An amount to add to a named counter. */
+export interface CounterDelta {
+  readonly name: string
+  readonly by: Int64
+  /** Whether the amount was merged from another cluster. */
+  readonly isImported?: boolean
+}
+
+/**
+ * Stages the side effects of a batch of counter operations on time-window sums, windowed distinct counts,
+ * histories and per-cluster contributions.
+ */
+export class AuxiliaryChanges {
+  readonly parts: ContributionChanges
+  readonly #windows: WindowChanges
+  readonly #distinctWindows: DistinctWindowChanges
+  readonly #history: HistoryChanges
+  readonly #nowMs: number
+
+  /**
+   * @param isDirect True for client requests, false for topic records.
+   * @param epoch The epoch for local contributions that start in this batch.
+   */
+  constructor(
+    calendars: CalendarCache,
+    memory: MemoryReservations,
+    context: ServiceContext,
+    isDirect: boolean,
+    epoch: number,
+  ) {
+    this.parts = new ContributionChanges(epoch)
+    this.#windows = new WindowChanges(calendars, context.wallMs, memory)
+    this.#distinctWindows = new DistinctWindowChanges(context.wallMs, memory)
+    this.#nowMs = context.wallMs
+    this.#history = new HistoryChanges(context, isDirect, memory)
+  }
+
+  /**
+   * Stages the side effects of an increment made at `atMs` (Unix milliseconds). `before` is the counter's
+   * previous value, or undefined for a new counter.
+   */
+  add(
+    namespace: string,
+    stored: NamespaceState | undefined,
+    { name, by, isImported }: CounterDelta,
+    before: Int64 | undefined,
+    atMs: number,
+  ): void {
+    if (isImported !== true && this.parts.isTracked(namespace, stored))
+      this.parts.add(namespace, stored, name, by)
+    if (stored?.hasWindows === true)
+      this.#windows.add(namespace, stored, name, by, atMs, before === undefined)
+    if (stored?.hasHistory === true) this.#history.add(namespace, stored, name, by, before)
+  }
+
+  /** Stages elements for the counter's windowed distinct count, if the counter tracks time windows. */
+  addElements(
+    namespace: string,
+    stored: NamespaceState | undefined,
+    change: SketchUpdate | SketchUnion,
+  ): void {
+    if (stored?.hasWindows !== true) return
+    const { name } = change
+    if (!stored.windowSums.has(name)) {
+      if (stored.settings?.config.windows !== true) return
+      this.#windows.add(namespace, stored, name, 0, this.#nowMs, false)
+    }
+    this.#distinctWindows.add(namespace, stored, change)
+  }
+
+  /** Stages the side effects of resetting or deleting a counter. */
+  resetOrDelete(
+    namespace: string,
+    stored: NamespaceState | undefined,
+    name: string,
+    kind: 'reset' | 'delete',
+  ): void {
+    if (this.parts.isTracked(namespace, stored)) this.parts[kind](namespace, stored, name)
+    if (kind === 'delete' && stored?.hasWindows === true) {
+      this.#windows.delete(namespace, name)
+      this.#distinctWindows.delete(namespace, name)
+    }
+    if (stored?.hasHistory === true) this.#history[kind](namespace, stored, name)
+  }
+
+  /** Yields the log events for the staged changes. They must follow the events for the counter values. */
+  *events(): Generator<CounterEvent, void, undefined> {
+    yield* this.#windows.events()
+    yield* this.#distinctWindows.events()
+    yield* this.#history.events()
+    yield* this.parts.events()
+  }
+}

@@ -1,0 +1,84 @@
+import type { Int64 } from '../../../base/int64.ts'
+import type { ExpirationEntry } from './expiration/counter-expiration.ts'
+import type { CounterHistory } from './history/counter-history.ts'
+import type { Contribution, Contributions } from './multi-cluster/contributions.ts'
+import type { SettingsRecord } from './settings/namespace-settings.ts'
+import type { DistinctWindowEvent } from './windows/distinct-window-event.ts'
+
+/** A counter's name and the time of its last change, in Unix seconds. */
+export type CounterTouch = readonly [name: string, atS: number]
+
+/**
+ * A log event for counter state other than the values, such as time windows, expiration, settings, history
+ * and per-cluster contributions.
+ */
+export type AuxiliaryEvent = { readonly namespace: string } & (
+  | { readonly kind: 'windows-dropped'; readonly name: string }
+  /** The clock has moved backward to `atS` since the counter's last increment; see `WindowSums.rewindTo`. */
+  | { readonly kind: 'clock-rewound'; readonly name: string; readonly atS: number; readonly day: number }
+  /** Records when counters were last changed, in a namespace with a TTL. */
+  | { readonly kind: 'touched'; readonly touched: readonly CounterTouch[] }
+  /** Sets or clears the expiration times of counters. */
+  | { readonly kind: 'expirations'; readonly expirations: readonly ExpirationEntry[] }
+  | ({ readonly kind: 'configured' } & SettingsRecord)
+  /** The user that is charged for the namespace's memory. Ignored if the namespace does not exist. */
+  | { readonly kind: 'owned'; readonly user: string }
+  | { readonly kind: 'history'; readonly name: string; readonly history: CounterHistory }
+  /** Adds increments from client requests to the existing histories of counters. */
+  | { readonly kind: 'direct-increments'; readonly added: readonly (readonly [name: string, by: Int64])[] }
+  | { readonly kind: 'parts'; readonly name: string; readonly parts: Contributions }
+  /**
+   * Updates the local cluster's contribution to a counter. Ignored if contributions are not tracked for the
+   * counter.
+   */
+  | { readonly kind: 'own-part'; readonly name: string; readonly part: Contribution }
+  /**
+   * Records the highest local contribution epoch among deleted counters. The namespace is the empty string.
+   */
+  | { readonly kind: 'epoch'; readonly epoch: number }
+  | DistinctWindowEvent
+)
+
+/** The numeric ID of each event type in the counter log. The IDs are stored on disk and must never change. */
+const TYPE_IDS = {
+  'windows-dropped': 10,
+  touched: 11,
+  configured: 12,
+  history: 13,
+  'direct-increments': 14,
+  parts: 15,
+  'own-part': 16,
+  epoch: 17,
+  'clock-rewound': 18,
+  expirations: 19,
+  // Sketch events use IDs 20 to 22.
+  'distinct-window': 23,
+  seen: 24,
+  'elements-merged': 25,
+  owned: 30,
+} satisfies Readonly<Record<AuxiliaryEvent['kind'], number>>
+const KIND_BY_TYPE_ID = new Map(
+  Object.entries(TYPE_IDS).map(([kind, typeId]) => [typeId, kind as AuxiliaryEvent['kind']]),
+)
+
+export function isAuxiliaryEvent(event: { readonly kind: string }): event is AuxiliaryEvent {
+  return Object.hasOwn(TYPE_IDS, event.kind)
+}
+
+/**
+ * Converts an event to the array stored in the counter log: the type ID, the namespace, and a map of the
+ * remaining fields.
+ */
+export function encodeAuxiliaryEvent({ kind, namespace, ...payload }: AuxiliaryEvent): readonly unknown[] {
+  return [TYPE_IDS[kind], namespace, payload]
+}
+
+/** Decodes an array from the counter log. Returns null if its type ID is not that of an `AuxiliaryEvent`. */
+export function decodeAuxiliaryEvent([
+  typeId,
+  namespace,
+  payload,
+]: readonly unknown[]): AuxiliaryEvent | null {
+  const kind = KIND_BY_TYPE_ID.get(typeId as number)
+  return kind === undefined ? null : ({ kind, namespace, ...(payload as object) } as AuxiliaryEvent)
+}

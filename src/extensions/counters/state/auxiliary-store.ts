@@ -1,0 +1,215 @@
+import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import { AuxiliaryChanges } from './auxiliary-changes.ts'
+import type { CounterTouch } from './auxiliary-event.ts'
+import type { CounterEvent } from './counter-event.ts'
+import { historyBytes, withDirectIncrement } from './history/counter-history.ts'
+import type { MemoryReservations } from './memory-reservations.ts'
+import {
+  type Contributions,
+  contributionsBytes,
+  NO_CONTRIBUTIONS,
+  withLocalContribution,
+} from './multi-cluster/contributions.ts'
+import type { NamespaceState } from './namespace-state.ts'
+import { type DistinctWindow, DistinctWindowStore } from './windows/distinct-window-store.ts'
+import { CalendarCache } from './windows/window-changes.ts'
+import { WindowSums, type WindowTotal } from './windows/window-sums.ts'
+
+/** The estimated memory of one counter's last-changed timestamp. */
+const TOUCH_BYTES = 72
+/** The maximum number of counters in one checkpoint event. */
+const CHECKPOINT_ENTRIES_MAX = 100
+
+/**
+ * Maintains the state that accompanies counter values: time windows, last-changed times, histories and
+ * per-cluster contributions. The data lives in each `NamespaceState` and is charged to its memory account.
+ */
+export class AuxiliaryStore {
+  readonly #distinctWindows = new DistinctWindowStore()
+  readonly #calendars = new CalendarCache()
+  /**
+   * The highest local contribution epoch among deleted counters. A re-created counter gets a higher epoch.
+   */
+  #lastDeletedEpoch = 0
+
+  /**
+   * Creates the staging area for one batch of counter operations. `isDirect` is true for client requests and
+   * false for topic records.
+   */
+  createChanges(context: ServiceContext, isDirect: boolean, memory: MemoryReservations): AuxiliaryChanges {
+    return new AuxiliaryChanges(this.#calendars, memory, context, isDirect, this.#nextEpoch(context))
+  }
+
+  /** Returns the epoch for a new local contribution to a multi-cluster counter. */
+  #nextEpoch({ wallMs }: ServiceContext): number {
+    return Math.max(Math.floor(wallMs), this.#lastDeletedEpoch + 1)
+  }
+
+  /** Returns the event that starts tracking time-window sums for a counter. */
+  trackWindowsEvent(
+    namespace: string,
+    stored: NamespaceState,
+    name: string,
+    { wallMs }: ServiceContext,
+  ): CounterEvent {
+    const zone = stored.settings?.config.zone ?? null
+    return { kind: 'window-sums', namespace, name, sums: [Math.floor(wallMs / 1_000)], zone }
+  }
+
+  /**
+   * Returns each cluster's contribution to a counter, with `parts` null if the counter does not exist. If the
+   * local contribution is not tracked yet, also returns the event that starts tracking it.
+   */
+  partsOf(
+    stored: NamespaceState | undefined,
+    { namespace, name }: { readonly namespace: string; readonly name: string },
+    context: ServiceContext,
+  ): { readonly parts: Contributions | null; readonly events: readonly CounterEvent[] } {
+    const value = stored?.counts.get(name)
+    if (value === undefined) return { parts: null, events: [] }
+    const before = stored!.parts.get(name) ?? NO_CONTRIBUTIONS
+    if (before.own !== null) return { parts: before, events: [] }
+    const parts = withLocalContribution(before, value, this.#nextEpoch(context))
+    return { parts, events: [{ kind: 'parts', namespace, name, parts }] }
+  }
+
+  /**
+   * Returns the sum of a counter's increments in the last `windowS` seconds, or null if its windows are not
+   * tracked.
+   */
+  sumOver(
+    stored: NamespaceState | undefined,
+    name: string,
+    windowS: number,
+    { wallMs }: ServiceContext,
+  ): WindowTotal | null {
+    const sums = stored?.windowSums.get(name)
+    return sums?.sumOver(windowS, Math.floor(wallMs / 1_000), this.#calendars.daysIn(sums.zone)) ?? null
+  }
+
+  /**
+   * Returns the distinct elements added to a counter since `atS` (Unix seconds). The window starts later if
+   * the data does not reach back that far.
+   */
+  elementsSince(stored: NamespaceState, name: string, atS: number): DistinctWindow {
+    return this.#distinctWindows.since(stored, name, atS)
+  }
+
+  /** Applies a log event to a counter namespace. Ignores event types that this store does not handle. */
+  apply(event: CounterEvent, stored: NamespaceState): void {
+    switch (event.kind) {
+      case 'window-sums': {
+        const sums = new WindowSums(event.sums, event.zone)
+        stored.memory.add(sums.byteLength - (stored.windowSums.get(event.name)?.byteLength ?? 0))
+        stored.windowSums.set(event.name, sums)
+        return
+      }
+      case 'window-increments':
+        for (const [name, atS, by, day] of event.increments)
+          this.#updateSums(stored, name, (sums) => sums.add(atS, by, day))
+        return
+      case 'clock-rewound':
+        this.#updateSums(stored, event.name, (sums) => sums.rewindTo(event.atS, event.day))
+        return
+      case 'windows-dropped':
+        this.#removeSums(stored, event.name)
+        this.#distinctWindows.remove(stored, event.name)
+        return
+      case 'distinct-window':
+      case 'seen':
+      case 'elements-merged':
+        this.#distinctWindows.apply(event, stored)
+        return
+      case 'touched':
+        for (const [name, atS] of event.touched) {
+          if (!stored.lastChangedS.has(name)) stored.memory.add(TOUCH_BYTES)
+          stored.lastChangedS.set(name, atS)
+        }
+        return
+      case 'history':
+        stored.memory.add(historyBytes(event.history) - historyBytes(stored.histories.get(event.name) ?? []))
+        stored.histories.set(event.name, event.history)
+        return
+      case 'direct-increments':
+        for (const [name, by] of event.added) {
+          const history = stored.histories.get(name)
+          if (history !== undefined) stored.histories.set(name, withDirectIncrement(history, by))
+        }
+        return
+      case 'parts':
+        this.#releasePartsMemory(stored, event.name)
+        stored.memory.add(contributionsBytes(event.parts))
+        stored.parts.set(event.name, event.parts)
+        return
+      case 'own-part': {
+        const parts = stored.parts.get(event.name)
+        if (parts !== undefined) stored.parts.set(event.name, { ...parts, own: event.part })
+        return
+      }
+      case 'epoch':
+        this.#lastDeletedEpoch = Math.max(this.#lastDeletedEpoch, event.epoch)
+    }
+  }
+
+  /** Removes the windows, history, contributions and last-changed time of a deleted counter. */
+  remove(stored: NamespaceState, name: string): void {
+    this.#removeSums(stored, name)
+    this.#distinctWindows.remove(stored, name)
+    this.#releasePartsMemory(stored, name)
+    this.#lastDeletedEpoch = Math.max(this.#lastDeletedEpoch, stored.parts.get(name)?.own?.epoch ?? 0)
+    stored.parts.delete(name)
+    stored.memory.add(-historyBytes(stored.histories.get(name) ?? []))
+    stored.histories.delete(name)
+    if (stored.lastChangedS.delete(name)) stored.memory.add(-TOUCH_BYTES)
+  }
+
+  #updateSums(
+    { windowSums, memory }: NamespaceState,
+    name: string,
+    change: (sums: WindowSums) => void,
+  ): void {
+    const sums = windowSums.get(name)
+    if (sums === undefined) return
+    const before = sums.byteLength
+    change(sums)
+    memory.add(sums.byteLength - before)
+  }
+
+  #removeSums({ windowSums, memory }: NamespaceState, name: string): void {
+    memory.add(-(windowSums.get(name)?.byteLength ?? 0))
+    windowSums.delete(name)
+  }
+
+  /** Releases the memory charged for a counter's per-cluster contributions, without removing them. */
+  #releasePartsMemory({ parts, memory }: NamespaceState, name: string): void {
+    const stored = parts.get(name)
+    if (stored !== undefined) memory.add(-contributionsBytes(stored))
+  }
+
+  /**
+   * Yields the checkpoint events that restore a namespace's windows, last-changed times, histories and
+   * per-cluster contributions.
+   */
+  *checkpoint(namespace: string, stored: NamespaceState): Generator<CounterEvent, void, undefined> {
+    for (const [name, sums] of stored.windowSums.checkpointEntries())
+      yield { kind: 'window-sums', namespace, name, sums: sums.serialize(), zone: sums.zone }
+    yield* this.#distinctWindows.checkpoint(namespace, stored)
+    let touched: CounterTouch[] = []
+    for (const touch of stored.lastChangedS.checkpointEntries()) {
+      touched.push(touch)
+      if (touched.length < CHECKPOINT_ENTRIES_MAX) continue
+      yield { kind: 'touched', namespace, touched }
+      touched = []
+    }
+    if (touched.length > 0) yield { kind: 'touched', namespace, touched }
+    for (const [name, history] of stored.histories.checkpointEntries())
+      yield { kind: 'history', namespace, name, history }
+    for (const [name, parts] of stored.parts.checkpointEntries())
+      yield { kind: 'parts', namespace, name, parts }
+  }
+
+  /** Yields the checkpoint event that preserves the highest epoch of deleted counters. */
+  *checkpointDeleted(): Generator<CounterEvent, void, undefined> {
+    if (this.#lastDeletedEpoch > 0) yield { kind: 'epoch', namespace: '', epoch: this.#lastDeletedEpoch }
+  }
+}

@@ -1,0 +1,117 @@
+import { Packr } from 'msgpackr'
+import type { Int64 } from '../../../base/int64.ts'
+import type { EventCodec } from '../../../state-machine/state-machine.ts'
+import {
+  type AuxiliaryEvent,
+  decodeAuxiliaryEvent,
+  encodeAuxiliaryEvent,
+  isAuxiliaryEvent,
+} from './auxiliary-event.ts'
+import { decodeSketchEvent, encodeSketchEvent, type SketchEvent } from './sketches/sketch-event.ts'
+import type { SerializedWindowSums } from './windows/window-sums.ts'
+
+/** A counter's name and value. */
+export type CounterEntry = readonly [name: string, value: Int64]
+
+/** An event in the log of the counter service. Each event applies to one namespace. */
+export type CounterEvent = { readonly namespace: string } & (
+  | { readonly kind: 'counted'; readonly counts: readonly CounterEntry[] }
+  | { readonly kind: 'deleted'; readonly name: string }
+  /** Sets all time-window sums of a counter. */
+  | {
+      readonly kind: 'window-sums'
+      readonly name: string
+      readonly sums: SerializedWindowSums
+      readonly zone: string | null
+    }
+  /** Adds to the time-window sums of counters. Ignored for counters whose windows are not tracked. */
+  | { readonly kind: 'window-increments'; readonly increments: readonly WindowIncrement[] }
+  | AuxiliaryEvent
+  | SketchEvent
+)
+
+/**
+ * An increment to a counter's time-window sums. `atS` is in Unix seconds, and `day` is the day number in the
+ * time zone of the counter's windows.
+ */
+export type WindowIncrement = readonly [name: string, atS: number, by: Int64, day: number]
+
+const packr = new Packr({ useRecords: false })
+
+/**
+ * Encodes counter events as log records. The record value is a MessagePack array of the event type ID, the
+ * namespace, and then:
+ * - `counted` (0): repeated name and value
+ * - `deleted` (1): name
+ * - `window-sums` (2): name, sums and time zone
+ * - `window-increments` (3): repeated name, time, amount and day
+ *
+ * For the other types, see `encodeAuxiliaryEvent` and `encodeSketchEvent`.
+ */
+export const counterCodec: EventCodec<CounterEvent> = {
+  encode(event) {
+    return { key: null, value: packr.pack(encodeFields(event)) }
+  },
+  decode(_key, value) {
+    if (value === null) return null
+    const fields = packr.unpack(value) as [number, string, ...Int64[]]
+    const [kind, namespace] = fields
+    switch (kind) {
+      case 0: {
+        const counts: CounterEntry[] = []
+        for (let index = 2; index < fields.length; index += 2)
+          counts.push([fields[index] as string, fields[index + 1]!])
+        return { kind: 'counted', namespace, counts }
+      }
+      case 1:
+        return { kind: 'deleted', namespace, name: fields[2] as string }
+      case 2: {
+        const [, , name, sums, zone] = fields as unknown as [
+          2,
+          string,
+          string,
+          SerializedWindowSums,
+          string | null,
+        ]
+        return { kind: 'window-sums', namespace, name, sums, zone }
+      }
+      case 3:
+        return {
+          kind: 'window-increments',
+          namespace,
+          increments: splitIntoTuples<WindowIncrement>(fields, 4),
+        }
+      default:
+        return decodeAuxiliaryEvent(fields) ?? decodeSketchEvent(fields)
+    }
+  },
+}
+
+/** Splits the event fields after the namespace into tuples of `size` fields. */
+function splitIntoTuples<Group extends readonly Int64[]>(
+  fields: readonly Int64[],
+  size: number,
+): readonly Group[] {
+  const groups: Group[] = []
+  for (let index = 2; index < fields.length; index += size)
+    groups.push(fields.slice(index, index + size) as readonly Int64[] as Group)
+  return groups
+}
+
+function encodeFields(event: CounterEvent): readonly unknown[] {
+  switch (event.kind) {
+    case 'counted': {
+      const fields: unknown[] = [0, event.namespace]
+      for (const [name, value] of event.counts) fields.push(name, value)
+      return fields
+    }
+    case 'deleted':
+      return [1, event.namespace, event.name]
+    case 'window-sums':
+      return [2, event.namespace, event.name, event.sums, event.zone]
+    case 'window-increments':
+      return [3, event.namespace, ...event.increments.flat()]
+    default:
+      return isAuxiliaryEvent(event) ? encodeAuxiliaryEvent(event) : encodeSketchEvent(event)
+  }
+}

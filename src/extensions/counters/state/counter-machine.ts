@@ -1,0 +1,419 @@
+import { type MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
+import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
+import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
+import type {
+  ServiceContext,
+  ServiceDecision,
+  ServiceMachine,
+} from '../../../state-machine/service/service-machine.ts'
+import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
+import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
+import { StateMap } from '../../../state-machine/state-map.ts'
+import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
+import { INCREMENTS_METRIC, SKETCHES_METRIC, SKIPPED_RECORDS_METRIC } from '../counter-metrics.ts'
+import { AuxiliaryStore } from './auxiliary-store.ts'
+import {
+  type CounterChange,
+  CounterChangeBatch,
+  type CounterChangeResult,
+  changeWeight,
+  counterBytes,
+  type TopicIncrements,
+} from './counter-change-batch.ts'
+import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from './counter-command.ts'
+import type { CounterEntry, CounterEvent } from './counter-event.ts'
+import { CounterPageScan } from './counter-page-scan.ts'
+import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
+import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
+import { MemoryReservations } from './memory-reservations.ts'
+import { contributionsBytes, NO_CONTRIBUTIONS } from './multi-cluster/contributions.ts'
+import { namespacePage } from './namespace-page.ts'
+import { NamespaceState, openNamespaceAccount } from './namespace-state.ts'
+import { expiryDenial } from './settings/namespace-settings.ts'
+import { CounterSettingsStore } from './settings/settings-store.ts'
+import { SketchChanges } from './sketches/sketch-changes.ts'
+import { SketchStore } from './sketches/sketch-store.ts'
+import { WINDOW_SUMS_BASE_BYTES } from './windows/window-sums.ts'
+
+type Decision = ServiceDecision<CounterCommand, CounterEvent, CounterReply>
+type ChangeCommand = Extract<CounterCommand, { kind: 'change' }>
+type PageCommand = Extract<CounterCommand, { kind: 'page' }>
+type CatchUpCommand = Extract<CounterCommand, { kind: 'catch-up' }>
+
+/**
+ * The total weight of queued counter operations that triggers a flush before the event loop iteration ends.
+ * It amounts to a few milliseconds of work, and fits in one record batch.
+ */
+const BATCH_WEIGHT_MAX = 4_000
+/** The maximum number of counters in one checkpoint event. */
+const CHECKPOINT_ENTRIES_MAX = 100
+/** The interval at which a watched counter is polled. */
+const WATCH_INTERVAL_MS = 1_000
+/** The interval at which an exact read checks whether the source topic has been counted to its end. */
+const CATCH_UP_POLL_MS = 5
+const CATCH_UP_TIMEOUT_MS = 5_000
+/**
+ * The maximum number of namespaces that a metric reports individually. The rest are summed, because there can
+ * be tens of thousands.
+ */
+const SAMPLES_MAX = 200
+
+/**
+ * The state machine for one partition of the counter service. Operations are queued and processed as a batch
+ * at the end of each event loop iteration, so a hot counter is logged once per batch.
+ */
+export class CounterMachine
+  implements ServiceMachine<CounterCommand, CounterEvent, CounterReply, CounterQuery>
+{
+  readonly #namespaces = new StateMap<string, NamespaceState>()
+  readonly #memory: MemoryPool
+  readonly #reservations: MemoryReservations
+  readonly #sketches = new SketchStore()
+  readonly #auxiliary = new AuxiliaryStore()
+  readonly #settings: CounterSettingsStore
+  readonly #expirations: ExpirationScheduler
+  /** The change commands queued in this event loop iteration, with their request IDs. */
+  #queued: { readonly requestId: number; readonly command: ChangeCommand; readonly user: string }[] = []
+  #queuedWeight = 0
+  /** The number of increments per namespace since this state machine started. */
+  readonly #incrementCounts = new Map<string, number>()
+  /** The number of source topic records that could not be counted since this state machine started. */
+  #skippedRecords = 0
+
+  /**
+   * @param timerQueue Schedules counter expiration. Without it, an expired counter is hidden from reads but
+   * stays stored until the next operation on it.
+   */
+  constructor(timerQueue: TimerQueue = { add: () => {} }, memory = unlimitedMemory()) {
+    this.#memory = memory.state
+    this.#reservations = new MemoryReservations(memory.state, this.#namespaces)
+    this.#settings = new CounterSettingsStore(this.#namespaces, memory.settings)
+    this.#expirations = new ExpirationScheduler(timerQueue)
+  }
+
+  decide(command: CounterCommand, requestId: number, context: ServiceContext): Decision {
+    if (command.kind === 'flush') return this.#flush(context)
+    if (command.kind === 'catch-up') return this.#catchUp(command, requestId, context)
+    if (command.kind === 'page') return this.#page(command, requestId)
+    if (command.kind === 'namespaces') {
+      const namespaces = namespacePage(this.#namespaces, command.page)
+      return { events: [], replies: [{ requestId, reply: { namespaces } }] }
+    }
+    if (command.kind === 'track-windows')
+      return this.#trackWindows(command.namespace, command.name, requestId, context)
+    if (command.kind === 'snapshot-counters') {
+      const { namespace, names } = command
+      const snapshots = this.#namespaces.get(namespace)?.snapshotsOf(names) ?? []
+      return {
+        events: [],
+        replies: [{ requestId, reply: { snapshots, until: context.positionsOf(namespace) } }],
+      }
+    }
+    if (command.kind === 'parts') return this.#parts(command, requestId, context)
+    if (command.kind === 'expire')
+      return expireIdleCounters(command, this.#namespaces.get(command.namespace), context)
+    if (command.kind === 'configure' || command.kind === 'adopt' || command.kind === 'settings')
+      return this.#settings.decide(command, requestId, context)
+    if (command.kind === 'snapshot-settings' || command.kind === 'adopt-snapshot')
+      return this.#settings.decideSnapshot(command, requestId, context)
+    if (command.kind === 'watch') {
+      const { replyTo, namespace, name } = command
+      if (replyTo !== undefined)
+        return { events: [], replies: [{ requestId: replyTo, reply: this.#value(namespace, name, context) }] }
+      const nextCommand: CounterCommand = { ...command, replyTo: requestId }
+      return {
+        events: [],
+        timers: [{ key: `watch ${requestId}`, delayMs: WATCH_INTERVAL_MS, command: nextCommand }],
+      }
+    }
+    this.#queued.push({ requestId, command, user: context.principal ?? NO_USER })
+    for (const change of command.changes) this.#queuedWeight += changeWeight(change)
+    if (this.#queuedWeight >= BATCH_WEIGHT_MAX) return this.#flush(context)
+    if (this.#queued.length > 1) return { events: [] }
+    return { events: [], timers: [{ key: 'settle', delayMs: END_OF_ITERATION, command: { kind: 'flush' } }] }
+  }
+
+  get settings(): CounterSettingsStore {
+    return this.#settings
+  }
+
+  /**
+   * Returns whether a digest (pre-aggregated topic records) must wait for memory. A digest is applied in
+   * full, so a namespace can exceed its memory share by one digest. After that, only digests that add to
+   * existing counters are accepted.
+   */
+  isFull(digest: unknown, user: string | null): boolean {
+    if (digest === undefined) return false
+    const { namespace, increments } = digest as TopicIncrements
+    const stored = this.#namespaces.get(namespace)
+    const isOwned = stored !== undefined && (stored.memory.user !== NO_USER || user === null)
+    const account = isOwned ? stored.memory : this.#memory.of(user)
+    if (account.fits(1)) return false
+    const isGrowth = increments.some(
+      ({ name, sketchUpdates }) => sketchUpdates.length > 0 || stored?.counts.has(name) !== true,
+    )
+    return isGrowth && account.rejection(1) !== null
+  }
+
+  /**
+   * Returns the events for the pre-aggregated increments of a source topic, or null if they could overflow
+   * and must be applied record by record.
+   */
+  consumeDigest(digest: unknown, context: ServiceContext): readonly CounterEvent[] | null {
+    const { namespace, increments, invalidCount } = digest as TopicIncrements
+    const batch = this.#createBatch(context, false)
+    this.#reservations.user = context.principal ?? NO_USER
+    this.#reservations.canOverdraw = true
+    let added = 0
+    let skipped = invalidCount
+    for (const aggregate of increments) {
+      const result = batch.stageAggregated(namespace, aggregate, context.wallMs)
+      if (result === null) {
+        this.#reservations.release()
+        return null
+      }
+      if ('error' in result) skipped += aggregate.count
+      else {
+        added += aggregate.count
+        for (const sketchUpdates of aggregate.sketchUpdates)
+          if (sketchUpdates.some((update) => 'error' in batch.stage(namespace, update, context.wallMs)))
+            skipped++
+      }
+    }
+    this.#skippedRecords += skipped
+    this.#countIncrements(namespace, added)
+    return [...batch.events(context.wallMs), ...this.#reservations.release()]
+  }
+
+  timerName(id: number): string | undefined {
+    return this.#expirations.timerName(id, this.#namespaces)
+  }
+
+  /** Handles a counter's expiration timer, and deletes the counter if it has expired. */
+  due(id: number, context: ServiceContext): Decision {
+    return { events: this.#expirations.onTimer(id, this.#namespaces, context) }
+  }
+
+  /** Restarts the scans for idle counters in all namespaces that have a TTL. */
+  resume(): Decision {
+    const withTtl = [...this.#namespaces.entries()].filter(([, { hasTtl }]) => hasTtl)
+    return {
+      events: [],
+      timers: withTtl.map(([namespace, { settings }], index) =>
+        firstExpiryTimer(namespace, settings!.ttlS!, index),
+      ),
+    }
+  }
+
+  #stage(
+    batch: CounterChangeBatch,
+    namespace: string,
+    change: CounterChange,
+    atMs: number,
+  ): CounterChangeResult {
+    const result = batch.stage(namespace, change, atMs)
+    if (change.kind === 'add' && 'value' in result) this.#countIncrements(namespace, 1)
+    return result
+  }
+
+  #countIncrements(namespace: string, count: number): void {
+    if (count > 0) this.#incrementCounts.set(namespace, (this.#incrementCounts.get(namespace) ?? 0) + count)
+  }
+
+  /**
+   * Creates an empty batch of counter changes. `isDirect` is true for client requests and false for topic
+   * records.
+   */
+  #createBatch(context: ServiceContext, isDirect: boolean): CounterChangeBatch {
+    const memory = this.#reservations
+    const sketches = new SketchChanges(this.#sketches, memory)
+    return new CounterChangeBatch(
+      this.#namespaces,
+      memory,
+      this.#auxiliary.createChanges(context, isDirect, memory),
+      sketches,
+    )
+  }
+
+  #catchUp(command: CatchUpCommand, requestId: number, context: ServiceContext): Decision {
+    const { topicId, endOffsets, replyTo = requestId } = command
+    const deadlineMs = command.deadlineMs ?? context.monotonicMs + CATCH_UP_TIMEOUT_MS
+    const offsets = countedOffsets({ topicId, partitionCount: endOffsets.length }, context)
+    const isBehind = endOffsets.some((end, partition) => offsets[partition]! < end)
+    if (!isBehind || context.monotonicMs >= deadlineMs)
+      return { events: [], replies: [{ requestId: replyTo, reply: { isBehind } }] }
+    const nextCommand: CounterCommand = { ...command, replyTo, deadlineMs }
+    return {
+      events: [],
+      timers: [{ key: `catch up ${replyTo}`, delayMs: CATCH_UP_POLL_MS, command: nextCommand }],
+    }
+  }
+
+  #trackWindows(namespace: string, name: string, requestId: number, context: ServiceContext): Decision {
+    const stored = this.#namespaces.get(namespace)
+    const respond = (reply: CounterReply, events: readonly CounterEvent[] = []) => ({
+      events,
+      replies: [{ requestId, reply }],
+    })
+    if (stored?.windowSums.has(name) === true) return respond({ hasWindows: true })
+    if (stored?.counts.has(name) !== true) return respond({ hasWindows: false })
+    const limit = stored.memory.rejection(WINDOW_SUMS_BASE_BYTES)
+    if (limit !== null) return respond({ hasWindows: false, limit })
+    return respond({ hasWindows: true }, [
+      this.#auxiliary.trackWindowsEvent(namespace, stored, name, context),
+    ])
+  }
+
+  #parts(
+    command: Extract<CounterCommand, { kind: 'parts' }>,
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const stored = this.#namespaces.get(command.namespace)
+    const { parts, events } = this.#auxiliary.partsOf(stored, command, context)
+    const limit = events.length === 0 ? null : stored!.memory.rejection(contributionsBytes(NO_CONTRIBUTIONS))
+    if (limit !== null) return { events: [], replies: [{ requestId, reply: { parts: null, limit } }] }
+    return { events, replies: [{ requestId, reply: { parts } }] }
+  }
+
+  #flush(context: ServiceContext): Decision {
+    const batch = this.#createBatch(context, true)
+    const replies = this.#queued.map(({ requestId, user, command: { namespace, changes: requested } }) => {
+      this.#reservations.user = user
+      return {
+        requestId,
+        reply: { changed: requested.map((change) => this.#stage(batch, namespace, change, context.wallMs)) },
+      }
+    })
+    this.#queued = []
+    this.#queuedWeight = 0
+    return { events: [...batch.events(context.wallMs), ...this.#reservations.release()], replies }
+  }
+
+  #page(command: PageCommand, requestId: number): Decision {
+    const { inProgress, namespace, page } = command
+    const stored = this.#namespaces.get(namespace)
+    const scan = inProgress?.scan ?? (stored === undefined ? null : new CounterPageScan(stored, page))
+    const replyTo = inProgress?.replyTo ?? requestId
+    const counts = scan === null ? [] : scan.step()
+    if (scan === null || counts !== null)
+      return { events: [], replies: [{ requestId: replyTo, reply: { counts: counts ?? [] } }] }
+    const nextCommand: CounterCommand = { ...command, inProgress: { scan, replyTo } }
+    return {
+      events: [],
+      timers: [{ key: `page ${replyTo}`, delayMs: END_OF_ITERATION, command: nextCommand, queue: namespace }],
+    }
+  }
+
+  query(query: CounterQuery, context: ServiceContext): CounterValue {
+    const { namespace, name, source, windowS, sketch, sinceS = 0 } = query
+    const stored = this.#namespaces.get(namespace)
+    const window = windowS === null ? null : this.#auxiliary.sumOver(stored, name, windowS, context)
+    const found = {
+      ...this.#value(namespace, name, context),
+      offsets: source && countedOffsets(source, context),
+      window,
+    }
+    if (sketch === undefined) return found
+    const withSketch = { ...found, encoded: this.#sketches.encode(sketch, namespace, name) }
+    if (sketch !== 'uniques' || window === null) return withSketch
+    const distinctWindow = this.#auxiliary.elementsSince(stored!, name, Math.max(window.sinceS, sinceS))
+    return { ...withSketch, distinctWindow }
+  }
+
+  #value(namespace: string, name: string, { wallMs }: ServiceContext): CounterValue {
+    const value = this.#namespaces.get(namespace)?.valueAt(name, wallMs) ?? null
+    return { value, offsets: null, window: null }
+  }
+
+  apply(event: CounterEvent): void {
+    const { namespace } = event
+    const stored =
+      this.#namespaces.get(namespace) ??
+      new NamespaceState(openNamespaceAccount(this.#memory, NO_USER, namespace))
+    if (!this.#sketches.apply(event, stored)) this.#applyTo(stored, event)
+    if (stored.isEmpty) {
+      stored.memory.clear()
+      this.#namespaces.delete(namespace)
+      this.#incrementCounts.delete(namespace)
+    } else if (!this.#namespaces.has(namespace)) this.#namespaces.set(namespace, stored)
+  }
+
+  #applyTo(stored: NamespaceState, event: CounterEvent): void {
+    if (event.kind === 'owned') {
+      const { usedBytes } = stored.memory
+      stored.memory.clear()
+      stored.memory = openNamespaceAccount(this.#memory, event.user, event.namespace, usedBytes)
+    } else if (event.kind === 'counted')
+      for (const [name, value] of event.counts) {
+        const { size } = stored.counts
+        stored.counts.set(name, value)
+        if (stored.counts.size > size) stored.memory.add(counterBytes(name))
+      }
+    else if (event.kind === 'deleted') {
+      // During replay, a counter can have auxiliary state before the event that sets its value.
+      if (stored.counts.delete(event.name)) stored.memory.add(-counterBytes(event.name))
+      this.#auxiliary.remove(stored, event.name)
+      this.#expirations.remove(stored, event.name)
+    } else if (event.kind === 'configured') this.#settings.apply(event, stored)
+    else if (event.kind === 'expirations') this.#expirations.apply(event, stored)
+    else this.#auxiliary.apply(event, stored)
+  }
+
+  /**
+   * Yields the TTL status of each namespace with settings. Every partition has a copy of the settings, so
+   * only partition 0 reports them.
+   */
+  *statuses({ denialOf }: DenialChecks, partition: number): Iterable<DefinitionStatus> {
+    if (partition !== 0) return
+    for (const [name, { settings }] of this.#namespaces.entries())
+      if (settings !== null) yield [`${name} (ttl)`, expiryDenial(name, settings, denialOf)]
+  }
+
+  *checkpoint(): Generator<CounterEvent, void, undefined> {
+    yield* this.#sketches.checkpoint()
+    yield* this.#settings.checkpointDeleted()
+    for (const [namespace, stored] of this.#namespaces.checkpointEntries()) {
+      yield* this.#settings.checkpoint(namespace, stored)
+      let counts: CounterEntry[] = []
+      for (const count of stored.counts.checkpointEntries()) {
+        counts.push(count)
+        if (counts.length < CHECKPOINT_ENTRIES_MAX) continue
+        yield { kind: 'counted', namespace, counts }
+        counts = []
+      }
+      if (counts.length > 0) yield { kind: 'counted', namespace, counts }
+      yield* this.#auxiliary.checkpoint(namespace, stored)
+      yield* this.#expirations.checkpoint(namespace, stored)
+      // The namespace may have been deleted and created again by another user in the meantime.
+      const user = this.#namespaces.get(namespace)?.memory.user ?? NO_USER
+      if (user !== NO_USER) yield { kind: 'owned', namespace, user }
+    }
+    // This comes last because counters may have been deleted before the checkpoint reached them.
+    yield* this.#auxiliary.checkpointDeleted()
+  }
+
+  *samples(metric: string): Iterable<ServiceSample> {
+    if (metric === SKIPPED_RECORDS_METRIC) return yield { labels: {}, value: this.#skippedRecords }
+    if (metric === SKETCHES_METRIC) return yield* this.#sketches.samples()
+    let [index, rest] = [0, 0]
+    for (const [namespace, { counts }] of this.#namespaces.entries()) {
+      const value = metric === INCREMENTS_METRIC ? (this.#incrementCounts.get(namespace) ?? 0) : counts.size
+      if (index++ < SAMPLES_MAX) yield { labels: { namespace }, value }
+      else rest += value
+    }
+    if (index > SAMPLES_MAX) yield { labels: {}, value: rest }
+  }
+}
+
+/** Returns the next offset to count in each partition of a source topic. */
+function countedOffsets(
+  { topicId, partitionCount }: SourceTopic,
+  context: ServiceContext,
+): readonly number[] {
+  return Array.from(
+    { length: partitionCount },
+    (_, partition) => context.positionOf({ topicId, partition }) ?? 0,
+  )
+}

@@ -1,0 +1,129 @@
+import type { Int64 } from '../../../../base/int64.ts'
+import type { ServiceContext, TopicPositions } from '../../../../state-machine/service/service-machine.ts'
+import type { CounterEvent } from '../counter-event.ts'
+import type { MemoryReservations } from '../memory-reservations.ts'
+import type { NamespaceState } from '../namespace-state.ts'
+import {
+  type CounterHistory,
+  type HistoryPeriod,
+  historyBytes,
+  withDirectIncrement,
+  wrappedSum,
+} from './counter-history.ts'
+
+/** The staged changes to one counter's history. */
+interface StagedHistory {
+  readonly history: CounterHistory
+  /** Whether the entire history must be logged, rather than only the amount added. */
+  readonly isReplaced: boolean
+  /** The sum of this batch's increments to an existing history. */
+  readonly added: Int64
+}
+
+/**
+ * The maximum total size of the history periods that one batch starts. Each period stores an offset for every
+ * partition of the source topic.
+ */
+const NEW_PERIOD_BYTES_MAX = 1024 * 1024
+
+/** Stages the updates to counter histories for one batch of counter operations. */
+export class HistoryChanges {
+  readonly #context: ServiceContext
+  readonly #isDirect: boolean
+  readonly #memory: MemoryReservations
+  #newPeriodBytes = 0
+  /** The staged histories by namespace and counter name. Null marks a deleted counter. */
+  readonly #staged = new Map<string, Map<string, StagedHistory | null>>()
+  readonly #positions = new Map<string, TopicPositions | null>()
+
+  /** @param isDirect True for client requests, false for topic records. */
+  constructor(context: ServiceContext, isDirect: boolean, memory: MemoryReservations) {
+    this.#context = context
+    this.#memory = memory
+    this.#isDirect = isDirect
+  }
+
+  /**
+   * Records an increment in the counter's history. `before` is the counter's previous value, or undefined for
+   * a new counter.
+   */
+  add(namespace: string, stored: NamespaceState, name: string, by: Int64, before: Int64 | undefined): void {
+    const byName = this.#stagedIn(namespace)
+    const staged =
+      byName.get(name) ??
+      this.#startStaging(namespace, stored, byName.has(name) ? undefined : name, before ?? 0)
+    if (staged === null) return
+    byName.set(name, this.#isDirect ? withIncrement(staged, by) : staged)
+  }
+
+  /**
+   * Returns the counter's history, with a new period if it has none or the last period is older than the
+   * retention time. If a size limit is reached, returns the history unchanged, or null if there is none. A
+   * later increment can then start the period from the value at that time.
+   */
+  #startStaging(
+    namespace: string,
+    stored: NamespaceState,
+    name: string | undefined,
+    value: Int64,
+  ): StagedHistory | null {
+    const nowS = Math.floor(this.#context.wallMs / 1_000)
+    const before = name === undefined ? [] : stored.historyOf(name)
+    const last = before.at(-1)
+    const unchanged = last === undefined ? null : { history: before, isReplaced: false, added: 0 }
+    if (last !== undefined && nowS < last.sinceS + stored.settings!.historyRetentionS!) return unchanged
+    const next = this.#createPeriod(namespace, stored, value)
+    const history = last === undefined ? [next] : [last, next]
+    const bytes = historyBytes(history)
+    if (this.#newPeriodBytes + bytes > NEW_PERIOD_BYTES_MAX || !this.#memory.reserveGrowth(namespace, bytes))
+      return unchanged
+    this.#newPeriodBytes += bytes
+    return { history, isReplaced: true, added: 0 }
+  }
+
+  #createPeriod(namespace: string, { settings }: NamespaceState, value: Int64): HistoryPeriod {
+    const sinceS = Math.floor(this.#context.wallMs / 1_000)
+    if (!this.#positions.has(namespace)) this.#positions.set(namespace, this.#context.positionsOf(namespace))
+    return {
+      sinceS,
+      revision: settings!.historyRevision,
+      value,
+      from: this.#positions.get(namespace)!,
+      directSum: 0,
+    }
+  }
+
+  /** Replaces the history of a reset counter with a new period that starts at 0. */
+  reset(namespace: string, stored: NamespaceState, name: string): void {
+    const next = this.#createPeriod(namespace, stored, 0)
+    this.#stagedIn(namespace).set(name, { history: [next], isReplaced: true, added: 0 })
+  }
+
+  delete(namespace: string, _stored: NamespaceState, name: string): void {
+    this.#stagedIn(namespace).set(name, null)
+  }
+
+  #stagedIn(namespace: string): Map<string, StagedHistory | null> {
+    const byName = this.#staged.get(namespace) ?? new Map<string, StagedHistory | null>()
+    this.#staged.set(namespace, byName)
+    return byName
+  }
+
+  /**
+   * Yields the log events for the staged history changes. They must follow the events for the counter values.
+   */
+  *events(): Generator<CounterEvent, void, undefined> {
+    for (const [namespace, byName] of this.#staged) {
+      const added: (readonly [string, Int64])[] = []
+      for (const [name, staged] of byName)
+        if (staged?.isReplaced === true) yield { kind: 'history', namespace, name, history: staged.history }
+        else if (staged !== null && staged.added !== 0) added.push([name, staged.added])
+      if (added.length > 0) yield { kind: 'direct-increments', namespace, added }
+    }
+  }
+}
+
+function withIncrement(staged: StagedHistory, by: Int64): StagedHistory {
+  if (staged.isReplaced) return { ...staged, history: withDirectIncrement(staged.history, by) }
+  return { ...staged, added: wrappedSum(staged.added, by) }
+}

@@ -1,0 +1,99 @@
+import type { Int64 } from '../../../../base/int64.ts'
+import type { CounterEvent } from '../counter-event.ts'
+import type { NamespaceState } from '../namespace-state.ts'
+import {
+  addToContribution,
+  type Contribution,
+  type Contributions,
+  contributionsBytes,
+  importContribution,
+  NO_CONTRIBUTIONS,
+  resetContributions,
+} from './contributions.ts'
+
+/** The staged per-cluster contributions of one counter. */
+interface StagedContributions {
+  readonly parts: Contributions
+  /** Whether all contributions must be logged, rather than only the local cluster's. */
+  readonly isReplaced: boolean
+}
+
+/** Stages the updates to per-cluster contributions for one batch of counter operations. */
+export class ContributionChanges {
+  /** The epoch for local contributions that start in this batch. */
+  readonly #epoch: number
+  /** The staged contributions by namespace and counter name. Null marks a deleted counter. */
+  readonly #staged = new Map<string, Map<string, StagedContributions | null>>()
+
+  constructor(epoch: number) {
+    this.#epoch = epoch
+  }
+
+  /** Returns whether any counter in the namespace may have per-cluster contributions. */
+  isTracked(namespace: string, stored: NamespaceState | undefined): boolean {
+    return (stored !== undefined && stored.parts.size > 0) || this.#staged.has(namespace)
+  }
+
+  /** Adds an increment to the local cluster's contribution, if that is tracked for the counter. */
+  add(namespace: string, stored: NamespaceState | undefined, name: string, by: Int64): void {
+    const staged = this.#find(namespace, stored, name)
+    if (staged === null || staged.parts.own === null) return
+    const own = addToContribution(staged.parts.own, by)
+    this.#staged.get(namespace)!.set(name, { parts: { ...staged.parts, own }, isReplaced: staged.isReplaced })
+  }
+
+  /**
+   * Computes the result of merging another cluster's contribution, without staging it; call `set` to do so.
+   * `growthBytes` is the extra memory needed. See `importContribution`.
+   */
+  previewMerge(
+    namespace: string,
+    stored: NamespaceState | undefined,
+    name: string,
+    origin: string,
+    part: Contribution,
+  ) {
+    const before = this.#find(namespace, stored, name)?.parts
+    const merged = importContribution(before ?? NO_CONTRIBUTIONS, origin, part)
+    const growthBytes =
+      contributionsBytes(merged.parts) - (before === undefined ? 0 : contributionsBytes(before))
+    return { ...merged, growthBytes }
+  }
+
+  set(namespace: string, name: string, parts: Contributions): void {
+    this.#staged.get(namespace)!.set(name, { parts, isReplaced: true })
+  }
+
+  /** Resets the per-cluster contributions of a counter that was reset to 0. */
+  reset(namespace: string, stored: NamespaceState | undefined, name: string): void {
+    const staged = this.#find(namespace, stored, name)
+    if (staged !== null) this.set(namespace, name, resetContributions(staged.parts, this.#epoch))
+  }
+
+  delete(namespace: string, stored: NamespaceState | undefined, name: string): void {
+    this.#find(namespace, stored, name)
+    this.#staged.get(namespace)!.set(name, null)
+  }
+
+  #find(namespace: string, stored: NamespaceState | undefined, name: string): StagedContributions | null {
+    const byName = this.#staged.get(namespace) ?? new Map<string, StagedContributions | null>()
+    this.#staged.set(namespace, byName)
+    const staged = byName.get(name)
+    if (staged !== undefined) return staged
+    const parts = stored?.parts.get(name)
+    return parts === undefined ? null : { parts, isReplaced: false }
+  }
+
+  /**
+   * Yields the log events for the staged contributions. They must follow the events for the counter values.
+   */
+  *events(): Generator<CounterEvent, void, undefined> {
+    for (const [namespace, byName] of this.#staged)
+      for (const [name, staged] of byName) {
+        if (staged === null) continue
+        const { parts, isReplaced } = staged
+        if (isReplaced) yield { kind: 'parts', namespace, name, parts }
+        else if (parts.own !== null) yield { kind: 'own-part', namespace, name, part: parts.own }
+      }
+  }
+}

@@ -1,0 +1,118 @@
+/** An integer of any size: a number if it is a safe integer, otherwise a decimal string. */
+type Amount = number | string
+
+/**
+ * One cluster's contribution to a multi-cluster counter (a PN-counter CRDT), called a "part" in the HTTP API.
+ * The totals of increments (`up`) and decrements (`down`) only grow within an epoch.
+ */
+export interface Contribution {
+  /** Increases when the contributing cluster resets the counter. Each epoch starts from zero. */
+  readonly epoch: number
+  readonly up: Amount
+  readonly down: Amount
+}
+
+/** A contribution to a counter that was merged from another cluster. */
+interface ImportedContribution extends Contribution {
+  /**
+   * The contribution's net amount when the counter was last reset locally. Only the change since then counts.
+   */
+  readonly base: Amount
+}
+
+/** The contributions of the local cluster and of other clusters to one counter. */
+export interface Contributions {
+  /** The local cluster's contribution, or null until a client first requests it. */
+  readonly own: Contribution | null
+  readonly imported: readonly (readonly [origin: string, part: ImportedContribution])[]
+}
+
+export const NO_CONTRIBUTIONS: Contributions = { own: null, imported: [] }
+
+/** Returns `a + sign * b` without loss of precision. */
+export function addAmounts(a: Amount, b: Amount, sign: 1 | -1 = 1): Amount {
+  const sum = Number(a) + sign * Number(b)
+  if (typeof a === 'number' && typeof b === 'number' && Number.isSafeInteger(sum)) return sum + 0
+  const exact = BigInt(a) + BigInt(sign) * BigInt(b)
+  const approximate = Number(exact)
+  return Number.isSafeInteger(approximate) ? approximate : String(exact)
+}
+
+/**
+ * Merges two versions of one cluster's contribution to a counter. The higher epoch wins; within an epoch, the
+ * larger totals win. The merge is commutative and idempotent (Shapiro et al., A comprehensive study of
+ * convergent and commutative replicated data types, 3.1.3).
+ */
+export function mergeContribution(a: Contribution, b: Contribution): Contribution {
+  if (a.epoch !== b.epoch) return a.epoch > b.epoch ? a : b
+  return { epoch: a.epoch, up: maxAmount(a.up, b.up), down: maxAmount(a.down, b.down) }
+}
+
+function maxAmount(a: Amount, b: Amount): Amount {
+  return BigInt(a) > BigInt(b) ? a : b
+}
+
+/** Returns a copy of a cluster's contribution with `by` added to its increment or decrement total. */
+export function addToContribution(part: Contribution, by: Amount): Contribution {
+  if (BigInt(by) >= 0n) return { ...part, up: addAmounts(part.up, by) }
+  return { ...part, down: addAmounts(part.down, by, -1) }
+}
+
+function netAmount({ up, down }: Contribution): Amount {
+  return addAmounts(up, down, -1)
+}
+
+/** Returns how much of a counter's current value comes from other clusters. */
+function importedTotal({ imported }: Contributions): Amount {
+  return imported.reduce<Amount>((sum, [, part]) => addAmounts(sum, netSinceReset(part)), 0)
+}
+
+function netSinceReset(part: ImportedContribution): Amount {
+  return addAmounts(netAmount(part), part.base, -1)
+}
+
+/**
+ * Merges the contribution of cluster `origin` into a counter's contributions. Returns the new contributions
+ * and the change `by` in the counter's value. `hasChanged` is false if the merge brought no new information.
+ */
+export function importContribution(
+  parts: Contributions,
+  origin: string,
+  incoming: Contribution,
+): { readonly parts: Contributions; readonly by: Amount; readonly hasChanged: boolean } {
+  const stored = parts.imported.find(([name]) => name === origin)?.[1]
+  const others = parts.imported.filter(([name]) => name !== origin)
+  const next = stored === undefined ? incoming : mergeContribution(stored, incoming)
+  const part = { ...next, base: stored?.epoch === next.epoch ? stored.base : 0 }
+  const by = addAmounts(netSinceReset(part), stored === undefined ? 0 : netSinceReset(stored), -1)
+  const { epoch, up, down } = stored ?? { epoch: next.epoch, up: 0, down: 0 }
+  const hasChanged = epoch !== next.epoch || up !== next.up || down !== next.down
+  return { parts: { ...parts, imported: [...others, [origin, part]] }, by, hasChanged }
+}
+
+/**
+ * Returns a counter's contributions after a local reset. Amounts imported earlier do not count again if a
+ * merge repeats them. `epoch` is the minimum new epoch of the local contribution.
+ */
+export function resetContributions({ own, imported }: Contributions, epoch: number): Contributions {
+  return {
+    own: own === null ? null : { epoch: Math.max(epoch, own.epoch + 1), up: 0, down: 0 },
+    imported: imported.map(([origin, part]) => [origin, { ...part, base: netAmount(part) }]),
+  }
+}
+
+/**
+ * Returns a counter's contributions with the local one initialized to the share of `value` that did not come
+ * from other clusters.
+ */
+export function withLocalContribution(parts: Contributions, value: Amount, epoch: number): Contributions {
+  return {
+    ...parts,
+    own: addToContribution({ epoch, up: 0, down: 0 }, addAmounts(value, importedTotal(parts), -1)),
+  }
+}
+
+/** Returns the estimated memory of a counter's per-cluster contributions in bytes. */
+export function contributionsBytes({ imported }: Contributions): number {
+  return 200 + imported.length * 250
+}

@@ -1,0 +1,124 @@
+import type { Int64 } from '../../../base/int64.ts'
+import type { SlidingHyperLogLog } from '../../../base/sketch/sliding-hyperloglog.ts'
+import { type MemoryAccount, MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
+import { StateMap } from '../../../state-machine/state-map.ts'
+import type { CounterExpiration } from './expiration/counter-expiration.ts'
+import type { CounterHistory, CounterSnapshot } from './history/counter-history.ts'
+import type { Contributions } from './multi-cluster/contributions.ts'
+import type { ActiveSettings } from './settings/namespace-settings.ts'
+import type { WindowSums } from './windows/window-sums.ts'
+
+/** The estimated memory of an empty counter namespace, excluding its name. */
+const NAMESPACE_BYTES = 900
+
+/**
+ * Opens the account that tracks a counter namespace's memory use, and charges it `bytes`. Default: the size
+ * of an empty namespace.
+ */
+export function openNamespaceAccount(
+  pool: MemoryPool,
+  user: string,
+  namespace: string,
+  bytes = NAMESPACE_BYTES + namespace.length,
+): MemoryAccount {
+  const account = pool.of(user).resource(`counter namespace ${namespace}`)
+  account.add(bytes)
+  return account
+}
+
+/** The in-memory state of one counter namespace on one partition. All maps are keyed by counter name. */
+export class NamespaceState {
+  readonly counts = new StateMap<string, Int64>()
+  /**
+   * The time-window sums of counters that were queried with a window, or of all counters if the `windows`
+   * setting is on.
+   */
+  readonly windowSums = new StateMap<string, WindowSums>()
+  /**
+   * The sliding-window distinct-count sketches of counters that track time windows and have received
+   * elements.
+   */
+  readonly distinctWindows = new StateMap<string, SlidingHyperLogLog>()
+  /**
+   * The approximate time of each counter's last change, in Unix seconds. Recorded only if the namespace has a
+   * TTL; see `expireIdleCounters`.
+   */
+  readonly lastChangedS = new StateMap<string, number>()
+  /** The histories of the counters that have changed since history retention was enabled. */
+  readonly histories = new StateMap<string, CounterHistory>()
+  /** The per-cluster contributions of counters that are shared with other clusters. */
+  readonly parts = new StateMap<string, Contributions>()
+  /** The expiration times of individual counters, set with Redis EXPIRE. */
+  readonly expirations = new StateMap<string, CounterExpiration>()
+  /** The namespace's settings, or null if it has none. */
+  settings: ActiveSettings | null = null
+  /** The number of sketches that `SketchStore` holds for this namespace. */
+  sketchCount = 0
+  /** The memory account for everything in the namespace except its settings. */
+  memory: MemoryAccount
+
+  constructor(memory = new MemoryPool().of(NO_USER)) {
+    this.memory = memory
+  }
+
+  /** Whether any counter in the namespace may have time-window sums. */
+  get hasWindows(): boolean {
+    return this.windowSums.size > 0 || this.settings?.config.windows === true
+  }
+
+  /** Whether idle counters in the namespace are deleted after a TTL. */
+  get hasTtl(): boolean {
+    return this.settings !== null && this.settings.ttlS !== null
+  }
+
+  get hasHistory(): boolean {
+    return this.settings !== null && this.settings.historyRetentionS !== null
+  }
+
+  /**
+   * Whether increments must also update time windows, history or per-cluster contributions; see
+   * `AuxiliaryChanges`.
+   */
+  get hasAuxiliaryState(): boolean {
+    return this.hasWindows || this.hasHistory || this.parts.size > 0
+  }
+
+  /** Returns a counter's expiration time in Unix milliseconds, or undefined if it has none. */
+  expirationMsOf(name: string): number | undefined {
+    return this.expirations.size === 0 ? undefined : this.expirations.get(name)?.expiresAtMs
+  }
+
+  /** Returns a counter's value, or null if the counter does not exist or has expired. */
+  valueAt(name: string, nowMs: number): Int64 | null {
+    const expiresAtMs = this.expirationMsOf(name)
+    return expiresAtMs !== undefined && expiresAtMs <= nowMs ? null : (this.counts.get(name) ?? null)
+  }
+
+  /** Returns the value and history of each named counter that exists. */
+  snapshotsOf(names: readonly string[]): readonly CounterSnapshot[] {
+    const snapshots: CounterSnapshot[] = []
+    for (const name of names) {
+      const value = this.counts.get(name)
+      const history = this.historyOf(name)
+      if (value !== undefined) snapshots.push({ name, value, history })
+    }
+    return snapshots
+  }
+
+  /**
+   * Returns a counter's history. The result is empty if history retention has been off since the history
+   * started, because changes may be missing.
+   */
+  historyOf(name: string): CounterHistory {
+    const history = this.histories.get(name) ?? []
+    const isComplete = this.hasHistory && history[0]?.revision === this.settings!.historyRevision
+    return isComplete ? history : []
+  }
+
+  get isEmpty(): boolean {
+    const { counts, windowSums, distinctWindows, lastChangedS, histories, parts, expirations, settings } =
+      this
+    const maps = [counts, windowSums, distinctWindows, lastChangedS, histories, parts, expirations]
+    return settings === null && this.sketchCount === 0 && maps.every(({ size }) => size === 0)
+  }
+}

@@ -1,0 +1,119 @@
+import {
+  type FieldValidators,
+  LIMIT_FIELDS,
+  parseLimitDurationMs,
+  validateFields,
+} from '../../../../base/rate/limit-definition.ts'
+import type { Owner } from '../../../../security/model/owner.ts'
+import type { Permission } from '../../../../security/model/permissions.ts'
+import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
+
+/** The user-provided settings of a counter namespace; see docs/guides/counters.md. */
+export interface NamespaceSettings {
+  /** Whether time-window sums are tracked for every counter in the namespace. */
+  readonly windows?: boolean
+  /** The IANA time zone for day boundaries in time windows. Default: UTC. */
+  readonly zone?: string
+  /** A duration such as `30d`. A counter that has not changed for this long is deleted. */
+  readonly ttl?: string
+  /**
+   * The minimum time to retain the history of direct increments, such as `30d`. Recounts use the history to
+   * verify counters.
+   */
+  readonly history_retention?: string
+}
+
+const SECOND_MS = 1_000
+
+const DURATION_FIELD = {
+  isValid: (value: unknown) => parseSeconds(value) !== null,
+  requirement: 'be a duration such as 10s, 5m, 1h or 30d, up to 366d',
+}
+/** Accepted and ignored, so that a client can send back settings as it has read them. */
+const READ_ONLY_FIELD = { isValid: (value: unknown) => typeof value === 'string', requirement: 'be a string' }
+const FIELDS: FieldValidators<keyof NamespaceSettings | 'owner' | 'blocked_reason'> = {
+  owner: READ_ONLY_FIELD,
+  blocked_reason: READ_ONLY_FIELD,
+  windows: { isValid: (value) => typeof value === 'boolean', requirement: 'be true or false' },
+  zone: LIMIT_FIELDS.zone,
+  ttl: DURATION_FIELD,
+  history_retention: DURATION_FIELD,
+}
+
+/** Parses counter namespace settings from a request body. Returns an error message if the body is invalid. */
+export function parseNamespaceSettings(body: unknown): NamespaceSettings | string {
+  const error = validateFields(body, FIELDS)
+  if (error !== null) return error
+  const { owner: _, blocked_reason: _reason, ...fields } = body as Record<string, unknown>
+  const settings: NamespaceSettings = fields
+  if (settings.zone !== undefined && settings.windows !== true)
+    return 'the counter namespace setting "zone" requires "windows" to be enabled, because it sets the day boundaries of time windows'
+  return settings
+}
+
+/**
+ * Returns the permissions that the owner of a namespace's settings needs. Idle counters do not expire while a
+ * permission is missing.
+ */
+export function settingsPermissions(namespace: string, { ttl }: NamespaceSettings): readonly Permission[] {
+  return ttl === undefined ? [] : [{ operation: 'delete', type: 'counter', name: namespace }]
+}
+
+/**
+ * Returns why the owner of a namespace's settings is not authorized to delete its idle counters, or null if
+ * expiry is allowed.
+ */
+export function expiryDenial(
+  namespace: string,
+  { owner, config }: ActiveSettings,
+  denialOf: DenialOf,
+): string | null {
+  return denialOf(owner, config, () => settingsPermissions(namespace, config))
+}
+
+/**
+ * Parses a duration such as `5m` into seconds. Returns null if it is invalid or has a fraction of a second.
+ */
+function parseSeconds(value: unknown): number | null {
+  const ms = parseLimitDurationMs(value)
+  return ms === null || ms % SECOND_MS !== 0 ? null : ms / SECOND_MS
+}
+
+/** The settings of a counter namespace, as stored in a log event. */
+export interface SettingsRecord {
+  /** The user-provided settings, or null if they were deleted. */
+  readonly config: NamespaceSettings | null
+  /** The sequence number of this settings change. Higher is newer. */
+  readonly revision: number
+  /** The time at which the TTL setting last changed, in Unix seconds. */
+  readonly ttlSinceS: number
+  /** The settings revision since which history retention has been continuously enabled. */
+  readonly historyRevision: number
+  readonly owner?: Owner | undefined
+}
+
+/** The in-memory settings of a counter namespace, with durations parsed into seconds. */
+export class ActiveSettings {
+  readonly config: NamespaceSettings
+  readonly revision: number
+  readonly ttlSinceS: number
+  readonly historyRevision: number
+  readonly owner: Owner | undefined
+  /** The idle time in seconds after which a counter is deleted, or null for no limit. */
+  readonly ttlS: number | null
+  /** The history retention time in seconds, or null if no history is recorded. */
+  readonly historyRetentionS: number | null
+
+  constructor(
+    config: NamespaceSettings,
+    { revision, ttlSinceS, historyRevision, owner }: Omit<SettingsRecord, 'config'>,
+  ) {
+    this.config = config
+    this.owner = owner
+    this.revision = revision
+    this.ttlSinceS = ttlSinceS
+    this.historyRevision = historyRevision
+    this.ttlS = parseSeconds(config.ttl)
+    this.historyRetentionS = parseSeconds(config.history_retention)
+  }
+}

@@ -1,0 +1,69 @@
+import type { Owner } from '../../../../security/model/owner.ts'
+import type { VersionCondition } from '../../../api/version-condition.ts'
+import type { CounterEntry } from '../counter-event.ts'
+import type { ActiveSettings, NamespaceSettings } from './namespace-settings.ts'
+
+/**
+ * A command that reads or changes the settings of a counter namespace. A null `config` deletes the settings.
+ */
+export type SettingsCommand =
+  /** Changes the settings on the first partition, which assigns the new revision. */
+  | {
+      readonly kind: 'configure'
+      readonly namespace: string
+      readonly config: NamespaceSettings | null
+      readonly owner?: Owner | undefined
+      readonly condition?: VersionCondition
+    }
+  /** Copies a settings change to another partition, unless that partition has a newer revision. */
+  | {
+      readonly kind: 'adopt'
+      readonly namespace: string
+      readonly config: NamespaceSettings | null
+      readonly owner?: Owner | undefined
+      readonly revision: number
+      /** Set if the settings change comes from a current snapshot, and so cannot be stale. */
+      readonly isCurrent?: true
+    }
+  | { readonly kind: 'settings'; readonly namespace: string }
+
+/** The settings of all counter namespaces on the authoritative first partition, as of `revision`. */
+export interface SettingsSnapshot {
+  readonly revision: number
+  readonly namespaces: readonly {
+    readonly namespace: string
+    readonly config: NamespaceSettings
+    readonly revision: number
+    readonly owner?: Owner | undefined
+  }[]
+}
+
+/**
+ * The commands with which `SettingsReconciler` reads all namespace settings from one partition and copies
+ * them to another.
+ */
+export type SettingsSnapshotCommand =
+  | { readonly kind: 'snapshot-settings' }
+  | { readonly kind: 'adopt-snapshot'; readonly snapshot: SettingsSnapshot }
+
+export type SettingsSnapshotReply =
+  | { readonly snapshot: SettingsSnapshot }
+  /** False if more namespaces differ from the snapshot than one command can update. */
+  | { readonly isAdopted: boolean }
+
+/** The reply to a command that reads or changes counter namespace settings. */
+export type SettingsReply =
+  /** The stored settings do not match the command's version precondition. Holds the error message. */
+  | { readonly versionConflict: string }
+  /** The memory limit for settings was reached. Holds a description of the limit. */
+  | { readonly limitExceeded: string }
+  /** Success: the settings before the command, and the revision after it. */
+  | { readonly before: ActiveSettings | null; readonly revision: number; readonly denial?: string }
+
+/** Deletes the counters that have been idle for longer than their namespace's TTL. */
+export interface ExpireIdleCommand {
+  readonly kind: 'expire'
+  readonly namespace: string
+  /** The counters still to scan. Set if the scan continues from an earlier step. */
+  readonly names?: Iterator<CounterEntry, void>
+}

@@ -1,0 +1,314 @@
+import type { Uuid } from '../../../base/uuid.ts'
+import type { RecordHeader } from '../../../protocol/records.ts'
+import { type MemoryAccount, MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
+import type {
+  Effect,
+  FoundRecord,
+  PartitionId,
+  RecordReference,
+  ServiceContext,
+  ServiceDecision,
+  ServiceMachine,
+} from '../../../state-machine/service/service-machine.ts'
+import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
+import { BlockedRecords, type RetryCommand } from './blocked-records.ts'
+import { toOriginalRecord } from './copied-record.ts'
+import { DeadLetterRouter } from './dead-letter-router.ts'
+import type { DelayQueue } from './delay-queue.ts'
+import { DelayQueueRegistry } from './delay-queue-registry.ts'
+import { type DelayedOutcome, DelayTopicStats } from './delay-topic-stats.ts'
+import type { DelayedEvent } from './delayed-event.ts'
+import { firedAtHeader, parseBouncedRecord, toDeliveredRecord, toRequeuedRecord } from './delivered-record.ts'
+import { decodeCopyTimerId, RecordRelocator } from './record-relocator.ts'
+
+/** Cancels the pending record whose schedule ID is `name`. */
+interface CancelCommand {
+  readonly queue: PartitionId
+  readonly name: string
+}
+
+export type DelayedCommand = CancelCommand | RetryCommand
+
+/**
+ * Requests a page of a delay topic partition's pending records, starting at `fromOffset`. `startOffset` is
+ * the partition's log start offset.
+ */
+export interface PendingRecordsQuery {
+  readonly queue: PartitionId
+  readonly startOffset: number
+  readonly fromOffset: number
+  readonly countMax: number
+}
+
+/** The schedule ID (`name`), offset and due time of a delayed record that awaits delivery. */
+interface PendingRecordSummary {
+  readonly name: string
+  readonly offset: number
+  readonly dueMs: number
+}
+
+/**
+ * The reply to a query (the partition's total of pending records and one page of them) or to a cancel command
+ * (whether a record was cancelled).
+ */
+export type DelayedReply =
+  | { readonly count: number; readonly records: readonly PendingRecordSummary[] }
+  | { readonly isCancelled: boolean }
+
+type Decision = ServiceDecision<DelayedCommand, DelayedEvent, DelayedReply>
+
+const NO_CHANGE: Decision = { events: [] }
+/** The delay before a record is tried again if its owner has just lost a permission. */
+const DENIED_RETRY_MS = 1_000
+
+/**
+ * State machine that delivers the records of delay topics when they are due. It stores each record's location
+ * and due time; the record itself is read from the log when its timer fires.
+ */
+export class DelayedMachine
+  implements ServiceMachine<DelayedCommand, DelayedEvent, DelayedReply, PendingRecordsQuery>
+{
+  readonly #timerQueue: TimerQueue
+  readonly #queues = new DelayQueueRegistry()
+  readonly #stats = new DelayTopicStats()
+  readonly #deadLetters = new DeadLetterRouter()
+  readonly #relocator: RecordRelocator
+  readonly #blocked: BlockedRecords
+  readonly #memory: MemoryPool
+  #cachedFiredAt: { readonly ms: number; readonly header: RecordHeader } | null = null
+
+  constructor(timerQueue: TimerQueue, memory = new MemoryPool()) {
+    this.#timerQueue = timerQueue
+    this.#memory = memory
+    this.#blocked = new BlockedRecords(timerQueue, (id) => this.#queues.findByTimerId(id) !== null)
+    this.#relocator = new RecordRelocator(this.#queues, timerQueue)
+  }
+
+  decide(command: DelayedCommand, requestId: number, context: ServiceContext): Decision {
+    if ('blocked' in command) return { events: [], timers: this.#blocked.retry(command, context) }
+    const { queue: id, name } = command
+    const queue = this.#queues.get(id)
+    const offset = queue?.findOffset(name) ?? null
+    // If no record matches, write a no-op event. The reply waits for its commit, so a deposed leader cannot
+    // reply from stale state.
+    const event: DelayedEvent =
+      offset === null
+        ? { kind: 'completed', queue: id, offset: -1 }
+        : this.#complete(queue!, offset, 'cancelled')
+    return { events: [event], replies: [{ requestId, reply: { isCancelled: offset !== null } }] }
+  }
+
+  query({ queue: id, startOffset, fromOffset, countMax }: PendingRecordsQuery): DelayedReply {
+    const queue = this.#queues.get(id)
+    if (queue === undefined) return { count: 0, records: [] }
+    const records: PendingRecordSummary[] = []
+    const rows = queue.rowsFrom(startOffset, fromOffset, countMax)
+    for (let index = 0; index < rows.length; index += 2)
+      records.push({ name: queue.scheduleIdOf(rows[index]!), offset: rows[index]!, dueMs: rows[index + 1]! })
+    return { count: queue.countFrom(startOffset), records }
+  }
+
+  /**
+   * Returns whether the memory quota prevents adding the digest's pending records. Digests that only cancel
+   * or copy records are always accepted.
+   */
+  isFull(digest: unknown, user: string | null): boolean {
+    const [pending] = (digest ?? []) as readonly DelayedEvent[]
+    if (pending?.kind !== 'pending' || pending.rows.length === 0) return false
+    return this.#accountOf(pending.topic, user).rejection(1) !== null
+  }
+
+  #accountOf(topic: string, user: string | null | undefined): MemoryAccount {
+    return this.#memory.of(user).resource(`delay topic ${topic}`)
+  }
+
+  consumeDigest(digest: unknown, { principal: user }: ServiceContext): readonly DelayedEvent[] {
+    const [pending, ...otherEvents] = digest as readonly DelayedEvent[]
+    if (pending?.kind !== 'pending') return digest as readonly DelayedEvent[]
+    const queue = this.#queues.get(pending.queue)
+    for (let index = 1; index < pending.scheduleIds.length; index += 2)
+      if (queue !== undefined && queue.findOffset(pending.scheduleIds[index] as string) !== null)
+        this.#stats.recordOutcome(pending.topic, 'replaced')
+    return [user === null ? pending : { ...pending, user }, ...otherEvents]
+  }
+
+  recordFor(id: number): RecordReference | null {
+    const pending = this.#queues.findByTimerId(decodeCopyTimerId(id) ?? id)
+    if (pending === null) return null
+    const { queue, offset } = pending
+    const { topicId } = queue.id
+    const copyOffset = queue.copyOffsetOf(offset)
+    return copyOffset === null
+      ? { source: queue.id, offset, topicId }
+      : { source: this.#queues.copiesPartition!, offset: copyOffset, topicId }
+  }
+
+  timerName(id: number): string | undefined {
+    const deliveryTimerId = decodeCopyTimerId(id)
+    return deliveryTimerId === null
+      ? this.#queues.timerName(id)
+      : `copy of ${this.#queues.timerName(deliveryTimerId)}`
+  }
+
+  neededFrom(source: PartitionId, startOffset: number): number {
+    return this.#queues.retainedOffsets(source)?.rowsFrom(startOffset, 1)[0] ?? Number.POSITIVE_INFINITY
+  }
+
+  relocateRecords(
+    source: PartitionId,
+    startOffset: number,
+    desiredStartOffset: number,
+    context: ServiceContext,
+  ): void {
+    this.#relocator.relocateRecords(source, startOffset, desiredStartOffset, context)
+  }
+
+  deletedBefore(source: PartitionId, offset: number, isClientDeletion: boolean): readonly DelayedEvent[] {
+    const queue = this.#queues.get(source)
+    const end = queue?.nextRemovalBoundary(offset, isClientDeletion) ?? null
+    if (end === null) return []
+    this.#stats.recordOutcome(queue!.topic, 'deleted', queue!.countBefore(end, isClientDeletion))
+    return [{ kind: isClientDeletion ? 'purged' : 'deleted', queue: source, offset: end }]
+  }
+
+  topicDeleted(topicId: Uuid): readonly DelayedEvent[] {
+    return this.#queues.forTopic(topicId).map(({ id }) => ({ kind: 'topic-deleted', queue: id }))
+  }
+
+  due(id: number, context: ServiceContext, found: FoundRecord | null = null): Decision {
+    const record = found === null ? null : toOriginalRecord(found)
+    const deliveryTimerId = decodeCopyTimerId(id)
+    if (deliveryTimerId !== null) return this.#relocator.copy(deliveryTimerId, context, record)
+    const pending = this.#queues.findByTimerId(id)
+    if (pending === null) return NO_CHANGE
+    const { queue, offset, dueMs } = pending
+    if (dueMs > context.wallMs) {
+      // The wall clock moved backwards.
+      this.#timerQueue.add(dueMs, id)
+      return NO_CHANGE
+    }
+    if (record === null) return { events: [this.#complete(queue, offset, 'deleted')] }
+    const { delayedTarget: target, delayedOwner: owner } = record.config
+    const location = { topic: queue.topic, partition: queue.id.partition, offset }
+    const metadata = { name: queue.scheduleIdOf(offset), dueMs, firedAt: this.#firedAtHeader(context.wallMs) }
+    const delivered = toDeliveredRecord(record, location, metadata)
+    const routed = target === null ? 'no-target' : context.routeOf(target, delivered, owner, queue.id)
+    if (routed === 'denied') {
+      this.#timerQueue.add(context.wallMs + DENIED_RETRY_MS, id)
+      return NO_CHANGE
+    }
+    const route = record.isTooLarge === true ? 'too-large' : routed
+    if (typeof route === 'object') {
+      const effect = { target: route, records: [delivered], user: owner?.name }
+      const timers = this.#blocked.postpone(id, effect, context)
+      if (timers !== null) return { events: [], timers }
+      this.#stats.recordLateness(queue.topic, context.wallMs - dueMs)
+      return { events: [this.#complete(queue, offset, 'delivered')], effects: [effect] }
+    }
+    const effect = this.#deadLetters.createEffect(
+      record,
+      queue.id,
+      location,
+      deadLetterReason(route, target),
+      context,
+    )
+    const timers = effect === null ? null : this.#blocked.postpone(id, effect, context)
+    if (timers !== null) return { events: [], timers }
+    if (effect !== null)
+      return { events: [this.#complete(queue, offset, 'dead-lettered')], effects: [effect] }
+    this.#timerQueue.add(context.wallMs + this.#deadLetters.retryDelayMs(queue.topic, context), id)
+    return { ...NO_CHANGE, missingTopic: this.#deadLetters.missingTopic(queue.id, queue.topic, context) }
+  }
+
+  #firedAtHeader(nowMs: number): RecordHeader {
+    if (this.#cachedFiredAt?.ms !== nowMs) this.#cachedFiredAt = { ms: nowMs, header: firedAtHeader(nowMs) }
+    return this.#cachedFiredAt.header
+  }
+
+  /**
+   * Dead-letters a record whose destination topic was deleted. The original may be deleted by now, so the
+   * record is retained until the dead-letter topic exists. If that topic cannot be created, the record goes
+   * back to its delay topic as due, so that it blocks no other writes.
+   */
+  undeliverable({ records }: Effect, context: ServiceContext): Decision {
+    const bounced = parseBouncedRecord(records[0]!)
+    if (bounced === null) return NO_CHANGE
+    const { record, location, reason } = bounced
+    const topicId = context.positionsOf(location.topic)?.topicId
+    if (topicId === undefined) return NO_CHANGE
+    const queue = { topicId, partition: location.partition }
+    const effect = this.#deadLetters.createEffect(record, queue, location, reason, context)
+    if (effect === null) {
+      const owner = context.sourceOwner(topicId)
+      const canRequeue =
+        this.#deadLetters.hasCreationTimedOut(location.topic, context) &&
+        typeof context.routeOf(location.topic, record, owner) === 'object'
+      return canRequeue
+        ? { events: [], effects: [{ target: queue, records: [toRequeuedRecord(record)], user: owner?.name }] }
+        : { ...NO_CHANGE, missingTopic: this.#deadLetters.missingTopic(queue, location.topic, context) }
+    }
+    this.#stats.recordOutcome(location.topic, 'dead-lettered')
+    return { events: [], effects: [effect] }
+  }
+
+  #complete(queue: DelayQueue, offset: number, outcome: DelayedOutcome): DelayedEvent {
+    this.#stats.recordOutcome(queue.topic, outcome)
+    return { kind: 'completed', queue: queue.id, offset }
+  }
+
+  apply(event: DelayedEvent): void {
+    if (event.kind === 'pending') {
+      const queue = this.#queues.getOrCreate(event.queue, event.topic)
+      queue.addPending(event, (offset, dueMs) =>
+        this.#timerQueue.add(dueMs, this.#queues.timerId(queue, offset)),
+      )
+      if (event.copies !== undefined) this.#queues.markCopied(queue, event.copies)
+      queue.chargeMemory(this.#accountOf(event.topic, event.user))
+      return
+    }
+    const queue = this.#queues.get(event.queue)
+    if (queue === undefined) return
+    if (event.kind === 'completed') queue.remove(event.offset)
+    else if (event.kind === 'deleted') queue.removeUncopiedBefore(event.offset)
+    else if (event.kind === 'purged') queue.removeAllBefore(event.offset)
+    else if (event.kind === 'copied') this.#queues.markCopied(queue, event.copies)
+    else {
+      this.#queues.delete(event.queue)
+      this.#stats.deleteTopic(queue.topic)
+    }
+    queue.chargeMemory()
+  }
+
+  *checkpoint(): Generator<DelayedEvent, void, undefined> {
+    for (const queue of [...this.#queues.all()]) yield* queue.checkpoint(this.#queues.copiesPartition)
+  }
+
+  *statuses({ formerSourceDenial }: DenialChecks): Iterable<DefinitionStatus> {
+    for (const { id, topic, count } of [...this.#queues.all()]) {
+      const denial = count === 0 ? null : formerSourceDenial(id.topicId)
+      if (denial !== null) yield [topic, denial]
+    }
+  }
+
+  samples(metric: string): Iterable<ServiceSample> {
+    return this.#stats.samples(metric, this.#queues.all())
+  }
+}
+
+function deadLetterReason(
+  route: 'too-large' | 'no-target' | 'no-topic' | 'needs-key',
+  target: string | null,
+): string {
+  switch (route) {
+    case 'too-large':
+      return 'the delayed record is larger than 3 MB and was not copied: read it from the delay topic before retention deletes it'
+    case 'no-target':
+      return 'the delayed record has no destination: the config delayed.target was removed from the delay topic'
+    case 'no-topic':
+      return `the delayed record's target topic ${target} does not exist`
+    case 'needs-key':
+      return `the delayed record's target topic ${target} requires a record key`
+  }
+}

@@ -1,0 +1,67 @@
+import { uuidToString } from '../../../base/uuid.ts'
+import type { RecordCursor } from '../../../protocol/records.ts'
+import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import type { SourceDigest } from '../../../state-machine/service/source-digest.ts'
+import { DelayHeaders } from '../../formats/delay-headers.ts'
+import type { RecordsPendingEvent } from './delayed-event.ts'
+
+/** Maximum records per digest, which keeps the state machine's work to a few milliseconds. */
+const RECORDS_MAX = 4_000
+
+/** Returns the routing key that selects the state machine responsible for a delay topic partition. */
+export function delayQueueKey({ topicId, partition }: PartitionId): string {
+  return `${uuidToString(topicId)}:${partition}`
+}
+
+/**
+ * Summarizes records of a delay topic partition for the state machine: the offset, due time and `schedule-id`
+ * of each.
+ */
+export class PendingRecordsDigest implements SourceDigest {
+  readonly #topic: string
+  readonly #queue: PartitionId
+  readonly #machinePartition: number
+  readonly #headers = new DelayHeaders()
+  readonly #rows: number[] = []
+  readonly #scheduleIds: (number | string)[] = []
+  #count = 0
+
+  constructor(topic: string, queue: PartitionId, machineOf: (key: string) => number) {
+    this.#topic = topic
+    this.#queue = queue
+    this.#machinePartition = machineOf(delayQueueKey(queue))
+  }
+
+  add(record: RecordCursor): boolean {
+    if (this.#count === RECORDS_MAX) return false
+    this.#count++
+    const headers = this.#headers
+    headers.reset()
+    if (record.headerCount > 0)
+      while (record.nextHeader())
+        headers.readHeader(
+          record.bytes,
+          record.headerKeyPosition,
+          record.headerKeyLength,
+          record.headerValuePosition,
+          record.headerValueLength,
+        )
+    const dueMs = headers.dueMs(record.timestamp)
+    if (dueMs !== Number.POSITIVE_INFINITY) this.#rows.push(record.offset, dueMs)
+    if (headers.scheduleId !== null) this.#scheduleIds.push(record.offset, headers.scheduleId)
+    return true
+  }
+
+  partOf(partition: number): readonly RecordsPendingEvent[] | undefined {
+    if (partition !== this.#machinePartition || this.#count === 0) return undefined
+    return [
+      {
+        kind: 'pending',
+        queue: this.#queue,
+        topic: this.#topic,
+        rows: this.#rows,
+        scheduleIds: this.#scheduleIds,
+      },
+    ]
+  }
+}

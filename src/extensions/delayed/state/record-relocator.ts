@@ -1,0 +1,104 @@
+import { partitionOfKey } from '../../../state-machine/partition-of-key.ts'
+import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
+import type {
+  FoundRecord,
+  PartitionId,
+  ServiceContext,
+  ServiceDecision,
+} from '../../../state-machine/service/service-machine.ts'
+import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
+import { DELAYED_COPIES_TOPIC, toCopiedRecord } from './copied-record.ts'
+import type { DelayQueueRegistry } from './delay-queue-registry.ts'
+import type { DelayedEvent } from './delayed-event.ts'
+import type { OffsetTable } from './offset-table.ts'
+import { delayQueueKey } from './pending-records-digest.ts'
+
+/**
+ * Number of state machines that share the delay topic partitions. Must never change, because the assignment
+ * of partitions to state machines depends on it.
+ */
+export const DELAYED_PARTITION_COUNT = 4
+
+/**
+ * Records are copied only if at most one in this many is still pending, so that copying frees more space than
+ * it uses.
+ */
+const SPARSITY_MIN = 4
+/** Maximum records copied per retention pass. Scheduling this many takes a few milliseconds. */
+export const COPIES_PER_PASS_MAX = 20_000
+/** Interval between two copies, so that due deliveries take priority. */
+const COPY_INTERVAL_MS = 2
+const MISSING_TOPIC_RETRY_MS = 500
+
+type Decision = ServiceDecision<never, DelayedEvent, never>
+const NO_CHANGE: Decision = { events: [] }
+
+/**
+ * Returns the delivery timer ID of the record that a copy timer refers to, or null if `id` is not a copy
+ * timer. Copy timers have negative IDs.
+ */
+export function decodeCopyTimerId(id: number): number | null {
+  return id < 0 ? -1 - id : null
+}
+
+/**
+ * Copies long-delayed records to an internal topic. Otherwise, a few pending records would stop retention
+ * from deleting everything written after them. A copy is copied again once most records around it are no
+ * longer pending.
+ */
+export class RecordRelocator {
+  readonly #queues: DelayQueueRegistry
+  readonly #timerQueue: TimerQueue
+  /** The due time of the last scheduled copy, keyed by the source partition's table of retained offsets. */
+  readonly #busyUntilMs = new WeakMap<OffsetTable, number>()
+
+  constructor(queues: DelayQueueRegistry, timerQueue: TimerQueue) {
+    this.#queues = queues
+    this.#timerQueue = timerQueue
+  }
+
+  /**
+   * Schedules gradual copying of the pending records before `desiredStartOffset`, if they are a small
+   * fraction of that range.
+   */
+  relocateRecords(
+    source: PartitionId,
+    startOffset: number,
+    desiredStartOffset: number,
+    { wallMs }: ServiceContext,
+  ): void {
+    const retained = this.#queues.retainedOffsets(source)
+    if (retained === undefined || wallMs < (this.#busyUntilMs.get(retained) ?? 0)) return
+    const count = retained.countFrom(startOffset) - retained.countFrom(desiredStartOffset)
+    if (count * SPARSITY_MIN > desiredStartOffset - startOffset) return
+    const queue = this.#queues.get(source)
+    const rows = retained.rowsFrom(startOffset, Math.min(count, COPIES_PER_PASS_MAX))
+    this.#busyUntilMs.set(retained, wallMs + (rows.length / 2) * COPY_INTERVAL_MS)
+    for (let index = 0; index < rows.length; index += 2) {
+      const timerId = queue === undefined ? rows[index + 1]! : this.#queues.timerId(queue, rows[index]!)
+      this.#timerQueue.add(wallMs + (index / 2) * COPY_INTERVAL_MS, -1 - timerId)
+    }
+  }
+
+  /**
+   * Writes a copy of a pending record. The state machine keeps using the old location until it consumes the
+   * copy from the copies topic.
+   */
+  copy(id: number, context: ServiceContext, record: FoundRecord | null): Decision {
+    const pending = this.#queues.findByTimerId(id)
+    if (pending === null || record === null || record.isTooLarge === true) return NO_CHANGE
+    const { queue, offset } = pending
+    const copy = toCopiedRecord(record, queue.id, offset)
+    const route = context.routeOf(DELAYED_COPIES_TOPIC, copy, SERVICE_ACTOR)
+    if (typeof route === 'object') {
+      const target = {
+        topicId: route.topicId,
+        partition: partitionOfKey(delayQueueKey(queue.id), DELAYED_PARTITION_COUNT),
+      }
+      // The next retention pass reschedules a skipped copy.
+      return context.isBlocked(target) ? NO_CHANGE : { events: [], effects: [{ target, records: [copy] }] }
+    }
+    this.#timerQueue.add(context.wallMs + MISSING_TOPIC_RETRY_MS, -1 - id)
+    return { ...NO_CHANGE, missingTopic: { name: DELAYED_COPIES_TOPIC, actor: SERVICE_ACTOR } }
+  }
+}

@@ -1,0 +1,228 @@
+import type { LimitResult } from '../../../base/rate/meter.ts'
+import type { LimitRule } from '../rules/limit-rule.ts'
+import type { ConcurrencyLease, LimitCheck, LimitCheckTarget } from './limit-check.ts'
+
+/** The result of one rate limit check, or an error if the check could not be evaluated. */
+export type CheckResult =
+  | (LimitResult & CheckDetails)
+  /** `allowed` is the fallback decision, present if the rate limiter was unavailable. */
+  | { readonly error: string; readonly allowed?: boolean }
+
+/** The limits involved in a check's result. If several apply, the result describes the most restrictive. */
+interface CheckDetails {
+  /** The most restrictive limit, or null if no limit applied. */
+  readonly rule: LimitRule | null
+  /** The names of the limits that rejected the check. */
+  readonly rejectedBy: readonly string[]
+  /** The slots that the check acquired in `concurrency` limits. */
+  readonly leases: readonly ConcurrencyLease[]
+}
+
+/**
+ * The operations needed to evaluate a check against a rate limit, either on the leader or on a broker that
+ * decides locally.
+ */
+export interface CheckableLimit {
+  readonly rule: LimitRule
+  /** The capacity of the limit: the maximum units that one key can have in use. */
+  readonly size: number
+  /** The number of values stored per key. Some algorithms read all of them on each check. */
+  readonly width: number
+  /**
+   * Returns the milliseconds until `cost` units are available at this priority: 0 if they are available now,
+   * Infinity if they never will be.
+   */
+  waitMs(key: string, cost: number, priority: string | null, nowMs: number): number
+  /** Consumes `cost` units. Returns the lease for a concurrency limit, otherwise null. */
+  charge(key: string, cost: number, nowMs: number): number | null
+  /**
+   * Returns a key's quota status after a check. `waitMs` is the wait computed for that check; 0 means
+   * allowed.
+   */
+  status(key: string, waitMs: number, priority: string | null, nowMs: number): LimitResult
+  /** Adds a check's cost and outcome to the limit's statistics. */
+  recordCheck(key: string, cost: number, status: LimitResult, nowMs: number): void
+}
+
+/** One rate limit that a check applies to, and the key that is checked against it. */
+export interface LimitLevel<Limit> {
+  readonly limit: Limit
+  readonly key: string
+}
+
+const NO_NAMES: readonly string[] = []
+const NO_LEASES: readonly ConcurrencyLease[] = []
+
+/**
+ * Budget for evaluating checks in one event loop iteration, in the units of `estimateCheckWork`. Amounts to a
+ * few milliseconds.
+ */
+export const CHECK_WORK_PER_ITERATION_MAX = 60_000
+/**
+ * Work units per check, and per limit that applies to it. Matching a descriptor against one limit is 1 unit.
+ */
+const CHECK_WORK = 30
+/** Work units per value that a limit stores for a key. */
+const CELL_WORK = 0.5
+
+/** Estimates the CPU cost, in work units, of checking `levels` in a domain that has `limitCount` limits. */
+export function estimateCheckWork(
+  { kind }: LimitCheckTarget,
+  levels: readonly LimitLevel<{ readonly width: number }>[],
+  limitCount: number,
+): number {
+  let work = CHECK_WORK + (kind === 'descriptor' ? limitCount : 0)
+  for (const { limit } of levels) work += CHECK_WORK + CELL_WORK * limit.width
+  return work
+}
+
+/** The result of a check to which no limit applies. */
+const UNLIMITED = {
+  allowed: true,
+  remaining: Number.POSITIVE_INFINITY,
+  resetMs: 0,
+  retryAfterMs: 0,
+  rule: null,
+  rejectedBy: NO_NAMES,
+  leases: NO_LEASES,
+}
+
+/**
+ * Evaluates a check against several limits atomically: all are charged or none is (see `chargesRejected` for
+ * exceptions). For other actions, such as a refund, the caller has already applied the action and this only
+ * returns the quota status.
+ */
+export function evaluateCheck(
+  levels: readonly LimitLevel<CheckableLimit>[],
+  check: LimitCheck,
+  nowMs: number,
+): CheckResult {
+  const { cost, action, priority } = check
+  if (levels.length === 0) return UNLIMITED
+  if (levels.length === 1 && action.kind === 'check' && levels[0]!.limit.rule.envoy === undefined)
+    return evaluateSingleLimit(levels[0]!, check, nowMs)
+  const isCheck = action.kind === 'check' || action.kind === 'consume'
+  const evaluated = levels.map(({ limit, key }) => {
+    const waitMs = limit.waitMs(key, isCheck ? cost : 0, priority, nowMs)
+    return { limit, key, waitMs }
+  })
+  const rejecting = evaluated.filter(({ limit, waitMs }) => waitMs > 0 && limit.rule.shadow !== true)
+  const isAllowed = rejecting.length === 0
+  const leases: ConcurrencyLease[] = []
+  let tightest: (LimitResult & { readonly limit: CheckableLimit }) | null = null
+  let shadowed: (LimitResult & { readonly limit: CheckableLimit }) | null = null
+  for (const { limit, key, waitMs } of evaluated) {
+    const isCharged =
+      isCheck && cost > 0 && ((isAllowed && waitMs === 0) || chargesRejected(limit.rule, check))
+    if (isCharged) {
+      const lease = limit.charge(key, cost, nowMs)
+      if (lease !== null) leases.push({ name: limit.rule.name, lease })
+    }
+    const status = limit.status(key, waitMs, priority, nowMs)
+    // Skip the statistics of a limit that was not charged only because another limit rejected the check.
+    if (isCharged || (isCheck && cost > 0 && waitMs > 0)) limit.recordCheck(key, cost, status, nowMs)
+    if (limit.rule.shadow === true) {
+      if (actsAsEnvoy(limit.rule, check)) shadowed = { ...status, allowed: true, retryAfterMs: 0, limit }
+    } else if (tightest === null || isMoreRestrictive(status, limit, tightest))
+      tightest = { ...status, limit }
+  }
+  tightest ??= shadowed
+  if (tightest === null) return { ...UNLIMITED, leases }
+  const { limit, ...status } = tightest
+  return { ...status, rule: limit.rule, rejectedBy: rejecting.map((level) => level.limit.rule.name), leases }
+}
+
+/**
+ * Whether a limit charges a check that is rejected. A rejected request is not in progress, so it takes no
+ * slot.
+ */
+function chargesRejected(rule: LimitRule, check: LimitCheck): boolean {
+  return check.action.kind === 'consume' ? rule.algorithm !== 'concurrency' : actsAsEnvoy(rule, check)
+}
+
+/**
+ * Whether a limit must behave as in envoyproxy/ratelimit, which charges rejected hits and reports shadow
+ * limits.
+ */
+function actsAsEnvoy(rule: LimitRule, { target }: LimitCheck): boolean {
+  return rule.envoy !== undefined && target.kind === 'descriptor' && target.envoy !== undefined
+}
+
+/** Fast path of `evaluateCheck` for the common case of one limit. Avoids intermediate allocations. */
+function evaluateSingleLimit(
+  { limit, key }: LimitLevel<CheckableLimit>,
+  { cost, priority }: LimitCheck,
+  nowMs: number,
+): CheckResult {
+  const { rule } = limit
+  const waitMs = limit.waitMs(key, cost, priority, nowMs)
+  const lease = waitMs === 0 && cost > 0 ? limit.charge(key, cost, nowMs) : null
+  const status = limit.status(key, waitMs, priority, nowMs)
+  if (cost > 0) limit.recordCheck(key, cost, status, nowMs)
+  const leases = lease === null ? NO_LEASES : [{ name: rule.name, lease }]
+  if (rule.shadow === true) return { ...UNLIMITED, leases }
+  const { allowed, remaining, resetMs, retryAfterMs } = status
+  const rejectedBy = waitMs > 0 ? [rule.name] : NO_NAMES
+  return { allowed, remaining, resetMs, retryAfterMs, rule, rejectedBy, leases }
+}
+
+/** A rate limit that can be matched against request attributes. */
+interface MatchableLimit {
+  readonly rule: LimitRule
+  /** Returns the key under which the limit counts these request attributes, or null if they do not match. */
+  keyOf(descriptor: Readonly<Record<string, string>>): string | null
+}
+
+/** The limits of a domain, by name. */
+interface ReadonlyLimits<Limit> {
+  get(name: string): Limit | undefined
+  entries(): Iterable<readonly [string, Limit]>
+}
+
+/**
+ * Returns the distinct pairs of limit and key that a check applies to, or an error message if a named limit
+ * cannot be checked.
+ */
+export function resolveLevels<Limit extends MatchableLimit>(
+  limits: ReadonlyLimits<Limit>,
+  target: LimitCheckTarget,
+): readonly LimitLevel<Limit>[] | string {
+  if (target.kind === 'descriptor') return matchDescriptor(limits, target.descriptor)
+  const levels: LimitLevel<Limit>[] = []
+  for (const { name, key } of target.levels) {
+    const limit = limits.get(name)
+    if (limit === undefined) return `rate limit ${name} does not exist`
+    if (limit.rule.envoy !== undefined)
+      return `rate limit ${name} was imported from Envoy and cannot be checked by name; send a descriptor`
+    if (!levels.some((level) => level.limit === limit && level.key === key)) levels.push({ limit, key })
+  }
+  return levels
+}
+
+/**
+ * Returns the limits that match the request attributes, except those that another matching limit `replaces`.
+ * If every match is replaced, returns them all.
+ */
+export function matchDescriptor<Limit extends MatchableLimit>(
+  limits: ReadonlyLimits<Limit>,
+  descriptor: Readonly<Record<string, string>>,
+): readonly LimitLevel<Limit>[] {
+  const levels: LimitLevel<Limit>[] = []
+  for (const [, limit] of limits.entries()) {
+    const key = limit.keyOf(descriptor)
+    if (key !== null) levels.push({ limit, key })
+  }
+  if (levels.every(({ limit }) => limit.rule.replaces === undefined)) return levels
+  const replaced = new Set(levels.flatMap(({ limit }) => limit.rule.replaces ?? []))
+  const applicable = levels.filter(({ limit }) => !replaced.has(limit.rule.name))
+  return applicable.length === 0 ? levels : applicable
+}
+
+function isMoreRestrictive(
+  status: LimitResult,
+  limit: CheckableLimit,
+  current: LimitResult & { readonly limit: CheckableLimit },
+): boolean {
+  if (status.retryAfterMs !== current.retryAfterMs) return status.retryAfterMs > current.retryAfterMs
+  return status.remaining / limit.size < current.remaining / current.limit.size
+}

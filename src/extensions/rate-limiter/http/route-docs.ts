@@ -1,0 +1,94 @@
+const EXAMPLE_RULE = { name: 'login', limit: 3, window: '1m' }
+const EXAMPLE_COUNTS = { allowed: 1280, near: 41, rejected: 17, shadow: 0, keys: 312, evicted: 0 }
+const EXAMPLE_NAME = { name: 'login' }
+
+/** The OpenAPI text of the rate limiter's operations, by operation ID. */
+export const LIMITER_ROUTE_DOCS = {
+  listLimits: {
+    summary: 'List rate limits',
+    description: 'Returns every rate limit in a domain (namespace), with its statistics.',
+    example: { response: { limits: [{ ...EXAMPLE_RULE, counts: EXAMPLE_COUNTS }] } },
+  },
+  getLimit: {
+    summary: 'Get a rate limit',
+    description:
+      'Returns the definition and statistics of a rate limit. The `ETag` covers the definition only.',
+    example: { parameters: EXAMPLE_NAME, response: { ...EXAMPLE_RULE, counts: EXAMPLE_COUNTS } },
+  },
+  putLimit: {
+    summary: 'Create or replace a rate limit',
+    description:
+      'Stores a rate limit durably. Omitted fields return to their defaults. The units that each key has used still count, unless the algorithm changes to or from `concurrency`.',
+    responses: { 200: 'The rate limit was replaced.', 201: 'The rate limit was created.' },
+    example: { parameters: EXAMPLE_NAME, request: { limit: 3, window: '1m' }, response: EXAMPLE_RULE },
+  },
+  deleteLimit: {
+    summary: 'Delete a rate limit',
+    description: 'Deletes a rate limit and its recorded usage.',
+    responses: { 200: 'The rate limit was deleted. The body holds its definition and final statistics.' },
+    example: { parameters: EXAMPLE_NAME, response: { ...EXAMPLE_RULE, counts: EXAMPLE_COUNTS } },
+  },
+  getTopKeys: {
+    summary: 'List the busiest keys of a rate limit',
+    description:
+      'Returns the keys, such as user IDs, that had the most units allowed or rejected by a rate limit in the last one to two minutes. With many keys, the totals are approximate.',
+    example: {
+      parameters: EXAMPLE_NAME,
+      response: {
+        ...EXAMPLE_NAME,
+        period_ms: 93_412,
+        keys: [
+          { key: 'bob', used: 5, rejected: 12 },
+          { key: 'ann', used: 1, rejected: 0 },
+        ],
+      },
+    },
+  },
+  watchLimits: {
+    summary: 'Stream rate limit statistics',
+    description:
+      'Sends the cumulative statistics of every rate limit in a domain (namespace) once per second.',
+    example: {
+      response: `id: 0\ndata: ${JSON.stringify({ limits: [{ ...EXAMPLE_NAME, counts: EXAMPLE_COUNTS }] })}\n\n`,
+    },
+  },
+  checkLimits: {
+    summary: 'Check a request against rate limits',
+    description:
+      'Consumes quota if the rate limits allow the request. A single rejected check returns 429; a batch returns 200 with one result per check. Set `action` to refund, penalize, reset or block a key, or to release a slot of a concurrency limit.',
+    example: {
+      request: { ...EXAMPLE_NAME, key: 'ann' },
+      response: {
+        allowed: true,
+        ...EXAMPLE_NAME,
+        limit: 3,
+        remaining: 2,
+        reset_ms: 20_000,
+        retry_after_ms: 0,
+      },
+    },
+  },
+  shouldRateLimit: {
+    summary: "Check rate limits in Envoy's format",
+    description:
+      "Accepts the JSON form of Envoy's `ShouldRateLimit` call, like the `/json` endpoint of Envoy's ratelimit service. Requires the `write` permission on the rate limit domain.",
+    responses: {
+      200: 'Every Envoy descriptor in the request is within its rate limits.',
+      429: 'At least one Envoy descriptor in the request is over a rate limit.',
+    },
+    example: {
+      request: { domain: 'edge', descriptors: [{ entries: [{ key: 'remote_address', value: '10.0.0.1' }] }] },
+      response: {
+        overallCode: 'OK',
+        statuses: [
+          {
+            code: 'OK',
+            currentLimit: { requestsPerUnit: 10, unit: 'SECOND', name: 'per-address' },
+            limitRemaining: 9,
+            durationUntilReset: '0.1s',
+          },
+        ],
+      },
+    },
+  },
+} as const

@@ -1,0 +1,307 @@
+import { ByteAccount } from '../../../base/byte-account.ts'
+import type { Environment, Timer } from '../../../base/environment.ts'
+import { isRejected } from '../../../state-machine/pending-requests.ts'
+import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import {
+  type CheckResult,
+  estimateCheckWork,
+  evaluateCheck,
+  matchDescriptor,
+  resolveLevels,
+} from '../checks/evaluate-check.ts'
+import type { LimitCheck, LimitCheckTarget } from '../checks/limit-check.ts'
+import { ENVOY_COUNTERS_NAME } from '../envoy/imported-rule.ts'
+import { type LimitRule, usageSyncIntervalMs } from '../rules/limit-rule.ts'
+import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
+import type { KeyUsageReport, UsageSyncResponse } from '../state/usage-sync.ts'
+import { CachedLimit, type LocalEvaluator } from './cached-limit.ts'
+import { EventualLimit } from './eventual-limit.ts'
+import { LeasedLimit } from './leased-limit.ts'
+
+/** Dependencies of a `CachedDomain`. */
+interface DomainOptions {
+  readonly port: ServicePort<LimiterCommand, LimiterReply>
+  readonly environment: Environment
+  /** See `UsageSyncRequest.sessionId`. */
+  readonly sessionId: string
+  /** The domain's memory account for cached usage. `reportAccount` covers unreported usage. */
+  readonly account: ByteAccount
+  readonly reportAccount: ByteAccount
+}
+
+/** Interval at which the rules are refreshed while checks keep arriving. */
+const RULES_REFRESH_MS = 500
+/** How long cached rules stay valid without a refresh. */
+const RULES_TTL_MS = 1_000
+/** Delay before retrying a failed sync with the leader. */
+const RETRY_MS = 100
+/** Maximum keys per sync request, which keeps the leader's work to a few milliseconds. */
+const REPORTS_MAX = 1_000
+/** How long after the last check undelivered usage reports are retained. */
+const IDLE_TIMEOUT_MS = 60_000
+
+/**
+ * A non-leader broker's cache of the rate limits in one domain. It decides checks locally if it can, and
+ * syncs rules and usage with the leader, one request at a time.
+ */
+export class CachedDomain {
+  readonly #name: string
+  readonly #options: DomainOptions
+  #limits: ReadonlyMap<string, CachedLimit> = new Map()
+  /** The limits that this broker evaluates locally. */
+  #evaluators: readonly LocalEvaluator[] = []
+  /** Interval at which the limits are polled for usage reports. */
+  #tickIntervalMs = RULES_REFRESH_MS
+  #version: string | null = null
+  /** The leader's clock minus the local monotonic clock. */
+  #clockOffsetMs = 0
+  #sequence = 0
+  /** Reports that were sent but got no response. They are resent unchanged. */
+  #unacknowledged: readonly KeyUsageReport[] | null = null
+  /** Round-robin position of the next limit to collect reports from. */
+  #reportCursor = 0
+  #isSyncInFlight = false
+  /**
+   * Whether a key needs a quota grant immediately. The sync then starts at the end of the event loop
+   * iteration.
+   */
+  #needsUrgentSync = false
+  #isUrgentSyncScheduled = false
+  #timer: Timer | null = null
+  #lastCheckMs = 0
+  #lastTickMs = Number.NEGATIVE_INFINITY
+  /** Monotonic time of the last sync request to the leader. */
+  #lastRequestMs = Number.NEGATIVE_INFINITY
+  #lastResponseMs = Number.NEGATIVE_INFINITY
+  #work = 0
+  /** Whether the last sync with the leader failed. */
+  #hasFailed = false
+
+  constructor(name: string, options: DomainOptions) {
+    this.#name = name
+    this.#options = options
+  }
+
+  /**
+   * Whether the domain can be evicted from the cache: it has no limits, or it has had no recent checks and
+   * has nothing left to report.
+   */
+  get isIdle(): boolean {
+    if (this.#limits.size === 0) return true
+    const isBusy = this.#isSyncInFlight || this.#timer !== null
+    return !isBusy && this.#options.environment.monotonicMs() - this.#lastCheckMs >= IDLE_TIMEOUT_MS
+  }
+
+  /** Releases the memory charged for the domain's limits. */
+  close(): void {
+    for (const limit of this.#evaluators) limit.close()
+  }
+
+  /** The estimated current time on the leader's clock. */
+  get nowMs(): number {
+    // Round so that floating-point error cannot put the result before the time that the leader reported.
+    return Math.round(this.#options.environment.monotonicMs() + this.#clockOffsetMs)
+  }
+
+  /** Records that a check arrived, and starts or schedules a sync to keep the cache fresh. */
+  markActive(): void {
+    const nowMs = this.#options.environment.monotonicMs()
+    this.#lastCheckMs = nowMs
+    if (this.#isSyncInFlight || this.#timer !== null) return
+    const delayMs = this.#lastTickMs + this.#tickIntervalMs - nowMs
+    if (delayMs <= 0) void this.#sync()
+    else this.#scheduleSync(delayMs)
+  }
+
+  /** Returns and resets the work units spent on local checks; see `estimateCheckWork`. */
+  takeWork(): number {
+    const work = this.#work
+    this.#work = 0
+    return work
+  }
+
+  /** Decides a check locally, or returns null if it must be forwarded to the leader. */
+  decide(check: LimitCheck): CheckResult | null {
+    const result = check.action.kind === 'check' && this.#isCacheUsable() ? this.#decide(check) : null
+    if (this.#needsUrgentSync && !this.#isSyncInFlight && !this.#isUrgentSyncScheduled) {
+      // Defer the sync so that it includes all checks of this event loop iteration.
+      this.#isUrgentSyncScheduled = true
+      this.#options.environment.defer(() => {
+        this.#isUrgentSyncScheduled = false
+        void this.#sync()
+      })
+    }
+    return result
+  }
+
+  /**
+   * Returns whether the cache may decide checks: it was refreshed within the last second, or the leader is
+   * not responding.
+   */
+  #isCacheUsable(): boolean {
+    const nowMs = this.#options.environment.monotonicMs()
+    if (nowMs - this.#lastResponseMs < RULES_TTL_MS) return true
+    const sinceRequestMs = nowMs - this.#lastRequestMs
+    return (
+      (this.#hasFailed && sinceRequestMs < RULES_TTL_MS) ||
+      (this.#isSyncInFlight && sinceRequestMs > RULES_REFRESH_MS)
+    )
+  }
+
+  #decide(check: LimitCheck): CheckResult | null {
+    // Only the leader evaluates imported limits, and it needs all descriptors of a request.
+    if (check.target.kind === 'descriptor' && this.#limits.has(ENVOY_COUNTERS_NAME)) return null
+    const matched = resolveLevels(this.#limits, check.target)
+    this.#work += estimateCheckWork(
+      check.target,
+      typeof matched === 'string' ? [] : matched,
+      this.#limits.size,
+    )
+    if (typeof matched === 'string' || matched.length === 0) return null
+    const levels: { readonly limit: LocalEvaluator; readonly key: string }[] = []
+    for (const { limit, key } of matched) {
+      if (limit.evaluator === null) return null
+      levels.push({ limit: limit.evaluator, key })
+    }
+    // Do not short-circuit: every limit must register the check.
+    const undecided = levels.filter(({ limit, key }) => !limit.prepareCheck(key, check.cost, check.priority))
+    return undecided.length > 0 ? null : evaluateCheck(levels, check, this.nowMs)
+  }
+
+  /** Returns whether any cached limit that applies to the target has `on_error: deny`. */
+  deniesOnError(target: LimitCheckTarget): boolean {
+    // An unknown limit name must not hide the settings of the other limits.
+    const matched =
+      target.kind === 'levels'
+        ? target.levels.map(({ name }) => this.#limits.get(name))
+        : [
+            ...matchDescriptor(this.#limits, target.descriptor).map(({ limit }) => limit),
+            this.#limits.get(ENVOY_COUNTERS_NAME),
+          ]
+    return matched.some((limit) => limit?.rule.on_error === 'deny')
+  }
+
+  #scheduleSync(delayMs: number): void {
+    this.#timer = this.#options.environment.setTimer(delayMs, () => {
+      this.#timer = null
+      void this.#sync()
+    })
+  }
+
+  async #sync(): Promise<void> {
+    if (this.#isSyncInFlight) return
+    const { port, environment, sessionId } = this.#options
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#needsUrgentSync = false
+    const sentMs = environment.monotonicMs()
+    this.#lastTickMs = sentMs
+    if (this.#unacknowledged === null) {
+      const reports = this.#collectReports()
+      if (reports.length === 0 && sentMs - this.#lastRequestMs < RULES_REFRESH_MS) {
+        this.#scheduleNextTick()
+        return
+      }
+      this.#unacknowledged = reports
+      this.#sequence++
+    }
+    const keys = this.#unacknowledged
+    this.#lastRequestMs = sentMs
+    this.#isSyncInFlight = true
+    const reply = await port.submit(this.#name, {
+      kind: 'sync-usage',
+      domain: this.#name,
+      sessionId,
+      sequence: this.#sequence,
+      version: this.#version,
+      keys,
+    })
+    this.#isSyncInFlight = false
+    const nowMs = environment.monotonicMs()
+    if (isRejected(reply) || !('keyResults' in reply)) {
+      this.#hasFailed = true
+      if (keys.length > 0 && nowMs - this.#lastCheckMs < IDLE_TIMEOUT_MS) this.#scheduleSync(RETRY_MS)
+      else this.#unacknowledged = null
+      return
+    }
+    this.#hasFailed = false
+    this.#lastResponseMs = nowMs
+    this.#unacknowledged = null
+    this.#applyResponse(reply, keys, sentMs)
+    if (this.#needsUrgentSync || keys.length === REPORTS_MAX) void this.#sync()
+    else this.#scheduleNextTick()
+  }
+
+  /** Collects up to `REPORTS_MAX` usage reports. The next call continues with the next limit. */
+  #collectReports(): readonly KeyUsageReport[] {
+    const reports: KeyUsageReport[] = []
+    for (
+      let remaining = this.#evaluators.length;
+      remaining > 0 && reports.length < REPORTS_MAX;
+      remaining--
+    ) {
+      const limit = this.#evaluators[this.#reportCursor++ % this.#evaluators.length]!
+      reports.push(...limit.takeReports(REPORTS_MAX - reports.length))
+    }
+    return reports
+  }
+
+  /** Schedules the next sync if any limit may have something to report by then. */
+  #scheduleNextTick(): void {
+    if (!this.#evaluators.every(({ isIdle }) => isIdle)) this.#scheduleSync(this.#tickIntervalMs)
+  }
+
+  #applyResponse(
+    { nowMs, version, rules, keyResults }: UsageSyncResponse,
+    keys: readonly KeyUsageReport[],
+    sentMs: number,
+  ): void {
+    this.#clockOffsetMs = nowMs - this.#options.environment.monotonicMs()
+    // Apply the rules first, because the returned usage rows use the layout of the new rules.
+    if (rules !== null) this.#applyRules(version, rules)
+    this.#evaluators.some((limit) => limit instanceof EventualLimit && limit.convertSome(nowMs))
+    for (const [index, report] of keys.entries()) {
+      const result = keyResults[index]
+      if (result !== null && result !== undefined)
+        this.#limits.get(report.limit)?.evaluator?.applySyncResult(report, result, sentMs, nowMs)
+    }
+  }
+
+  #applyRules(version: string, rules: readonly LimitRule[]): void {
+    this.#version = version
+    const previous = this.#limits
+    this.#limits = new Map(rules.map((rule) => [rule.name, this.#createLimit(rule, previous.get(rule.name))]))
+    const evaluators = new Set([...this.#limits.values()].flatMap((limit) => limit.evaluator ?? []))
+    for (const limit of this.#evaluators) if (!evaluators.has(limit)) limit.close()
+    this.#evaluators = [...evaluators]
+    this.#tickIntervalMs = Math.min(
+      RULES_REFRESH_MS,
+      ...this.#evaluators.map(({ rule }) => usageSyncIntervalMs(rule) / 2),
+    )
+  }
+
+  /**
+   * Creates the cache entry for a rule. Keeps the previous entry's per-key state if the mode is unchanged.
+   */
+  #createLimit(rule: LimitRule, previous: CachedLimit | undefined): CachedLimit {
+    const { environment } = this.#options
+    const account = new ByteAccount(Number.POSITIVE_INFINITY, this.#options.account)
+    const reportAccount = new ByteAccount(Number.POSITIVE_INFINITY, this.#options.reportAccount)
+    const { mode = 'strict' } = rule
+    const requestSync = () => {
+      this.#needsUrgentSync = true
+    }
+    if (previous !== undefined && previous.rule.mode === mode && previous.evaluator !== null) {
+      previous.evaluator.updateRule(rule, this.nowMs)
+      return new CachedLimit(rule, previous.evaluator)
+    }
+    switch (mode) {
+      case 'strict':
+        return new CachedLimit(rule, null)
+      case 'leased':
+        return new CachedLimit(rule, new LeasedLimit(rule, environment, reportAccount, requestSync))
+      case 'eventual':
+        return new CachedLimit(rule, new EventualLimit(rule, environment, account, reportAccount))
+    }
+  }
+}

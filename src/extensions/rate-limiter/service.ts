@@ -1,0 +1,36 @@
+import { defineService } from '../../state-machine/service/define-service.ts'
+import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
+import { rlsGrpcMethod } from './envoy/rls-grpc-method.ts'
+import { rlsJsonRoute } from './envoy/rls-json-route.ts'
+import { limiterRoutes } from './http/routes.ts'
+import { LimitChecker } from './local/limit-checker.ts'
+import { LIMIT_METRICS } from './metrics.ts'
+import { limitCheckCommand } from './resp/limit-check-command.ts'
+import { throttleCommand } from './resp/throttle-command.ts'
+import {
+  type LimiterCommand,
+  type LimiterEvent,
+  LimiterMachine,
+  type LimiterReply,
+} from './state/limiter-machine.ts'
+
+/**
+ * The rate limiter service, with HTTP, gRPC and RESP endpoints. All limits and usage of a domain (namespace)
+ * are stored in one partition.
+ */
+export const rateLimiterService = defineService<LimiterCommand, LimiterEvent, LimiterReply>({
+  name: 'rate-limiter',
+  partitionCount: 4,
+  codec: messagePackCodec(),
+  memorySplit: { responses: 10, outbox: 3, cache: 10 },
+  createMachine: (_timerQueue, _tokenMin, { state }) => new LimiterMachine(state),
+  metrics: LIMIT_METRICS,
+  endpoints: (port) => {
+    const limits = new LimitChecker(port)
+    return {
+      routes: [...limiterRoutes(port, limits), rlsJsonRoute(limits)],
+      methods: [rlsGrpcMethod(limits)],
+      commands: [throttleCommand(port), limitCheckCommand(limits)],
+    }
+  },
+})

@@ -1,0 +1,250 @@
+import type { ByteAccount } from '../../../base/byte-account.ts'
+import { hashSecret } from '../../../base/rate/key-hash.ts'
+import { KeyedLimit } from '../../../base/rate/keyed-limit.ts'
+import { KEYS_DEFAULT } from '../../../base/rate/limit-definition.ts'
+import type { LimitResult } from '../../../base/rate/meter.ts'
+import type { Owner } from '../../../security/model/owner.ts'
+import { type CheckStats, classifyCheck } from '../checks/check-stats.ts'
+import type { CheckableLimit } from '../checks/evaluate-check.ts'
+import type { LimitAction } from '../checks/limit-check.ts'
+import { DescriptorMatcher } from '../rules/descriptor-matcher.ts'
+import {
+  applyRuleChange,
+  createRuleMeter,
+  isUsageCompatible,
+  type LimitRule,
+  reservedUnits,
+  usageSyncIntervalMs,
+} from '../rules/limit-rule.ts'
+import type { NotableOutcome } from './limit-event-buffer.ts'
+import { grantUnitsMax, OutstandingGrants } from './outstanding-grants.ts'
+import { TopKeys } from './top-keys.ts'
+
+/** Statistics of a rate limit since its state machine started: checks by outcome, and key counts. */
+export interface LimitCounts {
+  readonly allowed: number
+  /** Allowed checks that left less than 20% of the limit. */
+  readonly near: number
+  readonly rejected: number
+  /** Checks that a limit in shadow (dry-run) mode would have rejected. */
+  readonly shadow: number
+  /** The number of keys whose usage is currently tracked. */
+  readonly keys: number
+  readonly evicted: number
+}
+
+/** Queues an event for a rate limit's events topic: `count` checks of `key` had the given outcome. */
+export type LimitEventEmitter = (topic: string, key: string, outcome: NotableOutcome, count: number) => void
+
+/** Part of a key's quota that the leader leases to a broker, so that the broker can allow checks locally. */
+export interface QuotaGrant {
+  readonly id: number
+  readonly amount: number
+  /** Time until the grant expires and may no longer be used. */
+  readonly ttlMs: number
+}
+
+/** Time that a broker has, after a grant expires, to report how much of it was used. */
+const REPORT_GRACE_MS = 1_000
+
+/**
+ * The leader's authoritative state of one rate limit: its rule, per-key usage, outstanding quota grants and
+ * statistics.
+ */
+export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements CheckableLimit {
+  rule: LimitRule
+  owner: Owner | undefined
+  readonly secret: number
+  /** The state machine's count of rule changes when this limit was created. */
+  readonly createdRevision: number
+  /** For `concurrency`: the highest limit so far, so that lowering the limit drops no lease. */
+  slotCount: number
+  readonly usage: KeyedLimit
+  readonly topKeys: TopKeys
+  readonly memory: Memory
+  readonly #emit: LimitEventEmitter
+  #matcher: DescriptorMatcher
+  /** Null until a broker first requests a grant. */
+  #grants: OutstandingGrants | null = null
+  readonly #counts = { allowed: 0, near: 0, rejected: 0, shadow: 0 }
+
+  constructor(
+    rule: LimitRule,
+    secret: number,
+    memory: Memory,
+    emit: LimitEventEmitter,
+    createdRevision = 0,
+    slotCount = 0,
+  ) {
+    this.rule = rule
+    this.createdRevision = createdRevision
+    this.slotCount = slotCountOf(rule, slotCount)
+    this.#emit = emit
+    this.secret = secret
+    this.memory = memory
+    const tableOptions = { keysMax: rule.keys ?? KEYS_DEFAULT, secret: hashSecret(secret), account: memory }
+    this.usage = new KeyedLimit(createRuleMeter(rule, this.slotCount), tableOptions)
+    this.topKeys = new TopKeys(memory)
+    this.#matcher = new DescriptorMatcher(rule.match)
+  }
+
+  /** Whether changing to `rule` requires converting the recorded usage. */
+  needsConversion(rule: LimitRule): boolean {
+    return !isUsageCompatible(
+      this.usage,
+      this.rule,
+      rule,
+      createRuleMeter(rule, slotCountOf(rule, this.slotCount)),
+    )
+  }
+
+  /** Replaces the rule. The units that each key has used at `nowMs` still count. */
+  updateRule(rule: LimitRule, nowMs: number, slotCount = 0): void {
+    this.slotCount = slotCountOf(rule, Math.max(slotCount, this.slotCount))
+    applyRuleChange(this.usage, this.rule, rule, createRuleMeter(rule, this.slotCount), nowMs)
+    this.rule = rule
+    this.#matcher = new DescriptorMatcher(rule.match)
+  }
+
+  /** Releases the limit's memory charge. */
+  close(): void {
+    this.memory.clear()
+  }
+
+  get size(): number {
+    return this.usage.limit
+  }
+
+  get width(): number {
+    return this.usage.width
+  }
+
+  keyOf(descriptor: Readonly<Record<string, string>>): string | null {
+    return this.#matcher.keyOf(descriptor)
+  }
+
+  waitMs(key: string, cost: number, priority: string | null, nowMs: number): number {
+    const reserved = reservedUnits(this.rule, this.size, priority)
+    if (this.#grants === null) return this.usage.waitMs(key, cost, reserved, nowMs)
+    this.#chargeOverdueGrants(nowMs)
+    const waitMs = this.usage.waitMs(key, cost, reserved + this.#grants.reserved(key), nowMs)
+    if (waitMs < Number.POSITIVE_INFINITY) return waitMs
+    // Granted quota is soon used or returned, so it must not cause an infinite wait.
+    return Math.max(usageSyncIntervalMs(this.rule), this.usage.waitMs(key, cost, reserved, nowMs))
+  }
+
+  charge(key: string, cost: number, nowMs: number): number | null {
+    this.usage.charge(key, cost, nowMs)
+    return this.usage.latestLease(key)
+  }
+
+  status(key: string, waitMs: number, priority: string | null, nowMs: number): LimitResult {
+    const reserved = reservedUnits(this.rule, this.size, priority) + (this.#grants?.reserved(key) ?? 0)
+    return this.usage.result(key, waitMs, reserved, nowMs)
+  }
+
+  recordCheck(key: string, cost: number, status: LimitResult, nowMs: number, size = this.size): void {
+    const { allowed } = status
+    this.topKeys.add(key, cost, allowed, nowMs)
+    if (allowed) this.#counts.allowed++
+    const outcome = classifyCheck(this.rule, size, status)
+    if (outcome !== null) this.#recordOutcome(key, outcome, 1)
+  }
+
+  /** Applies a refund, penalty, reset, block or release to a key. Does nothing for a check. */
+  applyAction(key: string, action: LimitAction, cost: number, nowMs: number): void {
+    switch (action.kind) {
+      case 'refund':
+        this.usage.charge(key, -cost, nowMs)
+        break
+      case 'penalty':
+        this.usage.charge(key, cost, nowMs)
+        break
+      case 'reset':
+        this.usage.reset(key)
+        break
+      case 'block':
+        this.usage.block(key, action.durationMs, nowMs)
+        break
+      case 'release':
+        for (const { name, lease } of action.leases)
+          if (name === this.rule.name) this.usage.release(key, lease, nowMs)
+    }
+  }
+
+  /** Adds checks that another broker decided locally to the statistics. */
+  mergeStats(key: string, stats: CheckStats, nowMs: number): void {
+    const { usedCost, rejectedCost } = stats
+    if (usedCost > 0) this.topKeys.add(key, usedCost, true, nowMs)
+    if (rejectedCost > 0) this.topKeys.add(key, rejectedCost, false, nowMs)
+    this.#counts.allowed += stats.allowed
+    for (const outcome of NOTABLE_OUTCOMES)
+      if (stats[outcome] > 0) this.#recordOutcome(key, outcome, stats[outcome])
+  }
+
+  #recordOutcome(key: string, outcome: NotableOutcome, count: number): void {
+    this.#counts[outcome] += count
+    if (this.rule.events !== undefined) this.#emit(this.rule.events, key, outcome, count)
+  }
+
+  /**
+   * Grants up to `requestedUnits` of a key's quota to a broker that already has `heldUnits`. The units are
+   * reserved until the broker reports its usage, which is charged then. Returns null if nothing can be
+   * granted.
+   */
+  grantQuota(
+    id: number,
+    key: string,
+    requestedUnits: number,
+    heldUnits: number,
+    nowMs: number,
+  ): QuotaGrant | null {
+    this.#grants ??= new OutstandingGrants(this.memory)
+    if (this.waitMs(key, 1, null, nowMs) > 0 || this.#grants.isFull(key)) return null
+    const { remaining } = this.status(key, 0, null, nowMs)
+    const amount = Math.min(requestedUnits, remaining, grantUnitsMax(this.size) - heldUnits)
+    if (amount <= 0) return null
+    const windowEndMs = this.usage.windowEndMs(nowMs)
+    const ttlMs = Math.min(usageSyncIntervalMs(this.rule), windowEndMs - nowMs)
+    this.#grants.add(id, {
+      key,
+      amount,
+      windowEndMs,
+      grantedAtMs: nowMs,
+      reportDeadlineMs: nowMs + ttlMs + REPORT_GRACE_MS,
+    })
+    return { id, amount, ttlMs }
+  }
+
+  /**
+   * Releases a grant's reservation and charges the `used` units. An unknown grant, such as one from an
+   * earlier leader, is charged too.
+   */
+  settleGrant(id: number, key: string, used: number, nowMs: number): void {
+    const windowEndMs = this.#grants?.remove(id)?.windowEndMs ?? Number.POSITIVE_INFINITY
+    if (nowMs < windowEndMs) this.usage.charge(key, used, nowMs)
+  }
+
+  /**
+   * Charges in full the grants that were not reported in time, because their brokers may have used every
+   * unit.
+   */
+  #chargeOverdueGrants(nowMs: number): void {
+    for (
+      let grant = this.#grants!.removeOverdue(nowMs);
+      grant !== null;
+      grant = this.#grants!.removeOverdue(nowMs)
+    )
+      if (nowMs < grant.windowEndMs) this.usage.charge(grant.key, grant.amount, nowMs)
+  }
+
+  get counts(): LimitCounts {
+    return { ...this.#counts, keys: this.usage.keyCount, evicted: this.usage.evictionCount }
+  }
+}
+
+function slotCountOf({ algorithm, limit }: LimitRule, previousCount: number): number {
+  return algorithm === 'concurrency' ? Math.max(limit, previousCount) : 0
+}
+
+const NOTABLE_OUTCOMES = ['near', 'rejected', 'shadow'] as const

@@ -1,0 +1,92 @@
+import { ByteAccount, textBytes } from '../../../base/byte-account.ts'
+import type { Owner } from '../../../security/model/owner.ts'
+import {
+  type MemoryAccount,
+  type MemoryPool,
+  NO_USER,
+} from '../../../state-machine/service/memory-account.ts'
+import { createRuleMeter, type LimitRule } from '../rules/limit-rule.ts'
+
+/** Key memory that is reserved when a limit is created, so that every limit can track some keys. */
+const PREPAID_BYTES = 2_048
+/** Estimated object overhead of a limit without keys. */
+const LIMIT_BYTES = 2_500
+/** A key table starts with eight rows of doubles, even if the limit's share is used up. */
+const FIRST_ROWS_BYTES_PER_CELL = 64
+/** The key table and the table of blocked keys each use one pointer per 8,192 keys of capacity. */
+const KEYS_PER_BYTE = 512
+
+/** Estimates the memory use of a limit without keys. */
+function limitBytes(rule: LimitRule, owner: Owner | undefined): number {
+  const tableBytes =
+    FIRST_ROWS_BYTES_PER_CELL * createRuleMeter(rule).width + Math.ceil((rule.keys ?? 0) / KEYS_PER_BYTE)
+  return LIMIT_BYTES + PREPAID_BYTES + tableBytes + 2 * textBytes(JSON.stringify([rule, owner]))
+}
+
+/**
+ * Memory account for one rate limit's keys. It counts toward the quota of the limit's domain, which counts
+ * toward the owner's quota. When the quota is exhausted, the limit evicts its own coldest keys and never
+ * those of another limit.
+ */
+export class LimitMemory extends ByteAccount {
+  /**
+   * While usage is restored from the log: the limit's memory use when that usage was written. It overrides
+   * the quota, which depends on the load order.
+   */
+  restoredBytes: number | undefined
+  /** Whether the keys are being copied to a new table, which temporarily needs more memory. */
+  isConverting: () => boolean = () => false
+  readonly #pool: MemoryPool
+  readonly #domain: string
+  readonly #name: string
+  #share: MemoryAccount
+  #definitionBytes = 0
+
+  constructor(pool: MemoryPool, domain: string, name: string) {
+    super(Number.POSITIVE_INFINITY)
+    this.#pool = pool
+    this.#domain = domain
+    this.#name = name
+    this.#share = this.#limitAccount(undefined)
+  }
+
+  /** Returns an error message if this definition does not fit in the owner's memory quota, otherwise null. */
+  rejection(rule: LimitRule, owner: Owner | undefined): string | null {
+    const isSameUser = this.#share.user === (owner?.name ?? NO_USER)
+    const bytes = limitBytes(rule, owner) - (isSameUser ? this.#definitionBytes : 0)
+    return this.#domainAccount(owner).rejection(bytes)
+  }
+
+  /** Charges the definition and the keys to `owner`. */
+  chargeDefinition(rule: LimitRule, owner: Owner | undefined): void {
+    this.#share.clear()
+    this.#definitionBytes = limitBytes(rule, owner)
+    this.#share = this.#limitAccount(owner)
+    this.#share.add(this.#definitionBytes + this.usedBytes)
+  }
+
+  override fits(bytes: number): boolean {
+    const totalBytes = this.usedBytes + bytes
+    if (totalBytes <= PREPAID_BYTES) return true
+    if (this.restoredBytes !== undefined) return totalBytes <= this.restoredBytes
+    return this.isConverting() ? this.#share.canGrow(bytes) : this.#share.rejection(bytes) === null
+  }
+
+  override add(bytes: number): void {
+    super.add(bytes)
+    this.#share.add(bytes)
+  }
+
+  override clear(): void {
+    super.clear()
+    this.#share.clear()
+  }
+
+  #domainAccount(owner: Owner | undefined): MemoryAccount {
+    return this.#pool.of(owner?.name).resource(`rate limit domain ${this.#domain}`)
+  }
+
+  #limitAccount(owner: Owner | undefined): MemoryAccount {
+    return this.#domainAccount(owner).resource(`rate limit ${this.#name}`)
+  }
+}

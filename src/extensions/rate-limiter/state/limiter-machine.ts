@@ -1,0 +1,558 @@
+import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
+import { SteadyClock } from '../../../base/rate/steady-clock.ts'
+import type { Owner } from '../../../security/model/owner.ts'
+import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
+import type {
+  ServiceContext,
+  ServiceDecision,
+  ServiceMachine,
+} from '../../../state-machine/service/service-machine.ts'
+import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { TimerChange } from '../../../state-machine/state-machine.ts'
+import { StateMap } from '../../../state-machine/state-map.ts'
+import { type VersionCondition, validateVersionCondition } from '../../api/version-condition.ts'
+import type { CheckResult } from '../checks/evaluate-check.ts'
+import type { LimitCheck } from '../checks/limit-check.ts'
+import { ImportedLimits } from '../envoy/imported-limits.ts'
+import { countFieldForMetric } from '../metrics.ts'
+import { type LimitRule, limitOwnerPermissions } from '../rules/limit-rule.ts'
+import { ruleVersion } from '../rules/rule-version.ts'
+import { type CheckBatchProgress, continueCheckBatch } from './check-batch.ts'
+import type { KeyTotals } from './frequent-keys.ts'
+import { LeaderLimit, type LimitCounts, type LimitEventEmitter } from './leader-limit.ts'
+import { LimitEventBuffer } from './limit-event-buffer.ts'
+import { LimitMemory } from './limit-memory.ts'
+import { fromStoredRule, type StoredRule, toStoredRule } from './stored-rule.ts'
+import {
+  canStoreThrottleUsage,
+  evaluateThrottleChecks,
+  THROTTLE_RULE,
+  type ThrottleCheck,
+  type ThrottleCheckResult,
+} from './throttle-check.ts'
+import type { TopKeyList } from './top-keys.ts'
+import { UsageSyncHandler, type UsageSyncRequest, type UsageSyncResponse } from './usage-sync.ts'
+import { UsedKeys } from './used-keys.ts'
+
+/** A command to the rate limiter's state machine, addressed to one domain (a namespace of limits). */
+export type LimiterCommand = { readonly domain: string } & (
+  | {
+      readonly kind: 'set'
+      readonly rule: LimitRule
+      readonly owner?: Owner | undefined
+      readonly condition?: VersionCondition
+    }
+  | { readonly kind: 'delete'; readonly name: string; readonly condition?: VersionCondition }
+  /** Returns the named limit, or all limits if `name` is null. */
+  | { readonly kind: 'list'; readonly name: string | null }
+  | { readonly kind: 'top'; readonly name: string; readonly by: keyof KeyTotals }
+  /** Returns all limits after one second. `requestId` is set on the timer command that sends the reply. */
+  | { readonly kind: 'watch'; readonly requestId?: number }
+  | CheckCommand
+  | ThrottleCommand
+  /** Reports usage from a broker that decides checks locally. */
+  | ({ readonly kind: 'sync-usage' } & UsageSyncRequest)
+  /** Timer command that persists changed usage. */
+  | { readonly kind: 'flush' }
+  /** Timer command that writes buffered events to the limits' `events` topics. */
+  | { readonly kind: 'publish' }
+)
+
+interface CheckCommand {
+  readonly kind: 'check'
+  readonly checks: readonly LimitCheck[]
+  /**
+   * Set when a batch continues in a later event loop iteration: its results so far, request ID and keys to
+   * persist.
+   */
+  readonly progress?: CheckBatchProgress
+}
+
+/** A batch of CL.THROTTLE checks, each of which carries its own limit parameters. */
+interface ThrottleCommand {
+  readonly kind: 'throttle'
+  readonly checks: readonly ThrottleCheck[]
+  /** The original request, if the command was deferred to create the limit that stores the usage. */
+  readonly requestId?: number
+}
+
+/** An event in the rate limiter's log. Each event sets an absolute value, never a delta. */
+export type LimiterEvent = { readonly domain: string; readonly name: string } & (
+  | {
+      readonly kind: 'rule'
+      readonly rule: StoredRule
+      readonly secret: number
+      /**
+       * The time at which usage is converted to the new rule. If absent, usage that needs a conversion is
+       * dropped.
+       */
+      readonly atMs?: number
+      /** Set in checkpoints; see `LeaderLimit.slotCount`. */
+      readonly slotCount?: number
+      readonly owner?: Owner | undefined
+    }
+  | { readonly kind: 'deleted' }
+  /** The usage of some keys at the time of the event. For `bytes`, see `LimitMemory.restoredBytes`. */
+  | { readonly kind: 'usage'; readonly rows: readonly StoredRow[]; readonly bytes?: number }
+)
+
+/** A rate limit's definition, statistics and owner, as returned by the state machine. */
+export interface LimitState {
+  readonly rule: LimitRule
+  readonly counts: LimitCounts
+  readonly owner?: Owner | undefined
+  /** The authorization failure that stops the limit from writing to its events topic, if any. */
+  readonly denial?: string | undefined
+}
+
+export type LimiterReply =
+  /**
+   * Reply to `set`, `delete`, `list` and `watch`: the selected limits before the command. Empty if `set`
+   * created the limit.
+   */
+  | { readonly limits: readonly LimitState[] }
+  /** Reply to `check`. `nowMs` is the time of evaluation. */
+  | { readonly results: readonly CheckResult[]; readonly nowMs: number }
+  | { readonly capacityError: string }
+  /** Reply to `set` if the limit cannot be changed for a few seconds. */
+  | { readonly busy: string }
+  /** Reply to `throttle`. */
+  | { readonly throttleResults: readonly ThrottleCheckResult[] }
+  | UsageSyncResponse
+  /** Reply to `set` and `delete` if the version precondition failed. */
+  | { readonly versionConflict: string }
+  /** Reply to `top`. The list is null if the limit does not exist. */
+  | { readonly top: TopKeyList | null }
+
+type Limit = LeaderLimit<LimitMemory>
+type Decision = ServiceDecision<LimiterCommand, LimiterEvent, LimiterReply>
+
+/** Interval at which usage is persisted, which bounds the usage lost in a crash. */
+const FLUSH_INTERVAL_MS = 1_000
+/** The period that one record in a limit's events topic covers. */
+const PUBLISH_INTERVAL_MS = 1_000
+/** Interval between statistics updates for a watching client. */
+const WATCH_INTERVAL_MS = 1_000
+/** Delay before the next flush if the previous flush could not write all changed usage. */
+const FLUSH_BACKLOG_DELAY_MS = 5
+/** Keeps one flush to a few milliseconds of work. */
+const FLUSH_BYTES_MAX = 128 * 1024
+const EVENT_BYTES_MAX = 64 * 1024
+/**
+ * Work units for visiting a key during a checkpoint, excluding its values. The checkpoint yields after
+ * `CHUNK_WORK_MAX` units.
+ */
+const ROW_WORK = 16
+const CHUNK_WORK_MAX = 32_000
+/** Maximum limits per domain, because every descriptor is matched against all of them. */
+const LIMITS_MAX = 1_000
+
+/**
+ * State machine for the rate limits of the domains in one partition. Limit definitions are committed to the
+ * log before the reply. Usage is counted in memory and persisted once per second, so checks do not wait for
+ * the disk.
+ */
+export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEvent, LimiterReply> {
+  readonly #domains = new StateMap<string, StateMap<string, Limit>>()
+  /** Index of the limits imported from Envoy, by domain. Rebuilt on the first check after a rule change. */
+  readonly #imported = new Map<string, ImportedLimits>()
+  readonly #memory: MemoryPool
+  readonly #clock = new SteadyClock()
+  #nowMs = 0
+  #isFlushScheduled = false
+  readonly #eventBuffer = new LimitEventBuffer()
+  #isPublishScheduled = false
+  /** Round-robin position of the next limit to flush. */
+  #flushCursor = 0
+  readonly #usageSync = new UsageSyncHandler()
+  /**
+   * Distinguishes this state machine instance from all others. With `#revision`, the count of rule changes,
+   * it forms the version of the rules.
+   */
+  #instanceId: string | null = null
+  #revision = 0
+
+  constructor(memory = new MemoryPool()) {
+    this.#memory = memory
+  }
+
+  decide(command: LimiterCommand, requestId: number, context: ServiceContext): Decision {
+    this.#nowMs = this.#clock.read(context.wallMs, context.monotonicMs)
+    const { domain } = command
+    const versionConflict = this.#checkVersion(command)
+    if (versionConflict !== null) return { events: [], replies: [{ requestId, reply: { versionConflict } }] }
+    switch (command.kind) {
+      case 'check':
+        return this.#check(domain, command, requestId, context)
+      case 'throttle':
+        return this.#throttle(domain, command, requestId, context)
+      case 'sync-usage':
+        return this.#syncUsage(command, requestId, context)
+      case 'flush':
+        return this.#flushUsage()
+      case 'publish':
+        this.#isPublishScheduled = false
+        return { events: [], effects: this.#eventBuffer.drain(context) }
+      case 'list':
+        return {
+          events: [],
+          replies: [{ requestId, reply: { limits: this.#describeLimits(domain, command.name, context) } }],
+        }
+      case 'watch':
+        return this.#watch(domain, command, requestId, context)
+      case 'top': {
+        const limit = this.#domains.get(domain)?.get(command.name)
+        const top = limit?.topKeys.list(command.by, this.#nowMs) ?? null
+        return { events: [], replies: [{ requestId, reply: { top } }] }
+      }
+      case 'delete': {
+        const { name } = command
+        const limits = this.#describeLimits(domain, name, context)
+        return {
+          events: limits.length === 0 ? [] : [{ kind: 'deleted', domain, name }],
+          replies: [{ requestId, reply: { limits } }],
+        }
+      }
+      case 'set': {
+        const { rule, owner } = command
+        const limits = this.#describeLimits(domain, rule.name, context)
+        const capacityError = this.#checkCapacity(domain, rule, owner)
+        if (capacityError !== null) return { events: [], replies: [{ requestId, reply: { capacityError } }] }
+        const existing = this.#domains.get(domain)?.get(rule.name)
+        const needsConversion = existing?.needsConversion(rule) === true
+        if (needsConversion && !existing.usage.canConvert)
+          return { events: [], replies: [{ requestId, reply: STILL_CONVERTING }] }
+        const stored = {
+          rule: toStoredRule(rule),
+          secret: context.random(),
+          ...(existing && { atMs: this.#nowMs }),
+        }
+        return {
+          events: [{ kind: 'rule', domain, name: rule.name, owner, ...stored }],
+          replies: [{ requestId, reply: { limits } }],
+          timers: needsConversion ? this.#scheduleUsageTimers(domain) : [],
+        }
+      }
+    }
+  }
+
+  #watch(
+    domain: string,
+    command: Extract<LimiterCommand, { kind: 'watch' }>,
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const { requestId: watchRequestId } = command
+    if (watchRequestId !== undefined)
+      return {
+        events: [],
+        replies: [
+          { requestId: watchRequestId, reply: { limits: this.#describeLimits(domain, null, context) } },
+        ],
+      }
+    const deferred: LimiterCommand = { ...command, requestId }
+    return {
+      events: [],
+      timers: [{ key: `watch ${requestId}`, delayMs: WATCH_INTERVAL_MS, command: deferred }],
+    }
+  }
+
+  /**
+   * Reads the clock and resumes unfinished usage conversions. A checkpoint may start before the first
+   * command, and must write the usage as of the current time.
+   */
+  resume(context: ServiceContext): Decision {
+    this.#nowMs = this.#clock.read(context.wallMs, context.monotonicMs)
+    const isConverting = this.#allLimits().some(({ usage }) => usage.isConverting)
+    return { events: [], timers: isConverting ? this.#scheduleUsageTimers('') : [] }
+  }
+
+  /**
+   * Returns an error message if saving the limit would exceed the domain's limit count or the memory quota,
+   * otherwise null.
+   */
+  #checkCapacity(domain: string, rule: LimitRule, owner: Owner | undefined): string | null {
+    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const existing = limits.get(rule.name)?.memory
+    const reason =
+      existing === undefined && limits.size >= LIMITS_MAX
+        ? `domain ${domain} has the maximum of ${LIMITS_MAX} rate limits`
+        : (existing ?? new LimitMemory(this.#memory, domain, rule.name)).rejection(rule, owner)
+    return reason === null ? null : `cannot save the rate limit: ${reason}: delete unused limits`
+  }
+
+  #checkVersion(command: LimiterCommand): string | null {
+    if ((command.kind !== 'set' && command.kind !== 'delete') || command.condition === undefined) return null
+    const name = command.kind === 'set' ? command.rule.name : command.name
+    const limit = this.#domains.get(command.domain)?.get(name)
+    return validateVersionCondition(command.condition, limit === undefined ? null : ruleVersion(limit.rule))
+  }
+
+  apply(event: LimiterEvent): void {
+    const { domain, name } = event
+    const limits = this.#domains.get(domain)
+    const limit = limits?.get(name)
+    if (event.kind !== 'usage') {
+      this.#revision++
+      this.#imported.delete(domain)
+    }
+    switch (event.kind) {
+      case 'usage':
+        if (limit === undefined) return
+        limit.memory.restoredBytes = event.bytes
+        for (const row of event.rows) limit.usage.restore(row)
+        limit.memory.restoredBytes = undefined
+        return
+      case 'deleted':
+        if (limit === undefined) return
+        limit.close()
+        limits!.delete(name)
+        if (limits!.size === 0) this.#domains.delete(domain)
+        return
+      case 'rule': {
+        const rule = fromStoredRule(event.rule)
+        const { secret, atMs, slotCount } = event
+        if (limit !== undefined && (atMs !== undefined || !limit.needsConversion(rule))) {
+          limit.updateRule(rule, atMs ?? 0, slotCount)
+          limit.owner = event.owner
+          limit.memory.chargeDefinition(rule, event.owner)
+          return
+        }
+        const domainLimits = limits ?? new StateMap<string, Limit>()
+        if (limits === undefined) this.#domains.set(domain, domainLimits)
+        limit?.close()
+        const emit: LimitEventEmitter = (topic, key, outcome, count) =>
+          this.#eventBuffer.add({ topic, owner: created.owner, domain, limit: name, key }, outcome, count)
+        const memory = new LimitMemory(this.#memory, domain, name)
+        memory.chargeDefinition(rule, event.owner)
+        memory.isConverting = () => created.usage.isConverting
+        const created = new LeaderLimit(rule, secret, memory, emit, this.#revision, slotCount)
+        created.owner = event.owner
+        domainLimits.set(name, created)
+      }
+    }
+  }
+
+  *checkpoint(): Generator<LimiterEvent | null, void, undefined> {
+    for (const [domain, limits] of this.#domains.checkpointEntries())
+      for (const [name, limit] of limits.checkpointEntries()) {
+        const { rule, secret, slotCount, owner } = limit
+        yield {
+          kind: 'rule',
+          domain,
+          name,
+          rule: toStoredRule(rule),
+          secret,
+          ...(slotCount > 0 && { slotCount }),
+          owner,
+        }
+        // The limit may be deleted and recreated while the checkpoint is in progress.
+        for (const rows of this.#usageChunks(limit, () => limits.get(name) === limit))
+          yield rows === null ? null : { kind: 'usage', domain, name, rows, bytes: limit.memory.usedBytes }
+      }
+  }
+
+  /**
+   * Yields a limit's usage in chunks, each read at a single point in time, while `isCurrent` returns true.
+   * Yields null to allow a pause if a long scan has not filled a chunk.
+   */
+  *#usageChunks(
+    { usage }: LeaderLimit,
+    isCurrent: () => boolean,
+  ): Generator<readonly StoredRow[] | null, void, undefined> {
+    let rows: StoredRow[] = []
+    let byteLength = 0
+    let work = 0
+    for (const row of usage.rows(() => this.#nowMs)) {
+      if (!isCurrent()) return
+      if (row !== null) {
+        rows.push(row)
+        byteLength += estimateRowBytes(row)
+      }
+      work += ROW_WORK + usage.width
+      if (byteLength < EVENT_BYTES_MAX && work < CHUNK_WORK_MAX) continue
+      if (rows.length > 0) yield rows
+      if (byteLength < EVENT_BYTES_MAX) yield null
+      rows = []
+      byteLength = 0
+      work = 0
+    }
+    if (rows.length > 0) yield rows
+  }
+
+  *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
+    for (const [domain, limits] of this.#domains.entries())
+      for (const [name, { owner, rule }] of limits.entries())
+        yield [`${domain}/${name}`, denialOf(owner, rule, () => limitOwnerPermissions(domain, rule))]
+  }
+
+  *samples(metric: string): Generator<ServiceSample, void, undefined> {
+    const field = countFieldForMetric(metric)
+    for (const [domain, limits] of this.#domains.entries())
+      for (const [limit, { counts }] of limits.entries())
+        yield { labels: { domain, limit }, value: counts[field] }
+  }
+
+  #describeLimits(domain: string, name: string | null, context: ServiceContext): readonly LimitState[] {
+    const limits = this.#domains.get(domain)
+    if (limits === undefined) return []
+    const named = name === null ? undefined : limits.get(name)
+    const selected =
+      name === null ? [...limits.entries()].map(([, limit]) => limit) : named === undefined ? [] : [named]
+    return selected.map(({ rule, counts, owner }) => ({
+      rule,
+      counts,
+      owner,
+      denial: context.denialOf(owner, rule, () => limitOwnerPermissions(domain, rule)) ?? undefined,
+    }))
+  }
+
+  /**
+   * Evaluates a batch of checks. A large batch is spread over several event loop iterations, so that it does
+   * not stall other requests.
+   */
+  #check(
+    domain: string,
+    { checks, progress: savedProgress }: CheckCommand,
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const progress = savedProgress ?? {
+      results: [],
+      requestId,
+      usedKeys: context.storesReply(requestId) ? new UsedKeys() : null,
+      replaced: { names: new Set<string>(), checkCount: 0 },
+    }
+    const { results, requestId: batchRequestId, usedKeys } = progress
+    const imported = this.#imported.get(domain) ?? ImportedLimits.of(limits)
+    if (imported !== null) this.#imported.set(domain, imported)
+    continueCheckBatch(limits, imported, checks, progress, this.#nowMs)
+    const timers = this.#scheduleUsageTimers(domain)
+    if (results.length === checks.length) {
+      const reply = { results, nowMs: this.#nowMs }
+      const events = usedKeys === null ? [] : this.#usageEvents(domain, usedKeys)
+      return { events, replies: [{ requestId: batchRequestId, reply, isVolatile: true }], timers }
+    }
+    const command: LimiterCommand = { kind: 'check', domain, checks, progress }
+    return {
+      events: [],
+      timers: [...timers, { key: `check ${batchRequestId}`, delayMs: 0, command, queue: domain }],
+    }
+  }
+
+  #usageEvents(domain: string, usedKeys: UsedKeys): readonly LimiterEvent[] {
+    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    return Array.from(usedKeys.rows(limits, this.#nowMs, estimateRowBytes), (usage) => ({
+      kind: 'usage',
+      domain,
+      ...usage,
+    }))
+  }
+
+  /** Evaluates CL.THROTTLE checks. The first call creates the limit that stores their usage. */
+  #throttle(
+    domain: string,
+    command: ThrottleCommand,
+    currentRequestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const { checks, requestId = currentRequestId } = command
+    const limit = this.#domains.get(domain)?.get(THROTTLE_RULE.name)
+    if (limit === undefined || !canStoreThrottleUsage(limit)) {
+      const capacityError = limit === undefined ? this.#checkCapacity(domain, THROTTLE_RULE, undefined) : null
+      if (capacityError !== null) return { events: [], replies: [{ requestId, reply: { capacityError } }] }
+      const rule = { kind: 'rule', rule: THROTTLE_RULE, secret: context.random() } as const
+      return {
+        events: [{ ...rule, domain, name: THROTTLE_RULE.name }],
+        timers: [{ key: `throttle ${requestId}`, delayMs: 0, command: { ...command, domain, requestId } }],
+      }
+    }
+    const throttleResults = evaluateThrottleChecks(limit, checks, this.#nowMs)
+    const replies = [{ requestId, reply: { throttleResults }, isVolatile: true }]
+    return { events: [], replies, timers: this.#scheduleUsageTimers(domain) }
+  }
+
+  #syncUsage(
+    command: UsageSyncRequest & { readonly domain: string },
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const { domain, version: knownVersion } = command
+    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const nowMs = this.#nowMs
+    this.#instanceId ??= context.uniqueId()
+    const version = `${this.#instanceId} ${this.#revision}`
+    const rules = version === knownVersion ? null : Array.from(limits.entries(), ([, { rule }]) => rule)
+    const [instanceId, revision] = knownVersion?.split(' ') ?? []
+    // The rules that a broker received from an earlier leader are in the log, so accept all of its reports.
+    const knownRevision = instanceId === this.#instanceId ? Number(revision) : Number.POSITIVE_INFINITY
+    const keyResults = this.#usageSync.handle(limits, command, knownRevision, nowMs, context.random)
+    return {
+      events: [],
+      replies: [{ requestId, reply: { nowMs, version, rules, keyResults }, isVolatile: true }],
+      timers: command.keys.length === 0 ? [] : this.#scheduleUsageTimers(domain),
+    }
+  }
+
+  /** Returns the timers for flushing usage and publishing events, unless they are already set. */
+  #scheduleUsageTimers(domain: string): readonly TimerChange<LimiterCommand>[] {
+    const timers: TimerChange<LimiterCommand>[] = this.#isFlushScheduled
+      ? []
+      : [flushTimer(FLUSH_INTERVAL_MS)]
+    this.#isFlushScheduled = true
+    if (!this.#isPublishScheduled && !this.#eventBuffer.isEmpty) {
+      this.#isPublishScheduled = true
+      timers.push({ key: 'publish', delayMs: PUBLISH_INTERVAL_MS, command: { kind: 'publish', domain } })
+    }
+    return timers
+  }
+
+  /**
+   * Persists the usage that changed since the last flush. If it exceeds `FLUSH_BYTES_MAX`, another flush
+   * follows shortly and starts at the next limit.
+   */
+  #flushUsage(): Decision {
+    const events: LimiterEvent[] = []
+    const limits = this.#allLimits()
+    const converting = limits.filter(({ usage }) => usage.isConverting)
+    converting[this.#flushCursor % converting.length]?.usage.convertBatch(this.#nowMs)
+    let remainingBytes = FLUSH_BYTES_MAX
+    let isComplete = true
+    for (let count = 0; count < limits.length && isComplete; count++) {
+      const { domain, name, usage, memory } = limits[this.#flushCursor++ % limits.length]!
+      const rows: StoredRow[] = []
+      isComplete = usage.takeChanged((row) => {
+        rows.push(row)
+        // Every value of the row is scanned, even if it is not written.
+        remainingBytes -= estimateRowBytes(row) + usage.width
+        return remainingBytes > 0 ? 'more' : 'enough'
+      }, this.#nowMs)
+      if (rows.length > 0) events.push({ kind: 'usage', domain, name, rows, bytes: memory.usedBytes })
+    }
+    this.#isFlushScheduled = !isComplete || converting.some(({ usage }) => usage.isConverting)
+    return { events, timers: this.#isFlushScheduled ? [flushTimer(FLUSH_BACKLOG_DELAY_MS)] : [] }
+  }
+
+  #allLimits() {
+    return [...this.#domains.entries()].flatMap(([domain, limits]) =>
+      [...limits.entries()].map(([name, { usage, memory }]) => ({ domain, name, usage, memory })),
+    )
+  }
+}
+
+const STILL_CONVERTING = {
+  busy: 'cannot change the rate limit yet: its recorded usage is still being converted after earlier changes',
+}
+
+const NO_LIMITS = new StateMap<string, Limit>()
+
+function flushTimer(delayMs: number) {
+  return { key: 'flush', delayMs, command: { kind: 'flush', domain: '' } } as const
+}
+
+/** Returns an upper bound on the encoded size of a usage row in the log. */
+function estimateRowBytes({ key, cells }: StoredRow): number {
+  return 32 + 3 * key.length + 9 * cells.length
+}

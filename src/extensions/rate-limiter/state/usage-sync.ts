@@ -1,0 +1,118 @@
+import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
+import type { LimitResult } from '../../../base/rate/meter.ts'
+import type { StateMap } from '../../../state-machine/state-map.ts'
+import type { CheckStats } from '../checks/check-stats.ts'
+import type { LimitRule } from '../rules/limit-rule.ts'
+import type { LeaderLimit, QuotaGrant } from './leader-limit.ts'
+
+/**
+ * One key's usage since the previous report, sent to the leader by a broker that decides rate limit checks
+ * locally.
+ */
+export type KeyUsageReport = { readonly limit: string; readonly key: string; readonly stats: CheckStats } & (
+  | {
+      readonly mode: 'leased'
+      /** Quota grants that expired or were exhausted, with the units used from each. */
+      readonly finishedGrants: readonly { readonly id: number; readonly used: number }[]
+      /** Granted units that the broker has not used yet. `requestedUnits` is how many more it could use. */
+      readonly heldUnits: number
+      readonly requestedUnits: number
+    }
+  /** `used` is the units that the broker allowed in the window that ends at `windowEndMs`. */
+  | { readonly mode: 'eventual'; readonly used: number; readonly windowEndMs: number }
+)
+
+/** The leader's response to the usage report for one key. */
+export type KeySyncResult =
+  /** `status` is the key's quota status for a cost of 1, excluding the granted units. */
+  | { readonly mode: 'leased'; readonly grant: QuotaGrant | null; readonly status: LimitResult }
+  /** The leader's usage state for the key, including all reports so far. */
+  | { readonly mode: 'eventual'; readonly rows: readonly StoredRow[] }
+
+/**
+ * A broker's request to the leader of a rate limit domain. It reports locally decided usage and fetches
+ * changed rules.
+ */
+export interface UsageSyncRequest {
+  /** Identifies the sender's cache of this domain. Unique across brokers and restarts. */
+  readonly sessionId: string
+  /** Increases with each new request. A retry reuses the number, so that the leader can deduplicate it. */
+  readonly sequence: number
+  /** The version of the sender's cached rules, or null if it has none. */
+  readonly version: string | null
+  readonly keys: readonly KeyUsageReport[]
+}
+
+/**
+ * The leader's response to a usage sync: its clock, the rules if they changed, and a result per reported key.
+ */
+export interface UsageSyncResponse {
+  /** The leader's current time, by which all limits are evaluated. */
+  readonly nowMs: number
+  readonly version: string
+  /** All rules of the domain, or null if the requester's version is current. */
+  readonly rules: readonly LimitRule[] | null
+  /**
+   * One result per reported key, or null if the key's limit was deleted, recreated or changed to another
+   * mode.
+   */
+  readonly keyResults: readonly (KeySyncResult | null)[]
+}
+
+/** Maximum sessions tracked for deduplication. A broker has one session per cached domain. */
+const SESSIONS_MAX = 10_000
+
+/** Handles brokers' rate limit usage reports on the leader. A retried report is counted only once. */
+export class UsageSyncHandler {
+  /** The highest sequence number received, by session ID. */
+  readonly #lastSequences = new Map<string, number>()
+  /** Null until the first request. */
+  #nextGrantId: number | null = null
+
+  /**
+   * Applies a broker's usage reports and returns a result per key. `knownRevision` is the last rule change
+   * that the broker has seen; reports for limits created later are ignored.
+   */
+  handle(
+    limits: StateMap<string, LeaderLimit>,
+    { sessionId, sequence, keys }: UsageSyncRequest,
+    knownRevision: number,
+    nowMs: number,
+    random: () => number,
+  ): readonly (KeySyncResult | null)[] {
+    const lastSequence = this.#lastSequences.get(sessionId) ?? 0
+    // A retried request may arrive after later requests.
+    const isNew = sequence > lastSequence
+    this.#lastSequences.delete(sessionId)
+    this.#lastSequences.set(sessionId, Math.max(lastSequence, sequence))
+    if (this.#lastSequences.size > SESSIONS_MAX)
+      this.#lastSequences.delete(this.#lastSequences.keys().next().value!)
+    // Start at a random ID to avoid collisions with another leader's grants.
+    this.#nextGrantId ??= Math.floor(random() * 2 ** 52)
+    return keys.map((report) => {
+      const limit = limits.get(report.limit)
+      if (limit === undefined || limit.createdRevision > knownRevision) return null
+      if (isNew) applyReport(limit, report, nowMs)
+      if (limit.rule.mode !== report.mode) return null
+      if (report.mode === 'eventual') return { mode: 'eventual', rows: limit.usage.rowsOf(report.key, nowMs) }
+      const grant = limit.grantQuota(
+        this.#nextGrantId!++,
+        report.key,
+        report.requestedUnits,
+        report.heldUnits,
+        nowMs,
+      )
+      const waitMs = limit.waitMs(report.key, 1, null, nowMs)
+      return { mode: 'leased', grant, status: limit.status(report.key, waitMs, null, nowMs) }
+    })
+  }
+}
+
+/** Charges the usage that a broker reported and adds it to the limit's statistics. */
+function applyReport(limit: LeaderLimit, report: KeyUsageReport, nowMs: number): void {
+  const { key } = report
+  limit.mergeStats(key, report.stats, nowMs)
+  if (report.mode === 'leased')
+    for (const { id, used } of report.finishedGrants) limit.settleGrant(id, key, used, nowMs)
+  else if (nowMs < report.windowEndMs) limit.usage.charge(key, report.used, nowMs)
+}

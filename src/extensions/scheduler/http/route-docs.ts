@@ -1,0 +1,155 @@
+const NEXT = '2026-12-25T01:30:00.000Z'
+const LAST = '2026-12-24T01:30:00.000Z'
+const DEFINITION = {
+  pattern: '30 2 * * *',
+  zone: 'Europe/Berlin',
+  target: { worker: 'reports', value: 'daily' },
+}
+const STATE = {
+  paused: false,
+  next: NEXT,
+  due: NEXT,
+  last: null,
+  runs: 0,
+  missed: 0,
+  blocked_reason: null,
+  backfill: null,
+}
+const SCHEDULE = { id: 'report', ...DEFINITION, state: STATE }
+const RUN_KEY = { run_id: `report@${LAST}`, schedule_id: 'report', scheduled_for: LAST }
+const RUN = {
+  ...RUN_KEY,
+  fired_at: '2026-12-24T01:30:00.002Z',
+  state: 'running',
+  ended_at: null,
+  attempt: 1,
+  owner: 'host-1',
+  error: null,
+  stopping: false,
+}
+const COMPLETED_RUN = { ...RUN, state: 'completed', ended_at: '2026-12-24T01:30:12.480Z' }
+
+/** Summaries, descriptions and examples of the schedule operations in the OpenAPI document. */
+export const SCHEDULER_ROUTE_DOCS = {
+  listSchedules: {
+    summary: 'List schedules',
+    description:
+      'Returns schedules sorted by name, one page at a time. Includes only the schedules on which you have the `describe` permission.',
+    example: { response: { schedules: [SCHEDULE], next: null } },
+  },
+  putSchedules: {
+    summary: 'Create or replace several schedules',
+    description:
+      'Saves up to 200 schedules atomically: if one is invalid, none is saved. Requires the `alter` permission on each schedule and access to its target (topic, webhook or worker).',
+    example: {
+      request: { schedules: [{ id: 'report', ...DEFINITION }] },
+      response: { schedules: [SCHEDULE] },
+    },
+  },
+  getSchedule: {
+    summary: 'Get a schedule',
+    description:
+      'Returns the definition and current state of a schedule. The ETag identifies the definition and does not change when the schedule runs.',
+    example: { parameters: { id: 'report' }, response: SCHEDULE },
+  },
+  putSchedule: {
+    summary: 'Create or replace a schedule',
+    description:
+      'Saves a schedule that writes to a topic, calls a webhook or queues work for workers. A target topic must already exist, and you need access to the target.',
+    responses: { 200: 'The schedule was replaced.', 201: 'The schedule was created.' },
+    example: { parameters: { id: 'report' }, request: DEFINITION, response: SCHEDULE },
+  },
+  deleteSchedule: {
+    summary: 'Delete a schedule',
+    description:
+      'Deletes a schedule and cancels its unfinished runs. Fails with 409 if another schedule that you may delete depends on it.',
+    responses: { 200: 'The schedule was deleted. The body shows its last state.' },
+    example: { parameters: { id: 'report' }, response: SCHEDULE },
+  },
+  previewSchedule: {
+    summary: 'List the upcoming runs of a schedule',
+    description:
+      "Returns a schedule's next run times, taking the time zone, exclusions and jitter into account.",
+    example: {
+      parameters: { id: 'report', n: 1 },
+      response: { runs: [{ run_id: `report@${NEXT}`, scheduled_for: NEXT, due: NEXT }] },
+    },
+  },
+  pauseSchedule: {
+    summary: 'Pause a schedule',
+    description:
+      'Stops a schedule from firing until you resume it. You can still trigger a paused schedule manually.',
+    responses: { 200: 'The schedule is paused.' },
+    example: {
+      parameters: { id: 'report' },
+      response: { ...SCHEDULE, state: { ...STATE, paused: true, next: null, due: null } },
+    },
+  },
+  resumeSchedule: {
+    summary: 'Resume a schedule',
+    description:
+      'Resumes a paused schedule from the current time. Runs that were due during the pause are skipped.',
+    responses: { 200: 'The schedule is active.' },
+    example: { parameters: { id: 'report' }, response: SCHEDULE },
+  },
+  triggerSchedule: {
+    summary: 'Run a schedule now',
+    description:
+      'Starts one extra run of a schedule, even if it is paused. The regular run times do not change.',
+    example: {
+      parameters: { id: 'report' },
+      response: { run_id: 'report@2026-12-24T12:00:00.000Z-7cdJlkZs2mYT6hWbqVnNxg' },
+    },
+  },
+  backfillSchedule: {
+    summary: 'Backfill a schedule',
+    description:
+      'Starts one run of a schedule for each scheduled time in a past range, up to 10,000, even for times that have already run. A schedule can have only one backfill in progress.',
+    example: {
+      parameters: { id: 'report' },
+      request: { start: '2026-01-01T00:00:00Z', end: '2026-01-08T00:00:00Z' },
+      response: { runs: 7 },
+    },
+  },
+  listRuns: {
+    summary: 'List recent schedule runs',
+    description:
+      'Returns the last 10 runs and all unfinished runs of each schedule on which you have the `describe` permission. For older runs, read the `__runs` topic.',
+    example: { response: { runs: [COMPLETED_RUN], next: null } },
+  },
+  takeRun: {
+    summary: 'Lease the next available schedule run',
+    description:
+      'Leases one schedule run (a job that is due) to the calling worker process, waiting up to `wait_ms` for one to become available. Use the returned fencing token to renew, complete or fail the run before the lease expires.',
+    example: {
+      parameters: { worker: 'reports' },
+      request: { owner: 'host-1', lease_ms: 30_000, wait_ms: 1_000 },
+      response: { run: { ...RUN_KEY, attempt: 1, token: 1, value: 'daily', headers: {} } },
+    },
+  },
+  renewRun: {
+    summary: 'Renew the lease on a schedule run',
+    description:
+      "Extends a worker's lease on a schedule run by its original duration. Stop working if the response has `stopping: true` or status 409. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+    responses: { 200: 'The lease on the schedule run was renewed.' },
+    example: { parameters: { run_id: RUN.run_id }, request: { token: 1 }, response: RUN },
+  },
+  completeRun: {
+    summary: 'Complete a schedule run',
+    description:
+      "Marks a leased schedule run as successful. Fails with 409 if the lease was lost. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+    responses: { 200: 'The schedule run was completed.' },
+    example: { parameters: { run_id: RUN.run_id }, request: { token: 1 }, response: COMPLETED_RUN },
+  },
+  failRun: {
+    summary: 'Report a failed attempt of a schedule run',
+    description:
+      "Records a worker's failed attempt at a schedule run and schedules a retry. If no attempts remain, the run fails permanently. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+    responses: { 200: 'The failure was recorded. `state` shows whether the schedule run will be retried.' },
+    example: {
+      parameters: { run_id: RUN.run_id },
+      request: { token: 1, error: 'database timeout' },
+      response: { ...RUN, state: 'retrying', error: 'database timeout' },
+    },
+  },
+} as const

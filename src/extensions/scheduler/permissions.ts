@@ -1,0 +1,67 @@
+import { autoCreatedTopicPermissions, type Owner } from '../../security/model/owner.ts'
+import type { Permission } from '../../security/model/permissions.ts'
+import type { DenialOf } from '../../state-machine/service/service-access.ts'
+import type { ScheduleDefinition, ScheduleTarget } from './definition.ts'
+import { dependenciesOf } from './state/dag/dependencies.ts'
+import type { DependencyGraph } from './state/dag/dependency-graph.ts'
+
+/**
+ * Returns the permission to create or replace one schedule of a bulk request. The route checks
+ * `scheduleOwnerPermissions` separately.
+ */
+export function putSchedulePermission({ id = '' }: { readonly id?: string }): Permission {
+  return { operation: 'alter', type: 'schedule', name: id }
+}
+
+/**
+ * Returns the permissions that a schedule's owner needs for every run: on the target, the dead-letter topic
+ * and upstream schedules.
+ */
+export function scheduleOwnerPermissions({
+  target,
+  ...definition
+}: ScheduleDefinition): readonly Permission[] {
+  const { topic, webhook, worker } = target
+  const { dead_letter: deadLetterTopic, depends_on: dependencies } = definition
+  const upstream = dependencies === undefined ? [] : dependenciesOf(dependencies)
+  return [
+    ...(topic === undefined ? [] : [{ operation: 'write', type: 'topic', name: topic } as const]),
+    ...(deadLetterTopic === undefined ? [] : autoCreatedTopicPermissions(deadLetterTopic)),
+    ...(webhook === undefined ? [] : [{ operation: 'write', type: 'webhook', name: webhook } as const]),
+    ...(worker === undefined ? [] : [workerGroupPermission(worker)]),
+    ...upstream.map(({ id }): Permission => ({ operation: 'describe', type: 'schedule', name: id })),
+  ]
+}
+
+/**
+ * Returns a dependent schedule that blocks the deletion of schedule `id`. Only one that the client may delete
+ * too can block it, because `describe` is enough to add a dependent. If this broker cannot confirm the
+ * client's permissions, every dependent blocks.
+ */
+export function blockingDependent(
+  id: string,
+  dependents: DependencyGraph,
+  client: Owner | undefined,
+  denialOf: DenialOf,
+): string | undefined {
+  const canDelete = (name: string): boolean =>
+    denialOf(client, { name }, () => [{ operation: 'delete', type: 'schedule', name }]) === null
+  return dependents.find(id, canDelete(id) ? canDelete : () => true)
+}
+
+/**
+ * Returns the permission to execute a schedule's runs: `read` on the target topic or worker group. Returns
+ * null for a webhook target.
+ */
+export function executeRunPermission({ topic, worker }: ScheduleTarget): Permission | null {
+  if (topic !== undefined) return { operation: 'read', type: 'topic', name: topic }
+  return worker === undefined ? null : workerGroupPermission(worker)
+}
+
+/**
+ * Returns the permission to join a worker group. Workers share runs as consumers share partitions, so
+ * consumer group ACLs apply.
+ */
+function workerGroupPermission(name: string): Permission {
+  return { operation: 'read', type: 'group', name }
+}

@@ -1,0 +1,170 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { DelayTopicFixture, recordsOf } from '../../../../../test/support/fixtures/delay-topic-fixture.ts'
+import { SchedulerFixture } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
+import { scheduler } from '../../service.ts'
+
+const NOON = Date.UTC(2026, 11, 24, 12)
+const MINUTE = 60_000
+
+describe('run history', () => {
+  /** Returns the run states published since the last call, as `"schedule state"` strings. */
+  function publishedStates(fixture: SchedulerFixture): readonly string[] {
+    return fixture.history.splice(0).map(({ run_id: id, state }) => `${id.split('@')[0]} ${state}`)
+  }
+
+  function takeRun(fixture: SchedulerFixture) {
+    const request = { id: 'ann', worker: 'w', owner: 'ann', leaseMs: 30_000 }
+    const reply = fixture.execute({ kind: 'work', work: { kind: 'take', request, waitMs: 0 } })
+    if (reply.kind !== 'leased') throw new Error('no run is available')
+    return { runId: reply.run.id, token: reply.run.work.token }
+  }
+
+  it('publishes one entry for a run that writes a record', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', {})
+    fixture.pass(2 * MINUTE)
+    expect(publishedStates(fixture)).toEqual(['a completed', 'a completed'])
+  })
+
+  it('publishes a second entry for a run that repeats after a clock correction', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', {})
+    fixture.wallMs += MINUTE + 5
+    fixture.pass(0)
+    fixture.wallMs -= MINUTE
+    for (const kind of ['pause', 'resume'] as const) fixture.execute({ kind, id: 'a' })
+    fixture.pass(MINUTE + 1)
+    expect(fixture.fired).toHaveLength(2)
+    expect(publishedStates(fixture)).toEqual(['a completed', 'a completed'])
+  })
+
+  it('publishes each state change of a worker run, but not lease renewals', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', { pattern: '@manually', target: { worker: 'w' }, retry: { attempts: 2 } })
+    fixture.execute({ kind: 'trigger', id: 'a' })
+    const first = takeRun(fixture)
+    fixture.execute({ kind: 'work', work: { kind: 'renew', ...first } })
+    fixture.execute({ kind: 'work', work: { kind: 'fail', ...first, error: 'no paper' } })
+    expect(publishedStates(fixture)).toEqual(['a available', 'a running', 'a retrying'])
+    fixture.pass(MINUTE)
+    fixture.execute({ kind: 'work', work: { kind: 'complete', ...takeRun(fixture) } })
+    expect(publishedStates(fixture)).toEqual(['a available', 'a running', 'a completed'])
+  })
+
+  it('publishes a cancellation when the schedule is deleted', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', { target: { worker: 'w' } })
+    fixture.pass(MINUTE)
+    fixture.execute({ kind: 'delete', id: 'a' })
+    expect(publishedStates(fixture)).toEqual(['a available', 'a cancelled'])
+  })
+
+  it('keeps entries in order if the history topic is created while some are pending', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', { pattern: '@manually', target: { worker: 'w' } })
+    fixture.hasTopic = false
+    fixture.execute({ kind: 'trigger', id: 'a' })
+    fixture.hasTopic = true
+    const run = takeRun(fixture)
+    const [first, second] = fixture.effects
+    expect(second!.target).toEqual(first!.target)
+    fixture.restart()
+    for (const event of fixture.machine.topicDeleted(first!.target.topicId)) fixture.machine.apply(event)
+    fixture.execute({ kind: 'work', work: { kind: 'complete', ...run } })
+    expect(fixture.effects[2]!.target).not.toEqual(first!.target)
+  })
+})
+
+describe('a run whose target topic is deleted before its record is written', () => {
+  it('is published as failed and dead-lettered', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', { dead_letter: 'dead' })
+    fixture.pass(MINUTE)
+    fixture.hasTopic = false
+    expect(fixture.bounceEffects()).toEqual(['__runs'])
+    const error = "failed to write the schedule run's record: target topic runs does not exist"
+    expect(fixture.history.at(-1)).toMatchObject({ state: 'failed', error, attempt: 1 })
+    const listed = fixture.query({ kind: 'runs', schedule: 'a', state: 'failed', after: '', limit: 10 })
+    expect(listed).toMatchObject({ runs: [{ run: { id: 'a@2026-12-24T12:01:00.000Z' } }] })
+    expect(fixture.bounceEffects()).toEqual(['dead', '__runs'])
+  })
+
+  it('is published as failed even if its schedule was deleted', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', {})
+    fixture.pass(MINUTE)
+    fixture.execute({ kind: 'delete', id: 'a' })
+    fixture.bounceEffects()
+    expect(fixture.history.map(({ state }) => state)).toEqual(['completed', 'failed', 'completed'])
+  })
+
+  it('is retried if its target has a lease', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', { pattern: '@manually', target: { topic: 'jobs', lease_ms: 10 * MINUTE } })
+    fixture.execute({ kind: 'trigger', id: 'a' })
+    fixture.hasTopic = false
+    fixture.bounceEffects()
+    fixture.pass(1)
+    expect(fixture.history.at(-1)).toMatchObject({ state: 'retrying', attempt: 1 })
+    fixture.hasTopic = true
+    fixture.pass(MINUTE)
+    expect(fixture.history.at(-1)).toMatchObject({ state: 'running', attempt: 2 })
+  })
+})
+
+describe('run history on a broker', () => {
+  let fixture: DelayTopicFixture
+  beforeEach(async () => {
+    fixture = await DelayTopicFixture.start({}, scheduler.clone())
+    for (const topic of ['jobs', 'dead'])
+      await fixture.done(fixture.broker.createTopic(fixture.client, topic))
+  })
+  afterEach(() => fixture.stop())
+
+  async function request(method: string, path: string, body: object = {}): Promise<unknown> {
+    const pending = fetch(`${fixture.broker.httpUrl}/v1/${path}`, {
+      method,
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    })
+    return fixture.done(pending.then((response) => response.json()))
+  }
+
+  it('creates __runs on the first run and writes the same entries that GET /v1/runs returns', async () => {
+    await request('PUT', 'schedules/report', { pattern: '* * * * *', target: { topic: 'jobs' } })
+    await fixture.pass(2 * MINUTE)
+    await fixture.restart()
+    await fixture.pass(MINUTE)
+    const records = await fixture.done(recordsOf(fixture.client, '__runs'))
+    const listed = await fixture.done(
+      fetch(`${fixture.broker.httpUrl}/v1/runs`).then((response) => response.json()),
+    )
+    const published = records.map(({ value }) => JSON.parse(String(value)))
+    expect(published).toHaveLength(3)
+    expect({ runs: published.toReversed(), next: null }).toEqual(listed)
+    expect(records.map(({ key }) => String(key))).toEqual(published.map((run) => run.run_id))
+  })
+
+  it('rejects __runs as a schedule target', async () => {
+    await request('PUT', 'schedules/report', { pattern: '* * * * *', target: { topic: 'jobs' } })
+    await fixture.pass(MINUTE)
+    expect(
+      await request('PUT', 'schedules/other', { pattern: '* * * * *', target: { topic: '__runs' } }),
+    ).toMatchObject({
+      status: 409,
+      detail: 'schedule other: target topic __runs is internal, so only brokers can write to it',
+    })
+  })
+
+  it('recreates a deleted dead-letter topic when a run fails', async () => {
+    const definition = { target: { worker: 'w' }, retry: { attempts: 1 }, dead_letter: 'dead' }
+    await request('PUT', 'schedules/report', { pattern: '@manually', ...definition })
+    await request('POST', 'schedules/report/trigger')
+    const { run } = (await request('POST', 'workers/w/take')) as { run: { run_id: string; token: number } }
+    const deletion = { topics: [], topicNames: ['dead'], timeoutMs: 60_000 }
+    await fixture.done(fixture.client.call('DeleteTopics', 5, deletion))
+    await request('POST', `runs/${run.run_id}/fail`, { token: run.token, error: 'no paper' })
+    await fixture.pass(10_000)
+    expect(await fixture.done(recordsOf(fixture.client, 'dead'))).toHaveLength(1)
+  })
+})

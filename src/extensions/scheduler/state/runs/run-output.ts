@@ -1,0 +1,174 @@
+import type { Uuid } from '../../../../base/uuid.ts'
+import type { Owner } from '../../../../security/model/owner.ts'
+import { partitionOfKey } from '../../../../state-machine/partition-of-key.ts'
+import { type DenialOf, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
+import type {
+  Effect,
+  EffectRecord,
+  PartitionId,
+  ServiceContext,
+} from '../../../../state-machine/service/service-machine.ts'
+import { RUNS_TOPIC } from '../../../formats/schedule-runs-topic.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../formats/webhook-calls.ts'
+import type { NamedSchedule } from '../../definition.ts'
+import { scheduleOwnerPermissions } from '../../permissions.ts'
+import type { ScheduleState } from '../commands.ts'
+import type { DependencyChecker } from '../dag/dependency-checker.ts'
+import type { StoredSchedule } from '../schedules/schedule-store.ts'
+import { runDeadLetter, runRecord } from './run-record.ts'
+import type { WorkerRun } from './run-store.ts'
+
+/**
+ * A placeholder ID that no topic has. Dead letters addressed to it wait in the outbox, and are rerouted once
+ * their topic is created.
+ */
+const DEAD_LETTER_PLACEHOLDER_ID = 'millrace-letters' as Uuid
+/**
+ * A placeholder partition under which records for webhooks wait in the outbox until the webhook calls topic
+ * is created.
+ */
+const WEBHOOK_CALLS_PLACEHOLDER = { topicId: 'millrace-calls-1' as Uuid, partition: 0 }
+/**
+ * Waiting dead letters are hashed by topic into this many outbox queues, so a topic that cannot be created
+ * blocks few others.
+ */
+const PLACEHOLDER_PARTITION_COUNT = 1_000
+
+/** Returns why a schedule may not run, or null if its owner has all permissions that it needs. */
+export function scheduleDenialReason(
+  { owner, definition }: NamedSchedule,
+  denialOf: DenialOf,
+): string | null {
+  return denialOf(owner, definition, scheduleOwnerPermissions)
+}
+
+/**
+ * Returns the effect (outbox entry) that writes a record to a topic on behalf of `owner`, or an error
+ * message.
+ */
+export function topicEffect(
+  topic: string,
+  record: EffectRecord,
+  owner: Owner | undefined,
+  context: ServiceContext,
+): Effect | string {
+  if (topic === RUNS_TOPIC || topic === WEBHOOK_CALLS_TOPIC)
+    return `target topic ${topic} is internal, so only brokers can write to it`
+  const route: PartitionId | string = context.routeOf(topic, record, owner)
+  if (typeof route === 'object') return { target: route, records: [record], user: owner?.name }
+  if (route === 'denied') return `the schedule's owner may not write to topic ${topic}`
+  return route === 'no-topic'
+    ? `target topic ${topic} does not exist`
+    : `target topic ${topic} requires a record key`
+}
+
+/**
+ * The message for a run that is postponed because the outbox (records not yet written to their topics) is
+ * full.
+ */
+export const OUTBOX_FULL_REASON =
+  "the target partition is unavailable or too slow, and its share or the owner's share of the outbox is full"
+
+/**
+ * Returns the effect (a pending record write) unchanged, or the reason to postpone it if the outbox is full
+ * for its target.
+ */
+export function unlessBlocked(effect: Effect | string, context: ServiceContext): Effect | string {
+  return typeof effect === 'object' && context.isBlocked(effect.target, effect.user)
+    ? OUTBOX_FULL_REASON
+    : effect
+}
+
+/**
+ * Returns the effect (outbox entry) that sends a run's record to its target topic or webhook, or the reason
+ * why the run must wait.
+ */
+export function runEffect(
+  { definition, owner }: NamedSchedule,
+  record: EffectRecord,
+  context: ServiceContext,
+): Effect | string {
+  const { topic } = definition.target
+  if (topic !== undefined) return unlessBlocked(topicEffect(topic, record, owner, context), context)
+  const route = context.routeOf(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR)
+  const target = typeof route === 'object' ? route : WEBHOOK_CALLS_PLACEHOLDER
+  return unlessBlocked({ target, records: [record], user: owner?.name }, context)
+}
+
+/** Returns why a schedule cannot write to its target topic or dead-letter topic, or null if it can. */
+export function checkTargetTopics(
+  { id, definition, owner }: NamedSchedule,
+  context: ServiceContext,
+): string | null {
+  const { target, dead_letter: deadLetterTopic } = definition
+  const record = runRecord(target, id, { id: '', scheduledMs: 0, firedMs: 0 })
+  const effect = target.topic === undefined ? null : topicEffect(target.topic, record, owner, context)
+  if (typeof effect === 'string') return effect
+  // A dead letter always has a key.
+  const routed =
+    deadLetterTopic === undefined
+      ? null
+      : topicEffect(deadLetterTopic, { ...record, key: Buffer.from(id) }, owner, context)
+  return typeof routed === 'string' ? routed : null
+}
+
+/**
+ * Returns the effect (outbox entry) that dead-letters a permanently failed run, or null if the schedule has
+ * no dead-letter topic. The record waits in the outbox while the topic is missing or access is denied.
+ */
+export function runDeadLetterEffect(
+  { definition: { dead_letter: topic, target }, owner }: NamedSchedule,
+  run: WorkerRun,
+  context: ServiceContext,
+): Effect | null {
+  if (topic === undefined) return null
+  // A failure cannot be postponed, so a full outbox gets the dead letter without its payload. The schedule
+  // still has that payload.
+  const record = runDeadLetter(context.isOutboxFull(owner?.name) ? {} : target, run)
+  const route = context.routeOf(topic, record, owner)
+  const placeholder = {
+    topicId: DEAD_LETTER_PLACEHOLDER_ID,
+    partition: partitionOfKey(topic, PLACEHOLDER_PARTITION_COUNT),
+  }
+  return { target: typeof route === 'object' ? route : placeholder, records: [record], user: owner?.name }
+}
+
+/** Returns a schedule together with the reason, if any, why its runs are blocked. */
+export function describeSchedule(
+  schedule: StoredSchedule,
+  context: ServiceContext,
+  dependencyChecker?: DependencyChecker,
+): ScheduleState {
+  const denial = scheduleDenialReason(schedule, context.denialOf)
+  if (denial !== null) return { schedule, blockedReason: denial, isDenied: true }
+  const { dueMs, pendingRuns } = schedule.progress
+  const isDue = (dueMs !== null && dueMs <= context.wallMs) || !!pendingRuns?.length
+  return {
+    schedule,
+    blockedReason: isDue
+      ? (checkTargetTopics(schedule, context) ?? outboxBlockedReason(schedule, context))
+      : (dependencyChecker?.blockedReason(schedule, context) ?? null),
+  }
+}
+
+/**
+ * Returns whether a schedule's new runs must wait because the outbox has no capacity for their dead letters.
+ */
+export function isDeadLetterOutboxFull(
+  { definition, owner }: NamedSchedule,
+  context: ServiceContext,
+): boolean {
+  return definition.dead_letter !== undefined && context.isOutboxFull(owner?.name)
+}
+
+function outboxBlockedReason(named: NamedSchedule, context: ServiceContext): string | null {
+  const { target } = named.definition
+  if (isDeadLetterOutboxFull(named, context)) return OUTBOX_FULL_REASON
+  if (target.worker !== undefined) return null
+  const effect = runEffect(
+    named,
+    runRecord(target, named.id, { id: '', scheduledMs: 0, firedMs: 0 }),
+    context,
+  )
+  return effect === OUTBOX_FULL_REASON ? OUTBOX_FULL_REASON : null
+}

@@ -1,0 +1,135 @@
+import type { RecordHeader } from '../../../../protocol/records.ts'
+import type { EffectRecord } from '../../../../state-machine/service/service-machine.ts'
+import { SCHEDULE_ID } from '../../../formats/delay-headers.ts'
+import { WEBHOOK_ENDPOINT_HEADER, WEBHOOK_ID_HEADER } from '../../../formats/webhook-calls.ts'
+import type { ScheduleTarget } from '../../definition.ts'
+import { type FiredRun, scheduleIdOfRun, type WorkerRun } from './run-store.ts'
+
+const ERROR_HEADER = '__connect.errors.exception.message'
+
+/**
+ * Returns the ID of a run. It is derived from the schedule name and the scheduled time, so each time has
+ * exactly one ID.
+ */
+export function runIdOf(scheduleId: string, scheduledMs: number, formatTime = formatRunTime): string {
+  return `${scheduleId}@${formatTime(scheduledMs)}`
+}
+
+/** Formats Unix milliseconds as an RFC 3339 timestamp in UTC. */
+export function formatRunTime(ms: number): string {
+  return new Date(ms).toISOString()
+}
+
+/** The maximum number of formatted timestamps in the cache. */
+const CACHED_TIMES_MAX = 100
+
+/**
+ * Returns a version of `formatRunTime` that caches recent results, because many runs share their scheduled
+ * time and fire time.
+ */
+export function createCachedTimeFormatter(): (ms: number) => string {
+  const cache = new Map<number, string>()
+  return (ms) => {
+    const cached = cache.get(ms)
+    if (cached !== undefined) return cached
+    if (cache.size === CACHED_TIMES_MAX) cache.clear()
+    const text = formatRunTime(ms)
+    cache.set(ms, text)
+    return text
+  }
+}
+
+/**
+ * Builds the record that a schedule run writes. The scheduler's headers override custom headers with the same
+ * name.
+ */
+export function runRecord(
+  { key = null, value = null, headers: customHeaders, webhook }: ScheduleTarget,
+  scheduleId: string,
+  { id, scheduledMs, firedMs }: FiredRun,
+  extraHeaders: Readonly<Record<string, string>> = {},
+  formatTime = formatRunTime,
+): EffectRecord {
+  const headers = [
+    headerOf(SCHEDULE_ID, scheduleId),
+    headerOf('run-id', id),
+    headerOf('scheduled-for', formatTime(scheduledMs)),
+    headerOf('fired-at', formatTime(firedMs)),
+  ]
+  if (webhook !== undefined)
+    headers.push(
+      headerOf(WEBHOOK_ID_HEADER, webhookMessageId(id)),
+      headerOf(WEBHOOK_ENDPOINT_HEADER, webhook),
+    )
+  for (const name in extraHeaders) headers.push(headerOf(name, extraHeaders[name]!))
+  return {
+    key: key === null ? null : Buffer.from(key),
+    value: value === null ? null : Buffer.from(value),
+    headers:
+      customHeaders === undefined ? headers : [...nonConflictingHeaders(customHeaders, headers), ...headers],
+  }
+}
+
+/**
+ * Converts a run ID to a webhook message ID, which must not contain dots. Schedule names contain no tildes,
+ * so the result is unique.
+ */
+function webhookMessageId(runId: string): string {
+  return runId.replaceAll('.', '~')
+}
+
+function headerOf(key: string, text: string): RecordHeader {
+  return { key, value: Buffer.from(text) }
+}
+
+/** Returns the custom headers whose names do not occur in `runHeaders`. */
+function nonConflictingHeaders(
+  customHeaders: Readonly<Record<string, string>>,
+  runHeaders: readonly RecordHeader[],
+): RecordHeader[] {
+  return Object.entries(customHeaders)
+    .filter(([name]) => !runHeaders.some(({ key }) => key === name))
+    .map(([name, text]) => headerOf(name, text))
+}
+
+/**
+ * Builds the dead letter for a permanently failed run. The error message goes in the header that Kafka
+ * Connect uses.
+ */
+export function runDeadLetter(target: ScheduleTarget, run: WorkerRun): EffectRecord {
+  const { attempt, error } = run.work
+  const schedule = scheduleIdOfRun(run.id)
+  return runRecord({ ...target, key: schedule }, schedule, run, {
+    'run-attempts': String(attempt),
+    [ERROR_HEADER]: error ?? '',
+  })
+}
+
+/** Returns whether a scheduler record is the dead letter of a failed run. */
+export function isDeadLetter({ headers = [] }: EffectRecord): boolean {
+  return headers.at(-1)?.key === ERROR_HEADER
+}
+
+/** Returns whether a scheduler record is addressed to a webhook. */
+export function isWebhookCall({ headers = [] }: EffectRecord): boolean {
+  return headers.at(-1)?.key === WEBHOOK_ENDPOINT_HEADER
+}
+
+/**
+ * Extracts the run and its fencing token from the headers of a scheduler record. `token` is null if the run
+ * has no lease.
+ */
+export function parseRunRecord({ headers = [] }: EffectRecord): {
+  readonly run: FiredRun
+  readonly token: number | null
+} {
+  // Skip the custom headers, which come first and may use the same names.
+  const runHeaders = headers.slice(headers.findLastIndex(({ key }) => key === SCHEDULE_ID))
+  const values = Object.fromEntries(runHeaders.map(({ key, value }) => [key, String(value)]))
+  const run = {
+    id: values['run-id']!,
+    scheduledMs: Date.parse(values['scheduled-for']!),
+    firedMs: Date.parse(values['fired-at']!),
+  }
+  return { run, token: values['run-token'] === undefined ? null : Number(values['run-token']) }
+}

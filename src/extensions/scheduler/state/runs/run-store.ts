@@ -1,0 +1,351 @@
+import { StateMap } from '../../../../state-machine/state-map.ts'
+import type { NamedTimers } from '../named-timers.ts'
+import { SortedStringSet } from '../sorted-string-set.ts'
+
+/**
+ * The states of a schedule run. A run that only writes a record is `completed` immediately. A run that a
+ * worker executes is `buffered` while it waits for earlier runs, then `available`, `running` and possibly
+ * `retrying`. It ends as `completed`, `failed` or `cancelled`.
+ */
+export const RUN_STATES = [
+  'buffered',
+  'available',
+  'running',
+  'retrying',
+  'completed',
+  'failed',
+  'cancelled',
+] as const
+export type RunState = (typeof RUN_STATES)[number]
+
+/** The identity of a schedule run that has fired. Times are Unix milliseconds. */
+export interface FiredRun {
+  readonly id: string
+  /** The time for which the run was scheduled. `firedMs` is when it actually fired. */
+  readonly scheduledMs: number
+  readonly firedMs: number
+}
+
+/** A run of a schedule. */
+export interface Run extends FiredRun {
+  readonly state: RunState
+  /**
+   * Set while dependent schedules are being notified that the run has finished: the name of the last one
+   * notified, initially empty.
+   */
+  readonly lastNotified?: string
+  /** Set if a worker executes the run, or if the run's record could not be written. */
+  readonly work?: WorkState
+}
+
+/** The lease and retry state of a run that a worker executes. */
+interface WorkState {
+  /** The name of the worker group that can lease the run. */
+  readonly worker: string
+  readonly priority: number
+  /** The number of attempts started so far. */
+  readonly attempt: number
+  /**
+   * The fencing token of the latest lease, larger than all earlier tokens of any run. 0 if the run was never
+   * leased.
+   */
+  readonly token: number
+  readonly owner: string
+  readonly leaseMs: number
+  /** Whether the worker has been signalled to stop. */
+  readonly isCancelled: boolean
+  readonly deadlineMs: number | null
+  readonly retryMs: number | null
+  readonly endedMs: number | null
+  readonly error: string | null
+}
+
+/** The lease and retry state of a run that has never been leased. */
+export const INITIAL_WORK_STATE = {
+  worker: '',
+  priority: 0,
+  attempt: 0,
+  token: 0,
+  owner: '',
+  leaseMs: 0,
+  isCancelled: false,
+  deadlineMs: null,
+  retryMs: null,
+  endedMs: null,
+  error: null,
+}
+
+/** A schedule run with lease and retry state, as needed when a worker executes it. */
+export type WorkerRun = Run & { readonly work: WorkState }
+
+/** The log events that change schedule runs. */
+export type RunEvent =
+  /** Adds a run or replaces its state. */
+  | { readonly kind: 'run-updated'; readonly schedule: string; readonly run: Run }
+  /** Replaces all stored runs of a schedule. Written by checkpoints. */
+  | { readonly kind: 'runs'; readonly schedule: string; readonly runs: readonly Run[] }
+  /** Records the highest fencing token issued so far. */
+  | { readonly kind: 'token'; readonly token: number }
+
+/** The maximum number of finished runs retained per schedule. */
+export const FINISHED_RUNS_MAX = 10
+
+/**
+ * The stored runs of one schedule. The summary fields allow adding a run without reading the finished runs,
+ * which would cause CPU cache misses if there are many schedules.
+ */
+interface RunList {
+  /** The runs, in the order in which they fired. */
+  readonly runs: readonly Run[]
+  /** An upper bound on the scheduled times in `runs`. */
+  readonly latestMs: number
+  /** The number of runs that must not be evicted. See `isPinned`. */
+  readonly pinnedCount: number
+  /** The memory used by the worker runs in `runs`. */
+  readonly byteLength: number
+}
+
+const EMPTY_RUN_LIST: RunList = {
+  runs: [],
+  latestMs: Number.NEGATIVE_INFINITY,
+  pinnedCount: 0,
+  byteLength: 0,
+}
+
+/** The in-memory store of each schedule's unfinished runs and most recently finished runs. */
+export class RunStore {
+  readonly #timers: NamedTimers
+  readonly #runs = new StateMap<string, RunList>()
+  /** The queue of runs that can be leased, for each worker group. The entries come from `queueKeyOf`. */
+  readonly #available = new Map<string, SortedStringSet>()
+  /** The pending timer of each run, by run ID. */
+  readonly #timerIds = new Map<string, number>()
+  #lastToken: number
+
+  constructor(timers: NamedTimers, tokenMin: number) {
+    this.#lastToken = tokenMin
+    this.#timers = timers
+  }
+
+  get lastToken(): number {
+    return this.#lastToken
+  }
+
+  /**
+   * Returns the memory used by a schedule's worker runs. Other runs are included in the schedule's fixed
+   * overhead.
+   */
+  bytesOf(schedule: string): number {
+    return this.#listOf(schedule).byteLength
+  }
+
+  /** Returns the stored runs of a schedule, in the order in which they fired. */
+  runsOf(schedule: string): readonly Run[] {
+    return this.#listOf(schedule).runs
+  }
+
+  #listOf(schedule: string): RunList {
+    return this.#runs.get(schedule) ?? EMPTY_RUN_LIST
+  }
+
+  get(id: string): Run | undefined {
+    return this.runsOf(scheduleIdOfRun(id)).find((run) => run.id === id)
+  }
+
+  /** Returns the stored run that an event is about to replace, or undefined if the run is new. */
+  runBefore({ schedule, run }: Extract<RunEvent, { kind: 'run-updated' }>): Run | undefined {
+    const list = this.#listOf(schedule)
+    return list.runs[indexIn(list, run)]
+  }
+
+  /** Returns the run with this ID, or undefined if it does not exist or has no lease and retry state. */
+  getWorkerRun(id: string): WorkerRun | undefined {
+    const run = this.get(id)
+    return run?.work === undefined ? undefined : (run as WorkerRun)
+  }
+
+  /** Yields the runs that a worker group can lease, highest priority first and then oldest first. */
+  *availableTo(worker: string): Generator<WorkerRun, void, undefined> {
+    for (const key of this.#available.get(worker)?.from('') ?? [])
+      yield this.getWorkerRun(key.slice(QUEUE_KEY_PREFIX_LENGTH))!
+  }
+
+  *running(): Generator<WorkerRun, void, undefined> {
+    for (const [, { runs }] of this.#runs.entries())
+      for (const run of runs) if (run.state === 'running') yield run as WorkerRun
+  }
+
+  apply(event: RunEvent): void {
+    if (event.kind === 'token') {
+      this.#lastToken = Math.max(this.#lastToken, event.token)
+      return
+    }
+    const { schedule } = event
+    const list = this.#listOf(schedule)
+    if (event.kind === 'runs') {
+      for (const run of list.runs) this.#updateIndexes(run, null)
+      for (const run of event.runs) this.#updateIndexes(null, run)
+      this.#runs.set(schedule, createRunList(event.runs))
+      return
+    }
+    const { run } = event
+    const index = indexIn(list, run)
+    const before = list.runs[index] ?? null
+    this.#updateIndexes(before, run)
+    this.#runs.set(schedule, {
+      runs: index < 0 ? [...list.runs, run] : list.runs.with(index, run),
+      latestMs: Math.max(list.latestMs, run.scheduledMs),
+      pinnedCount: list.pinnedCount + Number(isPinned(run)) - Number(before !== null && isPinned(before)),
+      byteLength: list.byteLength + runBytes(run) - (before === null ? 0 : runBytes(before)),
+    })
+    this.#evictFinished(schedule)
+  }
+
+  /**
+   * Removes a schedule's runs from the queue of any worker group but `worker`, and makes them due to be
+   * offered again. A worker receives the current payload with its run, and only the current target is
+   * authorized for that.
+   */
+  retarget(schedule: string, worker = ''): void {
+    for (const run of this.runsOf(schedule)) {
+      if (run.state !== 'available' || run.work!.worker === worker) continue
+      const work = { ...run.work!, retryMs: run.firedMs }
+      this.apply({ kind: 'run-updated', schedule, run: { ...run, state: 'retrying', work } })
+    }
+  }
+
+  /** Evicts a schedule's oldest finished runs beyond `FINISHED_RUNS_MAX`. */
+  #evictFinished(schedule: string): void {
+    const list = this.#runs.get(schedule)!
+    const { runs, pinnedCount } = list
+    let surplus = runs.length - pinnedCount - FINISHED_RUNS_MAX
+    if (surplus <= 0) return
+    const retained =
+      pinnedCount === 0 ? runs.slice(surplus) : runs.filter((run) => isPinned(run) || --surplus < 0)
+    this.#runs.set(schedule, {
+      ...list,
+      runs: retained,
+      byteLength: list.byteLength === 0 ? 0 : totalBytes(retained),
+    })
+  }
+
+  /** Removes the runs of a deleted schedule. */
+  deleteRunsOf(schedule: string): void {
+    for (const run of this.runsOf(schedule)) this.#updateIndexes(run, null)
+    this.#runs.delete(schedule)
+  }
+
+  *checkpoint(): Generator<RunEvent, void, undefined> {
+    yield { kind: 'token', token: this.#lastToken }
+    for (const [schedule, { runs }] of this.#runs.checkpointEntries()) yield { kind: 'runs', schedule, runs }
+  }
+
+  /**
+   * Updates the worker queues, timers and highest token for a changed run. `before` is null for a new run,
+   * and `after` for a removed run.
+   */
+  #updateIndexes(before: Run | null, after: Run | null): void {
+    if (isUnindexed(before) && isUnindexed(after)) return
+    const [activeBefore, activeAfter] = [before, after].map((run) =>
+      run !== null && isActiveRun(run) ? run : null,
+    )
+    this.#lastToken = Math.max(this.#lastToken, after?.work?.token ?? 0)
+    if (activeBefore?.state === 'available') {
+      const queue = this.#available.get(activeBefore.work.worker)!
+      queue.delete(queueKeyOf(activeBefore))
+      if (queue.isEmpty) this.#available.delete(activeBefore.work.worker)
+    }
+    if (activeAfter?.state === 'available') {
+      const queue = this.#available.get(activeAfter.work.worker) ?? new SortedStringSet()
+      queue.add(queueKeyOf(activeAfter))
+      this.#available.set(activeAfter.work.worker, queue)
+    }
+    const [oldMs, wakeMs] = [before, after].map((run) => (run ? runWakeTimeMs(run) : null))
+    if (oldMs === wakeMs) return
+    const { id } = (after ?? before)!
+    const timerId = this.#timerIds.get(id)
+    if (timerId !== undefined) this.#timers.cancel(timerId)
+    if (typeof wakeMs === 'number') this.#timerIds.set(id, this.#timers.add(wakeMs, id))
+    else this.#timerIds.delete(id)
+  }
+}
+
+/** Returns the estimated memory of a worker run including its timers, or 0 for any other run. */
+export function runBytes({ id, work }: Run): number {
+  return work === undefined ? 0 : 700 + 2 * (id.length + work.owner.length + (work.error?.length ?? 0))
+}
+
+function totalBytes(runs: readonly Run[]): number {
+  return runs.reduce((bytes, run) => bytes + runBytes(run), 0)
+}
+
+/**
+ * Returns whether two values are states of the same run. Compares the times first, which is faster than
+ * comparing IDs with a common prefix.
+ */
+function isSameRun(a: Run, b: Run): boolean {
+  return a.scheduledMs === b.scheduledMs && a.id === b.id
+}
+
+/** Returns whether a run is unfinished. */
+export function isActiveRun(run: Run): run is WorkerRun {
+  return run.work !== undefined && run.work.endedMs === null
+}
+
+/**
+ * Returns when a run's timer must fire, for a retry, its deadline or notifying dependent schedules. Returns
+ * null if it needs no timer.
+ */
+export function runWakeTimeMs({ work, lastNotified }: Run): number | null {
+  // Dependent schedules are notified immediately.
+  if (lastNotified !== undefined) return 0
+  if (work === undefined || work.endedMs !== null) return null
+  const { deadlineMs, retryMs } = work
+  if (deadlineMs === null || retryMs === null) return deadlineMs ?? retryMs
+  return Math.min(deadlineMs, retryMs)
+}
+
+/** Extracts the schedule name from a run ID. */
+export function scheduleIdOfRun(runId: string): string {
+  return runId.slice(0, runId.indexOf('@'))
+}
+
+/** The length of a queue key before the run ID: one digit for the priority and 15 for the fire time. */
+const QUEUE_KEY_PREFIX_LENGTH = 16
+
+/** Returns a key that sorts runs by descending priority and then by fire time. */
+function queueKeyOf({ id, firedMs, work: { priority } }: WorkerRun): string {
+  return `${9 - priority}${String(firedMs).padStart(QUEUE_KEY_PREFIX_LENGTH - 1, '0')}${id}`
+}
+
+/**
+ * Returns whether a run is exempt from eviction, because it is unfinished or dependent schedules still have
+ * to be notified.
+ */
+function isPinned(run: Run): boolean {
+  return isActiveRun(run) || run.lastNotified !== undefined
+}
+
+/**
+ * Returns whether a run can have neither a queue entry nor a timer, such as a run that only wrote a record.
+ */
+function isUnindexed(run: Run | null): boolean {
+  return run === null || (run.work === undefined && run.lastNotified === undefined)
+}
+
+/** Returns the index of a run in the list, regardless of its state, or -1 if the run is new. */
+function indexIn({ runs, latestMs }: RunList, run: Run): number {
+  return run.scheduledMs > latestMs ? -1 : runs.findIndex((candidate) => isSameRun(candidate, run))
+}
+
+function createRunList(runs: readonly Run[]): RunList {
+  return {
+    runs,
+    latestMs: runs.reduce(
+      (latest, { scheduledMs }) => Math.max(latest, scheduledMs),
+      Number.NEGATIVE_INFINITY,
+    ),
+    pinnedCount: runs.filter(isPinned).length,
+    byteLength: totalBytes(runs),
+  }
+}

@@ -1,0 +1,85 @@
+import { type Actor, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
+import type {
+  Effect,
+  EffectRecord,
+  ServiceContext,
+} from '../../../../state-machine/service/service-machine.ts'
+import { RUNS_TOPIC } from '../../../formats/schedule-runs-topic.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../formats/webhook-calls.ts'
+import { EMPTY_DECISION, type SchedulerDecision } from '../decision.ts'
+import type { ScheduleStore } from '../schedules/schedule-store.ts'
+import { isRunHistoryRecord, type RunHistory } from './run-history.ts'
+import { runDeadLetterEffect, topicEffect } from './run-output.ts'
+import { isDeadLetter, isWebhookCall, parseRunRecord } from './run-record.ts'
+import { INITIAL_WORK_STATE, type RunStore, scheduleIdOfRun, type WorkerRun } from './run-store.ts'
+
+/** The scheduler state needed to handle a record that could not be written. */
+interface SchedulerStores {
+  readonly schedules: ScheduleStore
+  readonly runs: RunStore
+  readonly history: RunHistory
+}
+
+/**
+ * Handles a scheduler record whose topic was deleted before the record was written. Reroutes the record if a
+ * topic with that name exists now. Otherwise it creates an internal or dead-letter topic, or fails the run's
+ * attempt.
+ */
+export function handleUndeliverableRecord(
+  { records }: Effect,
+  stores: SchedulerStores,
+  context: ServiceContext,
+): SchedulerDecision {
+  const record = records[0]!
+  if (isRunHistoryRecord(record)) return routeOrCreateTopic(RUNS_TOPIC, record, SERVICE_ACTOR, context)
+  if (isWebhookCall(record)) return routeOrCreateTopic(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR, context)
+  const { run, token } = parseRunRecord(record)
+  const schedule = scheduleIdOfRun(run.id)
+  const stored = stores.schedules.get(schedule)
+  const { target, dead_letter: deadLetterTopic } = stored?.definition ?? { target: {} }
+  if (isDeadLetter(record))
+    return deadLetterTopic === undefined
+      ? EMPTY_DECISION
+      : routeOrCreateTopic(deadLetterTopic, record, stored?.owner, context)
+  const effect =
+    target.topic === undefined
+      ? 'the target topic was deleted'
+      : topicEffect(target.topic, record, stored?.owner, context)
+  if (typeof effect === 'object') return { events: [], effects: [effect] }
+  const error = `failed to write the schedule run's record: ${effect}`
+  if (token !== null) {
+    const { state, work: currentWork } = stores.runs.getWorkerRun(run.id) ?? {}
+    if (state !== 'running' || currentWork?.token !== token) return EMPTY_DECISION
+    // Fail this attempt. The schedule's retry policy decides whether another follows.
+    const work = { kind: 'expire', runId: run.id, token, error } as const
+    return {
+      events: [],
+      timers: [{ key: `lease ${run.id}`, delayMs: 0, command: { kind: 'work', work } }],
+    }
+  }
+  const work = { ...INITIAL_WORK_STATE, attempt: 1, endedMs: context.wallMs, error }
+  // Dependent schedules already treat this run as finished, and are not notified again.
+  const failed: WorkerRun = { ...stores.runs.get(run.id), ...run, state: 'failed', work }
+  if (stored === undefined)
+    return stores.history.recordRuns([{ schedule, run: failed }], EMPTY_DECISION, context)
+  const deadLetter = runDeadLetterEffect(stored, failed, context)
+  const decision: SchedulerDecision = {
+    events: [{ kind: 'run-updated', schedule, run: failed }],
+    effects: deadLetter === null ? [] : [deadLetter],
+  }
+  return stores.history.recordTransitions(decision, context)
+}
+
+/** Routes a record to a topic, or requests the topic's creation if it does not exist. */
+function routeOrCreateTopic(
+  topic: string,
+  record: EffectRecord,
+  actor: Actor,
+  context: ServiceContext,
+): SchedulerDecision {
+  const target = context.routeOf(topic, record, actor)
+  const user = actor === SERVICE_ACTOR ? undefined : actor?.name
+  return typeof target === 'object'
+    ? { events: [], effects: [{ target, records: [record], user }] }
+    : { events: [], missingTopic: { name: topic, actor } }
+}

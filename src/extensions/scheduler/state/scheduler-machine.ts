@@ -1,0 +1,622 @@
+import type { Uuid } from '../../../base/uuid.ts'
+import { isSameOwner } from '../../../security/model/owner.ts'
+import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
+import type {
+  Effect,
+  ServiceContext,
+  ServiceDecision,
+  ServiceMachine,
+} from '../../../state-machine/service/service-machine.ts'
+import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
+import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
+import { validateVersionCondition } from '../../api/version-condition.ts'
+import { dueTime, nextRun } from '../cron/next-run.ts'
+import { isSameTiming, type NamedSchedule, type OverlapPolicy, requiresLease } from '../definition.ts'
+import { countKeyOfMetric, type SchedulerCounts } from '../metrics.ts'
+import { blockingDependent } from '../permissions.ts'
+import type { SchedulerCommand, SchedulerEvent, SchedulerQuery, SchedulerReply } from './commands.ts'
+import { applyUpstreamRun } from './dag/dependencies.ts'
+import { DependencyChecker } from './dag/dependency-checker.ts'
+import { validateDependencyGraph } from './dag/dependency-graph.ts'
+import {
+  CLOCK_CHECK_TIMER,
+  EMPTY_DECISION,
+  progressEvent,
+  recomputeTimesTimer,
+  replyOnly,
+  type SchedulerDecision,
+  withProgress,
+} from './decision.ts'
+import { NamedTimers } from './named-timers.ts'
+import { listRuns } from './runs/list-runs.ts'
+import { RunHistory } from './runs/run-history.ts'
+import { RunLeases } from './runs/run-leases.ts'
+import {
+  checkTargetTopics,
+  describeSchedule,
+  isDeadLetterOutboxFull,
+  OUTBOX_FULL_REASON,
+  runEffect,
+  scheduleDenialReason,
+} from './runs/run-output.ts'
+import { createCachedTimeFormatter, runIdOf, runRecord } from './runs/run-record.ts'
+import {
+  type FiredRun,
+  isActiveRun,
+  type Run,
+  type RunEvent,
+  RunStore,
+  scheduleIdOfRun,
+} from './runs/run-store.ts'
+import { handleUndeliverableRecord } from './runs/undeliverable-records.ts'
+import type { WorkCommand, WorkReply } from './runs/worker-commands.ts'
+import { startBackfill } from './schedules/backfill.ts'
+import { nextUnfiredRun, withFiredTime } from './schedules/fired-ranges.ts'
+import { type MisfireResolution, MisfireResolver } from './schedules/misfire-resolver.ts'
+import { ParsedScheduleCache } from './schedules/parsed-schedule-cache.ts'
+import { MISFIRE_THRESHOLD_MS, resolvePastRun } from './schedules/past-runs.ts'
+import {
+  type Backfill,
+  INITIAL_PROGRESS,
+  type PendingRun,
+  rewindProgress,
+  type ScheduleProgress,
+  ScheduleStore,
+  type StoredSchedule,
+  withPendingRun,
+} from './schedules/schedule-store.ts'
+
+/**
+ * The delay before retrying a run that could not start, for example because its topic is missing or its queue
+ * is full.
+ */
+const BLOCKED_RETRY_MS = 1_000
+
+/**
+ * The number of schedules whose next run times are recomputed in one step, which takes a few milliseconds.
+ */
+const RECOMPUTE_BATCH_SIZE = 50
+
+/**
+ * The state machine that stores a cluster's schedules and fires their runs. A run and the schedule's next run
+ * time are logged atomically, so each scheduled time produces only one run, even across crashes and
+ * failovers.
+ */
+export class SchedulerMachine
+  implements ServiceMachine<SchedulerCommand, SchedulerEvent, SchedulerReply, SchedulerQuery>
+{
+  readonly #timers: NamedTimers
+  readonly #schedules: ScheduleStore
+  readonly #runs: RunStore
+  readonly #leases: RunLeases
+  readonly #history: RunHistory
+  readonly #dependencyChecker: DependencyChecker
+  readonly #parsedSchedules = new ParsedScheduleCache()
+  readonly #formatTime = createCachedTimeFormatter()
+  readonly #misfires = new MisfireResolver()
+  readonly #counts = { runs: 0, missed: 0, latenessMs: 0, setBack: 0 }
+  readonly #clock = new ClockJumpDetector()
+  /**
+   * The time from which schedules continue after the clock was set back, or null if no such jump is waiting
+   * to be handled.
+   */
+  #rewindToMs: number | null = null
+
+  constructor(timerQueue: TimerQueue, tokenMin = 0, memory = new MemoryPool()) {
+    this.#timers = new NamedTimers(timerQueue)
+    this.#schedules = new ScheduleStore(this.#timers, memory)
+    this.#runs = new RunStore(this.#timers, tokenMin)
+    this.#leases = new RunLeases(this.#schedules, this.#runs, this.#timers)
+    this.#dependencyChecker = new DependencyChecker(this.#schedules, this.#parsedSchedules)
+    this.#history = new RunHistory(this.#runs, this.#formatTime)
+  }
+
+  decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
+    this.#observeClock(context)
+    return this.#history.recordTransitions(this.#decide(command, requestId, context), context)
+  }
+
+  #decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
+    if (command.kind === 'put') return this.#put(command, requestId, context)
+    if (command.kind === 'check-clock') return this.#checkClock()
+    if (command.kind === 'recompute-times')
+      return this.#recomputeTimes(command.after, command.fromMs, context)
+    if (command.kind === 'work')
+      return this.#fromWorkDecision(this.#leases.decide(command.work, requestId, context))
+    const existing = this.#schedules.get(command.id)
+    if (command.kind === 'delete' && command.condition !== undefined) {
+      const error = validateVersionCondition(command.condition, existing?.version ?? null)
+      if (error !== null) return replyOnly(requestId, { kind: 'version-conflict', error })
+    }
+    if (existing === undefined) return replyOnly(requestId, { kind: 'unknown' })
+    const startsRuns = command.kind === 'trigger' || command.kind === 'backfill'
+    const denial = startsRuns ? scheduleDenialReason(existing, context.denialOf) : null
+    if (denial !== null) return replyOnly(requestId, { kind: 'rejected', reason: 'denied', detail: denial })
+    switch (command.kind) {
+      case 'delete': {
+        const dependent = blockingDependent(
+          existing.id,
+          this.#schedules.dependents,
+          command.client,
+          context.denialOf,
+        )
+        if (dependent !== undefined) {
+          const detail = `cannot delete schedule ${existing.id} because ${dependent} depends on it: delete or change ${dependent} first`
+          return replyOnly(requestId, { kind: 'rejected', reason: 'dependency-conflict', detail, dependent })
+        }
+        const reply = { kind: 'schedule', state: describeSchedule(existing, context) } as const
+        return { events: [{ kind: 'schedule-deleted', id: existing.id }], replies: [{ requestId, reply }] }
+      }
+      case 'trigger':
+        return this.#trigger(existing, requestId, context)
+      case 'pause':
+        return this.#setPaused(existing, true, requestId, context)
+      case 'resume':
+        return this.#setPaused(existing, false, requestId, context)
+      case 'backfill':
+        return startBackfill(existing, command, requestId, context)
+    }
+  }
+
+  query(query: SchedulerQuery, context: ServiceContext): SchedulerReply {
+    if (query.kind === 'show') {
+      const schedule = this.#schedules.get(query.id)
+      return schedule === undefined
+        ? { kind: 'unknown' }
+        : { kind: 'schedule', state: describeSchedule(schedule, context, this.#dependencyChecker) }
+    }
+    if (query.kind === 'runs') return listRuns(query, this.#schedules, this.#runs)
+    const { found, hasMore } = this.#schedules.page(query.page)
+    return {
+      kind: 'schedules',
+      states: found.map((item) => describeSchedule(item, context, this.#dependencyChecker)),
+      hasMore,
+    }
+  }
+
+  /**
+   * Restarts lease timers and recomputes next run times on a new leader, whose time zone rules may differ
+   * from the previous leader's.
+   */
+  resume(context: ServiceContext): SchedulerDecision {
+    const { events, timers = [] } = this.#fromWorkDecision(this.#leases.resume())
+    this.#observeClock(context)
+    return {
+      events,
+      timers:
+        this.#schedules.count === 0 ? timers : [...timers, recomputeTimesTimer('', null), CLOCK_CHECK_TIMER],
+    }
+  }
+
+  #observeClock(context: ServiceContext): void {
+    this.#rewindToMs = this.#clock.check(context)?.sinceMs ?? this.#rewindToMs
+  }
+
+  /**
+   * Starts recomputing next run times if the clock was set back, because the stored times are then too far in
+   * the future.
+   */
+  #checkClock(): SchedulerDecision {
+    if (this.#schedules.count === 0) return EMPTY_DECISION
+    const fromMs = this.#rewindToMs
+    if (fromMs === null) return { events: [], timers: [CLOCK_CHECK_TIMER] }
+    this.#rewindToMs = null
+    this.#counts.setBack++
+    return { events: [], timers: [recomputeTimesTimer('', fromMs), CLOCK_CHECK_TIMER] }
+  }
+
+  #recomputeTimes(after: string, sinceMs: number | null, context: ServiceContext): SchedulerDecision {
+    const fromMs = sinceMs ?? context.wallMs
+    const events: SchedulerEvent[] = []
+    let count = 0
+    for (const id of this.#schedules.namesFrom(after)) {
+      if (id === after) continue
+      const stored = this.#schedules.get(id)!
+      events.push(...this.#leases.clampWaitTimes(stored, context))
+      const { nextMs, isPaused } = stored.progress
+      if (!isPaused && (nextMs === null || nextMs > context.wallMs)) {
+        const progress = this.#advanceAfter(
+          stored,
+          rewindProgress(stored.progress, fromMs, context.wallMs),
+          fromMs,
+        )
+        if (progress.nextMs !== nextMs) events.push(progressEvent(stored, progress))
+      }
+      if (++count === RECOMPUTE_BATCH_SIZE) return { events, timers: [recomputeTimesTimer(id, sinceMs)] }
+    }
+    return { events }
+  }
+
+  apply(event: SchedulerEvent): void {
+    if (event.kind === 'run-updated' || event.kind === 'runs' || event.kind === 'token')
+      this.#runs.apply(event)
+    else if (event.kind === 'history') this.#history.apply(event)
+    else this.#schedules.apply(event)
+    if (event.kind === 'schedule-deleted') this.#runs.deleteRunsOf(event.id)
+    if (event.kind === 'schedule-saved')
+      this.#runs.retarget(event.schedule.id, event.schedule.definition.target.worker)
+    if (event.kind === 'run-updated' && event.run.state === 'available') {
+      // A worker can give a run back after the target has changed.
+      const target = this.#schedules.get(event.schedule)?.definition.target
+      if (target !== undefined) this.#runs.retarget(event.schedule, target.worker)
+    }
+    if (event.kind === 'run-updated' || event.kind === 'runs')
+      this.#schedules.chargeRuns(event.schedule, this.#runs.bytesOf(event.schedule))
+  }
+
+  *checkpoint(): Generator<SchedulerEvent, void, undefined> {
+    yield* this.#schedules.checkpoint()
+    yield* this.#runs.checkpoint()
+    yield this.#history.checkpoint()
+  }
+
+  /**
+   * Returns a stable name for a timer, used to recognize a timer whose handler has thrown. The name includes
+   * the state of the schedule or run, which may have changed since the exception.
+   */
+  timerName(timerId: number): string | undefined {
+    const name = this.#timers.nameOf(timerId)
+    if (name === undefined) return undefined
+    const stored = this.#schedules.get(name)
+    if (stored !== undefined) {
+      const { backfill, pendingRuns } = stored.progress
+      const { nextMs } = backfill ?? stored.progress
+      return `${name} ${stored.version} ${nextMs} ${pendingRuns?.[0]?.id}`
+    }
+    const { state, work, lastNotified } = this.#runs.get(name)!
+    return `${name} ${state} ${work?.attempt} ${lastNotified}`
+  }
+
+  due(timerId: number, context: ServiceContext): SchedulerDecision {
+    this.#observeClock(context)
+    return this.#history.recordTransitions(this.#handleTimer(timerId, context), context)
+  }
+
+  #handleTimer(timerId: number, context: ServiceContext): SchedulerDecision {
+    const name = this.#timers.nameOf(timerId)
+    if (name === undefined) return EMPTY_DECISION
+    const stored = this.#schedules.get(name)
+    if (stored === undefined) {
+      const run = this.#runs.get(name)!
+      return run.lastNotified === undefined
+        ? this.#fromWorkDecision(this.#leases.handleTimer(name, timerId, context))
+        : this.#notifyNextDependent(run, run.lastNotified, timerId, context)
+    }
+    const { progress } = stored
+    const { backfill, pendingRuns: [pendingRun, ...remainingRuns] = [] } = progress
+    const isDue = progress.dueMs !== null && progress.dueMs <= context.wallMs
+    if (pendingRun !== undefined && !isDue)
+      return this.#startPendingRun(stored, pendingRun, remainingRuns, timerId, context)
+    if (backfill !== null && !isDue) return this.#startNextBackfillRun(stored, backfill, timerId, context)
+    const [nextMs, dueMs] = [progress.nextMs!, progress.dueMs!]
+    if (!isDue) {
+      // The clock has stepped back.
+      this.#timers.reschedule(dueMs, timerId)
+      return EMPTY_DECISION
+    }
+    const run = {
+      id: runIdOf(stored.id, nextMs, this.#formatTime),
+      scheduledMs: nextMs,
+      firedMs: context.wallMs,
+    }
+    const started = this.#startRun(stored, run, context)
+    if (typeof started === 'string') {
+      this.#timers.reschedule(context.wallMs + BLOCKED_RETRY_MS, timerId)
+      return EMPTY_DECISION
+    }
+    if (nextMs > progress.catchUpUntilMs && context.wallMs - dueMs > MISFIRE_THRESHOLD_MS) {
+      const resolution = this.#misfires.resolve(stored, this.#parsedSchedules.get(stored), context)
+      if (resolution !== null) return { events: [this.#applyMisfireResolution(stored, resolution)] }
+      this.#timers.reschedule(context.wallMs, timerId)
+      return EMPTY_DECISION
+    }
+    if (started !== null && nextMs > progress.catchUpUntilMs)
+      this.#counts.latenessMs += context.wallMs - dueMs
+    const firedRanges = withFiredTime(this.#parsedSchedules.get(stored), progress.firedRanges ?? [], nextMs)
+    const updated = { ...this.#countRun(progress, started), lastMs: nextMs, firedRanges }
+    return withProgress(started, stored, this.#advanceAfter(stored, updated, nextMs))
+  }
+
+  /** Starts the oldest run that was waiting for the schedule's target to become writable. */
+  #startPendingRun(
+    stored: StoredSchedule,
+    run: PendingRun,
+    pendingRuns: readonly PendingRun[],
+    timerId: number,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    const started = this.#startRun(stored, { ...run, firedMs: context.wallMs }, context)
+    if (typeof started === 'string') {
+      this.#timers.reschedule(context.wallMs + BLOCKED_RETRY_MS, timerId)
+      return EMPTY_DECISION
+    }
+    return withProgress(started, stored, {
+      ...this.#countRun(stored.progress, started),
+      lastMs: run.scheduledMs,
+      pendingRuns,
+    })
+  }
+
+  #startNextBackfillRun(
+    stored: StoredSchedule,
+    backfill: Backfill,
+    timerId: number,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    const { nextMs, endMs, name } = backfill
+    const run = { id: `${runIdOf(stored.id, nextMs)}-${name}`, scheduledMs: nextMs, firedMs: context.wallMs }
+    const started = this.#startRun(stored, run, context, 'buffer_all')
+    // The run may fit in the queue once earlier runs have finished.
+    if (typeof started === 'string' || started === null) {
+      this.#timers.reschedule(context.wallMs + BLOCKED_RETRY_MS, timerId)
+      return EMPTY_DECISION
+    }
+    const followingMs = nextRun(this.#parsedSchedules.get(stored), nextMs)
+    const isFinished = followingMs === null || followingMs >= endMs
+    const remaining = isFinished ? null : { ...backfill, nextMs: followingMs }
+    return withProgress(started, stored, { ...this.#countRun(stored.progress, started), backfill: remaining })
+  }
+
+  /**
+   * Returns the decision that starts a run, the reason why the run must wait, or null if the run is skipped
+   * because of unfinished runs.
+   */
+  #startRun(
+    stored: StoredSchedule,
+    run: FiredRun,
+    context: ServiceContext,
+    overlap?: OverlapPolicy,
+  ): SchedulerDecision | string | null {
+    const denial = scheduleDenialReason(stored, context.denialOf)
+    if (denial !== null) return denial
+    const { target } = stored.definition
+    if (requiresLease(target)) {
+      const targetError = target.topic === undefined ? null : checkTargetTopics(stored, context)
+      if (targetError !== null) return targetError
+      if (isDeadLetterOutboxFull(stored, context)) return OUTBOX_FULL_REASON
+      const decision = this.#leases.startRun(stored, run, context, overlap)
+      return decision === null ? null : this.#fromWorkDecision(decision)
+    }
+    const effect = runEffect(stored, runRecord(target, stored.id, run, {}, this.#formatTime), context)
+    if (typeof effect === 'string') return effect
+    const event = { kind: 'run-updated', schedule: stored.id, run: { ...run, state: 'completed' } } as const
+    return { events: [this.#markForNotification(event)], effects: [effect] }
+  }
+
+  /**
+   * Reports a finished run to the next dependent schedule, and starts that schedule's run if its dependencies
+   * are now met.
+   */
+  #notifyNextDependent(
+    run: Run,
+    lastNotified: string,
+    timerId: number,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    const { lastNotified: _, ...notifiedRun } = run
+    const schedule = scheduleIdOfRun(run.id)
+    const child = this.#schedules.dependents.next(schedule, lastNotified)
+    if (child === undefined) return { events: [{ kind: 'run-updated', schedule, run: notifiedRun }] }
+    this.#timers.reschedule(context.wallMs, timerId)
+    const event = { kind: 'run-updated', schedule, run: { ...run, lastNotified: child } } as const
+    const stored = this.#schedules.get(child)!
+    const { joins, shouldRun } = applyUpstreamRun(
+      stored.definition.depends_on!,
+      stored.progress.joins,
+      schedule,
+      run,
+    )
+    const progress = { ...stored.progress, joins }
+    if (!shouldRun || progress.isPaused) {
+      const isMissed = !progress.isPaused && this.#dependencyChecker.blockedReason(stored, context) !== null
+      return { events: [event, progressEvent(stored, isMissed ? this.#countRun(progress, null) : progress)] }
+    }
+    // A triggered or backfilled run has a unique ID suffix, which its downstream runs inherit.
+    const childRun = { id: `${child}${run.id.slice(schedule.length)}`, scheduledMs: run.scheduledMs }
+    const started = progress.pendingRuns?.length
+      ? ''
+      : this.#startRun(stored, { ...childRun, firedMs: context.wallMs }, context)
+    if (typeof started === 'string') {
+      const queued = withPendingRun(progress, childRun)
+      this.#counts.missed += queued.missed - progress.missed
+      return { events: [event, progressEvent(stored, queued)] }
+    }
+    const updated = { ...this.#countRun(progress, started), lastMs: run.scheduledMs }
+    const { events, ...rest } = withProgress(started, stored, updated)
+    return { ...rest, events: [event, ...events] }
+  }
+
+  /** If the event finishes a run, marks the run so that dependent schedules are notified. */
+  #markForNotification(event: RunEvent): RunEvent {
+    if (event.kind !== 'run-updated' || isActiveRun(event.run)) return event
+    if (!this.#schedules.dependents.has(event.schedule)) return event
+    return { ...event, run: { ...event.run, lastNotified: '' } }
+  }
+
+  /** Converts a decision of `RunLeases` to a decision of this state machine. */
+  #fromWorkDecision({
+    timers = [],
+    events,
+    ...decision
+  }: ServiceDecision<WorkCommand, RunEvent, WorkReply>): SchedulerDecision {
+    const wrapped = timers.map((timer) =>
+      timer.delayMs === null ? timer : { ...timer, command: { kind: 'work', work: timer.command } as const },
+    )
+    return { ...decision, events: events.map((event) => this.#markForNotification(event)), timers: wrapped }
+  }
+
+  #countRun(progress: ScheduleProgress, started: SchedulerDecision | null): ScheduleProgress {
+    if (started === null) {
+      this.#counts.missed++
+      return { ...progress, missed: progress.missed + 1 }
+    }
+    this.#counts.runs++
+    return { ...progress, runs: progress.runs + 1 }
+  }
+
+  undeliverable(effect: Effect, context: ServiceContext): SchedulerDecision {
+    return handleUndeliverableRecord(
+      effect,
+      { schedules: this.#schedules, runs: this.#runs, history: this.#history },
+      context,
+    )
+  }
+
+  topicDeleted(topicId: Uuid): readonly SchedulerEvent[] {
+    return this.#history.onTopicDeleted(topicId)
+  }
+
+  *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
+    for (const stored of this.#schedules.all()) yield [stored.id, scheduleDenialReason(stored, denialOf)]
+  }
+
+  *samples(metric: string): Generator<ServiceSample, void, undefined> {
+    const { latenessMs, ...counters } = this.#counts
+    const failed = this.#history.failedCount
+    const counts: SchedulerCounts = {
+      ...counters,
+      failed,
+      schedules: this.#schedules.count,
+      lateness: latenessMs / 1_000,
+    }
+    yield { labels: {}, value: counts[countKeyOfMetric(metric)] }
+  }
+
+  #put(
+    { schedules, condition }: Extract<SchedulerCommand, { kind: 'put' }>,
+    requestId: number,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    const changed: StoredSchedule[] = []
+    const saved: StoredSchedule[] = []
+    let newCount = 0
+    for (const named of schedules) {
+      const existing = this.#schedules.get(named.id)
+      const error =
+        condition === undefined ? null : validateVersionCondition(condition, existing?.version ?? null)
+      if (error !== null) return replyOnly(requestId, { kind: 'version-conflict', error })
+      // The route has authorized the owner. If this broker's ACLs lag behind, the schedule starts paused.
+      const targetError =
+        scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopics(named, context) : null
+      if (targetError !== null)
+        return replyOnly(requestId, {
+          kind: 'rejected',
+          reason: 'invalid-target',
+          detail: `schedule ${named.id}: ${targetError}`,
+        })
+      const schedule = resolvePastRun(
+        this.#toStoredSchedule(named, existing, context),
+        existing,
+        this.#parsedSchedules,
+        context.wallMs,
+      )
+      if (typeof schedule === 'string')
+        return replyOnly(requestId, { kind: 'rejected', reason: 'past', detail: schedule })
+      saved.push(schedule)
+      if (schedule !== existing) changed.push(schedule)
+      if (existing === undefined) newCount++
+    }
+    const error = validateDependencyGraph(schedules, (id) => this.#schedules.get(id))
+    if (error !== null)
+      return replyOnly(requestId, { kind: 'rejected', reason: 'dependency-conflict', detail: error })
+    const detail = this.#schedules.capacityError(schedules)
+    if (detail !== null)
+      return replyOnly(requestId, { kind: 'rejected', reason: 'too-many-schedules', detail })
+    // The dependencies of a schedule in a batch may not be stored yet.
+    const states = saved.map((schedule) =>
+      describeSchedule(schedule, context, saved.length === 1 ? this.#dependencyChecker : undefined),
+    )
+    return {
+      events: changed.map((schedule) => ({ kind: 'schedule-saved', schedule })),
+      replies: [{ requestId, reply: { kind: 'put', newCount, states } }],
+      timers: this.#schedules.count === 0 ? [CLOCK_CHECK_TIMER] : [],
+    }
+  }
+
+  /** Builds the stored form of a schedule definition. Returns `existing` if nothing has changed. */
+  #toStoredSchedule(
+    named: NamedSchedule,
+    existing: StoredSchedule | undefined,
+    context: ServiceContext,
+  ): StoredSchedule {
+    const { wallMs } = context
+    if (existing === undefined) {
+      const initial = { ...INITIAL_PROGRESS, sinceMs: wallMs }
+      return { ...named, version: context.uniqueId(), progress: this.#advanceAfter(named, initial, wallMs) }
+    }
+    if (JSON.stringify(existing.definition) === JSON.stringify(named.definition))
+      return isSameOwner(existing.owner, named.owner) ? existing : { ...existing, owner: named.owner }
+    const [before, after] = [existing, named].map((item) => JSON.stringify(item.definition.depends_on))
+    const progress = before === after ? existing.progress : { ...existing.progress, joins: [] }
+    const changed = { ...named, version: context.uniqueId(), progress }
+    if (isSameTiming(existing, named) || progress.isPaused) return changed
+    const { nextMs } = progress
+    // Keep the next run. Its scheduled time has passed, and only jitter or broker downtime has delayed it.
+    if (nextMs !== null && nextMs <= wallMs)
+      return { ...changed, progress: { ...progress, sinceMs: wallMs, catchUpUntilMs: nextMs } }
+    const restarted = { ...progress, sinceMs: wallMs }
+    return { ...changed, progress: this.#advanceAfter(named, restarted, wallMs) }
+  }
+
+  #trigger(stored: StoredSchedule, requestId: number, context: ServiceContext): SchedulerDecision {
+    const { wallMs } = context
+    const run = {
+      id: `${runIdOf(stored.id, wallMs)}-${context.uniqueId()}`,
+      scheduledMs: wallMs,
+      firedMs: wallMs,
+    }
+    const started = this.#startRun(stored, run, context)
+    if (typeof started === 'string')
+      return replyOnly(requestId, { kind: 'rejected', reason: 'invalid-target', detail: started })
+    if (started === null) {
+      const detail = `cannot trigger schedule ${stored.id}: an earlier run is unfinished and no more runs can be queued; wait, or change the overlap policy`
+      return replyOnly(requestId, { kind: 'rejected', reason: 'already-running', detail })
+    }
+    const decision = withProgress(started, stored, this.#countRun(stored.progress, started))
+    return { ...decision, replies: [{ requestId, reply: { kind: 'triggered', runId: run.id } }] }
+  }
+
+  /** Pauses or resumes a schedule. Runs skipped during a pause do not count as missed. */
+  #setPaused(
+    stored: StoredSchedule,
+    isPaused: boolean,
+    requestId: number,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    let { progress } = stored
+    if (isPaused !== progress.isPaused) {
+      const restarted = { ...progress, isPaused, sinceMs: context.wallMs }
+      // Resuming clears the fired ranges, so the schedule also runs for times that fired early because a
+      // clock was ahead.
+      progress = isPaused
+        ? { ...restarted, nextMs: null, dueMs: null, pendingRuns: [] }
+        : this.#advanceAfter(stored, { ...restarted, firedRanges: [] }, context.wallMs)
+    }
+    const reply = { kind: 'schedule', state: describeSchedule({ ...stored, progress }, context) } as const
+    const events = progress === stored.progress ? [] : [progressEvent(stored, progress)]
+    return { events, replies: [{ requestId, reply }] }
+  }
+
+  /**
+   * Returns `progress` with the next run set to the first scheduled time after `atMs` that has not fired yet.
+   */
+  #advanceAfter(named: NamedSchedule, progress: ScheduleProgress, atMs: number): ScheduleProgress {
+    const schedule = this.#parsedSchedules.get(named)
+    const nextMs = nextUnfiredRun(schedule, progress.firedRanges ?? [], Math.max(atMs, progress.sinceMs))
+    return { ...progress, nextMs, dueMs: nextMs === null ? null : dueTime(schedule, nextMs) }
+  }
+
+  #applyMisfireResolution(
+    stored: StoredSchedule,
+    { missed, catchUpRange, lastMs }: MisfireResolution,
+  ): SchedulerEvent {
+    this.#counts.missed += missed
+    const progress = { ...stored.progress, missed: stored.progress.missed + missed }
+    if (catchUpRange === null) return progressEvent(stored, this.#advanceAfter(stored, progress, lastMs))
+    const [nextMs, catchUpUntilMs] = catchUpRange
+    const dueMs = dueTime(this.#parsedSchedules.get(stored), nextMs)
+    return progressEvent(stored, { ...progress, nextMs, dueMs, catchUpUntilMs })
+  }
+}

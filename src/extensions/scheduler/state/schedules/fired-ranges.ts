@@ -1,0 +1,53 @@
+import { nextRun } from '../../cron/next-run.ts'
+import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
+
+/** An inclusive time range in which every scheduled time of a schedule has already fired. */
+export type FiredRange = readonly [firstMs: number, lastMs: number]
+
+/**
+ * The maximum number of fired time ranges stored per schedule. Beyond it, the two closest ranges are merged
+ * with the gap between them, so no time fires twice. After a clock was ahead for hours, only the times in
+ * such short gaps are skipped.
+ */
+const FIRED_RANGES_MAX = 8
+
+/**
+ * Returns the first scheduled time after `afterMs` that has not fired yet, or null if there is none. A future
+ * time can have fired only if a clock was ahead.
+ */
+export function nextUnfiredRun(
+  schedule: ParsedSchedule,
+  firedRanges: readonly FiredRange[],
+  afterMs: number,
+): number | null {
+  let nextMs = nextRun(schedule, afterMs)
+  for (const range of firedRanges)
+    if (nextMs !== null && isInFiredRange(range, nextMs)) nextMs = nextRun(schedule, range[1])
+  return nextMs
+}
+
+export function isInFiredRange([firstMs, lastMs]: FiredRange, atMs: number): boolean {
+  return firstMs <= atMs && atMs <= lastMs
+}
+
+/** Returns a schedule's sorted ranges of fired times, with `atMs` added. */
+export function withFiredTime(
+  schedule: ParsedSchedule,
+  firedRanges: readonly FiredRange[],
+  atMs: number,
+): readonly FiredRange[] {
+  const before = firedRanges.filter(([, lastMs]) => lastMs < atMs)
+  const after = firedRanges.slice(before.length)
+  const last = before.at(-1)
+  if (last !== undefined && nextRun(schedule, last[1]) === atMs)
+    return [...before.slice(0, -1), [last[0], atMs], ...after]
+  const ranges: readonly FiredRange[] = [...before, [atMs, atMs], ...after]
+  if (ranges.length <= FIRED_RANGES_MAX) return ranges
+  let [nearest, shortestMs] = [1, Number.POSITIVE_INFINITY]
+  for (let index = 1; index < ranges.length; index++) {
+    const gapMs = ranges[index]![0] - ranges[index - 1]![1]
+    if (gapMs < shortestMs) [nearest, shortestMs] = [index, gapMs]
+  }
+  const merged = [ranges[nearest - 1]![0], ranges[nearest]![1]] as const
+  return [...ranges.slice(0, nearest - 1), merged, ...ranges.slice(nearest + 1)]
+}

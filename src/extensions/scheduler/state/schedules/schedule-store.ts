@@ -1,0 +1,259 @@
+import { textBytes } from '../../../../base/byte-account.ts'
+import type { MemoryPool } from '../../../../state-machine/service/memory-account.ts'
+import { StateMap } from '../../../../state-machine/state-map.ts'
+import type { NamedSchedule } from '../../definition.ts'
+import type { DependencyJoin } from '../dag/dependencies.ts'
+import { DependencyGraph } from '../dag/dependency-graph.ts'
+import type { NamedTimers } from '../named-timers.ts'
+import type { FiredRun } from '../runs/run-store.ts'
+import { SortedStringSet } from '../sorted-string-set.ts'
+import type { FiredRange } from './fired-ranges.ts'
+
+/** The runtime state of a schedule: its next run, counters and queued work. Times are Unix milliseconds. */
+export interface ScheduleProgress {
+  readonly isPaused: boolean
+  /**
+   * The scheduled time of the next run, or null if the schedule is paused or has no more runs. `dueMs` is
+   * this time plus jitter.
+   */
+  readonly nextMs: number | null
+  readonly dueMs: number | null
+  /**
+   * Only scheduled times after this time fire. Set when the schedule is created or resumed, or its timing
+   * changes.
+   */
+  readonly sinceMs: number
+  /** Runs scheduled up to this time fire however late they are, without another misfire check. */
+  readonly catchUpUntilMs: number
+  /** The scheduled time of the latest run, or null if the schedule has never run. */
+  readonly lastMs: number | null
+  /**
+   * The ranges of scheduled times that have already fired. They can be in the future if a broker's clock was
+   * ahead.
+   */
+  readonly firedRanges?: readonly FiredRange[]
+  readonly runs: number
+  readonly missed: number
+  /** The backfill in progress, or null if there is none. */
+  readonly backfill: Backfill | null
+  /** One entry for each scheduled time for which only some of the upstream schedules have finished. */
+  readonly joins: readonly DependencyJoin[]
+  /**
+   * Runs that upstream schedules have triggered and that wait for the target to become writable, oldest
+   * first.
+   */
+  readonly pendingRuns?: readonly PendingRun[]
+}
+
+/** A run whose dependencies are met and that starts as soon as its target is writable. */
+export type PendingRun = Pick<FiredRun, 'id' | 'scheduledMs'>
+
+/** The maximum number of runs per schedule that wait for a writable target. The oldest are dropped first. */
+const PENDING_RUNS_MAX = 100
+
+/**
+ * Returns `progress` with a run queued until the schedule's target is writable. Runs that overflow the queue
+ * count as missed.
+ */
+export function withPendingRun(progress: ScheduleProgress, run: PendingRun): ScheduleProgress {
+  const queued = [...(progress.pendingRuns ?? []), run]
+  const pendingRuns = queued.slice(-PENDING_RUNS_MAX)
+  return { ...progress, pendingRuns, missed: progress.missed + queued.length - pendingRuns.length }
+}
+
+/** The progress of a newly created schedule. */
+export const INITIAL_PROGRESS: ScheduleProgress = {
+  isPaused: false,
+  nextMs: null,
+  dueMs: null,
+  sinceMs: 0,
+  catchUpUntilMs: 0,
+  lastMs: null,
+  runs: 0,
+  missed: 0,
+  backfill: null,
+  joins: [],
+}
+
+/**
+ * Corrects a schedule's progress after the clock was set back. If `sinceMs` or `catchUpUntilMs` is in the
+ * future, both are capped at `fromMs`.
+ */
+export function rewindProgress(progress: ScheduleProgress, fromMs: number, nowMs: number): ScheduleProgress {
+  const { sinceMs, catchUpUntilMs } = progress
+  if (sinceMs <= nowMs && catchUpUntilMs <= nowMs) return progress
+  return { ...progress, sinceMs: Math.min(sinceMs, fromMs), catchUpUntilMs: Math.min(catchUpUntilMs, fromMs) }
+}
+
+/** A backfill in progress: the remaining range of past times that a schedule runs for, one at a time. */
+export interface Backfill {
+  readonly nextMs: number
+  /** The end of the range to backfill, exclusive. */
+  readonly endMs: number
+  /** A unique run ID suffix that distinguishes the backfill's runs from other runs for the same times. */
+  readonly name: string
+}
+
+/** A schedule as the state machine stores it: definition, version and progress. */
+export interface StoredSchedule extends NamedSchedule {
+  /** A unique ID that changes whenever the definition changes. */
+  readonly version: string
+  readonly progress: ScheduleProgress
+}
+
+/** The log events that change schedules. Each carries a complete value, not a delta. */
+export type ScheduleEvent =
+  | { readonly kind: 'schedule-saved'; readonly schedule: StoredSchedule }
+  | { readonly kind: 'progress-updated'; readonly id: string; readonly progress: ScheduleProgress }
+  | { readonly kind: 'schedule-deleted'; readonly id: string }
+
+/** The estimated memory of a schedule and its recent runs, excluding strings. */
+const OVERHEAD_BYTES = 4_500
+/** A page of the schedule list ends with the schedule that takes it past this size. */
+const PAGE_BYTES_MAX = 2 * 1024 * 1024
+
+/** Selects the first `limit` schedules whose names start with `prefix` and sort after `after`. */
+export interface SchedulePageRequest {
+  readonly prefix: string
+  readonly after: string
+  readonly limit: number
+}
+
+interface Entry {
+  readonly schedule: StoredSchedule
+  readonly byteLength: number
+  /** The timer for the schedule's next run, or undefined if no run is scheduled. */
+  readonly timerId: number | undefined
+}
+
+/**
+ * The in-memory store of schedules, with a timer for each next run. Its contents are derived from the events
+ * in the log.
+ */
+export class ScheduleStore {
+  readonly #memory: MemoryPool
+  /** The memory used by worker runs, by schedule name. See `RunStore.bytesOf`. */
+  readonly #runBytes = new Map<string, number>()
+  readonly #timers: NamedTimers
+  readonly #entries = new StateMap<string, Entry>()
+  readonly #names = new SortedStringSet()
+  /** The index from each schedule to the schedules that depend on it. */
+  readonly dependents = new DependencyGraph()
+
+  constructor(timers: NamedTimers, memory: MemoryPool) {
+    this.#timers = timers
+    this.#memory = memory
+  }
+
+  get count(): number {
+    return this.#entries.size
+  }
+
+  /** Returns the schedule names in sorted order, starting at `first`. */
+  namesFrom(first: string): Iterable<string> {
+    return this.#names.from(first)
+  }
+
+  *all(): Iterable<StoredSchedule> {
+    for (const [, { schedule }] of this.#entries.entries()) yield schedule
+  }
+
+  get(id: string): StoredSchedule | undefined {
+    return this.#entries.get(id)?.schedule
+  }
+
+  /**
+   * Returns one page of schedules and whether more follow. A page of large schedules can have fewer than
+   * `limit` entries.
+   */
+  page({ prefix, after, limit }: SchedulePageRequest): {
+    readonly found: StoredSchedule[]
+    readonly hasMore: boolean
+  } {
+    const found: StoredSchedule[] = []
+    let byteLength = 0
+    for (const name of this.#names.from(after > prefix ? after : prefix)) {
+      if (!name.startsWith(prefix)) break
+      if (name === after) continue
+      if (found.length === limit || byteLength > PAGE_BYTES_MAX) return { found, hasMore: true }
+      const entry = this.#entries.get(name)!
+      found.push(entry.schedule)
+      byteLength += entry.byteLength
+    }
+    return { found, hasMore: false }
+  }
+
+  apply(event: ScheduleEvent): void {
+    const id = event.kind === 'schedule-saved' ? event.schedule.id : event.id
+    const existing = this.#entries.get(id)
+    if (existing?.timerId !== undefined) this.#timers.cancel(existing.timerId)
+    if (event.kind === 'schedule-deleted') {
+      if (existing === undefined) return
+      this.#charge(existing, -1)
+      this.#runBytes.delete(id)
+      this.#names.delete(id)
+      this.dependents.replace(existing.schedule, null)
+      this.#entries.delete(id)
+    } else if (event.kind === 'schedule-saved') {
+      const byteLength = scheduleBytes(event.schedule)
+      if (existing !== undefined) this.#charge(existing, -1)
+      this.#charge({ schedule: event.schedule, byteLength }, 1)
+      if (existing === undefined) this.#names.add(id)
+      this.dependents.replace(existing?.schedule ?? null, event.schedule)
+      this.#setEntry(event.schedule, byteLength)
+    } else if (existing !== undefined)
+      this.#setEntry({ ...existing.schedule, progress: event.progress }, existing.byteLength)
+  }
+
+  #charge({ schedule: { id, owner }, byteLength }: Omit<Entry, 'timerId'>, sign: 1 | -1): void {
+    this.#memory.of(owner?.name).add(sign * (byteLength + (this.#runBytes.get(id) ?? 0)))
+  }
+
+  /** Charges a schedule's owner for the current size of its runs. */
+  chargeRuns(id: string, bytes: number): void {
+    const growth = bytes - (this.#runBytes.get(id) ?? 0)
+    const schedule = growth === 0 ? undefined : this.get(id)
+    if (schedule === undefined) return
+    this.#runBytes.set(id, bytes)
+    this.#memory.of(schedule.owner?.name).add(growth)
+  }
+
+  /**
+   * Returns an error message if these schedules, which have one owner, exceed a memory limit. Returns null if
+   * they fit.
+   */
+  capacityError(schedules: readonly NamedSchedule[]): string | null {
+    const user = schedules[0]?.owner?.name
+    let bytes = 0
+    for (const named of schedules) {
+      const existing = this.#entries.get(named.id)
+      bytes +=
+        scheduleBytes(named) -
+        (existing !== undefined && existing.schedule.owner?.name === user ? existing.byteLength : 0)
+    }
+    const reason = this.#memory.of(user).rejection(bytes)
+    return reason === null ? null : `cannot save the schedule: ${reason}: delete unused schedules`
+  }
+
+  /** Returns whether the memory limit of a schedule's owner allows `bytes` more for a run. */
+  canGrow({ owner }: NamedSchedule, bytes: number): boolean {
+    return this.#memory.of(owner?.name).canGrow(bytes)
+  }
+
+  #setEntry(schedule: StoredSchedule, byteLength: number): void {
+    const { backfill, pendingRuns = [] } = schedule.progress
+    const dueMs = backfill === null && pendingRuns.length === 0 ? schedule.progress.dueMs : 0
+    const timerId = dueMs === null ? undefined : this.#timers.add(dueMs, schedule.id)
+    this.#entries.set(schedule.id, { schedule, byteLength, timerId })
+  }
+
+  *checkpoint(): Generator<ScheduleEvent, void, undefined> {
+    for (const [, { schedule }] of this.#entries.checkpointEntries())
+      yield { kind: 'schedule-saved', schedule }
+  }
+}
+
+/** Returns the estimated memory use of a schedule, in bytes. */
+function scheduleBytes({ id, definition, owner }: NamedSchedule): number {
+  return OVERHEAD_BYTES + 12 * id.length + 2 * textBytes(JSON.stringify([definition, owner]))
+}

@@ -1,0 +1,58 @@
+import type { RecordHeader } from '../../../protocol/records.ts'
+import { eventTypeOf } from '../message/event-type.ts'
+import { type ParsedJson, parseRecordJson } from './parse-record-json.ts'
+
+/** A record that is parsed lazily and at most once, however many webhook filters inspect it. */
+export class ParsedRecord {
+  readonly value: Buffer | null
+  readonly #headers: readonly RecordHeader[]
+  readonly #headerCache = new Map<string, string | undefined>()
+  #parsed: ParsedJson | null | undefined
+  #eventType: string | null | undefined
+
+  /** Retains the headers and the value without copying them. */
+  constructor({
+    headers,
+    value,
+  }: { readonly headers: readonly RecordHeader[]; readonly value: Buffer | null }) {
+    this.#headers = headers
+    this.value = value
+  }
+
+  /** The parsed record value, or undefined if it is not JSON, too large or too deeply nested. */
+  get json(): unknown {
+    return this.#parse()?.json
+  }
+
+  /** The source text of `json`, or null if `json` is undefined. */
+  get jsonText(): string | null {
+    return this.#parse()?.text ?? null
+  }
+
+  /**
+   * The event type from the `event-type` header, the `ce_type` header or the JSON field `type`, in that
+   * order. Null if there is none.
+   */
+  get eventType(): string | null {
+    if (this.#eventType === undefined)
+      this.#eventType = eventTypeOf(this.#headers, this.value, () => this.json)
+    return this.#eventType
+  }
+
+  /**
+   * Returns the value of the last header with this name, or undefined if there is none. A null value is
+   * returned as an empty string.
+   */
+  header(name: string): string | undefined {
+    if (!this.#headerCache.has(name)) {
+      const header = this.#headers.findLast(({ key }) => key === name)
+      this.#headerCache.set(name, header && (header.value?.toString() ?? ''))
+    }
+    return this.#headerCache.get(name)
+  }
+
+  #parse(): ParsedJson | null {
+    if (this.#parsed === undefined) this.#parsed = parseRecordJson(this.value)
+    return this.#parsed
+  }
+}

@@ -1,0 +1,88 @@
+import { describe, expect, it } from 'vitest'
+import fc from '../../../../test/support/data/property.ts'
+import { misparsesEscapedKeys } from '../../../base/json-text.ts'
+import { type JsonPath, valueAt } from './json-path.ts'
+import { extractRawJson, isNestedWithin } from './raw-json.ts'
+
+// JSON.parse is the oracle here. On Node.js releases where a backslash key corrupts it, that key is left out.
+const NAMES = ['a', 'b', '', '"]}', 'é', misparsesEscapedKeys() ? 'c' : '\\']
+
+/** Generates JSON texts with arbitrary whitespace, duplicate keys and escapes. */
+const jsonText: fc.Arbitrary<string> = fc.letrec<{ value: string }>((tie) => {
+  const whitespace = fc.constantFrom('', '', ' ', '\n\t ')
+  const spaced = (text: fc.Arbitrary<string>): fc.Arbitrary<string> =>
+    fc.tuple(whitespace, text, whitespace).map((parts) => parts.join(''))
+  const name = fc.constantFrom(...NAMES.map((text) => JSON.stringify(text)), '"\\u0061"')
+  const member = fc.tuple(spaced(name), tie('value')).map((parts) => parts.join(':'))
+  return {
+    value: spaced(
+      fc.oneof(
+        { maxDepth: 4 },
+        fc.constantFrom(
+          '1',
+          '-0.50e1',
+          '12345678901234567890',
+          'true',
+          'null',
+          '"x"',
+          '"a\\"]"',
+          '"\\\\"',
+          '[ ]',
+          '{}',
+        ),
+        fc.array(tie('value'), { minLength: 1, maxLength: 3 }).map((values) => `[${values.join(',')}]`),
+        fc.array(member, { minLength: 1, maxLength: 4 }).map((members) => `{${members.join(',')}}`),
+      ),
+    ),
+  }
+}).value
+
+const jsonPath: fc.Arbitrary<JsonPath> = fc.array(
+  fc.constantFrom<string | number>(...NAMES, 0, 1, 2, -1, -2),
+  {
+    maxLength: 4,
+  },
+)
+
+describe('JSON text scanning', () => {
+  it('extracts the source text of the value at each path', () => {
+    let matchCount = 0
+    fc.assert(
+      fc.property(jsonText, fc.array(jsonPath, { maxLength: 6 }), (text, paths) => {
+        const json: unknown = JSON.parse(text)
+        const texts = extractRawJson(text, json, paths)
+        expect(texts.map((extracted) => extracted && JSON.parse(extracted))).toEqual(
+          paths.map((path) => valueAt(json, path)),
+        )
+        matchCount += texts.filter((extracted) => extracted !== undefined).length
+      }),
+      { numRuns: 2_000 },
+    )
+    expect(matchCount).toBeGreaterThan(800)
+  })
+
+  it('preserves the precision and formatting of numbers', () => {
+    const text = '{"id": 12345678901234567890, "total": 10.00}'
+    expect(extractRawJson(text, JSON.parse(text), [['id'], ['total']])).toEqual([
+      '12345678901234567890',
+      '10.00',
+    ])
+  })
+
+  it('uses the last of duplicate keys', () => {
+    for (const first of ['"}"', '1', '[2]', '{"b": 3}', '{"b": {"c": 4}}']) {
+      const text = `{"a": ${first}, "a": {"b": {"c": 5}}}`
+      expect(extractRawJson(text, JSON.parse(text), [['a', 'b', 'c']])).toEqual(['5'])
+    }
+    const text = '{"a": {"b": 1}, "a": 2}'
+    expect(extractRawJson(text, JSON.parse(text), [['a', 'b'], ['a']])).toEqual([undefined, '2'])
+  })
+
+  it('detects excessive nesting and ignores brackets in strings', () => {
+    expect(isNestedWithin('[[[]]]', 3)).toBe(true)
+    expect(isNestedWithin('[[{}, [[', 3)).toBe(false)
+    expect(isNestedWithin('["[[[[[\\"[[["]', 3)).toBe(true)
+    expect(isNestedWithin('[],[],[],[],[]', 3)).toBe(true)
+    expect(isNestedWithin('"[[[[', 3)).toBe(true)
+  })
+})

@@ -1,0 +1,121 @@
+import { isRejected } from '../../../state-machine/pending-requests.ts'
+import { parseVersionCondition } from '../../api/conditional-requests.ts'
+import { requireAccess } from '../../api/http-problem.ts'
+import type { HttpRequest } from '../../api/http-route.ts'
+import { credentialsOf, REDACTED, restoreRedactedCredentials } from '../credentials.ts'
+import type { WebhookDefinition } from '../definition.ts'
+import { formatSigningSecret } from '../message/signing-secret.ts'
+import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
+import type { Webhook } from '../state/commands.ts'
+import { definitionFromInput, validateWebhook, type WebhookInput } from '../validate-webhook.ts'
+import type { WebhookCipher } from '../webhook-cipher.ts'
+import { performCloudEventsHandshake } from './cloudevents-handshake.ts'
+import {
+  badRequest,
+  notReady,
+  type WebhookProblem,
+  type WebhookStateReply,
+  webhookOrProblem,
+} from './problems.ts'
+import type { WebhookFacade } from './webhook-facade.ts'
+
+export const GENERATED_SECRET_BYTES = 32
+/**
+ * The maximum number of partitions that one request can add to a webhook. The state machine handles them in
+ * one event loop iteration.
+ */
+const NEW_PARTITIONS_MAX = 2_000
+
+/**
+ * Creates or replaces a webhook after validating its definition and URL, and performing the CloudEvents
+ * handshake if enabled.
+ */
+export async function putWebhook(
+  webhooks: WebhookFacade,
+  id: string,
+  input: WebhookInput,
+  request: HttpRequest,
+): Promise<WebhookStateReply | WebhookProblem> {
+  const { environment, sender } = webhooks.port
+  if (environment === null || sender === null) return notReady()
+  // Check again: in a bulk request, permissions may have changed during the handshakes of earlier webhooks.
+  requireAccess(request, putWebhookPermission({ id }))
+  const owner = webhooks.port.authorize(request, webhookOwnerPermissions(input))
+  const existing = await webhooks.get(id)
+  if (isRejected(existing)) return notReady(existing)
+  const previous = existing.kind === 'webhook' ? existing.state.webhook : null
+  const { cipher } = webhooks
+  const checked = resolveInput(input, previous, cipher)
+  if ('problemType' in checked) return checked
+  const { secret } = checked
+  let { definition } = checked
+  const error = await sender.validateUrl(definition.url)
+  if (error !== null) return badRequest(error)
+  if (
+    definition.handshake === true &&
+    !isSameDefinition(definition, (previous && cipher.decrypt(previous))?.definition)
+  ) {
+    const agreed = await performCloudEventsHandshake(definition, sender)
+    if (typeof agreed === 'string') return { problemType: 'handshake-rejected', detail: agreed }
+    definition = agreed
+  }
+  const starts = await webhooks.fetchStartOffsets(definition, previous?.definition ?? null)
+  if (starts === null) return notReady()
+  if (starts.length > NEW_PARTITIONS_MAX)
+    return badRequest(
+      `the webhook's new topics have ${starts.length} partitions, but one request can add at most ${NEW_PARTITIONS_MAX}: split the topics across several webhooks`,
+    )
+  const isSigned = definition.mode !== 'raw'
+  const keyProblem = isSigned || credentialsOf(definition).size > 0 ? webhooks.keyProblem : null
+  if (keyProblem !== null) return keyProblem
+  const fallback = isSigned
+    ? {
+        fallbackSecret: cipher.encryptSecret(
+          id,
+          formatSigningSecret(environment.randomBytes(GENERATED_SECRET_BYTES)),
+        ),
+      }
+    : {}
+  const command = {
+    kind: 'put',
+    id,
+    definition: cipher.encryptDefinition(id, definition),
+    owner,
+    secret: secret === null ? null : cipher.encryptSecret(id, secret),
+    ...fallback,
+    starts,
+    ...parseVersionCondition(request),
+  } as const
+  requireAccess(request, putWebhookPermission({ id }))
+  return webhookOrProblem(await webhooks.submit(command, request))
+}
+
+/**
+ * Validates a webhook update and replaces `[redacted]` placeholders with stored values. A null `secret` keeps
+ * the stored signing secrets.
+ */
+function resolveInput(
+  input: WebhookInput,
+  previous: Webhook | null,
+  cipher: WebhookCipher,
+): { readonly definition: WebhookDefinition; readonly secret: string | null } | WebhookProblem {
+  const definition = restoreRedactedCredentials(
+    definitionFromInput(input),
+    previous?.definition ?? null,
+    (stored, field) => cipher.decryptCredential(previous!, stored, field),
+  )
+  if (typeof definition === 'string') return badRequest(definition)
+  const [stored] = previous?.secrets ?? []
+  if (input.secret === REDACTED && stored === undefined)
+    return badRequest(
+      "cannot keep the webhook's secret, because no value is stored: omit it or send the actual value",
+    )
+  const secret = input.secret === REDACTED ? null : (input.secret ?? null)
+  const currentSecret = stored === undefined ? null : cipher.decryptSecret(previous!.id, stored.secret)
+  const error = validateWebhook(definition, secret, currentSecret)
+  return error === null ? { definition, secret } : badRequest(error)
+}
+
+function isSameDefinition(a: WebhookDefinition, b: WebhookDefinition | undefined): boolean {
+  return JSON.stringify(a) === JSON.stringify(b)
+}

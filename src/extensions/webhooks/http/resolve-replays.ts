@@ -1,0 +1,223 @@
+import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
+import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import type { SourceTopics } from '../../../state-machine/service/source-topics.ts'
+import type { PartitionReplay, Webhook, WebhookState } from '../state/commands.ts'
+import type { AttemptLog } from './attempt-log.ts'
+import { badRequest, notReady, type WebhookProblem } from './problems.ts'
+
+/** The body of a replay request, which selects the records to deliver to a webhook again. */
+export interface ReplayRequest {
+  readonly topic?: string
+  readonly partition?: number
+  readonly since?: string
+  readonly until?: string
+  readonly from_offset?: number
+  readonly until_offset?: number
+  readonly status?: 'failed'
+  readonly messages?: readonly string[]
+}
+
+/** A replay request with its timestamps parsed to Unix milliseconds. */
+interface ParsedReplayRequest extends Omit<ReplayRequest, 'since' | 'until'> {
+  readonly sinceMs: number | null
+  readonly untilMs: number | null
+}
+
+/** The maximum number of records that a replay can select by status or message ID. */
+const RECORDS_MAX = 10_000
+/** The maximum number of distinct message IDs tracked during a search of the attempt log. */
+const SEEN_MESSAGES_MAX = 200_000
+/** The time limit for searching the attempt log. */
+const SEARCH_TIMEOUT_MS = 20_000
+
+/**
+ * Returns whether a replay selects records by status or message ID, which requires searching the attempt log.
+ */
+export function needsAttemptSearch({ status, messages }: ReplayRequest): boolean {
+  return status !== undefined || messages !== undefined
+}
+
+/** Validates a replay request and resolves it to offsets in each partition. */
+export async function resolveReplays(
+  request: ReplayRequest,
+  state: WebhookState,
+  topics: SourceTopics,
+  log: AttemptLog,
+): Promise<readonly PartitionReplay[] | WebhookProblem> {
+  const parsed = { ...request, sinceMs: parseRfc3339(request.since), untilMs: parseRfc3339(request.until) }
+  const error = validateReplayRequest(request, parsed, state)
+  if (error !== null) return badRequest(error)
+  if (!needsAttemptSearch(request)) return resolveRanges(parsed, state, topics)
+  const found = await findAttemptedOffsets(parsed, state.webhook, log)
+  return 'problemType' in found ? found : replaysOfOffsets(found, topics)
+}
+
+function validateReplayRequest(
+  request: ReplayRequest,
+  { sinceMs, untilMs }: ParsedReplayRequest,
+  { webhook }: WebhookState,
+): string | null {
+  const { topic, partition, since, until, from_offset: fromOffset, until_offset: untilOffset } = request
+  const { topics } = webhook.definition
+  const isByOffset = fromOffset !== undefined || untilOffset !== undefined
+  if (since !== undefined && sinceMs === null) return `since must ${TIMESTAMP_REQUIREMENT}; got '${since}'`
+  if (until !== undefined && untilMs === null) return `until must ${TIMESTAMP_REQUIREMENT}; got '${until}'`
+  if (sinceMs !== null && untilMs !== null && untilMs <= sinceMs)
+    return "the webhook replay's since time must be before its until time"
+  if (partition !== undefined && topic === undefined)
+    return 'to replay one partition to a webhook, set topic as well as partition'
+  if (needsAttemptSearch(request))
+    return isByOffset
+      ? 'in a webhook replay, from_offset and until_offset cannot be combined with status or messages'
+      : null
+  if (since === undefined && fromOffset === undefined)
+    return 'specify which records to replay to the webhook: set since, from_offset, status or messages'
+  if (topic !== undefined && !topics.includes(topic))
+    return `the webhook does not subscribe to topic ${topic}; its topics are ${topics.join(', ')}`
+  if (!isByOffset) return null
+  if (partition === undefined)
+    return 'in a webhook replay, from_offset and until_offset require topic and partition'
+  if (since !== undefined && fromOffset !== undefined)
+    return 'set either since or from_offset as the start of the webhook replay, not both'
+  if (until !== undefined && untilOffset !== undefined)
+    return 'set either until or until_offset as the end of the webhook replay, not both'
+  const isEmpty = fromOffset !== undefined && untilOffset !== undefined && untilOffset <= fromOffset
+  return isEmpty ? 'in a webhook replay, from_offset must be less than until_offset' : null
+}
+
+/**
+ * Returns the requested offset range of each partition, limited to the records that the webhook has already
+ * read.
+ */
+async function resolveRanges(
+  { topic, partition, ...parsed }: ParsedReplayRequest,
+  { webhook, positions }: WebhookState,
+  topics: SourceTopics,
+): Promise<readonly PartitionReplay[] | WebhookProblem> {
+  const positionsByPartition = new Map(positions.map((position) => [partitionKey(position.source), position]))
+  const lookups: Promise<PartitionReplay | null>[] = []
+  for (const name of topic === undefined ? webhook.definition.topics : [topic]) {
+    const found = topics.find(name)
+    if (found === null) continue
+    if (partition !== undefined && partition >= found.partitionCount)
+      return badRequest(
+        `topic ${name} has no partition ${partition}; its partitions are 0 to ${found.partitionCount - 1}`,
+      )
+    for (let index = partition ?? 0; index < (partition ?? found.partitionCount - 1) + 1; index++) {
+      const source = { topicId: found.topicId, partition: index }
+      const position = positionsByPartition.get(partitionKey(source))
+      // Records that the webhook has not read yet will be delivered anyway.
+      const offsetMax = position?.isDetached === true ? position.offset : Number.POSITIVE_INFINITY
+      lookups.push(resolveRange(source, parsed, offsetMax, topics))
+    }
+  }
+  const ranges = await Promise.all(lookups)
+  if (ranges.includes(null)) return notReady()
+  return (ranges as PartitionReplay[]).filter(({ startOffset, endOffset }) => startOffset < endOffset)
+}
+
+/** Returns the offset range to replay in one partition, or null if the partition's leader is unavailable. */
+async function resolveRange(
+  source: PartitionId,
+  { sinceMs, untilMs, from_offset: fromOffset, until_offset: untilOffset }: ParsedReplayRequest,
+  offsetMax: number,
+  topics: SourceTopics,
+): Promise<PartitionReplay | null> {
+  const end = await topics.endOf(source, Number.MAX_SAFE_INTEGER)
+  const from = sinceMs === null ? (fromOffset ?? 0) : await topics.offsetAt(source, sinceMs)
+  const until = untilMs === null ? (untilOffset ?? offsetMax) : await topics.offsetAt(source, untilMs)
+  if (end === null || from === null || until === null) return null
+  return {
+    source,
+    startOffset: Math.max(from, end.startOffset),
+    endOffset: Math.min(until, offsetMax, end.endOffset),
+    offsets: [],
+  }
+}
+
+/** The offsets of records found in the attempt log, by topic and partition. */
+type AttemptedOffsets = ReadonlyMap<
+  string,
+  { readonly topic: string; readonly partition: number; readonly offsets: Set<number> }
+>
+
+/**
+ * Searches the attempt log for the requested message IDs, or for messages that failed and were not delivered
+ * later.
+ */
+async function findAttemptedOffsets(
+  parsed: ParsedReplayRequest,
+  webhook: Webhook,
+  log: AttemptLog,
+): Promise<AttemptedOffsets | WebhookProblem> {
+  const { topic, partition, messages, status, sinceMs, untilMs } = parsed
+  const attempted = new Map<string, { topic: string; partition: number; offsets: Set<number> }>()
+  const remainingIds = messages === undefined ? null : new Set(messages)
+  /** The messages whose latest attempt has been visited. */
+  const seenIds = new Set<string>()
+  let count = 0
+  const nextOffset = await log.search(
+    { webhook, sinceMs, beforeOffset: null, timeoutMs: SEARCH_TIMEOUT_MS },
+    (attempt) => {
+      if (attempt.type !== 'attempt' || seenIds.has(attempt.message)) return true
+      const { message, offset, state } = attempt
+      if (remainingIds !== null && !remainingIds.has(message)) return true
+      const atMs = Date.parse(attempt.at)
+      if (status === 'failed' && state !== 'delivered' && untilMs !== null && atMs >= untilMs) return true
+      seenIds.add(message)
+      remainingIds?.delete(message)
+      const isStatusMatch = status === undefined || state === 'dead' || state === 'failed'
+      const isPartitionMatch =
+        (topic ?? attempt.topic) === attempt.topic && (partition ?? attempt.partition) === attempt.partition
+      if (isStatusMatch && isPartitionMatch) {
+        const key = `${attempt.topic} ${attempt.partition}`
+        const entry = attempted.get(key) ?? {
+          topic: attempt.topic,
+          partition: attempt.partition,
+          offsets: new Set(),
+        }
+        attempted.set(key, entry)
+        entry.offsets.add(offset)
+        count++
+      }
+      return count <= RECORDS_MAX && seenIds.size < SEEN_MESSAGES_MAX && remainingIds?.size !== 0
+    },
+  )
+  if (nextOffset === undefined) return notReady()
+  if (count > RECORDS_MAX)
+    return badRequest(
+      `more than ${RECORDS_MAX} failed records match this webhook replay: narrow the time range with since and until`,
+    )
+  if (remainingIds?.size === 0) return attempted
+  if (nextOffset !== null)
+    return badRequest(
+      'too many delivery attempts to search for this webhook replay: set since to a later time',
+    )
+  if (remainingIds !== null)
+    return badRequest(
+      `no webhook delivery attempt was found for these message IDs: ${[...remainingIds].slice(0, 10).join(', ')}`,
+    )
+  return attempted
+}
+
+/** Returns replays of individual offsets, omitting offsets that are no longer in their partition. */
+async function replaysOfOffsets(
+  attempted: AttemptedOffsets,
+  topics: SourceTopics,
+): Promise<readonly PartitionReplay[] | WebhookProblem> {
+  const replays: PartitionReplay[] = []
+  for (const { topic, partition, offsets: candidates } of attempted.values()) {
+    const found = topics.find(topic)
+    if (found === null) continue
+    const source = { topicId: found.topicId, partition }
+    const end = await topics.endOf(source, Number.MAX_SAFE_INTEGER)
+    if (end === null) return notReady()
+    const offsets = [...candidates].filter((offset) => offset >= end.startOffset && offset < end.endOffset)
+    // The range is empty, so only the listed offsets are read.
+    const from = Math.min(...offsets)
+    if (offsets.length > 0)
+      replays.push({ source, startOffset: from, endOffset: from, offsets: offsets.sort((a, b) => a - b) })
+  }
+  return replays
+}

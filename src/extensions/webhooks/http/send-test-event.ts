@@ -1,0 +1,70 @@
+import type { Environment } from '../../../base/environment.ts'
+import type { HttpSender } from '../../../base/http-sender.ts'
+import type { RecordHeader } from '../../../protocol/records.ts'
+import { ParsedRecord } from '../filter/parsed-record.ts'
+import { RecordFilter } from '../filter/record-filter.ts'
+import type { Webhook } from '../state/commands.ts'
+import { classifyResponse } from '../worker/retry-policy.ts'
+import { WebhookSigner } from '../worker/webhook-signer.ts'
+
+/** The body of a request to send a test event to a webhook. */
+export interface WebhookTestRequest {
+  readonly event_type: string
+  readonly body?: unknown
+}
+
+/** The maximum timeout of a test event, during which the API client waits for the result. */
+const TIMEOUT_MS_MAX = 20_000
+const ID_BYTES = 12
+
+/**
+ * Sends one test event to a webhook's receiver, formatted as a record of its first topic. The request is not
+ * retried or written to the attempt log.
+ */
+export async function sendTestEvent(
+  webhook: Webhook,
+  { event_type: type, body }: WebhookTestRequest,
+  { environment, sender }: { readonly environment: Environment; readonly sender: HttpSender },
+): Promise<object> {
+  const atMs = environment.wallMs()
+  const example = { type, timestamp: new Date(atMs).toISOString(), data: { test: true } }
+  const id = `test_${environment.randomBytes(ID_BYTES).toString('hex')}`
+  const headers = [{ key: 'event-type', value: Buffer.from(type) }]
+  const message = {
+    id,
+    topic: webhook.definition.topics[0]!,
+    partition: 0,
+    offset: 0,
+    timestampMs: atMs,
+    key: null,
+    value:
+      body === undefined ? Buffer.from(JSON.stringify(example)) : applyProjection(webhook, body, headers),
+    headers,
+  }
+  const request = new WebhookSigner().buildRequest(webhook, message, atMs)
+  const startMs = environment.monotonicMs()
+  const response = await sender.send({
+    ...request,
+    timeoutMs: Math.min(request.timeoutMs, TIMEOUT_MS_MAX),
+  })
+  const result =
+    'error' in response
+      ? { state: 'failed', error: response.error }
+      : {
+          state: classifyResponse(response.status, response.headers['retry-after']),
+          status: response.status,
+          response: response.body,
+        }
+  return { message: id, ...result, duration_ms: Math.round((environment.monotonicMs() - startMs) * 10) / 10 }
+}
+
+/** Applies the webhook's field projection to a test body, as for a real record value. */
+function applyProjection(
+  { definition }: Webhook,
+  body: unknown,
+  headers: readonly RecordHeader[],
+): Buffer | null {
+  const value = Buffer.from(typeof body === 'string' ? body : JSON.stringify(body))
+  const filter = RecordFilter.compile(definition)
+  return typeof filter === 'string' ? value : filter.project(new ParsedRecord({ headers, value }))
+}

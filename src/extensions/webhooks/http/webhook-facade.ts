@@ -1,0 +1,185 @@
+import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { RoutePort } from '../../../state-machine/service/define-service.ts'
+import type { HttpRequest } from '../../api/http-route.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../formats/webhook-calls.ts'
+import { subscribedTopics, type WebhookDefinition } from '../definition.ts'
+import { publicKeyOf } from '../message/signatures.ts'
+import type {
+  WebhookCommand,
+  WebhookQuery,
+  WebhookReply,
+  WebhookStartOffset,
+  WebhookState,
+} from '../state/commands.ts'
+import { WebhookCipher } from '../webhook-cipher.ts'
+import type { WebhookProblem } from './problems.ts'
+import { type WebhookJsonExtras, webhookJson } from './webhook-json.ts'
+
+/** The number of partitions of the webhook service. Webhooks are assigned to them by name. */
+export const WEBHOOK_PARTITION_COUNT = 6
+
+/** Lag is not reported for a webhook that reads more partitions than this. */
+const LAG_PARTITIONS_MAX = 1_000
+
+type Port = RoutePort<WebhookCommand, WebhookReply, WebhookQuery>
+type ClientCommand = Exclude<WebhookCommand, { kind: 'progress' }>
+
+interface WebhookPage {
+  readonly items: readonly WebhookState[]
+  readonly next: string | null
+}
+
+/** The parts of a webhook's HTTP representation that the route handler supplies. */
+interface JsonOptions extends Pick<WebhookJsonExtras, 'secret' | 'lag'> {
+  readonly isListItem?: boolean
+}
+
+/**
+ * The interface through which HTTP handlers send commands and queries to the webhook state machines of the
+ * cluster.
+ */
+export class WebhookFacade {
+  readonly port: Port
+
+  constructor(port: Port) {
+    this.port = port
+  }
+
+  get cipher(): WebhookCipher {
+    return new WebhookCipher(this.port.keyring)
+  }
+
+  /** The error to return if this broker cannot encrypt new secrets, or null if it can. */
+  get keyProblem(): WebhookProblem | null {
+    const { unavailableReason } = this.port.keyring
+    return unavailableReason === null
+      ? null
+      : { problemType: 'not-ready', detail: `cannot store the webhook's secrets: ${unavailableReason}` }
+  }
+
+  async submit(command: ClientCommand, request: HttpRequest | null): Promise<WebhookReply | Rejected> {
+    // Changing a missing webhook must not create the service's topic.
+    if (command.kind !== 'put' && (await this.port.isUnused())) return { kind: 'unknown' }
+    const hasSecrets = command.kind === 'put' || command.kind === 'rotate'
+    return this.port.submit(command.id, command, hasSecrets ? this.#withKeyedHash(request) : request)
+  }
+
+  /**
+   * Replaces an idempotent request's hash with a keyed hash. The hash is stored, and without a key a reader
+   * of the log could use it to guess a password.
+   */
+  #withKeyedHash(request: HttpRequest | null): HttpRequest | null {
+    const { keyring } = this.port
+    if (request?.idempotency === undefined || keyring.keyIds.length === 0) return request
+    const requestHash = keyring.fingerprint(request.idempotency.requestHash)
+    return { ...request, idempotency: { ...request.idempotency, requestHash } }
+  }
+
+  async get(id: string): Promise<WebhookReply | Rejected> {
+    return (await this.port.isUnused()) ? { kind: 'unknown' } : this.port.query(id, { kind: 'show', id })
+  }
+
+  /**
+   * Returns one page of webhooks from all partitions, sorted by name. `next` is the last name if more follow,
+   * and otherwise null.
+   */
+  async list(page: PageRequest, request: HttpRequest): Promise<WebhookPage | Rejected> {
+    if (await this.port.isUnused()) return { items: [], next: null }
+    const queries: Promise<WebhookReply | Rejected>[] = []
+    // A single-digit key routes to the partition with that number.
+    for (let partition = 0; partition < WEBHOOK_PARTITION_COUNT; partition++)
+      queries.push(
+        this.port.query(
+          String(partition),
+          { kind: 'list', page: { ...page, limit: page.limit + 1 } },
+          request,
+        ),
+      )
+    const states: WebhookState[] = []
+    /**
+     * The last name in each truncated reply. The merged list is complete only up to the smallest of these.
+     */
+    const truncatedAt: string[] = []
+    for (const reply of await Promise.all(queries)) {
+      if (isRejected(reply)) return reply
+      if (reply.kind !== 'webhooks') continue
+      states.push(...reply.states)
+      if (reply.isTruncated) truncatedAt.push(reply.states.at(-1)!.webhook.id)
+    }
+    states.sort((a, b) => compareStrings(a.webhook.id, b.webhook.id))
+    const [end] = truncatedAt.sort(compareStrings)
+    const items = states.filter(({ webhook }) => end === undefined || webhook.id <= end).slice(0, page.limit)
+    const hasMore = end !== undefined || states.length > items.length
+    return { items, next: hasMore ? items.at(-1)!.webhook.id : null }
+  }
+
+  /**
+   * Returns a webhook's JSON representation. List items omit public keys, because deriving each takes up to a
+   * millisecond.
+   */
+  jsonOf(state: WebhookState, { isListItem = false, ...extras }: JsonOptions): object {
+    const { id, definition } = state.webhook
+    const { cipher } = this
+    const sourceTopics = this.port.sourceTopics
+    const missingTopics = definition.topics.filter((topic) => sourceTopics?.find(topic) === null)
+    const plaintexts = state.webhook.secrets.map((item) => cipher.decryptSecret(id, item.secret) ?? '')
+    const publicKeys = isListItem ? [] : plaintexts.map((item) => publicKeyOf(item))
+    const secret =
+      extras.secret === undefined ? undefined : (cipher.decryptSecret(id, extras.secret) ?? undefined)
+    return webhookJson(state, { ...extras, secret, missingTopics, plaintexts, publicKeys })
+  }
+
+  /**
+   * Returns the number of records after a webhook's committed positions, or null if that cannot be determined
+   * now.
+   */
+  async fetchLag({ webhook, positions }: WebhookState): Promise<number | null> {
+    const topics = this.port.sourceTopics
+    if (topics === null || positions.length > LAG_PARTITIONS_MAX) return null
+    const topicIds = new Set(webhook.definition.topics.map((name) => topics.find(name)?.topicId))
+    const queries = positions
+      .filter(({ source }) => topicIds.has(source.topicId))
+      .map(async ({ source, offset }) => {
+        const end = await topics.endOf(source, Number.MAX_SAFE_INTEGER)
+        return end === null ? null : Math.max(0, end.endOffset - Math.max(offset, end.startOffset))
+      })
+    let lag: number | null = 0
+    for (const partitionLag of await Promise.all(queries))
+      lag = lag === null || partitionLag === null ? null : lag + partitionLag
+    return lag
+  }
+
+  /**
+   * Returns the start offsets for the topics in `definition` that are not in `previous`, or null if they
+   * cannot be fetched now.
+   */
+  async fetchStartOffsets(
+    definition: WebhookDefinition,
+    previous: WebhookDefinition | null,
+  ): Promise<readonly WebhookStartOffset[] | null> {
+    const topics = this.port.sourceTopics
+    if (topics === null) return null
+    // A partition that gets no start position here would later ignore `starts_at`.
+    const previousTopics = previous === null ? [] : subscribedTopics(previous)
+    const added = subscribedTopics(definition).filter((name) => !previousTopics.includes(name))
+    if (added.length > 0 && !(await topics.passBarrier())) return null
+    const queries: Promise<WebhookStartOffset | null>[] = []
+    for (const name of added) {
+      const topic = topics.find(name)
+      for (let partition = 0; partition < (topic?.partitionCount ?? 0); partition++) {
+        const source = { topicId: topic!.topicId, partition }
+        // Earlier calls were addressed to a deleted webhook of the same name, which may have had another
+        // owner.
+        const isAtEnd = definition.starts_at !== 'earliest' || name === WEBHOOK_CALLS_TOPIC
+        queries.push(
+          topics
+            .endOf(source, Number.MAX_SAFE_INTEGER)
+            .then((end) => end && { source, offset: isAtEnd ? end.endOffset : end.startOffset, isAtEnd }),
+        )
+      }
+    }
+    const starts = await Promise.all(queries)
+    return starts.includes(null) ? null : (starts as WebhookStartOffset[])
+  }
+}

@@ -1,0 +1,31 @@
+import { autoCreatedTopicPermissions } from '../../security/model/owner.ts'
+import type { Permission } from '../../security/model/permissions.ts'
+import type { DenialOf } from '../../state-machine/service/service-access.ts'
+import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
+import type { WebhookDefinition } from './definition.ts'
+import type { Webhook } from './state/commands.ts'
+
+/**
+ * Returns the permission to create or replace one webhook of a bulk request. The route checks
+ * `webhookOwnerPermissions` separately.
+ */
+export function putWebhookPermission({ id = '' }: { readonly id?: string }): Permission {
+  return { operation: 'alter', type: 'webhook', name: id }
+}
+
+/** Returns the permissions that a webhook's owner needs on its source topics and their dead-letter topics. */
+export function webhookOwnerPermissions(
+  definition: Pick<WebhookDefinition, 'topics' | 'dead_letter'>,
+): readonly Permission[] {
+  const { topics } = definition
+  const deadLetterTopics = new Set(topics.map((topic) => webhookDeadLetterTopic(definition, topic)))
+  return [
+    ...topics.map((name): Permission => ({ operation: 'read', type: 'topic', name })),
+    ...[...deadLetterTopics].flatMap(autoCreatedTopicPermissions),
+  ]
+}
+
+/** Returns why a webhook may not deliver, or null if its owner has all permissions that it needs. */
+export function webhookDenialReason({ owner, definition }: Webhook, denialOf: DenialOf): string | null {
+  return denialOf(owner, definition, webhookOwnerPermissions)
+}

@@ -1,0 +1,186 @@
+import type { PageRequest } from '../../../base/page-collector.ts'
+import type { Owner } from '../../../security/model/owner.ts'
+import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
+import type { VersionCondition } from '../../api/version-condition.ts'
+import type { WebhookDefinition } from '../definition.ts'
+import type { CursorUpdate } from './delivery-cursor.ts'
+
+/** A webhook signing secret. `untilMs` is its expiry in Unix milliseconds, or null if it does not expire. */
+export interface SigningSecret {
+  /** Encrypted in commands, events and replies; see WebhookCipher. */
+  readonly secret: string
+  readonly untilMs: number | null
+}
+
+/**
+ * Why a webhook has stopped delivering: a user `paused` it, the receiver is `gone` (HTTP 410), or requests
+ * were `failing` for too long.
+ */
+export type WebhookPauseReason = 'paused' | 'gone' | 'failing'
+
+export interface WebhookPause {
+  readonly reason: WebhookPauseReason
+  readonly atMs: number
+}
+
+/** A webhook's definition, secrets and pause state, without its delivery positions. */
+export interface Webhook {
+  readonly id: string
+  /** Distinguishes this webhook from deleted ones that had its name. Older data has none. */
+  readonly instance?: string
+  readonly version: number
+  readonly definition: WebhookDefinition
+  readonly owner?: Owner | undefined
+  /** The signing secrets, newest first. */
+  readonly secrets: readonly SigningSecret[]
+  /** Why and when delivery was paused or disabled, or null if the webhook is active. */
+  readonly pause: WebhookPause | null
+  /** When the current streak of failed requests began, or null if the last request did not fail. */
+  readonly failingSinceMs: number | null
+}
+
+/** The offset at which a webhook starts reading a partition. */
+export interface WebhookStartOffset {
+  readonly source: PartitionId
+  readonly offset: number
+  /** Whether the offset is the end of the partition, so that the webhook has no backlog. */
+  readonly isAtEnd: boolean
+}
+
+/**
+ * The records of one partition to deliver again: the range [`startOffset`, `endOffset`), or the individual
+ * `offsets`.
+ */
+export interface PartitionReplay {
+  readonly source: PartitionId
+  readonly startOffset: number
+  readonly endOffset: number
+  readonly offsets: readonly number[]
+}
+
+/** A record to write to a dead-letter topic on behalf of a webhook's owner. */
+export interface WebhookDeadLetter {
+  readonly topic: string
+  readonly record: EffectRecord
+  readonly origin: PartitionId
+  readonly owner?: Owner | undefined
+}
+
+/** The command with which the webhook worker commits a batch of delivery results atomically. */
+export interface ProgressCommand {
+  readonly kind: 'progress'
+  readonly cursorUpdates: readonly CursorUpdate[]
+  /** Cursors that are not needed any more. */
+  readonly droppedCursors: readonly { readonly id: string; readonly cursor: string }[]
+  readonly sharedOffsets: readonly SharedOffset[]
+  /** Source partitions that were deleted or that no webhook reads any more. */
+  readonly removedSources: readonly PartitionId[]
+  readonly pauses: readonly { readonly id: string; readonly reason: WebhookPauseReason }[]
+  readonly failing: readonly { readonly id: string; readonly sinceMs: number | null }[]
+  /** The records to write to the webhook attempts topic. */
+  readonly historyRecords: readonly EffectRecord[]
+  readonly deadLetters: readonly WebhookDeadLetter[]
+}
+
+export type WebhookCommand =
+  | {
+      readonly kind: 'put'
+      readonly id: string
+      readonly definition: WebhookDefinition
+      readonly owner?: Owner | undefined
+      /** The signing secret that replaces all existing secrets, or null to keep them. */
+      readonly secret: string | null
+      /** A generated signing secret, used only if the webhook would otherwise have none. */
+      readonly fallbackSecret?: string
+      /** The start offsets for the partitions of topics that are new to the webhook. */
+      readonly starts: readonly WebhookStartOffset[]
+      readonly condition?: VersionCondition
+    }
+  | { readonly kind: 'delete'; readonly id: string; readonly condition?: VersionCondition }
+  | { readonly kind: 'pause' | 'resume'; readonly id: string }
+  | { readonly kind: 'rotate'; readonly id: string; readonly secret: string; readonly graceMs: number }
+  | { readonly kind: 'replay'; readonly id: string; readonly replays: readonly PartitionReplay[] }
+  | ProgressCommand
+
+/**
+ * The offset up to which a partition has been read for all caught-up webhooks (those whose cursors are not
+ * detached). It is stored once instead of per webhook.
+ */
+export interface SharedOffset {
+  readonly source: PartitionId
+  readonly offset: number
+}
+
+export type WebhookEvent =
+  /** Creates a webhook without cursors. Later events add the cursors. */
+  | { readonly kind: 'webhook'; readonly webhook: Webhook }
+  | { readonly kind: 'changed'; readonly id: string; readonly change: Partial<Webhook> }
+  /**
+   * Records the start or end of a failure streak. It comes from the worker, so the worker is not notified.
+   */
+  | { readonly kind: 'failing'; readonly id: string; readonly sinceMs: number | null }
+  | { readonly kind: 'cursor-updated'; readonly update: CursorUpdate }
+  | { readonly kind: 'cursor-dropped'; readonly id: string; readonly cursor: string }
+  | { readonly kind: 'shared-offset'; readonly sharedOffset: SharedOffset }
+  | { readonly kind: 'source-removed'; readonly source: PartitionId }
+  | { readonly kind: 'deleted'; readonly id: string }
+
+export type WebhookQuery =
+  | { readonly kind: 'show'; readonly id: string }
+  | { readonly kind: 'list'; readonly page: PageRequest }
+
+/** A webhook's committed read position in a partition. */
+interface PartitionPosition extends SharedOffset {
+  /** The number of unfinished deliveries before `offset`. */
+  readonly unfinishedCount: number
+  /**
+   * False if the webhook follows the partition's shared scan, in which case it may already be past `offset`.
+   */
+  readonly isDetached: boolean
+}
+
+/** A webhook with its current delivery status and positions. */
+export interface WebhookState {
+  readonly webhook: Webhook
+  readonly status: WebhookLiveStatus | null
+  readonly positions: readonly PartitionPosition[]
+  /** Set while the webhook is paused because its owner lacks a permission. */
+  readonly denial?: string | undefined
+  /** Set while the webhook is paused because the leader cannot decrypt its secrets. */
+  readonly isUndecryptable?: boolean
+}
+
+/**
+ * A webhook's circuit breaker state and counters. They exist only in the worker's memory, and reset on a
+ * restart or failover.
+ */
+export interface WebhookLiveStatus {
+  readonly breaker: 'closed' | 'open' | 'half_open'
+  readonly inFlight: number
+  readonly waiting: number
+  readonly delivered: number
+  readonly failed: number
+  readonly dead: number
+}
+
+export type WebhookReply =
+  | {
+      readonly kind: 'webhook'
+      readonly state: WebhookState
+      readonly isNew?: boolean
+      /** The signing secret that this command has set. Only the response to this command reveals it. */
+      readonly secret?: string
+    }
+  /** A page of webhooks. `isTruncated` is true if the reply size limit has shortened the page. */
+  | { readonly kind: 'webhooks'; readonly states: readonly WebhookState[]; readonly isTruncated: boolean }
+  | { readonly kind: 'unknown' }
+  | { readonly kind: 'version-conflict'; readonly error: string }
+  /** `limit` names the memory limit that was reached. */
+  | { readonly kind: 'too-many'; readonly limit: string }
+  | { readonly kind: 'too-many-replays' }
+  /** The replay was accepted, and covers `offsetCount` offsets. */
+  | { readonly kind: 'replayed'; readonly offsetCount: number }
+  /** The progress command was committed. */
+  | { readonly kind: 'committed' }
+  /** The progress command was rejected because these topics do not exist. */
+  | { readonly kind: 'missing-topics'; readonly topics: readonly string[] }

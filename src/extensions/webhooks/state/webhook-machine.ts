@@ -1,0 +1,422 @@
+import { PageCollector } from '../../../base/page-collector.ts'
+import { isSameOwner } from '../../../security/model/owner.ts'
+import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
+import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import {
+  type DefinitionStatus,
+  type DenialChecks,
+  SERVICE_ACTOR,
+} from '../../../state-machine/service/service-access.ts'
+import type {
+  Effect,
+  EffectRecord,
+  PartitionId,
+  ServiceContext,
+  ServiceDecision,
+  ServiceMachine,
+} from '../../../state-machine/service/service-machine.ts'
+import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import { validateVersionCondition } from '../../api/version-condition.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from '../../formats/webhook-attempts-topic.ts'
+import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
+import { subscribedTopics } from '../definition.ts'
+import { webhookMetricSamples } from '../metrics.ts'
+import { webhookDenialReason } from '../permissions.ts'
+import { disabledRecord } from '../worker/attempt-record.ts'
+import type {
+  PartitionReplay,
+  ProgressCommand,
+  SigningSecret,
+  Webhook,
+  WebhookCommand,
+  WebhookDeadLetter,
+  WebhookEvent,
+  WebhookQuery,
+  WebhookReply,
+  WebhookStartOffset,
+  WebhookState,
+} from './commands.ts'
+import type { CursorUpdate } from './delivery-cursor.ts'
+import {
+  CURSOR_BYTES,
+  type StoredWebhook,
+  UNFINISHED_DELIVERY_BYTES,
+  WebhookStore,
+  webhookBytes,
+} from './webhook-store.ts'
+
+type Decision = ServiceDecision<WebhookCommand, WebhookEvent, WebhookReply>
+type PutCommand = Extract<WebhookCommand, { kind: 'put' }>
+
+/** A partition's page of the webhook list ends with the webhook that takes it past this size in memory. */
+const PAGE_BYTES_MAX = 1024 * 1024
+/** The maximum number of signing secrets that a webhook has at a time. */
+const SECRETS_MAX = 5
+
+/** The maximum number of partition replays in progress per webhook. */
+const REPLAYS_MAX = 1_000
+
+/**
+ * The state machine that stores one partition's webhooks and their delivery positions. `WebhookWorker` sends
+ * the requests and commits the results here.
+ */
+export class WebhookMachine
+  implements ServiceMachine<WebhookCommand, WebhookEvent, WebhookReply, WebhookQuery>
+{
+  readonly store: WebhookStore
+
+  constructor(memory?: PartitionMemory) {
+    this.store = new WebhookStore(memory)
+  }
+
+  decide(command: WebhookCommand, requestId: number, context: ServiceContext): Decision {
+    if (command.kind === 'progress') return this.#commitProgress(command, requestId, context)
+    const { replies = [], ...decision } = this.#decide(command, requestId, context)
+    return {
+      ...decision,
+      replies: replies.map((item) => ({ ...item, reply: withDenials(item.reply, context) })),
+    }
+  }
+
+  #decide(
+    command: Exclude<WebhookCommand, ProgressCommand>,
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const stored = this.store.get(command.id)
+    if ('condition' in command && command.condition !== undefined) {
+      const error = validateVersionCondition(command.condition, stored?.webhook.version ?? null)
+      if (error !== null) return replyOnly(requestId, { kind: 'version-conflict', error })
+    }
+    if (command.kind === 'put') return this.#put(command, stored, requestId, context)
+    if (stored === undefined) return replyOnly(requestId, { kind: 'unknown' })
+    const { id } = command
+    switch (command.kind) {
+      case 'delete':
+        return this.#replyWithWebhook(stored.webhook, requestId, [{ kind: 'deleted', id }])
+      case 'pause':
+        return this.#update(stored.webhook, { pause: { reason: 'paused', atMs: context.wallMs } }, requestId)
+      case 'resume':
+        return this.#update(stored.webhook, { pause: null, failingSinceMs: null }, requestId)
+      case 'rotate': {
+        const secrets = rotateSecrets(stored.webhook.secrets, command.secret, context.wallMs, command.graceMs)
+        return this.#update(stored.webhook, { secrets }, requestId, [], command.secret)
+      }
+      case 'replay': {
+        if (stored.replays.size + command.replays.length > REPLAYS_MAX)
+          return replyOnly(requestId, { kind: 'too-many-replays' })
+        const bytes = command.replays.reduce(
+          (sum, { offsets }) => sum + CURSOR_BYTES + UNFINISHED_DELIVERY_BYTES * offsets.length,
+          0,
+        )
+        const limit = this.store.memory.state.of(stored.webhook.owner?.name).rejection(bytes)
+        if (limit !== null) return replyOnly(requestId, { kind: 'too-many', limit })
+        const updates = command.replays.map((replay) => replayCursorUpdate(id, replay, context.uniqueId()))
+        const events = updates.map((update): WebhookEvent => ({ kind: 'cursor-updated', update }))
+        // The empty `changed` event below makes the worker pick up the new cursors.
+        const offsetCount = command.replays.reduce(
+          (sum, item) => sum + item.endOffset - item.startOffset + item.offsets.length,
+          0,
+        )
+        return {
+          events: [...events, { kind: 'changed', id, change: {} }],
+          replies: [{ requestId, reply: { kind: 'replayed', offsetCount } }],
+        }
+      }
+    }
+  }
+
+  apply(event: WebhookEvent): void {
+    this.store.apply(event)
+  }
+
+  checkpoint(): Iterator<WebhookEvent, void> {
+    return this.store.checkpoint()
+  }
+
+  query(query: WebhookQuery, context: ServiceContext): WebhookReply {
+    return withDenials(this.#query(query), context)
+  }
+
+  *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
+    for (const [id, { webhook }] of this.store.entries()) yield [id, webhookDenialReason(webhook, denialOf)]
+  }
+
+  #query(query: WebhookQuery): WebhookReply {
+    if (query.kind === 'show') {
+      const stored = this.store.get(query.id)
+      return stored === undefined ? { kind: 'unknown' } : { kind: 'webhook', state: this.#stateOf(stored) }
+    }
+    const names = new PageCollector(query.page)
+    for (const [id] of this.store.entries()) names.add(id)
+    const states: WebhookState[] = []
+    let byteLength = 0
+    for (const id of names.sortedNames()) {
+      if (byteLength > PAGE_BYTES_MAX) return { kind: 'webhooks', states, isTruncated: true }
+      const stored = this.store.get(id)!
+      byteLength += stored.byteLength + CURSOR_BYTES * stored.cursors.size
+      states.push(this.#stateOf(stored))
+    }
+    return { kind: 'webhooks', states, isTruncated: false }
+  }
+
+  samples(metric: string): readonly ServiceSample[] {
+    return webhookMetricSamples(metric, this.store)
+  }
+
+  neededFrom(source: PartitionId, _startOffset?: number, isPausedOnly = false): number {
+    return this.store.firstNeededOffset(source, isPausedOnly)
+  }
+
+  /**
+   * Sends a dead letter whose topic was deleted to the topic that has the name now, which is created if
+   * necessary.
+   */
+  undeliverable({ target, records }: Effect, context: ServiceContext): Decision {
+    const record = records[0]!
+    const origin = deadLetterOrigin(record)
+    const stored = origin === null ? undefined : this.store.get(origin.id)
+    if (origin === null || stored === undefined) return { events: [] }
+    const { definition, owner } = stored.webhook
+    // The webhook may have a new owner, who is authorized only for its current topics.
+    if (!subscribedTopics(definition).includes(origin.topic)) return { events: [] }
+    const topic = webhookDeadLetterTopic(definition, origin.topic)
+    const effect = deadLetterEffect({ topic, record, origin: target, owner }, context)
+    return effect === null
+      ? { events: [], missingTopic: { name: topic, actor: owner } }
+      : { events: [], effects: [effect] }
+  }
+
+  #put(
+    { id, definition, owner, secret, fallbackSecret, starts }: PutCommand,
+    stored: StoredWebhook | undefined,
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const replacedBytes =
+      stored !== undefined && stored.webhook.owner?.name === owner?.name ? stored.byteLength : 0
+    const newCount = starts.filter(({ source }) => stored?.cursors.has(partitionKey(source)) !== true).length
+    const addedBytes = webhookBytes({ definition, owner }) - replacedBytes + CURSOR_BYTES * newCount
+    const limit = this.store.memory.state.of(owner?.name).rejection(addedBytes)
+    if (limit !== null) return replyOnly(requestId, { kind: 'too-many', limit })
+    const updates = starts
+      // A concurrent request may have created the cursor already.
+      .filter(({ source }) => stored?.cursors.has(partitionKey(source)) !== true)
+      .map((start): WebhookEvent => ({ kind: 'cursor-updated', update: initialCursorUpdate(id, start) }))
+    const previous = stored?.webhook.secrets ?? []
+    const next = secret ?? (previous.length === 0 ? (fallbackSecret ?? null) : null)
+    const isSecretUnchanged = next === null || previous[0]?.secret === next
+    const secrets = isSecretUnchanged ? previous : [{ secret: next, untilMs: null }]
+    const newSecret = isSecretUnchanged ? undefined : next
+    if (stored === undefined) {
+      // Starting from the current time avoids reusing a version of a deleted webhook with the same name.
+      const version = Math.max(1, Math.floor(context.wallMs))
+      const webhook = {
+        id,
+        instance: context.uniqueId(),
+        version,
+        definition,
+        owner,
+        secrets,
+        pause: null,
+        failingSinceMs: null,
+      }
+      return this.#replyWithWebhook(webhook, requestId, [{ kind: 'webhook', webhook }, ...updates], {
+        isNew: true,
+        secret: newSecret,
+      })
+    }
+    const isUnchanged =
+      isSecretUnchanged && JSON.stringify(definition) === JSON.stringify(stored.webhook.definition)
+    if (isUnchanged) {
+      const isTakeover = !isSameOwner(stored.webhook.owner, owner)
+      const takeover: WebhookEvent[] = isTakeover ? [{ kind: 'changed', id, change: { owner } }] : []
+      return this.#replyWithWebhook({ ...stored.webhook, owner }, requestId, [...updates, ...takeover])
+    }
+    return this.#update(stored.webhook, { definition, owner, secrets }, requestId, updates, newSecret)
+  }
+
+  #update(
+    webhook: Webhook,
+    change: Partial<Webhook>,
+    requestId: number,
+    precedingEvents: readonly WebhookEvent[] = [],
+    secret?: string,
+  ): Decision {
+    const versioned = { ...change, version: webhook.version + 1 }
+    const event: WebhookEvent = { kind: 'changed', id: webhook.id, change: versioned }
+    return this.#replyWithWebhook({ ...webhook, ...versioned }, requestId, [...precedingEvents, event], {
+      secret,
+    })
+  }
+
+  #replyWithWebhook(
+    webhook: Webhook,
+    requestId: number,
+    events: readonly WebhookEvent[],
+    { isNew = false, secret }: { readonly isNew?: boolean; readonly secret?: string | undefined } = {},
+  ): Decision {
+    const state = {
+      webhook,
+      status: this.store.statusOf(webhook.id),
+      positions: this.#positionsOf(webhook.id),
+      ...(!this.store.canDecrypt(webhook) && { isUndecryptable: true }),
+    }
+    const reply = { kind: 'webhook', state, isNew, ...(secret === undefined ? {} : { secret }) } as const
+    return { events, replies: [{ requestId, reply }] }
+  }
+
+  #stateOf({ webhook }: StoredWebhook): WebhookState {
+    return {
+      webhook,
+      status: this.store.statusOf(webhook.id),
+      positions: this.#positionsOf(webhook.id),
+      ...(!this.store.canDecrypt(webhook) && { isUndecryptable: true }),
+    }
+  }
+
+  #positionsOf(id: string): WebhookState['positions'] {
+    const cursors = [...(this.store.get(id)?.cursors.values() ?? [])]
+    return cursors
+      .filter(({ endOffset }) => endOffset === null)
+      .map((cursor) => ({
+        source: cursor.source,
+        offset: this.store.positionOf(cursor),
+        unfinishedCount: cursor.unfinished.size,
+        isDetached: cursor.isDetached,
+      }))
+  }
+
+  /**
+   * Converts the worker's progress to events and records to write. For a webhook that was deleted meanwhile,
+   * only the records are written.
+   */
+  #commitProgress(progress: ProgressCommand, requestId: number, context: ServiceContext): Decision {
+    const {
+      cursorUpdates: updates,
+      droppedCursors,
+      sharedOffsets,
+      removedSources,
+      failing,
+      deadLetters,
+    } = progress
+    const pauses = progress.pauses.filter(({ id }) => this.store.get(id)?.webhook.pause === null)
+    const historyRecords = [
+      ...progress.historyRecords,
+      ...pauses.map(({ id, reason }) => disabledRecord(this.store.get(id)!.webhook, reason, context.wallMs)),
+    ]
+    const { effects, missing } = progressEffects(historyRecords, deadLetters, context)
+    if (missing.size > 0) return replyOnly(requestId, { kind: 'missing-topics', topics: [...missing] })
+    const isStored = ({ id }: { readonly id: string }) => this.store.get(id) !== undefined
+    const events: WebhookEvent[] = [
+      ...updates.filter(isStored).map((update): WebhookEvent => ({ kind: 'cursor-updated', update })),
+      ...droppedCursors.filter(isStored).map((item): WebhookEvent => ({ kind: 'cursor-dropped', ...item })),
+      ...sharedOffsets.map((item): WebhookEvent => ({ kind: 'shared-offset', sharedOffset: item })),
+      ...removedSources.map((source): WebhookEvent => ({ kind: 'source-removed', source })),
+      ...failing.filter(isStored).map((item): WebhookEvent => ({ kind: 'failing', ...item })),
+      ...pauses.map(({ id, reason }): WebhookEvent => {
+        const version = this.store.get(id)!.webhook.version + 1
+        return { kind: 'changed', id, change: { pause: { reason, atMs: context.wallMs }, version } }
+      }),
+    ]
+    this.store.hasAcceptedProgress = true
+    return { events, effects, replies: [{ requestId, reply: { kind: 'committed' } }] }
+  }
+}
+
+function replyOnly(requestId: number, reply: WebhookReply): Decision {
+  return { events: [], replies: [{ requestId, reply }] }
+}
+
+/** Adds to each webhook of a reply why it is paused, if its owner lacks a permission. */
+function withDenials(reply: WebhookReply, { denialOf }: ServiceContext): WebhookReply {
+  const withDenial = (state: WebhookState): WebhookState => {
+    const denial = webhookDenialReason(state.webhook, denialOf)
+    return denial === null ? state : { ...state, denial }
+  }
+  if (reply.kind === 'webhook') return { ...reply, state: withDenial(reply.state) }
+  return reply.kind === 'webhooks' ? { ...reply, states: reply.states.map(withDenial) } : reply
+}
+
+/**
+ * Returns the effects (outbox entries) that write history records and dead letters, and the names of any
+ * missing topics.
+ */
+function progressEffects(
+  historyRecords: readonly EffectRecord[],
+  deadLetters: readonly WebhookDeadLetter[],
+  context: ServiceContext,
+): { readonly effects: readonly Effect[]; readonly missing: ReadonlySet<string> } {
+  const effects: Effect[] = []
+  const missing = new Set<string>()
+  for (const deadLetter of deadLetters) {
+    const effect = deadLetterEffect(deadLetter, context)
+    if (effect === null) missing.add(deadLetter.topic)
+    else effects.push(effect)
+  }
+  const target =
+    historyRecords.length === 0
+      ? null
+      : context.routeOf(WEBHOOK_ATTEMPTS_TOPIC, historyRecords[0]!, SERVICE_ACTOR)
+  if (typeof target === 'string') missing.add(WEBHOOK_ATTEMPTS_TOPIC)
+  else if (target !== null) effects.push({ target, records: historyRecords })
+  return { effects, missing }
+}
+
+/**
+ * Returns the effect (outbox entry) that writes a dead letter, or null if the topic is missing or the owner
+ * may not write to it.
+ */
+function deadLetterEffect(
+  { topic, record, origin, owner }: WebhookDeadLetter,
+  context: ServiceContext,
+): Effect | null {
+  const target = context.routeOf(topic, record, owner, origin)
+  if (target === 'no-topic' || target === 'denied') return null
+  if (target !== 'needs-key') return { target, records: [record], user: owner?.name }
+  const keyed = { ...record, key: Buffer.from(context.uniqueId()) }
+  return {
+    target: context.routeOf(topic, keyed, owner, origin) as PartitionId,
+    records: [keyed],
+    user: owner?.name,
+  }
+}
+
+/** Returns the signing secrets with a new secret first. The previous secrets expire within `graceMs`. */
+function rotateSecrets(
+  secrets: readonly SigningSecret[],
+  secret: string,
+  nowMs: number,
+  graceMs: number,
+): readonly SigningSecret[] {
+  const endMs = nowMs + graceMs
+  const previous = secrets
+    .map((item) => ({ ...item, untilMs: Math.min(item.untilMs ?? endMs, endMs) }))
+    .filter(({ untilMs }) => untilMs > nowMs)
+  return [{ secret, untilMs: null }, ...previous].slice(0, SECRETS_MAX)
+}
+
+function initialCursorUpdate(id: string, { source, offset, isAtEnd }: WebhookStartOffset): CursorUpdate {
+  const cursor = partitionKey(source)
+  return { ...CURSOR_RESET, id, cursor, source, nextOffset: offset, endOffset: null, isDetached: !isAtEnd }
+}
+
+function replayCursorUpdate(
+  id: string,
+  { source, startOffset, endOffset, offsets }: PartitionReplay,
+  uniqueId: string,
+): CursorUpdate {
+  const upserted = offsets.map((offset) => [offset, 0, 0] as const)
+  return {
+    ...CURSOR_RESET,
+    id,
+    cursor: `replay ${uniqueId}`,
+    source,
+    nextOffset: startOffset,
+    endOffset,
+    isDetached: true,
+    upserted,
+  }
+}
+
+const CURSOR_RESET = { finished: [], upserted: [], isReset: true } as const

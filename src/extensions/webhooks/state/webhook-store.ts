@@ -1,0 +1,217 @@
+import { textBytes } from '../../../base/byte-account.ts'
+import { type PartitionMemory, unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
+import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import { StateMap } from '../../../state-machine/state-map.ts'
+import type { SharedOffset, Webhook, WebhookEvent, WebhookLiveStatus } from './commands.ts'
+import {
+  applyCursorUpdate,
+  type CursorUpdate,
+  cursorSnapshot,
+  type DeliveryCursor,
+  firstOffsetNeededBy,
+  isCursorFinished,
+} from './delivery-cursor.ts'
+
+/** A webhook and its delivery cursors. Each cursor is named after its partition or its replay. */
+export interface StoredWebhook {
+  webhook: Webhook
+  /** The estimated memory use of the webhook, excluding its cursors. */
+  byteLength: number
+  /** The estimated memory use of the cursors and their unfinished deliveries. */
+  cursorBytes: number
+  readonly cursors: Map<string, DeliveryCursor>
+  /** The names of the cursors that belong to replays. */
+  readonly replays: Set<string>
+}
+
+/** The estimated memory use of a webhook, excluding strings and cursors. */
+const OVERHEAD_BYTES = 4_000
+/** The estimated memory use of a delivery cursor, excluding its unfinished deliveries. */
+export const CURSOR_BYTES = 1_000
+/** The memory of an unfinished delivery, in the cursor and in the worker. */
+export const UNFINISHED_DELIVERY_BYTES = 300
+
+/** Returns the estimated memory use of a webhook, excluding its cursors. */
+export function webhookBytes({ definition, owner }: Pick<Webhook, 'definition' | 'owner'>): number {
+  return OVERHEAD_BYTES + 2 * textBytes(JSON.stringify([definition, owner]))
+}
+
+function cursorBytesOf(cursor: DeliveryCursor | undefined): number {
+  return cursor === undefined ? 0 : CURSOR_BYTES + UNFINISHED_DELIVERY_BYTES * cursor.unfinished.size
+}
+
+/**
+ * The in-memory state of one webhook state machine: webhooks, their cursors and the shared read offset of
+ * each source partition.
+ */
+export class WebhookStore {
+  readonly #webhooks = new StateMap<string, StoredWebhook>()
+  readonly #sharedOffsets = new StateMap<string, SharedOffset>()
+  readonly memory: PartitionMemory
+  /** Called when a webhook is created, changed or deleted. Set by the worker. */
+  onChange: (id: string) => void = () => {}
+  /**
+   * Metric counters that the worker updates: attempts by result, and records deleted before delivery
+   * (`missed`).
+   */
+  readonly counts = { delivered: 0, failed: 0, throttled: 0, gone: 0, dead: 0, missed: 0 }
+  /** Set by the worker: the webhooks that it has paused because their owner lacks a permission. */
+  readonly denied = new Set<string>()
+  /** Set by the worker: the webhooks that it has paused because it cannot decrypt their secrets. */
+  readonly undecryptable = new Set<string>()
+  /** Returns whether this broker can decrypt a webhook's secrets. Set by the worker. */
+  canDecrypt: (webhook: Webhook) => boolean = () => true
+  /** Returns a webhook's live delivery status, or null if it is not running. Set by the worker. */
+  statusOf: (id: string) => WebhookLiveStatus | null = () => null
+
+  /**
+   * Set synchronously when the state machine accepts a progress command, so the worker knows this regardless
+   * of the eventual reply.
+   */
+  hasAcceptedProgress = false
+
+  constructor(memory = unlimitedMemory()) {
+    this.memory = memory
+  }
+
+  get size(): number {
+    return this.#webhooks.size
+  }
+
+  get(id: string): StoredWebhook | undefined {
+    return this.#webhooks.get(id)
+  }
+
+  entries(): IterableIterator<[string, StoredWebhook]> {
+    return this.#webhooks.entries()
+  }
+
+  /**
+   * Returns the offset that all webhooks on a partition's shared scan have read up to, or undefined if none
+   * is stored yet.
+   */
+  sharedOffsetOf(source: PartitionId): number | undefined {
+    return this.#sharedOffsets.get(partitionKey(source))?.offset
+  }
+
+  /** Returns the first offset that a cursor has not read. */
+  positionOf({ source, nextOffset, isDetached }: DeliveryCursor): number {
+    return isDetached ? nextOffset : Math.max(nextOffset, this.sharedOffsetOf(source) ?? 0)
+  }
+
+  apply(event: WebhookEvent): void {
+    switch (event.kind) {
+      case 'webhook': {
+        const { webhook } = event
+        this.#releaseMemory(webhook.id)
+        const byteLength = webhookBytes(webhook)
+        this.#charge(webhook, byteLength)
+        this.#webhooks.set(webhook.id, {
+          webhook,
+          byteLength,
+          cursorBytes: 0,
+          cursors: new Map(),
+          replays: new Set(),
+        })
+        this.onChange(webhook.id)
+        return
+      }
+      case 'changed': {
+        const stored = this.#webhooks.get(event.id)
+        if (stored === undefined) return
+        this.#releaseMemory(event.id)
+        stored.webhook = { ...stored.webhook, ...event.change }
+        stored.byteLength = webhookBytes(stored.webhook)
+        this.#charge(stored.webhook, stored.byteLength + stored.cursorBytes)
+        this.onChange(event.id)
+        return
+      }
+      case 'failing': {
+        const stored = this.#webhooks.get(event.id)
+        if (stored !== undefined) stored.webhook = { ...stored.webhook, failingSinceMs: event.sinceMs }
+        return
+      }
+      case 'deleted':
+        this.#releaseMemory(event.id)
+        this.#webhooks.delete(event.id)
+        this.onChange(event.id)
+        return
+      case 'cursor-updated': {
+        const stored = this.#webhooks.get(event.update.id)
+        if (stored !== undefined) this.#updateCursor(stored, event.update)
+        return
+      }
+      case 'cursor-dropped': {
+        const stored = this.#webhooks.get(event.id)
+        if (stored === undefined) return
+        this.#chargeCursors(stored, -cursorBytesOf(stored.cursors.get(event.cursor)))
+        stored.cursors.delete(event.cursor)
+        stored.replays.delete(event.cursor)
+        return
+      }
+      case 'shared-offset':
+        this.#sharedOffsets.set(partitionKey(event.sharedOffset.source), event.sharedOffset)
+        return
+      case 'source-removed':
+        this.#sharedOffsets.delete(partitionKey(event.source))
+    }
+  }
+
+  #updateCursor(stored: StoredWebhook, update: CursorUpdate): void {
+    const { cursors, replays } = stored
+    const bytesBefore = cursorBytesOf(cursors.get(update.cursor))
+    const cursor = applyCursorUpdate(cursors.get(update.cursor), update)
+    if (isCursorFinished(cursor)) cursors.delete(update.cursor)
+    else cursors.set(update.cursor, cursor)
+    if (isCursorFinished(cursor) || cursor.endOffset === null) replays.delete(update.cursor)
+    else replays.add(update.cursor)
+    this.#chargeCursors(stored, cursorBytesOf(cursors.get(update.cursor)) - bytesBefore)
+  }
+
+  #chargeCursors(stored: StoredWebhook, bytes: number): void {
+    stored.cursorBytes += bytes
+    this.#charge(stored.webhook, bytes)
+  }
+
+  #charge({ owner }: Webhook, bytes: number): void {
+    this.memory.state.of(owner?.name).add(bytes)
+  }
+
+  #releaseMemory(id: string): void {
+    const stored = this.#webhooks.get(id)
+    if (stored !== undefined) this.#charge(stored.webhook, -stored.byteLength - stored.cursorBytes)
+  }
+
+  /** Yields the events that rebuild this store. See `ServiceMachine.checkpoint`. */
+  *checkpoint(): Generator<WebhookEvent, void, undefined> {
+    for (const [, sharedOffset] of this.#sharedOffsets.checkpointEntries())
+      yield { kind: 'shared-offset', sharedOffset }
+    for (const [id, { webhook, cursors }] of this.#webhooks.checkpointEntries()) {
+      yield { kind: 'webhook', webhook }
+      for (const [name, cursor] of cursors) {
+        // The webhook may have been deleted and recreated while this generator was suspended.
+        if (this.#webhooks.get(id)?.cursors !== cursors) break
+        yield { kind: 'cursor-updated', update: cursorSnapshot(id, name, cursor) }
+      }
+    }
+  }
+
+  /**
+   * Returns the lowest offset of a partition that a webhook may still read, or infinity if there is none. If
+   * `isDeniedOnly`, considers only webhooks that are paused for a missing permission.
+   */
+  firstNeededOffset(source: PartitionId, isDeniedOnly = false): number {
+    const key = partitionKey(source)
+    let first = Number.POSITIVE_INFINITY
+    // This runs for every partition in the cluster and there can be thousands of cursors, so check only those
+    // that can match.
+    for (const [id, { cursors, replays }] of this.#webhooks.entries())
+      for (const name of isDeniedOnly && !this.denied.has(id) ? [] : [key, ...replays]) {
+        const cursor = cursors.get(name)
+        if (cursor === undefined || (name !== key && partitionKey(cursor.source) !== key)) continue
+        first = Math.min(first, firstOffsetNeededBy({ ...cursor, nextOffset: this.positionOf(cursor) }))
+      }
+    return first
+  }
+}

@@ -1,0 +1,113 @@
+import { LIMIT_FIELDS, validateFields, validateLimitDefinition } from '../../base/rate/limit-definition.ts'
+import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
+import type { WebhookDefinition } from './definition.ts'
+import { RecordFilter } from './filter/record-filter.ts'
+import { type ApiWebhookDefinition, fromApiNames } from './http/api-field-names.ts'
+import { validateMessageSettings, type WebhookMode } from './message/settings.ts'
+import { validateSigningSecret } from './message/signing-secret.ts'
+import { validateWebhookTls } from './validate-tls.ts'
+
+/**
+ * A webhook in a request body. It may include its name, and read-only fields copied from an earlier response.
+ */
+export type WebhookInput = ApiWebhookDefinition & {
+  readonly id?: string
+  readonly secret?: string
+  readonly secrets?: unknown
+  readonly state?: unknown
+}
+
+/** The maximum size of a webhook definition, serialized as JSON. */
+const DEFINITION_BYTES_MAX = 100_000
+/** The maximum number of query parameters in a webhook URL. Each value is encrypted separately. */
+const URL_PARAMETERS_MAX = 50
+const TOPIC_NAME = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/
+const INTERNAL_TOPIC_PREFIX = '__'
+
+/**
+ * Extracts the webhook definition from a request body, dropping the name, the secret and read-only fields.
+ */
+export function definitionFromInput({
+  id: _,
+  secret: _secret,
+  secrets: _secrets,
+  state: _state,
+  ...fields
+}: WebhookInput): WebhookDefinition {
+  return fromApiNames(fields)
+}
+
+/**
+ * Returns a message for the first error in a webhook definition, or null if it is valid. The caller must
+ * check the URL separately.
+ */
+export function validateWebhook(
+  definition: WebhookDefinition,
+  secret: string | null,
+  currentSecret: string | null,
+): string | null {
+  if (Buffer.byteLength(JSON.stringify(definition)) > DEFINITION_BYTES_MAX)
+    return `webhook definition is too large: the limit is ${DEFINITION_BYTES_MAX} bytes of JSON`
+  if (definition.url.split('&').length > URL_PARAMETERS_MAX)
+    return `the webhook URL can have at most ${URL_PARAMETERS_MAX} query parameters`
+  const filter = RecordFilter.compile(definition)
+  return (
+    validateTopics(definition) ??
+    (typeof filter === 'string' ? filter : null) ??
+    validateMessageSettings(definition) ??
+    validateSigning(definition.mode ?? 'standard', secret, currentSecret) ??
+    validateWebhookRateLimit(definition) ??
+    validateWebhookTls(definition.tls) ??
+    validateHandshake(definition)
+  )
+}
+
+function validateTopics(definition: WebhookDefinition): string | null {
+  const { topics, dead_letter: configuredTopic } = definition
+  for (const name of configuredTopic === undefined ? topics : [...topics, configuredTopic]) {
+    if (!TOPIC_NAME.test(name))
+      return `invalid topic name '${name}': use up to 249 letters, digits, dots, hyphens and underscores`
+    if (name.startsWith(INTERNAL_TOPIC_PREFIX))
+      return `a webhook cannot use topic ${name}: names that start with __ are reserved for internal topics`
+  }
+  if (new Set(topics).size < topics.length)
+    return 'the webhook field topics lists the same topic more than once'
+  for (const topic of topics) {
+    const deadLetterTopic = webhookDeadLetterTopic(definition, topic)
+    if (!TOPIC_NAME.test(deadLetterTopic))
+      return `the default dead-letter topic name ${deadLetterTopic} is longer than 249 characters: set the webhook field dead_letter to a shorter name`
+    if (topics.includes(deadLetterTopic))
+      return `the dead-letter topic ${deadLetterTopic} is also a source topic of this webhook: set dead_letter to a different topic`
+  }
+  return null
+}
+
+/**
+ * Returns an error message if the new signing secret, or else the current secret, is invalid for `mode`.
+ * Otherwise returns null.
+ */
+function validateSigning(
+  mode: WebhookMode,
+  secret: string | null,
+  currentSecret: string | null,
+): string | null {
+  if (secret !== null) return validateSigningSecret(secret, mode)
+  const isIncompatible =
+    mode !== 'raw' && currentSecret !== null && validateSigningSecret(currentSecret, mode) !== null
+  return isIncompatible
+    ? `the webhook's current signing secret is not valid for mode ${mode}: set a new secret in the same request`
+    : null
+}
+
+/** Returns an error message if a webhook's `rate_limit` is invalid, and otherwise null. */
+export function validateWebhookRateLimit({ rate_limit: rate }: WebhookDefinition): string | null {
+  if (rate === undefined) return null
+  const error = validateFields(rate, LIMIT_FIELDS) ?? validateLimitDefinition(rate)
+  return error === null ? null : `rate_limit: ${error}`
+}
+
+function validateHandshake({ handshake, mode = 'standard' }: WebhookDefinition): string | null {
+  return handshake === true && !mode.startsWith('cloudevents')
+    ? `the webhook option handshake requires mode cloudevents_binary or cloudevents_structured; got mode ${mode}`
+    : null
+}

@@ -1,0 +1,99 @@
+import type { OutboundResponse, SendErrorCode } from '../../../base/http-sender.ts'
+import type { EffectRecord } from '../../../state-machine/service/service-machine.ts'
+import type { Webhook, WebhookPauseReason } from '../state/commands.ts'
+import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
+
+/**
+ * The states of a webhook message after a delivery attempt:
+ *
+ * - `delivered`: the receiver accepted the message.
+ * - `failed`: the message will be retried.
+ * - `throttled`: the receiver is rate limiting (429), or the broker has no free connection. The attempt does
+ *   not count.
+ * - `gone`: the receiver returned 410, and the webhook is disabled.
+ * - `dead`: the last attempt failed, and the message is dead-lettered.
+ */
+export const ATTEMPT_STATES = ['delivered', 'failed', 'throttled', 'gone', 'dead'] as const
+export type AttemptState = (typeof ATTEMPT_STATES)[number]
+
+/**
+ * The HTTP response or error of a delivery attempt. `parked_full` means that no request was sent, because too
+ * many records were waiting behind failed ones.
+ */
+export type AttemptOutcome = OutboundResponse | { readonly error: SendErrorCode | 'parked_full' }
+
+/** An attempt to deliver a message. */
+export interface DeliveryAttempt {
+  readonly messageId: string
+  /** The attempt number, starting at 1. */
+  readonly number: number
+  readonly state: AttemptState
+  readonly outcome: AttemptOutcome
+  /** When the request started, in Unix milliseconds. */
+  readonly atMs: number
+  readonly durationMs: number
+  /** The time of the next attempt, or null if none is scheduled. */
+  readonly nextMs: number | null
+}
+
+/** Builds the record that logs a delivery attempt in the webhook attempts topic. */
+export function attemptRecord({ progress, offset }: WebhookDelivery, attempt: DeliveryAttempt): EffectRecord {
+  const { outcome, atMs, durationMs, nextMs } = attempt
+  return historyRecord(progress.dispatcher.webhook, {
+    type: 'attempt',
+    webhook: progress.dispatcher.id,
+    message: attempt.messageId,
+    topic: progress.topic,
+    partition: progress.source.partition,
+    offset,
+    attempt: attempt.number,
+    state: attempt.state,
+    ...('error' in outcome ? { error: outcome.error } : { status: outcome.status, response: outcome.body }),
+    at: new Date(atMs).toISOString(),
+    duration_ms: Math.round(durationMs * 10) / 10,
+    next: nextMs === null ? null : new Date(nextMs).toISOString(),
+  })
+}
+
+/** Builds the webhook history entry for `count` records that were deleted before they could be delivered. */
+export function missedRecord(progress: PartitionProgress, count: number, atMs: number): EffectRecord {
+  return historyRecord(progress.dispatcher.webhook, {
+    type: 'missed',
+    webhook: progress.dispatcher.id,
+    topic: progress.topic,
+    partition: progress.source.partition,
+    count,
+    at: new Date(atMs).toISOString(),
+  })
+}
+
+/** Builds the history entry for the opening or closing of a webhook's circuit breaker. */
+export function breakerRecord(webhook: Webhook, state: 'opened' | 'closed', atMs: number): EffectRecord {
+  return historyRecord(webhook, {
+    type: 'breaker',
+    webhook: webhook.id,
+    state,
+    at: new Date(atMs).toISOString(),
+  })
+}
+
+/**
+ * Builds the history entry for a webhook that was disabled automatically and stays disabled until a user
+ * resumes it.
+ */
+export function disabledRecord(webhook: Webhook, reason: WebhookPauseReason, atMs: number): EffectRecord {
+  return historyRecord(webhook, {
+    type: 'disabled',
+    webhook: webhook.id,
+    reason,
+    at: new Date(atMs).toISOString(),
+  })
+}
+
+/** The header that holds `Webhook.instance` in the records of the attempts topic. */
+export const INSTANCE_HEADER = 'webhook-instance'
+
+function historyRecord({ id, instance }: Webhook, value: object): EffectRecord {
+  const headers = instance === undefined ? [] : [{ key: INSTANCE_HEADER, value: Buffer.from(instance) }]
+  return { key: Buffer.from(id), value: Buffer.from(JSON.stringify(value)), headers }
+}

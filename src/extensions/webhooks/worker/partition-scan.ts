@@ -1,0 +1,238 @@
+import type { Environment, Timer } from '../../../base/environment.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import type { Actor } from '../../../state-machine/service/service-access.ts'
+import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import type { SourcePage, SourceTopics } from '../../../state-machine/service/source-topics.ts'
+import { WEBHOOK_ENDPOINT_HEADER } from '../../formats/webhook-calls.ts'
+import { ParsedRecord } from '../filter/parsed-record.ts'
+import type { PartitionProgress } from './partition-progress.ts'
+import { SubscriptionIndex } from './subscription-index.ts'
+
+export interface PartitionScanDependencies {
+  readonly sourceTopics: Pick<SourceTopics, 'longPoll'>
+  readonly environment: Environment
+  /**
+   * Called when a webhook joins or leaves the shared scan or reaches the end of a replay, so that its
+   * position is committed.
+   */
+  onPositionChanged(progress: PartitionProgress): void
+  /** Called when retention has deleted `count` records before a webhook read them. */
+  onRecordsMissed(progress: PartitionProgress, count: number): void
+}
+
+/** How long a shared scan waits for webhooks whose queues are full before it continues without them. */
+const DETACH_TIMEOUT_MS = 500
+const RETRY_DELAY_MS = 200
+
+/**
+ * Reads one partition once on behalf of all webhooks at the same position, and passes each record to those
+ * whose filters match.
+ */
+export class PartitionScan {
+  readonly source: PartitionId
+  readonly topic: string
+  position: number
+  readonly subscriptions = new SubscriptionIndex()
+  /** The subscribers whose webhooks cannot accept more records. */
+  readonly #fullSubscribers = new Set<PartitionProgress>()
+  readonly #dependencies: PartitionScanDependencies
+  /** The shared scan that this scan is catching up with. Null for the shared scan itself and for replays. */
+  readonly #sharedScan: PartitionScan | null
+  /** Moves a subscriber that cannot keep up to its own catch-up scan. */
+  readonly #detach: (progress: PartitionProgress) => void
+  readonly #firstPosition: number
+  #hasStarted = false
+  #isRunning = false
+  #isClosed = false
+  #wake: () => void = () => {}
+
+  constructor(
+    dependencies: PartitionScanDependencies,
+    source: PartitionId,
+    topic: string,
+    position: number,
+    sharedScan: PartitionScan | null,
+    detach: (progress: PartitionProgress) => void,
+  ) {
+    this.#dependencies = dependencies
+    this.source = source
+    this.topic = topic
+    this.position = position
+    this.#firstPosition = position
+    this.#sharedScan = sharedScan
+    this.#detach = detach
+  }
+
+  /** Whether the scan has no subscribers. */
+  get isIdle(): boolean {
+    return this.subscriptions.size === 0
+  }
+
+  /** The lowest position at which a subscriber can join without missing records. */
+  get firstPosition(): number {
+    return this.#hasStarted ? this.position : this.#firstPosition
+  }
+
+  /**
+   * Subscribes a webhook that has been offered all records before its position. If it is already subscribed,
+   * reindexes its filter.
+   */
+  join(progress: PartitionProgress): void {
+    if (this.subscriptions.has(progress)) this.leave(progress)
+    if (this.#hasStarted) {
+      if (this.isIdle) this.position = Math.max(this.position, progress.position)
+    } else this.position = this.isIdle ? progress.position : Math.min(this.position, progress.position)
+    progress.scan = this
+    this.subscriptions.add(progress)
+    if (progress.dispatcher.isFull) this.#fullSubscribers.add(progress)
+    // The scan may be waiting for a full subscriber, which must not block the new subscriber.
+    this.#wake()
+    if (!this.#isRunning && !this.#isClosed) void this.#run()
+  }
+
+  leave(progress: PartitionProgress): void {
+    this.subscriptions.delete(progress)
+    this.#fullSubscribers.delete(progress)
+    progress.scan = null
+    this.#wake()
+  }
+
+  /** Wakes a waiting scan after a webhook has regained capacity or changed its filter. */
+  wake(): void {
+    this.#wake()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#wake()
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    const timeSlice = new TimeSlice(this.#dependencies.environment)
+    // Yield first, so that all webhooks that join in this event loop iteration start together.
+    await timeSlice.next()
+    while (!this.#isClosed && !this.isIdle) {
+      await this.#waitForCapacity()
+      if (this.#isClosed || this.isIdle) break
+      const { position } = this
+      // From here on the position never decreases. Otherwise the read could wait for new records while older
+      // ones are available.
+      this.#hasStarted = true
+      const page = await this.#dependencies.sourceTopics.longPoll(this.source, position, () => this.#actors())
+      // A subscriber that joined during the read may be full.
+      await this.#waitForCapacity()
+      if (this.#isClosed) break
+      if (page === null) await this.#sleep(RETRY_DELAY_MS)
+      else if (position === this.position) await this.#offerPage(page, timeSlice)
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
+    this.#isRunning = false
+  }
+
+  *#actors(): Iterable<Actor> {
+    for (const progress of this.subscriptions.subscribers()) yield progress.actor
+  }
+
+  /**
+   * Offers a page of records to the subscribers, yielding to the event loop as needed. Subscribers that join
+   * or leave meanwhile do so at `position`.
+   */
+  async #offerPage({ startOffset, endOffset, records }: SourcePage, timeSlice: TimeSlice): Promise<void> {
+    const firstOffset = Math.min(startOffset, this.#endOffset)
+    if (firstOffset > this.position) {
+      for (const progress of this.subscriptions.subscribers())
+        if (progress.position < firstOffset)
+          this.#dependencies.onRecordsMissed(progress, firstOffset - progress.position)
+      this.position = firstOffset
+    }
+    for (const record of records) {
+      if (record.offset >= this.#endOffset) break
+      if (record.offset < this.position) continue
+      this.#offer({ source: this.source, topic: this.topic, ...record })
+      this.position = record.offset + 1
+      if (!timeSlice.isExpired) continue
+      await timeSlice.next()
+      if (this.#isClosed || this.isIdle) return
+    }
+    this.position = Math.max(this.position, Math.min(this.#endOffset, endOffset))
+    if (this.position >= this.#endOffset) this.#finish()
+  }
+
+  /**
+   * The offset at which this scan stops: the shared scan's position when catching up, the end of a replay, or
+   * otherwise infinity.
+   */
+  get #endOffset(): number {
+    if (this.#sharedScan !== null) return this.#sharedScan.position
+    const [progress] = this.subscriptions.subscribers()
+    return progress?.endOffset ?? Number.POSITIVE_INFINITY
+  }
+
+  #finish(): void {
+    for (const progress of [...this.subscriptions.subscribers()]) {
+      this.leave(progress)
+      if (this.#sharedScan !== null) {
+        progress.setDetached(false)
+        this.#sharedScan.join(progress)
+      }
+      this.#dependencies.onPositionChanged(progress)
+    }
+  }
+
+  #offer(record: SourceRecord): void {
+    const parsed = new ParsedRecord(record)
+    const targetWebhook = parsed.header(WEBHOOK_ENDPOINT_HEADER) ?? null
+    // A record that is addressed to one webhook bypasses that webhook's filter.
+    const candidates =
+      targetWebhook === null
+        ? this.subscriptions.candidatesFor(parsed)
+        : this.subscriptions.forWebhook(targetWebhook)
+    for (const progress of candidates)
+      if (
+        record.offset >= progress.position &&
+        (targetWebhook !== null || progress.dispatcher.filter.matches(parsed))
+      ) {
+        progress.dispatcher.offer(progress, record)
+        if (progress.dispatcher.isFull) this.#fullSubscribers.add(progress)
+      }
+  }
+
+  /**
+   * Waits until all subscribers can accept records. Unless all are full, the full ones are detached:
+   * immediately if they are at most half, and otherwise after `DETACH_TIMEOUT_MS`.
+   */
+  async #waitForCapacity(): Promise<void> {
+    const { environment } = this.#dependencies
+    const deadlineMs = environment.monotonicMs() + DETACH_TIMEOUT_MS
+    while (!this.#isClosed) {
+      for (const progress of this.#fullSubscribers)
+        if (!progress.dispatcher.isFull) this.#fullSubscribers.delete(progress)
+      const fullCount = this.#fullSubscribers.size
+      if (fullCount === 0) return
+      const { size } = this.subscriptions
+      const nowMs = environment.monotonicMs()
+      if (fullCount < size && (fullCount * 2 <= size || nowMs >= deadlineMs)) {
+        for (const progress of this.#fullSubscribers) {
+          this.leave(progress)
+          this.#detach(progress)
+        }
+        return
+      }
+      await this.#sleep(fullCount === size ? null : deadlineMs - nowMs)
+    }
+  }
+
+  /** Waits until the scan is woken or the timeout expires. Null means no timeout. */
+  #sleep(timeoutMs: number | null): Promise<void> {
+    return new Promise((resolve) => {
+      let timer: Timer | null = null
+      this.#wake = () => {
+        timer?.cancel()
+        this.#wake = () => {}
+        resolve()
+      }
+      if (timeoutMs !== null) timer = this.#dependencies.environment.setTimer(timeoutMs, this.#wake)
+    })
+  }
+}

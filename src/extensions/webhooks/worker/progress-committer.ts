@@ -1,0 +1,499 @@
+import type { Environment } from '../../../base/environment.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import { type Actor, SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
+import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
+import { webhookDeadLetterTopic } from '../dead-letter-topic.ts'
+import { subscribedTopics } from '../definition.ts'
+import type {
+  ProgressCommand,
+  Webhook,
+  WebhookDeadLetter,
+  WebhookPauseReason,
+  WebhookReply,
+} from '../state/commands.ts'
+import type { CursorUpdate, DeliveryCursor } from '../state/delivery-cursor.ts'
+import type { WebhookStore } from '../state/webhook-store.ts'
+import { attemptRecord, breakerRecord, type DeliveryAttempt, missedRecord } from './attempt-record.ts'
+import { webhookDeadLetter } from './dead-letter.ts'
+import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
+import type { PartitionScanManager } from './partition-scan-manager.ts'
+
+interface CommitterDependencies {
+  /**
+   * Submits a progress command. `isAccepted` is the state machine's immediate decision, and `reply` reports
+   * whether the command was committed.
+   */
+  submit(command: ProgressCommand): {
+    readonly isAccepted: boolean
+    readonly reply: Promise<WebhookReply | Rejected>
+  }
+  /** Requests the creation of a topic on behalf of `actor`, without waiting for it. */
+  createTopic(name: string, actor: Actor): void
+  canWrite(deadLetter: WebhookDeadLetter): boolean
+  cursorOf(progress: PartitionProgress): DeliveryCursor | undefined
+  /** Returns the stored offset up to which a partition has been read for all webhooks on its shared scan. */
+  sharedOffsetOf(source: PartitionId): number
+  /**
+   * Returns the current in-memory progress for a webhook's cursor, or undefined if the cursor is not in use.
+   */
+  progressOf(id: string, cursor: string): PartitionProgress | undefined
+  scans(): Iterable<PartitionScanManager>
+  /**
+   * Returns a function that checks whether the outbox has capacity for a dead letter. The function returns
+   * null if the topic does not exist.
+   */
+  createCapacityCheck(): (deadLetter: PendingDeadLetter['deadLetter']) => boolean | null
+  /** Called when the commit backlog is no longer full, so that sending can resume. */
+  onCapacity(): void
+  readonly environment: Environment
+  /** The metric counters for attempts and missed records. */
+  readonly counts: WebhookStore['counts']
+}
+
+interface PendingDeadLetter {
+  readonly progress: PartitionProgress
+  deadLetter: WebhookDeadLetter
+  /**
+   * The history entry of the final attempt. It is committed together with the dead letter, because until then
+   * the record may be sent again.
+   */
+  readonly historyRecord: EffectRecord
+  readonly byteLength: number
+  /** Marks the delivery as finished. Called once, when the dead letter is first included in a command. */
+  onSubmitted: () => void
+}
+
+/** The changes that are waiting to be committed, apart from cursor updates. */
+interface PendingChanges {
+  readonly historyRecords: EffectRecord[]
+  readonly deadLetters: PendingDeadLetter[]
+  readonly pauses: Map<string, WebhookPauseReason>
+  readonly failing: Map<string, number | null>
+  readonly droppedCursors: { readonly id: string; readonly cursor: string }[]
+  readonly removedSources: PartitionId[]
+}
+
+/**
+ * The contents of one progress command. `hasCapacity` is whether it can also take cursor updates that do not
+ * belong to its dead letters.
+ */
+interface CommitBatch extends PendingChanges {
+  readonly hasCapacity: boolean
+}
+
+/**
+ * The size limit for the history records in one progress command. Dead letters and cursor updates have their
+ * own limits, and the total must fit in one 8 MB batch.
+ */
+const HISTORY_BYTES_MAX = 2 * 1024 * 1024
+const DEAD_LETTER_BATCH_BYTES_MAX = 2 * 1024 * 1024
+const CURSOR_UPDATES_BYTES_MAX = 2 * 1024 * 1024
+/**
+ * The size limit for one dead letter. A larger record gets no dead letter and stays only in its source topic.
+ * A dead letter above `DEAD_LETTER_BATCH_BYTES_MAX` is committed alone.
+ */
+const DEAD_LETTER_BYTES_MAX = 6 * 1024 * 1024
+const DROPPED_CURSORS_MAX = 5_000
+/**
+ * An upper estimate of the encoded size of a cursor update, excluding the webhook name and the deliveries.
+ */
+const CURSOR_UPDATE_BYTES = 100
+/** An upper estimate of the encoded size of each delivery in a cursor update. */
+const DELIVERY_ENTRY_BYTES = 12
+/** How long delivery results are collected before they are committed as one batch. */
+const LINGER_MS = 20
+const RETRY_DELAY_MS = 100
+/**
+ * The interval at which the read positions of shared partition scans are committed, even if nothing else has
+ * changed.
+ */
+const SHARED_OFFSET_INTERVAL_MS = 2_000
+
+/**
+ * Commits webhook delivery results to the log in batches, one command at a time. After a crash, uncommitted
+ * deliveries are sent again.
+ */
+export class ProgressCommitter {
+  readonly #dependencies: CommitterDependencies
+  readonly #dirty = new Set<PartitionProgress>()
+  #pending = emptyChanges()
+  /**
+   * The size of the history records that are waiting to be submitted. `#inFlightBytes` counts those that were
+   * submitted but not yet committed.
+   */
+  #pendingHistoryBytes = 0
+  #inFlightBytes = 0
+  #isCommitting = false
+  #isClosed = false
+  #sharedOffsetsCommittedMs: number
+
+  constructor(dependencies: CommitterDependencies) {
+    this.#dependencies = dependencies
+    this.#sharedOffsetsCommittedMs = dependencies.environment.monotonicMs()
+  }
+
+  /** Whether the commit backlog is so large that webhooks must stop sending. */
+  get isFull(): boolean {
+    return this.#pendingHistoryBytes + this.#inFlightBytes >= HISTORY_BYTES_MAX
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  markDirty(progress: PartitionProgress): void {
+    this.#dirty.add(progress)
+    this.#scheduleCommit()
+  }
+
+  recordAttempt(delivery: WebhookDelivery, attempt: DeliveryAttempt): void {
+    this.#dependencies.counts[attempt.state]++
+    this.#addHistoryRecord(attemptRecord(delivery, attempt))
+    this.markDirty(delivery.progress)
+  }
+
+  /** Logs that `count` records were deleted before they could be delivered. */
+  recordMissed(progress: PartitionProgress, count: number): void {
+    this.#dependencies.counts.missed += count
+    this.#addHistoryRecord(missedRecord(progress, count, this.#dependencies.environment.wallMs()))
+    this.markDirty(progress)
+  }
+
+  recordBreakerChange(webhook: Webhook, state: 'opened' | 'closed'): void {
+    this.#addHistoryRecord(breakerRecord(webhook, state, this.#dependencies.environment.wallMs()))
+    this.#scheduleCommit()
+  }
+
+  #addHistoryRecord(record: EffectRecord): void {
+    this.#pending.historyRecords.push(record)
+    this.#pendingHistoryBytes += record.value!.length
+  }
+
+  disableWebhook(id: string, reason: WebhookPauseReason): void {
+    this.#pending.pauses.set(id, reason)
+    this.#scheduleCommit()
+  }
+
+  /**
+   * Records when a webhook's failure streak began. Null ends the streak, and cancels a pending request to
+   * disable the webhook for failures.
+   */
+  setFailingSince(id: string, sinceMs: number | null): void {
+    if (sinceMs === null && this.#pending.pauses.get(id) === 'failing') this.#pending.pauses.delete(id)
+    this.#pending.failing.set(id, sinceMs)
+    this.#scheduleCommit()
+  }
+
+  /**
+   * Discards the pending status changes of a deleted webhook, so that they cannot affect a new webhook with
+   * the same name.
+   */
+  removeWebhook(id: string): void {
+    this.#pending.pauses.delete(id)
+    this.#pending.failing.delete(id)
+  }
+
+  dropCursor(id: string, cursor: string): void {
+    this.#pending.droppedCursors.push({ id, cursor })
+    this.#scheduleCommit()
+  }
+
+  /**
+   * Queues the removal of the stored read offset of a partition that was deleted or that no webhook reads.
+   */
+  removeSource(source: PartitionId): void {
+    this.#pending.removedSources.push(source)
+    this.#scheduleCommit()
+  }
+
+  /**
+   * Queues a record for its dead-letter topic. `onSubmitted` must finish the delivery, so that both are
+   * committed in the same command.
+   */
+  addDeadLetter(delivery: WebhookDelivery, attempt: DeliveryAttempt, onSubmitted: () => void): void {
+    const { progress } = delivery
+    const { id, webhook } = progress.dispatcher
+    const record = webhookDeadLetter(delivery.record!, id, attempt.outcome)
+    const historyRecord = attemptRecord(delivery, attempt)
+    const byteLength = bytesOf(record) + bytesOf(historyRecord)
+    this.#dependencies.counts.dead++
+    // A webhook that no longer has the topic may belong to a user who cannot read it.
+    if (
+      byteLength > DEAD_LETTER_BYTES_MAX ||
+      !subscribedTopics(webhook.definition).includes(progress.topic)
+    ) {
+      this.#addHistoryRecord(historyRecord)
+      onSubmitted()
+    } else {
+      this.#pending.deadLetters.push({
+        progress,
+        deadLetter: addressDeadLetter(progress, record),
+        historyRecord,
+        byteLength,
+        onSubmitted,
+      })
+    }
+    this.#scheduleCommit()
+  }
+
+  #scheduleCommit(delayMs = LINGER_MS): void {
+    if (this.#isCommitting || this.#isClosed) return
+    this.#isCommitting = true
+    this.#dependencies.environment.setTimer(delayMs, () => void this.#commit())
+  }
+
+  /**
+   * Schedules a commit if scan positions have advanced or dead letters are waiting for their topic. Called
+   * periodically, because neither triggers a commit.
+   */
+  poll(): void {
+    if (this.#pending.deadLetters.length > 0 || this.#isSharedOffsetDue) this.#scheduleCommit()
+  }
+
+  /** Whether the commit interval has passed and a shared scan is ahead of its committed offset. */
+  get #isSharedOffsetDue(): boolean {
+    if (
+      this.#dependencies.environment.monotonicMs() - this.#sharedOffsetsCommittedMs <
+      SHARED_OFFSET_INTERVAL_MS
+    )
+      return false
+    for (const { sharedScan, committedOffset } of this.#dependencies.scans())
+      if (sharedScan.position > committedOffset) return true
+    return false
+  }
+
+  async #commit(): Promise<void> {
+    if (this.#isClosed) return
+    const batch = this.#takeBatch()
+    const { historyRecords, deadLetters, pauses, failing, droppedCursors, removedSources } = batch
+    for (const deadLetter of deadLetters) {
+      deadLetter.onSubmitted()
+      // If the command is rejected, the dead letter is submitted again, but the delivery must finish only
+      // once.
+      deadLetter.onSubmitted = () => {}
+    }
+    const nowMs = this.#dependencies.environment.monotonicMs()
+    const isSharedOffsetDue = nowMs - this.#sharedOffsetsCommittedMs >= SHARED_OFFSET_INTERVAL_MS
+    const scans = isSharedOffsetDue
+      ? [...this.#dependencies.scans()].filter((scan) => scan.sharedScan.position > scan.committedOffset)
+      : []
+    const { cursorUpdates, partitions, isComplete } = this.#collectCursorUpdates(batch, scans)
+    const committedScans = isComplete ? scans : []
+    const sharedOffsets = committedScans.map(({ sharedScan: { source, position } }) => ({
+      source,
+      offset: position,
+    }))
+    const { isAccepted, reply } = this.#dependencies.submit({
+      kind: 'progress',
+      cursorUpdates,
+      droppedCursors: droppedCursors.filter(
+        ({ id, cursor }) => this.#dependencies.progressOf(id, cursor) === undefined,
+      ),
+      sharedOffsets,
+      removedSources,
+      pauses: [...pauses].map(([id, reason]) => ({ id, reason })),
+      failing: [...failing].map(([id, sinceMs]) => ({ id, sinceMs })),
+      historyRecords: [...historyRecords, ...deadLetters.map((entry) => entry.historyRecord)],
+      deadLetters: deadLetters.map(({ deadLetter }) => deadLetter),
+    })
+    for (const progress of partitions) progress.completeUpdate(isAccepted)
+    if (isAccepted) {
+      if (isSharedOffsetDue && isComplete) this.#sharedOffsetsCommittedMs = nowMs
+      for (const [index, scan] of committedScans.entries())
+        scan.committedOffset = sharedOffsets[index]!.offset
+      this.#inFlightBytes = historyRecords.reduce((sum, record) => sum + record.value!.length, 0)
+      this.#pendingHistoryBytes -= this.#inFlightBytes
+    } else {
+      for (const progress of partitions) this.#dirty.add(progress)
+      this.#requeue(batch)
+    }
+    this.#handleReply(isAccepted, await reply)
+  }
+
+  /**
+   * Schedules the next commit after a reply. An unknown outcome needs no retry: an accepted command is lost
+   * only if leadership ends, which stops the worker.
+   */
+  #handleReply(isAccepted: boolean, reply: WebhookReply | Rejected): void {
+    if (this.#isClosed) return
+    const wasFull = this.isFull
+    this.#inFlightBytes = 0
+    this.#isCommitting = false
+    if (!isRejected(reply) && reply.kind === 'missing-topics')
+      for (const topic of reply.topics) this.#dependencies.createTopic(topic, SERVICE_ACTOR)
+    if (!isAccepted) this.#scheduleCommit(RETRY_DELAY_MS)
+    else if (this.#hasMore || this.#isSharedOffsetDue) this.#scheduleCommit()
+    if (wasFull && !this.isFull) this.#dependencies.onCapacity()
+  }
+
+  get #hasMore(): boolean {
+    const { historyRecords, deadLetters, pauses, failing, droppedCursors, removedSources } = this.#pending
+    const count =
+      this.#dirty.size +
+      historyRecords.length +
+      pauses.size +
+      failing.size +
+      droppedCursors.length +
+      removedSources.length
+    if (count > 0 || deadLetters.length === 0) return count > 0
+    const accepts = this.#dependencies.createCapacityCheck()
+    return deadLetters.some(
+      ({ deadLetter }) => accepts(deadLetter) === true && this.#dependencies.canWrite(deadLetter),
+    )
+  }
+
+  /**
+   * Removes as many pending changes as fit in one command. Dead letters wait until their topic exists, has
+   * capacity and is writable by their owner.
+   */
+  #takeBatch(): CommitBatch {
+    const { historyRecords, deadLetters, droppedCursors, ...rest } = this.#pending
+    const included: PendingDeadLetter[] = []
+    const deferred: PendingDeadLetter[] = []
+    const partitions = new Set<PartitionProgress>()
+    let byteLength = 0
+    let isFull = false
+    const accepts = this.#dependencies.createCapacityCheck()
+    for (const entry of deadLetters) {
+      const { progress } = entry
+      if (!this.#dependencies.canWrite(entry.deadLetter)) {
+        if (progress.isRemoved) {
+          entry.onSubmitted()
+          continue
+        }
+        // Another user may have taken over the webhook.
+        entry.deadLetter = addressDeadLetter(progress, entry.deadLetter.record)
+      }
+      const isAccepted = accepts(entry.deadLetter)
+      const isWritable = isAccepted === true && this.#dependencies.canWrite(entry.deadLetter)
+      if (isAccepted === null) this.#dependencies.createTopic(entry.deadLetter.topic, entry.deadLetter.owner)
+      const addedBytes =
+        entry.byteLength + (partitions.has(progress) ? 0 : progress.uncommittedCount * DELIVERY_ENTRY_BYTES)
+      // Once a dead letter does not fit, defer all later ones to preserve their order.
+      isFull ||= isWritable && included.length > 0 && byteLength + addedBytes > DEAD_LETTER_BATCH_BYTES_MAX
+      if (isWritable && !isFull) {
+        byteLength += addedBytes
+        partitions.add(progress)
+        included.push(entry)
+      } else deferred.push(entry)
+    }
+    const isOversized = byteLength > DEAD_LETTER_BATCH_BYTES_MAX
+    const historyCount = isOversized ? 0 : countWithin(historyRecords, HISTORY_BYTES_MAX)
+    this.#pending = {
+      ...emptyChanges(),
+      historyRecords: historyRecords.slice(historyCount),
+      deadLetters: deferred,
+      droppedCursors: droppedCursors.slice(DROPPED_CURSORS_MAX),
+    }
+    return {
+      ...rest,
+      historyRecords: historyRecords.slice(0, historyCount),
+      deadLetters: included,
+      droppedCursors: droppedCursors.slice(0, DROPPED_CURSORS_MAX),
+      // Cursors must not advance before the history records are committed. After a crash, an entry may be
+      // duplicated but is never lost.
+      hasCapacity: !isOversized && historyCount === historyRecords.length,
+    }
+  }
+
+  /**
+   * Collects cursor updates for a batch. Partitions with dead letters in the batch are always included.
+   * Changed partitions and the subscribers of `scans` follow while they fit. `isComplete` is true if all were
+   * included.
+   */
+  #collectCursorUpdates(
+    { deadLetters, hasCapacity }: CommitBatch,
+    scans: readonly PartitionScanManager[],
+  ): {
+    readonly cursorUpdates: readonly CursorUpdate[]
+    readonly partitions: ReadonlySet<PartitionProgress>
+    readonly isComplete: boolean
+  } {
+    const { cursorOf, sharedOffsetOf, progressOf } = this.#dependencies
+    const cursorUpdates: CursorUpdate[] = []
+    const partitions = new Set<PartitionProgress>()
+    const sharedScans = new Set<PartitionProgress['scan']>(scans.map(({ sharedScan }) => sharedScan))
+    const deadLetterPartitions = deadLetters.map(({ progress }) => progress)
+    let bytesLeft = hasCapacity ? CURSOR_UPDATES_BYTES_MAX : 0
+    for (const group of [
+      deadLetterPartitions,
+      this.#dirty,
+      ...scans.map(({ sharedScan }) => sharedScan.subscriptions.subscribers()),
+    ])
+      for (const progress of group) {
+        if (partitions.has(progress)) continue
+        if (bytesLeft <= 0 && group !== deadLetterPartitions)
+          return { cursorUpdates, partitions, isComplete: false }
+        partitions.add(progress)
+        this.#dirty.delete(progress)
+        // The progress of a deleted webhook must not apply to a new webhook with the same name.
+        if (progressOf(progress.dispatcher.id, progress.name) !== progress) continue
+        const update = progress.prepareUpdate(
+          cursorOf(progress),
+          sharedOffsetOf(progress.source),
+          sharedScans.has(progress.scan),
+        )
+        if (update === null) continue
+        cursorUpdates.push(update)
+        if (group !== deadLetterPartitions)
+          bytesLeft -=
+            CURSOR_UPDATE_BYTES +
+            update.id.length +
+            (update.upserted.length + update.finished.length) * DELIVERY_ENTRY_BYTES
+      }
+    return { cursorUpdates, partitions, isComplete: true }
+  }
+
+  #requeue(batch: PendingChanges): void {
+    const newer = this.#pending
+    this.#pending = {
+      historyRecords: [...batch.historyRecords, ...newer.historyRecords],
+      deadLetters: [...batch.deadLetters, ...newer.deadLetters],
+      pauses: new Map([...batch.pauses, ...newer.pauses]),
+      failing: new Map([...batch.failing, ...newer.failing]),
+      droppedCursors: [...batch.droppedCursors, ...newer.droppedCursors],
+      removedSources: [...batch.removedSources, ...newer.removedSources],
+    }
+  }
+}
+
+function addressDeadLetter(
+  { dispatcher: { webhook }, topic, source }: PartitionProgress,
+  record: EffectRecord,
+): WebhookDeadLetter {
+  return {
+    topic: webhookDeadLetterTopic(webhook.definition, topic),
+    record,
+    origin: source,
+    owner: webhook.owner,
+  }
+}
+
+function emptyChanges(): PendingChanges {
+  return {
+    historyRecords: [],
+    deadLetters: [],
+    pauses: new Map(),
+    failing: new Map(),
+    droppedCursors: [],
+    removedSources: [],
+  }
+}
+
+function bytesOf({ key, value, headers = [] }: EffectRecord): number {
+  const headerBytes = headers.reduce(
+    (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
+    0,
+  )
+  return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes
+}
+
+/**
+ * Returns how many leading records it takes to reach `bytesMax`, including the record that crosses the limit.
+ */
+function countWithin(records: readonly EffectRecord[], bytesMax: number): number {
+  let bytesLeft = bytesMax
+  let count = 0
+  while (count < records.length && bytesLeft > 0) bytesLeft -= bytesOf(records[count++]!)
+  return count
+}

@@ -1,0 +1,241 @@
+import type { Environment } from '../../../base/environment.ts'
+import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../definition.ts'
+import type { Webhook } from '../state/commands.ts'
+import {
+  type BreakerPermit,
+  type BreakerTransition,
+  CircuitBreaker,
+  type FailureEvidence,
+} from './circuit-breaker.ts'
+import type { ProgressCommitter } from './progress-committer.ts'
+import { type AttemptResult, type FailureCause, throttleBackoffMs } from './retry-policy.ts'
+import { WebhookRateLimiter } from './webhook-rate-limiter.ts'
+
+interface ReceiverDependencies {
+  readonly environment: Environment
+  readonly committer: Pick<ProgressCommitter, 'recordBreakerChange' | 'setFailingSince' | 'disableWebhook'>
+}
+
+/** A handle for a request in flight, to be passed to `recordOutcome`. */
+interface StartedRequest {
+  readonly url: string
+  /** Numbers the webhook's requests in the order in which they start, from 1. */
+  readonly sequence: number
+  readonly breaker: CircuitBreaker | null
+  readonly permit: BreakerPermit | undefined
+}
+
+/** The result of one request. */
+interface RequestOutcome {
+  readonly result: AttemptResult
+  /** The probable cause of the failure, or null unless `result` is `failed`. */
+  readonly cause: FailureCause | null
+  /** Whether the record has failed or been throttled before. */
+  readonly isRetry: boolean
+  /** The delay in the response's Retry-After header, or null. */
+  readonly requestedDelayMs: number | null
+}
+
+/** The bounds of a pause after a 429 response. Retry-After can exceed the maximum. */
+const THROTTLE_MS_MIN = 1_000
+const THROTTLE_MS_MAX = 60_000
+
+/**
+ * Tracks the health of a webhook's HTTP endpoint. Decides when the next request may start (circuit breaker,
+ * rate limit, 429 backoff) and when to disable the webhook.
+ */
+export class ReceiverState {
+  readonly #dependencies: ReceiverDependencies
+  #webhook: Webhook
+  #breaker: CircuitBreaker | null
+  #rateLimiter: WebhookRateLimiter | null
+  /** The monotonic time until which the receiver has throttled all requests. */
+  #throttledUntilMs = 0
+  /**
+   * The number of pauses for 429 responses since the last delivery, and the last request that started before
+   * the latest one.
+   */
+  #backoff = { count: 0, sequence: 0 }
+  #sequence = 0
+  #deliveredSequence = 0
+  /**
+   * Whether the receiver has returned 410. Blocks requests until the webhook's disabled state is committed.
+   */
+  #isGone = false
+  /** When the current failure streak began, or null if there is none. The value may not be committed yet. */
+  #failingSinceMs: number | null
+
+  /** `isNew` means that the webhook has never sent a request. */
+  constructor(webhook: Webhook, isNew: boolean, dependencies: ReceiverDependencies) {
+    this.#dependencies = dependencies
+    this.#webhook = webhook
+    this.#failingSinceMs = webhook.failingSinceMs
+    this.#breaker = createBreaker(webhook.definition)
+    this.#rateLimiter = WebhookRateLimiter.create(
+      webhook.definition.rate_limit,
+      isNew,
+      dependencies.environment,
+    )
+  }
+
+  get breakerState(): CircuitBreaker['state'] {
+    return this.#breaker?.state ?? 'closed'
+  }
+
+  /** The current limit on concurrent requests. */
+  get concurrency(): number {
+    const { concurrency = WEBHOOK_DEFAULTS.concurrency } = this.#webhook.definition
+    return Math.min(concurrency, this.#breaker?.concurrencyLimit ?? concurrency)
+  }
+
+  /** Whether the next request will show if the receiver has recovered. */
+  get isProbing(): boolean {
+    return this.breakerState !== 'closed' || this.#backoff.count > 0
+  }
+
+  /** The sequence number of the last request that has started. */
+  get sequence(): number {
+    return this.#sequence
+  }
+
+  /** Returns whether a request that started after the one with this sequence number has succeeded. */
+  hasDeliveredAfter(sequence: number): boolean {
+    return this.#deliveredSequence > sequence
+  }
+
+  /** Applies a change to the webhook. The receiver's health state is reset if the URL has changed. */
+  update(webhook: Webhook): void {
+    const { definition: previous, pause, version } = this.#webhook
+    const { definition } = webhook
+    this.#webhook = webhook
+    if (webhook.version !== version) this.#isGone = false
+    const hasUrlChanged = definition.url !== previous.url
+    if (hasUrlChanged) {
+      this.#throttledUntilMs = 0
+      this.#backoff = { count: 0, sequence: 0 }
+    }
+    // A resumed webhook gets the full `disable_after_ms` again.
+    if (hasUrlChanged || (pause !== null && webhook.pause === null)) this.#setFailingSince(null)
+    if (hasUrlChanged || !isSameJson(definition.breaker, previous.breaker)) {
+      if (this.breakerState !== 'closed') this.#logTransition('closed')
+      this.#breaker = createBreaker(definition)
+    }
+    if (!isSameJson(definition.rate_limit, previous.rate_limit))
+      this.#rateLimiter = WebhookRateLimiter.create(
+        definition.rate_limit,
+        false,
+        this.#dependencies.environment,
+      )
+  }
+
+  /**
+   * Returns the time until another request may start: 0 for now, or infinity if a request must finish first
+   * or the receiver has returned 410.
+   */
+  waitMs(inFlight: number, retriesInFlight: number): number {
+    if (this.#isGone) return Number.POSITIVE_INFINITY
+    const { concurrency = WEBHOOK_DEFAULTS.concurrency } = this.#webhook.definition
+    const nowMs = this.#dependencies.environment.monotonicMs()
+    // Retries that hang must not use up the few requests that are allowed after an outage.
+    const permits =
+      this.#breaker?.availablePermits(inFlight - retriesInFlight, concurrency - retriesInFlight, nowMs) ??
+      concurrency - inFlight
+    const waitMs = Math.max(0, this.#throttledUntilMs - nowMs, this.#rateLimiter?.waitMs() ?? 0)
+    if (permits > 0) return waitMs
+    const probeMs = (this.#breaker?.nextProbeMs() ?? Number.POSITIVE_INFINITY) - nowMs
+    return probeMs > 0 ? Math.max(waitMs, probeMs) : Number.POSITIVE_INFINITY
+  }
+
+  /** Records the start of a request. Call it only if `waitMs` returns 0. */
+  startRequest(): StartedRequest {
+    this.#rateLimiter?.consume()
+    const permit = this.#breaker?.acquire()
+    this.#logTransition(permit?.transition)
+    return { url: this.#webhook.definition.url, sequence: ++this.#sequence, breaker: this.#breaker, permit }
+  }
+
+  /** Records the result of a request. */
+  recordOutcome({ url, sequence, breaker, permit }: StartedRequest, outcome: RequestOutcome): void {
+    // Ignore a response from the webhook's previous URL.
+    if (url !== this.#webhook.definition.url) return
+    const { environment, committer } = this.#dependencies
+    const { result, cause, isRetry } = outcome
+    const nowMs = environment.monotonicMs()
+    const throttleMs = this.#nextThrottleMs(sequence, outcome)
+    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, nowMs + throttleMs)
+    if (result === 'delivered') {
+      this.#deliveredSequence = Math.max(this.#deliveredSequence, sequence)
+      if (sequence > this.#backoff.sequence) this.#backoff.count = 0
+    }
+    if (result === 'gone') {
+      this.#isGone = true
+      committer.disableWebhook(this.#webhook.id, 'gone')
+    } else if (result !== 'throttled') this.#updateFailureStreak(result === 'delivered')
+    if (permit === undefined || breaker !== this.#breaker) return
+    // A receiver that throttles or rejects a record is up.
+    if (cause === null || cause === 'record') this.#logTransition(breaker!.recordSuccess(permit))
+    else this.#logTransition(breaker!.recordFailure(permit, nowMs, evidenceOf(cause, isRetry)))
+  }
+
+  /** Returns how long all requests pause after this result, and advances the backoff. */
+  #nextThrottleMs(sequence: number, { result, isRetry, requestedDelayMs }: RequestOutcome): number {
+    if (result !== 'throttled' && result !== 'gone') return 0
+    if (requestedDelayMs !== null || result === 'gone')
+      return Math.max(THROTTLE_MS_MIN, requestedDelayMs ?? 0)
+    // If a retry is throttled, the receiver may be throttling only that record, which has its own backoff.
+    if (isRetry) return 0
+    // Requests that were in flight together count once.
+    if (sequence > this.#backoff.sequence)
+      this.#backoff = { count: this.#backoff.count + 1, sequence: this.#sequence }
+    const { retry = {} } = this.#webhook.definition
+    return throttleBackoffMs(
+      retry,
+      Math.max(1, this.#backoff.count),
+      THROTTLE_MS_MAX,
+      this.#dependencies.environment.random(),
+    )
+  }
+
+  #logTransition(transition: BreakerTransition | null | undefined): void {
+    if (transition === 'opened' || transition === 'closed')
+      this.#dependencies.committer.recordBreakerChange(this.#webhook, transition)
+  }
+
+  /**
+   * Starts or ends the failure streak, and disables the webhook once the streak has lasted
+   * `disable_after_ms`.
+   */
+  #updateFailureStreak(isDelivered: boolean): void {
+    const { definition, pause, id } = this.#webhook
+    const nowMs = this.#dependencies.environment.wallMs()
+    const sinceMs = isDelivered ? null : (this.#failingSinceMs ?? nowMs)
+    this.#setFailingSince(sinceMs)
+    const { disable_after_ms: afterMs = WEBHOOK_DEFAULTS.disableAfterMs } = definition
+    if (sinceMs === null || afterMs === null || pause !== null) return
+    if (nowMs - sinceMs >= afterMs) this.#dependencies.committer.disableWebhook(id, 'failing')
+  }
+
+  #setFailingSince(sinceMs: number | null): void {
+    if (sinceMs === this.#failingSinceMs) return
+    this.#failingSinceMs = sinceMs
+    this.#dependencies.committer.setFailingSince(this.#webhook.id, sinceMs)
+  }
+}
+
+/**
+ * Returns how much a failure counts toward opening the circuit breaker. A failed retry does not count, unless
+ * the connection itself failed.
+ */
+function evidenceOf(cause: Exclude<FailureCause, 'record'>, isRetry: boolean): FailureEvidence {
+  if (cause === 'connection') return 'strong'
+  if (isRetry) return 'none'
+  return cause === 'overload' ? 'strong' : 'weak'
+}
+
+function isSameJson(a: object | null | undefined, b: object | null | undefined): boolean {
+  return a === b || JSON.stringify(a) === JSON.stringify(b)
+}
+
+function createBreaker({ breaker }: WebhookDefinition): CircuitBreaker | null {
+  return breaker === null ? null : new CircuitBreaker(breaker ?? {})
+}

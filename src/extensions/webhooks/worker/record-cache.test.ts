@@ -1,0 +1,38 @@
+import { expect, it } from 'vitest'
+import { limitedMemory } from '../../../../test/support/fakes/memory-limits.ts'
+import type { Uuid } from '../../../base/uuid.ts'
+import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import type { WebhookDelivery } from './partition-progress.ts'
+import { DeliveryRecordCache } from './record-cache.ts'
+
+const webhook = {}
+const MEGABYTE = 1024 * 1024
+
+function recordOf(megabytes: number): SourceRecord {
+  const source = { topicId: 'orders' as Uuid, partition: 0 }
+  const value = Buffer.alloc(megabytes * MEGABYTE)
+  return { source, topic: 'orders', offset: 0, timestamp: 0, key: null, value, headers: [] }
+}
+
+it('charges memory once for a shared record, and frees it after the last delivery', () => {
+  const records = new DeliveryRecordCache(limitedMemory(128 * MEGABYTE).cache)
+  const [shared, other] = [recordOf(40), recordOf(30)]
+  const deliveries = Array.from(
+    { length: 1_000 },
+    () => ({ record: null, progress: { dispatcher: { webhook } } }) as unknown as WebhookDelivery,
+  )
+  for (const delivery of deliveries) records.retain(delivery, shared)
+  expect(records.hasCapacity(webhook)).toBe(true)
+  const last = { record: null, progress: { dispatcher: { webhook } } } as unknown as WebhookDelivery
+  records.retain(last, other)
+  expect([
+    records.hasCapacity(webhook),
+    records.canRetain(webhook, shared),
+    records.canRetain(webhook, recordOf(0)),
+  ]).toEqual([false, true, false])
+  for (const delivery of deliveries.slice(1)) records.release(delivery)
+  expect(records.hasCapacity(webhook)).toBe(false)
+  records.release(deliveries[0]!)
+  records.release(deliveries[0]!)
+  expect(records.hasCapacity(webhook)).toBe(true)
+})

@@ -1,0 +1,95 @@
+import type { Environment } from '../../../base/environment.ts'
+import type { Uuid } from '../../../base/uuid.ts'
+import type { AuthorizedLookups } from '../../../state-machine/service/authorized-topics.ts'
+import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
+
+interface PendingReads {
+  readonly source: PartitionId
+  readonly waiters: Map<number, ((record: SourceRecord | null) => void)[]>
+  /** The webhook subscriptions that have requested records, on whose behalf the read is authorized. */
+  readonly requesters: Set<PartitionProgress>
+  isReading: boolean
+}
+
+const OFFSETS_PER_READ_MAX = 1_000
+const RETRY_DELAY_MS = 200
+
+/**
+ * Reloads the records of deliveries that no longer have them in memory, such as retries. Reads are batched
+ * per partition.
+ */
+export class RecordLoader {
+  readonly #lookups: AuthorizedLookups
+  readonly #environment: Environment
+  readonly #pending = new Map<string, PendingReads>()
+  #isClosed = false
+
+  constructor(lookups: AuthorizedLookups, environment: Environment) {
+    this.#lookups = lookups
+    this.#environment = environment
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  /** Resolves all pending reads of a deleted or unsubscribed topic with null. */
+  cancelTopic(topicId: Uuid): void {
+    for (const { source, waiters } of this.#pending.values())
+      if (source.topicId === topicId) resolveAsDeleted(waiters)
+  }
+
+  /**
+   * Returns a delivery's record, or null if the record was deleted. Retries until the partition is readable.
+   */
+  load({ progress, offset }: WebhookDelivery): Promise<SourceRecord | null> {
+    const { source } = progress
+    const key = partitionKey(source)
+    const pending = this.#pending.get(key) ?? {
+      source,
+      waiters: new Map(),
+      requesters: new Set(),
+      isReading: false,
+    }
+    pending.requesters.add(progress)
+    this.#pending.set(key, pending)
+    return new Promise((resolve) => {
+      const waiters = pending.waiters.get(offset)
+      if (waiters === undefined) pending.waiters.set(offset, [resolve])
+      else waiters.push(resolve)
+      if (pending.isReading) return
+      pending.isReading = true
+      this.#environment.defer(() => void this.#read(key, pending))
+    })
+  }
+
+  async #read(key: string, { source, waiters, requesters }: PendingReads): Promise<void> {
+    const actors = () => Array.from(requesters, (progress) => progress.actor)
+    while (waiters.size > 0 && !this.#isClosed) {
+      const offsets = [...waiters.keys()].sort((a, b) => a - b).slice(0, OFFSETS_PER_READ_MAX)
+      const found = await this.#lookups.find(source, offsets, actors)
+      if (found === null) {
+        // The lookup would be denied forever if it is only for webhooks that were deleted while they were
+        // paused.
+        if ([...requesters].every((progress) => progress.isRemoved)) resolveAsDeleted(waiters)
+        await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_DELAY_MS, resolve))
+        continue
+      }
+      const records = new Map(found.records.map((record) => [record.offset, record]))
+      for (const offset of offsets) {
+        if (offset >= found.endOffset) break
+        const resolvers = waiters.get(offset)
+        waiters.delete(offset)
+        for (const resolve of resolvers ?? []) resolve(records.get(offset) ?? null)
+      }
+    }
+    this.#pending.delete(key)
+  }
+}
+
+function resolveAsDeleted(waiters: PendingReads['waiters']): void {
+  for (const resolvers of waiters.values()) for (const resolve of resolvers) resolve(null)
+  waiters.clear()
+}

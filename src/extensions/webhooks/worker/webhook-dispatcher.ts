@@ -1,0 +1,559 @@
+import type { Environment, Timer } from '../../../base/environment.ts'
+import type { HttpSender, PendingRequest } from '../../../base/http-sender.ts'
+import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../formats/webhook-calls.ts'
+import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../definition.ts'
+import { ParsedRecord } from '../filter/parsed-record.ts'
+import { RecordFilter } from '../filter/record-filter.ts'
+import { messageIdOf } from '../message/message-id.ts'
+import type { Webhook, WebhookLiveStatus } from '../state/commands.ts'
+import type { DeliveryCursor } from '../state/delivery-cursor.ts'
+import type { DeliveryAttempt } from './attempt-record.ts'
+import { OrderingQueues, orderingKeyOf } from './ordering-queues.ts'
+import {
+  createDelivery,
+  isRetry,
+  type PartitionProgress,
+  restoreDeliveries,
+  type WebhookDelivery,
+} from './partition-progress.ts'
+import type { ProgressCommitter } from './progress-committer.ts'
+import { ReceiverState } from './receiver-state.ts'
+import type { DeliveryRecordCache } from './record-cache.ts'
+import type { RecordLoader } from './record-loader.ts'
+import { RecordPrefetcher } from './record-prefetcher.ts'
+import {
+  classifyResponse,
+  classifySendError,
+  failureCauseOf,
+  GUARANTEED_ATTEMPTS,
+  parseRetryAfterMs,
+  throttleBackoffMs,
+  webhookRetryDelayMs,
+} from './retry-policy.ts'
+import { RetryQueue } from './retry-queue.ts'
+import type { SendTimeSlicer } from './send-time-slicer.ts'
+import { WebhookSigner } from './webhook-signer.ts'
+
+interface DispatcherDependencies {
+  readonly sender: HttpSender
+  readonly pending: Set<PendingRequest>
+  readonly environment: Environment
+  readonly loader: RecordLoader
+  readonly committer: ProgressCommitter
+  readonly records: DeliveryRecordCache
+  /** Returns whether the memory limit of the webhook's owner allows another unfinished delivery. */
+  canGrow(webhook: Webhook): boolean
+  readonly timeSlicer: SendTimeSlicer
+  /** Returns whether the webhook's owner is currently missing a required permission. */
+  isDenied(webhook: Webhook): boolean
+}
+
+/** An attempt that has a response or error, before the dispatcher decides whether to retry. */
+type CompletedAttempt = Omit<DeliveryAttempt, 'state' | 'nextMs'>
+
+/** A webhook stops accepting records when this many are queued for their first attempt. */
+const READY_MAX = 200
+/** The number of records that are loaded at a time when an entire ordering queue is dead-lettered. */
+const DEAD_LETTER_CHUNK_SIZE = 100
+/** The longest backoff of a throttled record, and the number of such backoffs in about a day. */
+const THROTTLE_MS_MAX = 300_000
+const THROTTLES_MAX = 288
+
+const PARKED_FULL = { error: 'parked_full' } as const
+
+/**
+ * Delivers the records of one webhook. Enforces its ordering, concurrency and rate limits, and retries or
+ * dead-letters failed records.
+ */
+export class WebhookDispatcher {
+  readonly id: string
+  filter: RecordFilter
+  #webhook: Webhook
+  readonly #dependencies: DispatcherDependencies
+  readonly #receiver: ReceiverState
+  /** Deliveries that wait for their first attempt. */
+  #ready: WebhookDelivery[] = []
+  readonly #orderingQueues = new OrderingQueues()
+  readonly #retries: RetryQueue
+  readonly #prefetcher: RecordPrefetcher
+  /** The number of deliveries whose dead letters have not been submitted for commit yet. */
+  #pendingDeadLetters = 0
+  #inFlight = 0
+  /**
+   * The number of requests in flight that are retries. `#wasRetry` is whether the latest request was a retry.
+   */
+  #retriesInFlight = 0
+  #wasRetry = false
+  /** The number of partitions whose restored deliveries are being read to get their ordering keys. */
+  #restoring = 0
+  readonly #signer = new WebhookSigner()
+  #wakeup: { readonly atMs: number; readonly timer: Timer } | null = null
+  #isClosed = false
+  #wasFull = false
+  readonly #counts = { delivered: 0, failed: 0, dead: 0 }
+
+  /** `isNew` is true for a newly created webhook, and false for one restored after a restart or failover. */
+  constructor(webhook: Webhook, isNew: boolean, dependencies: DispatcherDependencies) {
+    this.id = webhook.id
+    this.#webhook = webhook
+    this.#dependencies = dependencies
+    this.#receiver = new ReceiverState(webhook, isNew, dependencies)
+    this.#retries = new RetryQueue(dependencies.environment, () => this.dispatch())
+    this.#prefetcher = new RecordPrefetcher(dependencies.loader, dependencies.records)
+    this.filter = compileFilter(webhook.definition)
+  }
+
+  /** Applies a change to the webhook. Requests in flight continue. */
+  update(webhook: Webhook): void {
+    if (this.#webhook.definition !== webhook.definition) this.filter = compileFilter(webhook.definition)
+    this.#webhook = webhook
+    this.#receiver.update(webhook)
+    this.dispatch()
+  }
+
+  get webhook(): Webhook {
+    return this.#webhook
+  }
+
+  get status(): WebhookLiveStatus {
+    return {
+      breaker: this.#receiver.breakerState,
+      inFlight: this.#inFlight,
+      waiting: this.#ready.length + this.#parkedCount,
+      ...this.#counts,
+    }
+  }
+
+  /**
+   * Whether the dispatcher cannot accept more records now. After this was true, `onCapacity` is called when
+   * it can.
+   */
+  get isFull(): boolean {
+    const isFull =
+      this.#restoring > 0 ||
+      this.#ready.length >= READY_MAX ||
+      this.#parkedCount >= this.#parkedMax ||
+      (this.#ready.length + this.#parkedCount > 0 && !this.#dependencies.canGrow(this.#webhook))
+    this.#wasFull ||= isFull
+    return isFull
+  }
+
+  /**
+   * The number of deliveries that wait for a retry, for an earlier record or for their dead letter to be
+   * submitted.
+   */
+  get #parkedCount(): number {
+    return this.#retries.size + this.#orderingQueues.parkedCount + this.#pendingDeadLetters
+  }
+
+  get #parkedMax(): number {
+    return this.#webhook.definition.parked_max ?? WEBHOOK_DEFAULTS.parkedMax
+  }
+
+  /** Queues a record that matches the webhook's filter for delivery. */
+  offer(progress: PartitionProgress, record: SourceRecord): void {
+    const { offset } = record
+    if (progress.deliveries.has(offset)) return
+    const { definition } = this.#webhook
+    const delivery = createDelivery(progress, offset, orderingKeyOf(definition, progress, record))
+    if (this.#dependencies.records.canRetain(this.#webhook, record))
+      this.#dependencies.records.retain(delivery, record)
+    progress.add(delivery)
+    this.#enqueue(delivery)
+    this.#enforceParkedLimit()
+    this.dispatch()
+  }
+
+  /** Queues the unfinished deliveries of a stored cursor, such as after a restart or failover. */
+  restore(progress: PartitionProgress, unfinished: DeliveryCursor['unfinished']): void {
+    const deliveries = restoreDeliveries(progress, unfinished, this.#dependencies.environment)
+    for (const delivery of deliveries) progress.add(delivery, true)
+    if (this.#webhook.definition.ordering === 'key') void this.#restoreKeyed(progress, deliveries)
+    else for (const delivery of deliveries) this.#enqueueRestored(delivery)
+    this.#enforceParkedLimit()
+    this.dispatch()
+  }
+
+  /**
+   * Restores deliveries that are ordered by key. Reads all their keys first and then queues them in offset
+   * order, while new records wait.
+   */
+  async #restoreKeyed(progress: PartitionProgress, deliveries: readonly WebhookDelivery[]): Promise<void> {
+    this.#restoring++
+    const orderingKeys = await Promise.all(deliveries.map((delivery) => this.#loadOrderingKey(delivery)))
+    if (this.#isClosed) return
+    this.#restoring--
+    if (!progress.isRemoved)
+      for (const [index, delivery] of deliveries.entries()) {
+        const orderingKey = orderingKeys[index]
+        if (orderingKey === undefined) this.#skipDeletedRecord(delivery)
+        else this.#enqueue(Object.assign(delivery, { orderingKey }))
+      }
+    this.#enforceParkedLimit()
+    this.dispatch()
+  }
+
+  /**
+   * Returns a record's ordering key, or undefined if the record was deleted. Does not retain the record,
+   * because thousands may be waiting.
+   */
+  async #loadOrderingKey(delivery: WebhookDelivery): Promise<string | null | undefined> {
+    const record = await this.#dependencies.loader.load(delivery)
+    return record === null ? undefined : orderingKeyOf(this.#webhook.definition, delivery.progress, record)
+  }
+
+  #enqueueRestored(delivery: WebhookDelivery): void {
+    if (this.#webhook.definition.ordering === 'partition') delivery.orderingKey = delivery.progress.name
+    this.#enqueue(delivery)
+  }
+
+  /** Stops delivering the records of a partition. */
+  removePartition(progress: PartitionProgress): void {
+    progress.isRemoved = true
+    this.#discardQueued(progress)
+    this.dispatch()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#prefetcher.close()
+    this.#wakeup?.timer.cancel()
+    this.#discardQueued(null)
+  }
+
+  /**
+   * Discards the queued deliveries of one partition, or of all if `progress` is null. Requests in flight
+   * continue.
+   */
+  #discardQueued(progress: PartitionProgress | null): void {
+    const isDiscarded = (delivery: WebhookDelivery): boolean =>
+      progress === null || delivery.progress === progress
+    const { records } = this.#dependencies
+    for (const delivery of this.#ready) if (isDiscarded(delivery)) records.release(delivery)
+    this.#ready = this.#ready.filter((delivery) => !isDiscarded(delivery))
+    for (const delivery of this.#retries.remove(isDiscarded)) records.release(delivery)
+    for (const delivery of this.#orderingQueues.clear(progress)) records.release(delivery)
+  }
+
+  #enqueue(delivery: WebhookDelivery): void {
+    if (this.#orderingQueues.enqueue(delivery)) this.#schedule(delivery)
+  }
+
+  /**
+   * Queues a delivery for sending. If `canExpedite`, its retries may be shortened. A restored delivery has no
+   * known failure cause, so only its attempt count decides.
+   */
+  #schedule(delivery: WebhookDelivery, canExpedite = delivery.attempts >= GUARANTEED_ATTEMPTS): void {
+    if (delivery.progress.isRemoved) return
+    if (isRetry(delivery)) this.#retries.add(delivery, canExpedite)
+    else this.#ready.push(delivery)
+  }
+
+  /**
+   * Chooses the next delivery, without removing it from its queue. Retries alternate with new records and use
+   * at most half of the concurrency, so records that keep failing or hanging cannot starve the others. A
+   * probe takes the newest untried record, which is the least likely to share a defect with those that
+   * failed.
+   */
+  #next(): WebhookDelivery | undefined {
+    const { concurrency, isProbing } = this.#receiver
+    const untried = this.#ready.at(isProbing ? -1 : 0)
+    const [retry] = this.#retries.due
+    if (retry === undefined || this.#retriesInFlight >= Math.max(1, Math.floor(concurrency / 2)))
+      return untried
+    return untried !== undefined && (isProbing || this.#wasRetry) ? untried : retry
+  }
+
+  /** Starts as many requests as the webhook's limits currently allow. */
+  dispatch(): void {
+    const { committer, records, timeSlicer } = this.#dependencies
+    while (!this.#isClosed && this.#webhook.pause === null && !committer.isFull) {
+      if (this.#dependencies.isDenied(this.#webhook)) break
+      const delivery = this.#next()
+      if (delivery === undefined) break
+      const waitMs = this.#receiver.waitMs(this.#inFlight, this.#retriesInFlight)
+      if (waitMs > 0) {
+        this.#wakeIn(waitMs)
+        break
+      }
+      // Dead-lettered records also use memory until they are submitted.
+      if (this.#inFlight + this.#pendingDeadLetters > 0 && records.isExhausted(this.#webhook)) break
+      if (timeSlicer.deferIfExpired(this)) break
+      if (isRetry(delivery)) this.#retries.shift()
+      else if (delivery === this.#ready[0]) this.#ready.shift()
+      else this.#ready.pop()
+      if (delivery.record === null) void this.#load(delivery)
+      else void this.#send(delivery, delivery.record)
+    }
+    if (!this.#wasFull || this.isFull) return
+    this.#wasFull = false
+    this.onCapacity()
+  }
+
+  /** Called when the dispatcher can accept records again after being full. */
+  onCapacity: () => void = () => {}
+
+  #wakeIn(waitMs: number): void {
+    const { environment } = this.#dependencies
+    const atMs = environment.monotonicMs() + waitMs
+    if (waitMs === Number.POSITIVE_INFINITY || (this.#wakeup !== null && this.#wakeup.atMs <= atMs)) return
+    this.#wakeup?.timer.cancel()
+    const timer = environment.setTimer(waitMs, () => {
+      this.#wakeup = null
+      this.dispatch()
+    })
+    this.#wakeup = { atMs, timer }
+  }
+
+  /**
+   * Reloads a delivery's record and requeues the delivery, so that limits are checked again before sending.
+   * The read counts as a request in flight.
+   */
+  async #load(delivery: WebhookDelivery): Promise<void> {
+    this.#countInFlight(delivery, 1)
+    const reading = this.#dependencies.loader.load(delivery)
+    this.#prefetcher.prefetch(this.#orderingQueues.queueOf(delivery))
+    this.#prefetcher.prefetch(isRetry(delivery) ? this.#retries.due : this.#ready)
+    const record = await reading
+    this.#countInFlight(delivery, -1)
+    if (this.#isClosed) return
+    if (!delivery.progress.isRemoved)
+      if (record === null) this.#skipDeletedRecord(delivery)
+      else {
+        if (delivery.record === null) this.#dependencies.records.retain(delivery, record)
+        this.#putBack(delivery)
+      }
+    this.dispatch()
+  }
+
+  /** Returns a delivery to the end of its queue from which `#next` takes it. */
+  #putBack(delivery: WebhookDelivery): void {
+    if (isRetry(delivery)) this.#retries.putBack(delivery)
+    else if (this.#receiver.isProbing) this.#ready.push(delivery)
+    else this.#ready.unshift(delivery)
+  }
+
+  #countInFlight(delivery: WebhookDelivery, change: 1 | -1): void {
+    this.#inFlight += change
+    if (isRetry(delivery)) this.#retriesInFlight += change
+  }
+
+  async #send(delivery: WebhookDelivery, record: SourceRecord): Promise<void> {
+    const { environment, sender, pending } = this.#dependencies
+    const wasRetry = isRetry(delivery)
+    this.#wasRetry = wasRetry
+    this.#countInFlight(delivery, 1)
+    const started = this.#receiver.startRequest()
+    const atMs = environment.wallMs()
+    const startMs = environment.monotonicMs()
+    const { source, topic, offset, timestamp, key, headers } = record
+    const messageId = messageIdOf(source.topicId, source.partition, offset, headers)
+    const message = {
+      id: messageId,
+      topic,
+      partition: source.partition,
+      offset,
+      timestampMs: timestamp,
+      key,
+      // A record from the scheduler was written for this webhook, so it is not projected.
+      value: topic === WEBHOOK_CALLS_TOPIC ? record.value : this.filter.project(new ParsedRecord(record)),
+      headers,
+    }
+    const outcome = await sender.send(this.#signer.buildRequest(this.#webhook, message, atMs), pending)
+    this.#countInFlight(delivery, -1)
+    const wasExpedited = this.#retries.endAttempt(delivery)
+    if (this.#isClosed) return this.#dependencies.records.release(delivery)
+    const durationMs = environment.monotonicMs() - startMs
+    const attempt = { messageId, outcome, atMs, durationMs, number: delivery.attempts + 1 }
+    const retryAfter = 'error' in outcome ? undefined : outcome.headers['retry-after']
+    const requestedDelayMs = parseRetryAfterMs(retryAfter, environment.wallMs())
+    const result =
+      'error' in outcome ? classifySendError(outcome.error) : classifyResponse(outcome.status, retryAfter)
+    const cause = result === 'failed' ? failureCauseOf(outcome) : null
+    if (!wasRetry) delivery.failedAtSequence = this.#receiver.sequence
+    const isRecordSpecific = cause === 'record' || this.#receiver.hasDeliveredAfter(delivery.failedAtSequence)
+    if (result === 'delivered') this.#handleDelivered(delivery, attempt)
+    else if (result === 'gone') this.#handleGone(delivery, attempt)
+    else if (result === 'throttled')
+      this.#handleThrottled(delivery, attempt, requestedDelayMs ?? 0, isRecordSpecific)
+    else
+      this.#handleFailed(
+        delivery,
+        attempt,
+        requestedDelayMs ?? 0,
+        isRecordSpecific && cause !== 'connection',
+        wasExpedited,
+      )
+    this.#receiver.recordOutcome(started, { result, cause, isRetry: wasRetry, requestedDelayMs })
+    if (result !== 'delivered' || wasExpedited) this.#enforceParkedLimit()
+    this.dispatch()
+  }
+
+  #handleDelivered(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
+    this.#counts.delivered++
+    this.#dependencies.committer.recordAttempt(delivery, { ...attempt, state: 'delivered', nextMs: null })
+    this.#finish(delivery)
+  }
+
+  /** Handles a 410 response. The record is sent again when the webhook is resumed. */
+  #handleGone(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
+    this.#counts.failed++
+    this.#dependencies.committer.recordAttempt(delivery, { ...attempt, state: 'gone', nextMs: null })
+    if (delivery.progress.isRemoved) this.#dependencies.records.release(delivery)
+    else this.#putBack(delivery)
+  }
+
+  /**
+   * Backs off without using an attempt. `ReceiverState` enforces the Retry-After delay for all records, until
+   * the webhook's URL changes.
+   */
+  #handleThrottled(
+    delivery: WebhookDelivery,
+    attempt: CompletedAttempt,
+    requestedDelayMs: number,
+    isRecordSpecific: boolean,
+  ): void {
+    const { environment, committer, records } = this.#dependencies
+    const { retry = {} } = this.#webhook.definition
+    this.#counts.failed++
+    if (++delivery.throttles > THROTTLES_MAX && isRecordSpecific) {
+      this.#deadLetter(delivery, attempt)
+      return
+    }
+    const delayMs = throttleBackoffMs(retry, delivery.throttles, THROTTLE_MS_MAX, environment.random())
+    delivery.dueMonotonicMs = environment.monotonicMs() + delayMs
+    records.release(delivery)
+    const nextMs = environment.wallMs() + Math.max(delayMs, requestedDelayMs)
+    committer.recordAttempt(delivery, { ...attempt, state: 'throttled', nextMs })
+    this.#schedule(delivery, false)
+  }
+
+  /**
+   * Schedules a retry or dead-letters the record. `isRecordSpecific` means that the receiver rejected this
+   * record, or has accepted another since this one first failed.
+   */
+  #handleFailed(
+    delivery: WebhookDelivery,
+    attempt: CompletedAttempt,
+    requestedDelayMs: number,
+    isRecordSpecific: boolean,
+    wasExpedited: boolean,
+  ): void {
+    const { environment, committer, records } = this.#dependencies
+    const { retry = {} } = this.#webhook.definition
+    this.#counts.failed++
+    delivery.attempts++
+    const plannedDelayMs =
+      wasExpedited && isRecordSpecific
+        ? null
+        : webhookRetryDelayMs(retry, delivery.attempts, environment.random())
+    if (plannedDelayMs === null) {
+      this.#deadLetter(delivery, attempt)
+      return
+    }
+    const delayMs = Math.max(plannedDelayMs, requestedDelayMs)
+    delivery.dueMs = environment.wallMs() + delayMs
+    delivery.dueMonotonicMs = environment.monotonicMs() + delayMs
+    records.release(delivery)
+    committer.recordAttempt(delivery, { ...attempt, state: 'failed', nextMs: delivery.dueMs })
+    delivery.progress.markChanged(delivery)
+    this.#schedule(
+      delivery,
+      isRecordSpecific && requestedDelayMs === 0 && delivery.attempts >= GUARANTEED_ATTEMPTS,
+    )
+  }
+
+  #deadLetter(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
+    this.#pendingDeadLetters++
+    void this.#submitDeadLetter(delivery, { ...attempt, state: 'dead', nextMs: null })
+  }
+
+  /** Applies the `when_parked_full` policy if too many records are waiting for a retry or behind one. */
+  #enforceParkedLimit(): void {
+    // Pending dead letters are excluded, because they free capacity as soon as they are submitted.
+    const excess = this.#parkedCount - this.#pendingDeadLetters - this.#parkedMax + 1
+    const { when_parked_full: policy = 'shorten_retries' } = this.#webhook.definition
+    if (excess <= 0 || policy === 'wait' || this.#isClosed) return
+    if (policy === 'shorten_retries') this.#retries.expedite(excess)
+    else this.#deadLetterLongestQueue()
+  }
+
+  /** Dead-letters the longest ordering queue that waits behind a failed record, including that record. */
+  #deadLetterLongestQueue(): void {
+    const queue = this.#orderingQueues.removeLongest(
+      (first) => first.attempts > 0 && this.#retries.isWaiting(first),
+    )
+    if (queue.length === 0) return
+    this.#retries.cancel(queue[0]!)
+    this.#pendingDeadLetters += queue.length
+    void this.#deadLetterQueue(queue)
+  }
+
+  /**
+   * Dead-letters records without sending them. Works in chunks, because each record is loaded and stays in
+   * memory until it is submitted.
+   */
+  async #deadLetterQueue(queue: readonly WebhookDelivery[]): Promise<void> {
+    for (let at = 0; at < queue.length; at += DEAD_LETTER_CHUNK_SIZE)
+      await Promise.all(
+        queue.slice(at, at + DEAD_LETTER_CHUNK_SIZE).map((delivery) => this.#deadLetterParked(delivery)),
+      )
+  }
+
+  async #deadLetterParked(delivery: WebhookDelivery): Promise<void> {
+    const { environment, loader, records } = this.#dependencies
+    const record = delivery.record ?? (await loader.load(delivery))
+    if (this.#isClosed || delivery.progress.isRemoved || record === null) {
+      this.#pendingDeadLetters--
+      if (this.#isClosed || delivery.progress.isRemoved) records.release(delivery)
+      else this.#skipDeletedRecord(delivery)
+      return
+    }
+    if (delivery.record === null) records.retain(delivery, record)
+    const { source, offset, headers } = record
+    const messageId = messageIdOf(source.topicId, source.partition, offset, headers)
+    const attempt = { messageId, atMs: environment.wallMs(), durationMs: 0, number: delivery.attempts }
+    await this.#submitDeadLetter(delivery, { ...attempt, nextMs: null, state: 'dead', outcome: PARKED_FULL })
+  }
+
+  /**
+   * Queues a dead letter together with the history entry of its final attempt. Resolves when both are
+   * submitted for commit.
+   */
+  #submitDeadLetter(delivery: WebhookDelivery, attempt: DeliveryAttempt): Promise<void> {
+    this.#counts.dead++
+    return new Promise((resolve) => {
+      this.#dependencies.committer.addDeadLetter(delivery, attempt, () => {
+        this.#pendingDeadLetters--
+        this.#finish(delivery)
+        this.dispatch()
+        resolve()
+      })
+    })
+  }
+
+  /** Finishes a delivery whose record was deleted by retention, and logs it as missed. */
+  #skipDeletedRecord(delivery: WebhookDelivery): void {
+    this.#dependencies.committer.recordMissed(delivery.progress, 1)
+    this.#finish(delivery)
+  }
+
+  #finish(delivery: WebhookDelivery): void {
+    this.#retries.endAttempt(delivery)
+    this.#dependencies.records.release(delivery)
+    delivery.progress.finish(delivery)
+    this.#dependencies.committer.markDirty(delivery.progress)
+    const next = this.#orderingQueues.dequeue(delivery)
+    if (next === null) return
+    this.#schedule(next)
+    this.dispatch()
+  }
+}
+
+function compileFilter(definition: WebhookDefinition): RecordFilter {
+  const filter = RecordFilter.compile(definition)
+  // The caller has already validated the definition.
+  if (typeof filter === 'string') throw new Error(filter)
+  return filter
+}

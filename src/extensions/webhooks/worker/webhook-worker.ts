@@ -1,0 +1,443 @@
+import type { Timer } from '../../../base/environment.ts'
+import type { PendingRequest } from '../../../base/http-sender.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import type { Uuid } from '../../../base/uuid.ts'
+import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import type { ServiceWorker, WorkerContext } from '../../../state-machine/service/service-worker.ts'
+import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
+import { redactingSender } from '../credentials.ts'
+import { subscribedTopics } from '../definition.ts'
+import { webhookDenialReason } from '../permissions.ts'
+import type { Webhook, WebhookCommand, WebhookReply } from '../state/commands.ts'
+import { type StoredWebhook, UNFINISHED_DELIVERY_BYTES, type WebhookStore } from '../state/webhook-store.ts'
+import { WebhookCipher } from '../webhook-cipher.ts'
+import { PartitionProgress } from './partition-progress.ts'
+import type { PartitionScanDependencies } from './partition-scan.ts'
+import { PartitionScanManager } from './partition-scan-manager.ts'
+import { ProgressCommitter } from './progress-committer.ts'
+import { DeliveryRecordCache } from './record-cache.ts'
+import { RecordLoader } from './record-loader.ts'
+import { SendTimeSlicer } from './send-time-slicer.ts'
+import { unsupportedSetting } from './unsupported-setting.ts'
+import { WebhookDispatcher } from './webhook-dispatcher.ts'
+
+/** The worker's runtime state for one webhook. */
+interface RunningWebhook {
+  /**
+   * The entry in the store. A different object under the same name means that the webhook was deleted and
+   * recreated.
+   */
+  readonly stored: StoredWebhook
+  readonly dispatcher: WebhookDispatcher
+  /** The progress in each partition and replay, by cursor name. */
+  readonly partitions: Map<string, PartitionProgress>
+}
+
+/** A partition, and the name of its topic. */
+interface NamedPartition {
+  readonly source: PartitionId
+  readonly topic: string
+}
+
+/** The interval between checks for new topics and added partitions. */
+const POLL_INTERVAL_MS = 500
+
+/**
+ * Delivers the webhooks of one service partition while this broker is its leader. Progress is tracked in
+ * memory and committed in batches. After a failover, uncommitted deliveries are sent again.
+ */
+export class WebhookWorker implements ServiceWorker {
+  readonly #store: WebhookStore
+  readonly #context: WorkerContext<WebhookCommand, WebhookReply>
+  readonly #cipher: WebhookCipher
+  /** The IDs of the encryption keys that were available when decryption of webhook secrets was last tried. */
+  #keyIds = ''
+  #undecryptableCount = 0
+  readonly #committer: ProgressCommitter
+  readonly #loader: RecordLoader
+  readonly #records: DeliveryRecordCache
+  readonly #pendingRequests = new Set<PendingRequest>()
+  readonly #timeSlicer: SendTimeSlicer
+  readonly #scanDependencies: PartitionScanDependencies
+  readonly #running = new Map<string, RunningWebhook>()
+  readonly #scans = new Map<string, PartitionScanManager>()
+  /** The names of the webhooks that have changed and need to be reconciled. */
+  readonly #changed = new Set<string>()
+  /** The latest metadata of each subscribed topic, or null for a topic that does not exist. */
+  readonly #topics = new Map<string, SourceTopic | null>()
+  /** Whether a webhook was changed or deleted, which may have left a topic without subscribers. */
+  #shouldPruneTopics = false
+  #timer: Timer | null = null
+  /**
+   * Topics that cursors refer to and that are missing from this broker's metadata. They may be new or
+   * deleted.
+   */
+  #unknownTopics = new Set<Uuid>()
+  /** Topics that a read barrier has confirmed as deleted, while their cursors are being dropped. */
+  #deletedTopics = new Set<Uuid>()
+  #isConfirming = false
+  /** The version of the permissions against which the webhooks were last checked. */
+  #accessVersion: number
+  /** Whether the existing webhooks have been loaded, so that any further webhook counts as newly created. */
+  #hasStarted = false
+  #isClosed = false
+
+  constructor(store: WebhookStore, context: WorkerContext<WebhookCommand, WebhookReply>) {
+    this.#store = store
+    this.#context = context
+    this.#cipher = new WebhookCipher(context.keyring)
+    this.#records = new DeliveryRecordCache(store.memory.cache)
+    this.#accessVersion = context.access.version
+    const { environment, lookups, sourceTopics } = context
+    this.#loader = new RecordLoader(lookups, environment)
+    this.#timeSlicer = new SendTimeSlicer(environment)
+    this.#committer = new ProgressCommitter({
+      counts: store.counts,
+      submit: (command) => {
+        store.hasAcceptedProgress = false
+        const reply = context.submit(command)
+        return { isAccepted: store.hasAcceptedProgress, reply }
+      },
+      environment,
+      createTopic: (name, actor) => lookups.createTopic(name, actor),
+      canWrite: ({ owner, topic }) => context.access.mayWrite(owner, topic),
+      createCapacityCheck: () => {
+        const saturated = context.saturatedTopics()
+        return ({ topic: name, owner }) => {
+          const topic = sourceTopics.find(name)
+          return topic === null ? null : !saturated.has(topic.topicId) && !context.isOutboxFull(owner?.name)
+        }
+      },
+      cursorOf: ({ dispatcher, name }) => store.get(dispatcher.id)?.cursors.get(name),
+      sharedOffsetOf: (source) => store.sharedOffsetOf(source) ?? 0,
+      progressOf: (id, cursor) => this.#running.get(id)?.partitions.get(cursor),
+      scans: () => this.#scans.values(),
+      onCapacity: () => {
+        for (const { dispatcher } of this.#running.values()) dispatcher.dispatch()
+      },
+    })
+    this.#scanDependencies = {
+      sourceTopics,
+      environment,
+      onPositionChanged: (progress) => this.#committer.markDirty(progress),
+      onRecordsMissed: (progress, count) => this.#committer.recordMissed(progress, count),
+    }
+    store.onChange = (id) => this.#markChanged(id)
+    store.canDecrypt = (webhook) => this.#cipher.decrypt(webhook) !== null
+    store.statusOf = (id) => this.#running.get(id)?.dispatcher.status ?? null
+    for (const [id] of store.entries()) this.#changed.add(id)
+    this.#poll()
+    this.#hasStarted = true
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    this.#committer.close()
+    this.#loader.close()
+    for (const scans of this.#scans.values()) scans.close()
+    for (const { dispatcher } of this.#running.values()) dispatcher.close()
+    // Abort the requests in flight. The next leader resends them and then later records, so a late arrival
+    // would break the order.
+    for (const request of this.#pendingRequests) request.abort()
+  }
+
+  /**
+   * Schedules the reconciliation of a changed webhook for after the current command has been fully applied.
+   */
+  #markChanged(id: string): void {
+    if (this.#changed.size === 0) this.#context.environment.defer(() => this.#reconcileChanged())
+    this.#changed.add(id)
+  }
+
+  /**
+   * Periodically checks for created, expanded and deleted topics, and for changed permissions and encryption
+   * keys.
+   */
+  #poll(): void {
+    for (const name of this.#topics.keys()) this.#refreshTopic(name)
+    if (this.#unknownTopics.size > 0 && !this.#isConfirming) void this.#confirmDeletions()
+    if (this.#accessVersion !== this.#context.access.version) void this.#checkPermissions()
+    this.#checkKeys()
+    this.#reconcileChanged()
+    if (this.#shouldPruneTopics) this.#pruneUnusedTopics()
+    this.#committer.poll()
+    this.#timer = this.#context.environment.setTimer(POLL_INTERVAL_MS, () => this.#poll())
+  }
+
+  /**
+   * Pauses and resumes webhooks after permissions have changed. Dispatchers stop sending immediately, without
+   * waiting for this.
+   */
+  async #checkPermissions(): Promise<void> {
+    this.#accessVersion = this.#context.access.version
+    const timeSlice = new TimeSlice(this.#context.environment)
+    for (const [id, { stored, dispatcher }] of this.#running) {
+      if (this.#isClosed) return
+      if (this.#isDenied(stored.webhook) === this.#store.denied.has(id)) dispatcher.dispatch()
+      else this.#markChanged(id)
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
+  }
+
+  readonly #isDenied = (webhook: Webhook): boolean =>
+    webhookDenialReason(webhook, this.#context.access.denialOf) !== null
+
+  /**
+   * Retries the webhooks that could not be decrypted when a key arrives, and logs when there are more of
+   * them.
+   */
+  #checkKeys(): void {
+    const { keyring, logger } = this.#context
+    const { undecryptable } = this.#store
+    const keyIds = keyring.keyIds.join()
+    if (keyIds !== this.#keyIds) for (const id of undecryptable) this.#changed.add(id)
+    else if (undecryptable.size > this.#undecryptableCount)
+      logger.error(
+        'webhooks were paused because their secrets cannot be decrypted; restore the secrets key, or set their secrets again',
+        { count: undecryptable.size, example: undecryptable.values().next().value, keyIds },
+      )
+    if (keyIds === this.#keyIds) this.#undecryptableCount = undecryptable.size
+    this.#keyIds = keyIds
+  }
+
+  /**
+   * Returns the webhook as its dispatcher sees it: decrypted, and paused while a permission or the secrets
+   * key is missing.
+   */
+  #effectiveWebhook(stored: Webhook): Webhook {
+    const { denied, undecryptable } = this.#store
+    const isDenied = this.#isDenied(stored)
+    if (isDenied) denied.add(stored.id)
+    else denied.delete(stored.id)
+    const decrypted = this.#cipher.decrypt(stored)
+    if (decrypted === null) undecryptable.add(stored.id)
+    else undecryptable.delete(stored.id)
+    const webhook = decrypted ?? stored
+    const isPaused = isDenied || decrypted === null
+    return isPaused ? { ...webhook, pause: webhook.pause ?? { reason: 'paused', atMs: 0 } } : webhook
+  }
+
+  /** Drops the cursors of unknown topics once current metadata shows that the topics were deleted. */
+  async #confirmDeletions(): Promise<void> {
+    const { lookups } = this.#context
+    const topicIds = [...this.#unknownTopics]
+    this.#isConfirming = true
+    const isCurrent = await lookups.passBarrier()
+    this.#isConfirming = false
+    if (!isCurrent) return
+    this.#unknownTopics = new Set()
+    this.#deletedTopics = new Set(topicIds.filter((topicId) => lookups.configOf(topicId) === null))
+    for (const [id] of this.#store.entries()) this.#changed.add(id)
+    this.#reconcileChanged()
+    this.#deletedTopics.clear()
+  }
+
+  /**
+   * Returns whether an unused cursor can be dropped, because its topic was deleted or removed from the
+   * webhook.
+   */
+  #isObsolete({ definition }: Webhook, { topicId }: PartitionId): boolean {
+    // The cursor may be for a partition that was added after this broker last updated its metadata.
+    if (subscribedTopics(definition).some((name) => this.#topics.get(name)?.topicId === topicId)) return false
+    if (this.#deletedTopics.has(topicId) || this.#context.lookups.configOf(topicId) !== null) return true
+    this.#unknownTopics.add(topicId)
+    return false
+  }
+
+  /**
+   * Returns a topic's current metadata. If it has changed, marks all subscribed webhooks before any record is
+   * read, so that they start together.
+   */
+  #refreshTopic(name: string): SourceTopic | null {
+    const cached = this.#topics.get(name)
+    const found = this.#context.sourceTopics.find(name)
+    if (cached === undefined) {
+      this.#topics.set(name, found)
+      return found
+    }
+    if (found?.topicId === cached?.topicId && found?.partitionCount === cached?.partitionCount) return found
+    this.#topics.set(name, found)
+    if (cached !== null && found?.topicId !== cached.topicId) this.#closeTopic(cached.topicId)
+    for (const [id, { webhook }] of this.#store.entries())
+      if (subscribedTopics(webhook.definition).includes(name)) this.#changed.add(id)
+    return found
+  }
+
+  /** Stops reading the topics that no webhook subscribes to. */
+  #pruneUnusedTopics(): void {
+    this.#shouldPruneTopics = false
+    const subscribed = new Set<string>()
+    for (const [, { webhook }] of this.#store.entries())
+      for (const name of subscribedTopics(webhook.definition)) subscribed.add(name)
+    for (const [name, cached] of this.#topics) {
+      if (subscribed.has(name)) continue
+      this.#topics.delete(name)
+      if (cached !== null) this.#closeTopic(cached.topicId)
+    }
+  }
+
+  #closeTopic(topicId: Uuid): void {
+    this.#loader.cancelTopic(topicId)
+    for (const [key, scans] of this.#scans) {
+      if (scans.sharedScan.source.topicId !== topicId) continue
+      scans.close()
+      this.#scans.delete(key)
+      this.#committer.removeSource(scans.sharedScan.source)
+    }
+  }
+
+  #reconcileChanged(): void {
+    if (this.#isClosed) return
+    this.#shouldPruneTopics ||= this.#changed.size > 0
+    // The set can grow during this loop.
+    for (const id of this.#changed) {
+      this.#changed.delete(id)
+      const stored = this.#store.get(id)
+      if (stored === undefined) this.#stopWebhook(id)
+      else this.#reconcileWebhook(id, stored)
+    }
+  }
+
+  #stopWebhook(id: string): void {
+    const running = this.#running.get(id)
+    if (running === undefined) return
+    for (const progress of running.partitions.values()) {
+      progress.scan?.leave(progress)
+      progress.isRemoved = true
+    }
+    this.#store.denied.delete(id)
+    this.#store.undecryptable.delete(id)
+    running.dispatcher.close()
+    this.#running.delete(id)
+    this.#committer.removeWebhook(id)
+  }
+
+  #reconcileWebhook(id: string, stored: StoredWebhook): void {
+    const { definition } = this.#cipher.decrypt(stored.webhook) ?? stored.webhook
+    // Validate only a changed definition. It may have thousands of conditions, and this runs whenever a topic
+    // gains partitions.
+    const reason =
+      this.#running.get(id)?.dispatcher.webhook.definition === definition
+        ? null
+        : unsupportedSetting(definition)
+    if (reason !== null) {
+      this.#stopWebhook(id)
+      const fields = { webhook: id, reason }
+      this.#context.logger.error(
+        'webhook delivery stopped: the definition uses a setting from a newer Millrace version; upgrade this broker',
+        fields,
+      )
+      return
+    }
+    if (this.#running.get(id)?.stored !== stored) this.#stopWebhook(id)
+    const running = this.#running.get(id) ?? {
+      stored,
+      dispatcher: this.#createDispatcher(this.#effectiveWebhook(stored.webhook)),
+      partitions: new Map(),
+    }
+    this.#running.set(id, running)
+    const { dispatcher, partitions } = running
+    const previousFilter = dispatcher.filter
+    const desired = this.#sourcesOf(stored)
+    for (const [name, progress] of partitions) {
+      if (desired.has(name)) continue
+      progress.scan?.leave(progress)
+      dispatcher.removePartition(progress)
+      partitions.delete(name)
+    }
+    // Update only after removing partitions: the new URL may belong to an owner who cannot read the removed
+    // topics.
+    dispatcher.update(this.#effectiveWebhook(stored.webhook))
+    for (const [name, { source }] of stored.cursors)
+      if (!desired.has(name) && this.#isObsolete(stored.webhook, source)) this.#committer.dropCursor(id, name)
+    for (const [name, partition] of desired)
+      if (!partitions.has(name))
+        partitions.set(name, this.#createProgress(stored, dispatcher, name, partition))
+    for (const progress of partitions.values())
+      this.#reconcileScan(progress, dispatcher.filter !== previousFilter)
+  }
+
+  /** Starts or stops reading a partition, depending on whether its webhook is paused. */
+  #reconcileScan(progress: PartitionProgress, hasFilterChanged: boolean): void {
+    const scans = this.#scansOf(progress)
+    if (progress.dispatcher.webhook.pause !== null) scans.stopReading(progress)
+    else if (progress.scan === null) scans.startReading(progress)
+    // Rejoin, because subscribers are indexed by their filter.
+    else if (hasFilterChanged) progress.scan.join(progress)
+  }
+
+  #createDispatcher(webhook: Webhook): WebhookDispatcher {
+    const { environment, sender } = this.#context
+    const dispatcher: WebhookDispatcher = new WebhookDispatcher(webhook, this.#hasStarted, {
+      pending: this.#pendingRequests,
+      environment,
+      sender: redactingSender(sender, () => dispatcher.webhook.definition),
+      loader: this.#loader,
+      committer: this.#committer,
+      records: this.#records,
+      canGrow: ({ owner }) => this.#store.memory.state.of(owner?.name).canGrow(UNFINISHED_DELIVERY_BYTES),
+      timeSlicer: this.#timeSlicer,
+      isDenied: this.#isDenied,
+    })
+    dispatcher.onCapacity = () => {
+      for (const { scan } of this.#running.get(webhook.id)?.partitions.values() ?? []) scan?.wake()
+    }
+    return dispatcher
+  }
+
+  /** Returns the partitions that a webhook reads or replays, by cursor name. */
+  #sourcesOf({ webhook, cursors }: StoredWebhook): ReadonlyMap<string, NamedPartition> {
+    const desired = new Map<string, NamedPartition>()
+    const names = new Map<Uuid, string>()
+    for (const topic of subscribedTopics(webhook.definition)) {
+      const found = this.#refreshTopic(topic)
+      if (found === null) continue
+      names.set(found.topicId, topic)
+      for (let partition = 0; partition < found.partitionCount; partition++) {
+        const source = { topicId: found.topicId, partition }
+        desired.set(partitionKey(source), { source, topic })
+      }
+    }
+    for (const [name, { source, endOffset }] of cursors) {
+      const topic = names.get(source.topicId)
+      if (endOffset !== null && topic !== undefined) desired.set(name, { source, topic })
+    }
+    return desired
+  }
+
+  #createProgress(
+    { cursors }: StoredWebhook,
+    dispatcher: WebhookDispatcher,
+    name: string,
+    { source, topic }: NamedPartition,
+  ): PartitionProgress {
+    const existing = cursors.get(name)
+    // A partition without a cursor was created after the webhook, so all of its records are delivered.
+    const cursor = existing ?? {
+      source,
+      nextOffset: this.#store.sharedOffsetOf(source) ?? 0,
+      endOffset: null,
+      isDetached: false,
+    }
+    const position = existing === undefined ? cursor.nextOffset : this.#store.positionOf(existing)
+    const progress = new PartitionProgress(dispatcher, name, topic, cursor, position)
+    if (existing !== undefined) dispatcher.restore(progress, existing.unfinished)
+    return progress
+  }
+
+  #scansOf({ source, topic, position }: PartitionProgress): PartitionScanManager {
+    const key = partitionKey(source)
+    const existing = this.#scans.get(key)
+    if (existing !== undefined) return existing
+    const scans = new PartitionScanManager(
+      this.#scanDependencies,
+      source,
+      topic,
+      this.#store.sharedOffsetOf(source) ?? position,
+    )
+    this.#scans.set(key, scans)
+    return scans
+  }
+}

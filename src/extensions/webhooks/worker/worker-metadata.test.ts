@@ -1,0 +1,82 @@
+import { expect, it, onTestFinished } from 'vitest'
+import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
+import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
+import { ManualEnvironment } from '../../../base/environment.ts'
+import { silentLogger } from '../../../base/logger.ts'
+import type { Uuid } from '../../../base/uuid.ts'
+import { Keyring } from '../../../security/model/keyring.ts'
+import { UNRESTRICTED_ACCESS } from '../../../state-machine/service/service-access.ts'
+import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
+import type { WebhookCommand } from '../state/commands.ts'
+import { WebhookMachine } from '../state/webhook-machine.ts'
+import { webhookDeadLetter } from './dead-letter.ts'
+import { WebhookWorker } from './webhook-worker.ts'
+
+const topicId = 'topic of orders ' as Uuid
+const source = { topicId, partition: 1 }
+
+/** A webhook with a cursor in partition 1 of `orders`. */
+function createFixture() {
+  const machine = new WebhookMachine()
+  const submit = async (command: WebhookCommand) => {
+    const { events, replies = [] } = machine.decide(command, 1, fakeServiceContext(0, source))
+    for (const event of events) machine.apply(event)
+    return replies[0]!.reply
+  }
+  const definition = { url: 'https://example.com/', topics: ['orders'] }
+  const starts = [{ source, offset: 5, isAtEnd: false }]
+  void submit({ kind: 'put', id: 'hook', definition, secret: null, starts })
+  return { machine, submit }
+}
+
+it.each<[string, SourceTopic | null, boolean, boolean]>([
+  ['keeps a cursor whose topic is missing from stale metadata', null, false, true],
+  [
+    'keeps a cursor whose partition is missing from stale metadata',
+    { topicId, partitionCount: 1 },
+    false,
+    true,
+  ],
+  ['drops a cursor whose topic is missing from current metadata', null, true, false],
+])('%s', async (_, topic, isCurrent, isKept) => {
+  const { machine, submit } = createFixture()
+  const environment = new ManualEnvironment()
+  const never = () => new Promise<never>(() => {})
+  const passBarrier = async () => isCurrent
+  const configOf = () => topic && { isCounted: false, delayedTarget: null }
+  const worker = new WebhookWorker(machine.store, {
+    saturatedTopics: () => new Set(),
+    isOutboxFull: () => false,
+    ...{ submit, environment, logger: silentLogger, sender: {} as never },
+    keyring: new Keyring(),
+    access: UNRESTRICTED_ACCESS,
+    sourceTopics: {
+      find: () => topic,
+      passBarrier,
+      longPoll: never,
+      read: never,
+      endOf: never,
+      offsetAt: never,
+    },
+    lookups: { find: never, configOf, passBarrier, createTopic() {} },
+  })
+  onTestFinished(() => worker.close())
+  for (let second = 0; second < 90; second++) {
+    environment.advance(1_000)
+    await promisesSettled()
+  }
+  const cursors = [...machine.store.get('hook')!.cursors.values()]
+  expect(cursors.some((cursor) => cursor.source.partition === 1)).toBe(isKept)
+})
+
+it('keeps a dead letter until its deleted topic is recreated', () => {
+  const { machine } = createFixture()
+  const record = { source, topic: 'orders', offset: 5, timestamp: 0, key: null, value: null, headers: [] }
+  const records = [webhookDeadLetter(record, 'hook', { status: 500 } as never)]
+  const successor = { topicId: 'topic of letters' as Uuid, partition: 0 }
+  const returned = { target: source, records }
+  expect(machine.undeliverable(returned, fakeServiceContext(0, null)).missingTopic?.name).toBe('orders.dlq')
+  expect(machine.undeliverable(returned, fakeServiceContext(0, successor)).effects).toEqual([
+    { target: successor, records },
+  ])
+})

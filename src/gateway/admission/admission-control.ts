@@ -1,0 +1,124 @@
+import type { ByteAccount } from '../../base/byte-account.ts'
+import type { Environment } from '../../base/environment.ts'
+import type { UserQuotas } from '../../broker/model/user-traffic.ts'
+import type { FairQueueScheduler } from './fair-queue.ts'
+
+/** The limits of the HTTP, Redis and gRPC listeners, under the names of their broker configs. */
+export interface AdmissionLimits {
+  readonly 'endpoint.max.connections.per.user': number
+  readonly 'endpoint.max.unauthenticated.connections': number
+  readonly 'endpoint.request.memory.max.bytes': number
+  readonly 'http.max.waiting.requests': number
+  readonly 'http.max.waiting.requests.per.user': number
+}
+
+/** The default connection, memory and long-poll limits of the HTTP, Redis and gRPC listeners. */
+export const DEFAULT_ADMISSION_LIMITS: AdmissionLimits = {
+  'endpoint.max.connections.per.user': 2 ** 31 - 1,
+  'endpoint.max.unauthenticated.connections': 2_048,
+  'endpoint.request.memory.max.bytes': 64 * 1024 * 1024,
+  'http.max.waiting.requests': 2_048,
+  'http.max.waiting.requests.per.user': 256,
+}
+
+/** The TCP accept queue length passed to `listen`. The kernel caps it at `net.core.somaxconn`. */
+export const LISTEN_BACKLOG = 65_535
+
+/** The source of client quotas. */
+interface QuotaSource {
+  /** True if at least one client quota is configured. */
+  readonly isActive: boolean
+  forUser(user: string, clientId: string): UserQuotas
+}
+
+/** A connection that admission control can close to admit another connection. */
+export interface EvictableConnection {
+  readonly host: string
+  /**
+   * Returns when the connection became idle, or null if it is busy. The value is only used for ordering, so
+   * any increasing scale works.
+   */
+  idleSince(): number | null
+  /** Closes the connection. `limit` is the name of the limit that was reached, for logs and metrics. */
+  evict(limit: string): void
+}
+
+/** The connections of one user, oldest first. */
+export interface SlotHolder {
+  readonly slots: ReadonlySet<EvictableConnection>
+}
+
+/** The resource usage of one listener, as read by metrics and by the other listeners' admission control. */
+export interface EndpointState {
+  /** The `listener` label of the metrics, and the client ID for quotas. */
+  readonly name: 'http' | 'redis' | 'grpc'
+  /** The number of authenticated connections. */
+  readonly connectionCount: number
+  /** The accounts of users who have an open connection or a request in progress. */
+  readonly accounts: Iterable<SlotHolder>
+  readonly unauthenticated: SlotHolder
+  readonly memory: ByteAccount
+  readonly waiting: ByteAccount
+  /** The number of rejected requests and closed connections, by the name of the limit. */
+  readonly rejections: ReadonlyMap<string, number>
+}
+
+/**
+ * Admission control state shared by a broker's HTTP, Redis and gRPC listeners: event loop scheduling, client
+ * quotas, and the pool of unauthenticated connections (ADR 50).
+ */
+export class AdmissionControl implements FairQueueScheduler {
+  readonly environment: Environment
+  readonly limits: AdmissionLimits
+  readonly endpoints: EndpointState[] = []
+  /** The client quotas, or null until the cluster metadata is loaded. */
+  quotas: QuotaSource | null = null
+  activeCount = 0
+  acceptedCount = 0
+  sparseUsedMs = 0
+  lastSparseSliceMs = Number.NEGATIVE_INFINITY
+  /** The unauthenticated connections by client address, oldest first. */
+  readonly #unauthenticatedByHost = new Map<string, Set<EvictableConnection>>()
+  #unauthenticatedCount = 0
+
+  constructor(environment: Environment, limits: Partial<AdmissionLimits> = {}) {
+    this.environment = environment
+    this.limits = { ...DEFAULT_ADMISSION_LIMITS, ...limits }
+  }
+
+  /** The number of authenticated connections across all listeners. */
+  get userConnectionCount(): number {
+    return this.endpoints.reduce((sum, { connectionCount }) => sum + connectionCount, 0)
+  }
+
+  /**
+   * Adds a new connection to the unauthenticated pool. If the pool is full, evicts another unauthenticated
+   * connection.
+   */
+  addUnauthenticated(slot: EvictableConnection): void {
+    const limit = 'endpoint.max.unauthenticated.connections'
+    if (this.#unauthenticatedCount >= this.limits[limit]) this.evictionCandidate()?.evict(limit)
+    this.#unauthenticatedByHost.set(
+      slot.host,
+      (this.#unauthenticatedByHost.get(slot.host) ?? new Set()).add(slot),
+    )
+    this.#unauthenticatedCount++
+  }
+
+  removeUnauthenticated(slot: EvictableConnection): void {
+    const slots = this.#unauthenticatedByHost.get(slot.host)!
+    slots.delete(slot)
+    if (slots.size === 0) this.#unauthenticatedByHost.delete(slot.host)
+    this.#unauthenticatedCount--
+  }
+
+  /**
+   * Returns the oldest unauthenticated connection of the client address that has the most such connections.
+   */
+  evictionCandidate(): EvictableConnection | undefined {
+    let largest: Set<EvictableConnection> | undefined
+    for (const slots of this.#unauthenticatedByHost.values())
+      if (slots.size > (largest?.size ?? 0)) largest = slots
+    return largest?.values().next().value
+  }
+}

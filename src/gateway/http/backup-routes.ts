@@ -1,0 +1,253 @@
+import {
+  type HttpRequest,
+  type HttpResponse,
+  type HttpRoute,
+  jsonResponse,
+} from '../../extensions/api/http-route.ts'
+import { gatewayProblemResponse } from './problem.ts'
+
+interface NamedPartition {
+  readonly topic: string
+  readonly topicId: string
+  readonly partition: number
+}
+
+interface SnapshotPartition extends NamedPartition {
+  readonly leader: number
+  readonly leaderEpoch: number
+  readonly startOffset: number
+  readonly endOffset: number
+}
+
+interface Snapshot {
+  readonly clusterId: string
+  readonly takenAtMs: number
+  readonly pauseMs: number
+  readonly partitions: readonly SnapshotPartition[]
+  readonly skippedPartitions: readonly NamedPartition[]
+}
+
+interface Compaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | 'leaderEpoch'> {
+  readonly compactedTo: number
+}
+
+/** Creates consistent cluster snapshots for backups. Implemented by `ClusterSnapshotCoordinator`. */
+export interface ClusterSnapshotProvider {
+  take(request: { readonly isPartial: boolean }): Promise<Snapshot | SnapshotRejection>
+  compactions(): Promise<readonly Compaction[]>
+}
+
+interface SnapshotRejection {
+  readonly rejected: string
+  readonly partitions: readonly string[]
+  readonly brokers: readonly number[]
+  readonly isPartialPossible: boolean
+}
+
+const nonNegativeInteger = (description: string) => ({ type: 'integer', minimum: 0, description }) as const
+
+const NAMED_PARTITION = {
+  topic: { type: 'string', description: 'The topic name.' },
+  topic_id: { type: 'string', description: 'The topic ID in base64url, as Kafka prints it.' },
+  partition: nonNegativeInteger('The partition number.'),
+} as const
+
+const SNAPSHOT = {
+  title: 'Snapshot',
+  type: 'object',
+  description: 'The committed offset range of every partition at one consistent point in time.',
+  required: ['cluster_id', 'created_at_ms', 'pause_ms', 'partitions', 'skipped_partitions'],
+  properties: {
+    cluster_id: { type: 'string', description: 'The cluster ID.' },
+    created_at_ms: nonNegativeInteger(
+      'When the backup snapshot was created, in milliseconds since the Unix epoch.',
+    ),
+    pause_ms: nonNegativeInteger(
+      'The longest time that a broker paused write acknowledgements to create the backup snapshot, in milliseconds.',
+    ),
+    partitions: {
+      type: 'array',
+      description: 'The partitions in the backup snapshot, including those of internal topics.',
+      items: {
+        title: 'SnapshotPartition',
+        type: 'object',
+        required: ['topic', 'topic_id', 'partition', 'leader', 'leader_epoch', 'start_offset', 'end_offset'],
+        properties: {
+          ...NAMED_PARTITION,
+          leader: nonNegativeInteger(
+            'The node ID of the partition leader at the time of the backup snapshot.',
+          ),
+          leader_epoch: nonNegativeInteger(
+            "The partition's leader epoch at the time of the backup snapshot.",
+          ),
+          start_offset: nonNegativeInteger(
+            "The partition's first offset in the backup snapshot (inclusive).",
+          ),
+          end_offset: nonNegativeInteger(
+            "The offset after the partition's last record in the backup snapshot (exclusive).",
+          ),
+        },
+      },
+    },
+    skipped_partitions: {
+      type: 'array',
+      description:
+        'The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true.',
+      items: {
+        title: 'SkippedPartition',
+        type: 'object',
+        required: ['topic', 'topic_id', 'partition'],
+        properties: NAMED_PARTITION,
+      },
+    },
+  },
+} as const
+
+const SNAPSHOT_REQUEST = {
+  title: 'SnapshotRequest',
+  type: 'object',
+  additionalProperties: false,
+  properties: {
+    partial: {
+      type: 'boolean',
+      default: false,
+      description:
+        'Skip partitions that have had no leader for several seconds, instead of failing the backup snapshot. Partitions of internal topics are never skipped.',
+    },
+  },
+} as const
+
+const NOT_READY = gatewayProblemResponse('not-ready', 'the broker is still starting; retry shortly')
+
+const COMPACTIONS = {
+  title: 'Compactions',
+  type: 'object',
+  description: 'The log compaction progress of every partition that has a leader.',
+  required: ['partitions'],
+  properties: {
+    partitions: {
+      type: 'array',
+      items: {
+        title: 'Compaction',
+        type: 'object',
+        required: ['topic_id', 'partition', 'leader_epoch', 'compacted_to'],
+        properties: {
+          topic_id: NAMED_PARTITION.topic_id,
+          partition: NAMED_PARTITION.partition,
+          leader_epoch: nonNegativeInteger(
+            'The epoch of the partition leader that reported this compaction progress.',
+          ),
+          compacted_to: nonNegativeInteger(
+            'The offset that compaction has reached. Records at or after it have not yet caused any older record to be removed.',
+          ),
+        },
+      },
+    },
+  },
+} as const
+
+const EXAMPLE_PARTITION = { topic_id: 'Gg1xP3nZQ8mFh2yV5wKc7A', partition: 0, leader_epoch: 3 }
+
+const DOCS = {
+  createSnapshot: {
+    summary: 'Create a backup snapshot',
+    description:
+      'Returns the committed offset range of every partition at one consistent point in time. Brokers briefly pause write acknowledgements to agree on that point. No records are copied or stored: `millrace backup` calls this operation and then fetches the records.',
+    example: {
+      request: { partial: false },
+      response: {
+        cluster_id: 'kLrN6Yh0QyOhQ9kYlbHzUg',
+        created_at_ms: 1_798_113_610_052,
+        pause_ms: 14,
+        partitions: [
+          { topic: 'orders', ...EXAMPLE_PARTITION, leader: 1, start_offset: 0, end_offset: 48_210 },
+        ],
+        skipped_partitions: [],
+      },
+    },
+  },
+  listCompactions: {
+    summary: 'List compaction progress',
+    description:
+      'Returns how far each partition has been compacted. A backup uses this to detect that compaction removed records of its snapshot while they were being copied.',
+    example: { response: { partitions: [{ ...EXAMPLE_PARTITION, compacted_to: 41_000 }] } },
+  },
+} as const
+
+/**
+ * Returns the routes that `millrace backup` uses. `getProvider` returns null while the broker is starting.
+ */
+export function backupRoutes(getProvider: () => ClusterSnapshotProvider | null): readonly HttpRoute[] {
+  return [
+    {
+      method: 'POST',
+      path: '/v1/backups/snapshots',
+      group: 'Backups',
+      requires: { operation: 'cluster-action', type: 'cluster' },
+      operation: 'createSnapshot',
+      ...DOCS.createSnapshot,
+      body: SNAPSHOT_REQUEST,
+      isBodyOptional: true,
+      responseSchemas: { 200: SNAPSHOT },
+      handle: (request) => createSnapshot(getProvider(), request),
+    },
+    {
+      method: 'GET',
+      path: '/v1/backups/compactions',
+      group: 'Backups',
+      requires: { operation: 'cluster-action', type: 'cluster' },
+      operation: 'listCompactions',
+      ...DOCS.listCompactions,
+      responseSchemas: { 200: COMPACTIONS },
+      handle: async () => {
+        const provider = getProvider()
+        if (provider === null) return NOT_READY
+        return jsonResponse(200, { partitions: (await provider.compactions()).map(compactionJson) })
+      },
+    },
+  ]
+}
+
+async function createSnapshot(
+  provider: ClusterSnapshotProvider | null,
+  { body }: HttpRequest,
+): Promise<HttpResponse> {
+  if (provider === null) return NOT_READY
+  const { partial = false } = body as { readonly partial?: boolean }
+  const outcome = await provider.take({ isPartial: partial })
+  if (!('rejected' in outcome)) return jsonResponse(200, snapshotJson(outcome))
+  const { partitions, brokers, isPartialPossible } = outcome
+  const leaderless = partitions.length === 0 ? '' : `; partitions without a leader: ${partitions.join(', ')}`
+  const unresponsive =
+    brokers.length === 0 ? '' : `; brokers that did not respond in time: ${brokers.join(', ')}`
+  const detail = `cannot create a consistent backup snapshot because part of the cluster is unavailable${leaderless}${unresponsive}`
+  return gatewayProblemResponse('snapshot-unavailable', detail, {
+    partitions,
+    brokers,
+    partial_possible: isPartialPossible,
+  })
+}
+
+function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartitions }: Snapshot): object {
+  return {
+    cluster_id: clusterId,
+    created_at_ms: takenAtMs,
+    pause_ms: pauseMs,
+    partitions: partitions.map((partition) => ({
+      ...partitionJson(partition),
+      leader: partition.leader,
+      leader_epoch: partition.leaderEpoch,
+      start_offset: partition.startOffset,
+      end_offset: partition.endOffset,
+    })),
+    skipped_partitions: skippedPartitions.map(partitionJson),
+  }
+}
+
+function partitionJson({ topic, topicId, partition }: NamedPartition): object {
+  return { topic, topic_id: topicId, partition }
+}
+
+function compactionJson({ topicId, partition, leaderEpoch, compactedTo }: Compaction): object {
+  return { topic_id: topicId, partition, leader_epoch: leaderEpoch, compacted_to: compactedTo }
+}

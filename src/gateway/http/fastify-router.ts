@@ -1,0 +1,382 @@
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import {
+  type FastifyError,
+  type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
+  fastify,
+} from 'fastify'
+import type { Logger } from '../../base/logger.ts'
+import { normalizeAddress } from '../../base/normalize-address.ts'
+import { ProblemError } from '../../extensions/api/http-problem.ts'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
+import { createPermissionCheck, createVisibilityCheck } from '../../security/model/permissions.ts'
+import { MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+import { UNIT_BYTES } from '../admission/fair-queue.ts'
+import { parseFencingHeaders } from './fencing-headers.ts'
+import type { HttpAuthentication } from './http-authentication.ts'
+import type { HttpExchange } from './http-connection.ts'
+import { parseIdempotencyKey } from './idempotency.ts'
+import { estimateJsonHeapBytes } from './json-heap-size.ts'
+import {
+  gatewayProblemResponse,
+  httpProblemError,
+  limitReachedResponse,
+  type ProblemName,
+} from './problem.ts'
+import { coerceParameters, fastifySchemaOf, formatValidationError } from './request-validation.ts'
+import { internalErrorResponse, serveRoute } from './serve-route.ts'
+
+interface FastifyRouterOptions {
+  readonly routes: Iterable<HttpRoute>
+  readonly logger: Logger
+  readonly bodyBytesMax: number
+  /** Provides the principal of each request. Requests are authenticated before they reach the router. */
+  readonly authentication: HttpAuthentication
+}
+
+/**
+ * Routes HTTP requests and parses their bodies with Fastify. Loading Fastify costs 0.1 s and about 20 MB of
+ * memory.
+ */
+export interface FastifyRouter {
+  serve(exchange: HttpExchange): void
+  close(): Promise<void>
+}
+
+/** A response up to this size is written to the socket immediately, and is not charged as request memory. */
+const SMALL_RESPONSE_BYTES = 1_024
+const EXCHANGE = Symbol('exchange')
+
+type RequestWithExchange = IncomingMessage & { [EXCHANGE]?: HttpExchange }
+
+const JSON_REQUIRED = 'the request body must be JSON, with the header content-type: application/json'
+const INVALID_PATH = 'the URL path is not valid percent-encoded UTF-8: write a literal % as %25'
+/**
+ * The router's limit on a path parameter. No path is longer, so invalid names are reported by the route or
+ * its schema instead.
+ */
+const PARAMETER_LENGTH_MAX = 16 * 1024
+
+type StringParameters = Readonly<Record<string, string>>
+
+const PROBLEM_BY_STATUS: { readonly [status: number]: ProblemName } = {
+  400: 'bad-request',
+  404: 'not-found',
+  413: 'body-too-large',
+  414: 'bad-request',
+  415: 'unsupported-media-type',
+}
+
+/** Creates a Fastify instance that serves the given routes. The instance does not listen on a port itself. */
+export async function createFastifyRouter(options: FastifyRouterOptions): Promise<FastifyRouter> {
+  const { routes, bodyBytesMax } = options
+  const app = fastify({
+    logger: false,
+    bodyLimit: Math.max(1, bodyBytesMax),
+    return503OnClosing: false,
+    routerOptions: { maxParamLength: PARAMETER_LENGTH_MAX },
+    frameworkErrors: (error, _request, reply) =>
+      send(
+        reply,
+        gatewayProblemResponse(
+          'bad-request',
+          error.code === 'FST_ERR_BAD_URL' ? INVALID_PATH : error.message,
+        ),
+      ),
+    ajv: {
+      customOptions: { removeAdditional: false, coerceTypes: false, allowUnionTypes: true, verbose: true },
+    },
+    schemaErrorFormatter: ([error], location) => new Error(formatValidationError(error!, location)),
+  })
+  parseJsonInSlices(app)
+  for (const route of routes)
+    app.route({
+      method: route.method,
+      url: route.path,
+      exposeHeadRoute: route.longPolls !== true,
+      schema: fastifySchemaOf(route),
+      preValidation: async (request) => {
+        request.params = coerceParameters(request.params as StringParameters, route.parameters)
+        request.query = coerceParameters(
+          lastValues(request.query as Record<string, string | string[]>),
+          route.query,
+        )
+        if (route.isBodyOptional === true) request.body ??= {}
+        if (route.body !== undefined && request.body === undefined)
+          throw httpProblemError('bad-request', 'this operation requires a JSON request body')
+      },
+      handler: (request, reply) => handle(route, request, reply, options),
+    })
+  // Runs before body parsing, so that 404 and 405 are returned regardless of the content type.
+  app.addHook('onRequest', async (request, reply) => {
+    // Many clients send Content-Type even if there is no body.
+    if (request.method === 'DELETE' && hasEmptyBody(request.headers)) delete request.headers['content-type']
+    if (!request.is404) return
+    const path = request.url.split('?', 1)[0]!
+    const allowed = allowedMethods(path, routes).join(', ')
+    if (allowed === '')
+      return send(
+        reply,
+        gatewayProblemResponse(
+          'not-found',
+          `the path ${path} does not exist: see /docs for the API reference`,
+        ),
+      )
+    void reply.header('allow', allowed)
+    return send(reply, gatewayProblemResponse('method-not-allowed', `${path} only supports ${allowed}`))
+  })
+  registerErrorHandler(app, options)
+  await app.ready()
+  return {
+    serve(exchange) {
+      const request: RequestWithExchange = exchange.request
+      request[EXCHANGE] = exchange
+      app.routing(request, exchange.response)
+    },
+    close: () => app.close(),
+  }
+}
+
+function registerErrorHandler(app: FastifyInstance, { logger, bodyBytesMax }: FastifyRouterOptions): void {
+  app.setErrorHandler((error: FastifyError, request, reply) => {
+    if (error instanceof ProblemError) return send(reply, error.response)
+    const problem = PROBLEM_BY_STATUS[error.statusCode ?? 500]
+    if (problem === 'unsupported-media-type')
+      return send(reply, gatewayProblemResponse(problem, JSON_REQUIRED))
+    if (problem !== undefined)
+      return send(
+        reply,
+        gatewayProblemResponse(problem, bodyErrorMessage(error.code, bodyBytesMax) ?? error.message),
+      )
+    return send(reply, internalErrorResponse(error, request.url, logger))
+  })
+}
+
+function exchangeOf({ raw }: FastifyRequest): HttpExchange {
+  return (raw as RequestWithExchange)[EXCHANGE]!
+}
+
+/**
+ * Installs a JSON body parser that respects fair scheduling. If a body arrives after its request was started,
+ * parsing and the route handler run in a later time slice of the user.
+ */
+function parseJsonInSlices(app: FastifyInstance): void {
+  const parse = app.getDefaultJsonParser('error', 'error')
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body: string, done) => {
+    const exchange = exchangeOf(request)
+    const { connection, bodyBytes, chargedBytes } = exchange
+    const { slot } = connection
+    const { queue } = slot.account
+    slot.pin(chargedBytes)
+    const run = (): void => {
+      slot.unpin(chargedBytes)
+      // Earlier bodies may have grown beyond their reservation.
+      const { memory } = slot.account
+      if (memory.usedBytes > memory.capacityBytes) {
+        slot.recordRejection(MEMORY_LIMIT_NAME)
+        done(new ProblemError(memoryLimitResponse()))
+      } else
+        void parse(request, body, (error, value: unknown) => {
+          connection.chargeMemory(exchange, estimateJsonHeapBytes(value))
+          done(error, value)
+        })
+    }
+    if (queue.isRunning && bodyBytes > 0) run()
+    else queue.submit(1 + body.length / UNIT_BYTES, run)
+  })
+}
+
+function memoryLimitResponse(): HttpResponse {
+  return limitReachedResponse('too many requests are in progress', MEMORY_LIMIT_NAME)
+}
+
+function hasEmptyBody(headers: IncomingHttpHeaders): boolean {
+  return headers['transfer-encoding'] === undefined && Number(headers['content-length'] ?? 0) === 0
+}
+
+/** Returns the message for a Fastify body parsing error, or null for any other error code. */
+function bodyErrorMessage(code: string, bytesMax: number): string | null {
+  if (code === 'FST_ERR_CTP_BODY_TOO_LARGE')
+    return `the request body exceeds the limit of ${bytesMax} bytes (http.request.max.bytes)`
+  if (code === 'FST_ERR_CTP_EMPTY_JSON_BODY') return 'the request body is empty: send a JSON body'
+  return code === 'FST_ERR_CTP_INVALID_JSON_BODY'
+    ? 'the request body is not valid JSON, or contains the forbidden key __proto__ or constructor.prototype'
+    : null
+}
+
+/** Returns the HTTP methods that have a route for this path. */
+function allowedMethods(path: string, routes: Iterable<HttpRoute>): readonly string[] {
+  const parts = path.split('/')
+  const matchesPath = (route: HttpRoute): boolean => {
+    const routeParts = route.path.split('/')
+    return (
+      routeParts.length === parts.length &&
+      routeParts.every((part, index) => part.startsWith(':') || part === parts[index])
+    )
+  }
+  return [...routes].filter(matchesPath).map(({ method }) => method)
+}
+
+function isLongLived({ longPolls }: HttpRoute, body: unknown): boolean {
+  return typeof longPolls === 'function' ? longPolls(body) : longPolls === true
+}
+
+/**
+ * Runs a route. The request counts toward the user's limits until the route or its stream ends, even if the
+ * client disconnects. Otherwise a client could pile up work by reconnecting.
+ */
+async function handle(
+  route: HttpRoute,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  options: FastifyRouterOptions,
+): Promise<FastifyReply> {
+  const exchange = exchangeOf(request)
+  const { connection, response, chargedBytes } = exchange
+  const { slot } = connection
+  const { account } = slot
+  const { waiting } = account
+  const waitingCount = isLongLived(route, request.body) ? 1 : 0
+  if (waitingCount > 0 && !waiting.fits(1)) {
+    const limit = `http.max.waiting.requests${waiting.fitsLocally(1) ? '' : '.per.user'}`
+    slot.recordRejection(limit)
+    return send(
+      reply,
+      limitReachedResponse('too many long polls and streams are open', limit, 'too-many-waiting'),
+    )
+  }
+  waiting.add(waitingCount)
+  slot.pin(chargedBytes)
+  const end = (): void => {
+    waiting.add(-waitingCount)
+    slot.unpin(chargedBytes)
+    if (account !== slot.account) slot.endpoint.removeAccountIfUnused(account)
+  }
+  let body: HttpResponse['body'] = ''
+  try {
+    const result = await invokeRoute(route, request, reply, options)
+    body = result.body
+    const bytes = typeof body === 'string' ? body.length : 0
+    const fits = bytes <= SMALL_RESPONSE_BYTES || connection.chargeResponse(exchange, bytes)
+    void send(reply, fits ? result : memoryLimitResponse())
+  } finally {
+    if (typeof body === 'object' && 'pipe' in body && !body.closed) onStreamClosed(body, response, end)
+    else end()
+  }
+  return reply
+}
+
+/**
+ * Calls `end` when the body stream closes. The stream closes once its source has stopped, which can be after
+ * the response has closed.
+ */
+function onStreamClosed(
+  body: Exclude<HttpResponse['body'], string | Buffer>,
+  response: ServerResponse,
+  end: () => void,
+): void {
+  body.once('close', end)
+  if (response.destroyed) body.destroy()
+  else response.once('close', () => body.destroy())
+}
+
+function invokeRoute(
+  route: HttpRoute,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  { authentication, logger }: FastifyRouterOptions,
+): Promise<HttpResponse> {
+  let signal: AbortSignal | null = null
+  const exchange = exchangeOf(request)
+  const caller = {
+    principal: authentication.principalOf(request.raw),
+    clientHost: normalizeAddress(request.socket.remoteAddress),
+  }
+  const idempotency = parseIdempotencyKey(route, request, caller.principal)
+  const fence = parseFencingHeaders(route, request.headers)
+  const { authorizer } = authentication.security
+  const routeRequest = {
+    principal: caller.principal,
+    clientHost: caller.clientHost,
+    isAllowed: createPermissionCheck(authorizer, caller),
+    isVisible: createVisibilityCheck(authorizer, caller),
+    parameters: stringifyValues(request.params as object),
+    query: stringifyValues(request.query as object),
+    body: request.body,
+    traffic: exchange.connection.slot.account,
+    flushed: () => waitForFlush(exchange),
+    headers: request.headers as Record<string, string>,
+    createSignal: () => (signal ??= closedSignal(reply.raw)),
+    ...(idempotency === null ? null : { idempotency }),
+    ...(fence === null ? null : { fence }),
+  }
+  return serveRoute(route, withLazySignal(routeRequest), logger)
+}
+
+interface SignalSource {
+  createSignal(): AbortSignal
+}
+
+const LAZY_SIGNAL = {
+  enumerable: true,
+  get(this: SignalSource): AbortSignal {
+    return this.createSignal()
+  },
+}
+
+/**
+ * Adds `aborted`, which few routes read and which is expensive to create. All requests share one getter: V8
+ * allocates the getters of an object literal in the old generation, where they would keep each request alive
+ * until a full collection.
+ */
+function withLazySignal<Request extends SignalSource>(
+  request: Request,
+): Request & Pick<HttpRequest, 'aborted'> {
+  return Object.defineProperty(request, 'aborted', LAZY_SIGNAL) as Request & Pick<HttpRequest, 'aborted'>
+}
+
+async function waitForFlush({ connection, response }: HttpExchange): Promise<void> {
+  for (;;) {
+    // By the next event loop iteration, the stream has written as much as the response accepts.
+    await connection.slot.account.nextSlice(0)
+    if (response.destroyed || !response.writableNeedDrain) return
+    await new Promise<void>((resolve) => {
+      const done = (): void => {
+        response.off('drain', done).off('close', done)
+        resolve()
+      }
+      response.on('drain', done).on('close', done)
+    })
+  }
+}
+
+/**
+ * Returns a signal that aborts when the response closes, or is already aborted if the response has closed.
+ */
+function closedSignal(response: ServerResponse): AbortSignal {
+  const closed = new AbortController()
+  if (response.destroyed) closed.abort()
+  else response.once('close', () => closed.abort())
+  return closed.signal
+}
+
+function send(reply: FastifyReply, response: HttpResponse): FastifyReply {
+  if (response.headers !== undefined) void reply.headers(response.headers)
+  return reply.code(response.status).header('content-type', response.contentType).send(response.body)
+}
+
+/**
+ * Converts validated parameters back to strings, which route handlers expect regardless of the schema type.
+ */
+function stringifyValues(values: object): StringParameters {
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, String(value)]))
+}
+
+/** Reduces each repeated query parameter to its last value. */
+function lastValues(query: Readonly<Record<string, string | string[]>>): StringParameters {
+  return Object.fromEntries(
+    Object.entries(query).map(([name, value]) => [name, Array.isArray(value) ? value.at(-1)! : value]),
+  )
+}

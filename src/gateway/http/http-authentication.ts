@@ -1,0 +1,70 @@
+import type { IncomingMessage } from 'node:http'
+import type { Socket } from 'node:net'
+import { certificatePrincipal } from '../../base/encryption.ts'
+import { normalizeAddress } from '../../base/normalize-address.ts'
+import type { HttpResponse } from '../../extensions/api/http-route.ts'
+import { ANONYMOUS, type Principal } from '../../security/model/access-control.ts'
+import { authenticateHeader } from '../../security/model/authorization-header.ts'
+import type { ListenerAuth } from '../../security/model/permissions.ts'
+import type { ClientSlot } from '../admission/client-slot.ts'
+import { gatewayProblemResponse } from './problem.ts'
+
+/** The WWW-Authenticate header. Browsers that support both schemes use the first. */
+const CHALLENGE = 'Basic realm="millrace", charset="UTF-8", Bearer realm="millrace"'
+
+const CREDENTIALS_REQUIRED =
+  'send an Authorization header with a username and password (Basic), or with a JWT or API key (Bearer)'
+const INVALID_CREDENTIALS = 'the username, password, token or API key is invalid, expired or revoked'
+
+/**
+ * Authenticates HTTP clients, either per request by the Authorization header or per connection by a TLS
+ * client certificate.
+ */
+export class HttpAuthentication {
+  readonly security: ListenerAuth
+  readonly #principals = new WeakMap<IncomingMessage | Socket, Principal>()
+
+  constructor(security: ListenerAuth) {
+    this.security = security
+  }
+
+  /** Associates a connection with the user named in its client certificate. */
+  setCertificateUser(socket: Socket, user: string): void {
+    this.#principals.set(socket, certificatePrincipal(user, socket))
+  }
+
+  /**
+   * Authenticates a request before its body is read. Resolves to a 401 response, or to null on success.
+   * Returns null synchronously if the listener has no authenticator.
+   */
+  authenticate(request: IncomingMessage, slot: ClientSlot): null | Promise<HttpResponse | null> {
+    const { authenticator } = this.security
+    if (authenticator === null) return null
+    const clientHost = normalizeAddress(request.socket.remoteAddress)
+    return slot
+      .unlessClosed(authenticateHeader(request.headers.authorization, authenticator, clientHost))
+      .then((user) => {
+        if (typeof user !== 'object')
+          return user === 'missing'
+            ? unauthorizedResponse(CREDENTIALS_REQUIRED)
+            : invalidCredentialsResponse()
+        this.#principals.set(request, user)
+        return null
+      })
+  }
+
+  /** Returns the principal of a request that passed `authenticate`. */
+  principalOf(request: IncomingMessage): Principal {
+    return this.#principals.get(request) ?? this.#principals.get(request.socket) ?? ANONYMOUS
+  }
+}
+
+/** Returns the 401 response for credentials that are invalid, expired or revoked. */
+export function invalidCredentialsResponse(): HttpResponse {
+  return unauthorizedResponse(INVALID_CREDENTIALS)
+}
+
+function unauthorizedResponse(detail: string): HttpResponse {
+  const response = gatewayProblemResponse('not-authenticated', detail)
+  return { ...response, headers: { 'www-authenticate': CHALLENGE } }
+}

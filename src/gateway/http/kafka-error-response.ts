@@ -1,0 +1,36 @@
+import { createProblemResponse, PERMISSION_DENIED } from '../../extensions/api/http-problem.ts'
+import type { HttpResponse } from '../../extensions/api/http-route.ts'
+import { ClientError, InvalidOperationError, KafkaError } from '../../sdk/kafka/client-error.ts'
+import { gatewayProblemResponse, type ProblemName } from './problem.ts'
+
+/**
+ * Maps Kafka error names to HTTP problem types. Unlisted errors are transient or internal to the broker, and
+ * map to `unavailable`.
+ */
+const PROBLEM_BY_KAFKA_ERROR: Readonly<Record<string, ProblemName>> = {
+  UNKNOWN_TOPIC_OR_PARTITION: 'unknown-topic',
+  INVALID_TOPIC_EXCEPTION: 'bad-request',
+  MESSAGE_TOO_LARGE: 'body-too-large',
+  RECORD_LIST_TOO_LARGE: 'body-too-large',
+  INVALID_RECORD: 'record-rejected',
+  INVALID_TIMESTAMP: 'record-rejected',
+  POLICY_VIOLATION: 'record-rejected',
+  OFFSET_OUT_OF_RANGE: 'offset-out-of-range',
+}
+
+/**
+ * Converts an error from the gateway's Kafka client to an RFC 9457 problem response. Rethrows anything that
+ * is not a `ClientError`.
+ */
+export function kafkaErrorResponse(error: unknown, extensions: object = {}): HttpResponse {
+  if (!(error instanceof ClientError)) throw error
+  if (error instanceof KafkaError && error.name.endsWith('_AUTHORIZATION_FAILED'))
+    return createProblemResponse(PERMISSION_DENIED, error.message, extensions)
+  const response = gatewayProblemResponse(problemNameOf(error), error.message, extensions)
+  return response.status === 503 ? { ...response, headers: { 'retry-after': '1' } } : response
+}
+
+function problemNameOf(error: ClientError): ProblemName {
+  if (error instanceof KafkaError) return PROBLEM_BY_KAFKA_ERROR[error.name] ?? 'unavailable'
+  return error instanceof InvalidOperationError ? 'unknown-topic' : 'unavailable'
+}

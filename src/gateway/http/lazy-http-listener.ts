@@ -1,0 +1,66 @@
+import { createServer, type Server, type Socket } from 'node:net'
+import { errorFields } from '../../base/logger.ts'
+import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
+import type { HttpListener, HttpListenerOptions } from './http-listener.ts'
+
+/**
+ * Binds the HTTP port, but loads `HttpListener` only when the first client connects. An unused port therefore
+ * costs only a socket.
+ */
+export class LazyHttpListener {
+  readonly #options: HttpListenerOptions
+  readonly #server: Server
+  #opening: Promise<HttpListener> | null = null
+
+  private constructor(options: HttpListenerOptions) {
+    this.#options = options
+    // Sockets stay paused until they are handed to the `HttpListener`.
+    this.#server = createServer({ pauseOnConnect: true }, (socket) => void this.#handOver(socket))
+  }
+
+  /** Starts listening. Rejects with the operating system's error, such as EADDRINUSE. */
+  static async open(options: HttpListenerOptions): Promise<LazyHttpListener> {
+    const listener = new LazyHttpListener(options)
+    const server = listener.#server
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', reject)
+      server.listen({ host: options.host, port: options.port, backlog: LISTEN_BACKLOG }, () => {
+        server.off('error', reject)
+        resolve()
+      })
+    })
+    server.on('error', (error) =>
+      options.logger.error('failed to accept an HTTP connection', { reason: error.message }),
+    )
+    return listener
+  }
+
+  /** The port that the listener is bound to. */
+  get port(): number {
+    const address = this.#server.address()
+    return address === null || typeof address === 'string' ? 0 : address.port
+  }
+
+  /**
+   * Stops accepting connections and waits for pending responses. Closes any remaining connections after
+   * `timeoutMs`.
+   */
+  async close(timeoutMs: number): Promise<void> {
+    const listener = await this.#opening?.catch(() => null)
+    if (listener) await listener.close(timeoutMs)
+    else await new Promise<void>((resolve) => this.#server.close(() => resolve()))
+  }
+
+  async #handOver(socket: Socket): Promise<void> {
+    this.#opening ??= import('./http-listener.ts').then(({ HttpListener }) =>
+      HttpListener.open(this.#options, this.#server),
+    )
+    try {
+      const listener = await this.#opening
+      listener.adoptSocket(socket)
+    } catch (error) {
+      this.#options.logger.error('failed to start the HTTP server', errorFields(error))
+      socket.destroy()
+    }
+  }
+}

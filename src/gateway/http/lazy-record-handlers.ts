@@ -1,0 +1,51 @@
+import type { Environment } from '../../base/environment.ts'
+import type { HttpRequest, HttpResponse } from '../../extensions/api/http-route.ts'
+import type { LocalBrokerAddress } from './gateway-kafka-client.ts'
+import { httpProblemError } from './problem.ts'
+import type { RecordHandlers } from './record-handlers.ts'
+
+/**
+ * Entry point for producing and consuming records over HTTP. Loads `RecordHandlers` and its Kafka client on
+ * the first request.
+ */
+export class LazyRecordHandlers {
+  readonly #environment: Environment
+  #localBroker: LocalBrokerAddress | null = null
+  #handlers: Promise<RecordHandlers> | null = null
+
+  constructor(environment: Environment) {
+    this.#environment = environment
+  }
+
+  /** Starts accepting requests. Call it once the broker accepts Kafka connections. */
+  open(localBroker: LocalBrokerAddress): void {
+    this.#localBroker = localBroker
+  }
+
+  /** Rejects new requests, and ends the long polls and streams that are waiting for records. */
+  async drain(): Promise<void> {
+    this.#localBroker = null
+    ;(await this.#handlers)?.records.drain()
+  }
+
+  /** Closes the internal Kafka client, which aborts all requests in progress. */
+  async close(): Promise<void> {
+    ;(await this.#handlers)?.records.close()
+  }
+
+  async handle(
+    operation: 'write' | 'readPartition' | 'readTopic' | 'watch',
+    request: HttpRequest,
+  ): Promise<HttpResponse> {
+    const localBroker = this.#localBroker
+    if (localBroker === null)
+      throw httpProblemError(
+        'not-ready',
+        'the broker is starting or shutting down and cannot serve records: retry shortly',
+      )
+    this.#handlers ??= import('./record-handlers.ts').then(
+      ({ RecordHandlers }) => new RecordHandlers(localBroker, this.#environment),
+    )
+    return (await this.#handlers)[operation](request)
+  }
+}

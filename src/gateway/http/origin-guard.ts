@@ -1,0 +1,42 @@
+import type { IncomingHttpHeaders } from 'node:http'
+import type { HttpResponse } from '../../extensions/api/http-route.ts'
+import { gatewayProblemResponse } from './problem.ts'
+
+/** Matches a Host header that cannot be used for DNS rebinding: `localhost` or an IP address. */
+const IP_OR_LOCALHOST = /^(?:localhost|\d+\.\d+\.\d+\.\d+|\[[0-9a-f:.]+\])(?::\d+)?$/i
+
+/**
+ * Protects against CSRF and DNS rebinding, in which a malicious web page reaches the listener through a
+ * user's browser. The Origin header reveals a cross-origin request. The Host header reveals that the page's
+ * own domain resolves to the broker.
+ */
+export class OriginGuard {
+  readonly #names: ReadonlySet<string>
+  readonly #suffixes: readonly string[]
+
+  /**
+   * @param hostNames The allowed host names, in addition to IP addresses and `localhost`. `*.example` matches
+   * subdomains, and `*` matches every name.
+   */
+  constructor(hostNames: readonly string[]) {
+    const names = hostNames.map((name) => name.toLowerCase())
+    this.#names = new Set(names)
+    this.#suffixes = names.filter((name) => name.startsWith('*.')).map((name) => name.slice(1))
+  }
+
+  /** Returns a 403 response if the request is blocked, or null if it is allowed. */
+  check({ origin, host }: IncomingHttpHeaders): HttpResponse | null {
+    if (origin !== undefined && origin.replace(/^https?:\/\//, '') !== host?.toLowerCase())
+      return gatewayProblemResponse(
+        'cross-origin',
+        `browser request from ${origin} blocked: the page must be served by this listener`,
+      )
+    if (host === undefined || this.#names.has('*') || IP_OR_LOCALHOST.test(host)) return null
+    const name = host.toLowerCase().replace(/\.?(?::\d+)?$/, '')
+    if (this.#names.has(name) || this.#suffixes.some((suffix) => name.endsWith(suffix))) return null
+    return gatewayProblemResponse(
+      'host-not-allowed',
+      `the host name ${name} is not allowed (DNS rebinding protection): add it to the broker config http.allowed.hosts, or connect by IP address`,
+    )
+  }
+}

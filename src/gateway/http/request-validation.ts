@@ -1,0 +1,90 @@
+import type { HttpRoute, JsonSchema } from '../../extensions/api/http-route.ts'
+
+/** Returns the validation schemas of a route in Fastify's format. */
+export function fastifySchemaOf({
+  parameters,
+  query,
+  body,
+  isSelfValidating,
+}: HttpRoute): Record<string, unknown> {
+  const isValidatedByRoute = isSelfValidating === true
+  const properties = isValidatedByRoute && query !== undefined ? withoutPatterns(query) : query
+  return {
+    ...(parameters === undefined || isValidatedByRoute
+      ? {}
+      : { params: { type: 'object', properties: parameters } }),
+    ...(properties === undefined
+      ? {}
+      : { querystring: { type: 'object', properties, additionalProperties: false } }),
+    ...(body === undefined || isValidatedByRoute ? {} : { body }),
+  }
+}
+
+function withoutPatterns(schemas: Readonly<Record<string, JsonSchema>>): Record<string, JsonSchema> {
+  return Object.fromEntries(
+    Object.entries(schemas).map(([name, { pattern: _, ...schema }]) => [name, schema]),
+  )
+}
+
+/**
+ * Converts path or query parameters to the types that their schemas declare. Values that cannot be converted
+ * stay strings, and fail validation later.
+ */
+export function coerceParameters(
+  values: Readonly<Record<string, string>>,
+  schemas: Readonly<Record<string, JsonSchema>> = {},
+): Record<string, unknown> {
+  return Object.fromEntries(
+    Object.entries(values).map(([name, text]) => [name, coerceValue(text, schemas[name]?.['type'])]),
+  )
+}
+
+function coerceValue(text: string, type: unknown): unknown {
+  if ((type === 'integer' || type === 'number') && /^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(text))
+    return Number(text)
+  if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true'
+  return text
+}
+
+/** The fields of an Ajv validation error that are used in error messages. */
+interface ValidationError {
+  readonly keyword: string
+  readonly instancePath: string
+  readonly params: Readonly<Record<string, unknown>>
+  readonly message?: string
+  /** The schema that the value violates. */
+  readonly parentSchema?: JsonSchema
+}
+
+const LOCATION_NAMES: Readonly<Record<string, string>> = {
+  params: 'the path',
+  querystring: 'the query string',
+  body: 'the request body',
+}
+
+/**
+ * Formats a schema validation error as a message that names the invalid part of the request and the reason.
+ */
+export function formatValidationError(error: ValidationError, location: string): string {
+  const { keyword, instancePath, params, message, parentSchema = {} } = error
+  const fieldPath = instancePath.slice(1)
+  const isParameter = fieldPath !== '' && location !== 'body'
+  const subject = isParameter
+    ? fieldPath
+    : `${LOCATION_NAMES[location] ?? location}${fieldPath === '' ? '' : ` at ${fieldPath}`}`
+  if (keyword === 'additionalProperties')
+    return `${subject} has an unknown field '${params['additionalProperty']}': ${describeAllowedFields(parentSchema)}`
+  if (keyword === 'required') return `${subject} is missing the required field '${params['missingProperty']}'`
+  if (keyword === 'enum')
+    return `${subject} must be one of ${(params['allowedValues'] as unknown[]).join(', ')}`
+  if (keyword === 'type') return `${subject} must be of type ${[params['type']].flat().join(' or ')}`
+  const hint = keyword === 'pattern' ? parentSchema['description'] : undefined
+  return `${subject} ${message ?? 'is invalid'}${hint === undefined ? '' : ` (${hint})`}`
+}
+
+function describeAllowedFields({ properties = {} }: JsonSchema): string {
+  const names = Object.keys(properties as object)
+  return names.length === 0
+    ? 'no fields are allowed'
+    : `expected ${names.length === 1 ? '' : 'one of '}${names.join(', ')}`
+}

@@ -1,0 +1,48 @@
+import { AssertionError } from '../../base/assert.ts'
+import { errorFields, type Logger } from '../../base/logger.ts'
+import { ProblemError } from '../../extensions/api/http-problem.ts'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
+import { invalidCredentialsResponse } from './http-authentication.ts'
+import { gatewayProblemResponse } from './problem.ts'
+import { authorizeRoute, reauthorizeAfterWait, withStreamAuthorization } from './route-authorization.ts'
+
+/** Authorizes a request and runs its route handler. Errors are converted to problem responses. */
+export async function serveRoute(
+  route: HttpRoute,
+  request: HttpRequest,
+  logger: Logger,
+): Promise<HttpResponse> {
+  // The credentials may have expired while the client was sending the body.
+  if (request.principal.isRevoked?.() === true) return invalidCredentialsResponse()
+  try {
+    const rejection = authorizeRoute(route, request)
+    if (rejection !== null) return rejection
+    const response = await route.handle(request)
+    // The result of a change is always returned, because it was applied.
+    if (route.method !== 'GET' || typeof response.body !== 'string')
+      return withStreamAuthorization(route, request, response)
+    // A long poll may have outlasted the login or a permission.
+    return request.principal.isRevoked?.() === true
+      ? invalidCredentialsResponse()
+      : (reauthorizeAfterWait(route, request) ?? response)
+  } catch (error) {
+    if (error instanceof ProblemError) return error.response
+    return internalErrorResponse(error, route.path, logger)
+  }
+}
+
+/**
+ * Logs an unexpected error and returns a 500 response. An `AssertionError` indicates a bug, and is also
+ * rethrown asynchronously to crash the process.
+ */
+export function internalErrorResponse(error: unknown, path: string, logger: Logger): HttpResponse {
+  if (error instanceof AssertionError)
+    queueMicrotask(() => {
+      throw error
+    })
+  logger.error('HTTP request failed with an internal error', { path, ...errorFields(error) })
+  return gatewayProblemResponse(
+    'internal',
+    'the request failed with an unexpected error: see the broker log for details',
+  )
+}

@@ -1,0 +1,201 @@
+import { VERSION } from '../../base/version.ts'
+import {
+  RESP_OK,
+  type RespCall,
+  type RespLine,
+  type RespValue,
+  respError,
+} from '../../extensions/api/resp-command.ts'
+import { type RespClient, type RespServerCommand, truncateForError } from './resp-command-table.ts'
+
+/** The Redis version reported to clients, which check it before they use newer features. */
+const REDIS_VERSION = '7.0.0'
+const PONG: RespLine = { sign: '+', line: 'PONG' }
+/** Client names appear in space-separated output, so they may contain only printable ASCII without spaces. */
+const CLIENT_NAME_PATTERN = /^[!-~]{0,100}$/
+const INVALID_NAME = respError(
+  'ERR client names must have at most 100 characters and cannot contain spaces, newlines or special characters',
+)
+
+/**
+ * The Redis connection management commands, such as HELLO, AUTH and CLIENT, which clients send when they
+ * connect.
+ */
+export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
+  {
+    name: 'PING',
+    usage: '[message]',
+    summary: 'Returns PONG, or the given message',
+    requires: 'nothing',
+    handle: (call) => (call.count === 0 ? PONG : call.bytes(0)),
+  },
+  {
+    name: 'ECHO',
+    usage: 'message',
+    summary: 'Returns the given message',
+    requires: 'nothing',
+    handle: (call) => call.bytes(0),
+  },
+  {
+    name: 'HELLO',
+    usage: '[protocol] [option] ...',
+    summary: 'Selects RESP version 2 or 3 and returns server information',
+    requires: 'nothing',
+    isAllowedBeforeAuth: true,
+    handle: hello,
+  },
+  {
+    name: 'AUTH',
+    usage: '[username] password',
+    summary: 'Authenticates the connection with a password, a JWT or an API key',
+    requires: 'nothing',
+    isAllowedBeforeAuth: true,
+    async handle(call, { login }) {
+      const [name, secret] = call.count === 1 ? [null, call.text(0)] : [call.text(0), call.text(1)]
+      return (await login.logIn(name, secret)) ?? RESP_OK
+    },
+  },
+  {
+    name: 'SELECT',
+    usage: 'index',
+    summary: 'Selects a database; only database 0 exists',
+    requires: 'nothing',
+    handle: (call) =>
+      call.integer(0) === 0 ? RESP_OK : respError('ERR DB index is out of range: only database 0 exists'),
+  },
+  {
+    name: 'CLIENT',
+    usage: 'subcommand [argument] ...',
+    summary: 'Gets or sets properties of this connection: SETNAME, GETNAME, SETINFO, ID or INFO',
+    requires: 'nothing',
+    handle: clientCommand,
+  },
+  {
+    name: 'QUIT',
+    usage: '',
+    summary: 'Closes the connection after all pending replies are sent',
+    requires: 'nothing',
+    isAllowedBeforeAuth: true,
+    handle(_call, client) {
+      client.quit()
+      return RESP_OK
+    },
+  },
+  {
+    name: 'RESET',
+    usage: '',
+    summary: 'Resets the connection to its initial state',
+    requires: 'nothing',
+    handle(_call, client) {
+      client.protocol = 2
+      client.name = ''
+      client.transaction.state = 'none'
+      client.login.logOut()
+      return { sign: '+', line: 'RESET' }
+    },
+  },
+]
+
+/**
+ * Handles `HELLO [2|3 [AUTH username password] [SETNAME name]]`. Either all options take effect or none does.
+ */
+function hello(call: RespCall, client: RespClient): RespValue | Promise<RespValue> {
+  const protocol = call.count === 0 ? client.protocol : call.integer(0)
+  if (protocol !== 2 && protocol !== 3) return respError('NOPROTO unsupported protocol version: use 2 or 3')
+  let name: string | null = null
+  let credentials: readonly [name: string, password: string] | null = null
+  for (let index = 1; index < call.count; index += 2) {
+    const option = call.text(index).toUpperCase()
+    if (option === 'AUTH' && index + 2 < call.count) {
+      credentials = [call.text(index + 1), call.text(index + 2)]
+      index++
+    } else if (option !== 'SETNAME' || index + 1 === call.count)
+      return respError(`ERR syntax error in HELLO at '${truncateForError(option)}'`)
+    else {
+      name = call.text(index + 1)
+      if (!CLIENT_NAME_PATTERN.test(name)) return INVALID_NAME
+    }
+  }
+  const complete = (): RespValue => {
+    client.protocol = protocol
+    if (name !== null) client.name = name
+    return helloReply(client)
+  }
+  if (credentials === null) return client.login.authError ?? complete()
+  return client.login.logIn(...credentials).then((error) => error ?? complete())
+}
+
+function helloReply({ protocol, id }: RespClient): RespValue {
+  return new Map<string, RespValue>([
+    ['server', 'millrace'],
+    ['version', REDIS_VERSION],
+    ['proto', protocol],
+    ['id', id],
+    ['mode', 'standalone'],
+    ['role', 'master'],
+    ['modules', []],
+  ])
+}
+
+function clientCommand(call: RespCall, client: RespClient): RespValue {
+  const subcommand = call.text(0).toUpperCase()
+  switch (`${subcommand} ${call.count - 1}`) {
+    case 'SETNAME 1': {
+      const name = call.text(1)
+      if (!CLIENT_NAME_PATTERN.test(name)) return INVALID_NAME
+      client.name = name
+      return RESP_OK
+    }
+    case 'GETNAME 0':
+      return client.name === '' ? null : client.name
+    case 'SETINFO 2':
+      return setInfo(client, call.text(1).toUpperCase(), call.text(2))
+    case 'ID 0':
+      return client.id
+    case 'INFO 0': {
+      const { id, address, name, library, libraryVersion, protocol } = client
+      return `id=${id} addr=${address} name=${name} db=0 resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`
+    }
+    default:
+      return respError(
+        `ERR unknown subcommand '${truncateForError(subcommand)}' or wrong number of arguments for CLIENT; supported: SETNAME name, GETNAME, SETINFO LIB-NAME|LIB-VER value, ID, INFO`,
+      )
+  }
+}
+
+function setInfo(client: RespClient, attribute: string, value: string): RespLine {
+  if (!CLIENT_NAME_PATTERN.test(value)) return INVALID_NAME
+  if (attribute === 'LIB-NAME') client.library = value
+  else if (attribute === 'LIB-VER') client.libraryVersion = value
+  else
+    return respError(
+      `ERR unrecognized option '${truncateForError(attribute)}' for CLIENT SETINFO; use LIB-NAME or LIB-VER`,
+    )
+  return RESP_OK
+}
+
+/**
+ * Returns the reply to the Redis INFO command, in the format that clients check before they send other
+ * commands.
+ */
+export function serverInfo(port: number, uptimeMs: number, clientCount: number): string {
+  return [
+    '# Server',
+    `redis_version:${REDIS_VERSION}`,
+    'server_name:millrace',
+    `millrace_version:${VERSION}`,
+    'redis_mode:standalone',
+    `tcp_port:${port}`,
+    `uptime_in_seconds:${Math.floor(uptimeMs / 1000)}`,
+    '',
+    '# Clients',
+    `connected_clients:${clientCount}`,
+    '',
+    '# Persistence',
+    'loading:0',
+    '',
+    '# Replication',
+    'role:master',
+    '',
+  ].join('\r\n')
+}

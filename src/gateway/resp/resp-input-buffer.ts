@@ -1,0 +1,53 @@
+import type { ByteAccount } from '../../base/byte-account.ts'
+
+const CAPACITY_MIN = 256
+
+/**
+ * Buffers the unprocessed input of one Redis connection: a partial command, or complete commands that wait to
+ * be scheduled.
+ */
+export class RespInputBuffer {
+  readonly #account: Pick<ByteAccount, 'fits' | 'add'>
+  #bytes: Buffer | null = null
+  #length = 0
+
+  constructor(account: Pick<ByteAccount, 'fits' | 'add'>) {
+    this.#account = account
+  }
+
+  get length(): number {
+    return this.#length
+  }
+
+  /** The underlying buffer. Only the first `length` bytes are valid. */
+  get bytes(): Buffer {
+    return this.#bytes!
+  }
+
+  /** Appends a copy of a range of `source`. Returns false if that would exceed the memory limit. */
+  append(source: Buffer, start: number, end: number): boolean {
+    const length = this.#length + end - start
+    const capacity = this.#bytes?.length ?? 0
+    if (length > capacity) {
+      const newCapacity = Math.max(CAPACITY_MIN, length, 2 * capacity)
+      if (!this.#account.fits(newCapacity - capacity)) return false
+      this.#account.add(newCapacity - capacity)
+      const larger = Buffer.allocUnsafeSlow(newCapacity)
+      this.#bytes?.copy(larger, 0, 0, this.#length)
+      this.#bytes = larger
+    }
+    source.copy(this.#bytes!, this.#length, start, end)
+    this.#length = length
+    return true
+  }
+
+  /** Discards the first `count` bytes, and frees the buffer if it becomes empty. */
+  drop(count: number): void {
+    if (count === 0) return
+    this.#length -= count
+    if (this.#length === 0) {
+      this.#account.add(-this.#bytes!.length)
+      this.#bytes = null
+    } else this.#bytes!.copyWithin(0, count, count + this.#length)
+  }
+}

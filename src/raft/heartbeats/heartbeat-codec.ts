@@ -1,0 +1,125 @@
+import type { Uuid } from '../../base/uuid.ts'
+import type { LogPosition } from '../model/log-position.ts'
+import type {
+  CoalescedHeartbeat,
+  CoalescedHeartbeatResponse,
+  GroupAnnouncement,
+  GroupCommitUpdate,
+} from './coalesced-heartbeat.ts'
+
+/** The number of fields per group in the flattened lists of a heartbeat. */
+const ANNOUNCEMENT_FIELDS = 10
+const UPDATE_FIELDS = 5
+const UUID_LENGTH = 16
+const REPLICA_ID_LENGTH_MAX = 256
+
+/**
+ * Encodes a heartbeat as arrays of numbers and strings: [sequence, isReset (0 or 1), groupCount, announced,
+ * updated, ended]. Two lists are flattened, with these fields per group:
+ * - announced: handle, topicId, partition, from, to, term, commit (term, minor, offset), log start offset
+ * - updated: handle, commit (term, minor, offset), log start offset
+ */
+export function encodeHeartbeat({
+  sequence,
+  isReset,
+  groupCount,
+  announced,
+  updated,
+  ended,
+}: CoalescedHeartbeat): unknown[] {
+  const announcedFields: (number | string)[] = []
+  for (const { handle, topicId, partition, from, to, term, commit, startOffset } of announced) {
+    announcedFields.push(handle, topicId, partition, from, to, term)
+    announcedFields.push(commit.term, commit.minor, commit.offset, startOffset)
+  }
+  const updatedFields: number[] = []
+  for (const { handle, commit, startOffset } of updated)
+    updatedFields.push(handle, commit.term, commit.minor, commit.offset, startOffset)
+  return [sequence, isReset ? 1 : 0, groupCount, announcedFields, updatedFields, ended]
+}
+
+/** Decodes an untrusted heartbeat, or returns null if it is malformed. */
+export function decodeHeartbeat(fields: unknown): CoalescedHeartbeat | null {
+  if (!Array.isArray(fields) || fields.length !== 6) return null
+  const [sequence, isReset, groupCount, announcedFields, updatedFields, ended] = fields as unknown[]
+  if (!isNonNegativeInteger(sequence) || !isFlag(isReset) || !isNonNegativeInteger(groupCount)) return null
+  if (!isListOf(announcedFields, ANNOUNCEMENT_FIELDS) || !isListOf(updatedFields, UPDATE_FIELDS)) return null
+  if (!isListOf(ended, 1) || !ended.every(isNonNegativeInteger)) return null
+  const announced: GroupAnnouncement[] = []
+  for (let index = 0; index < announcedFields.length; index += ANNOUNCEMENT_FIELDS) {
+    const group = decodeAnnouncement(announcedFields, index)
+    if (group === null) return null
+    announced.push(group)
+  }
+  const updated: GroupCommitUpdate[] = []
+  for (let index = 0; index < updatedFields.length; index += UPDATE_FIELDS) {
+    const handle = updatedFields[index]
+    const commit = decodePosition(updatedFields, index + 1)
+    const startOffset = updatedFields[index + 4]
+    if (!isNonNegativeInteger(handle) || commit === null || !isNonNegativeInteger(startOffset)) return null
+    updated.push({ handle, commit, startOffset })
+  }
+  return { sequence, isReset: isReset === 1, groupCount, announced, updated, ended }
+}
+
+/** Encodes a heartbeat response as [sequence, needsReset (0 or 1), notFollowing]. */
+export function encodeHeartbeatResponse({
+  sequence,
+  needsReset,
+  notFollowing,
+}: CoalescedHeartbeatResponse): unknown[] {
+  return [sequence, needsReset ? 1 : 0, notFollowing]
+}
+
+/** Decodes an untrusted heartbeat response, or returns null if it is malformed. */
+export function decodeHeartbeatResponse(fields: unknown): CoalescedHeartbeatResponse | null {
+  if (!Array.isArray(fields) || fields.length !== 3) return null
+  const [sequence, needsReset, notFollowing] = fields as unknown[]
+  if (
+    !isNonNegativeInteger(sequence) ||
+    !isFlag(needsReset) ||
+    !isListOf(notFollowing, 1) ||
+    !notFollowing.every(isNonNegativeInteger)
+  )
+    return null
+  return { sequence, needsReset: needsReset === 1, notFollowing }
+}
+
+function decodeAnnouncement(fields: readonly unknown[], index: number): GroupAnnouncement | null {
+  const [handle, topicId, partition, from, to, term] = fields.slice(index, index + 6)
+  const commit = decodePosition(fields, index + 6)
+  const startOffset = fields[index + 9]
+  if (!isNonNegativeInteger(handle) || !isNonNegativeInteger(partition) || !isNonNegativeInteger(term))
+    return null
+  if (commit === null || !isNonNegativeInteger(startOffset)) return null
+  if (!isReplicaId(from) || !isReplicaId(to) || typeof topicId !== 'string' || topicId.length !== UUID_LENGTH)
+    return null
+  return { handle, topicId: topicId as Uuid, partition, from, to, term, commit, startOffset }
+}
+
+/**
+ * Decodes a commit position. Term -1 is invalid here, because a replica with an uninitialized log never
+ * leads.
+ */
+function decodePosition(fields: readonly unknown[], index: number): LogPosition | null {
+  const [term, minor, offset] = fields.slice(index, index + 3)
+  return isNonNegativeInteger(term) && isNonNegativeInteger(minor) && isNonNegativeInteger(offset)
+    ? { term, minor, offset }
+    : null
+}
+
+function isNonNegativeInteger(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function isFlag(value: unknown): value is 0 | 1 {
+  return value === 0 || value === 1
+}
+
+function isReplicaId(value: unknown): value is string {
+  return typeof value === 'string' && value.length > 0 && value.length <= REPLICA_ID_LENGTH_MAX
+}
+
+function isListOf(value: unknown, fieldCount: number): value is unknown[] {
+  return Array.isArray(value) && value.length % fieldCount === 0
+}

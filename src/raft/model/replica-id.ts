@@ -1,0 +1,74 @@
+import { assert } from '../../base/assert.ts'
+import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
+
+/**
+ * Identifies one replica of a partition, and is never reused, even on the same broker. Raft identifies voters
+ * by this ID, so a broker whose disk was wiped returns as a new member. The format is private to this file:
+ * `NODE.DIRECTORY.GENERATION`, or `NODE` for a log that predates cluster support.
+ */
+export type ReplicaId = string
+
+const REPLICA_ID = /^\d{1,10}(?:\.[A-Za-z0-9_-]{22}\.\d{1,16})?$/
+
+/**
+ * The size of the cache of formatted directory IDs. A cluster has few, and scans over partitions format them
+ * repeatedly.
+ */
+const PREFIX_CACHE_SIZE_MAX = 1_000
+const prefixCache = new Map<Uuid, string>()
+
+/** The generation of a partition's initial replicas. Replicas added later have higher generations. */
+export const FIRST_GENERATION = 0
+
+/**
+ * Builds the ID of a replica in a broker's data directory. `directoryId` is null for the single replica of a
+ * log that predates cluster support.
+ */
+export function replicaIdOf(node: number, directoryId: Uuid | null, generation: number): ReplicaId {
+  if (directoryId !== null) return `${node}.${uuidToString(directoryId)}.${generation}`
+  assert(generation === FIRST_GENERATION, 'a replica added after partition creation must have a directory id')
+  return String(node)
+}
+
+/** Returns whether `text` is a well-formed replica ID. */
+export function isReplicaId(text: string): boolean {
+  return REPLICA_ID.test(text)
+}
+
+/** Returns the ID of the broker that hosts the replica. */
+export function nodeOfReplica(id: ReplicaId): number {
+  return Number.parseInt(id, 10)
+}
+
+/**
+ * Returns the generation of the reassignment that created a replica, or `FIRST_GENERATION` for an initial
+ * replica.
+ */
+export function generationOfReplica(id: ReplicaId): number {
+  return Number(id.split('.')[2] ?? FIRST_GENERATION)
+}
+
+/** Returns the ID of a replica's data directory, or null if the replica ID contains none. */
+export function directoryOfReplica(id: ReplicaId): Uuid | null {
+  return uuidFromString(id.split('.')[1] ?? '')
+}
+
+/**
+ * Returns whether a replica belongs to the given data directory, or null if the replica ID contains no
+ * directory.
+ */
+export function isReplicaInDirectory(id: ReplicaId, directoryId: Uuid): boolean | null {
+  const end = id.indexOf('.')
+  return end === -1 ? null : id.startsWith(directoryPrefix(directoryId), end + 1)
+}
+
+/** Returns the formatted directory ID followed by a dot. */
+function directoryPrefix(directoryId: Uuid): string {
+  let text = prefixCache.get(directoryId)
+  if (text === undefined) {
+    if (prefixCache.size === PREFIX_CACHE_SIZE_MAX) prefixCache.clear()
+    text = `${uuidToString(directoryId)}.`
+    prefixCache.set(directoryId, text)
+  }
+  return text
+}

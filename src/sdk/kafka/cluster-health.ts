@@ -1,0 +1,205 @@
+import type { BrokerState } from '../../broker/model/broker-state.ts'
+import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../../broker/model/health-report.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { defaultDescribeLogDirsRequest } from '../../protocol/generated/log-dirs.ts'
+import { defaultMetadataRequest } from '../../protocol/generated/metadata.ts'
+import { describeBrokerStates } from './broker-state-admin.ts'
+import { ClientError } from './client-error.ts'
+import type { Cluster } from './cluster.ts'
+import { type BrokerDescription, describeBrokers } from './cluster-admin.ts'
+import { describeConfigs } from './config-admin.ts'
+import { describeFeatures, type FeatureDescription } from './feature-admin.ts'
+import { listOngoingReassignments, type OngoingReassignment } from './reassignments.ts'
+import { partitionKey, type TopicPartition } from './topic-partition.ts'
+
+/** A log directory that cannot accept records, because its disk is full or has failed. */
+export interface UnwritableDisk {
+  readonly brokerId: number
+  readonly path: string
+  readonly state: 'full' | 'failed'
+}
+
+/** The result of a cluster health check: the problems found, and operations in progress. */
+export interface ClusterHealth {
+  readonly brokers: number
+  readonly topics: number
+  readonly partitions: number
+  readonly hasController: boolean
+  /** The IDs of brokers that the cluster has lost contact with. */
+  readonly fenced: readonly number[]
+  /**
+   * Groups of broker IDs that advertise the same address. Clients can reach only one broker of each group.
+   */
+  readonly duplicateAddresses: readonly (readonly number[])[]
+  /**
+   * The IDs of responding brokers whose broker list differs from the most common one. They are partitioned
+   * from the cluster or have stale metadata.
+   */
+  readonly isolated: readonly number[]
+  /** The IDs of unfenced brokers that did not respond to this client. */
+  readonly unreachable: readonly number[]
+  readonly disks: readonly UnwritableDisk[]
+  readonly leaderless: readonly TopicPartition[]
+  /** Partitions with an offline replica on a responding broker, caused by a corrupt log or a failed disk. */
+  readonly offline: readonly TopicPartition[]
+  /**
+   * Partitions with out-of-sync replicas. Excludes partitions listed in `offline`, and replicas that a
+   * reassignment is still adding.
+   */
+  readonly underReplicated: readonly TopicPartition[]
+  /** The problems that brokers report about their own state, and brokers whose report could not be read. */
+  readonly problems: readonly (HealthProblem & { readonly brokerId: number })[]
+  /** Partitions that are being reassigned. Informational only. */
+  readonly reassigning: readonly TopicPartition[]
+  /** Brokers that are in maintenance, draining or leaving. Informational only. */
+  readonly brokerStates: readonly { readonly brokerId: number; readonly state: BrokerState }[]
+  /** Features for which a broker supports a higher level than the finalized one. Informational only. */
+  readonly unfinalizedFeatures: readonly FeatureDescription[]
+}
+
+/**
+ * Checks a cluster's health. Fetches the metadata from any broker, then checks that each unfenced broker
+ * responds and has writable disks.
+ */
+export async function checkClusterHealth(cluster: Cluster): Promise<ClusterHealth> {
+  const { brokers } = await describeBrokers(cluster)
+  const topics = (await cluster.describeTopics(null)).filter(({ errorCode }) => errorCode === 0)
+  const partitions = topics.flatMap(({ name, partitions: list }) =>
+    list.map((partition) => ({ ...partition, topic: name ?? '', partition: partition.partitionIndex })),
+  )
+  const toTopicPartition = ({ topic, partition }: TopicPartition): TopicPartition => ({ topic, partition })
+  const unfenced = brokers.filter(({ fenced }) => !fenced).map(({ brokerId }) => brokerId)
+  const views = new Map<number, string>()
+  await Promise.all(
+    unfenced.map(async (brokerId) => {
+      const view = await fetchMembershipView(cluster, brokerId)
+      if (view !== null) views.set(brokerId, view)
+    }),
+  )
+  const [reassignments, brokerStates] = await Promise.all([
+    tryListReassignments(cluster),
+    describeBrokerStates(cluster),
+  ])
+  const addingCounts = new Map(
+    reassignments.map(({ topic, partition, adding }) => [partitionKey(topic, partition), adding.length]),
+  )
+  const disks = await Promise.all([...views.keys()].map((brokerId) => findUnwritableDisks(cluster, brokerId)))
+  const responding = unfenced.filter((brokerId) => views.has(brokerId))
+  const reports = await Promise.all(responding.map((brokerId) => fetchHealthReport(cluster, brokerId)))
+  const features = await describeFeatures(cluster, brokers)
+  const hasOfflineReplica = ({ offlineReplicas }: { readonly offlineReplicas: readonly number[] }): boolean =>
+    offlineReplicas.some((id) => views.has(id))
+  return {
+    brokers: brokers.length,
+    topics: topics.length,
+    partitions: partitions.length,
+    hasController:
+      brokers.some(({ controller }) => controller) &&
+      reports.some((report) => report?.isController !== false),
+    fenced: brokers.filter(({ fenced }) => fenced).map(({ brokerId }) => brokerId),
+    duplicateAddresses: findDuplicateAddresses(brokers),
+    isolated: findDivergentBrokers(views),
+    unreachable: unfenced.filter((brokerId) => !views.has(brokerId)),
+    disks: disks.flat(),
+    leaderless: partitions.filter(({ leaderId }) => leaderId < 0).map(toTopicPartition),
+    offline: partitions.filter(hasOfflineReplica).map(toTopicPartition),
+    underReplicated: partitions
+      .filter(({ topic, partition, isrNodes, replicaNodes, offlineReplicas }) => {
+        const adding = addingCounts.get(partitionKey(topic, partition)) ?? 0
+        return isrNodes.length < replicaNodes.length - adding && !hasOfflineReplica({ offlineReplicas })
+      })
+      .map(toTopicPartition),
+    problems: responding.flatMap((brokerId, index) =>
+      (reports[index]?.problems ?? []).map((problem) => ({ brokerId, ...problem })),
+    ),
+    reassigning: reassignments.map(toTopicPartition),
+    unfinalizedFeatures: features.filter((feature) => feature.brokers.some(({ max }) => max > feature.level)),
+    brokerStates: [...brokerStates].map(([brokerId, state]) => ({ brokerId, state })),
+  }
+}
+
+/**
+ * Fetches a broker's health report, or returns null if the broker has none, as with Apache Kafka. A failed
+ * request is reported as an `unchecked` problem.
+ */
+async function fetchHealthReport(cluster: Cluster, brokerId: number): Promise<Partial<HealthReport> | null> {
+  try {
+    const [entry] = await describeConfigs(cluster, { kind: 'broker', name: String(brokerId) }, [
+      HEALTH_CONFIG,
+    ])
+    return entry?.value == null ? null : (JSON.parse(entry.value) as HealthReport)
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    return {
+      problems: [{ kind: 'unchecked', message: `its replicas could not be checked: ${error.message}` }],
+    }
+  }
+}
+
+/**
+ * Returns the ongoing reassignments, or an empty list if the request fails. A missing controller is reported
+ * separately.
+ */
+async function tryListReassignments(cluster: Cluster): Promise<OngoingReassignment[]> {
+  try {
+    return await listOngoingReassignments(cluster)
+  } catch (error) {
+    if (error instanceof ClientError) return []
+    throw error
+  }
+}
+
+function findDuplicateAddresses(brokers: readonly BrokerDescription[]): number[][] {
+  const byAddress = new Map<string, number[]>()
+  for (const { brokerId, host, port } of brokers) {
+    const ids = byAddress.get(`${host}:${port}`)
+    if (ids === undefined) byAddress.set(`${host}:${port}`, [brokerId])
+    else ids.push(brokerId)
+  }
+  return [...byAddress.values()].filter((ids) => ids.length > 1)
+}
+
+/** Returns a broker's full or failed log directories, or an empty list if the request fails. */
+async function findUnwritableDisks(cluster: Cluster, brokerId: number): Promise<UnwritableDisk[]> {
+  try {
+    const { results } = await cluster.sendToNode(brokerId, 'DescribeLogDirs', {
+      ...defaultDescribeLogDirsRequest(),
+      topics: [],
+    })
+    return results.flatMap(({ errorCode, logDir, usableBytes }): UnwritableDisk[] => {
+      if (errorCode === ERROR_CODES.KAFKA_STORAGE_ERROR) return [{ brokerId, path: logDir, state: 'failed' }]
+      return errorCode === 0 && usableBytes === 0 ? [{ brokerId, path: logDir, state: 'full' }] : []
+    })
+  } catch (error) {
+    if (error instanceof ClientError) return []
+    throw error
+  }
+}
+
+/**
+ * Returns the broker IDs in one broker's metadata as a sorted, comma-separated string, or null if the request
+ * fails.
+ */
+async function fetchMembershipView(cluster: Cluster, brokerId: number): Promise<string | null> {
+  try {
+    const { brokers } = await cluster.sendToNode(brokerId, 'Metadata', {
+      ...defaultMetadataRequest(),
+      topics: [],
+    })
+    return brokers
+      .map(({ nodeId }) => nodeId)
+      .sort((a, b) => a - b)
+      .join()
+  } catch (error) {
+    if (error instanceof ClientError) return null
+    throw error
+  }
+}
+
+/** Returns the IDs of brokers whose view of the cluster membership differs from the most common view. */
+function findDivergentBrokers(views: ReadonlyMap<number, string>): number[] {
+  const counts = new Map<string, number>()
+  for (const view of views.values()) counts.set(view, (counts.get(view) ?? 0) + 1)
+  const [commonView] = [...counts].sort(([, a], [, b]) => b - a)[0] ?? []
+  return [...views].filter(([, view]) => view !== commonView).map(([brokerId]) => brokerId)
+}

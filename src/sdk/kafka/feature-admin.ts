@@ -1,0 +1,81 @@
+import { defaultApiVersionsRequest, defaultUpdateFeaturesRequest } from '../../protocol/generated/index.ts'
+import { ClientError, throwOnError } from './client-error.ts'
+import type { Cluster } from './cluster.ts'
+import type { BrokerDescription } from './cluster-admin.ts'
+
+/** A cluster feature (KIP-584), with its finalized level and the levels that the brokers support. */
+export interface FeatureDescription {
+  readonly feature: string
+  /** The finalized feature level, or 0 if none is finalized. */
+  readonly level: number
+  /** The highest feature level that all responding brokers support. */
+  readonly supportedLevel: number
+  /** The highest feature level that each responding broker supports. */
+  readonly brokers: readonly { readonly broker: number; readonly max: number }[]
+}
+
+const UPGRADE = 1
+
+/**
+ * Returns the features that the brokers advertise, sorted by name. Fenced and unreachable brokers are
+ * skipped.
+ */
+export async function describeFeatures(
+  cluster: Cluster,
+  brokers: readonly Pick<BrokerDescription, 'brokerId' | 'fenced'>[],
+): Promise<FeatureDescription[]> {
+  const unfenced = brokers.filter(({ fenced }) => !fenced)
+  const responses = await Promise.all(unfenced.map(({ brokerId }) => fetchBrokerFeatures(cluster, brokerId)))
+  const reports = responses.filter((response) => response !== null)
+  const names = new Set(reports.flatMap(({ supported }) => [...supported.keys()]))
+  return [...names].sort().map((feature) => {
+    const brokerLevels = reports.map(({ broker, supported }) => ({
+      broker,
+      max: supported.get(feature) ?? 0,
+    }))
+    const level = Math.max(...reports.map(({ finalised }) => finalised.get(feature) ?? 0))
+    return {
+      feature,
+      level,
+      supportedLevel: Math.min(...brokerLevels.map(({ max }) => max)),
+      brokers: brokerLevels,
+    }
+  })
+}
+
+async function fetchBrokerFeatures(cluster: Cluster, broker: number) {
+  const software = { clientSoftwareName: 'millrace', clientSoftwareVersion: '1' }
+  try {
+    const response = await cluster.sendToNode(broker, 'ApiVersions', {
+      ...defaultApiVersionsRequest(),
+      ...software,
+    })
+    const { supportedFeatures, finalizedFeatures } = response
+    return {
+      broker,
+      supported: new Map(supportedFeatures.map(({ name, maxVersion }) => [name, maxVersion])),
+      finalised: new Map(finalizedFeatures.map(({ name, maxVersionLevel }) => [name, maxVersionLevel])),
+    }
+  } catch (error) {
+    if (error instanceof ClientError) return null
+    throw error
+  }
+}
+
+/**
+ * Finalizes feature levels atomically.
+ * @throws ClientError if a broker does not support a requested level
+ */
+export async function upgradeFeatures(cluster: Cluster, levels: ReadonlyMap<string, number>): Promise<void> {
+  const featureUpdates = Array.from(levels, ([feature, maxVersionLevel]) => ({
+    feature,
+    maxVersionLevel,
+    allowDowngrade: false,
+    upgradeType: UPGRADE,
+  }))
+  const response = await cluster.sendToController('UpdateFeatures', {
+    ...defaultUpdateFeaturesRequest(),
+    featureUpdates,
+  })
+  throwOnError(response.errorCode, 'upgrade features', response.errorMessage)
+}

@@ -1,0 +1,237 @@
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import {
+  type ConsumerGroupDescribeResponseGroup,
+  defaultConsumerGroupDescribeRequest,
+} from '../../protocol/generated/consumer-groups.ts'
+import {
+  type DescribeGroupsResponseGroup,
+  defaultDeleteGroupsRequest,
+  defaultDescribeGroupsRequest,
+  defaultListGroupsRequest,
+} from '../../protocol/generated/groups.ts'
+import { ClientError, InvalidResponseError, throwOnError } from './client-error.ts'
+import type { Cluster } from './cluster.ts'
+import { fetchCommittedOffsets } from './committed-offsets.ts'
+import { CONSUMER_PROTOCOL, decodeAssignment } from './consumer-protocol.ts'
+import { resolveOffsets } from './offset-lookup.ts'
+import { partitionKey, type TopicPartition } from './topic-partition.ts'
+
+/**
+ * An entry of a ListGroups response. `type` is `classic`, `consumer`, `share` or `streams`, or empty if the
+ * broker is too old to report it.
+ */
+interface GroupListing {
+  readonly groupId: string
+  readonly protocolType: string
+  readonly state: string
+  readonly type: string
+}
+
+/** A group member and its assigned partitions. */
+interface MemberDescription {
+  readonly memberId: string
+  readonly instanceId: string | null
+  readonly clientId: string
+  readonly clientHost: string
+  readonly assignment: readonly TopicPartition[]
+}
+
+/**
+ * A group's committed offset and lag in one partition. `end` and `lag` are null if the partition is
+ * unavailable.
+ */
+interface PartitionLag extends TopicPartition {
+  readonly committed: number | null
+  readonly end: number | null
+  readonly lag: number | null
+  readonly memberId: string | null
+}
+
+/** A consumer group's state, members and lag per partition. */
+export interface GroupDescription {
+  readonly groupId: string
+  readonly state: string
+  readonly type: string
+  readonly assignor: string
+  readonly members: readonly MemberDescription[]
+  readonly progress: readonly PartitionLag[]
+}
+
+/** Lists the groups on all brokers, sorted by group ID. */
+export async function listGroups(cluster: Cluster): Promise<GroupListing[]> {
+  const responses = await Promise.all(
+    cluster.nodeIds.map((nodeId) =>
+      cluster.withRetries({}, async () => {
+        const response = await cluster.sendToNode(nodeId, 'ListGroups', defaultListGroupsRequest())
+        throwOnError(response.errorCode, 'list groups')
+        return response.groups
+      }),
+    ),
+  )
+  return responses
+    .flat()
+    .map(({ groupId, protocolType, groupState, groupType }) => ({
+      groupId,
+      protocolType,
+      state: groupState,
+      type: groupType,
+    }))
+    .sort((a, b) => (a.groupId < b.groupId ? -1 : 1))
+}
+
+/**
+ * Describes a group that uses the classic or the consumer protocol, including its lag.
+ * @throws KafkaError such as GROUP_ID_NOT_FOUND
+ */
+export async function describeGroup(cluster: Cluster, groupId: string): Promise<GroupDescription> {
+  const group =
+    (await describeConsumerGroup(cluster, groupId)) ?? (await describeClassicGroup(cluster, groupId))
+  return { ...group, progress: await fetchGroupLag(cluster, groupId, group.members) }
+}
+
+/**
+ * Deletes a group and its committed offsets.
+ * @throws KafkaError such as NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND
+ */
+export async function deleteGroup(cluster: Cluster, groupId: string): Promise<void> {
+  await cluster.withRetries({ groupId }, async () => {
+    const body = { ...defaultDeleteGroupsRequest(), groupsNames: [groupId] }
+    const response = await cluster.sendToNode(await cluster.coordinator(groupId), 'DeleteGroups', body)
+    const result = response.results.find((entry) => entry.groupId === groupId)
+    if (result === undefined)
+      throw new InvalidResponseError(`the broker's response is missing group ${groupId}`)
+    throwOnError(result.errorCode, `delete group ${groupId}`, null, { kind: 'group', name: groupId })
+  })
+}
+
+type GroupMembership = Omit<GroupDescription, 'progress'>
+
+/**
+ * Describes a group with ConsumerGroupDescribe. Returns null if the broker does not support that API or has
+ * no consumer-protocol group with this ID.
+ */
+async function describeConsumerGroup(cluster: Cluster, groupId: string): Promise<GroupMembership | null> {
+  return cluster.withRetries({ groupId }, async () => {
+    const connection = await cluster.connection(await cluster.coordinator(groupId), 'main')
+    if (!connection.supports('ConsumerGroupDescribe')) return null
+    const body = { ...defaultConsumerGroupDescribeRequest(), groupIds: [groupId] }
+    const response = await connection.request('ConsumerGroupDescribe', body)
+    const group = response.groups.find((entry) => entry.groupId === groupId)
+    if (group === undefined || group.errorCode === ERROR_CODES.GROUP_ID_NOT_FOUND) return null
+    throwOnError(group.errorCode, `describe group ${groupId}`, group.errorMessage, {
+      kind: 'group',
+      name: groupId,
+    })
+    return fromConsumerGroup(group)
+  })
+}
+
+function fromConsumerGroup(group: ConsumerGroupDescribeResponseGroup): GroupMembership {
+  return {
+    groupId: group.groupId,
+    state: group.groupState,
+    type: 'consumer',
+    assignor: group.assignorName,
+    members: group.members.map(({ memberId, instanceId, clientId, clientHost, assignment }) => ({
+      memberId,
+      instanceId,
+      clientId,
+      clientHost,
+      assignment: assignment.topicPartitions.flatMap(({ topicName, partitions }) =>
+        partitions.map((partition) => ({ topic: topicName, partition })),
+      ),
+    })),
+  }
+}
+
+async function describeClassicGroup(cluster: Cluster, groupId: string): Promise<GroupMembership> {
+  return cluster.withRetries({ groupId }, async () => {
+    const body = { ...defaultDescribeGroupsRequest(), groups: [groupId] }
+    const response = await cluster.sendToNode(await cluster.coordinator(groupId), 'DescribeGroups', body)
+    const group = response.groups.find((entry) => entry.groupId === groupId)
+    if (group === undefined)
+      throw new InvalidResponseError(`the broker's response is missing group ${groupId}`)
+    throwOnError(group.errorCode, `describe group ${groupId}`, group.errorMessage, {
+      kind: 'group',
+      name: groupId,
+    })
+    if (group.groupState === 'Dead')
+      throwOnError(ERROR_CODES.GROUP_ID_NOT_FOUND, `describe group ${groupId}`, null, {
+        kind: 'group',
+        name: groupId,
+      })
+    return fromClassicGroup(group)
+  })
+}
+
+function fromClassicGroup(group: DescribeGroupsResponseGroup): GroupMembership {
+  return {
+    groupId: group.groupId,
+    state: group.groupState,
+    type: 'classic',
+    assignor: group.protocolData,
+    members: group.members.map(({ memberId, groupInstanceId, clientId, clientHost, memberAssignment }) => ({
+      memberId,
+      instanceId: groupInstanceId,
+      clientId,
+      clientHost,
+      assignment: group.protocolType === CONSUMER_PROTOCOL ? decodeAssignment(memberAssignment) : [],
+    })),
+  }
+}
+
+/**
+ * Returns a group's lag in each partition that is assigned or has a committed offset, sorted by topic and
+ * partition.
+ */
+async function fetchGroupLag(
+  cluster: Cluster,
+  groupId: string,
+  members: readonly MemberDescription[],
+): Promise<PartitionLag[]> {
+  const committed = new Map<string, number>()
+  const partitions = new Map<string, TopicPartition>()
+  const owners = new Map<string, string>()
+  for (const { topic, partition, offset } of await fetchCommittedOffsets(cluster, groupId)) {
+    committed.set(partitionKey(topic, partition), offset)
+    partitions.set(partitionKey(topic, partition), { topic, partition })
+  }
+  for (const { memberId, assignment } of members)
+    for (const { topic, partition } of assignment) {
+      owners.set(partitionKey(topic, partition), memberId)
+      partitions.set(partitionKey(topic, partition), { topic, partition })
+    }
+  const endOffsets = await fetchEndOffsets(cluster, [...partitions.values()])
+  return [...partitions]
+    .map(([key, { topic, partition }]) => {
+      const offset = committed.get(key) ?? null
+      const end = endOffsets.get(key) ?? null
+      const lag = offset === null || end === null ? null : Math.max(0, end - offset)
+      return { topic, partition, committed: offset, end, lag, memberId: owners.get(key) ?? null }
+    })
+    .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
+}
+
+/**
+ * Returns the end offsets of the partitions that exist and have a leader. A group can still have offsets for
+ * a deleted topic.
+ */
+async function fetchEndOffsets(
+  cluster: Cluster,
+  partitions: readonly TopicPartition[],
+): Promise<Map<string, number>> {
+  const names = [...new Set(partitions.map(({ topic }) => topic))]
+  const withLeader = new Set<string>()
+  for (const topic of names.length > 0 ? await cluster.describeTopics(names) : [])
+    for (const { partitionIndex, leaderId } of topic.partitions)
+      if (leaderId >= 0) withLeader.add(partitionKey(topic.name ?? '', partitionIndex))
+  const queries = partitions
+    .filter(({ topic, partition }) => withLeader.has(partitionKey(topic, partition)))
+    .map(({ topic, partition }) => ({ topic, partition, start: { kind: 'latest' as const } }))
+  try {
+    return await resolveOffsets(cluster, queries)
+  } catch (error) {
+    if (error instanceof ClientError) return new Map()
+    throw error
+  }
+}

@@ -1,0 +1,148 @@
+import {
+  defaultListOffsetsRequest,
+  defaultListOffsetsRequestTopicPartition,
+  type ListOffsetsResponse,
+} from '../../protocol/generated/produce-fetch.ts'
+import { InvalidResponseError, throwOnError } from './client-error.ts'
+import type { Cluster } from './cluster.ts'
+import { groupByTopic, partitionKey, type StartPosition, type TopicPartition } from './topic-partition.ts'
+
+const LATEST = -1
+const EARLIEST = -2
+const REQUEST_TIMEOUT_MS = 30_000
+
+/** Kafka's isolation level: 0 is read_uncommitted and 1 is read_committed. */
+export type IsolationLevel = 0 | 1
+
+/** A partition and a start position to resolve to an offset. */
+export interface StartOffsetQuery extends TopicPartition {
+  readonly start: StartPosition
+}
+
+/**
+ * Resolves start positions to offsets, keyed by `partitionKey`. A timestamp after the last record resolves to
+ * the end offset. Queries the leaders in parallel and retries after leader changes.
+ * @throws ClientError if a lookup fails
+ */
+export async function resolveOffsets(
+  cluster: Cluster,
+  queries: readonly StartOffsetQuery[],
+  isolationLevel: IsolationLevel = 0,
+): Promise<Map<string, number>> {
+  const shifted = queries.filter(({ start }) => shiftOf(start) !== 0)
+  const offsets = await resolveShifted(cluster, shifted, isolationLevel)
+  const lookups: TimestampQuery[] = []
+  for (const { topic, partition, start } of queries) {
+    if (shiftOf(start) !== 0) continue
+    if (start.kind === 'offset') offsets.set(partitionKey(topic, partition), start.offset)
+    else lookups.push({ topic, partition, timestamp: timestampOf(start) })
+  }
+  await queryLeaders(cluster, lookups, isolationLevel, offsets)
+  const pastEnd = lookups.filter(({ topic, partition }) => offsets.get(partitionKey(topic, partition)) === -1)
+  for (const { topic, partition } of pastEnd) offsets.delete(partitionKey(topic, partition))
+  if (pastEnd.length > 0)
+    await queryLeaders(
+      cluster,
+      pastEnd.map((query) => ({ ...query, timestamp: LATEST })),
+      isolationLevel,
+      offsets,
+    )
+  return offsets
+}
+
+function shiftOf(start: StartPosition): number {
+  return start.kind === 'earliest' || start.kind === 'latest' ? (start.shift ?? 0) : 0
+}
+
+async function resolveShifted(
+  cluster: Cluster,
+  queries: readonly StartOffsetQuery[],
+  isolationLevel: IsolationLevel,
+): Promise<Map<string, number>> {
+  const offsets = new Map<string, number>()
+  if (queries.length === 0) return offsets
+  const resolveBounds = (kind: 'earliest' | 'latest'): Promise<Map<string, number>> =>
+    resolveOffsets(
+      cluster,
+      queries.map(({ topic, partition }) => ({ topic, partition, start: { kind } })),
+      isolationLevel,
+    )
+  const [starts, ends] = await Promise.all([resolveBounds('earliest'), resolveBounds('latest')])
+  for (const { topic, partition, start } of queries) {
+    const key = partitionKey(topic, partition)
+    const from = starts.get(key)!
+    const end = ends.get(key)!
+    const base = start.kind === 'earliest' ? from : end
+    offsets.set(key, Math.min(end, Math.max(from, base + shiftOf(start))))
+  }
+  return offsets
+}
+
+interface TimestampQuery extends TopicPartition {
+  readonly timestamp: number
+}
+
+function timestampOf(start: Exclude<StartPosition, { kind: 'offset' }>): number {
+  if (start.kind === 'timestamp') return start.timestampMs
+  return start.kind === 'earliest' ? EARLIEST : LATEST
+}
+
+async function queryLeaders(
+  cluster: Cluster,
+  queries: readonly TimestampQuery[],
+  isolationLevel: IsolationLevel,
+  offsets: Map<string, number>,
+): Promise<void> {
+  let unresolved = queries
+  const topics = new Set(queries.map(({ topic }) => topic))
+  await cluster.withRetries({ topics }, async () => {
+    const byNode = new Map<number, TimestampQuery[]>()
+    for (const query of unresolved) {
+      const { nodeId } = await cluster.leader(query.topic, query.partition)
+      const list = byNode.get(nodeId)
+      if (list === undefined) byNode.set(nodeId, [query])
+      else list.push(query)
+    }
+    const requests = [...byNode].map(async ([nodeId, list]) =>
+      collectOffsets(await sendListOffsets(cluster, nodeId, list, isolationLevel), offsets),
+    )
+    const failed = (await Promise.allSettled(requests)).find((result) => result.status === 'rejected')
+    unresolved = unresolved.filter(({ topic, partition }) => !offsets.has(partitionKey(topic, partition)))
+    if (failed !== undefined) throw failed.reason
+    if (unresolved.length > 0)
+      throw new InvalidResponseError(
+        `the broker's response is missing ${unresolved[0]!.topic} [${unresolved[0]!.partition}]`,
+      )
+  })
+}
+
+function sendListOffsets(
+  cluster: Cluster,
+  nodeId: number,
+  queries: readonly TimestampQuery[],
+  isolationLevel: IsolationLevel,
+): Promise<ListOffsetsResponse> {
+  return cluster.sendToNode(nodeId, 'ListOffsets', {
+    ...defaultListOffsetsRequest(),
+    replicaId: -1,
+    isolationLevel,
+    timeoutMs: REQUEST_TIMEOUT_MS,
+    topics: [...groupByTopic(queries)].map(([name, list]) => ({
+      name,
+      partitions: list.map(({ partition, timestamp }) => ({
+        ...defaultListOffsetsRequestTopicPartition(),
+        partitionIndex: partition,
+        timestamp,
+      })),
+    })),
+  })
+}
+
+function collectOffsets(response: ListOffsetsResponse, offsets: Map<string, number>): void {
+  for (const { name, partitions } of response.topics)
+    for (const { partitionIndex, errorCode, offset } of partitions)
+      if (errorCode === 0) offsets.set(partitionKey(name, partitionIndex), offset)
+  for (const { name, partitions } of response.topics)
+    for (const { partitionIndex, errorCode } of partitions)
+      throwOnError(errorCode, `look up an offset of ${name} [${partitionIndex}]`)
+}

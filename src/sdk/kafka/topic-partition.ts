@@ -1,0 +1,34 @@
+/** One partition of one topic. */
+export interface TopicPartition {
+  readonly topic: string
+  readonly partition: number
+}
+
+/**
+ * The position at which to start consuming. A timestamp selects the first record at or after it, or the end
+ * if there is none. `shift` is a signed number added to the earliest or latest offset, and the result is
+ * clamped to the log's range.
+ */
+export type StartPosition =
+  | { readonly kind: 'earliest'; readonly shift?: number }
+  | { readonly kind: 'latest'; readonly shift?: number }
+  | { readonly kind: 'offset'; readonly offset: number }
+  | { readonly kind: 'timestamp'; readonly timestampMs: number }
+
+/** Returns a string that identifies a topic partition, for use as a map key. */
+export function partitionKey(topic: string, partition: number): string {
+  return `${topic}\u0000${partition}`
+}
+
+/**
+ * Groups entries by topic, as most Kafka requests require. Topics keep the order of their first appearance.
+ */
+export function groupByTopic<T extends TopicPartition>(entries: Iterable<T>): Map<string, T[]> {
+  const topics = new Map<string, T[]>()
+  for (const entry of entries) {
+    const list = topics.get(entry.topic)
+    if (list === undefined) topics.set(entry.topic, [entry])
+    else list.push(entry)
+  }
+  return topics
+}

@@ -1,0 +1,117 @@
+import {
+  type Authorizer,
+  BROKER_PRINCIPAL,
+  type Caller,
+  CLUSTER_RESOURCE_NAME,
+  type Operation,
+  RESOURCE_TYPES,
+  type ResourceType,
+} from '../model/access-control.ts'
+import type { SecurityStore, SecurityTable } from '../security-store.ts'
+import { parseAclEntryName } from './acl-binding.ts'
+import { AclIndex } from './acl-index.ts'
+import { ACL_ALLOWED, ACL_DENIED, ACL_NONE, aclGrantOf, operationBitOf } from './principal-acls.ts'
+import { requiresExactAcl } from './protected-topics.ts'
+import { parseMemberEntryName, rolePrincipalsOf } from './role-entries.ts'
+
+export interface AclAuthorizerOptions {
+  /** The names of the users who bypass ACL checks (`super.users`). */
+  readonly superUsers: ReadonlySet<string>
+  /** Whether a resource without any ACL is open to all users (`allow.everyone.if.no.acl.found`). */
+  readonly isAllowedIfNoAcl: boolean
+}
+
+/**
+ * Authorizes requests against the ACLs in the cluster metadata, like Kafka's StandardAuthorizer: deny
+ * overrides allow, and the default is deny. It also supports roles. An incrementally updated index keeps the
+ * cost of a check independent of the number of ACLs.
+ */
+export class AclAuthorizer implements Authorizer {
+  readonly #store: SecurityStore
+  readonly #options: AclAuthorizerOptions
+  readonly #byType = Object.fromEntries(
+    RESOURCE_TYPES.map((type) => [type, new AclIndex()]),
+  ) as unknown as Readonly<Record<ResourceType, AclIndex>>
+  /** The role principals of each user, such as `Role:writer`. */
+  readonly #rolesByUser = new Map<string, readonly string[]>()
+
+  constructor(store: SecurityStore, options: AclAuthorizerOptions) {
+    this.#store = store
+    this.#options = options
+    for (const table of ['rules', 'role'] as const)
+      for (const name of store.entries(table).keys()) this.#updateIndex(table, name)
+    store.subscribe((table, name) => this.#updateIndex(table, name))
+  }
+
+  allows(caller: Caller, operation: Operation, type: ResourceType, name: string): boolean {
+    const { principal, clientHost } = caller
+    if (principal === BROKER_PRINCIPAL) return true
+    const { name: user, scope } = principal
+    if (scope !== null && !scope.includes(operation, type, name)) return false
+    if (this.#options.superUsers.has(user)) return true
+    const roles = this.#rolesByUser.get(user) ?? null
+    const result = this.#byType[type].evaluate(name, user, roles, clientHost, operationBitOf(operation))
+    if (requiresExactAcl(operation, type, name) && !this.#canAccessProtectedTopic(caller, operation, name))
+      return false
+    if (result === ACL_NONE) return this.#options.isAllowedIfNoAcl
+    return (result & (ACL_ALLOWED | ACL_DENIED)) === ACL_ALLOWED
+  }
+
+  /**
+   * Returns whether the caller has an exact-name ACL on a protected topic, or is reading it with the
+   * `cluster-action` permission. Backups read every topic through `*` and need `cluster-action`, which
+   * already gives access to the metadata log.
+   */
+  #canAccessProtectedTopic(caller: Caller, operation: Operation, topic: string): boolean {
+    const user = caller.principal.name
+    const roles = this.#rolesByUser.get(user) ?? null
+    const result = this.#byType.topic.evaluateExact(
+      topic,
+      user,
+      roles,
+      caller.clientHost,
+      operationBitOf(operation),
+    )
+    if ((result & ACL_ALLOWED) !== 0) return true
+    return operation === 'read' && this.allows(caller, 'cluster-action', 'cluster', CLUSTER_RESOURCE_NAME)
+  }
+
+  allowsAny({ principal, clientHost }: Caller, operation: Operation, type: ResourceType): boolean {
+    if (principal === BROKER_PRINCIPAL) return true
+    const { name: user, scope } = principal
+    if (scope !== null && !scope.includesAny(operation, type)) return false
+    if (this.#options.superUsers.has(user)) return true
+    const roles = this.#rolesByUser.get(user) ?? null
+    return this.#byType[type].allowsAny(
+      user,
+      roles,
+      clientHost,
+      operationBitOf(operation),
+      this.#options.isAllowedIfNoAcl,
+    )
+  }
+
+  #updateIndex(table: SecurityTable, name: string): void {
+    const entry = this.#store.entries(table).get(name)
+    if (table === 'rules') {
+      const subject = parseAclEntryName(name)
+      if (subject === null) return
+      const { type, pattern, principal, host } = subject
+      const grant = entry === undefined ? null : aclGrantOf(entry)
+      this.#byType[type].set(pattern, subject.name, principal, host, grant)
+    } else if (table === 'role') {
+      const user = parseMemberEntryName(name)
+      if (user === null) return
+      if (entry === undefined) this.#rolesByUser.delete(user)
+      else this.#rolesByUser.set(user, rolePrincipalsOf(entry))
+    }
+  }
+}
+
+/**
+ * Returns the user names in Kafka's `super.users` config, which has the form `User:alice;User:CN=bob,O=x`.
+ */
+export function parseSuperUsers(text: string): ReadonlySet<string> {
+  const principals = text.split(';').map((principal) => principal.trim())
+  return new Set(principals.filter((principal) => principal.startsWith('User:')).map((user) => user.slice(5)))
+}

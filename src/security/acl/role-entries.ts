@@ -1,0 +1,37 @@
+import type { SecurityEntry } from '../security-store.ts'
+
+/**
+ * The `role` table has two kinds of entries. `role|writer` records that a role exists. `user|alice` has one
+ * field for each of that user's roles.
+ */
+const ROLE_ENTRY_PREFIX = 'role|'
+const MEMBER_ENTRY_PREFIX = 'user|'
+const ROLE_PRINCIPAL_PREFIX = 'Role:'
+
+export function roleEntryName(role: string): string {
+  return `${ROLE_ENTRY_PREFIX}${role}`
+}
+
+export function memberEntryName(user: string): string {
+  return `${MEMBER_ENTRY_PREFIX}${user}`
+}
+
+/** Returns the role in an entry name such as `role|writer`, or null for any other kind of entry. */
+export function parseRoleEntryName(entryName: string): string | null {
+  return entryName.startsWith(ROLE_ENTRY_PREFIX) ? entryName.slice(ROLE_ENTRY_PREFIX.length) : null
+}
+
+/** Returns the user in a membership entry name such as `user|alice`, or null for any other kind of entry. */
+export function parseMemberEntryName(entryName: string): string | null {
+  return entryName.startsWith(MEMBER_ENTRY_PREFIX) ? entryName.slice(MEMBER_ENTRY_PREFIX.length) : null
+}
+
+/** Returns the roles in a user's membership entry, as `Role:NAME` principals. */
+export function rolePrincipalsOf(entry: SecurityEntry): readonly string[] {
+  return Array.from(entry.keys(), principalOfRole)
+}
+
+/** Returns the ACL principal of a role: `Role:NAME`. */
+export function principalOfRole(role: string): string {
+  return `${ROLE_PRINCIPAL_PREFIX}${role}`
+}

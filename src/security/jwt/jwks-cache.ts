@@ -1,0 +1,95 @@
+import type { CompactJWSHeaderParameters, CryptoKey, FlattenedJWSInput, LocalJWKSet } from 'jose'
+import type { Environment } from '../../base/environment.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { JwksSource } from './jwks-source.ts'
+
+/** The JWKS refresh and retry intervals, from Kafka's `sasl.oauthbearer.jwks.endpoint.*` configs. */
+interface JwksRefreshOptions {
+  /** The age at which the cached keys are reloaded. */
+  readonly refreshMs: number
+  /** The initial backoff after a failed load. It doubles with each further failure. */
+  readonly retryMs: number
+  readonly retryMsMax: number
+}
+
+/**
+ * The minimum interval between reloads triggered by an unknown key ID, which any unauthenticated client can
+ * send.
+ */
+const RELOAD_INTERVAL_MS_MIN = 10_000
+
+/**
+ * Caches the token issuer's public keys (JWKS). The keys are reloaded during validation if they are stale or
+ * do not include the token's key. If a reload fails, the cached keys stay in use.
+ */
+export class JwksCache {
+  readonly #source: JwksSource
+  readonly #options: JwksRefreshOptions
+  readonly #environment: Environment
+  readonly #logger: Logger
+  #keys: LocalJWKSet | null = null
+  /** The monotonic time of the last load attempt. */
+  #lastAttemptMs = Number.NEGATIVE_INFINITY
+  /** The monotonic time at which the keys must be reloaded. */
+  #nextRefreshMs = Number.NEGATIVE_INFINITY
+  #failures = 0
+  #loading: Promise<void> | null = null
+
+  constructor(source: JwksSource, options: JwksRefreshOptions, environment: Environment, logger: Logger) {
+    this.#source = source
+    this.#options = options
+    this.#environment = environment
+    this.#logger = logger
+  }
+
+  /** Reloads the keys if a refresh is due. Never rejects; failures are logged. */
+  async refresh(): Promise<void> {
+    if (this.#environment.monotonicMs() >= this.#nextRefreshMs) await this.#loadCoalesced()
+  }
+
+  /** Returns the public key that matches a token's header. Rejects with a `jose` error if no key matches. */
+  async keyOf(header: CompactJWSHeaderParameters, token: FlattenedJWSInput): Promise<CryptoKey> {
+    await this.refresh()
+    const { errors } = await import('jose')
+    try {
+      return await this.#find(header, token)
+    } catch (error) {
+      const isUnknownKey = error instanceof errors.JWKSNoMatchingKey
+      if (!isUnknownKey || this.#environment.monotonicMs() - this.#lastAttemptMs < RELOAD_INTERVAL_MS_MIN)
+        throw error
+    }
+    await this.#loadCoalesced()
+    return await this.#find(header, token)
+  }
+
+  async #find(header: CompactJWSHeaderParameters, token: FlattenedJWSInput): Promise<CryptoKey> {
+    if (this.#keys !== null) return await this.#keys(header, token)
+    const { errors } = await import('jose')
+    throw new errors.JWKSInvalid("the identity provider's signing keys (JWKS) have not been loaded yet")
+  }
+
+  #loadCoalesced(): Promise<void> {
+    this.#loading ??= this.#load().finally(() => {
+      this.#loading = null
+    })
+    return this.#loading
+  }
+
+  async #load(): Promise<void> {
+    const { refreshMs, retryMs, retryMsMax } = this.#options
+    try {
+      const { createLocalJWKSet } = await import('jose')
+      this.#keys = createLocalJWKSet(JSON.parse(await this.#source()))
+      this.#failures = 0
+      this.#nextRefreshMs = this.#environment.monotonicMs() + refreshMs
+    } catch (error) {
+      const waitMs = Math.min(retryMsMax, retryMs * 2 ** this.#failures++)
+      this.#nextRefreshMs = this.#environment.monotonicMs() + waitMs
+      this.#logger.warn("failed to load the identity provider's signing keys (JWKS)", {
+        reason: error instanceof Error ? error.message : String(error),
+        usingCachedKeys: this.#keys !== null,
+      })
+    }
+    this.#lastAttemptMs = this.#environment.monotonicMs()
+  }
+}

@@ -1,0 +1,62 @@
+import { createReadStream } from 'node:fs'
+import { get as httpGet } from 'node:http'
+import { get } from 'node:https'
+import type { Readable } from 'node:stream'
+import { fileURLToPath } from 'node:url'
+import type { Environment } from '../../base/environment.ts'
+
+/**
+ * Fetches the current JSON Web Key Set (RFC 7517) as text. Rejects with an error that gives the reason for a
+ * failure.
+ */
+export type JwksSource = () => Promise<string>
+
+/** The maximum size of a JWKS document. A typical one has a few keys of at most 2 KB each. */
+const BYTES_MAX = 1024 * 1024
+const TIMEOUT_MS = 5_000
+const OK = 200
+
+/**
+ * Returns a function that loads a JWKS from the configured `file:`, `https:` or `http:` URL. Redirects are
+ * not followed.
+ */
+export function createJwksSource(address: string, environment: Environment): JwksSource {
+  const url = new URL(address)
+  if (url.protocol === 'file:') return () => readText(createReadStream(fileURLToPath(url)))
+  return () => download(url, environment)
+}
+
+async function download(url: URL, environment: Environment): Promise<string> {
+  const controller = new AbortController()
+  const timer = environment.setTimer(TIMEOUT_MS, () => controller.abort())
+  try {
+    return await new Promise<string>((resolve, reject) => {
+      const options = { signal: controller.signal, agent: false, headers: { accept: 'application/json' } }
+      const request = (url.protocol === 'https:' ? get : httpGet)(url, options, (response) => {
+        if (response.statusCode === OK) readText(response).then(resolve, reject)
+        else {
+          response.destroy()
+          reject(new Error(`the JWKS endpoint returned HTTP status ${response.statusCode}`))
+        }
+      })
+      request.on('error', reject)
+    })
+  } catch (error) {
+    throw controller.signal.aborted
+      ? new Error(`the JWKS endpoint did not respond within ${TIMEOUT_MS} ms`)
+      : error
+  } finally {
+    timer.cancel()
+  }
+}
+
+async function readText(stream: Readable): Promise<string> {
+  const chunks: Buffer[] = []
+  let byteCount = 0
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    byteCount += chunk.length
+    if (byteCount > BYTES_MAX) throw new Error(`the JWKS document is larger than ${BYTES_MAX} bytes`)
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks).toString()
+}

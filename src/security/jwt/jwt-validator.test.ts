@@ -1,0 +1,188 @@
+import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { ManualEnvironment } from '../../base/environment.ts'
+import { silentLogger } from '../../base/logger.ts'
+import { JwksCache } from './jwks-cache.ts'
+import { type JwtClaimRules, JwtValidator } from './jwt-validator.ts'
+
+const TIMES = { refreshMs: 3_600_000, retryMs: 100, retryMsMax: 10_000 }
+const RULES: JwtClaimRules = {
+  userClaim: 'sub',
+  scopeClaim: 'scope',
+  scopes: [],
+  audiences: [],
+  issuer: null,
+  clockSkewSeconds: 30,
+}
+const INVALID = { isValid: false, status: 'invalid_token' }
+
+type KeyPair = Awaited<ReturnType<typeof generateKeyPair>>
+let first: KeyPair
+let second: KeyPair
+
+beforeAll(async () => {
+  first = await generateKeyPair('ES256', { extractable: true })
+  second = await generateKeyPair('ES256', { extractable: true })
+})
+
+async function jwksOf(pairs: Readonly<Record<string, KeyPair>>): Promise<string> {
+  const keys = Object.entries(pairs).map(async ([kid, { publicKey }]) => ({
+    ...(await exportJWK(publicKey)),
+    kid,
+  }))
+  return JSON.stringify({ keys: await Promise.all(keys) })
+}
+
+/** Creates a JWT validator and a fake issuer whose JWKS the test can change. */
+async function createFixture(rules: Partial<JwtClaimRules> = {}) {
+  const environment = new ManualEnvironment()
+  const issuer = { text: await jwksOf({ one: first }), reads: 0 }
+  const source = () => {
+    issuer.reads++
+    return issuer.text === '' ? Promise.reject(new Error('issuer unavailable')) : Promise.resolve(issuer.text)
+  }
+  const keys = new JwksCache(source, TIMES, environment, silentLogger)
+  const validator = new JwtValidator(keys, { ...RULES, ...rules }, environment, silentLogger)
+  const nowSeconds = () => environment.wallMs() / 1_000
+  const sign = (claims: object, kid = 'one', pair = first) =>
+    new SignJWT({ sub: 'alice', iat: nowSeconds(), exp: nowSeconds() + 600, ...claims })
+      .setProtectedHeader({ alg: 'ES256', kid })
+      .sign(pair.privateKey)
+  return { environment, issuer, validator, sign, nowSeconds }
+}
+
+describe('signed JWTs', () => {
+  it('returns the user and the expiry time', async () => {
+    const { validator, sign, environment } = await createFixture()
+    const expiresMs = environment.wallMs() + 600_000
+    expect(await validator.validate(await sign({}))).toEqual({ isValid: true, user: 'alice', expiresMs })
+  })
+
+  it('tolerates clock skew and adds it to the expiry time', async () => {
+    const { validator, sign, nowSeconds, environment } = await createFixture()
+    const late = await validator.validate(await sign({ exp: nowSeconds() - 20 }))
+    expect(late).toEqual({ isValid: true, user: 'alice', expiresMs: environment.wallMs() + 10_000 })
+    expect(await validator.validate(await sign({ exp: nowSeconds() - 30 }))).toEqual(INVALID)
+    expect(await validator.validate(await sign({ nbf: nowSeconds() + 31 }))).toEqual(INVALID)
+  })
+
+  it('clamps the expiry time to the largest valid Date', async () => {
+    const { validator, sign } = await createFixture()
+    expect(await validator.validate(await sign({ exp: 1e300 }))).toMatchObject({ expiresMs: 8.64e15 })
+  })
+
+  it('requires the configured claims', async () => {
+    const rules = { audiences: ['kafka', 'logs'], issuer: 'us', scopes: ['produce'], userClaim: 'client' }
+    const { validator, sign } = await createFixture(rules)
+    const validClaims = { aud: ['logs'], iss: 'us', scope: 'produce consume', client: 'bob' }
+    expect(await validator.validate(await sign(validClaims))).toMatchObject({ isValid: true, user: 'bob' })
+    expect(await validator.validate(await sign({ ...validClaims, scope: ['produce'] }))).toMatchObject({
+      isValid: true,
+    })
+    for (const wrong of [
+      { aud: 'web' },
+      { iss: 'them' },
+      { client: ' ' },
+      { client: ['bob'] },
+      { iat: undefined },
+    ])
+      expect(await validator.validate(await sign({ ...validClaims, ...wrong }))).toEqual(INVALID)
+    const status = 'insufficient_scope'
+    expect(await validator.validate(await sign({ ...validClaims, scope: 'consume' }))).toEqual({
+      isValid: false,
+      status,
+    })
+  })
+
+  it('rejects a token not signed by a JWKS key, regardless of its header (CVE-2025-27817)', async () => {
+    const { validator, sign, nowSeconds, issuer } = await createFixture()
+    const claims = { sub: 'alice', iat: nowSeconds(), exp: nowSeconds() + 600 }
+    const unsigned = new UnsecuredJWT(claims).encode()
+    const byPublicKey = await new SignJWT(claims)
+      .setProtectedHeader({ alg: 'HS256', kid: 'one' })
+      .sign(Buffer.from(issuer.text))
+    const ownKey = await exportJWK(second.publicKey)
+    const byOwnKey = await new SignJWT(claims)
+      .setProtectedHeader({ alg: 'ES256', kid: 'one', jwk: ownKey, jku: 'https://elsewhere.example/keys' })
+      .sign(second.privateKey)
+    const validToken = await sign({})
+    for (const token of [
+      unsigned,
+      byPublicKey,
+      byOwnKey,
+      validToken.slice(0, -4),
+      `${validToken}.`,
+      'a.b.c',
+      '',
+      '.'.repeat(70_000),
+    ])
+      expect(await validator.validate(token)).toEqual(INVALID)
+  })
+})
+
+describe('JWKS refresh', () => {
+  it('reloads for an unknown key ID, at a limited rate', async () => {
+    const { validator, sign, issuer, environment } = await createFixture()
+    await validator.validate(await sign({}))
+    issuer.text = await jwksOf({ one: first, two: second })
+    const token = await sign({}, 'two', second)
+    expect(await validator.validate(token)).toEqual(INVALID)
+    expect(issuer.reads).toBe(1)
+    environment.advance(10_000)
+    expect(await validator.validate(token)).toMatchObject({ isValid: true })
+    for (let count = 0; count < 5; count++) await validator.validate(await sign({}, 'three', second))
+    expect(issuer.reads).toBe(2)
+  })
+
+  it('rejects a removed key after the refresh interval', async () => {
+    const { validator, sign, issuer, environment } = await createFixture()
+    await validator.validate(await sign({}))
+    issuer.text = await jwksOf({ two: second })
+    environment.advance(TIMES.refreshMs)
+    expect(await validator.validate(await sign({}))).toEqual(INVALID)
+  })
+
+  it('keeps the cached keys and retries with exponential backoff while the issuer is down', async () => {
+    const { validator, sign, issuer, environment } = await createFixture()
+    await validator.validate(await sign({}))
+    issuer.text = ''
+    environment.advance(TIMES.refreshMs)
+    const readsAt: number[] = []
+    for (let ms = 0; ms < 1_600; ms += 50) {
+      const { reads } = issuer
+      expect(await validator.validate(await sign({}))).toMatchObject({ isValid: true })
+      if (issuer.reads > reads) readsAt.push(ms)
+      environment.advance(50)
+    }
+    expect(readsAt).toEqual([0, 100, 300, 700, 1_500])
+  })
+
+  it('rejects tokens while the JWKS is unreadable, and recovers afterwards', async () => {
+    const { validator, sign, issuer, environment } = await createFixture()
+    const { text } = issuer
+    for (const broken of ['', '{', '{}', '[]', 'null', text.replace('"x":"', '"x":"A')]) {
+      issuer.text = broken
+      expect(await validator.validate(await sign({}))).toEqual(INVALID)
+      environment.advance(TIMES.refreshMs)
+    }
+    issuer.text = text
+    expect(await validator.validate(await sign({}))).toMatchObject({ isValid: true })
+  })
+})
+
+it('accepts only unsigned tokens if no JWKS is configured', async () => {
+  const { sign, nowSeconds, environment } = await createFixture()
+  const validator = new JwtValidator(null, RULES, environment, silentLogger)
+  const token = (claims: JWTPayload) => new UnsecuredJWT({ sub: 'alice', ...claims }).encode()
+  expect(await validator.validate(token({ exp: nowSeconds() + 60 }))).toMatchObject({
+    isValid: true,
+    user: 'alice',
+  })
+  for (const wrong of [
+    token({}),
+    token({ exp: nowSeconds() - 60 }),
+    `${token({ exp: nowSeconds() + 60 })}AAAA`,
+  ])
+    expect(await validator.validate(wrong)).toEqual(INVALID)
+  expect(await validator.validate(await sign({}))).toEqual(INVALID)
+})

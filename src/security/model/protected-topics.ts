@@ -1,0 +1,28 @@
+import { RUNS_TOPIC } from '../../extensions/formats/schedule-runs-topic.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from '../../extensions/formats/webhook-attempts-topic.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../extensions/formats/webhook-calls.ts'
+import { AUDIT_TOPIC } from './audit-topic.ts'
+
+/** The prefix of the topics that hold the state of the built-in services. */
+export const STATE_TOPIC_PREFIX = '__millrace_'
+
+/** Internal topics whose records expire, and which mix the events of all users. */
+export const HISTORY_TOPICS: ReadonlySet<string> = new Set([
+  RUNS_TOPIC,
+  WEBHOOK_ATTEMPTS_TOPIC,
+  WEBHOOK_CALLS_TOPIC,
+  AUDIT_TOPIC,
+])
+
+const UNDERSCORE = 0x5f
+
+/**
+ * Whether a topic holds service state, service history or the audit log. Only an ACL with its exact name
+ * gives access to such a topic (ADR 46). Kafka's own internal topics are not included: monitoring tools read
+ * them through `*`.
+ */
+export function isProtectedTopic(name: string): boolean {
+  return (
+    name.charCodeAt(0) === UNDERSCORE && (name.startsWith(STATE_TOPIC_PREFIX) || HISTORY_TOPICS.has(name))
+  )
+}

@@ -1,0 +1,75 @@
+import type { Principal, StoredCredential } from './model/access-control.ts'
+import type { SecurityEntry, SecurityEntryChange, SecurityStore } from './security-store.ts'
+
+/**
+ * The limits on one user's API keys or delegation tokens: the number of entries, and the total characters in
+ * their values.
+ */
+const ENTRIES_PER_OWNER_MAX = 1_000
+const LENGTH_PER_OWNER_MAX = 512 * 1024
+/** The tables whose entries belong to a user. */
+const OWNED_TABLES = ['api-key', 'delegation-token'] as const
+
+/**
+ * Returns whether a user may add another API key or delegation token. All security tables and configs share
+ * one size limit. Without a per-user limit, any authenticated user could exhaust it and block new ACLs.
+ */
+export function isWithinOwnerLimits(
+  entries: ReadonlyMap<string, SecurityEntry>,
+  owner: string,
+  { fields }: SecurityEntryChange,
+): boolean {
+  let count = 1
+  let length = 0
+  for (const [, value] of fields) length += value?.length ?? 0
+  for (const entry of entries.values()) {
+    if (entry.get('owner') !== owner) continue
+    count++
+    for (const value of entry.values()) length += value.length
+  }
+  return count <= ENTRIES_PER_OWNER_MAX && length <= LENGTH_PER_OWNER_MAX
+}
+
+/** The limits that keep a new API key or delegation token from outliving the credentials that created it. */
+interface InheritedLimits {
+  /**
+   * The latest allowed expiry, in ms since the Unix epoch. Infinity if the creator's login does not expire.
+   */
+  readonly expiresMsMax: number
+  /**
+   * The stored passwords of the creator and the owner, if they are users in the metadata. Creation fails if
+   * either has changed.
+   */
+  readonly preconditions: readonly StoredCredential[]
+}
+
+/**
+ * Returns the maximum expiry and the preconditions for a new API key or delegation token. Call it before the
+ * request's first `await`, so that the owner cannot have been deleted in between.
+ */
+export function inheritedLimits(store: SecurityStore, owner: string, creator?: Principal): InheritedLimits {
+  const preconditions = creator?.credential === undefined ? [] : [creator.credential]
+  const [stored] = store.entries('user').get(owner) ?? []
+  if (stored !== undefined) preconditions.push({ user: owner, mechanism: stored[0], keys: stored[1] })
+  return { expiresMsMax: creator?.expiresMs ?? Number.POSITIVE_INFINITY, preconditions }
+}
+
+/**
+ * Returns the changes that delete the API keys and delegation tokens of these users. The controller deletes
+ * any that remain together with the user; deleting the known ones first keeps that batch small.
+ */
+export function ownedCredentialRemovals(
+  store: SecurityStore,
+  owners: ReadonlySet<string>,
+): readonly SecurityEntryChange[] {
+  if (owners.size === 0) return []
+  return OWNED_TABLES.flatMap((table) =>
+    Array.from(store.entries(table))
+      .filter(([, entry]) => owners.has(entry.get('owner') ?? '') || owners.has(entry.get('requester') ?? ''))
+      .map(([name, entry]) => ({
+        table,
+        name,
+        fields: Array.from(entry.keys(), (field) => [field, null] as const),
+      })),
+  )
+}

@@ -1,0 +1,44 @@
+import type { StoredCredential } from './model/access-control.ts'
+
+/**
+ * The tables of security data in the cluster metadata, replicated to every broker. Each entry has a name and
+ * a map of string fields, such as a user's SCRAM keys by mechanism. The `rules` table holds the ACLs.
+ */
+export const SECURITY_TABLES = [
+  'user',
+  'rules',
+  'role',
+  'delegation-token',
+  'api-key',
+  'cluster-key',
+] as const
+export type SecurityTable = (typeof SECURITY_TABLES)[number]
+
+/** One entry of a security table, such as a user or an API key: its string values by field name. */
+export type SecurityEntry = ReadonlyMap<string, string>
+
+/**
+ * An update to one entry of a security table. A null value deletes that field, and an entry without fields is
+ * deleted.
+ */
+export interface SecurityEntryChange {
+  readonly table: SecurityTable
+  readonly name: string
+  readonly fields: readonly (readonly [name: string, value: string | null])[]
+  /** The controller rejects the change unless all of these passwords are unchanged. */
+  readonly preconditions?: readonly StoredCredential[]
+}
+
+/** Reads and updates the users, ACLs, roles, tokens and keys stored in the cluster metadata. */
+export interface SecurityStore {
+  /** Returns a live view of a table's committed entries. Every call returns the same map. */
+  entries(table: SecurityTable): ReadonlyMap<string, SecurityEntry>
+  /**
+   * Applies each change independently, and resolves once this broker and all reachable brokers have seen
+   * them. Each result is null on success, or an error message for the client (disk full, no leader, too many
+   * entries).
+   */
+  change(changes: readonly SecurityEntryChange[]): Promise<readonly (string | null)[]>
+  /** Calls `listener` after every change to an entry, regardless of which broker requested it. */
+  subscribe(listener: (table: SecurityTable, name: string) => void): void
+}

@@ -1,0 +1,260 @@
+import { AssertionError } from '../base/assert.ts'
+import type { Environment } from '../base/environment.ts'
+import type { Logger } from '../base/logger.ts'
+import { TimeSlice } from '../base/time-slice.ts'
+import type { ProducerIdentity } from './event-batcher.ts'
+import type { InternalTopic } from './internal-topic.ts'
+import type { MachineLog } from './machine-log.ts'
+import type { Caller, HostedMachine } from './machine-runtime.ts'
+import { type InstanceRuntime, type MachineInstance, MachineSupervisor } from './machine-supervisor.ts'
+import { partitionOfKey } from './partition-of-key.ts'
+import { isRejected, type OverloadCounts, type Rejected } from './pending-requests.ts'
+import type { EventCodec, Rejection } from './state-machine.ts'
+
+interface MachineHostOptions<Command, Event, Reply, Effect, MachineType> {
+  /** The name of the state machine in log messages. */
+  readonly name: string
+  readonly topic: InternalTopic
+  readonly codec: EventCodec<Event>
+  readonly environment: Environment
+  readonly logger: Logger
+  /** The maximum batch size of the internal topic. */
+  readonly batchBytesMax: number
+  readonly commitTimeoutMs?: number | undefined
+  /**
+   * Returns the command that cancels a forwarded command if the forwarding broker disconnects, or null if
+   * there is nothing to cancel.
+   */
+  cancellationOf?(command: Command): Command | null
+  /** Creates an empty state machine for one partition. Called before each replay of the partition's log. */
+  createMachine(
+    leaderEpoch: number,
+    runtime: InstanceRuntime<Command, Reply>,
+    partition: number,
+    log: MachineLog,
+  ): MachineInstance<MachineType, Effect>
+}
+
+const ENSURE_TOPIC_TIMEOUT_MS = 1_000
+
+/** A command or query that is forwarded to the broker that leads the state machine's partition. */
+type ForwardedRequest<Command, Query> = { readonly command: Command } | { readonly query: Query }
+
+/**
+ * Runs one state machine for each partition of an internal topic that this broker leads. All commands and
+ * queries go through the host, which routes them to a partition by key.
+ */
+export class MachineHost<
+  Command,
+  Event,
+  Reply,
+  Effect,
+  MachineType extends HostedMachine<Command, Event, Reply, Effect, Query>,
+  Query = never,
+> {
+  /** Counts the requests that were rejected because too many were pending. */
+  readonly overloads: OverloadCounts = { queue: 0, share: 0 }
+  readonly #options: MachineHostOptions<Command, Event, Reply, Effect, MachineType>
+  readonly #supervisors = new Map<
+    number,
+    MachineSupervisor<Command, Event, Reply, Effect, MachineType, Query>
+  >()
+
+  constructor(options: MachineHostOptions<Command, Event, Reply, Effect, MachineType>) {
+    this.#options = options
+  }
+
+  /**
+   * Loads and starts the state machine of a partition that this broker now leads. Resolves when loading has
+   * succeeded or failed. Load errors are logged; only an AssertionError rejects the promise.
+   */
+  async lead(partition: number, log: MachineLog): Promise<void> {
+    this.resign(partition)
+    const { createMachine, topic: _, cancellationOf: __, ...options } = this.#options
+    const supervisor = new MachineSupervisor<Command, Event, Reply, Effect, MachineType, Query>({
+      ...options,
+      overloads: this.overloads,
+      log,
+      logFields: { partition },
+      createMachine: (runtime) => createMachine(log.leaderEpoch, runtime, partition, log),
+    })
+    this.#supervisors.set(partition, supervisor)
+    try {
+      await supervisor.load()
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      options.logger.error(`failed to load the ${options.name}`, { partition, error: String(error) })
+    }
+  }
+
+  /**
+   * Unloads a partition's state machine after a leader change or at shutdown, and rejects its pending
+   * requests.
+   */
+  resign(partition: number, rejection: Rejection = 'not-leader'): void {
+    this.#supervisors.get(partition)?.close(rejection)
+    this.#supervisors.delete(partition)
+  }
+
+  /** Unloads all state machines. */
+  close(): void {
+    for (const partition of [...this.#supervisors.keys()]) this.resign(partition)
+  }
+
+  /** The partitions that this broker leads. */
+  get partitions(): Iterable<number> {
+    return this.#supervisors.keys()
+  }
+
+  /**
+   * Yields the state machines of the partitions that this broker leads. Use them only in the current event
+   * loop iteration.
+   */
+  *machines(): Iterable<MachineType> {
+    for (const { machine } of this.#supervisors.values()) if (machine !== null) yield machine
+  }
+
+  /** Yields, for each partition that this broker leads, why it rejects requests, or null if it is serving. */
+  *rejections(): Iterable<Rejection | null> {
+    for (const { rejection } of this.#supervisors.values()) yield rejection
+  }
+
+  /**
+   * Returns the partitions that this broker leads but cannot serve because the start of their log is missing.
+   */
+  truncatedLogs(): readonly { readonly partition: number; readonly log: MachineLog }[] {
+    return [...this.#supervisors]
+      .filter(([, { rejection }]) => rejection === 'truncated')
+      .map(([partition, { log }]) => ({ partition, log }))
+  }
+
+  /**
+   * Creates the internal topic if it does not exist. Resolves to false if the topic is not ready within
+   * `timeoutMs` (default: 1 s).
+   */
+  ensureTopic(timeoutMs = ENSURE_TOPIC_TIMEOUT_MS): Promise<boolean> {
+    const { topic, environment } = this.#options
+    if (topic.partitionCount() !== null) return Promise.resolve(true)
+    return new Promise((resolve, reject) => {
+      const timer = environment.setTimer(timeoutMs, () => resolve(false))
+      topic.ensure().then((exists) => {
+        timer.cancel()
+        resolve(exists)
+      }, reject)
+    })
+  }
+
+  /** Returns the partition that owns `key`, or null if the internal topic does not exist yet. */
+  partitionOf(key: string): number | null {
+    const count = this.#options.topic.partitionCount()
+    return count === null ? null : partitionOfKey(key, count)
+  }
+
+  /** Returns true if this broker leads the partition that owns `key`. */
+  isLeaderFor(key: string): boolean {
+    const partition = this.partitionOf(key)
+    return partition !== null && this.#supervisors.has(partition)
+  }
+
+  /**
+   * Submits a command to the state machine that owns `key`. If the command is forwarded to another broker,
+   * `client` names its queue (see `InternalTopic.forward`).
+   */
+  submit(
+    key: string,
+    command: Command,
+    caller: Caller<Command> | null = null,
+    client?: string,
+  ): Promise<Reply | Rejected> {
+    return this.submitToPartition(this.partitionOf(key), command, caller, client)
+  }
+
+  /**
+   * Submits a command to a partition's state machine, forwarding it to the leader if the topic supports
+   * forwarding.
+   */
+  submitToPartition(
+    partition: number | null,
+    command: Command,
+    caller: Caller<Command> | null = null,
+    client?: string,
+  ): Promise<Reply | Rejected> {
+    const supervisor = partition === null ? undefined : this.#supervisors.get(partition)
+    return supervisor?.submit(command, caller) ?? this.#forward(partition, { command }, client)
+  }
+
+  /** Runs a linearizable read on the state machine that owns `key`. */
+  query(key: string, query: Query, client?: string): Promise<Reply | Rejected> {
+    return this.queryPartition(this.partitionOf(key), query, client)
+  }
+
+  /** Runs a linearizable read on a partition's state machine. */
+  queryPartition(partition: number | null, query: Query, client?: string): Promise<Reply | Rejected> {
+    const supervisor = partition === null ? undefined : this.#supervisors.get(partition)
+    return supervisor?.query(query) ?? this.#forward(partition, { query }, client)
+  }
+
+  async #forward(
+    partition: number | null,
+    request: ForwardedRequest<Command, Query>,
+    client: string | undefined,
+  ): Promise<Reply | Rejected> {
+    const response = partition === null ? null : this.#options.topic.forward?.(partition, request, client)
+    if (response === null || response === undefined) return { rejected: 'not-leader' }
+    return ((await response) as Reply | Rejected | undefined) ?? { rejected: 'unavailable' }
+  }
+
+  /**
+   * Handles a request that another broker forwarded to this broker as the partition's leader. If the
+   * connection closes first, the reply cannot reach the client, so the command is cancelled through
+   * `cancellationOf`.
+   */
+  async handleForwarded(
+    partition: number,
+    request: unknown,
+    connection: Pick<Caller<Command>, 'onClose'>,
+  ): Promise<Reply | Rejected> {
+    const supervisor = this.#supervisors.get(partition)
+    if (supervisor === undefined) return { rejected: 'not-leader' }
+    const forwarded = request as ForwardedRequest<Command, Query>
+    if ('query' in forwarded) return supervisor.query(forwarded.query)
+    const cancellation = this.#options.cancellationOf?.(forwarded.command) ?? null
+    if (cancellation === null) return supervisor.submit(forwarded.command)
+    const unsubscribe = connection.onClose(() => void supervisor.submit(cancellation))
+    const reply = await supervisor.submit(forwarded.command)
+    unsubscribe()
+    return reply
+  }
+
+  /**
+   * Submits a command to every state machine on this broker, yielding to the event loop periodically.
+   * Resolves to the replies, without partitions that lost their leadership, or to the first rejection for any
+   * other reason.
+   */
+  async submitToAll(command: Command): Promise<readonly Reply[] | Rejected> {
+    const timeSlice = new TimeSlice(this.#options.environment)
+    const pending: Promise<Reply | Rejected>[] = []
+    for (const supervisor of [...this.#supervisors.values()]) {
+      pending.push(supervisor.submit(command))
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
+    const replies: Reply[] = []
+    for (const reply of await Promise.all(pending)) {
+      if (!isRejected(reply)) replies.push(reply)
+      else if (reply.rejected !== 'not-leader') return reply
+    }
+    return replies
+  }
+
+  /** Writes a transaction marker to a partition. Resolves to null once the marker is committed. */
+  endTransaction(
+    partition: number,
+    producer: ProducerIdentity,
+    coordinatorEpoch: number,
+    isCommit: boolean,
+  ): Promise<Rejected | null> {
+    const supervisor = this.#supervisors.get(partition)
+    const result = supervisor?.endTransaction(producer, coordinatorEpoch, isCommit)
+    return result ?? Promise.resolve({ rejected: 'not-leader' })
+  }
+}

@@ -1,0 +1,67 @@
+import type { Rejection } from './state-machine.ts'
+
+/**
+ * Thrown if a state machine's log cannot be replayed for a temporary reason, such as resource exhaustion or
+ * damage that another replica can repair. The caller should retry.
+ */
+export class TransientLogError extends Error {
+  override readonly name = 'TransientLogError'
+}
+
+/** Thrown by an append to a state machine's log if another broker has become, or is becoming, the leader. */
+export class LeadershipLostError extends Error {
+  override readonly name = 'LeadershipLostError'
+}
+
+/**
+ * Thrown if the start of a state machine's log was deleted and no checkpoint replaces it. The state machine
+ * does not serve from the incomplete log.
+ */
+export class TruncatedLogError extends Error {
+  override readonly name = 'TruncatedLogError'
+
+  constructor(startOffset: number) {
+    super(
+      `the log is truncated: records before offset ${startOffset} are missing and no checkpoint replaces them; run 'millrace cluster health' for how to recover`,
+    )
+  }
+}
+
+/**
+ * The log of a state machine: one partition that this broker leads. The object is valid for one leader epoch.
+ * After the leadership is lost, `rejection()` always returns 'not-leader'.
+ */
+export interface MachineLog {
+  readonly leaderEpoch: number
+  /** The offset of the first record that has not been deleted. */
+  readonly startOffset: number
+  /** The log end offset: the offset that the next record will get. */
+  readonly endOffset: number
+  /** All records below this offset are committed and survive the failure of a minority of replicas. */
+  readonly highWatermark: number
+  /** Returns why an append would currently be rejected, or null if the log is writable. */
+  rejection(): Rejection | null
+  /**
+   * Appends a batch, assigns its offsets and returns the new end offset. The log takes ownership of the
+   * buffer. The `onCommit` callback never runs during this call.
+   *
+   * Throws on a disk error, in which case the batch may or may not have been written.
+   */
+  append(batch: Buffer): number
+  /**
+   * Checks with the other replicas that this broker was still the leader at the time of the call. Returns
+   * null if there are no other replicas, so no check is needed.
+   */
+  confirmLeadership(): Promise<boolean> | null
+  /**
+   * Advances the log start offset to `offset`, which must be committed. Earlier records may be deleted later.
+   */
+  advanceStart(offset: number): void
+  /** Sets the single callback that runs when the high watermark or the result of `rejection()` changes. */
+  onCommit(callback: () => void): void
+  /**
+   * Passes every batch in the log to `onBatch` in order, including uncommitted batches. A buffer is valid
+   * only during the callback. Rejects with a TransientLogError if a retry may succeed.
+   */
+  replay(onBatch: (batch: Buffer) => void): Promise<void>
+}

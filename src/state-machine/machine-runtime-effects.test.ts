@@ -1,0 +1,92 @@
+import { describe, expect, it } from 'vitest'
+import { MemoryMachineLog } from '../../test/support/fakes/memory-machine-log.ts'
+import { ManualEnvironment } from '../base/environment.ts'
+import { silentLogger } from '../base/logger.ts'
+import { type HostedMachine, MachineRuntime } from './machine-runtime.ts'
+import type { EventCodec } from './state-machine.ts'
+
+/** Stores each task and emits it as an effect. Emits all stored tasks again on resume. */
+class TaskMachine implements HostedMachine<string, string, string, string> {
+  readonly open = new Set<string>()
+
+  decide(task: string, requestId: number) {
+    const replies = [{ requestId, reply: task }]
+    return { events: [task], replies, timers: [], effects: [task] }
+  }
+
+  apply(task: string): void {
+    this.open.add(task)
+  }
+
+  resume() {
+    return { events: [], replies: [], timers: [], effects: [...this.open] }
+  }
+}
+
+const codec: EventCodec<string> = {
+  encode: (task) => ({ key: null, value: Buffer.from(task) }),
+  decode: (_key, value) => String(value),
+}
+
+async function start(log: MemoryMachineLog, onEffect: (task: string) => void = () => {}) {
+  const emitted: string[] = []
+  const runtime = new MachineRuntime({
+    machine: new TaskMachine(),
+    codec,
+    log,
+    environment: new ManualEnvironment(),
+    logger: silentLogger,
+    batchBytesMax: 1_000_000,
+    onEffect: (task) => {
+      emitted.push(task)
+      onEffect(task)
+    },
+  })
+  await runtime.start()
+  return { runtime, emitted }
+}
+
+describe('effects', () => {
+  it('are emitted in order, each after its decision is committed', async () => {
+    const log = new MemoryMachineLog({ isAutoCommitting: false })
+    const { runtime, emitted } = await start(log)
+    for (const task of ['a', 'b', 'c']) void runtime.submit(task)
+    expect(emitted).toEqual([])
+    log.commitTo(2)
+    expect(emitted).toEqual(['a', 'b'])
+    log.commitTo(3)
+    expect(emitted).toEqual(['a', 'b', 'c'])
+  })
+
+  it('are discarded when leadership is lost and emitted again by the next leader', async () => {
+    const log = new MemoryMachineLog({ isAutoCommitting: false })
+    const { runtime, emitted } = await start(log)
+    void runtime.submit('a')
+    runtime.close()
+    log.commitTo()
+    expect(emitted).toEqual([])
+    const next = await start(new MemoryMachineLog({ batches: log.batches }))
+    expect(next.emitted).toEqual(['a'])
+  })
+
+  it('are emitted after a replay only once the replayed log is committed', async () => {
+    const before = new MemoryMachineLog()
+    await (await start(before)).runtime.submit('a')
+    const log = new MemoryMachineLog({ batches: before.batches, isAutoCommitting: false })
+    const { emitted } = await start(log)
+    expect(emitted).toEqual([])
+    log.commitTo()
+    expect(emitted).toEqual(['a'])
+  })
+
+  it('drop the instance if their handler throws, without throwing into the commit callback', async () => {
+    const log = new MemoryMachineLog({ isAutoCommitting: false })
+    const { runtime } = await start(log, () => {
+      throw new TypeError('effect failed')
+    })
+    const response = runtime.submit('a')
+    log.commitTo()
+    expect(await response).toBe('a')
+    expect(runtime.rejection).toBe('unavailable')
+  })
+})

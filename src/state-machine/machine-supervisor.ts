@@ -1,0 +1,223 @@
+import { AssertionError } from '../base/assert.ts'
+import type { Environment, Timer } from '../base/environment.ts'
+import type { LogFields, Logger } from '../base/logger.ts'
+import type { ProducerIdentity } from './event-batcher.ts'
+import { type MachineLog, TransientLogError } from './machine-log.ts'
+import { type Caller, type HostedMachine, MachineRuntime, ReplayError } from './machine-runtime.ts'
+import type { OverloadCounts, Rejected } from './pending-requests.ts'
+import type { EventCodec, Rejection } from './state-machine.ts'
+
+/** A state machine with its lifecycle hooks. Each load from the log creates a new instance. */
+export interface MachineInstance<MachineType, Effect = never> {
+  readonly machine: MachineType
+  /** Performs or starts a side effect that the state machine requested, once the decision is committed. */
+  readonly onEffect?: (effect: Effect) => void
+  /** Called once, when the log has been replayed and the state machine starts to serve requests. */
+  onLoaded?(): void
+  /**
+   * Called once, when the state machine is unloaded. Must release resources and stop any work that effects
+   * started.
+   */
+  close?(): void
+}
+
+/**
+ * A handle to the runtime of one state machine instance, for the instance's helpers. Calls never reach a
+ * later instance of the same partition.
+ */
+export interface InstanceRuntime<Command, Reply> {
+  submit(command: Command): Promise<Reply | Rejected>
+  /** Unloads the state machine so that it is rebuilt from its log. */
+  restart(): void
+}
+
+interface MachineSupervisorOptions<Command, Event, Reply, Effect, MachineType> {
+  readonly log: MachineLog
+  readonly codec: EventCodec<Event>
+  readonly environment: Environment
+  readonly logger: Logger
+  /** The name of the state machine in log messages. */
+  readonly name: string
+  readonly logFields?: LogFields
+  readonly batchBytesMax: number
+  readonly commitTimeoutMs?: number | undefined
+  readonly overloads?: OverloadCounts | undefined
+  /** Creates an empty state machine, into which the log is then replayed. */
+  createMachine(runtime: InstanceRuntime<Command, Reply>): MachineInstance<MachineType, Effect>
+  /**
+   * Subscribes to committed events (see `MachineRuntime.subscribeCommitted`). `fromOffset` is called on every
+   * load.
+   */
+  readonly commitSubscription?: {
+    readonly fromOffset: () => number
+    readonly listener: (events: readonly Event[], endOffset: number) => void
+  }
+}
+
+/** The delay before a state machine that became 'unavailable' is loaded again. */
+const RELOAD_DELAY_MS = 1_000
+
+/**
+ * Keeps a partition's state machine running while this broker is the leader. After an internal error or a
+ * transient load failure, a new instance is rebuilt from the log. Loading is not retried if the log is
+ * unreadable, or if the replay fails twice at the same offset.
+ */
+export class MachineSupervisor<
+  Command,
+  Event,
+  Reply,
+  Effect,
+  MachineType extends HostedMachine<Command, Event, Reply, Effect, Query>,
+  Query = never,
+> {
+  readonly #options: MachineSupervisorOptions<Command, Event, Reply, Effect, MachineType>
+  #runtime: MachineRuntime<Command, Event, Reply, Effect, Query> | null = null
+  #machine: MachineType | null = null
+  #closeInstance: () => void = () => {}
+  #reloadTimer: Timer | null = null
+  #isClosed = false
+  /** The offset at which the previous replay failed, or null if it did not fail. */
+  #replayErrorOffset: number | null = null
+
+  constructor(options: MachineSupervisorOptions<Command, Event, Reply, Effect, MachineType>) {
+    this.#options = options
+  }
+
+  /**
+   * The most recent state machine instance, which may be loading, serving or unloaded. Null before `load` is
+   * called.
+   */
+  get machine(): MachineType | null {
+    return this.#machine
+  }
+
+  get log(): MachineLog {
+    return this.#options.log
+  }
+
+  /** Why all commands are currently rejected, or null if the state machine is serving. */
+  get rejection(): Rejection | null {
+    return this.#runtime === null ? 'loading' : this.#runtime.rejection
+  }
+
+  /**
+   * Creates a state machine and replays the log into it. Resolves when the machine is serving, and rejects if
+   * the replay fails.
+   */
+  async load(): Promise<MachineType> {
+    const { name, log, environment, logger, logFields, commitSubscription } = this.#options
+    const createdMs = environment.monotonicMs()
+    let hasServed = false
+    const instance = this.#options.createMachine({
+      submit: (command) => runtime.submit(command),
+      restart: () => runtime.restart(),
+    })
+    let isInstanceClosed = false
+    const closeInstance = (): void => {
+      if (!isInstanceClosed) instance.close?.()
+      isInstanceClosed = true
+    }
+    const runtime = new MachineRuntime<Command, Event, Reply, Effect, Query>({
+      ...this.#runtimeOptions(),
+      machine: instance.machine,
+      ...(instance.onEffect === undefined ? {} : { onEffect: instance.onEffect }),
+      onUnloaded: (rejection) => {
+        closeInstance()
+        // Leader changes are routine and affect many partitions at once, so only other causes log a warning.
+        logger[rejection === 'not-leader' ? 'debug' : 'warn'](`${name} unloaded`, {
+          ...logFields,
+          reason: rejection,
+        })
+        if (hasServed && rejection === 'unavailable') this.#scheduleReload()
+      },
+    })
+    this.#runtime = runtime
+    this.#machine = instance.machine
+    this.#closeInstance = closeInstance
+    if (commitSubscription !== undefined)
+      runtime.subscribeCommitted(commitSubscription.listener, commitSubscription.fromOffset())
+    const startedMs = this.#options.environment.monotonicMs()
+    try {
+      await runtime.start()
+      hasServed = true
+      const ms = Math.round(this.#options.environment.monotonicMs() - startedMs)
+      const { endOffset } = this.#options.log
+      logger.debug('state machine loaded', { stateMachine: name, ...logFields, endOffset, ms })
+      this.#replayErrorOffset = null
+      // The instance may have been closed during the replay, or unloaded by its first decision.
+      if (!isInstanceClosed) {
+        const ms = Math.round(environment.monotonicMs() - createdMs)
+        logger.debug(`${name} loaded`, { ...logFields, endOffset: log.endOffset, ms })
+        instance.onLoaded?.()
+      } else if (runtime.rejection === 'unavailable') this.#scheduleReload()
+    } catch (error) {
+      if (error instanceof TransientLogError || this.#isNewReplayError(error)) this.#scheduleReload()
+      throw error
+    }
+    return instance.machine
+  }
+
+  /**
+   * Returns true if `error` is a replay failure at a different offset than the previous failure. Records that
+   * offset.
+   */
+  #isNewReplayError(error: unknown): boolean {
+    if (!(error instanceof ReplayError)) return false
+    const isFirst = error.offset !== this.#replayErrorOffset
+    this.#replayErrorOffset = error.offset
+    return isFirst
+  }
+
+  #runtimeOptions() {
+    const { codec, log, environment, logger, batchBytesMax, commitTimeoutMs, overloads } = this.#options
+    return {
+      codec,
+      log,
+      environment,
+      logger,
+      batchBytesMax,
+      ...(commitTimeoutMs === undefined ? {} : { commitTimeoutMs }),
+      ...(overloads === undefined ? {} : { overloads }),
+    }
+  }
+
+  #scheduleReload(): void {
+    if (this.#isClosed) return
+    const { environment, logger, name, logFields } = this.#options
+    this.#reloadTimer = environment.setTimer(RELOAD_DELAY_MS, () => {
+      this.load().catch((error: unknown) => {
+        if (error instanceof AssertionError) throw error
+        if (!this.#isClosed)
+          logger.error(`failed to load the ${name}`, { ...logFields, error: String(error) })
+      })
+    })
+  }
+
+  /** Submits a command to the current state machine instance. Resolves when the result is committed. */
+  submit(command: Command, caller: Caller<Command> | null = null): Promise<Reply | Rejected> {
+    return this.#runtime?.submit(command, caller) ?? Promise.resolve({ rejected: 'loading' })
+  }
+
+  /** Runs a linearizable read on the current state machine instance. */
+  query(query: Query): Promise<Reply | Rejected> {
+    return this.#runtime?.query(query) ?? Promise.resolve({ rejected: 'loading' })
+  }
+
+  /** Writes a transaction marker to the log. Resolves to null once the marker is committed. */
+  endTransaction(
+    producer: ProducerIdentity,
+    coordinatorEpoch: number,
+    isCommit: boolean,
+  ): Promise<Rejected | null> {
+    const result = this.#runtime?.endTransaction(producer, coordinatorEpoch, isCommit)
+    return result ?? Promise.resolve({ rejected: 'loading' })
+  }
+
+  /** Unloads the state machine permanently, because this broker is no longer the leader. */
+  close(rejection: Rejection = 'not-leader'): void {
+    this.#isClosed = true
+    this.#reloadTimer?.cancel()
+    this.#runtime?.close(rejection)
+    this.#closeInstance()
+  }
+}

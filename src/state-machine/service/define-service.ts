@@ -1,0 +1,498 @@
+import type { Environment } from '../../base/environment.ts'
+import type { HttpSender } from '../../base/http-sender.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Uuid } from '../../base/uuid.ts'
+import type { Fence, LockTokenLookup, LockTokenRange } from '../../broker/model/fencing-token.ts'
+import type { GrpcMethod } from '../../extensions/api/grpc-method.ts'
+import { defineProblems, ProblemError } from '../../extensions/api/http-problem.ts'
+import type { HttpRequest, HttpRoute } from '../../extensions/api/http-route.ts'
+import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
+import type { RespCommand } from '../../extensions/api/resp-command.ts'
+import { Keyring } from '../../security/model/keyring.ts'
+import type { Owner } from '../../security/model/owner.ts'
+import type { Permission } from '../../security/model/permissions.ts'
+import type { InternalTopic } from '../internal-topic.ts'
+import type { Caller } from '../machine-runtime.ts'
+import type { Rejected } from '../pending-requests.ts'
+import type { EventCodec } from '../state-machine.ts'
+import type { TimerQueue } from '../timers/timer-queue.ts'
+import { authorizedTopics } from './authorized-topics.ts'
+import { MemoryBudget, type MemoryConfig, type MemorySplit, type PartitionMemory } from './memory-budget.ts'
+import type { EffectTargets } from './outbox-sender.ts'
+import type { RecordLookups } from './record-lookups.ts'
+import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
+import { ServiceHost, type TimerQueueFactory } from './service-host.ts'
+import type {
+  EffectRouter,
+  PartitionId,
+  ServiceContext,
+  ServiceDecision,
+  ServiceMachine,
+  SourceRecord,
+} from './service-machine.ts'
+import type { ServiceMetric } from './service-metric.ts'
+import type { ServiceSizes } from './service-sizes.ts'
+import type { ServiceWorker, WorkerContext } from './service-worker.ts'
+import type { SourceConfig } from './source-config.ts'
+import type { DigestFactory } from './source-digest.ts'
+import type { SourceTopics } from './source-topics.ts'
+
+/** Selects the topics that a built-in service consumes. */
+interface SourceSelector {
+  /**
+   * Returns true if the service consumes the topic. Called when a topic appears and when its config changes.
+   * Must be deterministic.
+   */
+  reads(topic: string, config: SourceConfig): boolean
+  /**
+   * Returns the user on whose behalf a topic is consumed, and the permissions that this user needs besides
+   * `read` on the topic. The topic is paused while a permission is missing. Also called for a former source
+   * that still has records to process.
+   */
+  definitionOf(
+    topic: string,
+    config: SourceConfig,
+  ): { readonly owner: Owner | undefined; readonly permissions: readonly Permission[] }
+  /** Where to start in a topic that the service has not consumed before, like Kafka's `auto.offset.reset`. */
+  readonly startsAt: 'earliest' | 'latest'
+}
+
+/** Input topics whose records are delivered to the state machines individually. */
+interface RecordSources extends SourceSelector {
+  readonly createDigest?: never
+  readonly ownerOf?: never
+  readonly copiesTopic?: never
+  readonly recordBytesMax?: never
+  readonly isIndexOnly?: never
+  /**
+   * Returns the key that selects the state machine for a record, or null to skip the record. Must be
+   * deterministic.
+   */
+  keyOf(record: SourceRecord): string | null
+}
+
+/** Input topics whose records are pre-aggregated before they reach the state machines. See `SourceDigest`. */
+interface DigestSources extends SourceSelector {
+  readonly createDigest: DigestFactory
+  /**
+   * Returns the key of the state machine that re-reads this partition's records through `recordFor`.
+   * Retention preserves the records that this machine needs.
+   */
+  ownerOf?(source: PartitionId, topic: string): string
+  /**
+   * Set if the digests only index records for `recordFor`. They then continue while a topic is paused, and
+   * its lookups wait instead. Without this, a record that is due could overtake its own cancellation when the
+   * topic resumes.
+   */
+  readonly isIndexOnly?: true
+  /**
+   * Records above this size are looked up without their key, value and headers. See
+   * `SourceRecord.isTooLarge`.
+   */
+  readonly recordBytesMax?: number
+  /**
+   * An internal topic to which the state machines may copy records that they need for a long time. It has as
+   * many partitions as the service's topic.
+   */
+  readonly copiesTopic?: string
+}
+
+/** Describes which topics a built-in service consumes, and how their records reach its state machines. */
+export type ServiceSources = RecordSources | DigestSources
+
+/** A service state machine that must implement `query` if the service has a query type. */
+type QueryableMachine<Command, Event, Reply, Query> = ServiceMachine<Command, Event, Reply, Query> &
+  ([Query] extends [never] ? unknown : { query(query: Query, context: ServiceContext): Reply })
+
+/**
+ * A service state machine that must implement `consume`. Without that method, input records would be skipped
+ * permanently.
+ */
+type ConsumingMachine<Command, Event, Reply, Query> = QueryableMachine<Command, Event, Reply, Query> & {
+  consume(record: SourceRecord, context: ServiceContext): ServiceDecision<Command, Event, Reply>
+}
+
+type DigestingMachine<Command, Event, Reply, Query> = QueryableMachine<Command, Event, Reply, Query> &
+  Required<Pick<ServiceMachine<Command, Event, Reply, Query>, 'consumeDigest'>>
+
+/** Creates an empty state machine of a specific type. See `ServiceMachineFactory`. */
+type MachineFactory<Machine> = (
+  timerQueue: TimerQueue,
+  tokenFloor: number,
+  memory: PartitionMemory,
+) => Machine
+
+/** The argument of `defineService`. `createMachine` creates an empty state machine for one partition. */
+type ServiceDefinition<Command, Event, Reply, Query, Machine> = ServiceDescription<
+  Command,
+  Event,
+  Reply,
+  Query
+> &
+  (
+    | {
+        readonly sources?: never
+        readonly createMachine: MachineFactory<QueryableMachine<Command, Event, Reply, Query> & Machine>
+        /**
+         * Starts a partition's background worker on the leader, once the state machine is loaded. The worker
+         * may read the state and topics, but changes the state only through commands.
+         */
+        startWorker?(
+          machine: Machine,
+          context: WorkerContext<Command, Reply>,
+          port: ServicePort<Command, Reply, Query>,
+        ): ServiceWorker
+      }
+    | {
+        readonly sources: RecordSources
+        readonly createMachine: MachineFactory<ConsumingMachine<Command, Event, Reply, Query>>
+      }
+    | {
+        readonly sources: DigestSources
+        readonly createMachine: MachineFactory<DigestingMachine<Command, Event, Reply, Query> & Machine>
+        /**
+         * Starts a partition's background worker, which reads no topics itself. It reaches the service's
+         * other partitions through `port`.
+         */
+        startWorker?(
+          machine: Machine,
+          context: WorkerContext<Command, Reply>,
+          port: ServicePort<Command, Reply, Query>,
+        ): ServiceWorker
+      }
+  )
+
+interface ServiceDescription<Command, Event, Reply, Query> {
+  /**
+   * The service's name in kebab-case. It appears in the name of the internal topic, in log messages and in
+   * metrics.
+   */
+  readonly name: string
+  /**
+   * The partition count of the service's topic. It must never change, because keys would map to different
+   * partitions.
+   */
+  readonly partitionCount: number
+  readonly codec: EventCodec<Event>
+  /** Overrides of how the service's memory is divided. */
+  readonly memorySplit?: Partial<MemorySplit>
+  /** Returns the service's HTTP routes, which reach the state machines through `port`. */
+  routes?(port: RoutePort<Command, Reply, Query>): readonly HttpRoute[]
+  /**
+   * Returns the command that cancels what `command` waits for or has acquired, or null if there is nothing to
+   * cancel. It runs if the broker that forwarded `command` disconnects before the reply.
+   */
+  cancellationOf?(command: Command): Command | null
+  /** The metrics that the state machines report through `samples`. */
+  readonly metrics?: readonly ServiceMetric[]
+  /**
+   * An internal topic to which the service writes history records for clients to read. It has no state
+   * machine, and is created when a decision names it as `missingTopic`.
+   */
+  readonly historyTopic?: string
+  /**
+   * An internal topic through which one service sends requests to another service, which consumes the topic.
+   */
+  readonly callsTopic?: string
+  /**
+   * Resolves to the range of a lock's valid fencing tokens, or to null if that is currently unknown. Only the
+   * lock service implements this method.
+   */
+  lockTokensOf?(port: ServicePort<Command, Reply, Query>, lock: string): Promise<LockTokenRange | null>
+  /** Returns the HTTP routes, gRPC methods and Redis commands together, so that they can share state. */
+  endpoints?(port: ServicePort<Command, Reply, Query>): ServiceEndpoints
+}
+
+/**
+ * A service's HTTP routes, gRPC methods (served if `rls.listener` is set) and Redis commands (served if
+ * `resp.listener` is set).
+ */
+interface ServiceEndpoints {
+  readonly routes: readonly HttpRoute[]
+  readonly methods: readonly GrpcMethod[]
+  readonly commands: readonly RespCommand[]
+}
+
+const problem = defineProblems({ 'not-ready': { status: 503, title: 'Service unavailable' } })
+
+/** The client request behind a command: an `HttpRequest`, or `{ principal }` for a Redis or gRPC client. */
+export type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fence'>
+
+/**
+ * The entry point through which HTTP, gRPC and Redis endpoints reach a service's state machines. Before the
+ * service starts and after it stops, requests are rejected as 'loading' or 'not-leader'.
+ */
+export class ServicePort<Command, Reply, Query = never> {
+  #host: AttachedHost<Command, Reply, Query> | null = null
+  #sourceTopics: SourceTopics | null = null
+  #sender: HttpSender | null = null
+  #access: ServiceAccess | null = null
+  #keyring = new Keyring()
+
+  /**
+   * Submits a command to the state machine that owns `key`, and resolves when the result is committed.
+   *
+   * If `request` has an Idempotency-Key, the command runs once and retries get the same reply. If `request`
+   * has a fencing token, the command runs only if no later holder of the lock is known.
+   * @throws ProblemError if the Idempotency-Key or the fencing token is rejected
+   */
+  submit(
+    key: string,
+    command: Command,
+    request: CommandOrigin | null = null,
+    caller: Caller<Command> | null = null,
+  ): Promise<Reply | Rejected> {
+    const principal = request?.principal.name
+    const result = this.#host?.submit(key, command, caller, request?.idempotency, request?.fence, principal)
+    return result ?? Promise.resolve({ rejected: 'loading' })
+  }
+
+  /**
+   * Checks that the client has every permission that a definition needs, and returns the owner to store with
+   * it.
+   * @throws ProblemError with status 403 if a permission is missing, or 503 if the service is not hosted yet
+   */
+  authorize(request: DefinitionRequest, permissions: readonly Permission[]): Owner | undefined {
+    if (this.#access === null)
+      throw new ProblemError(problem('not-ready', 'the broker is starting: try again'))
+    return this.#access.authorize(request, permissions)
+  }
+
+  /**
+   * Runs a linearizable read on the state machine that owns `key`. Pass `request` for an expensive query, so
+   * that forwarding it delays only that user.
+   */
+  query(key: string, query: Query, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
+    return this.#host?.query(key, query, request?.principal.name) ?? Promise.resolve({ rejected: 'loading' })
+  }
+
+  /**
+   * Resolves to true if the service's topic is confirmed not to exist. The first command creates the topic,
+   * so no broker has run a command yet.
+   */
+  isUnused(): Promise<boolean> {
+    return this.#host?.isUnused() ?? Promise.resolve(false)
+  }
+
+  /** The topics that the service consumes, or null before the service starts. */
+  get sourceTopics(): SourceTopics | null {
+    return this.#sourceTopics
+  }
+
+  /** Returns true if this broker leads the partition that owns `key`. */
+  isLeaderFor(key: string): boolean {
+    return this.#host?.isLeaderFor(key) ?? false
+  }
+
+  /**
+   * The broker's clock, timers and randomness, for endpoints that have their own state. Null before the
+   * service starts.
+   */
+  get environment(): Environment | null {
+    return this.#host?.environment ?? null
+  }
+
+  /** The memory that the service may use for a cache on this broker. Unlimited before the service starts. */
+  get cacheBytes(): number {
+    return this.#host?.budget?.cacheBytes ?? Number.POSITIVE_INFINITY
+  }
+
+  /** The client for outbound HTTP requests, or null before the service starts. */
+  get sender(): HttpSender | null {
+    return this.#sender
+  }
+
+  /** Encrypts secrets before they are submitted. It has no keys until the service is hosted. */
+  get keyring(): Keyring {
+    return this.#keyring
+  }
+
+  /** Connects the port to the host that handles its requests from now on. */
+  attach(
+    host: AttachedHost<Command, Reply, Query>,
+    dependencies: Partial<Pick<ServiceDependencies, 'access' | 'sourceTopics' | 'sender' | 'keyring'>> = {},
+  ): void {
+    this.#host = host
+    this.#access = dependencies.access ?? UNRESTRICTED_ACCESS
+    this.#sourceTopics =
+      dependencies.sourceTopics === undefined
+        ? null
+        : authorizedTopics(dependencies.sourceTopics, this.#access)
+    this.#sender = dependencies.sender ?? null
+    this.#keyring = dependencies.keyring ?? this.#keyring
+  }
+}
+
+/**
+ * The view of `ServicePort` for HTTP routes. `submit` requires the originating request, so that its
+ * Idempotency-Key and fencing token are always enforced.
+ */
+export interface RoutePort<Command, Reply, Query = never>
+  extends Pick<
+    ServicePort<Command, Reply, Query>,
+    'authorize' | 'query' | 'isUnused' | 'sourceTopics' | 'environment' | 'sender' | 'keyring'
+  > {
+  /**
+   * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
+   * only one command per key. Pass null if no request caused the command.
+   */
+  submit(
+    key: string,
+    command: Command,
+    request: CommandOrigin | null,
+    caller?: Caller<Command> | null,
+  ): Promise<Reply | Rejected>
+}
+
+/** The parts of `ServiceHost` that a `ServicePort` uses. */
+interface AttachedHost<Command, Reply, Query> {
+  readonly environment: Environment
+  readonly budget?: MemoryBudget
+  isUnused(): Promise<boolean>
+  isLeaderFor(key: string): boolean
+  submit(
+    key: string,
+    command: Command,
+    caller: Caller<Command> | null,
+    idempotency: IdempotencyKey | undefined,
+    fence: Fence | undefined,
+    principal: string | undefined,
+  ): Promise<Reply | Rejected>
+  query(key: string, query: Query, principal: string | undefined): Promise<Reply | Rejected>
+}
+
+/** The dependencies that a broker provides when it starts a built-in service. */
+interface ServiceDependencies {
+  readonly topic: InternalTopic
+  readonly routeOf: EffectRouter
+  readonly access: ServiceAccess
+  readonly targets: EffectTargets
+  isDeleted(topicId: Uuid): Promise<boolean | null>
+  isLossAccepted?(partition: number, startOffset: number): boolean
+  readonly sourceTopics: SourceTopics
+  readonly timerService: TimerQueueFactory
+  readonly lookups: RecordLookups
+  readonly lockTokensOf: LockTokenLookup
+  /** The client for outbound HTTP requests. */
+  readonly sender: HttpSender
+  readonly keyring: Keyring
+  readonly environment: Environment
+  readonly logger: Logger
+  readonly batchBytesMax: number
+  readonly sizes?: ServiceSizes
+  readonly memory: MemoryConfig
+}
+
+/**
+ * A built-in service, such as locks or webhooks, as the broker sees it: without the service's command and
+ * event types.
+ */
+export interface BuiltInService {
+  readonly name: string
+  readonly partitionCount: number
+  readonly sources: ServiceSources | null
+  /** True if the service has workers that read topics directly. */
+  readonly hasWorkers: boolean
+  readonly historyTopic: string | null
+  readonly callsTopic: string | null
+  readonly routes: readonly HttpRoute[]
+  readonly methods: readonly GrpcMethod[]
+  readonly commands: readonly RespCommand[]
+  /** Looks up a lock's valid fencing tokens. Null for every service except the lock service. */
+  readonly lockTokensOf: LockTokenLookup | null
+  open(dependencies: ServiceDependencies): RunningService
+  /** Returns a copy of the service with its own port, for another broker in the same process. */
+  clone(): BuiltInService
+}
+
+/** The operations through which a broker controls and monitors a built-in service that it has started. */
+export type RunningService = Pick<
+  ServiceHost<never, never, never>,
+  | 'lead'
+  | 'resign'
+  | 'handleForwarded'
+  | 'close'
+  | 'rejections'
+  | 'truncatedLogs'
+  | 'overloads'
+  | 'metrics'
+  | 'samples'
+  | 'budget'
+  | 'memoryUsage'
+  | 'blockedTargetCount'
+  | 'statuses'
+  | 'partitionCount'
+  | 'partitionOf'
+  | 'positionOf'
+  | 'consume'
+  | 'storeLimit'
+  | 'storedLimits'
+  | 'limitsByMachine'
+  | 'isDrained'
+  | 'topicDeleted'
+  | 'neededFrom'
+  | 'neededByAny'
+>
+
+const NO_ENDPOINTS: ServiceEndpoints = { routes: [], methods: [], commands: [] }
+
+/** Creates a built-in service from its definition. Use the returned `port` to submit commands and queries. */
+export function defineService<
+  Command,
+  Event,
+  Reply,
+  Query = never,
+  Machine extends ServiceMachine<Command, Event, Reply, Query> = ServiceMachine<Command, Event, Reply, Query>,
+>(
+  definition: ServiceDefinition<Command, Event, Reply, Query, Machine>,
+): Omit<BuiltInService, 'clone'> & {
+  readonly port: ServicePort<Command, Reply, Query>
+  clone(): BuiltInService & { readonly port: ServicePort<Command, Reply, Query> }
+} {
+  const {
+    name,
+    partitionCount,
+    codec,
+    createMachine,
+    metrics = [],
+    sources = null,
+    historyTopic = null,
+  } = definition
+  const { callsTopic = null } = definition
+  const startWorker = 'startWorker' in definition ? definition.startWorker : undefined
+  const port = new ServicePort<Command, Reply, Query>()
+  const { routes, methods, commands } = definition.endpoints?.(port) ?? NO_ENDPOINTS
+  return {
+    name,
+    partitionCount,
+    sources,
+    hasWorkers: startWorker !== undefined && sources === null,
+    historyTopic,
+    callsTopic,
+    routes: [...routes, ...(definition.routes?.(port) ?? [])].map((route) => ({
+      isIdempotent: true,
+      ...route,
+    })),
+    methods,
+    commands,
+    lockTokensOf:
+      definition.lockTokensOf === undefined ? null : (lock) => definition.lockTokensOf!(port, lock),
+    port,
+    open(dependencies) {
+      const host = new ServiceHost<Command, Event, Reply, Query>({
+        ...dependencies,
+        name,
+        codec,
+        createMachine,
+        metrics,
+        budget: new MemoryBudget(name, partitionCount, dependencies.memory, definition.memorySplit),
+        cancellationOf: definition.cancellationOf,
+        // The cast is safe, because this definition created every state machine of the host.
+        startWorker: startWorker && ((machine, context) => startWorker(machine as Machine, context, port)),
+      })
+      port.attach(host, dependencies)
+      return host
+    },
+    clone: () => defineService(definition),
+  }
+}

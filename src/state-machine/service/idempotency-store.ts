@@ -1,0 +1,206 @@
+import { Packr } from 'msgpackr'
+import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
+import type { RequestReply } from '../state-machine.ts'
+import { StateMap } from '../state-map.ts'
+import type { MemoryPool } from './memory-account.ts'
+import type { InternalEvent, ShellEvent } from './shell-event.ts'
+
+/**
+ * Why a command with an Idempotency-Key was rejected.
+ * - `reused`: the key was used for a different request.
+ * - `in-progress`: the first request has not finished.
+ * - `response-lost`: the first request changed the state, but the broker failed before it replied.
+ * - `too-many`: there is no memory to store the reply.
+ */
+type IdempotencyErrorCode = 'reused' | 'in-progress' | 'response-lost' | 'too-many'
+
+/** The reply to a command that was rejected because of its Idempotency-Key. */
+export interface IdempotencyRejection {
+  readonly idempotencyError: IdempotencyErrorCode
+  /** For `too-many`: the limit that was reached. */
+  readonly limit?: string
+}
+
+/** An Idempotency-Key and the user that sent it. */
+export interface UserIdempotencyKey extends IdempotencyKey {
+  readonly user: string
+}
+
+/**
+ * A reply stored under an Idempotency-Key. It is a Latin-1 string, because a small Buffer would retain its
+ * entire 8 KiB pool slab.
+ */
+interface StoredReply extends UserIdempotencyKey {
+  readonly atMs: number
+  readonly reply: string | null
+}
+
+/** How long a reply is stored. */
+const RETENTION_MS = 24 * 60 * 60 * 1000
+/** The minimum time between two scans for expired replies. */
+const EXPIRY_INTERVAL_MS = 60_000
+/** The estimated memory of a stored reply, excluding its strings. */
+const OVERHEAD_BYTES = 300
+
+/**
+ * Encodes repeated references only once. Otherwise a reply with a thousand checks of one rate limit would not
+ * fit in a batch.
+ */
+const packr = new Packr({ useRecords: false, structuredClone: true })
+
+/**
+ * Stores the replies to commands that have an Idempotency-Key, so that a client's retry gets the original
+ * reply (IETF draft idempotency-key-header). A reply is part of the state machine's durable state, and is
+ * written in the same batch as the command's events.
+ */
+export class IdempotencyStore<Reply> {
+  readonly #memory: MemoryPool
+  readonly #stored = new StateMap<string, StoredReply>()
+  #lastExpiryMs = Number.NEGATIVE_INFINITY
+  /** The commands that have an Idempotency-Key and no reply yet. */
+  readonly #pendingByKey = new Map<string, UserIdempotencyKey>()
+  readonly #pendingByRequestId = new Map<number, UserIdempotencyKey>()
+
+  constructor(memory: MemoryPool) {
+    this.#memory = memory
+  }
+
+  /** True if any command with an Idempotency-Key is waiting for its reply. */
+  get hasPending(): boolean {
+    return this.#pendingByRequestId.size > 0
+  }
+
+  /** Returns true if the reply to this request will be stored. */
+  readonly storesReply = (requestId: number): boolean => this.#pendingByRequestId.has(requestId)
+
+  /** Returns true if the key belongs to a pending command or an unexpired reply. */
+  has(userKey: UserIdempotencyKey, nowMs: number): boolean {
+    const key = idOf(userKey)
+    return this.#pendingByKey.has(key) || this.#findStored(key, nowMs) !== undefined
+  }
+
+  #findStored(key: string, nowMs: number): StoredReply | undefined {
+    const stored = this.#stored.get(key)
+    return stored === undefined || isExpired(stored, nowMs) ? undefined : stored
+  }
+
+  /**
+   * Checks a command's Idempotency-Key. Returns the stored reply or a rejection if the command must not run.
+   * Otherwise registers the request as pending and returns null.
+   */
+  begin(userKey: UserIdempotencyKey, requestId: number, nowMs: number): Reply | IdempotencyRejection | null {
+    const id = idOf(userKey)
+    const pending = this.#pendingByKey.get(id)
+    const stored = this.#findStored(id, nowMs)
+    const existing = pending ?? stored
+    if (existing !== undefined) {
+      if (existing.requestHash !== userKey.requestHash) return { idempotencyError: 'reused' }
+      if (pending !== undefined) return { idempotencyError: 'in-progress' }
+      if (stored!.reply === null) return { idempotencyError: 'response-lost' }
+      return packr.unpack(Buffer.from(stored!.reply, 'latin1')) as Reply
+    }
+    this.removeExpired(nowMs)
+    const limit = this.#memory.of(userKey.user).rejection(OVERHEAD_BYTES)
+    if (limit !== null) return { idempotencyError: 'too-many', limit }
+    this.#pendingByKey.set(id, userKey)
+    this.#pendingByRequestId.set(requestId, userKey)
+    return null
+  }
+
+  /**
+   * Adds the events that store responses to `events`. Returns the replies, of which the stored ones are no
+   * longer volatile.
+   */
+  storeReplies<Event>(
+    replies: readonly RequestReply<Reply>[],
+    events: ShellEvent<Event>[],
+    atMs: number,
+  ): readonly RequestReply<Reply>[] {
+    return replies.map((entry) => {
+      if (entry.isInterim === true) this.#removePending(entry.requestId)
+      const internal = this.complete(entry.requestId, entry.reply, atMs)
+      if (internal === null) return entry
+      events.push({ internal, event: null })
+      return { requestId: entry.requestId, reply: entry.reply }
+    })
+  }
+
+  /**
+   * Completes a pending request and returns the event that stores its reply, or null if the request has no
+   * Idempotency-Key.
+   */
+  complete(requestId: number, reply: Reply, atMs: number): InternalEvent | null {
+    const userKey = this.#removePending(requestId)
+    return userKey === undefined
+      ? null
+      : { kind: 'reply', ...userKey, atMs, reply: Buffer.from(packr.pack(reply)) }
+  }
+
+  #removePending(requestId: number): UserIdempotencyKey | undefined {
+    const userKey = this.#pendingByRequestId.get(requestId)
+    this.#pendingByRequestId.delete(requestId)
+    if (userKey !== undefined) this.#pendingByKey.delete(idOf(userKey))
+    return userKey
+  }
+
+  /**
+   * Returns the event that marks a key as used, for a command that changed the state but deferred its reply.
+   * Returns null if the command already has a reply.
+   */
+  deferredReplyEvent(requestId: number, atMs: number): InternalEvent | null {
+    const userKey = this.#pendingByRequestId.get(requestId)
+    return userKey === undefined ? null : { kind: 'reply', ...userKey, atMs, reply: null }
+  }
+
+  apply(event: InternalEvent): void {
+    if (event.kind !== 'reply') return
+    const { user, key, requestHash, atMs } = event
+    const stored = { user, key, requestHash, atMs, reply: event.reply?.toString('latin1') ?? null }
+    const id = idOf(event)
+    this.#remove(id)
+    this.#stored.set(id, stored)
+    this.#memory.of(user).add(bytesOf(stored))
+  }
+
+  *checkpoint(): Generator<InternalEvent, void, undefined> {
+    for (const [, { reply, ...stored }] of this.#stored.checkpointEntries())
+      yield { kind: 'reply', ...stored, reply: reply === null ? null : Buffer.from(reply, 'latin1') }
+  }
+
+  /**
+   * Frees expired replies, at most once a minute. Clients see no change, because lookups already ignore
+   * expired replies.
+   */
+  removeExpired(nowMs: number): void {
+    if (Math.abs(nowMs - this.#lastExpiryMs) < EXPIRY_INTERVAL_MS) return
+    this.#lastExpiryMs = nowMs
+    for (const [key, stored] of this.#stored.entries()) if (isExpired(stored, nowMs)) this.#remove(key)
+  }
+
+  #remove(key: string): void {
+    const stored = this.#stored.get(key)
+    if (stored === undefined) return
+    this.#stored.delete(key)
+    this.#memory.of(stored.user).add(-bytesOf(stored))
+  }
+}
+
+/**
+ * Returns true if a stored reply has expired. A timestamp far in the future also counts, because it came from
+ * a wrong clock.
+ */
+function isExpired({ atMs }: StoredReply, nowMs: number): boolean {
+  return Math.abs(nowMs - atMs) >= RETENTION_MS
+}
+
+/**
+ * Returns the map key for a user's Idempotency-Key. The length prefix prevents collisions between users,
+ * whatever characters their names contain.
+ */
+function idOf({ user, key }: UserIdempotencyKey): string {
+  return `${user.length} ${user}${key}`
+}
+
+function bytesOf({ user, key, requestHash, reply }: StoredReply): number {
+  return OVERHEAD_BYTES + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
+}

@@ -1,0 +1,140 @@
+import { ByteAccount } from '../../base/byte-account.ts'
+
+/**
+ * The level at which an allocation was rejected: the whole pool, one user's share, or one resource's share.
+ */
+export type MemoryLevel = 'budget' | 'user' | 'resource'
+
+/** The limits of a memory pool. They are read at each allocation, so a config change applies immediately. */
+export interface PoolLimits {
+  capacityBytes(): number
+  /** The percentage that a user may take of the memory that other users leave free. */
+  userPercent(user: string): number
+  /** The percentage that a resource may take of the memory that its user's other resources leave free. */
+  resourcePercent(): number
+  /** Counts a rejection and returns the error text, which names the config. */
+  reject(level: MemoryLevel, user: string, resource: string): string
+}
+
+/** The user that is charged for state without a known owner. */
+export const NO_USER = ''
+
+/** The limits of a pool that never fills. */
+export const UNLIMITED_POOL: PoolLimits = {
+  capacityBytes: () => Number.POSITIVE_INFINITY,
+  userPercent: () => 100,
+  resourcePercent: () => 100,
+  reject: () => 'out of memory',
+}
+
+/**
+ * The memory of one service partition for one purpose, divided between users. A user may take a percentage of
+ * what the other users leave free, so some memory stays free for the next user (dynamic thresholds: Choudhury
+ * and Hahne, IEEE/ACM ToN 6(2), 1998).
+ *
+ * `add` never fails, so existing state always loads. Check `fits` in `decide`, and call `add` in `apply`.
+ */
+export class MemoryPool extends ByteAccount {
+  readonly limits: PoolLimits
+  /** The users that have bytes in the pool. */
+  readonly users = new Map<string, MemoryAccount>()
+  readonly #newStateShare: number
+
+  /**
+   * @param reservePercent The part of the pool that only existing state may use. See `MemoryAccount.canGrow`.
+   */
+  constructor(limits: PoolLimits = UNLIMITED_POOL, reservePercent = 0) {
+    super(Number.POSITIVE_INFINITY)
+    this.limits = limits
+    this.#newStateShare = 1 - reservePercent / 100
+  }
+
+  /** The bytes that are left for new state. Negative if the pool is over its limit. */
+  get freeBytes(): number {
+    return this.limits.capacityBytes() * this.#newStateShare - this.usedBytes
+  }
+
+  /**
+   * Returns a user's account. Empty accounts are removed from the pool, so keep a reference only while the
+   * account holds your bytes.
+   */
+  of(user: string | null | undefined): MemoryAccount {
+    return this.users.get(user ?? NO_USER) ?? new MemoryAccount(this, user ?? NO_USER)
+  }
+}
+
+/** The share of a memory pool that belongs to one user, or to one of that user's resources. */
+export class MemoryAccount extends ByteAccount {
+  readonly user: string
+  readonly #pool: MemoryPool
+  /** Null for a user's account. */
+  readonly #parent: MemoryAccount | null
+  readonly #resource: string
+  readonly #userAccount: MemoryAccount
+  /** The resources below this account that hold bytes. */
+  #resources: Map<string, MemoryAccount> | null = null
+
+  constructor(pool: MemoryPool, user: string, parent: MemoryAccount | null = null, resource = '') {
+    super(Number.POSITIVE_INFINITY, parent ?? pool)
+    this.user = user
+    this.#pool = pool
+    this.#parent = parent
+    this.#resource = resource
+    this.#userAccount = parent === null ? this : parent.#userAccount
+  }
+
+  /**
+   * Returns the account of a resource that other users' traffic can fill. `name` appears in errors, such as
+   * `counter namespace views`. Empty accounts are removed, as in `MemoryPool.of`.
+   */
+  resource(name: string): MemoryAccount {
+    return this.#resources?.get(name) ?? new MemoryAccount(this.#pool, this.user, this, name)
+  }
+
+  /** The bytes that are left for new state. Negative if the account is over its limit. */
+  get freeBytes(): number {
+    const { limits } = this.#pool
+    const percent = this.#parent === null ? limits.userPercent(this.user) : limits.resourcePercent()
+    const availableBytes = (this.#parent ?? this.#pool).freeBytes + this.usedBytes
+    return (availableBytes * percent) / 100 - this.usedBytes
+  }
+
+  override fits(bytes: number): boolean {
+    return bytes <= 0 || bytes <= this.freeBytes
+  }
+
+  /**
+   * Returns true if existing state may grow by `bytes` during background work, for which a rejection would
+   * drop data or stall progress. Such growth may use the pool's reserve, and its limit does not shrink when
+   * other users add state. A false result counts as a rejection.
+   */
+  canGrow(bytes: number): boolean {
+    const { limits, usedBytes: poolBytes } = this.#pool
+    const capacityBytes = limits.capacityBytes()
+    const userBytesMax = (capacityBytes * limits.userPercent(this.user)) / 100
+    const isPoolFull = poolBytes + bytes > capacityBytes
+    if (!isPoolFull && this.#userAccount.usedBytes + bytes <= userBytesMax) return true
+    limits.reject(isPoolFull ? 'budget' : 'user', this.user, this.#resource)
+    return false
+  }
+
+  /** Returns null if the bytes fit. Otherwise counts a rejection and returns the error text. */
+  rejection(bytes: number): string | null {
+    if (this.fits(bytes)) return null
+    const { freeBytes, limits } = this.#pool
+    if (this.#parent === null) return limits.reject(bytes > freeBytes ? 'budget' : 'user', this.user, '')
+    return this.#parent.rejection(bytes) ?? limits.reject('resource', this.user, this.#resource)
+  }
+
+  override add(bytes: number): void {
+    const wasEmpty = this.usedBytes === 0
+    super.add(bytes)
+    if (wasEmpty === (this.usedBytes === 0)) return
+    const parent = this.#parent
+    if (parent !== null) parent.#resources ??= new Map()
+    const [siblings, name] =
+      parent === null ? [this.#pool.users, this.user] : [parent.#resources!, this.#resource]
+    if (wasEmpty) siblings.set(name, this)
+    else siblings.delete(name)
+  }
+}

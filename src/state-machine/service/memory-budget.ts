@@ -1,0 +1,131 @@
+import { type MemoryLevel, MemoryPool, NO_USER, type PoolLimits } from './memory-account.ts'
+
+/** The `service.memory.*` configs, as they apply to one service. */
+export interface MemoryConfig {
+  /** The value of `service.memory.bytes`. */
+  totalBytes(): number
+  /** The service's fraction of `totalBytes`, from `service.memory.weights`. */
+  fraction(): number
+  /** The percentage that a user may take of the memory that other users leave free. */
+  userPercent(user: string): number
+  /** Whether the user's percentage comes from `service.memory.per.user.overrides`. */
+  hasOverride?(user: string): boolean
+  resourcePercent(): number
+}
+
+/**
+ * The percentage of a service's memory budget for each auxiliary pool. The service's own state gets the rest.
+ */
+export interface MemorySplit {
+  /** Responses stored for idempotency keys. */
+  readonly responses: number
+  /** Fencing tokens that requests have carried. */
+  readonly fences: number
+  /** Records that wait to be written to other topics. */
+  readonly outbox: number
+  /** Settings that every partition has a copy of. */
+  readonly settings: number
+  /** Data that can be fetched again. */
+  readonly cache: number
+}
+
+type PoolName = 'state' | keyof MemorySplit
+
+/** The memory pools of one service partition, by purpose. */
+export type PartitionMemory = Readonly<Record<PoolName, MemoryPool>>
+
+/** The usage and capacity of one memory pool, for metrics. */
+export interface MemoryUsage {
+  readonly partition: number
+  readonly pool: string
+  readonly usedBytes: number
+  readonly capacityBytes: number
+}
+
+const DEFAULT_SPLIT: MemorySplit = { responses: 15, fences: 2, outbox: 15, settings: 0, cache: 0 }
+const STATE_RESERVE_PERCENT = 10
+
+/** The name of the broker config behind each kind of memory limit. */
+export const LIMIT_CONFIGS: Readonly<Record<MemoryLevel, string>> = {
+  budget: 'service.memory.bytes',
+  user: 'service.memory.per.user.percent',
+  resource: 'service.memory.per.resource.percent',
+}
+
+const UNLIMITED: MemoryConfig = {
+  totalBytes: () => Number.MAX_SAFE_INTEGER,
+  fraction: () => 1,
+  userPercent: () => 100,
+  resourcePercent: () => 100,
+}
+
+/**
+ * The memory budget of one service. Each partition gets a fixed part, whichever broker leads it. The parts
+ * add up to the budget, so it still holds after a failover moves every partition to one broker (ADR 49).
+ */
+export class MemoryBudget {
+  /** The number of allocations that this broker has rejected, by limit. */
+  readonly rejections: Record<MemoryLevel, number> = { budget: 0, user: 0, resource: 0 }
+  readonly #service: string
+  readonly #partitionCount: number
+  readonly #config: MemoryConfig
+  readonly #percents: Readonly<Record<PoolName, number>>
+
+  constructor(service = '', partitionCount = 1, config = UNLIMITED, split: Partial<MemorySplit> = {}) {
+    this.#service = service
+    this.#partitionCount = partitionCount
+    this.#config = config
+    const others = { ...DEFAULT_SPLIT, ...split }
+    const state = Object.values(others).reduce((remaining, percent) => remaining - percent, 100)
+    this.#percents = { state, ...others }
+  }
+
+  /** Creates empty pools for a new state machine instance. They need no cleanup. */
+  open(): PartitionMemory {
+    return {
+      state: new MemoryPool(this.#limitsOf('state'), STATE_RESERVE_PERCENT),
+      responses: new MemoryPool(this.#limitsOf('responses')),
+      fences: new MemoryPool(this.#limitsOf('fences')),
+      outbox: new MemoryPool(this.#limitsOf('outbox')),
+      settings: new MemoryPool(this.#limitsOf('settings')),
+      cache: new MemoryPool(this.#limitsOf('cache')),
+    }
+  }
+
+  /** The total cache memory of all partitions, for a service that keeps one cache per broker. */
+  get cacheBytes(): number {
+    return this.#limitsOf('cache').capacityBytes() * this.#partitionCount
+  }
+
+  #limitsOf(pool: PoolName): PoolLimits {
+    const config = this.#config
+    const share = this.#percents[pool] / 100 / this.#partitionCount
+    return {
+      capacityBytes: () => Math.floor(config.totalBytes() * config.fraction() * share),
+      userPercent: (user) => config.userPercent(user),
+      resourcePercent: () => config.resourcePercent(),
+      reject: (level, user, resource) => this.#reject(level, user, resource),
+    }
+  }
+
+  #reject(level: MemoryLevel, user: string, resource: string): string {
+    this.rejections[level]++
+    const config = this.#config
+    const budget = `${LIMIT_CONFIGS.budget}=${config.totalBytes()}`
+    if (level === 'budget')
+      return `a partition of the ${this.#service} service has used its memory (${budget})`
+    const percent = level === 'user' ? config.userPercent(user) : config.resourcePercent()
+    const subject =
+      level === 'resource' ? resource : user === NO_USER ? 'state without an owner' : `user ${user}`
+    const setting =
+      level === 'user' && config.hasOverride?.(user)
+        ? `service.memory.per.user.overrides=${user}:${percent}`
+        : `${LIMIT_CONFIGS[level]}=${percent}`
+    return `${subject} has used its share of the ${this.#service} service's memory (${setting}, ${budget})`
+  }
+}
+
+/** Creates memory pools without limits, for a state machine that runs outside a broker. */
+export function unlimitedMemory(): PartitionMemory {
+  return new MemoryBudget('', 1, UNLIMITED, { settings: 1, cache: 1 }).open()
+}

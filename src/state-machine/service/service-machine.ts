@@ -1,0 +1,268 @@
+import type { Uuid } from '../../base/uuid.ts'
+import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
+import type { Owner } from '../../security/model/owner.ts'
+import type { Decision, DecisionContext } from '../state-machine.ts'
+import type { TimerQueue } from '../timers/timer-queue.ts'
+import type { PartitionMemory } from './memory-budget.ts'
+import type { Actor, DefinitionStatus, DenialChecks, DenialOf } from './service-access.ts'
+import type { ServiceSample } from './service-metric.ts'
+import type { SourceConfig } from './source-config.ts'
+
+/** Identifies a partition by topic ID. A topic that is deleted and re-created has a different ID. */
+export interface PartitionId {
+  readonly topicId: Uuid
+  readonly partition: number
+}
+
+/** A state machine's consumed positions in the partitions of one topic. */
+export interface TopicPositions {
+  readonly topicId: Uuid
+  /**
+   * The next offset to consume, indexed by partition. Nothing was consumed from partitions beyond the end of
+   * the array.
+   */
+  readonly offsets: readonly number[]
+}
+
+/**
+ * A record that a state machine writes to another partition through its outbox. The record's timestamp is the
+ * time of the decision.
+ */
+export interface EffectRecord {
+  readonly key: Buffer | null
+  readonly value: Buffer | null
+  readonly headers?: readonly RecordHeader[]
+}
+
+/**
+ * The target partition of an outgoing record, or why there is none: 'no-topic' if the topic is missing or
+ * internal, and 'needs-key' if the topic requires keyed records.
+ */
+export type EffectRoute = PartitionId | 'no-topic' | 'needs-key'
+
+/**
+ * Chooses the target partition for a record that a service writes (see `ServiceContext.routeOf`). `random` is
+ * uniform in [0, 1).
+ */
+export type EffectRouter = (
+  topic: string,
+  record: EffectRecord,
+  random: () => number,
+  origin?: PartitionId,
+) => EffectRoute
+
+/** Records that a state machine writes to another partition through its outbox, in order and exactly once. */
+export interface Effect {
+  /**
+   * The user whose share of the outbox holds the records: the owner of the definition. Absent for the
+   * service's own records.
+   */
+  readonly user?: string | undefined
+  readonly target: PartitionId
+  readonly records: readonly EffectRecord[]
+}
+
+/**
+ * The inputs of a service's state machine besides its own state: time, randomness, record routing,
+ * authorization and consumed offsets.
+ */
+export interface ServiceContext extends DecisionContext {
+  /**
+   * The user name of the client that sent the command, even if another broker forwarded it. For a digest,
+   * this is the owner of the source topic. Null for other work.
+   */
+  readonly principal: string | null
+  /**
+   * Chooses a partition for a record as Kafka's producers do: by key, or randomly if there is no key. If the
+   * record comes from `origin` and both topics have the same partition count, it keeps its partition number.
+   *
+   * Returns 'denied' if `actor` may not write to the topic. Every effect needs a route from the same
+   * decision.
+   */
+  routeOf(topic: string, record: EffectRecord, actor: Actor, origin?: PartitionId): EffectRoute | 'denied'
+  readonly denialOf: DenialOf
+  /** Returns the user that configured a topic as an input of this service. */
+  sourceOwner(topicId: Uuid): Owner | undefined
+  /**
+   * Returns true if the request has an Idempotency-Key, so its reply will be stored. The decision that
+   * replies must then include the command's changes as events, even if they would normally be buffered in
+   * memory.
+   */
+  storesReply(requestId: number): boolean
+  /**
+   * Returns true if the target partition or the user has filled its share of the outbox. Postpone or drop the
+   * work that would write to that target.
+   */
+  isBlocked(target: PartitionId, user?: string): boolean
+  /** Returns true if a user has filled its share of the outbox, across all targets. */
+  isOutboxFull(user: string | undefined): boolean
+  /**
+   * Returns the next offset to consume from an input partition, or null if nothing has been consumed from it.
+   */
+  positionOf(source: PartitionId): number | null
+  /**
+   * Returns the consumed positions in all partitions of a topic, or null if the topic does not exist. Scans
+   * all of the state machine's sources.
+   */
+  positionsOf(topic: string): TopicPositions | null
+}
+
+/**
+ * The result of a service handling an input: events to store, and optionally replies, timers and records for
+ * other partitions.
+ */
+export interface ServiceDecision<Command, Event, Reply>
+  extends Pick<Decision<Command, Event, Reply>, 'events'>,
+    Partial<Omit<Decision<Command, Event, Reply>, 'events'>> {
+  /**
+   * Records to write to other partitions after the decision is committed. They are written in order and
+   * exactly once, even across failures.
+   */
+  readonly effects?: readonly Effect[]
+  /**
+   * A topic that the state machine must write to and that does not exist. The host tries to create it. Only
+   * `due` and `undeliverable` may set this field. For `undeliverable`, the rest of the decision is ignored
+   * and the record is offered again later.
+   */
+  readonly missingTopic?: MissingTopic
+}
+
+/** A topic that a decision needs. It is created only if `actor` may create it. */
+export interface MissingTopic {
+  readonly name: string
+  readonly actor: Actor
+}
+
+/**
+ * A committed record from a service's input partition. The bytes are a copy, so the state machine may retain
+ * them.
+ */
+export interface SourceRecord extends DecodedRecord {
+  readonly source: PartitionId
+  /** The name of the record's topic. */
+  readonly topic: string
+  /**
+   * Set if a lookup omitted the key, value and headers because the record exceeds the service's
+   * `recordBytesMax`.
+   */
+  readonly isTooLarge?: boolean
+}
+
+/** The location of a record in a service's input partition. */
+export interface RecordReference {
+  readonly source: PartitionId
+  readonly offset: number
+  /** The topic whose current config is returned with the record. */
+  readonly topicId: Uuid
+}
+
+/** A record that was re-read by offset, with the current config of the topic in `RecordReference.topicId`. */
+export interface FoundRecord extends SourceRecord {
+  readonly config: SourceConfig
+}
+
+/**
+ * The state machine that each built-in service implements. `decide`, `consume`, `due` and `undeliverable`
+ * read the state and return a decision. Only `apply` changes durable state. The machine performs no I/O and
+ * gets time and randomness from `context`.
+ *
+ * The log is periodically trimmed to the start of a checkpoint, so `apply` can receive events for unknown
+ * keys. Therefore:
+ * - An event that updates a missing key must do nothing.
+ * - An event that creates a key must contain the full value.
+ * - An event must not derive one key's value from another key.
+ */
+export interface ServiceMachine<Command, Event, Reply, Query = never> {
+  decide(command: Command, requestId: number, context: ServiceContext): ServiceDecision<Command, Event, Reply>
+  apply(event: Event): void
+  /**
+   * Yields a snapshot of the state: one event per key that sets the key's full value (see
+   * `StateMap.checkpointEntries`). When skipping many keys, yield null occasionally to let other work run.
+   */
+  checkpoint(): Iterator<Event | null, void>
+  /** Computes the reply to a query without changing the state. Required if the service has queries. */
+  query?(query: Query, context: ServiceContext): Reply
+  /** Called once after the log is replayed, to set the timers that the loaded state needs. */
+  resume?(context: ServiceContext): ServiceDecision<Command, Event, Reply>
+  /**
+   * Processes one record from an input partition. Each record is processed once, in partition order, and has
+   * no request to reply to. Required if the service consumes individual records.
+   */
+  consume?(record: SourceRecord, context: ServiceContext): ServiceDecision<Command, Event, Reply>
+  /**
+   * Returns true if `user`, the owner of the source topic, has no memory left for the digest. That source is
+   * then retried later, while other sources continue.
+   */
+  isFull?(digest: unknown, user: string | null): boolean
+  /**
+   * Returns the events for a pre-aggregated summary of input records (see `SourceDigest`). Return null to
+   * request a fine-grained digest with one entry per record, which must then be accepted.
+   */
+  consumeDigest?(digest: unknown, context: ServiceContext): readonly Event[] | null
+  /**
+   * Handles a timer from the `TimerQueue`. Required if the state machine adds timers. A timer can fire more
+   * than once or be obsolete, so check it against the state.
+   */
+  due?(
+    id: number,
+    context: ServiceContext,
+    record?: FoundRecord | null,
+  ): ServiceDecision<Command, Event, Reply>
+  /**
+   * Returns a unique name for an active timer that stays the same across reloads. Required if timer IDs are
+   * not stable. The name identifies a timer that fails repeatedly.
+   */
+  timerName?(id: number): string | undefined
+  /**
+   * Returns the location of the record to read and pass to `due` for a timer, or null if the timer is
+   * obsolete. This lets a state machine store offsets instead of records. `due` receives null if the record
+   * was deleted.
+   */
+  recordFor?(id: number): RecordReference | null
+  /**
+   * Returns the first offset at or after the log start offset that `recordFor` may still refer to, or
+   * infinity if no consumed record is needed. Required if `recordFor` is implemented. See also
+   * `SourceStart.isPausedOnly`.
+   */
+  neededFrom?(source: PartitionId, startOffset: number, isPausedOnly?: boolean): number
+  /**
+   * Called if records that the state machine still needs prevent retention from advancing to
+   * `desiredStartOffset`. The machine may copy some of them to the service's `copiesTopic`.
+   */
+  relocateRecords?(
+    source: PartitionId,
+    startOffset: number,
+    desiredStartOffset: number,
+    context: ServiceContext,
+  ): void
+  /**
+   * Returns the events that remove references to the deleted records before `offset`. The result may be
+   * partial, because the method is called until it returns no events. If `isClientDeletion` is true, copies
+   * of the records must be discarded too.
+   */
+  deletedBefore?(source: PartitionId, offset: number, isClientDeletion: boolean): readonly Event[]
+  /**
+   * Returns the events that remove the state for a deleted topic that the state machine has read or written.
+   */
+  topicDeleted?(topicId: Uuid): readonly Event[]
+  /** Returns the current values of a metric at scrape time. Required if the service declares metrics. */
+  samples?(metric: string): Iterable<ServiceSample>
+  /**
+   * Lists the state machine's definitions (such as schedules or webhooks) and why each is paused, for logging
+   * and a metric. Iteration may span several event loop iterations.
+   */
+  statuses?(denials: DenialChecks, partition: number): Iterable<DefinitionStatus>
+  /** Handles outbox records whose target topic was deleted before they were delivered. */
+  undeliverable?(effect: Effect, context: ServiceContext): ServiceDecision<Command, Event, Reply>
+}
+
+/**
+ * Creates an empty state machine for one service partition. Any fencing tokens that it issues must exceed
+ * `tokenFloor`, because the log may have been restored from a backup. The machine must charge its state to
+ * `memory.state`.
+ */
+export type ServiceMachineFactory<Command, Event, Reply, Query = never> = (
+  timerQueue: TimerQueue,
+  tokenFloor: number,
+  memory: PartitionMemory,
+) => ServiceMachine<Command, Event, Reply, Query>

@@ -1,0 +1,18 @@
+/** Declares a metric of a built-in service, which the broker exposes at /metrics. */
+export interface ServiceMetric {
+  /** The Prometheus name: `millrace_`, the subject, the unit, and `_total` for counters. */
+  readonly name: string
+  readonly type: 'counter' | 'gauge'
+  readonly labels: readonly string[]
+  /** A one-sentence description. It must match docs/reference/metrics.md. */
+  readonly help: string
+}
+
+/**
+ * One state machine's value of a metric for one set of labels. A sample with a missing label is added to the
+ * series `__other`.
+ */
+export interface ServiceSample {
+  readonly labels: Readonly<Record<string, string>>
+  readonly value: number
+}

@@ -1,0 +1,611 @@
+import type { Uuid } from '../../base/uuid.ts'
+import { ANONYMOUS } from '../../security/model/access-control.ts'
+import type { HostedMachine } from '../machine-runtime.ts'
+import type { CheckpointSizes } from '../rolling-checkpoint.ts'
+import type { DecisionContext } from '../state-machine.ts'
+import { FencingTokenStore, type ResolvedFence } from './fencing-token-store.ts'
+import { IdempotencyStore, type UserIdempotencyKey } from './idempotency-store.ts'
+import { Inbox, type SourcePosition, type SourceSlice } from './inbox.ts'
+import { LogStartValidator } from './log-start-validator.ts'
+import { type PartitionMemory, unlimitedMemory } from './memory-budget.ts'
+import { effectRecordBytes, Outbox, type OutboxRecord, partitionKey } from './outbox.ts'
+import { OutboxQuotas } from './outbox-quotas.ts'
+import type { BackgroundInput, PoisonPills } from './poison-pills.ts'
+import { ProgressCommitter } from './progress-committer.ts'
+import {
+  type Actor,
+  type DefinitionStatus,
+  type DenialChecks,
+  type ServiceAccess,
+  UNRESTRICTED_ACCESS,
+} from './service-access.ts'
+import { ServiceContextFactory } from './service-context-factory.ts'
+import type {
+  Effect,
+  EffectRouter,
+  FoundRecord,
+  PartitionId,
+  RecordReference,
+  ServiceContext,
+  ServiceDecision,
+  ServiceMachine,
+} from './service-machine.ts'
+import type { ServiceSample } from './service-metric.ts'
+import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-sizes.ts'
+import type { ShellCommand, ShellQuery, ShellReply, SourceStart } from './shell-command.ts'
+import {
+  internalDecision,
+  type OutgoingEffects,
+  type ShellDecision,
+  serviceDecision,
+  toShellTimer,
+} from './shell-decision.ts'
+import type { InternalEvent, ShellEvent } from './shell-event.ts'
+
+type ClientCommand<Command> = Extract<ShellCommand<Command>, { kind: 'command' }>
+
+/**
+ * Above this fraction of the outbox limit, acknowledgements are committed immediately, because records stay
+ * in memory until then.
+ */
+const EAGER_COMMIT_SHARE = 1 / 8
+/** The fraction of a batch that is reserved for trailing progress events, up to TRAILER_BYTES_MAX. */
+const TRAILER_SHARE = 1 / 4
+const TRAILER_BYTES_MAX = 1_000
+/** Limits one command to a few milliseconds of work. */
+const UNDELIVERABLE_RECORDS_MAX = 1_000
+
+/**
+ * Wraps a service's state machine with the features that all built-in services share: an outbox of records
+ * for other partitions, consumed offsets, timers, idempotency keys and fencing tokens.
+ *
+ * The shell stores its state in the service's log, so that state changes atomically with the service's
+ * events. The shell performs no I/O; `ServiceHost` does.
+ */
+export class ServiceShell<Command, Event, Reply, Query = never>
+  implements
+    HostedMachine<
+      ShellCommand<Command>,
+      ShellEvent<Event>,
+      Reply | ShellReply,
+      OutgoingEffects,
+      ShellQuery<Query>
+    >
+{
+  readonly isAtomic = true
+  readonly checkpointSizes?: CheckpointSizes
+  readonly memory: PartitionMemory
+  readonly outbox: Outbox
+  readonly quotas: OutboxQuotas
+  /**
+   * The topics that the state machine needs and that do not exist. `createMissingTopics` creates them and
+   * clears the map.
+   */
+  readonly missingTopics = new Map<string, Actor>()
+  readonly inbox = new Inbox()
+  readonly logStart = new LogStartValidator()
+  readonly #idempotency: IdempotencyStore<Reply>
+  readonly #fencingTokens: FencingTokenStore
+  readonly #machine: ServiceMachine<Command, Event, Reply, Query>
+  readonly #contextFactory: ServiceContextFactory
+  readonly #batchBytesMax: number
+  readonly #sizes: ServiceSizes
+  readonly #poisonPills: PoisonPills
+  /** The record or timer being processed, or null while a command is processed. */
+  #currentInput: BackgroundInput | null = null
+  readonly #progress = new ProgressCommitter(this.inbox)
+
+  constructor(
+    machine: ServiceMachine<Command, Event, Reply, Query>,
+    routeOf: EffectRouter,
+    poisonPills: PoisonPills,
+    batchBytesMax: number,
+    sizes: ServiceSizes = DEFAULT_SERVICE_SIZES,
+    memory = unlimitedMemory(),
+    access: ServiceAccess = UNRESTRICTED_ACCESS,
+  ) {
+    this.#poisonPills = poisonPills
+    this.#machine = machine
+    this.#batchBytesMax = batchBytesMax
+    this.#sizes = sizes
+    this.memory = memory
+    this.outbox = new Outbox(memory.outbox)
+    this.quotas = new OutboxQuotas(this.outbox, memory.outbox)
+    this.#idempotency = new IdempotencyStore(memory.responses)
+    this.#fencingTokens = new FencingTokenStore(memory.fences)
+    const { inbox, quotas } = this
+    this.#contextFactory = new ServiceContextFactory({
+      routeOf,
+      access,
+      inbox,
+      quotas,
+      storesReply: this.#idempotency.storesReply,
+    })
+    if (sizes.checkpoint !== undefined) this.checkpointSizes = sizes.checkpoint
+  }
+
+  isOverloaded(command: ShellCommand<Command>): boolean {
+    const { kind } = command
+    if (
+      kind === 'consume' &&
+      this.#machine.isFull?.(command.slice.digest, this.#contextFactory.userOf(command.slice.source)) === true
+    )
+      return true
+    const canAddEffects = kind === 'command' || kind === 'consume' || kind === 'due' || kind === 'timer'
+    return canAddEffects && this.outbox.byteLength > this.#sizes.outboxBytesMax
+  }
+
+  decide(
+    command: ShellCommand<Command>,
+    requestId: number,
+    context: DecisionContext,
+  ): ShellDecision<Command, Event, Reply> {
+    this.#currentInput = null
+    this.#contextFactory.reset()
+    if (command.kind === 'command')
+      return command.fence === undefined
+        ? this.#decideCommand(command, requestId, context)
+        : this.#decideFenced(command, command.fence, requestId, context)
+    if (command.kind === 'consume') return this.#consume(command.slice, requestId, context)
+    if (command.kind === 'source-start')
+      return this.#decideSourceStart(command, requestId, this.#contextFactory.create(context))
+    const outcome = this.#decideInternal(command, context)
+    if (requestId < 0) return outcome
+    return { ...outcome, replies: [...outcome.replies, { requestId, reply: { position: null } }] }
+  }
+
+  #decideCommand(
+    request: ClientCommand<Command>,
+    requestId: number,
+    baseContext: DecisionContext,
+  ): ShellDecision<Command, Event, Reply> {
+    const context = this.#contextFactory.create(baseContext, request.principal)
+    return request.idempotency === undefined
+      ? this.#toShellDecision(this.#machine.decide(request.command, requestId, context), context)
+      : this.#decideIdempotent(
+          request.command,
+          { ...request.idempotency, user: userOf(request) },
+          requestId,
+          context,
+        )
+  }
+
+  /**
+   * Handles a command that has a fencing token. The token is stored in the same batch as the command's
+   * events, so no write by an earlier lock holder can follow them.
+   */
+  #decideFenced(
+    command: ClientCommand<Command>,
+    fence: ResolvedFence,
+    requestId: number,
+    context: DecisionContext,
+  ): ShellDecision<Command, Event, Reply> {
+    // A retry gets its original reply, even if the lock has a new holder.
+    const user = userOf(command)
+    if (
+      command.idempotency !== undefined &&
+      this.#idempotency.has({ ...command.idempotency, user }, context.wallMs)
+    )
+      return this.#decideCommand(command, requestId, context)
+    const rejection = this.#fencingTokens.rejection(fence)
+    if (rejection !== null) return { ...internalDecision([]), replies: [{ requestId, reply: rejection }] }
+    const outcome = this.#decideCommand(command, requestId, context)
+    const tokenEvent = this.#fencingTokens.eventFor(fence, user)
+    return tokenEvent === null
+      ? outcome
+      : { ...outcome, events: [...outcome.events, { internal: tokenEvent, event: null }] }
+  }
+
+  #decideIdempotent(
+    command: Command,
+    userKey: UserIdempotencyKey,
+    requestId: number,
+    context: ServiceContext,
+  ): ShellDecision<Command, Event, Reply> {
+    const earlyReply = this.#idempotency.begin(userKey, requestId, context.wallMs)
+    if (earlyReply !== null) return { ...internalDecision([]), replies: [{ requestId, reply: earlyReply }] }
+    const outcome = this.#toShellDecision(this.#machine.decide(command, requestId, context), context)
+    const deferred =
+      outcome.events.length === 0 ? null : this.#idempotency.deferredReplyEvent(requestId, context.wallMs)
+    return deferred === null
+      ? outcome
+      : { ...outcome, events: [...outcome.events, { internal: deferred, event: null }] }
+  }
+
+  #decideInternal(
+    command: Exclude<ShellCommand<Command>, { kind: 'command' | 'consume' | 'source-start' }>,
+    context: DecisionContext,
+  ): ShellDecision<Command, Event, Reply> {
+    switch (command.kind) {
+      case 'due':
+        return this.#decideEach(
+          this.#poisonPills.isEmpty
+            ? command.ids
+            : command.ids.filter((id) => !this.#poisonPills.has(this.#timerInput(id))),
+          context,
+          (id, serviceContext) =>
+            this.#withInput(this.#timerInput(id), () =>
+              this.#decideTimer(id, serviceContext, command.records?.get(id)),
+            ),
+          () => internalDecision([]),
+        )
+      case 'timer':
+        // This timer handles whichever requests arrived in one iteration. An error fails only those requests,
+        // so the timer is never a poison pill.
+        if (command.isEndOfIteration)
+          return this.#toShellDecision(
+            this.#machine.decide(command.command, -1, this.#contextFactory.create(context)),
+            context,
+          )
+        if (this.#poisonPills.has(command.key)) return internalDecision([])
+        return this.#withInput(command.key, () =>
+          this.#toShellDecision(
+            this.#machine.decide(command.command, -1, this.#contextFactory.create(context)),
+            context,
+          ),
+        )
+      case 'acknowledged':
+        this.quotas.onAcknowledged(command.target)
+        this.#progress.onAcknowledged(command.target, command.sequence)
+        return this.quotas.isBusy || this.outbox.byteLength > this.#sizes.outboxBytesMax * EAGER_COMMIT_SHARE
+          ? this.#progress.commit()
+          : this.#progress.schedule()
+      case 'producer-state-lost': {
+        const restart = this.outbox.epochBumpEvent(command.target, command.sequence)
+        return restart === null ? internalDecision([]) : internalDecision([restart])
+      }
+      case 'topic-deleted':
+        return this.topicIds().has(command.topicId)
+          ? this.#returnUndeliverable(command.topicId, context)
+          : internalDecision([])
+      case 'limit':
+        return internalDecision(this.inbox.limitEvents(command))
+      case 'producer':
+        return internalDecision(this.outbox.producerId === null ? [command] : [])
+      case 'commit-progress':
+        return this.#progress.onTimer()
+    }
+  }
+
+  #timerInput(id: number): BackgroundInput {
+    return { timerName: this.#machine.timerName?.(id) ?? String(id) }
+  }
+
+  #decideTimer(
+    id: number,
+    context: ServiceContext,
+    record: FoundRecord | null | undefined,
+  ): ServiceDecision<Command, Event, Reply> {
+    const decision = this.#machine.due!(id, context, record)
+    if (decision.missingTopic !== undefined)
+      this.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
+    return decision
+  }
+
+  #decideSourceStart(
+    {
+      source,
+      startOffset,
+      desiredStartOffset,
+      isFormer,
+      isClientDeletion = false,
+      isPausedOnly,
+    }: SourceStart,
+    requestId: number,
+    context: ServiceContext,
+  ): ShellDecision<Command, Event, Reply> {
+    // Unconsumed records are still needed, unless the service no longer reads this source.
+    const consumedOffset = isFormer ? Number.POSITIVE_INFINITY : (this.inbox.positionOf(source)?.offset ?? 0)
+    const neededFrom = Math.min(
+      consumedOffset,
+      this.#machine.neededFrom?.(source, startOffset, isPausedOnly) ?? consumedOffset,
+    )
+    const events = this.#machine.deletedBefore?.(source, startOffset, isClientDeletion) ?? []
+    const isPartial = events.length > 0
+    if (neededFrom < desiredStartOffset)
+      this.#machine.relocateRecords?.(source, startOffset, desiredStartOffset, context)
+    return { ...serviceDecision(events), replies: [{ requestId, reply: { neededFrom, isPartial } }] }
+  }
+
+  apply({ internal, event }: ShellEvent<Event>): void {
+    if (internal === null) {
+      if (this.#currentInput === null) this.#machine.apply(event)
+      else this.#withInput(this.#currentInput, () => this.#machine.apply(event))
+    } else {
+      this.outbox.apply(internal)
+      this.inbox.apply(internal)
+      this.#idempotency.apply(internal)
+      this.#fencingTokens.apply(internal)
+      this.logStart.apply(internal)
+    }
+  }
+
+  /**
+   * Runs `work` for one record or timer. If it throws, counts the failure against that input and rethrows.
+   */
+  #withInput<Result>(input: BackgroundInput, work: () => Result): Result {
+    this.#currentInput = input
+    try {
+      return work()
+    } catch (error) {
+      this.#poisonPills.recordFailure(input)
+      throw error
+    }
+  }
+
+  query(query: ShellQuery<Query>, context: DecisionContext): Reply | ShellReply {
+    if (query.kind === 'ping') return { position: null }
+    if (query.kind === 'limits')
+      return {
+        limits: this.inbox.limitsOf(query.source),
+        version: this.inbox.limitsVersion(context.uniqueId),
+      }
+    if (query.kind === 'position') return { position: this.inbox.positionOf(query.source) }
+    return this.#machine.query!(query.query, this.#contextFactory.create(context))
+  }
+
+  /**
+   * Returns the location of the record that a timer needs. Returns null if the timer is obsolete, or
+   * undefined if the service does not look up records.
+   */
+  recordFor(id: number): RecordReference | null | undefined {
+    return this.#machine.recordFor?.(id)
+  }
+
+  resume(context: DecisionContext): ShellDecision<Command, Event, Reply> {
+    this.#idempotency.removeExpired(context.wallMs)
+    const resumed = this.#machine.resume?.(this.#contextFactory.create(context))
+    const outcome =
+      resumed === undefined
+        ? internalDecision<Command, Event, Reply>([])
+        : this.#toShellDecision(resumed, context)
+    const pending = [...this.outbox.pendingTargets()].flatMap((target) => this.#pendingEffects(target))
+    const events = [
+      ...this.logStart.acceptanceEvents().map((internal) => ({ internal, event: null })),
+      ...outcome.events,
+    ]
+    return { ...outcome, events, effects: [...pending, ...(outcome.effects ?? [])] }
+  }
+
+  isComplete(startOffset: number): boolean {
+    return this.logStart.isComplete(startOffset)
+  }
+
+  *checkpoint(startOffset = 0): Generator<ShellEvent<Event> | null, void, undefined> {
+    for (const internal of this.outbox.checkpoint()) yield { internal, event: null }
+    for (const internal of this.inbox.checkpoint()) yield { internal, event: null }
+    for (const internal of this.#idempotency.checkpoint()) yield { internal, event: null }
+    for (const internal of this.#fencingTokens.checkpoint()) yield { internal, event: null }
+    const events = this.#machine.checkpoint()
+    for (let next = events.next(); next.done !== true; next = events.next())
+      yield next.value === null ? null : { internal: null, event: next.value }
+    if (startOffset > 0) yield { internal: { kind: 'checkpoint', startOffset }, event: null }
+  }
+
+  /** Returns the state machine's current values for a metric. */
+  samples(metric: string): Iterable<ServiceSample> {
+    return this.#machine.samples!(metric)
+  }
+
+  /**
+   * Lists the state machine's definitions (such as schedules or webhooks), each with the reason why it is
+   * paused, if any.
+   */
+  statuses(denials: DenialChecks, partition: number): Iterable<DefinitionStatus> {
+    return this.#machine.statuses?.(denials, partition) ?? []
+  }
+
+  /** Returns the IDs of the topics that the state machine has written to or consumed. */
+  topicIds(): ReadonlySet<Uuid> {
+    return new Set([...this.outbox.topicIds(), ...this.inbox.topicIds()])
+  }
+
+  /**
+   * Returns the pending records of a deleted topic to the state machine. One call handles a limited number of
+   * records, excluding any that it adds for the same topic. The sender repeats the command while records
+   * remain.
+   */
+  #returnUndeliverable(topicId: Uuid, context: DecisionContext): ShellDecision<Command, Event, Reply> {
+    const pending = this.outbox.pendingRecords(topicId, UNDELIVERABLE_RECORDS_MAX, (record) =>
+      this.#poisonPills.has(record),
+    )
+    /** For each partition, the first sequence that stays in the outbox until a missing topic is created. */
+    const heldFrom = new Map<string, number>()
+    return this.#decideEach(
+      pending,
+      context,
+      (entry, serviceContext) =>
+        this.#withInput(entry, () => this.#returnRecord(entry, heldFrom, serviceContext)),
+      (from, end) => {
+        const returned = pending
+          .slice(from, end)
+          .filter((entry) => !(entry.sequence >= heldFrom.get(partitionKey(entry.target))!))
+        const last = new Map(returned.map((entry) => [partitionKey(entry.target), entry]))
+        const settled = [...last.values()].map(
+          ({ target, sequence }): InternalEvent => ({ kind: 'delivered', target, sequence }),
+        )
+        if (end < pending.length) return internalDecision(settled)
+        return { ...internalDecision(settled), next: () => this.#removeTopic(topicId) }
+      },
+    )
+  }
+
+  #returnRecord(
+    { target, sequence, record }: OutboxRecord,
+    heldFrom: Map<string, number>,
+    context: ServiceContext,
+  ) {
+    if (heldFrom.has(partitionKey(target))) return undefined
+    const decision = this.#machine.undeliverable?.({ target, records: [record] }, context)
+    if (decision?.missingTopic === undefined) return decision
+    this.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
+    heldFrom.set(partitionKey(target), sequence)
+    return undefined
+  }
+
+  #removeTopic(topicId: Uuid): ShellDecision<Command, Event, Reply> {
+    if (this.outbox.pendingRecords(topicId, 1).length > 0) return internalDecision([])
+    // Sequences restart if a decision based on stale metadata writes to this topic again.
+    this.#progress.removeTopic(topicId)
+    const events = this.#machine.topicDeleted?.(topicId) ?? []
+    return { ...internalDecision([{ kind: 'topic-deleted', topicId }]), next: () => serviceDecision(events) }
+  }
+
+  /**
+   * Passes source records to the state machine one at a time, so that each sees the previous record's
+   * changes. The new position is written in the same batch as the resulting events.
+   */
+  #consume(
+    slice: SourceSlice,
+    requestId: number,
+    context: DecisionContext,
+  ): ShellDecision<Command, Event, Reply> {
+    const { source, fromOffset, startOffset } = slice
+    const current = this.inbox.positionOf(source)
+    const from = current?.offset ?? fromOffset
+    const unconsumed = slice.records.filter(({ offset }) => offset >= from)
+    const poisonIndex = unconsumed.findIndex((record) => this.#poisonPills.has(record))
+    const records = poisonIndex < 0 ? unconsumed : unconsumed.slice(0, poisonIndex)
+    const endOffset = poisonIndex < 0 ? slice.endOffset : unconsumed[poisonIndex]!.offset
+    const isGap = fromOffset > Math.max(from, startOffset)
+    const isPartlyConsumed = slice.digest !== undefined && from > fromOffset
+    const isPoison = slice.digest !== undefined && this.#poisonPills.has({ source, offset: fromOffset })
+    if (isGap || isPartlyConsumed || isPoison || (current !== null && endOffset <= from))
+      return { ...internalDecision([]), replies: [{ requestId, reply: { position: current } }] }
+    const missed = (current?.missed ?? 0) + Math.max(0, Math.min(startOffset, endOffset) - from)
+    const needsPersisting = () => current === null || missed > current.missed
+    const digestEvents = slice.digest === undefined ? [] : this.#consumeDigest(slice, context)
+    if (digestEvents === null)
+      return {
+        ...internalDecision([]),
+        replies: [{ requestId, reply: { position: current, isTooCoarse: true } }],
+      }
+    return this.#decideEach(
+      records,
+      context,
+      (record, serviceContext) =>
+        this.#withInput(record, () => this.#machine.consume?.(record, serviceContext)),
+      (_from, end, hasEvents) => {
+        const isLast = end === records.length
+        const offset = isLast ? endOffset : records[end]!.offset
+        const position: SourcePosition = { source, offset, missed }
+        const replies = isLast ? [{ requestId, reply: { position } }] : []
+        if (hasEvents || needsPersisting())
+          return { ...internalDecision([{ kind: 'position', ...position }]), replies }
+        this.inbox.advance(position)
+        return { ...this.#progress.schedule<Command, Event, Reply>(), replies }
+      },
+      digestEvents,
+    )
+  }
+
+  /** Returns the events for a slice's digest, or null if the state machine needs a fine-grained digest. */
+  #consumeDigest(
+    { source, fromOffset, digest }: SourceSlice,
+    context: DecisionContext,
+  ): readonly Event[] | null {
+    const decide = () =>
+      this.#machine.consumeDigest!(
+        digest,
+        this.#contextFactory.create(context, this.#contextFactory.userOf(source)),
+      )
+    return this.#withInput({ source, offset: fromOffset }, decide)
+  }
+
+  /**
+   * Processes inputs one at a time, in atomic groups that each fit in a batch.
+   * @param trailer Returns the decision that ends the group of inputs in [from, end).
+   * @param extraEvents Precomputed events to write if there are no inputs.
+   */
+  #decideEach<Input>(
+    inputs: readonly Input[],
+    context: DecisionContext,
+    decide: (input: Input, context: ServiceContext) => ServiceDecision<Command, Event, Reply> | undefined,
+    trailer: (from: number, end: number, hasEvents: boolean) => ShellDecision<Command, Event, Reply>,
+    extraEvents: readonly Event[] = [],
+  ): ShellDecision<Command, Event, Reply> {
+    const serviceContext = this.#contextFactory.create(context)
+    const decideGroup = (from: number): ShellDecision<Command, Event, Reply> => {
+      const effects: Effect[] = []
+      let hasEvents = false
+      let effectBytes = 0
+      const step = (index: number, byteLength: number): ShellDecision<Command, Event, Reply> => {
+        this.#checkSize(byteLength)
+        // The next input may add half a batch, and the last quarter is reserved for the trailer.
+        if (index === inputs.length || byteLength + effectBytes > this.#batchBytesMax / 4) {
+          hasEvents ||= extraEvents.length > 0
+          const pending = this.#toShellDecision({ events: extraEvents, effects }, context)
+          const last = (bytes: number) => {
+            this.#checkSize(bytes)
+            return trailer(from, index, hasEvents || effects.length > 0)
+          }
+          if (index === inputs.length) return { ...pending, next: last }
+          return {
+            ...pending,
+            next: (bytes) => ({ ...last(bytes), endsAtomicGroup: true, next: () => decideGroup(index) }),
+          }
+        }
+        const next = (bytes: number) => step(index + 1, bytes)
+        const decision = decide(inputs[index]!, serviceContext)
+        if (decision === undefined) return { ...internalDecision([]), next }
+        for (const effect of decision.effects ?? []) {
+          effects.push(effect)
+          for (const record of effect.records) effectBytes += effectRecordBytes(record)
+        }
+        hasEvents ||= decision.events.length > 0
+        return { ...this.#toShellDecision({ ...decision, effects: [] }, context), next }
+      }
+      return step(from, 0)
+    }
+    return decideGroup(0)
+  }
+
+  /**
+   * Throws if the events exceed the batch limit. The failure counts against the last input, because a retry
+   * would fail in the same way.
+   */
+  #checkSize(byteLength: number): void {
+    const trailerBytes = Math.min(TRAILER_BYTES_MAX, this.#batchBytesMax * TRAILER_SHARE)
+    if (this.#currentInput === null || byteLength <= this.#batchBytesMax - trailerBytes) return
+    this.#withInput(this.#currentInput, () => {
+      throw new RangeError(
+        `one request, record or timer of a built-in service (such as counters or webhooks) produced ${byteLength} bytes of state changes, more than the batch limit of ${this.#batchBytesMax} bytes`,
+      )
+    })
+  }
+
+  #toShellDecision(
+    { events, replies = [], timers = [], effects }: ServiceDecision<Command, Event, Reply>,
+    context: DecisionContext,
+  ): ShellDecision<Command, Event, Reply> {
+    const shellEvents: ShellEvent<Event>[] = events.map((event) => ({ internal: null, event }))
+    const outcome = {
+      events: shellEvents,
+      replies: this.#idempotency.hasPending
+        ? this.#idempotency.storeReplies(replies, shellEvents, context.wallMs)
+        : replies,
+      timers: timers.length === 0 ? [] : timers.map(toShellTimer),
+    }
+    if (effects === undefined || effects.length === 0) return outcome
+    this.#contextFactory.verify(effects)
+    const outgoing: OutgoingEffects[] = []
+    for (const internal of this.outbox.eventsFor(effects, context.wallMs)) {
+      shellEvents.push({ internal, event: null })
+      outgoing.push({
+        target: internal.target,
+        lastSequence: internal.firstSequence + internal.records.length - 1,
+      })
+    }
+    return { ...outcome, effects: outgoing }
+  }
+
+  /** Returns the notification that makes the sender deliver all pending records of a target partition. */
+  #pendingEffects(target: PartitionId): OutgoingEffects[] {
+    const range = this.outbox.rangeOf(target)
+    return range === null ? [] : [{ target, lastSequence: range.nextSequence - 1 }]
+  }
+}
+
+function userOf({ principal }: ClientCommand<unknown>): string {
+  return principal ?? ANONYMOUS.name
+}

@@ -1,0 +1,47 @@
+import type { Environment } from '../../base/environment.ts'
+import type { HttpSender } from '../../base/http-sender.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Uuid } from '../../base/uuid.ts'
+import type { Keyring } from '../../security/model/keyring.ts'
+import type { Rejected } from '../pending-requests.ts'
+import type { AuthorizedLookups } from './authorized-topics.ts'
+import type { ServiceAccess } from './service-access.ts'
+import type { SourceTopics } from './source-topics.ts'
+
+/** The dependencies that the host provides to a service's background worker. */
+export interface WorkerContext<Command, Reply> {
+  /**
+   * Submits a command to the worker's own state machine. The state changes synchronously, and the promise
+   * resolves when the change is committed.
+   */
+  submit(command: Command): Promise<Reply | Rejected>
+  /**
+   * Returns the topics that have filled their share of the outbox. The worker should hold back records for
+   * them.
+   */
+  saturatedTopics(): ReadonlySet<Uuid>
+  /**
+   * Returns true if a user has filled its share of the outbox. The worker should hold back that user's
+   * records.
+   */
+  isOutboxFull(user: string | undefined): boolean
+  readonly sourceTopics: SourceTopics
+  readonly lookups: AuthorizedLookups
+  readonly access: Pick<ServiceAccess, 'version' | 'denialOf' | 'mayWrite'>
+  readonly sender: HttpSender
+  readonly keyring: Keyring
+  readonly environment: Environment
+  readonly logger: Logger
+}
+
+/**
+ * Performs the background I/O of one service partition, such as webhook requests, while this broker leads the
+ * partition.
+ */
+export interface ServiceWorker {
+  /**
+   * Stops the worker when its state machine is unloaded. No new work may start, and the results of work in
+   * flight are ignored.
+   */
+  close(): void
+}

@@ -1,0 +1,100 @@
+import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
+import { crc32c } from '../../protocol/crc32c.ts'
+import {
+  batchBytes,
+  batchIsCompressed,
+  isBatchCrcValid,
+  validateBatchHeader,
+} from '../../protocol/record-batch.ts'
+import { RecordCursor } from '../../protocol/record-cursor.ts'
+import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
+import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../files/file-system.ts'
+import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
+
+/** Holds one line: the format version and the CRC-32C of its digits. Version 1 had no such file. */
+const FORMAT_FILE_NAME = 'format-version'
+/** The prefix of Millrace's internal topics, which a Kafka data directory does not have. */
+const INTERNAL_PREFIX = '__millrace_'
+const METADATA_DIRECTORY = `${INTERNAL_PREFIX}metadata-0`
+/** The high four bits of the first byte of a MessagePack array with up to 15 elements. */
+const FIXARRAY = 0x90
+
+/**
+ * Checks a data directory's format version without writing to disk. Call it before locking or recovering the
+ * directory. Accepts a missing or empty directory, and a Kafka data directory.
+ * @throws StorageError `unsupported-format`
+ */
+export async function checkDirectoryFormat(fileSystem: FileSystem, path: string): Promise<void> {
+  if ((await fileSystem.stat(path))?.isDirectory !== true) return
+  const version = (await readFormatFile(fileSystem, path)) ?? (await inferVersion(fileSystem, path))
+  if (version === null || version === FORMAT_VERSION) return
+  const advice = 'run that version, or start with an empty --data directory and copy the records over'
+  const message = unsupportedFormatMessage('the data directory', version, advice)
+  throw new StorageError('unsupported-format', path, `${message}. No data was changed`)
+}
+
+/**
+ * Writes `format-version` if it is missing or corrupt. The directory must have passed `checkDirectoryFormat`.
+ * Call it before creating any log, so that a crash cannot leave a directory that resembles version 1.
+ */
+export async function ensureFormatFile(fileSystem: FileSystem, path: string): Promise<void> {
+  if ((await readFormatFile(fileSystem, path)) === null)
+    await replaceFileAtomically(fileSystem, path, FORMAT_FILE_NAME, encodeFormatFile(FORMAT_VERSION))
+}
+
+/** Returns the contents of the `format-version` file. */
+export function encodeFormatFile(version: number): Buffer {
+  const digits = Buffer.from(String(version))
+  return Buffer.from(`${digits} ${crc32c(digits, 0, digits.length).toString(16).padStart(8, '0')}\n`)
+}
+
+/**
+ * Returns the format version of the first intact record in metadata log batches, or null if there is none.
+ */
+export function metadataFormatVersion(batches: Buffer): number | null {
+  for (let at = 0; validateBatchHeader(batches, at, batches.length) === null; at += batchBytes(batches, at)) {
+    if (!isBatchCrcValid(batches, at) || batchIsCompressed(batches, at)) continue
+    const cursor = new RecordCursor(batches, at)
+    if (cursor.next() && cursor.valueLength > 1 && (batches[cursor.valuePosition]! & 0xf0) === FIXARRAY)
+      return batches[cursor.valuePosition + 1]!
+  }
+  return null
+}
+
+async function readFormatFile(fileSystem: FileSystem, path: string): Promise<number | null> {
+  const bytes = await readOrEmpty(fileSystem, `${path}/${FORMAT_FILE_NAME}`)
+  const version = Number.parseInt(bytes.toString('latin1'), 10)
+  return bytes.equals(encodeFormatFile(version)) ? version : null
+}
+
+/**
+ * Determines the version of a directory without a valid `format-version` file. Returns null if the directory
+ * has no trace of an internal topic.
+ */
+async function inferVersion(fileSystem: FileSystem, path: string): Promise<number | null> {
+  const names = await fileSystem.list(path)
+  const metadataPath = `${path}/${METADATA_DIRECTORY}`
+  for (const name of names.includes(METADATA_DIRECTORY) ? await fileSystem.list(metadataPath) : []) {
+    if (!name.endsWith('.log')) continue
+    const version = metadataFormatVersion(await readOrEmpty(fileSystem, `${metadataPath}/${name}`))
+    if (version !== null) return version
+  }
+  // Even a corrupt file rules out version 1.
+  if (names.includes(FORMAT_FILE_NAME)) return FORMAT_VERSION
+  for (const name of names) {
+    if (name.startsWith(INTERNAL_PREFIX)) return 1
+    // Searching the bytes also works for a journal that is too damaged to load.
+    const isJournal = name.startsWith(JOURNAL_NAME) || name.startsWith(JOURNAL_SNAPSHOT_NAME)
+    if (isJournal && (await readOrEmpty(fileSystem, `${path}/${name}`)).includes(INTERNAL_PREFIX)) return 1
+  }
+  return null
+}
+
+async function readOrEmpty(fileSystem: FileSystem, path: string): Promise<Buffer> {
+  try {
+    return (await readFileIfExists(fileSystem, path)) ?? Buffer.alloc(0)
+  } catch (error) {
+    if (isCorruptOrUnreadable(error)) return Buffer.alloc(0)
+    throw error
+  }
+}

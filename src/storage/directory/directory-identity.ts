@@ -1,0 +1,119 @@
+import type { Environment } from '../../base/environment.ts'
+import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
+import { hasOtherVoters } from '../../raft/model/marks.ts'
+import { directoryOfReplica, nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../files/file-system.ts'
+import { FormatError } from '../files/format-error.ts'
+import { StorageError } from '../files/storage-error.ts'
+import { loadJournal } from '../journal/journal-loader.ts'
+import { formatMetaProperties, type MetaProperties, parseMetaProperties } from './checkpoint-files.ts'
+
+const META_NAME = 'meta.properties'
+
+/** The cluster ID and directory ID that a data directory's `meta.properties` stores. */
+export interface DirectoryIdentity {
+  readonly clusterId: string
+  readonly directoryId: Uuid
+}
+
+/** The location of a data directory and the identity that it is expected to have. */
+interface IdentityOptions {
+  readonly path: string
+  readonly fileSystem: FileSystem
+  readonly environment: Environment
+  readonly nodeId: number
+  readonly clusterId: string | null
+  /** The ID to assign to a new data directory. Default: a random UUID. */
+  readonly directoryId?: Uuid | undefined
+}
+
+/**
+ * Reads the `meta.properties` of the data directory at `path`, or returns null if the file is missing.
+ * @throws StorageError if the file is unreadable or malformed.
+ */
+export function readMetaProperties(fileSystem: FileSystem, path: string): Promise<MetaProperties | null> {
+  return readMetaFile(fileSystem, `${path}/${META_NAME}`)
+}
+
+/**
+ * Reads `meta.properties`, and writes it if it is missing or has no directory ID.
+ * @throws StorageError `mismatch` if the data directory belongs to another broker or cluster.
+ */
+export async function loadOrCreateIdentity(options: IdentityOptions): Promise<DirectoryIdentity> {
+  const { fileSystem, environment, path, nodeId } = options
+  const metaPath = `${path}/${META_NAME}`
+  const stored = await readMetaFile(fileSystem, metaPath)
+  if (stored !== null) {
+    if (stored.nodeId !== nodeId) {
+      throw new StorageError(
+        'mismatch',
+        metaPath,
+        `the data directory belongs to node ${stored.nodeId}, but this broker is node ${nodeId}`,
+      )
+    }
+    if (options.clusterId !== null && stored.clusterId !== options.clusterId) {
+      throw new StorageError(
+        'mismatch',
+        metaPath,
+        `the data directory belongs to cluster ${stored.clusterId}, not ${options.clusterId}`,
+      )
+    }
+    const directoryId = stored.directoryId === null ? null : uuidFromString(stored.directoryId)
+    if (directoryId !== null) return { clusterId: stored.clusterId, directoryId }
+  }
+  const recoveredId = await recoverDirectoryId(options)
+  const newUuid = (): Uuid => uuidFromRandom(environment.randomBytes(16))
+  const clusterId = stored?.clusterId ?? options.clusterId ?? uuidToString(newUuid())
+  const directoryId = recoveredId ?? options.directoryId ?? newUuid()
+  const text = formatMetaProperties(
+    { clusterId, nodeId, directoryId: uuidToString(directoryId) },
+    environment.wallMs(),
+  )
+  await replaceFileAtomically(fileSystem, path, META_NAME, Buffer.from(text))
+  return { clusterId, directoryId }
+}
+
+/**
+ * Recovers the directory ID from the replica IDs in the Raft journal after `meta.properties` was lost. A new
+ * ID would orphan those replicas. Returns null if no replica ID contains a directory ID.
+ * @throws StorageError `mismatch` if the replicas belong to another broker or directory, or if they are
+ * replicated and no cluster ID was given. The journal does not store the cluster ID.
+ */
+async function recoverDirectoryId({
+  path,
+  fileSystem,
+  nodeId,
+  clusterId,
+  directoryId,
+}: IdentityOptions): Promise<Uuid | null> {
+  const { groups } = await loadJournal(fileSystem, path)
+  let id: Uuid | null = null
+  for (const { replicaId, marks } of groups.values()) {
+    const recoveredId = directoryOfReplica(replicaId)
+    if (recoveredId === null) continue
+    const owner = nodeOfReplica(replicaId)
+    const isExpected = owner === nodeId && (directoryId ?? recoveredId) === recoveredId
+    const isReplicated = hasOtherVoters(marks.last(), replicaId)
+    if (!isExpected || (isReplicated && clusterId === null)) {
+      const lines = `version=1, node.id=${owner}, directory.id=${uuidToString(recoveredId)}, and the cluster.id of the other brokers`
+      const advice = isReplicated
+        ? `recreate the file with the lines ${lines}`
+        : `start the broker with node id ${owner}`
+      const reason = `the file is missing, and the logs in this directory belong to node ${owner}`
+      throw new StorageError('mismatch', `${path}/${META_NAME}`, `${reason}: ${advice}`)
+    }
+    id = recoveredId
+  }
+  return id
+}
+
+async function readMetaFile(fileSystem: FileSystem, path: string): Promise<MetaProperties | null> {
+  const bytes = await readFileIfExists(fileSystem, path)
+  if (bytes === null) return null
+  try {
+    return parseMetaProperties(bytes.toString('utf8'))
+  } catch (error) {
+    if (error instanceof FormatError) throw new StorageError('corrupt', path, error.message, { cause: error })
+    throw error
+  }
+}

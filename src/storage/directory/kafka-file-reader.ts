@@ -1,0 +1,99 @@
+import type { Uuid } from '../../base/uuid.ts'
+import { partitionName } from '../files/file-names.ts'
+import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
+import { FormatError } from '../files/format-error.ts'
+import { StorageError } from '../files/storage-error.ts'
+import {
+  type EpochStart,
+  parseLeaderEpochCheckpoint,
+  parseOffsetCheckpoint,
+  parsePartitionMetadata,
+} from './checkpoint-files.ts'
+
+/**
+ * Reads Kafka's checkpoint and `partition.metadata` files, mainly to import partitions that the Raft journal
+ * does not list.
+ */
+export class KafkaFileReader {
+  readonly #fileSystem: FileSystem
+  readonly #path: string
+  readonly #checkpoints = new Map<string, Promise<ReadonlyMap<string, number>>>()
+
+  constructor(fileSystem: FileSystem, path: string) {
+    this.#fileSystem = fileSystem
+    this.#path = path
+  }
+
+  /** Returns the partition's checkpointed log start offset, or null if there is none. */
+  readStartOffset(topic: string, partition: number): Promise<number | null> {
+    return this.#readOffset('log-start-offset-checkpoint', partitionName(topic, partition))
+  }
+
+  /**
+   * Returns the offset up to which the log was fsynced, or null if no readable checkpoint lists the
+   * partition.
+   */
+  readRecoveryPoint(name: string): Promise<number | null> {
+    return this.#readOffset('recovery-point-offset-checkpoint', name).catch(() => null)
+  }
+
+  async #readOffset(file: string, name: string): Promise<number | null> {
+    if (!this.#checkpoints.has(file)) this.#checkpoints.set(file, this.#load(`${this.#path}/${file}`))
+    return (await this.#checkpoints.get(file))?.get(name) ?? null
+  }
+
+  async #load(path: string): Promise<ReadonlyMap<string, number>> {
+    const bytes = await readFileIfExists(this.#fileSystem, path)
+    const offsets = new Map<string, number>()
+    if (bytes === null || bytes.length === 0) return offsets
+    for (const entry of parseOrThrow(path, () => parseOffsetCheckpoint(bytes.toString('utf8')))) {
+      offsets.set(partitionName(entry.topic, entry.partition), entry.offset)
+    }
+    return offsets
+  }
+
+  /** Returns the topic ID in the partition's `partition.metadata`, or null if the file is missing. */
+  async readTopicId(name: string): Promise<Uuid | null> {
+    const path = `${this.#path}/${name}/partition.metadata`
+    const bytes = await readFileIfExists(this.#fileSystem, path)
+    if (bytes === null) return null
+    return parseOrThrow(path, () => parsePartitionMetadata(bytes.toString('utf8')))
+  }
+
+  /**
+   * Rejects a partition directory that was moved here from another of `topics`, because its records would be
+   * served under the wrong name and ACLs. A `partition.metadata` file that is merely damaged is ignored.
+   *
+   * @throws StorageError 'mismatch'
+   */
+  async checkOwner(name: string, topicId: Uuid, topics: ReadonlyMap<Uuid, string>): Promise<void> {
+    const storedId = await this.readTopicId(name).catch((error: unknown) => {
+      if (error instanceof StorageError && error.fault === 'corrupt') return null
+      throw error
+    })
+    const owner = storedId === null || storedId === topicId ? undefined : topics.get(storedId)
+    if (owner === undefined) return
+    const message = `the directory belongs to topic ${owner}, according to its partition.metadata file: move it back`
+    throw new StorageError('mismatch', `${this.#path}/${name}`, message)
+  }
+
+  /**
+   * Returns the entries of the partition's `leader-epoch-checkpoint`. The log's batches may contain further
+   * epochs.
+   */
+  async readLeaderEpochs(name: string): Promise<readonly EpochStart[]> {
+    const path = `${this.#path}/${name}/leader-epoch-checkpoint`
+    const bytes = await readFileIfExists(this.#fileSystem, path)
+    if (bytes === null || bytes.length === 0) return []
+    return parseOrThrow(path, () => parseLeaderEpochCheckpoint(bytes.toString('utf8')))
+  }
+}
+
+function parseOrThrow<T>(path: string, parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    if (error instanceof FormatError) throw new StorageError('corrupt', path, error.message, { cause: error })
+    throw error
+  }
+}

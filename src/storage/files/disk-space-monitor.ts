@@ -1,0 +1,170 @@
+import type { Environment, Timer } from '../../base/environment.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { DirectoryHealth } from './directory-health.ts'
+import { RESERVE_FILE_NAME } from './file-names.ts'
+import { type FileSystem, type OpenFile, writeFileAndSync, writeFully } from './file-system.ts'
+
+const POLL_INTERVAL_MS = 1000
+/**
+ * How long other brokers get to take over leadership after disk space turns critical, before produce requests
+ * are rejected.
+ */
+const CRITICAL_GRACE_MS = 3000
+/** Free space must rise 10% above a threshold to clear it, which prevents flapping. */
+const HYSTERESIS_FACTOR = 1.1
+const GIB = 1024 ** 3
+/** Caps the low-disk-space threshold, because a percentage of a large disk would be needlessly high. */
+export const LOW_SPACE_BYTES_MAX = 20 * GIB
+const CRITICAL_SPACE_BYTES_MAX = 10 * GIB
+const RESERVE_BYTES_MAX = 64 * 1024 * 1024
+/** The size of the reserve file as a fraction of the file system. */
+const RESERVE_FRACTION = 0.01
+const CHUNK_BYTES = 1024 * 1024
+
+/** The levels below which free disk space counts as low or critical, in percent of the file system's size. */
+export interface DiskSpaceLimits {
+  readonly lowPercent: number
+  readonly criticalPercent: number
+}
+
+const DEFAULT_LIMITS: DiskSpaceLimits = { lowPercent: 10, criticalPercent: 5 }
+
+interface MonitorContext {
+  readonly environment: Environment
+  readonly logger: Logger
+  readonly health: DirectoryHealth
+  readonly fileSystem: FileSystem
+}
+
+interface DiskSpace {
+  readonly freeBytes: number
+  readonly totalBytes: number
+}
+
+/**
+ * Polls free disk space and updates `DirectoryHealth`, so that producers cannot use up the space needed for
+ * metadata, offset commits and deletions. While space is low, it keeps a reserve file, which it deletes when
+ * a log hits ENOSPC.
+ */
+export class DiskSpaceMonitor {
+  readonly #environment: Environment
+  readonly #logger: Logger
+  readonly #health: DirectoryHealth
+  readonly #fileSystem: FileSystem
+  readonly #directory: string
+  readonly #limits: DiskSpaceLimits
+  #reservedBytes = 0
+  #criticalSinceMs: number | null = null
+  #timer: Timer | null = null
+  #currentPoll: Promise<void> = Promise.resolve()
+
+  constructor(context: MonitorContext, directory: string, limits: DiskSpaceLimits = DEFAULT_LIMITS) {
+    this.#environment = context.environment
+    this.#logger = context.logger
+    this.#health = context.health
+    this.#fileSystem = context.fileSystem
+    this.#directory = directory
+    this.#limits = limits
+    this.#schedulePoll()
+  }
+
+  #schedulePoll(): void {
+    this.#timer = this.#environment.setTimer(POLL_INTERVAL_MS, () => {
+      // Ignore disk errors: other operations detect them, and the next poll retries.
+      this.#currentPoll = this.#poll().catch(() => {})
+      void this.#currentPoll.then(() => {
+        if (this.#timer !== null) this.#schedulePoll()
+      })
+    })
+  }
+
+  /** Stops polling and waits for the current poll. The reserve file stays on disk for the next startup. */
+  async close(): Promise<void> {
+    this.#timer?.cancel()
+    this.#timer = null
+    await this.#currentPoll
+  }
+
+  async #poll(): Promise<void> {
+    const health = this.#health
+    if (health.failure !== null) return
+    const freeBytes = await this.#fileSystem.freeBytes(this.#directory)
+    const totalBytes = await this.#fileSystem.totalBytes(this.#directory)
+    if (!Number.isFinite(totalBytes)) return this.#updateLevel({ freeBytes, totalBytes: freeBytes })
+    if (this.#reservedBytes === 0 && health.spaceLevel === 'normal') await this.#loadReserve()
+    this.#updateLevel({ freeBytes: freeBytes + this.#reservedBytes, totalBytes })
+    await this.#updateReserve({ freeBytes, totalBytes })
+  }
+
+  #updateLevel({ freeBytes, totalBytes }: DiskSpace): void {
+    const health = this.#health
+    const { lowPercent, criticalPercent } = this.#limits
+    const isBelow = (percent: number, bytesMax: number, wasBelow: boolean): boolean =>
+      freeBytes < Math.min((totalBytes * percent) / 100, bytesMax) * (wasBelow ? HYSTERESIS_FACTOR : 1)
+    const isCritical = isBelow(criticalPercent, CRITICAL_SPACE_BYTES_MAX, health.spaceLevel === 'critical')
+    const isLow = isCritical || isBelow(lowPercent, LOW_SPACE_BYTES_MAX, health.spaceLevel !== 'normal')
+    const level = isCritical ? 'critical' : isLow ? 'low' : 'normal'
+    const previousLevel = health.spaceLevel
+    health.spaceLevel = level
+    if (level !== previousLevel) {
+      const fields = { path: this.#directory, freeBytes, totalBytes }
+      if (level === 'normal') this.#logger.info('free disk space is back to normal', fields)
+      else if (level === 'low') this.#logger.warn('disk space is low', fields)
+      else
+        this.#logger.error(
+          'disk space is critically low; handing leadership to other brokers where possible and rejecting produce requests otherwise',
+          fields,
+        )
+    }
+    const nowMs = this.#environment.monotonicMs()
+    this.#criticalSinceMs = isCritical ? (this.#criticalSinceMs ?? nowMs) : null
+    health.isLowOnSpace = isCritical && (health.isFull || nowMs - this.#criticalSinceMs! >= CRITICAL_GRACE_MS)
+    if (!isCritical) health.isReserveReleased = false
+  }
+
+  get #reservePath(): string {
+    return `${this.#directory}/${RESERVE_FILE_NAME}`
+  }
+
+  /** Picks up a reserve file left by a previous run. */
+  async #loadReserve(): Promise<void> {
+    this.#reservedBytes = (await this.#fileSystem.stat(this.#reservePath))?.byteLength ?? 0
+  }
+
+  async #updateReserve({ freeBytes, totalBytes }: DiskSpace): Promise<void> {
+    const health = this.#health
+    const bytes = Math.floor(Math.min(totalBytes * RESERVE_FRACTION, RESERVE_BYTES_MAX))
+    if (this.#reservedBytes > 0 && (health.isFull || health.spaceLevel === 'normal')) {
+      await this.#fileSystem.unlink(this.#reservePath)
+      this.#reservedBytes = 0
+      if (!health.isFull) return
+      health.isReserveReleased = true
+      this.#logger.warn(
+        'disk is full; released the reserved space so that metadata changes, offset commits and deletions can continue',
+        {
+          path: this.#directory,
+        },
+      )
+    } else if (
+      this.#reservedBytes === 0 &&
+      health.spaceLevel !== 'normal' &&
+      !health.isReserveReleased &&
+      freeBytes > 2 * bytes
+    )
+      await this.#createReserve(bytes)
+  }
+
+  async #createReserve(byteLength: number): Promise<void> {
+    const zeros = Buffer.alloc(Math.min(byteLength, CHUNK_BYTES))
+    const write = async (file: OpenFile): Promise<void> => {
+      for (let at = 0; at < byteLength; at += zeros.length)
+        await writeFully(file, [zeros.subarray(0, byteLength - at)], at)
+    }
+    try {
+      await writeFileAndSync(this.#fileSystem, this.#reservePath, write)
+      this.#reservedBytes = byteLength
+    } catch {
+      await this.#fileSystem.unlink(this.#reservePath)
+    }
+  }
+}

@@ -1,0 +1,154 @@
+import { uuidToString } from '../../base/uuid.ts'
+import { crc32c } from '../../protocol/crc32c.ts'
+import { parseLeaderEpochCheckpoint, parsePartitionMetadata } from '../directory/checkpoint-files.ts'
+import { formatFileOffset, parseFileOffset, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
+import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
+import { FormatError } from '../files/format-error.ts'
+import type { JournalGroup } from '../journal/journal-record.ts'
+import {
+  decodeAbortedTransactions,
+  encodeAbortedTransactions,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../log/transaction-index.ts'
+import { readProducerSnapshot } from '../producers/producer-snapshot.ts'
+import type { FindingCollector } from './finding.ts'
+
+const INDEX_NAME = /\.(?:index|timeindex)$/
+
+/** A partition directory and the result of scanning its segments. */
+interface AuxiliaryCheckContext {
+  readonly fileSystem: FileSystem
+  readonly findings: FindingCollector
+  readonly path: string
+  readonly group: JournalGroup | null
+  readonly endOffset: number
+  /**
+   * Whether a segment is corrupt. If so, `endOffset` is unreliable and other files are not compared with it.
+   */
+  readonly hasSegmentError: boolean
+}
+
+/**
+ * Checks a partition's producer snapshots, transaction indexes, leader epoch checkpoint and topic ID, and
+ * reports orphaned index files.
+ */
+export async function checkAuxiliaryFiles(context: AuxiliaryCheckContext): Promise<void> {
+  const names = await context.fileSystem.list(context.path)
+  const logs = new Set(names.filter((name) => name.endsWith('.log')))
+  for (const name of names) {
+    const path = `${context.path}/${name}`
+    if (INDEX_NAME.test(name) && !logs.has(name.replace(INDEX_NAME, '.log')))
+      context.findings.add('stale', path, 'the segment file for this index is missing', {
+        repairs: [{ action: 'remove', path }],
+      })
+    const snapshotOffset = parseFileOffset(name, SNAPSHOT_SUFFIX)
+    if (snapshotOffset !== null) await checkSnapshot(context, path, snapshotOffset)
+  }
+  await checkTransactionIndexes(context, names)
+  if (names.includes('leader-epoch-checkpoint'))
+    await checkTextFile(context, 'leader-epoch-checkpoint', 'stale', (text) => checkEpochs(context, text))
+  if (names.includes('partition.metadata'))
+    await checkTextFile(context, 'partition.metadata', 'damaged', (text) => checkTopicId(context, text))
+}
+
+async function checkSnapshot(context: AuxiliaryCheckContext, path: string, offset: number): Promise<void> {
+  const repairs = [{ action: 'remove' as const, path }]
+  if (!context.hasSegmentError && offset > context.endOffset) {
+    const message = `the producer snapshot is for offset ${offset}, but the log ends at ${context.endOffset}`
+    context.findings.add('stale', path, message, { repairs })
+    return
+  }
+  const snapshot = readProducerSnapshot(
+    (await readFileIfExists(context.fileSystem, path)) ?? Buffer.alloc(0),
+    offset,
+  )
+  if (!Array.isArray(snapshot))
+    context.findings.add('stale', path, `invalid producer snapshot: ${snapshot.error}`, { repairs })
+}
+
+/**
+ * Checks the `.txnindex` file of each segment against its checksum in the journal, or only its format if
+ * there is no journal. The file is rebuilt by removing it and all later producer snapshots, which makes
+ * startup replay the segment.
+ */
+async function checkTransactionIndexes(
+  context: AuxiliaryCheckContext,
+  names: readonly string[],
+): Promise<void> {
+  const { fileSystem, findings, group } = context
+  const snapshots = names.flatMap((name) => parseFileOffset(name, SNAPSHOT_SUFFIX) ?? [])
+  const present = new Set(names)
+  const baseOffsets = names.flatMap((name) => parseFileOffset(name, '.log') ?? [])
+  for (const baseOffset of baseOffsets) {
+    const name = `${formatFileOffset(baseOffset)}${TRANSACTION_INDEX_SUFFIX}`
+    const path = `${context.path}/${name}`
+    const bytes = present.has(name) ? await readFileIfExists(fileSystem, path) : null
+    const laterSnapshots = snapshots.filter((offset) => offset > baseOffset)
+    const error = validateTransactionIndex(bytes, baseOffset, laterSnapshots.length > 0 ? group : null)
+    if (error === null) continue
+    const snapshotPaths = laterSnapshots.map(
+      (offset) => `${context.path}/${formatFileOffset(offset)}${SNAPSHOT_SUFFIX}`,
+    )
+    const removed = bytes === null ? snapshotPaths : [...snapshotPaths, path]
+    const repairs = removed.map((file) => ({ action: 'remove' as const, path: file }))
+    const isIncompleteWrite = laterSnapshots.length === 0 && baseOffset === baseOffsets.at(-1)
+    findings.add(isIncompleteWrite ? 'torn' : 'stale', path, error.message, { ...error, repairs })
+  }
+}
+
+function validateTransactionIndex(
+  bytes: Buffer | null,
+  baseOffset: number,
+  group: JournalGroup | null,
+): { message: string; position?: number } | null {
+  const expected = group?.txnIndexCrcs.get(baseOffset) ?? 0
+  if (bytes === null)
+    return expected === 0 ? null : { message: 'the index of aborted transactions is missing' }
+  const position = encodeAbortedTransactions(decodeAbortedTransactions(bytes, baseOffset)).length
+  if (position < bytes.length)
+    return { message: 'invalid entry in the index of aborted transactions', position }
+  if (group === null || crc32c(bytes, 0, bytes.length) === expected) return null
+  return { message: 'the index of aborted transactions does not match its checksum in the journal' }
+}
+
+async function checkTextFile(
+  context: AuxiliaryCheckContext,
+  name: string,
+  kind: 'stale' | 'damaged',
+  check: (text: string) => void,
+): Promise<void> {
+  const path = `${context.path}/${name}`
+  try {
+    check(((await readFileIfExists(context.fileSystem, path)) ?? Buffer.alloc(0)).toString('utf8'))
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error
+    const repairs = kind === 'stale' ? [{ action: 'remove' as const, path }] : []
+    context.findings.add(kind, path, error.message, { repairs })
+  }
+}
+
+/**
+ * Reports a leader epoch that starts after the log end offset, which means that the file predates a
+ * truncation.
+ */
+function checkEpochs(context: AuxiliaryCheckContext, text: string): void {
+  const last = parseLeaderEpochCheckpoint(text).at(-1)
+  if (last === undefined || context.hasSegmentError || last.startOffset <= context.endOffset) return
+  const path = `${context.path}/leader-epoch-checkpoint`
+  context.findings.add(
+    'stale',
+    path,
+    `leader epoch ${last.epoch} starts at offset ${last.startOffset}, but the log ends at ${context.endOffset}`,
+    { repairs: [{ action: 'remove', path }] },
+  )
+}
+
+function checkTopicId(context: AuxiliaryCheckContext, text: string): void {
+  const topicId = parsePartitionMetadata(text)
+  if (context.group === null || context.group.topicId === topicId) return
+  context.findings.add(
+    'damaged',
+    `${context.path}/partition.metadata`,
+    `the file has topic id ${uuidToString(topicId)}, but the journal (Raft state file) expects ${uuidToString(context.group.topicId)}`,
+  )
+}

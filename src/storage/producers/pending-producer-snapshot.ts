@@ -1,0 +1,67 @@
+import { crc32c } from '../../protocol/crc32c.ts'
+import { type OpenFile, writeFully } from '../files/file-system.ts'
+import type { PendingSnapshot } from '../log/log-context.ts'
+import { PRODUCER_BATCHES_RETAINED, type ProducerSlab, SLAB_PRODUCERS_MAX } from './producer-slab.ts'
+import {
+  createProducerSnapshotHeader,
+  initialProducerSnapshotCrc,
+  PRODUCER_ENTRY_BYTES,
+  PRODUCER_HEADER_BYTES,
+  setProducerSnapshotCrc,
+} from './producer-snapshot.ts'
+
+/**
+ * The largest encoded size of one slab. A chunk of four slabs (about 5,000 entries) encodes in under a
+ * millisecond.
+ */
+const SLAB_BYTES_MAX = SLAB_PRODUCERS_MAX * PRODUCER_BATCHES_RETAINED * PRODUCER_ENTRY_BYTES
+const CHUNK_BYTES = 4 * SLAB_BYTES_MAX
+
+/**
+ * A point-in-time, copy-on-write view of a partition's producer state, waiting to be written as a snapshot
+ * file.
+ *
+ * Each producer gets one entry per retained batch, oldest first. Kafka stores only the last batch, and so
+ * rejects retries of earlier batches after a crash. Kafka can still read this file, because it uses each
+ * producer's last entry.
+ */
+export class PendingProducerSnapshot implements PendingSnapshot {
+  #slabs: readonly ProducerSlab[]
+
+  /** References the slabs, which makes them copy-on-write until `release` is called. */
+  constructor(slabs: readonly ProducerSlab[]) {
+    this.#slabs = slabs
+    for (const slab of slabs) slab.snapshotRefCount++
+  }
+
+  async writeTo(file: OpenFile): Promise<void> {
+    const slabs = this.#slabs
+    const count = slabs.reduce((sum, slab) => sum + slab.entryCount, 0)
+    const header = createProducerSnapshotHeader(count)
+    const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, count * PRODUCER_ENTRY_BYTES))
+    let crc = initialProducerSnapshotCrc(header)
+    let length = 0
+    let position = PRODUCER_HEADER_BYTES
+    for (let index = 0; index < slabs.length; index++) {
+      length = slabs[index]!.encode(chunk, length)
+      const nextBytes = (slabs[index + 1]?.entryCount ?? 0) * PRODUCER_ENTRY_BYTES
+      const isLast = index === slabs.length - 1
+      if (!isLast && length + nextBytes <= chunk.length) continue
+      crc = crc32c(chunk, 0, length, crc)
+      if (isLast) break
+      await writeFully(file, [chunk.subarray(0, length)], position)
+      position += length
+      length = 0
+    }
+    setProducerSnapshotCrc(header, crc)
+    const last = chunk.subarray(0, length)
+    if (position === PRODUCER_HEADER_BYTES) return writeFully(file, [header, last], 0)
+    await writeFully(file, [last], position)
+    await writeFully(file, [header], 0)
+  }
+
+  release(): void {
+    for (const slab of this.#slabs) slab.snapshotRefCount--
+    this.#slabs = []
+  }
+}

@@ -1,0 +1,417 @@
+import { assert } from '../../base/assert.ts'
+import type { TimeSlice } from '../../base/time-slice.ts'
+import { timeSlicedSort } from '../../base/time-sliced-sort.ts'
+import { readEndTransactionMarker } from '../../protocol/control-record.ts'
+import {
+  addToSequence,
+  batchBaseOffset,
+  batchBaseSequence,
+  batchIsControl,
+  batchIsTransactional,
+  batchLastOffset,
+  batchLastOffsetDelta,
+  batchLastSequence,
+  batchMaxTimestamp,
+  batchProducerEpoch,
+  batchProducerId,
+  MACHINE_PRODUCER_ID_MIN,
+  NO_PRODUCER_EPOCH,
+  NO_SEQUENCE,
+} from '../../protocol/record-batch.ts'
+import type { FormatErrorCode } from '../files/format-error.ts'
+import type { PendingProducerSnapshot } from './pending-producer-snapshot.ts'
+import type { DuplicateBatch, ProducerSlab } from './producer-slab.ts'
+import { type ProducerSnapshotEntry, visitProducerSnapshot } from './producer-snapshot.ts'
+import { ProducerTable, slabRowOf } from './producer-table.ts'
+
+/**
+ * The result of validating a batch against its producer's state.
+ * - `duplicate`: the batch is already in the log (G1).
+ * - `out-of-order`: its sequence does not follow the previous batch (OUT_OF_ORDER_SEQUENCE_NUMBER, 45).
+ * - `fenced`: a newer producer epoch has written (INVALID_PRODUCER_EPOCH, 47).
+ * - `in-transaction`: the batch is not transactional, but the producer has an open transaction
+ *   (INVALID_TXN_STATE, 48).
+ */
+export type ProducerCheckResult =
+  | { readonly kind: 'ok' }
+  | DuplicateBatch
+  | { readonly kind: 'out-of-order' }
+  | { readonly kind: 'fenced' }
+  | { readonly kind: 'in-transaction' }
+
+/**
+ * The result of validating a transaction marker: `fenced` for a stale producer epoch, or `coordinator-fenced`
+ * for a stale coordinator epoch (error 52).
+ */
+type MarkerCheckResult = 'ok' | 'fenced' | 'coordinator-fenced'
+
+/** A committed or aborted transaction. `firstOffset` is its first record and `lastOffset` is its marker. */
+interface CompletedTransaction {
+  readonly producerId: number
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly isAborted: boolean
+  /**
+   * The last stable offset after this transaction: the start of the oldest open transaction, or else the
+   * offset after the marker.
+   */
+  readonly lastStableOffset: number
+}
+
+const OK: ProducerCheckResult = { kind: 'ok' }
+const OUT_OF_ORDER: ProducerCheckResult = { kind: 'out-of-order' }
+const FENCED: ProducerCheckResult = { kind: 'fenced' }
+const IN_TRANSACTION: ProducerCheckResult = { kind: 'in-transaction' }
+
+const NONE = -1
+const PRODUCERS_MAX = 100_000
+/** How many slots are processed between checks of the time slice. */
+const SLICE_SLOTS = 256
+
+/**
+ * A completed transaction whose marker may not be below the high watermark yet, so it still limits the last
+ * stable offset.
+ */
+interface UnreplicatedTransaction {
+  readonly firstOffset: number
+  readonly markerOffset: number
+}
+
+/**
+ * Tracks the idempotent and transactional producers of one partition. Detects duplicates, sequence gaps and
+ * fenced producers (G1-G4, KIP-98), and tracks open transactions.
+ *
+ * Every batch that is appended, or replayed after loading a snapshot, must be passed to `append` exactly once
+ * and in order. Batch buffers are not retained.
+ */
+export class ProducerStateManager {
+  readonly #producersMax: number
+  readonly #table = new ProducerTable()
+  /**
+   * Completed transactions whose markers may not be replicated yet, ascending by both offsets. A transaction
+   * nested within another is omitted, because it cannot lower the last stable offset.
+   */
+  #unreplicated: UnreplicatedTransaction[] = []
+  #logStartOffset = 0
+
+  /**
+   * Above `producersMax`, the least recently active producers are evicted. Producers with an open transaction
+   * are exempt. So are the broker's own state machines, which may retry a batch after any delay.
+   */
+  constructor(options: { readonly producersMax?: number } = {}) {
+    this.#producersMax = options.producersMax ?? PRODUCERS_MAX
+  }
+
+  get count(): number {
+    return this.#table.count
+  }
+
+  /**
+   * Validates the epoch and sequence of a batch that has a producer ID, without changing any state. A new
+   * epoch must start at sequence 0 (G3). An unknown producer may start at any sequence, unless
+   * `mustStartAtZero` is set (transaction version 2, KIP-890).
+   */
+  check(batch: Buffer, position: number, mustStartAtZero = false): ProducerCheckResult {
+    const slot = this.#table.find(batchProducerId(batch, position))
+    const baseSequence = batchBaseSequence(batch, position)
+    if (slot === NONE) return mustStartAtZero && baseSequence !== 0 ? OUT_OF_ORDER : OK
+    const slab = this.#table.slab(slot)
+    const row = slabRowOf(slot)
+    const epoch = batchProducerEpoch(batch, position)
+    if (epoch === slab.epoch(row)) {
+      const duplicate = slab.findDuplicate(row, baseSequence, batchLastSequence(batch, position))
+      if (duplicate !== null) return duplicate
+    } else if (epoch < slab.epoch(row)) return FENCED
+    if (!isNextSequence(slab, row, epoch, baseSequence)) return OUT_OF_ORDER
+    const isOpen = slab.transactionFirstOffset(row) !== NONE
+    return isOpen && !batchIsTransactional(batch, position) ? IN_TRANSACTION : OK
+  }
+
+  /** Returns the producer's last sequence number, or null if the producer is unknown or has another epoch. */
+  lastSequenceOf(producerId: number, epoch: number): number | null {
+    const slot = this.#table.find(producerId)
+    if (slot === NONE || this.#table.slab(slot).epoch(slabRowOf(slot)) !== epoch) return null
+    return this.#table.slab(slot).lastSequence(slabRowOf(slot))
+  }
+
+  /**
+   * Returns whether the producer has an open transaction in this epoch. If so, its next batch needs no
+   * verification by the coordinator.
+   */
+  isInTransaction(producerId: number, epoch: number): boolean {
+    const slot = this.#table.find(producerId)
+    if (slot === NONE) return false
+    const slab = this.#table.slab(slot)
+    return slab.epoch(slabRowOf(slot)) === epoch && slab.transactionFirstOffset(slabRowOf(slot)) !== NONE
+  }
+
+  /** Returns whether a newer epoch of the producer has written a batch or marker here. */
+  isFenced(producerId: number, epoch: number): boolean {
+    const slot = this.#table.find(producerId)
+    return slot !== NONE && epoch < this.#table.slab(slot).epoch(slabRowOf(slot))
+  }
+
+  /** Returns whether the producer has an open transaction here, in any epoch. */
+  hasOpenTransaction(producerId: number): boolean {
+    const slot = this.#table.find(producerId)
+    return slot !== NONE && this.#table.slab(slot).transactionFirstOffset(slabRowOf(slot)) !== NONE
+  }
+
+  /**
+   * Validates the producer and coordinator epochs of a transaction marker. Transaction version 2 bumps the
+   * producer epoch with each marker, so an equal epoch is accepted only if the transaction has already ended.
+   */
+  checkMarker(
+    producerId: number,
+    epoch: number,
+    coordinatorEpoch: number,
+    transactionVersion: number,
+  ): MarkerCheckResult {
+    const slot = this.#table.find(producerId)
+    if (slot === NONE) return 'ok'
+    const slab = this.#table.slab(slot)
+    const row = slabRowOf(slot)
+    if (epoch < slab.epoch(row)) return 'fenced'
+    const isOpen = slab.transactionFirstOffset(row) !== NONE
+    if (transactionVersion >= 2 && epoch === slab.epoch(row) && isOpen) return 'fenced'
+    return coordinatorEpoch < slab.coordinatorEpoch(row) ? 'coordinator-fenced' : 'ok'
+  }
+
+  /**
+   * Updates the producer state for a batch that is already in the log, without validating it. Returns the
+   * completed transaction if the batch is a marker that ends one, or else null. Ignores batches without a
+   * producer ID.
+   */
+  append(batch: Buffer, position: number): CompletedTransaction | null {
+    const producerId = batchProducerId(batch, position)
+    if (producerId < 0) return null
+    if (batchIsControl(batch, position)) return this.#appendMarker(producerId, batch, position)
+    const epoch = batchProducerEpoch(batch, position)
+    const slot = this.#findOrAddSlot(producerId, epoch)
+    const slab = this.#table.writableSlab(slot)
+    const row = slabRowOf(slot)
+    slab.setEpoch(row, epoch)
+    const baseOffset = batchBaseOffset(batch, position)
+    const offsetDelta = batchLastOffsetDelta(batch, position)
+    slab.addBatch(
+      row,
+      batchLastSequence(batch, position),
+      baseOffset + offsetDelta,
+      offsetDelta,
+      batchMaxTimestamp(batch, position),
+    )
+    if (slab.transactionFirstOffset(row) !== NONE) return null
+    if (batchIsTransactional(batch, position)) this.#table.setTransaction(slot, baseOffset)
+    else this.#table.touch(slot)
+    return null
+  }
+
+  #appendMarker(producerId: number, batch: Buffer, position: number): CompletedTransaction | null {
+    const marker = readEndTransactionMarker(batch, position)
+    if (marker === null) return null
+    const epoch = batchProducerEpoch(batch, position)
+    const slot = this.#findOrAddSlot(producerId, epoch)
+    const slab = this.#table.writableSlab(slot)
+    const row = slabRowOf(slot)
+    slab.setEpoch(row, epoch)
+    slab.setCoordinatorEpoch(row, marker.coordinatorEpoch)
+    slab.setLastTimestampMs(row, batchMaxTimestamp(batch, position))
+    const firstOffset = slab.transactionFirstOffset(row)
+    this.#table.setTransaction(slot, NONE)
+    if (firstOffset === NONE) return null
+    const lastOffset = batchBaseOffset(batch, position)
+    this.#addUnreplicated(firstOffset, lastOffset)
+    const lastStableOffset = this.#firstOpenOffset() ?? lastOffset + 1
+    return { producerId, firstOffset, lastOffset, isAborted: !marker.committed, lastStableOffset }
+  }
+
+  #addUnreplicated(firstOffset: number, markerOffset: number): void {
+    const unreplicated = this.#unreplicated
+    while (unreplicated.length > 0 && unreplicated[unreplicated.length - 1]!.firstOffset > firstOffset)
+      unreplicated.pop()
+    unreplicated.push({ firstOffset, markerOffset })
+  }
+
+  /**
+   * Returns the first offset of the oldest transaction that is open or whose marker is at or above
+   * `highWatermark`, or null if there is none. `read_committed` consumers stop before this offset (E11).
+   * `highWatermark` must never decrease.
+   */
+  firstUnstableOffset(highWatermark: number): number | null {
+    const unreplicated = this.#unreplicated
+    let committed = 0
+    while (committed < unreplicated.length && unreplicated[committed]!.markerOffset < highWatermark)
+      committed++
+    if (committed > 0) unreplicated.splice(0, committed)
+    const open = this.#firstOpenOffset()
+    const ended = unreplicated[0]?.firstOffset ?? null
+    const first = open === null || ended === null ? (open ?? ended) : Math.min(open, ended)
+    return first === null ? null : Math.max(first, this.#logStartOffset)
+  }
+
+  /**
+   * Returns whether this is the producer's last data batch or, if it has none, a marker of its current epoch.
+   * Compaction retains such batches so that the producer state can be rebuilt without a snapshot.
+   */
+  isLastOfProducer(batch: Buffer, position: number): boolean {
+    const slot = this.#table.find(batchProducerId(batch, position))
+    if (slot === NONE) return false
+    const slab = this.#table.slab(slot)
+    const row = slabRowOf(slot)
+    if (slab.batchCount(row) > 0) return slab.lastOffset(row) === batchLastOffset(batch, position)
+    return batchIsControl(batch, position) && batchProducerEpoch(batch, position) === slab.epoch(row)
+  }
+
+  /**
+   * Yields each producer's current state and last batch, in no particular order. The state may change during
+   * iteration: a producer that exists throughout is yielded exactly once.
+   */
+  *entries(): IterableIterator<ProducerSnapshotEntry> {
+    const table = this.#table
+    for (let slot = 0; slot < table.slotCount; slot++)
+      if (table.isOccupied(slot)) yield table.slab(slot).describe(slabRowOf(slot))
+  }
+
+  /** Returns the producer with the oldest open transaction, or null if no transaction is open. */
+  oldestOpenTransaction(): ProducerSnapshotEntry | null {
+    const slot = this.#table.oldestTransactionSlot()
+    return slot === NONE ? null : this.#table.slab(slot).describe(slabRowOf(slot))
+  }
+
+  /** Returns a copy-on-write snapshot of the producer state. The caller must release it. */
+  takeSnapshot(): PendingProducerSnapshot {
+    return this.#table.takeSnapshot()
+  }
+
+  /**
+   * Replaces the state with a Millrace or Kafka snapshot taken at `endOffset`. Returns null on success. If
+   * the snapshot is invalid, returns an error code and leaves the state empty. No other method may be called
+   * meanwhile.
+   */
+  async load(snapshot: Buffer, endOffset: number, timeSlice: TimeSlice): Promise<FormatErrorCode | null> {
+    this.clear()
+    const error = await visitProducerSnapshot(snapshot, endOffset, timeSlice, (entry) => this.#restore(entry))
+    if (error !== null) this.clear()
+    await this.#sortLists(timeSlice)
+    while (this.count > this.#producersMax && this.#evict()) if (timeSlice.isExpired) await timeSlice.next()
+    return error
+  }
+
+  #restore(producer: ProducerSnapshotEntry): void {
+    const { producerId, producerEpoch, lastOffset } = producer
+    const existingSlot = this.#table.find(producerId)
+    const slot = existingSlot === NONE ? this.#table.add(producerId, producerEpoch) : existingSlot
+    const slab = this.#table.writableSlab(slot)
+    const row = slabRowOf(slot)
+    slab.setEpoch(row, producerEpoch)
+    if (lastOffset >= 0)
+      slab.addBatch(row, producer.lastSequence, lastOffset, producer.offsetDelta, producer.timestampMs)
+    slab.setLastTimestampMs(row, producer.timestampMs)
+    slab.setCoordinatorEpoch(row, producer.coordinatorEpoch)
+    this.#table.setTransaction(slot, Math.max(NONE, producer.transactionFirstOffset))
+  }
+
+  /**
+   * Restores the list order after loading a snapshot, whose entries are unordered. Open transactions are
+   * sorted by first offset, and idle producers by last offset. Producers with only markers come first, in
+   * file order.
+   */
+  async #sortLists(timeSlice: TimeSlice): Promise<void> {
+    const table = this.#table
+    const slots = new Uint32Array(table.slotCount)
+    const offsets = new Float64Array(table.slotCount)
+    for (let slot = 0; slot < slots.length; slot++) {
+      const slab = table.slab(slot)
+      const open = slab.transactionFirstOffset(slabRowOf(slot))
+      slots[slot] = slot
+      offsets[slot] = open === NONE ? slab.lastOffset(slabRowOf(slot)) : open
+      if (slot % SLICE_SLOTS === 0 && timeSlice.isExpired) await timeSlice.next()
+    }
+    const sorted = await timeSlicedSort(slots, offsets, timeSlice)
+    for (let index = 0; index < sorted.length; index++) {
+      table.touch(sorted[index]!)
+      if (index % SLICE_SLOTS === 0 && timeSlice.isExpired) await timeSlice.next()
+    }
+  }
+
+  /**
+   * Removes producers that have been inactive for `expirationMs`, and returns their number. Skips open
+   * transactions and the broker's own state machines. Runs in time slices and respects concurrent appends.
+   */
+  async expire(nowMs: number, expirationMs: number, timeSlice: TimeSlice): Promise<number> {
+    const table = this.#table
+    let expired = 0
+    for (let slot = 0; slot < table.slotCount; slot++) {
+      if (slot % SLICE_SLOTS === 0 && timeSlice.isExpired) await timeSlice.next()
+      if (!table.isOccupied(slot)) continue
+      const slab = table.slab(slot)
+      const row = slabRowOf(slot)
+      if (slab.transactionFirstOffset(row) !== NONE || isPinned(slab, row)) continue
+      if (nowMs - slab.lastTimestampMs(row) < expirationMs) continue
+      table.remove(slot)
+      expired++
+    }
+    return expired
+  }
+
+  /**
+   * Advances the log start offset, which is the lower bound of `firstUnstableOffset`. Producer state from
+   * deleted records is retained.
+   */
+  truncateHead(logStartOffset: number): void {
+    assert(logStartOffset >= this.#logStartOffset, 'the log start offset must not decrease')
+    this.#logStartOffset = logStartOffset
+  }
+
+  /** Discards all producer state, for when the log is reset. */
+  clear(): void {
+    this.#table.clear()
+    this.#unreplicated = []
+    this.#logStartOffset = 0
+  }
+
+  #findOrAddSlot(producerId: number, epoch: number): number {
+    const existingSlot = this.#table.find(producerId)
+    if (existingSlot !== NONE) return existingSlot
+    if (this.count >= this.#producersMax) this.#evict()
+    return this.#table.add(producerId, epoch)
+  }
+
+  /**
+   * Evicts the least recently active producer. Returns false if every producer has an open transaction or is
+   * an internal state machine.
+   */
+  #evict(): boolean {
+    const table = this.#table
+    for (let remaining = table.count; remaining > 0; remaining--) {
+      const slot = table.oldestIdleSlot()
+      if (slot === NONE) return false
+      if (!isPinned(table.slab(slot), slabRowOf(slot))) {
+        table.remove(slot)
+        return true
+      }
+      table.touch(slot)
+    }
+    return false
+  }
+
+  #firstOpenOffset(): number | null {
+    const slot = this.#table.oldestTransactionSlot()
+    return slot === NONE ? null : this.#table.slab(slot).transactionFirstOffset(slabRowOf(slot))
+  }
+}
+
+function isPinned(slab: ProducerSlab, row: number): boolean {
+  return slab.producerId(row) >= MACHINE_PRODUCER_ID_MIN
+}
+
+/**
+ * Returns whether `baseSequence` is the producer's next expected sequence. `epoch` must be the current epoch
+ * or newer.
+ */
+function isNextSequence(slab: ProducerSlab, row: number, epoch: number, baseSequence: number): boolean {
+  if (slab.epoch(row) === NO_PRODUCER_EPOCH) return true
+  if (epoch !== slab.epoch(row)) return baseSequence === 0
+  const last = slab.lastSequence(row)
+  return baseSequence === (last === NO_SEQUENCE ? 0 : addToSequence(last, 1))
+}

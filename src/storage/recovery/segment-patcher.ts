@@ -1,0 +1,160 @@
+import {
+  batchBaseOffset,
+  batchBytes,
+  batchLeaderEpoch,
+  batchNextOffset,
+  batchRecordCount,
+  isBatchCrcValid,
+  validateBatchHeader,
+} from '../../protocol/record-batch.ts'
+import { parseFileOffset } from '../files/file-names.ts'
+import { type OpenFile, writeFully } from '../files/file-system.ts'
+import type { Log } from '../log/log.ts'
+import type { ReplicaBatchSource } from './segment-repair.ts'
+import { findValidBatches, scanSegment } from './segment-scan.ts'
+
+const SLICE_BYTES = 1048576
+
+/** A damaged part of a segment file, starting at the patcher's current position. */
+interface DamagedRange {
+  readonly endOffset: number
+  /** The position of the next valid batch, or infinity. */
+  readonly endPosition: number
+}
+
+/**
+ * Repairs the segment file that prevented a log from opening, by overwriting its damaged bytes with the same
+ * batches from other replicas. It needs no leader: batches with the same offset and leader epoch are
+ * identical on every replica, committed or not (Raft's Log Matching). It never overwrites a valid batch, so
+ * it is safe to interrupt.
+ */
+export class SegmentPatcher {
+  readonly #log: Log
+  readonly #path: string
+  readonly #isStopped: () => boolean
+  /** The file is valid up to this position and offset. */
+  #position = 0
+  #offset: number
+  #damagedRange: DamagedRange | null = null
+
+  private constructor(log: Log, path: string, baseOffset: number, isStopped: () => boolean) {
+    this.#log = log
+    this.#path = path
+    this.#offset = baseOffset
+    this.#isStopped = isStopped
+  }
+
+  /**
+   * Creates a patcher for a damaged log. Returns null if the damage is not in a segment file, or is in a
+   * compacted segment, which differs between replicas.
+   */
+  static forLog(log: Log, isStopped: () => boolean): SegmentPatcher | null {
+    const path = log.damage?.path ?? ''
+    const baseOffset = parseFileOffset(path.slice(path.lastIndexOf('/') + 1), '.log')
+    if (baseOffset === null) return null
+    const compactedEnd = Math.max(log.compactedTo, log.batches.purgedEnd)
+    if (compactedEnd > Math.max(baseOffset, log.startOffset)) return null
+    return new SegmentPatcher(log, path, baseOffset, isStopped)
+  }
+
+  /**
+   * Checks whether any source replica has the first damaged batch. Changes no data.
+   * @throws StorageError if file I/O fails
+   */
+  canPatch(sources: readonly ReplicaBatchSource[]): Promise<boolean> {
+    return this.#withFile(async (file) => (await this.#fetchNext(file, sources)) !== null)
+  }
+
+  /**
+   * Durably overwrites as many damaged batches as the sources can supply. The log must be reopened
+   * afterwards.
+   * @throws StorageError if file I/O fails
+   */
+  apply(sources: readonly ReplicaBatchSource[]): Promise<void> {
+    return this.#withFile(async (file) => {
+      for (;;) {
+        const batches = await this.#fetchNext(file, sources)
+        if (batches === null) break
+        await writeFully(file, [batches.bytes], this.#position)
+        this.#position += batches.bytes.length
+        this.#offset = batches.endOffset
+      }
+      await file.sync()
+    })
+  }
+
+  async #withFile<T>(use: (file: OpenFile) => Promise<T>): Promise<T> {
+    const file = await this.#log.batches.context.fileSystem.open(this.#path, 'update')
+    try {
+      return await use(file)
+    } finally {
+      await file.close()
+    }
+  }
+
+  async #fetchNext(
+    file: OpenFile,
+    sources: readonly ReplicaBatchSource[],
+  ): Promise<{ bytes: Buffer; endOffset: number } | null> {
+    if (this.#damagedRange === null || this.#offset >= this.#damagedRange.endOffset)
+      this.#damagedRange = await this.#findDamagedRange(file)
+    const range = this.#damagedRange
+    if (range === null) return null
+    for (const source of sources) {
+      const bytes = this.#isStopped() ? null : await source(this.#offset, range.endOffset)
+      const prefix = bytes === null ? null : this.#validPrefix(bytes, range)
+      if (prefix !== null) return prefix
+    }
+    return null
+  }
+
+  /** Moves the cursor to the next damaged batch. Returns null if the file has none. */
+  async #findDamagedRange(file: OpenFile): Promise<DamagedRange | null> {
+    const { marks, replica, endOffset, batches, path } = this.#log
+    const fileBytes = await file.byteLength()
+    while (this.#position < fileBytes) {
+      if (this.#isStopped()) return null
+      const { position, error } = await scanSegment(file, this.#position, fileBytes, {
+        expectedOffset: this.#offset,
+        allowsGaps: false,
+        isEpochValid: (baseOffset, epoch) => marks.isValidEpochAt(epoch, baseOffset),
+        shouldRewrite: false,
+        stopPosition: Math.min(fileBytes, this.#position + SLICE_BYTES),
+        onValidBatch: (buffer, at) => {
+          this.#offset = batchNextOffset(buffer, at)
+        },
+      })
+      this.#position = position
+      if (error !== null) break
+    }
+    let end = Math.max(endOffset, replica.claim?.offset ?? 0)
+    for (const name of await batches.context.fileSystem.list(path)) {
+      const isLater = `${path}/${name}` > this.#path
+      if (isLater) end = Math.min(end, parseFileOffset(name, '.log') ?? end)
+    }
+    const next = await findValidBatches(file, this.#position + 1, fileBytes, this.#offset + 1, true)
+    end = Math.min(end, next.firstOffset ?? end)
+    if (end <= this.#offset) return null
+    return { endOffset: end, endPosition: next.firstPosition ?? Number.POSITIVE_INFINITY }
+  }
+
+  /**
+   * Returns the leading batches of `bytes` that are valid, have all their records, and fit the damaged range,
+   * or null if there are none.
+   */
+  #validPrefix(bytes: Buffer, range: DamagedRange): { bytes: Buffer; endOffset: number } | null {
+    let at = 0
+    let offset = this.#offset
+    while (at < bytes.length && validateBatchHeader(bytes, at, bytes.length) === null) {
+      const next = batchNextOffset(bytes, at)
+      const end = at + batchBytes(bytes, at)
+      if (batchBaseOffset(bytes, at) !== offset || batchRecordCount(bytes, at) !== next - offset) break
+      if (next > range.endOffset || this.#position + end > range.endPosition) break
+      if (!this.#log.marks.isValidEpochAt(batchLeaderEpoch(bytes, at), offset) || !isBatchCrcValid(bytes, at))
+        break
+      at = end
+      offset = next
+    }
+    return at === 0 ? null : { bytes: bytes.subarray(0, at), endOffset: offset }
+  }
+}

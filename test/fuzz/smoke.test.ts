@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest'
+import { runCampaign } from './campaign.ts'
+
+const EXECUTIONS = 6000
+
+test('a short fuzz campaign has no findings', async () => {
+  const report = await runCampaign({
+    seed: 43,
+    isDone: (executions) => executions >= EXECUTIONS,
+    findingsDirectory: null,
+    log: () => {},
+    isTimed: false,
+  })
+  expect(report.findings).toEqual([])
+  expect(report.executions).toBe(EXECUTIONS)
+  for (const target of [
+    'decoders',
+    'batches',
+    'compression',
+    'directory',
+    'limits',
+    'counters',
+    'increments',
+    'json paths',
+    'destinations',
+    'webhooks',
+    'webhook logs',
+    'answers',
+    'live',
+    'produce',
+    'peer frames',
+    'peer commands',
+    'resp commands',
+    'resp',
+    'sessions',
+  ])
+    expect([...report.outcomes.keys()].some((outcome) => outcome.startsWith(`${target}: `))).toBe(true)
+})

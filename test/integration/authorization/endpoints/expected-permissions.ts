@@ -1,0 +1,268 @@
+import type { Permission } from './access-model.ts'
+import { type FixtureKind, PRIVATE, YEARLY } from './resource-fixtures.ts'
+
+/*
+ * The expected permissions of every endpoint, as docs/operations/access-control.md states them. Do not derive
+ * an entry from the route's own `requires`. `$` is the name of the resource, and `%token` and the like are
+ * values of its fixture.
+ */
+
+/** One request, and the permissions that it requires. */
+export interface Expectation {
+  /** An HTTP method and path, a Redis command, or a gRPC path and a rate limit domain. */
+  readonly request: string
+  readonly fixture: FixtureKind
+  /** All of these are required. */
+  readonly needs: readonly Permission[]
+  /** A permission that replaces `needs`. */
+  readonly alternative?: Permission
+  readonly body?: unknown
+  readonly headers?: Readonly<Record<string, string>>
+  /** The endpoint requires no authentication. */
+  readonly isPublic?: boolean
+  /** API keys are denied, whatever their permissions. */
+  readonly deniesKeys?: boolean
+  /** A denial is reported as 404, to hide whether the resource exists. */
+  readonly deniesAsNotFound?: boolean
+  /** The response is a list that contains `text` if and only if the client has `permission`. */
+  readonly lists?: { readonly text: string; readonly permission: Permission }
+  /** The start of an error that an allowed request may return. */
+  readonly error?: string
+  /** The Redis command changes the state of its connection. */
+  readonly endsSession?: boolean
+}
+
+type Options = Omit<Expectation, 'request' | 'fixture' | 'needs'>
+type Row = readonly [request: string, needs: string, options?: Options]
+
+function on(fixture: FixtureKind, ...rows: readonly Row[]): Expectation[] {
+  return rows.map(([request, needs, options]) => ({
+    request,
+    fixture,
+    needs: needs === '' ? [] : needs.split(', '),
+    ...options,
+  }))
+}
+
+const listOf = (type: string): Options => ({ lists: { text: '"$"', permission: `describe ${type} $` } })
+const PUBLIC = { isPublic: true }
+const TOKEN = { body: { token: '%token' } }
+const OF_RUN = { ...TOKEN, alternative: 'write schedule $' }
+const FENCE = { 'fence-lock': '$', 'fence-token': '%token' }
+const RULE = { principal: 'User:bystander', operation: 'write', type: 'lock', name: 'unused' }
+const WEBHOOK = { url: '%url', topics: ['$.in'] }
+const WEBHOOK_NEEDS = 'alter webhook $, read topic $.in, write topic $.in.dlq'
+const schedule = (target: object, more: object = {}) => ({ pattern: YEARLY, target, ...more })
+const TO_TOPIC = { topic: '$.out', value: 'x' }
+
+export const EXPECTATIONS: readonly Expectation[] = [
+  ...on(
+    'none',
+    ['GET /health/live', '', PUBLIC],
+    ['GET /health/ready', '', PUBLIC],
+    ['GET /health/caught-up', '', PUBLIC],
+    ['GET /openapi.json', '', PUBLIC],
+    ['GET /docs', '', PUBLIC],
+    ['GET /docs/start.js', '', PUBLIC],
+    ['GET /docs/swagger-ui-bundle.js', '', PUBLIC],
+    ['GET /docs/swagger-ui.css', '', PUBLIC],
+    ['GET /metrics', 'describe cluster'],
+    ['GET /debug/profile/cpu?seconds=0.001', 'alter cluster'],
+    ['GET /debug/profile/heap?seconds=0.001', 'alter cluster'],
+    ['GET /debug/profile/heap-snapshot', 'alter cluster'],
+    ['POST /v1/cluster-key/rotate', 'alter cluster'],
+    ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
+    ['GET /v1/backups/compactions', 'cluster-action cluster'],
+    ['CL.THROTTLE k 1000 1000 1', 'write limit resp'],
+    ['PING', ''],
+    ['ECHO text', ''],
+    ['SELECT 0', ''],
+    ['CLIENT ID', ''],
+    ['INFO', ''],
+    ['COMMAND COUNT', ''],
+    ['HELLO 2 AUTH bystander password', '', { ...PUBLIC, endsSession: true }],
+    ['AUTH bystander password', '', { ...PUBLIC, endsSession: true }],
+    ['QUIT', '', { ...PUBLIC, endsSession: true }],
+    ['RESET', '', { endsSession: true }],
+    ['MULTI', '', { error: '-ERR', endsSession: true }],
+    ['EXEC', '', { error: '-ERR' }],
+    ['DISCARD', '', { error: '-ERR' }],
+  ),
+  ...on(
+    'access',
+    ['GET /v1/access/rules', 'describe cluster'],
+    ['POST /v1/access/rules', 'alter cluster', { body: { rules: [RULE] } }],
+    ['DELETE /v1/access/rules?principal=User:bystander', 'alter cluster'],
+    ['GET /v1/access/roles', 'describe cluster'],
+    ['PUT /v1/access/roles/bystanders-2', 'alter cluster'],
+    ['DELETE /v1/access/roles/bystanders', 'alter cluster'],
+    ['PUT /v1/access/roles/bystanders/members/other', 'alter cluster'],
+    ['DELETE /v1/access/roles/bystanders/members/bystander', 'alter cluster'],
+    ['GET /v1/api-keys', '', { lists: { text: PRIVATE, permission: 'describe cluster' } }],
+    ['POST /v1/api-keys', '', { body: {}, deniesKeys: true }],
+    ['POST /v1/api-keys', 'alter cluster', { body: { owner: 'bystander' }, deniesKeys: true }],
+    ['DELETE /v1/api-keys/%id', 'alter cluster', { deniesAsNotFound: true }],
+  ),
+  ...on(
+    'topic',
+    [
+      'POST /v1/topics/$/records',
+      'write topic $',
+      { body: { value: 'x', headers: [{ key: 'deliver-after', value: '1000h' }] } },
+    ],
+    ['GET /v1/topics/$/records', 'read topic $'],
+    ['GET /v1/topics/$/partitions/0/records', 'read topic $'],
+    ['GET /v1/topics/$/records/watch', 'read topic $'],
+    ['GET /v1/delayed/$', 'read topic $'],
+    ['DELETE /v1/delayed/$/later', 'write topic $'],
+  ),
+  ...on(
+    'limit',
+    ['GET /v1/limits?domain=$', 'describe limit $'],
+    ['GET /v1/limits/api?domain=$', 'describe limit $'],
+    ['GET /v1/limits/watch?domain=$', 'describe limit $'],
+    ['GET /v1/limits/api/top?domain=$', 'read limit $'],
+    ['PUT /v1/limits/api?domain=$', 'alter limit $', { body: { limit: 5, window: '1h' } }],
+    [
+      'PUT /v1/limits/api?domain=$',
+      'alter limit $, read limit $, write topic $.out',
+      { body: { limit: 5, window: '1h', events: '$.out' } },
+    ],
+    ['DELETE /v1/limits/api?domain=$', 'delete limit $'],
+    ['POST /v1/limit-checks?domain=$', 'write limit $', { body: { name: 'api', key: 'k' } }],
+    [
+      'POST /json',
+      'write limit $',
+      { body: { domain: '$', descriptors: [{ entries: [{ key: 'user', value: 'k' }] }] } },
+    ],
+    ['LIMIT.CHECK $/api k', 'write limit $'],
+    ['/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit $', 'write limit $'],
+  ),
+  ...on(
+    'counter',
+    ['GET /v1/counters', '', listOf('counter')],
+    ['POST /v1/counters/$', 'write counter $', { body: { name: 'c' } }],
+    ['GET /v1/counters/$', 'read counter $'],
+    ['GET /v1/counters/$/c', 'read counter $'],
+    ['GET /v1/counters/$/c/watch', 'read counter $'],
+    ['DELETE /v1/counters/$/c', 'delete counter $'],
+    ['POST /v1/counters/$/c/reset', 'delete counter $'],
+    ['POST /v1/counters/$/c/uniques', 'write counter $', { body: ['x'] }],
+    ['GET /v1/counters/$/c/uniques', 'read counter $'],
+    ['POST /v1/counters/$/c/top', 'write counter $', { body: ['x'] }],
+    ['GET /v1/counters/$/c/top', 'read counter $'],
+    ['POST /v1/counters/$/c/quantiles', 'write counter $', { body: [2] }],
+    ['GET /v1/counters/$/c/quantiles', 'read counter $'],
+    [
+      'POST /v1/counters/$/c/parts',
+      'write counter $',
+      { body: { origin: 'o', epoch: 1, up: '1', down: '0' } },
+    ],
+    ['GET /v1/counters/$/c/parts', 'read counter $'],
+    ['GET /v1/counter-namespaces/$', 'describe counter $'],
+    ['PUT /v1/counter-namespaces/$', 'alter counter $', { body: { windows: true } }],
+    ['PUT /v1/counter-namespaces/$', 'alter counter $, delete counter $', { body: { ttl: '1d' } }],
+    ['DELETE /v1/counter-namespaces/$', 'alter counter $'],
+    ['GET /v1/counter-namespaces/$/recount', 'read counter $'],
+    ['INCR $:c', 'write counter $'],
+    ['INCRBY $:c 2', 'write counter $'],
+    ['DECR $:c', 'write counter $'],
+    ['DECRBY $:c 2', 'write counter $'],
+    ['GET $:c', 'read counter $'],
+    ['GET c', 'read counter default'],
+    ['MGET $:c', 'read counter $'],
+    ['MGET $:c second:c', 'read counter $, read counter second'],
+    ['EXISTS $:c second:c', 'read counter $, read counter second'],
+    ['TTL $:c', 'read counter $'],
+    ['DEL $:c', 'delete counter $'],
+    ['DEL $:c second:c', 'delete counter $, delete counter second'],
+    ['EXPIRE $:c 100000', 'delete counter $'],
+    ['PERSIST $:c', 'delete counter $'],
+    ['PFADD $:c x', 'write counter $'],
+    ['PFCOUNT $:c', 'read counter $'],
+    ['PFCOUNT second:c $:c', 'read counter second, read counter $'],
+    ['PFMERGE second:c $:c', 'write counter second, read counter $'],
+  ),
+  ...on(
+    'lock',
+    ['GET /v1/locks', '', listOf('lock')],
+    ['GET /v1/locks/$', 'describe lock $'],
+    ['GET /v1/locks/$/watch', 'describe lock $'],
+    ['PUT /v1/locks/$', 'write lock $', { body: { limit: 1_000 } }],
+    ['POST /v1/locks/$/renew', 'write lock $', TOKEN],
+    ['DELETE /v1/locks/$?token=%token', 'write lock $'],
+    ['POST /v1/counters/$', 'write counter $, write lock $', { body: { name: 'c' }, headers: FENCE }],
+    ['LOCK.ACQUIRE $ 1000', 'write lock $'],
+    ['LOCK.RENEW $ %token', 'write lock $'],
+    ['LOCK.RELEASE $ %token', 'write lock $'],
+  ),
+  ...on(
+    'schedule',
+    ['GET /v1/schedules', '', listOf('schedule')],
+    ['GET /v1/runs', '', listOf('schedule')],
+    ['GET /v1/runs?schedule=$', 'describe schedule $'],
+    ['GET /v1/schedules/$', 'describe schedule $'],
+    ['GET /v1/schedules/$/preview', 'describe schedule $'],
+    ['PUT /v1/schedules/$', 'alter schedule $, write topic $.out', { body: schedule(TO_TOPIC) }],
+    [
+      'PUT /v1/schedules/$',
+      'alter schedule $, write webhook $',
+      { body: schedule({ webhook: '$', value: '1' }) },
+    ],
+    [
+      'PUT /v1/schedules/$',
+      'alter schedule $, read group $, write topic $.out',
+      { body: schedule({ worker: '$' }, { dead_letter: '$.out' }) },
+    ],
+    [
+      'PUT /v1/schedules/$',
+      'alter schedule $, write topic $.out, describe schedule parent',
+      { body: schedule(TO_TOPIC, { pattern: '@manually', depends_on: { all: [{ id: 'parent' }] } }) },
+    ],
+    [
+      'POST /v1/schedules',
+      'alter schedule $, write topic $.out, alter schedule second, read group second',
+      {
+        body: {
+          schedules: [schedule(TO_TOPIC, { id: '$' }), schedule({ worker: 'second' }, { id: 'second' })],
+        },
+      },
+    ],
+    ['DELETE /v1/schedules/$', 'delete schedule $'],
+    ['POST /v1/schedules/$/pause', 'alter schedule $'],
+    ['POST /v1/schedules/$/resume', 'alter schedule $'],
+    ['POST /v1/schedules/$/trigger', 'write schedule $'],
+    [
+      'POST /v1/schedules/$/backfill',
+      'write schedule $',
+      { body: { start: '2010-06-01T00:00:00Z', end: '2011-06-01T00:00:00Z' } },
+    ],
+    ['POST /v1/workers/$/take', 'read group $', { body: {} }],
+    ['POST /v1/runs/%run/renew', 'read group $', OF_RUN],
+    ['POST /v1/runs/%run/complete', 'read group $', OF_RUN],
+    ['POST /v1/runs/%run/fail', 'read group $', OF_RUN],
+  ),
+  ...on(
+    'webhook',
+    ['GET /v1/webhooks', '', listOf('webhook')],
+    ['GET /v1/webhooks/$', 'describe webhook $'],
+    ['GET /v1/webhooks/$/attempts', 'read webhook $'],
+    ['PUT /v1/webhooks/$', WEBHOOK_NEEDS, { body: WEBHOOK }],
+    [
+      'PUT /v1/webhooks/$',
+      'alter webhook $, read topic $.in, write topic absent, create topic absent',
+      { body: { ...WEBHOOK, dead_letter: 'absent' } },
+    ],
+    [
+      'POST /v1/webhooks',
+      `${WEBHOOK_NEEDS}, alter webhook second`,
+      { body: { webhooks: ['$', 'second'].map((id) => ({ ...WEBHOOK, id })) } },
+    ],
+    ['DELETE /v1/webhooks/$', 'delete webhook $'],
+    ['POST /v1/webhooks/$/pause', 'alter webhook $'],
+    ['POST /v1/webhooks/$/resume', 'alter webhook $'],
+    ['POST /v1/webhooks/$/rotate', 'alter webhook $', { body: { grace_ms: 0 } }],
+    ['POST /v1/webhooks/$/test', 'write webhook $', { body: {} }],
+    ['POST /v1/webhooks/$/replay', 'write webhook $', { body: { since: '2020-01-01T00:00:00Z' } }],
+  ),
+]

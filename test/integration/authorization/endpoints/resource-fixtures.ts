@@ -1,0 +1,127 @@
+import type { EndpointFixture } from './endpoint-fixture.ts'
+
+/** The names under which every kind of resource exists. */
+export const NAMES = ['alpha', 'beta'] as const
+/** Part of the stored data. No denied request may return it. */
+export const PRIVATE = 'ZqXj-private'
+/** A webhook's credential. No request may return it. */
+export const CREDENTIAL = 'ZqXj-credential'
+export const YEARLY = '0 0 1 1 *'
+const HOUR_MS = 3_600_000
+
+/** Replacements for the placeholders of a request, such as `%token`. */
+export type Values = Readonly<Record<string, string | number>>
+
+interface ResourceFixture {
+  /** Creates the resource, or restores it after a request that changed it. */
+  restore(fixture: EndpointFixture, name: string): Promise<Values>
+  /** The paths that show the resource's state. `$` is its name. */
+  readonly views: readonly string[]
+}
+
+/** The resources that the requests of the endpoint table act on. */
+export const FIXTURES = {
+  topic: {
+    views: ['/v1/topics/$/records', '/v1/delayed/$'],
+    async restore(fixture, name) {
+      const headers = [
+        { key: 'deliver-after', value: '1000h' },
+        { key: 'schedule-id', value: 'later' },
+      ]
+      await fixture.admin(`POST /v1/topics/${name}/records`, { value: PRIVATE, headers })
+      while (!(await fixture.adminText(`GET /v1/delayed/${name}`)).includes('later')) await fixture.pass(1)
+      return {}
+    },
+  },
+  limit: {
+    views: ['/v1/limits?domain=$', '/v1/limits/api/top?domain=$'],
+    async restore(fixture, name) {
+      const limit = { algorithm: 'fixed_window', limit: 1_000_000, window: '1d', match: { user: '*' } }
+      await fixture.admin(`PUT /v1/limits/api?domain=${name}`, limit)
+      await fixture.admin(`POST /v1/limit-checks?domain=${name}`, { name: 'api', key: PRIVATE })
+      return {}
+    },
+  },
+  counter: {
+    views: ['/v1/counters/$', '/v1/counter-namespaces/$', '/v1/counters/$/c/uniques', '/v1/counters/$/c/top'],
+    async restore(fixture, name) {
+      await fixture.admin(`PUT /v1/counter-namespaces/${name}`, { history_retention: '1d' })
+      await fixture.admin(`POST /v1/counters/${name}`, [{ name: 'c' }, { name: PRIVATE }])
+      for (const sketch of ['uniques', 'top'])
+        await fixture.admin(`POST /v1/counters/${name}/c/${sketch}`, [PRIVATE])
+      await fixture.admin(`POST /v1/counters/${name}/c/quantiles`, [1])
+      return {}
+    },
+  },
+  lock: {
+    views: ['/v1/locks/$'],
+    async restore(fixture, name) {
+      const body = { owner: PRIVATE, ttl_ms: HOUR_MS, limit: 1_000 }
+      const { token } = await fixture.admin<{ token: number }>(`PUT /v1/locks/${name}`, body)
+      return { token }
+    },
+  },
+  schedule: {
+    views: ['/v1/schedules/$', '/v1/runs?schedule=$'],
+    async restore(fixture, name) {
+      const path = `/v1/schedules/${name}`
+      await fixture.adminText(`DELETE ${path}`)
+      await fixture.admin(`PUT ${path}`, {
+        pattern: YEARLY,
+        overlap: 'allow_all',
+        target: { worker: name, value: PRIVATE },
+      })
+      // One run is leased, and one waits for a worker.
+      for (let count = 0; count < 2; count++) await fixture.admin(`POST ${path}/trigger`)
+      const { run } = await fixture.admin<{ run: { run_id: string; token: number } }>(
+        `POST /v1/workers/${name}/take`,
+        { lease_ms: HOUR_MS },
+      )
+      return { run: encodeURIComponent(run.run_id), token: run.token }
+    },
+  },
+  webhook: {
+    views: ['/v1/webhooks/$', '/v1/webhooks/$/attempts'],
+    async restore(fixture, name) {
+      const { url } = fixture.receiver
+      const headers = { authorization: CREDENTIAL }
+      await fixture.admin(`PUT /v1/webhooks/${name}`, {
+        url,
+        topics: [`${name}.in`],
+        description: PRIVATE,
+        headers,
+      })
+      await fixture.admin(`POST /v1/webhooks/${name}/resume`)
+      return { url }
+    },
+  },
+  access: {
+    views: [
+      '/v1/access/rules?principal=User:bystander',
+      '/v1/access/roles?prefix=bystanders',
+      '/v1/api-keys',
+    ],
+    async restore(fixture) {
+      await fixture.admin('PUT /v1/access/roles/bystanders')
+      await fixture.admin('PUT /v1/access/roles/bystanders/members/bystander')
+      const rules = [{ principal: 'User:bystander', operation: 'read', type: 'topic', name: PRIVATE }]
+      await fixture.admin('POST /v1/access/rules', { rules })
+      const { id } = await fixture.admin<{ id: string }>('POST /v1/api-keys', {
+        owner: 'bystander',
+        description: PRIVATE,
+      })
+      return { id }
+    },
+  },
+  none: { views: [], restore: async () => ({}) },
+} as const satisfies Record<string, ResourceFixture>
+
+export type FixtureKind = keyof typeof FIXTURES
+
+/** Creates the users, topics and schedule that the fixtures depend on. No request changes them. */
+export async function createSharedResources(fixture: EndpointFixture): Promise<void> {
+  await fixture.addUsers(['bystander'])
+  await fixture.createTopics(NAMES.flatMap((name) => ['in', 'in.dlq', 'out'].map((end) => `${name}.${end}`)))
+  for (const name of NAMES) await fixture.createTopics([name], { 'delayed.target': `${name}.out` })
+  await fixture.admin('PUT /v1/schedules/parent', { pattern: YEARLY, target: { worker: 'parent' } })
+}

@@ -1,0 +1,84 @@
+import { edit, type Mutant } from '../../harness/mutant.ts'
+
+const OWNERS = 'src/broker/auth/owner-authorizer.js'
+
+/** A mutant, and a part of the name of the scenario that finds it. */
+const mutant = (name: string, scenario: string, file: string, find: string, replace: string) => ({
+  name,
+  scenario,
+  edits: [edit(file, find, replace)],
+})
+
+/** Each removes one check of an owner's permissions. */
+export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] = [
+  mutant(
+    'a definition is saved without authorization',
+    'a limit',
+    'src/broker/service-host/broker-service-access.js',
+    'if (missing !== null)',
+    'if (false)',
+  ),
+  mutant(
+    'a service writes without authorization',
+    'a limit',
+    'src/state-machine/service/service-context-factory.js',
+    'if (!access.mayWrite(actor, topic))',
+    'if (false)',
+  ),
+  mutant(
+    'a cached authorization result outlives an ACL change',
+    'a schedule calls',
+    OWNERS,
+    'cached?.version === version',
+    'cached',
+  ),
+  mutant(
+    'a new user inherits the definitions of a deleted one',
+    'deleted user',
+    OWNERS,
+    'security.accounts.idOf(owner.name) !== owner.accountId',
+    'security.accounts.idOf(owner.name) === null',
+  ),
+  mutant(
+    'the scope of an API key is ignored',
+    'API key',
+    OWNERS,
+    'scope === undefined ? null',
+    'true ? null',
+  ),
+  mutant(
+    'delayed records are read without authorization',
+    'a delay topic',
+    'src/state-machine/service/timer-dispatcher.js',
+    'access.sourceDenial(',
+    '(() => null)(',
+  ),
+  mutant(
+    'a paused topic is still counted',
+    'is counted',
+    'src/state-machine/service/source-reader.js',
+    'if (this.#isPaused())',
+    'if (false)',
+  ),
+  mutant(
+    'a webhook delivers what was read for another',
+    'a webhook pauses',
+    'src/extensions/webhooks/worker/webhook-worker.js',
+    'webhookDenialReason(webhook, this.#context.access.denialOf) !== null',
+    'false',
+  ),
+  mutant(
+    'a replaced webhook sends what it had read to the new URL',
+    'replaces a webhook',
+    'src/extensions/webhooks/worker/webhook-worker.js',
+    'const previousFilter = dispatcher.filter;',
+    'const previousFilter = dispatcher.filter; dispatcher.update(stored.webhook);',
+  ),
+  mutant(
+    'retention deletes what a paused webhook has not read',
+    'a webhook pauses',
+    'src/broker/service-host/worker-retention-guard.js',
+    '!this.#owners.canPause',
+    'true',
+  ),
+]

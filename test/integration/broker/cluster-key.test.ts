@@ -1,0 +1,109 @@
+import { randomBytes } from 'node:crypto'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { METADATA_TOPIC } from '../../../src/broker/metadata/internal-topics.ts'
+import { CLUSTER_MECHANISM, respondToClusterChallenge } from '../../../src/security/sasl/cluster-mechanism.ts'
+import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { createTopics, fetchOne, offsetAt } from '../../support/clients/data-requests.ts'
+import { WireClient } from '../../support/clients/wire-client.ts'
+import { connectAs } from '../authorization/connect-as.ts'
+
+const USERS = 'PlainLoginModule required user_admin="admin-secret" user_bob="bob-secret";'
+const SETTINGS = {
+  listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
+  'listener.security.protocol.map': 'SASL_PLAINTEXT:SASL_PLAINTEXT,HTTP:SASL_PLAINTEXT',
+  'sasl.enabled.mechanisms': 'PLAIN',
+  'sasl.jaas.config': `org.apache.kafka.common.security.plain.${USERS}`,
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users': 'User:admin',
+  'http.listener': '127.0.0.1:0',
+  'peer.listener': '127.0.0.1:0',
+}
+const brokers: MemoryBroker[] = []
+let admin: WireClient
+
+beforeAll(async () => {
+  brokers.push(await MemoryBroker.start(SETTINGS))
+  brokers.push(await MemoryBroker.start({ ...SETTINGS, 'peer.join': `127.0.0.1:${brokers[0]!.peerPort}` }))
+  admin = await connectAs(brokers[0]!.port, 'admin')
+  expect(await createTopics(admin, ['orders'], {}, { partitions: 2, replicationFactor: 1 })).toBe(0)
+}, 20_000)
+afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
+
+function post(user: string, path: string, body: object = {}): Promise<Response> {
+  const headers = {
+    authorization: `Basic ${btoa(`${user}:${user}-secret`)}`,
+    'content-type': 'application/json',
+  }
+  return fetch(new URL(path, brokers[1]!.httpUrl), { method: 'POST', headers, body: JSON.stringify(body) })
+}
+
+/** Every cluster key that the metadata log on the disk has had, oldest first. */
+async function keysOnDisk(): Promise<string[]> {
+  const log = await readFileIfExists(
+    brokers[0]!.fileSystem,
+    `/data/${METADATA_TOPIC}-0/${'0'.repeat(20)}.log`,
+  )
+  const found = log!.toString('latin1').matchAll(/cluster-key:key[\s\S]{0,20}?\xd9,([\w+/]{43}=)/g)
+  return Array.from(found, ([, key]) => key!)
+}
+
+/** Authenticates as a broker with this cluster key. Returns null if the server does not have the key. */
+async function logIn({ port }: MemoryBroker, text: string): Promise<WireClient | null> {
+  const client = await WireClient.open(port)
+  await client.call('SaslHandshake', 1, { mechanism: CLUSTER_MECHANISM })
+  const nonce = randomBytes(32)
+  const { authBytes } = await client.call('SaslAuthenticate', 1, { authBytes: nonce })
+  const proof = respondToClusterChallenge(
+    { key: Buffer.from(text, 'base64'), binding: Buffer.alloc(0) },
+    nonce,
+    authBytes,
+  )
+  if (proof === null) client.close()
+  else expect((await client.call('SaslAuthenticate', 1, { authBytes: proof })).errorCode).toBe(0)
+  return proof && client
+}
+
+const rotate = (user: string) => post(user, '/v1/cluster-key/rotate')
+
+it('a rotation invalidates the old key on every broker, while HTTP writes continue', async () => {
+  const write = async () => {
+    for (const partition of [0, 1])
+      expect((await post('admin', '/v1/topics/orders/records', { partition, value: 'v' })).ok).toBe(true)
+  }
+  await write()
+  const oldKey = (await keysOnDisk()).at(-1)!
+  const sessions = await Promise.all(brokers.map((broker) => logIn(broker, oldKey)))
+  expect((await rotate('bob')).status).toBe(403)
+  for (const session of sessions) await offsetAt(session!, 'orders', -1)
+
+  const [response] = await Promise.all([rotate('admin'), write()])
+  expect(response.status).toBe(200)
+  for (const session of sessions) await expect(offsetAt(session!, 'orders', -1)).rejects.toThrow()
+  for (const broker of brokers) expect(await logIn(broker, oldKey)).toBeNull()
+  await write()
+})
+
+it('the first HTTP write after a rotation succeeds, even if it has to look up its topic', async () => {
+  expect(await createTopics(admin, ['first', 'second'])).toBe(0)
+  expect((await post('admin', '/v1/topics/first/records', { value: 'v' })).status).toBe(200)
+  expect((await rotate('admin')).status).toBe(200)
+  expect((await post('admin', '/v1/topics/second/records', { value: 'v' })).status).toBe(200)
+})
+
+it('a client that may read the metadata log gets no cluster key, current or old', async () => {
+  await rotate('admin')
+  const keys = await keysOnDisk()
+  expect(keys.length).toBeGreaterThan(1)
+  const { errorCode, records } = await fetchOne(admin, METADATA_TOPIC, { fetchOffset: 0 })
+  expect(errorCode).toBe(0)
+  expect(records!.includes('cluster-key:key')).toBe(true)
+  for (const key of keys) expect(records!.includes(key)).toBe(false)
+})
+
+it('a session with the cluster key cannot administer the cluster', async () => {
+  const session = await logIn(brokers[0]!, (await keysOnDisk()).at(-1)!)
+  await offsetAt(session!, 'orders', -1)
+  const deletion = { topicNames: ['orders'], topics: [], timeoutMs: 1_000 }
+  await expect(session!.call('DeleteTopics', 1, deletion)).rejects.toThrow()
+})

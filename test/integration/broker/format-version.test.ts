@@ -1,0 +1,79 @@
+import { pack } from 'msgpackr'
+import { expect, it } from 'vitest'
+import { manifestKey } from '../../../src/backup/repository/manifest.ts'
+import { PackWriter } from '../../../src/backup/repository/pack.ts'
+import { encodeBatch } from '../../../src/protocol/records.ts'
+import { encodeFormatFile } from '../../../src/storage/directory/directory-format.ts'
+import { writeFileAndSync } from '../../../src/storage/files/file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { openDirectory } from '../../support/fixtures/storage.ts'
+
+const FORMAT_FILE = '/data/format-version'
+const METADATA = '/data/__millrace_metadata-0'
+const SEGMENT = `${METADATA}/00000000000000000000.log`
+
+async function stoppedBrokerDisk(): Promise<MemoryFileSystem> {
+  const broker = await MemoryBroker.start({})
+  await broker.createTopic(await broker.connect(), 't')
+  await broker.stop()
+  return broker.fileSystem.kill()
+}
+
+async function contentsOf(disk: MemoryFileSystem, path = '/data'): Promise<unknown> {
+  if (!(await disk.stat(path))!.isDirectory) return disk.peek(path).toString('base64')
+  return Promise.all(
+    (await disk.list(path)).map(async (name) => [name, await contentsOf(disk, `${path}/${name}`)]),
+  )
+}
+
+async function expectRejected(fileSystem: MemoryFileSystem, message: RegExp): Promise<void> {
+  const before = await contentsOf(fileSystem)
+  await expect(MemoryBroker.start({}, { fileSystem })).rejects.toThrow(message)
+  await expect(openDirectory(fileSystem)).rejects.toThrow(message)
+  expect(await contentsOf(fileSystem)).toEqual(before)
+}
+
+it.each<[string, (disk: MemoryFileSystem) => unknown]>([
+  ['is intact', () => {}],
+  ['has no journal', (disk) => disk.unlink('/data/raft.journal')],
+  ['has no meta.properties', (disk) => disk.unlink('/data/meta.properties')],
+  ['has no metadata log', (disk) => disk.removeDirectory(METADATA)],
+  ['has a corrupt metadata log', (disk) => disk.poke(SEGMENT, 30, Buffer.from('garbage'))],
+])('rejects, without changes, a version 1 directory that %s', async (_label, damage) => {
+  const disk = await stoppedBrokerDisk()
+  await disk.unlink(FORMAT_FILE)
+  const records = [{ timestamp: 1, key: null, value: pack([1, 'producer-ids-allocated', 1, 1000]) }]
+  await writeFileAndSync(disk, SEGMENT, encodeBatch({ baseOffset: 0, leaderEpoch: 1, records }))
+  await damage(disk)
+  await expectRejected(disk, /has format version 1, .* only version 2.*empty --data directory/)
+})
+
+it('rejects a directory of a newer version without changes', async () => {
+  const disk = await stoppedBrokerDisk()
+  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(3))
+  await expectRejected(disk, /has format version 3, .*upgrade/)
+})
+
+it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) => {
+  const fileSystem = await stoppedBrokerDisk()
+  if (state === 'lost') await fileSystem.unlink(FORMAT_FILE)
+  else fileSystem.poke(FORMAT_FILE, 0, Buffer.from('3'))
+  await (await MemoryBroker.start({}, { fileSystem })).stop()
+  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(2))
+})
+
+it.each([1, 3])('does not skip, restore or prune a backup of format version %i', async (format) => {
+  const backups = new MemoryBackups()
+  const { store, repository } = backups
+  const writer = new PackWriter(store, (count) => Buffer.alloc(count), 1)
+  await writer.finish()
+  await store.put(manifestKey(1), Buffer.from(`${JSON.stringify({ format })}\n`))
+  const error = { kind: 'rejected', message: expect.stringContaining(`has format version ${format}`) }
+  await expect(repository.listHeaders(() => {})).rejects.toMatchObject(error)
+  await expect(backups.restore()).rejects.toMatchObject(error)
+  await expect(repository.delete([], () => true)).rejects.toMatchObject(error)
+  expect(await store.list('backups/')).toHaveLength(1)
+  expect(await store.list('packs/')).toHaveLength(1)
+})

@@ -1,0 +1,144 @@
+import { Ajv2020 } from 'ajv/dist/2020.js'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { BUILT_IN_SERVICES } from '../../../src/extensions/services.ts'
+import { OPENAPI_TAGS } from '../../../src/gateway/http/openapi-tags.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { strictSchema } from '../../support/clients/openapi-fetch.ts'
+
+interface Schema {
+  readonly type?: string | readonly string[]
+  readonly format?: string
+  readonly properties?: Readonly<Record<string, Schema>>
+  readonly anyOf?: readonly Schema[]
+}
+interface WithExample {
+  readonly schema: object
+  readonly example?: unknown
+}
+type Content = Readonly<Record<string, WithExample>>
+interface Operation {
+  readonly summary?: string
+  readonly description: string
+  readonly parameters: readonly (WithExample & { readonly name: string; readonly in: string })[]
+  readonly requestBody?: { readonly content: Content }
+  readonly responses: Readonly<Record<string, { readonly description: string; readonly content?: Content }>>
+  readonly operationId: string
+  readonly tags: readonly string[]
+}
+interface OpenApiDocument {
+  readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>
+  readonly components: { readonly schemas: Readonly<Record<string, Schema>> }
+}
+
+/** Yields every nested object with its path, treating each as a schema. */
+function* schemasIn(part: unknown, path: string): Generator<readonly [string, Schema]> {
+  if (typeof part !== 'object' || part === null) return
+  yield [path, part]
+  for (const [name, value] of Object.entries(part))
+    if (name !== 'example') yield* schemasIn(value, `${path}/${name}`)
+}
+
+let description: OpenApiDocument
+let schemas: readonly (readonly [string, Schema])[]
+beforeAll(async () => {
+  const broker = await MemoryBroker.withServices(...BUILT_IN_SERVICES.map((service) => service.clone()))
+  description = (await (await fetch(`${broker.httpUrl}/openapi.json`)).json()) as OpenApiDocument
+  await broker.stop()
+  schemas = [...schemasIn(description, '')]
+})
+
+// Client generators depend on these properties. See test/interop/generated-clients.test.ts.
+describe('the OpenAPI document', () => {
+  const pathsMatching = (matches: (schema: Schema) => boolean): readonly string[] =>
+    schemas.filter(([, schema]) => matches(schema)).map(([path]) => path)
+
+  it('gives each operation a unique, descriptive operationId', () => {
+    const operations = Object.values(description.paths).flatMap((methods) => Object.values(methods))
+    const names = operations.map(({ operationId }) => operationId)
+    expect(new Set(names).size).toBe(names.length)
+    expect(names.filter((name) => !/^[a-z]+([A-Z][a-z]+)+$/.test(name) || /V1/.test(name))).toEqual([])
+    expect(new Set(operations.flatMap(({ tags }) => tags))).toEqual(new Set(Object.keys(OPENAPI_TAGS)))
+  })
+
+  it('defines every object and anyOf schema as a named component', () => {
+    const unnamed = pathsMatching(({ properties, anyOf }) => properties !== undefined || Array.isArray(anyOf))
+    expect(unnamed.filter((path) => !/^\/components\/schemas\/\w+$/.test(path))).toEqual([])
+  })
+
+  it('expresses type unions only with anyOf, and never with a map alternative', () => {
+    const isMixed = ({ type }: Schema) =>
+      Array.isArray(type) && type.filter((one) => one !== 'null').length > 1
+    expect(pathsMatching(isMixed)).toEqual([])
+    const isMap = (schema: Schema) => schema.type === 'object' && schema.properties === undefined
+    expect(pathsMatching(({ anyOf }) => Array.isArray(anyOf) && anyOf.some(isMap))).toEqual([])
+  })
+
+  it('gives every number a format, because epoch milliseconds overflow a Java int', () => {
+    const isNumber = ({ type }: Schema) => [type].flat().some((one) => one === 'integer' || one === 'number')
+    expect(pathsMatching((schema) => isNumber(schema) && schema.format === undefined)).toEqual([])
+    const { StoredRecord, RecordPage } = description.components.schemas
+    expect(RecordPage).toBeDefined()
+    expect(StoredRecord!.properties!['timestamp']).toMatchObject({ type: 'integer', format: 'int64' })
+    expect(StoredRecord!.properties!['partition']).toMatchObject({ type: 'integer', format: 'int32' })
+  })
+
+  it('has no property names that collide in camelCase', () => {
+    const normalize = (name: string) => name.replace(/[_-]/g, '').toLowerCase()
+    const clashes = pathsMatching(({ properties = {} }) => {
+      const names = Object.keys(properties).map(normalize)
+      return new Set(names).size < names.length
+    })
+    expect(clashes).toEqual([])
+  })
+})
+
+const SENTENCE = /^[A-Z].*\.$/s
+
+/** Lists the texts of an operation that are missing or malformed. */
+function* textErrors({ summary = '', description, responses }: Operation): Generator<string> {
+  if (!/^[A-Z].{0,58}[^.]$/.test(summary)) yield `summary: ${summary}`
+  // The permission sentence is generated, so it does not count as a description.
+  if (!SENTENCE.test(description) || description.startsWith('If authorization is enabled'))
+    yield `description: ${description}`
+  for (const [status, response] of Object.entries(responses))
+    if (!SENTENCE.test(response.description) || response.description.split(' ').length < 3)
+      yield `response ${status}: ${response.description}`
+}
+
+/** Lists the parts of an operation that have an example or need one. */
+function* examplesOf({ parameters, requestBody, responses }: Operation): Generator<[string, WithExample]> {
+  for (const parameter of parameters)
+    if (parameter.in === 'path' || 'example' in parameter) yield [`parameter ${parameter.name}`, parameter]
+  for (const media of Object.values(requestBody?.content ?? {})) yield ['request', media]
+  for (const [status, { content = {} }] of Object.entries(responses))
+    if (status.startsWith('2'))
+      for (const media of Object.values(content)) yield [`response ${status}`, media]
+}
+
+describe.each(Object.keys(OPENAPI_TAGS))('the operations tagged %s', (tag) => {
+  function errorsOf(check: (operation: Operation) => Iterable<string>): readonly string[] {
+    const operations = Object.values(description.paths)
+      .flatMap((methods) => Object.values(methods))
+      .filter(({ tags }) => tags.includes(tag))
+    expect(operations).not.toEqual([])
+    return operations.flatMap((one) => Array.from(check(one), (error) => `${one.operationId} ${error}`))
+  }
+
+  it('have a summary, a description and response descriptions', () => {
+    expect(OPENAPI_TAGS[tag]).toMatch(SENTENCE)
+    expect(errorsOf(textErrors)).toEqual([])
+  })
+
+  it('have examples that match their schemas', () => {
+    const ajv = new Ajv2020({ strict: false, validateFormats: false })
+    const components = strictSchema(description.components)
+    const errors = errorsOf(function* (operation) {
+      for (const [part, { schema, example }] of examplesOf(operation)) {
+        if (example === undefined) yield `${part}: no example`
+        else if (!ajv.validate({ ...schema, components }, example))
+          yield `${part}: ${ajv.errorsText()} ${JSON.stringify(ajv.errors?.[0]?.params)}`
+      }
+    })
+    expect(errors).toEqual([])
+  })
+})

@@ -1,0 +1,21 @@
+import { afterEach, beforeEach, it } from 'vitest'
+import { BUILT_IN_SERVICES } from '../../../src/extensions/services.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { expectDocumentedOutput } from '../../support/checkers/doc-examples.ts'
+import { freePorts } from '../../support/runtime/free-ports.ts'
+
+let broker: MemoryBroker
+beforeEach(async () => {
+  const settings = { 'http.listener': '127.0.0.1:0', 'egress.allowed.networks': '127.0.0.0/8' }
+  broker = await MemoryBroker.start(settings, { services: BUILT_IN_SERVICES })
+})
+afterEach(() => broker.stop())
+
+it('the commands in docs/guides/webhooks.md produce the output shown', async () => {
+  const [receiverPort = 0] = await freePorts(1)
+  await expectDocumentedOutput('guides/webhooks.md', {
+    port: broker.port,
+    httpUrl: broker.httpUrl,
+    receiverPort,
+  })
+})

@@ -1,0 +1,27 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { Cluster } from '../../../src/index.ts'
+import { expectDocumentedOutput } from '../../support/checkers/doc-examples.ts'
+import { freePorts } from '../../support/runtime/free-ports.ts'
+
+let cluster: Cluster
+
+beforeAll(async () => {
+  cluster = await Cluster.start({
+    settings: { 'http.listener': '127.0.0.1:0', 'egress.allowed.networks': '127.0.0.0/8' },
+  })
+})
+afterAll(() => cluster.close())
+
+const PAGES = [
+  'guides/rate-limiting.md',
+  'guides/counters.md',
+  'guides/locks.md',
+  'guides/dead-letters.md',
+  'guides/webhooks.md',
+]
+it.each(PAGES)('the commands in docs/%s produce the output shown on a three-broker cluster', async (page) => {
+  expect(cluster.brokers).toHaveLength(3)
+  const { port, httpUrl } = cluster.brokers[1]!
+  const [receiverPort = 0] = await freePorts(1)
+  await expectDocumentedOutput(page, { port, httpUrl: httpUrl!, receiverPort })
+})

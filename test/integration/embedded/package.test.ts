@@ -1,0 +1,67 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { run } from '../../support/runtime/child.ts'
+import { packageRoot } from '../../support/runtime/package-root.ts'
+import { testDirectory } from '../../support/runtime/test-directory.ts'
+
+// Inside the package, so that imports of `millrace` resolve to this build.
+const directory = testDirectory(join(packageRoot, 'dist'))
+
+const PUBLISHED_PATHS = [
+  /^dist\/bundle\/[\w-]+\.js$/,
+  /^dist\/bundle\/swagger-ui\/(?:swagger-ui[\w.-]+|LICENSE|NOTICE)$/,
+  /^dist\/types\/[\w/-]+\.d\.ts$/,
+  /^dist\/bin\/millrace\.cjs$/,
+  /^deploy\/[\w.]+$/,
+  /^docs\/[\w/-]+\.(?:md|svg|json|yml)$/,
+  /^(?:[A-Z]+\.md|LICENSE|package\.json)$/,
+]
+
+test('the npm package contains only runtime files, public types and docs', async () => {
+  const { stdout } = await run('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
+    directory: packageRoot,
+  })
+  const [{ files }] = JSON.parse(stdout) as [{ files: { path: string }[] }]
+  const paths = files.map(({ path }) => path)
+  expect(paths.filter((path) => !PUBLISHED_PATHS.some((pattern) => pattern.test(path)))).toEqual([])
+  expect(paths).toEqual(
+    expect.arrayContaining([
+      'dist/bundle/index.js',
+      'dist/bundle/swagger-ui/swagger-ui-bundle.js',
+      'dist/types/index.d.ts',
+      'README.md',
+    ]),
+  )
+  expect(paths.filter((path) => path.startsWith('dist/types/')).length).toBeLessThan(32)
+})
+
+const PROGRAM = `
+import { Broker, type BrokerOptions, MemoryFileSystem, silentLogger, type TopicSpecification } from 'millrace'
+import { createClient } from 'millrace/client'
+import { Consumer, type Handler } from 'millrace/consumer'
+const topic: TopicSpecification = { name: 'parts', partitions: 3 }
+const options: BrokerOptions = { disk: new MemoryFileSystem(), topics: ['orders', topic] }
+await using broker = await Broker.start(options)
+export const port: number = broker.port
+silentLogger.info('up', { port })
+// @ts-expect-error: port is a number
+export const text: string = broker.port
+const client = createClient(broker.httpUrl!)
+const { data } = await client.GET('/v1/limits/{name}', { params: { path: { name: 'login' } } })
+export const limit: number = data.limit
+// @ts-expect-error: name is required
+await client.GET('/v1/limits/{name}')
+const handler: Handler = ({ value }, { attempt }) => console.log(String(value), attempt)
+await using consumer = await Consumer.start({ brokers: broker.bootstrap, group: 'readers', topics: ['orders'], handler })
+// @ts-expect-error: handler is required
+await Consumer.start({ brokers: broker.bootstrap, group: 'readers', topics: ['orders'] })
+`
+
+test('the published types are complete and type-check a sample program', async () => {
+  const file = join(directory, 'program.ts')
+  writeFileSync(file, PROGRAM)
+  const tsc = join(packageRoot, 'node_modules/typescript/bin/tsc')
+  const settings = ['--noEmit', '--strict', '--module', 'nodenext', '--target', 'esnext', '--types', 'node']
+  await run(process.execPath, [tsc, '--ignoreConfig', ...settings, file])
+})

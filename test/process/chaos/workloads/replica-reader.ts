@@ -1,0 +1,67 @@
+import { throwOnError } from '../../../../src/sdk/kafka/client-error.ts'
+import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
+import { type FetchOutcome, fetchOutcomes, fetchRequest } from '../../../../src/sdk/kafka/fetch-request.ts'
+import { decodeFetched } from '../../../../src/sdk/kafka/fetched-records.ts'
+import type { ConsumedRecord } from '../../../../src/sdk/kafka/record.ts'
+import { findTopic } from '../../../../src/sdk/kafka/topic-admin.ts'
+import { partitionKey, type TopicPartition } from '../../../../src/sdk/kafka/topic-partition.ts'
+
+const LIMITS = {
+  maxWaitMs: 0,
+  minBytes: 0,
+  maxBytes: 2 ** 22,
+  partitionBytesMax: 2 ** 22,
+  isolationLevel: 1,
+} as const
+
+/** One replica of a partition. */
+export interface ReplicaLocation extends TopicPartition {
+  readonly topicId: Awaited<ReturnType<typeof findTopic>>['id']
+  readonly broker: number
+}
+
+/** Returns every replica of every partition of a topic. */
+export async function replicasOf(client: Cluster, topic: string): Promise<ReplicaLocation[]> {
+  const { id, partitions } = await client.withRetries({}, () => findTopic(client, topic))
+  return partitions.flatMap(({ index, replicas }) =>
+    replicas.map((broker) => ({ topic, topicId: id, partition: index, broker })),
+  )
+}
+
+/** Sends one `read_committed` fetch to a replica, whether it is the leader or a follower (KIP-392). */
+export async function fetchFrom(
+  client: Cluster,
+  replica: ReplicaLocation,
+  offset: number,
+): Promise<FetchOutcome> {
+  const entries = [{ ...replica, offset }]
+  // Followers serve only fetches that name a rack.
+  const request = { ...fetchRequest(entries, LIMITS), rackId: 'no-rack' }
+  const response = await client.sendToNode(replica.broker, 'Fetch', request)
+  throwOnError(response.errorCode, `fetch from ${describe(replica)}`)
+  return fetchOutcomes(entries, response, 1).get(partitionKey(replica.topic, replica.partition))!
+}
+
+/**
+ * Returns the records that a replica serves to a `read_committed` consumer from `startOffset` on, and the
+ * offset at which it stops serving. Throws ClientError if the replica returns an error or a corrupt batch.
+ */
+export async function readReplica(
+  client: Cluster,
+  replica: ReplicaLocation,
+  startOffset = 0,
+): Promise<{ records: ConsumedRecord[]; endOffset: number }> {
+  const chunks: ConsumedRecord[][] = []
+  for (let offset = startOffset; ; ) {
+    const outcome = await fetchFrom(client, replica, offset)
+    throwOnError(outcome.errorCode, `fetch from ${describe(replica)} at offset ${offset}`)
+    const { records, nextOffset } = decodeFetched(outcome, offset)
+    if (nextOffset === offset) return { records: chunks.flat(), endOffset: offset }
+    chunks.push(records)
+    offset = nextOffset
+  }
+}
+
+export function describe({ topic, partition, broker }: ReplicaLocation): string {
+  return `${topic}-${partition} on broker ${broker}`
+}

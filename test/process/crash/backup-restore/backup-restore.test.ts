@@ -1,0 +1,13 @@
+import { expect, it } from 'vitest'
+import { testDirectory } from '../../../support/runtime/test-directory.ts'
+import { runRestoreDrill } from './rounds.ts'
+
+/** A smoke test. For a full run, use `npm run harness -- crash --workload backup-restore --runs 100`. */
+const BACKUPS = 3
+const SEED = 1
+
+it('restores each backup taken under load to a consistent state', async () => {
+  const report = await runRestoreDrill({ directory: testDirectory(), rounds: BACKUPS, seed: SEED })
+  expect(report.violations).toEqual([])
+  expect(report.bytes).toBeGreaterThan(0)
+}, 300_000)

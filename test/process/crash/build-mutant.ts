@@ -1,0 +1,13 @@
+import { mkdir, writeFile } from 'node:fs/promises'
+import { bundleProgram } from '../../../scripts/bundle-program.ts'
+import type { Mutant } from '../../harness/mutant.ts'
+import { BUILD_DIRECTORY, copyMutatedBuild } from '../../harness/mutation.ts'
+
+/** Builds a copy of the broker with a mutant's edits. Resolves to its entry point. */
+export async function buildMutantBroker(mutant: Mutant): Promise<string> {
+  const copy = `${BUILD_DIRECTORY}next/`
+  copyMutatedBuild(mutant, ['src', 'bin'], copy)
+  await mkdir(`${copy}bundle`, { recursive: true })
+  for (const { path, contents } of await bundleProgram(copy)) await writeFile(path, contents)
+  return `${copy}bin/millrace.cjs`
+}

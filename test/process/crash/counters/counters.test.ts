@@ -1,0 +1,13 @@
+import { expect, it } from 'vitest'
+import { testDirectory } from '../../../support/runtime/test-directory.ts'
+import { runCounterRounds } from './rounds.ts'
+
+/** A smoke test. For a full run, use `npm run harness -- crash --workload counters --runs 1000`. */
+const ROUNDS = 3
+const SEED = 1
+
+it('applies every counter increment exactly once under kill -9', async () => {
+  const report = await runCounterRounds({ directory: testDirectory(), rounds: ROUNDS, seed: SEED })
+  expect(report.violations).toEqual([])
+  expect(report.completed).toBeGreaterThan(0)
+}, 120_000)

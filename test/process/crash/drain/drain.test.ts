@@ -1,0 +1,19 @@
+import { expect, it } from 'vitest'
+import { findPythonWith } from '../../../support/clients/external-clients.ts'
+import { testDirectory } from '../../../support/runtime/test-directory.ts'
+import { runDrains } from './rounds.ts'
+
+/**
+ * A smoke test. For a full run, use `npm run harness -- crash --workload drain --partitions 1000 --runs 1`.
+ */
+it('drains a broker under load without client errors', async () => {
+  const report = await runDrains({
+    directory: testDirectory(),
+    rounds: 1,
+    partitions: 30,
+    python: findPythonWith('confluent_kafka', 'python3-confluent-kafka').command,
+    log: () => {},
+  })
+  expect(report.violations).toEqual([])
+  expect(report.consumed).toBeGreaterThanOrEqual(report.acknowledged)
+}, 120_000)

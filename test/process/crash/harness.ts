@@ -1,0 +1,259 @@
+import { rmSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { defineHarness } from '../../harness/definition.ts'
+import type { Mutant } from '../../harness/mutant.ts'
+import { flag, helpRow, integer, oneOf, type Values } from '../../harness/options.ts'
+import { clockSeed } from '../../harness/seeds.ts'
+import { findPythonWith } from '../../support/clients/external-clients.ts'
+import { runRestoreDrill } from './backup-restore/rounds.ts'
+import { runCounterRounds } from './counters/rounds.ts'
+import { runDrains } from './drain/rounds.ts'
+import { COPY_SETTINGS, type CopyPlan, runCopyRounds } from './exactly-once/rounds.ts'
+import { runLimitRounds } from './limits/rounds.ts'
+import { buildNextRelease, UNGATED_MUTANTS } from './rolling/releases.ts'
+import {
+  detectUpgradeBug,
+  type RollingPlan,
+  type RollingReport,
+  runRollingRestarts,
+  runRollingUpgrade,
+} from './rolling/rounds.ts'
+import { type CrashServer, runCrashRounds } from './rounds.ts'
+import { runDueRounds } from './scheduling/rounds.ts'
+import { clusterServer, kafkaServer, standaloneServer } from './servers.ts'
+import { runWordCountRounds } from './service/rounds.ts'
+import { LEAKING, runSoak } from './soak/rounds.ts'
+import type { Violation } from './violations.ts'
+import { runWebhookRounds } from './webhooks/rounds.ts'
+
+const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>> = {
+  records: [records, 'kill the broker under producers and a committing consumer'],
+  'exactly-once': [exactlyOnce, 'kill the broker and consume-transform-produce clients (copiers)'],
+  service: [service, 'kill a broker that hosts the word-count test service'],
+  limits: [limits, 'kill the broker while clients check, set and delete rate limits'],
+  counters: [counters, 'kill the broker while clients increment counters over HTTP and through a topic'],
+  scheduling: [scheduling, 'kill leaders among three brokers that run delayed records and schedules'],
+  drain: [drain, 'drain four brokers in turn'],
+  webhooks: [webhooks, 'kill leaders among three brokers that deliver webhooks'],
+  'backup-restore': [backupRestore, 'back up three brokers under load, and restore each backup'],
+  rolling: [rolling, 'do rolling restarts of three brokers'],
+  releases: [releases, 'do a rolling upgrade, roll back, upgrade again and finalise; has mutants'],
+  soak: [soak, 'change leaders under load; heap, descriptors and journal must not grow; has mutants'],
+}
+
+const OPTIONS = {
+  runs: integer('the number of kills, drains, backups or rolling restarts', 100),
+  seed: clockSeed,
+  workload: oneOf(Object.keys(WORKLOADS))('the workload', 'records'),
+  server: oneOf(['millrace', 'kafka'])('records, exactly-once: the broker to test', 'millrace'),
+  brokers: integer('records, exactly-once, counters: the cluster size', 1),
+  partitions: integer('drain: the number of partitions', 100),
+  changes: integer('soak: the number of leader changes', 2_000),
+  secure: flag(
+    'records, exactly-once on a cluster: use mutual TLS between brokers, and authenticate clients',
+  ),
+  kills: flag('drain, backup-restore: also kill brokers, cancel drains and kill backups'),
+  'spare-broker': flag('exactly-once: kill only the copiers'),
+  careless: flag('exactly-once: commit offsets outside the transactions; the run must fail'),
+  keep: flag('keep the data directory'),
+}
+
+interface Plan extends CopyPlan {
+  readonly directory: string
+  readonly options: Values<typeof OPTIONS>
+  readonly log: (line: string) => void
+}
+type Workload = (plan: Plan) => Promise<readonly Violation[]>
+
+export const harness = defineHarness({
+  details: ['Workloads:', ...Object.entries(WORKLOADS).map(([name, [, help]]) => helpRow(name, help))].join(
+    '\n',
+  ),
+  options: OPTIONS,
+  async run(options) {
+    const plan = await createPlan(options)
+    const violations = await WORKLOADS[options.workload]![0](plan)
+    for (const { rule, detail } of violations) console.log(`${rule}: ${detail}`)
+    if (violations.length === 0) removeDataOnExit(plan)
+    return violations.length === 0
+  },
+  mutants: (options) => ({
+    list: { releases: UNGATED_MUTANTS, soak: [LEAKING] }[options.workload] ?? [],
+    async detect(mutant: Mutant) {
+      const plan = await createPlan(options)
+      const finding =
+        options.workload === 'soak'
+          ? await detectLeak(plan, mutant)
+          : await detectUpgradeBug(rollingPlan(plan), await buildNextRelease(mutant))
+      if (finding !== null) removeDataOnExit(plan)
+      return finding
+    },
+  }),
+})
+
+async function createPlan(options: Values<typeof OPTIONS>): Promise<Plan> {
+  const directory = await mkdtemp(join(tmpdir(), 'millrace-crash-'))
+  const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
+  console.log(`seed ${options.seed}, data in ${directory}`)
+  if (python.command === null) console.log(`without librdkafka: ${python.title}`)
+  return {
+    directory,
+    options,
+    server: await createServer(directory, options),
+    rounds: options.runs,
+    seed: options.seed,
+    python: python.command,
+    careless: options.careless,
+    sparesBroker: options['spare-broker'],
+    log: console.log,
+  }
+}
+
+/** Brokers may still be writing. Their exit handler was registered earlier, so it kills them first. */
+function removeDataOnExit({ directory, options }: Plan): void {
+  if (!options.keep) process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
+}
+
+async function createServer(directory: string, options: Values<typeof OPTIONS>): Promise<CrashServer> {
+  const settings = options.workload === 'exactly-once' ? COPY_SETTINGS : {}
+  const brokers = options.brokers
+  if (options.server === 'kafka') return await kafkaServer(directory, settings)
+  return brokers > 1
+    ? await clusterServer(directory, settings, brokers, options.seed, { isSecure: options.secure })
+    : standaloneServer(directory, settings)
+}
+
+async function records(plan: Plan): Promise<readonly Violation[]> {
+  const report = await runCrashRounds(plan)
+  const { rounds, acknowledged, consumed, commits } = report
+  console.log(
+    `${rounds} kills; ${acknowledged} records acknowledged, ${consumed} consumed, ${commits} commits`,
+  )
+  const hasPassed = report.violations.length === 0
+  console.log(hasPassed ? 'no acknowledged data was lost' : 'violations found')
+  return report.violations
+}
+
+async function exactlyOnce(plan: Plan): Promise<readonly Violation[]> {
+  const report = await runCopyRounds(plan)
+  const { brokerKills, copierKills, stalls, acknowledged, transactions } = report
+  for (const [reason, count] of report.exitReasons) console.log(`${count} copier exits, ${reason}`)
+  const counts = [...transactions].map(([name, count]) => `${count} by ${name}`)
+  console.log(
+    `${brokerKills} broker kills, ${copierKills} copier kills, ${stalls} copiers paused and replaced; ` +
+      `${acknowledged} records acknowledged; transactions: ${counts.join(', ')}`,
+  )
+  const hasPassed = report.violations.length === 0
+  console.log(hasPassed ? 'every record was copied exactly once' : 'violations found')
+  return report.violations
+}
+
+async function service(plan: Plan): Promise<readonly Violation[]> {
+  const report = await runWordCountRounds(plan)
+  const { kills, records, completed, changes, transactions, trimmedLogs } = report
+  console.log(
+    `${kills} kills; ${records} records, ${completed} completed commands, ${changes} changes emitted; ` +
+      `${transactions.committed} transactions committed, ${transactions.aborted} aborted; ${trimmedLogs} state machine logs trimmed`,
+  )
+  const hasPassed = report.violations.length === 0
+  console.log(hasPassed ? 'every input was counted and emitted exactly once' : 'violations found')
+  return report.violations
+}
+
+async function drain({ directory, rounds, seed, python, log, options }: Plan): Promise<readonly Violation[]> {
+  const report = await runDrains({
+    ...{ directory, rounds, python, log },
+    partitions: options.partitions,
+    killSeed: options.kills ? seed : null,
+  })
+  const { drainsMs, acknowledged, consumed, waitMsMax, violations } = report
+  console.log(
+    `${drainsMs.length} brokers drained of ${options.partitions} partitions; ${acknowledged} records acknowledged, the slowest after ${waitMsMax.toFixed(0)} ms; ${consumed} consumed`,
+  )
+  console.log(violations.length === 0 ? 'no client received an error' : 'violations found')
+  return violations
+}
+
+async function limits(plan: Plan): Promise<readonly Violation[]> {
+  const report = await runLimitRounds(plan)
+  console.log(`${report.kills} kills; ${report.completed} requests completed`)
+  const hasPassed = report.violations.length === 0
+  console.log(hasPassed ? 'no limit or persisted usage was lost' : 'violations found')
+  return report.violations
+}
+
+async function counters(plan: Plan): Promise<readonly Violation[]> {
+  const cluster = plan.server.isCluster === true ? plan.server : null
+  const { violations, completed, repeated } = await runCounterRounds(plan, cluster)
+  console.log(`${plan.rounds} kills; ${completed} requests completed, ${repeated} replayed`)
+  console.log(violations.length === 0 ? 'every increment was counted exactly once' : 'violations found')
+  return violations
+}
+
+async function scheduling(plan: Plan): Promise<readonly Violation[]> {
+  const { violations, kills, delayed, aborted, runs } = await runDueRounds(plan)
+  console.log(`${kills} kills; ${delayed} delayed records, ${aborted} aborted records, ${runs} schedule runs`)
+  console.log(
+    violations.length === 0 ? 'everything was delivered exactly once, and never early' : 'violations found',
+  )
+  return violations
+}
+
+async function webhooks(plan: Plan): Promise<readonly Violation[]> {
+  const report = await runWebhookRounds(plan)
+  const { violations, kills, written, accepted, dead, repeated, repeatedMax, uncommittedMs } = report
+  console.log(
+    `${kills} kills; ${written} records, ${accepted} messages accepted, ${dead} dead letters; ` +
+      `${repeated} redelivered after a kill (at most ${repeatedMax} per webhook and failover, up to ${uncommittedMs} ms old)`,
+  )
+  console.log(violations.length === 0 ? 'every message was delivered in order' : 'violations found')
+  return violations
+}
+
+async function backupRestore(plan: Plan): Promise<readonly Violation[]> {
+  const { violations, backups, partitions, bytes } = await runRestoreDrill(plan, plan.options.kills)
+  console.log(`${backups} backups restored; ${partitions} partitions with ${bytes} bytes compared`)
+  console.log(violations.length === 0 ? 'every restored cluster matches the original' : 'violations found')
+  return violations
+}
+
+async function rolling(plan: Plan): Promise<readonly Violation[]> {
+  return printRollingReport(await runRollingRestarts(rollingPlan(plan)))
+}
+
+async function releases(plan: Plan): Promise<readonly Violation[]> {
+  return printRollingReport(await runRollingUpgrade(rollingPlan(plan), await buildNextRelease()))
+}
+
+async function soak({ directory, python, log, options }: Plan): Promise<readonly Violation[]> {
+  const violations = await runSoak({ directory, python, log, changes: options.changes })
+  if (violations.length === 0) console.log('resource usage did not grow, and no acknowledged record was lost')
+  return violations
+}
+
+async function detectLeak({ directory, python, log, options }: Plan, mutant: Mutant): Promise<string | null> {
+  const violations = await runSoak({ directory, python, log, changes: options.changes, mutant })
+  return violations.find(({ rule }) => rule === 'heap-grows')?.detail ?? null
+}
+
+function rollingPlan({ directory, rounds, python, log }: Plan): RollingPlan {
+  return { directory, brokers: 3, rounds, python, log }
+}
+
+function printRollingReport(report: RollingReport): readonly Violation[] {
+  const { violations, acknowledged, consumed, commits, gapsMs, baselineGapsMs } = report
+  console.log(
+    `${acknowledged} records acknowledged, ${consumed} consumed, ${commits} commits; longest time without an acknowledged record, ` +
+      `per partition and restart: ${formatPercentiles(gapsMs)}; without restarts: ${formatPercentiles(baselineGapsMs)}`,
+  )
+  console.log(violations.length === 0 ? 'no acknowledged data was lost' : 'violations found')
+  return violations
+}
+
+function formatPercentiles(samples: readonly number[]): string {
+  const sorted = [...samples].sort((one, other) => one - other)
+  const at = (share: number): string => (sorted[Math.ceil(sorted.length * share) - 1] ?? 0).toFixed(0)
+  return `p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} ms (${sorted.length} samples)`
+}

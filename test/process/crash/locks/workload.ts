@@ -1,0 +1,80 @@
+import {
+  type LockClient,
+  type LockClientRequest,
+  type LockClientResponse,
+  LockWorkload,
+} from '../../../support/checkers/lock-workload.ts'
+import { sleep } from '../../../support/runtime/wait.ts'
+import { type HttpReply, httpRequest, randomAddress } from '../http-request.ts'
+import { monotonicEpochMs, type ServiceWorkload, type ServiceWorkloadContext } from '../service-workload.ts'
+
+const CLIENTS = 6
+const PAUSE_MS_MAX = 500
+const RETRY_BACKOFF_MS = 50
+
+/** The response fields that describe holders. Each `owner` is the id of the acquire request. */
+interface LockResponseBody {
+  readonly type?: string
+  readonly token?: number
+  readonly holders?: readonly { readonly owner: string; readonly token: number }[]
+}
+
+/** Starts clients that acquire, renew and release locks. The history of each lock must be linearizable. */
+export async function startLockWorkload({ http, random }: ServiceWorkloadContext): Promise<ServiceWorkload> {
+  const users = new LockWorkload()
+  let isStopped = false
+  let completed = 0
+  const user: LockClient = {
+    random,
+    sleep,
+    nowMs: monotonicEpochMs,
+    pause: () => sleep(RETRY_BACKOFF_MS),
+    async send(request) {
+      const result = parseLockResponse(await sendLockRequest(randomAddress(http, random), request))
+      if (result !== null) completed++
+      return result
+    },
+  }
+  const runClient = async (client: number): Promise<void> => {
+    for (let number = 0; !isStopped; number++) {
+      await sleep(random() * PAUSE_MS_MAX)
+      await users.use(user, `${client}-${number}`)
+    }
+  }
+  const loops = Array.from({ length: CLIENTS }, (_, client) => runClient(client))
+  const abandon = (): void => {
+    isStopped = true
+  }
+  return {
+    get completed() {
+      return completed
+    },
+    async settle() {
+      abandon()
+      await Promise.all(loops)
+    },
+    check: async () => users.violations().map((detail) => ({ rule: 'lock', detail })),
+    abandon,
+  }
+}
+
+function sendLockRequest(address: string, request: LockClientRequest): Promise<HttpReply | null> {
+  const path = `locks/${request.name}`
+  if (request.kind === 'acquire') {
+    const { id: owner, ttlMs, waitMs } = request
+    return httpRequest(address, 'PUT', path, { body: { owner, ttl_ms: ttlMs, wait_ms: Math.round(waitMs) } })
+  }
+  const { kind, token } = request
+  if (kind === 'release') return httpRequest(address, 'DELETE', `${path}?token=${token}`)
+  return httpRequest(address, 'POST', `${path}/renew`, { body: { token } })
+}
+
+/** Returns null if the request failed or had no response. */
+function parseLockResponse(reply: HttpReply | null): LockClientResponse | null {
+  if (reply === null) return null
+  const { type, token, holders } = (reply.body ?? {}) as LockResponseBody
+  if (reply.status === 200) return { kind: 'held', token: token! }
+  if (type?.endsWith(':lock-lost') === true) return { kind: 'lost' }
+  const [holder] = holders ?? []
+  return holder === undefined ? null : { kind: 'busy', holder: { id: holder.owner, token: holder.token } }
+}

@@ -1,0 +1,94 @@
+import { edit, type Mutant } from '../../../harness/mutant.ts'
+import { buildMutantBroker } from '../build-mutant.ts'
+
+const METADATA = 'src/broker/metadata'
+const LEVEL_IMPORT = "import { isAtLevel } from '../metadata/features.js';\n"
+
+/**
+ * A simulated next release with one more level of `millrace.version`. At that level, it logs each leader
+ * report in a metadata record that this release cannot read. It also sends commands under a request name that
+ * this release does not serve.
+ */
+export const NEXT_RELEASE: Mutant = {
+  name: 'the next release',
+  edits: [
+    edit(`${METADATA}/features.js`, 'const RELEASE_LEVEL_MAX = 1;', 'const RELEASE_LEVEL_MAX = 2;'),
+    edit(
+      `${METADATA}/event-feature-levels.js`,
+      "'features-finalized': 1,",
+      "'features-finalized': 1, 'report-logged': 2,",
+    ),
+    edit(
+      `${METADATA}/metadata-event.js`,
+      "case 'features-finalized':\n            return [event.epoch",
+      "case 'report-logged':\n            return [event.leader];\n        case 'features-finalized':\n            return [event.epoch",
+    ),
+    edit(
+      `${METADATA}/metadata-event.js`,
+      'default:\n            throw',
+      "case 'report-logged':\n            return { kind, leader: fields.integer() };\n        default:\n            throw",
+    ),
+    edit(
+      `${METADATA}/metadata-image.js`,
+      "case 'ids-checkpoint':",
+      "case 'report-logged':\n                return null;\n            case 'ids-checkpoint':",
+    ),
+    edit(
+      `${METADATA}/metadata-machine.js`,
+      'return singleItemResult(command.kind, planPartitionReports(command, this.state));',
+      `{
+                    const decision = singleItemResult(command.kind, planPartitionReports(command, this.state));
+                    if (isAtLevel(this.state, 2) && decision.events.length > 0)
+                        decision.events.push({ kind: 'report-logged', leader: command.brokerId });
+                    return decision;
+                }`,
+    ),
+    edit(
+      `${METADATA}/metadata-machine.js`,
+      'import { planFeatureUpgrade }',
+      `${LEVEL_IMPORT.replace('../metadata', '.')}import { planFeatureUpgrade }`,
+    ),
+    edit(
+      'src/broker/cluster/peer-controller-client.js',
+      'this.#peers.serve(REQUEST, isMetadataCommand',
+      "this.metadataNode = metadata;\n        for (const name of [REQUEST, 'commands'])\n            this.#peers.serve(name, isMetadataCommand",
+    ),
+    edit(
+      'src/broker/cluster/peer-controller-client.js',
+      'const response = await this.#peers.request(node, REQUEST, command',
+      "const isNew = this.metadataNode !== undefined && isAtLevel(this.metadataNode.image, 2);\n        const response = await this.#peers.request(node, isNew ? 'commands' : REQUEST, command",
+    ),
+    edit(
+      'src/broker/cluster/peer-controller-client.js',
+      'import { isMetadataCommand }',
+      `${LEVEL_IMPORT}import { isMetadataCommand }`,
+    ),
+  ],
+}
+
+/** Variants of the next release that omit a feature level check. The upgrade test must detect each one. */
+export const UNGATED_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a new record type is written before the level is finalised, and the level table does not gate it',
+    edits: [
+      edit(`${METADATA}/metadata-machine.js`, 'isAtLevel(this.state, 2)', 'true'),
+      edit(`${METADATA}/event-feature-levels.js`, "'report-logged': 2,", "'report-logged': 0,"),
+    ],
+  },
+  {
+    name: 'a new record type is proposed before the level is finalised',
+    edits: [edit(`${METADATA}/metadata-machine.js`, 'isAtLevel(this.state, 2)', 'true')],
+  },
+  {
+    name: 'a new peer request is sent before the level is finalised',
+    edits: [
+      edit('src/broker/cluster/peer-controller-client.js', 'isAtLevel(this.metadataNode.image, 2)', 'true'),
+    ],
+  },
+]
+
+/** Builds the simulated next release, optionally with a mutant's edits. Resolves to its entry point. */
+export async function buildNextRelease(mutant: Mutant | null = null): Promise<string> {
+  const { name, edits } = NEXT_RELEASE
+  return await buildMutantBroker({ name, edits: [...edits, ...(mutant?.edits ?? [])] })
+}

@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest'
+import { findPythonWith } from '../../../support/clients/external-clients.ts'
+import { testDirectory } from '../../../support/runtime/test-directory.ts'
+import { runRollingRestarts } from './rounds.ts'
+
+/** A smoke test. For a full run, use `npm run harness -- crash --workload rolling --runs 50`. */
+const ROUNDS = 1
+
+it('loses and duplicates no records during a rolling restart', async () => {
+  const { violations, acknowledged, consumed } = await runRollingRestarts({
+    directory: testDirectory(),
+    brokers: 3,
+    rounds: ROUNDS,
+    python: findPythonWith('confluent_kafka', 'python3-confluent-kafka').command,
+    log: () => {},
+  })
+  expect(violations).toEqual([])
+  expect(acknowledged).toBeGreaterThan(0)
+  expect(consumed).toBeGreaterThanOrEqual(acknowledged)
+}, 240_000)

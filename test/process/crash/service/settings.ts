@@ -1,0 +1,18 @@
+import {
+  DEFAULT_SERVICE_SIZES,
+  type ServiceSizes,
+} from '../../../../src/state-machine/service/service-sizes.ts'
+
+/** The number of state machines that the words are partitioned over. */
+export const MACHINES = 3
+/** The input topic. The service emits its changes to `TARGET`. */
+export const SOURCE = 'words'
+export const TARGET = 'changes'
+/**
+ * Small, so that most kills interrupt a checkpoint, and many happen between two batches for one partition.
+ */
+export const SIZES: ServiceSizes = {
+  ...DEFAULT_SERVICE_SIZES,
+  effectBatchBytesMax: 4 * 1024,
+  checkpoint: { intervalBytesMin: 32 * 1024, sliceBytesMin: 256 },
+}

@@ -1,0 +1,112 @@
+import { once } from 'node:events'
+import { defineHarness } from '../../harness/definition.ts'
+import { decimal, integer, text } from '../../harness/options.ts'
+import { percentile } from '../../support/checkers/statistics.ts'
+import { Child } from '../../support/runtime/child.ts'
+import { builtFile } from '../../support/runtime/package-root.ts'
+import { sleep } from '../../support/runtime/wait.ts'
+import { checkByGrpc, openGrpc, openTls } from './endpoint-clients.ts'
+import { cpuMsOf, httpOf, type Ports, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
+
+const P99_MS_MAX = 50
+const PAUSE_MS = 10
+const [FLOODER, USER] = ['flooder', 'user']
+
+/** Sends one request, and resolves to whether it succeeded. */
+type Probe = () => Promise<boolean>
+
+async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> {
+  const http = (method: string, path: string, body?: unknown): Probe => {
+    const send = httpOf(ports.http, USER)
+    return async () => (await send(method, path, body))[0] < 300
+  }
+  const socket = openTls(ports.redis)
+  const redis = async (command: string): Promise<boolean> => {
+    socket.write(`${command}\r\n`)
+    return !String(await once(socket, 'data')).startsWith('-')
+  }
+  await redis(`AUTH ${USER} ${USER}`)
+  const lock = httpOf(ports.http, USER)
+  let lockCount = 0
+  const session = openGrpc(ports.grpc)
+  return {
+    'http limit check': http('POST', `/v1/limit-checks?domain=${USER}`, { name: 'api', key: 'k' }),
+    'http counter': http('POST', `/v1/counters/${USER}`, { name: 'c' }),
+    'http lock': async () =>
+      (await lock('PUT', `/v1/locks/${USER}-${++lockCount}`, { ttl_ms: 1_000 }))[0] < 300,
+    'http produce': http('POST', `/v1/topics/${USER}/records`, { value: 'v' }),
+    'http consume': http('GET', `/v1/topics/${USER}/records?limit=1`),
+    'redis counter': () => redis(`INCR ${USER}:c`),
+    'grpc limit check': () => checkByGrpc(session, USER),
+  }
+}
+
+async function measure(pid: number, probe: Probe, seconds: number) {
+  const latenciesMs: number[] = []
+  const cpuMs: number[] = []
+  let errors = 0
+  for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; await sleep(PAUSE_MS)) {
+    const [startCpuMs, startMs] = [cpuMsOf(pid), performance.now()]
+    if (!(await probe().catch(() => false))) errors++
+    latenciesMs.push(performance.now() - startMs)
+    cpuMs.push(cpuMsOf(pid) - startCpuMs)
+  }
+  const ms = (share: number, of = latenciesMs): number => Number(percentile(of, share).toFixed(1))
+  return {
+    requests: latenciesMs.length,
+    errors,
+    p50Ms: ms(0.5),
+    p99Ms: ms(0.99),
+    maxMs: ms(1),
+    p50CpuMs: ms(0.5, cpuMs),
+    p99CpuMs: ms(0.99, cpuMs),
+  }
+}
+
+async function measureAll(
+  pid: number,
+  title: string,
+  probes: Readonly<Record<string, Probe>>,
+  seconds: number,
+) {
+  const measured = Object.entries(probes).map(
+    async ([name, probe]) => [name, await measure(pid, probe, seconds)] as const,
+  )
+  const results = Object.fromEntries(await Promise.all(measured))
+  console.log(title)
+  console.table(results)
+  return Object.values(results)
+}
+
+export const harness = defineHarness({
+  details: `Runs 11 pipelined loads as one user, without quotas, and measures another user.
+Fails if a request of the other user fails, or its p99 reaches ${P99_MS_MAX} ms.`,
+  options: {
+    seconds: decimal('the duration of the measurement', 15),
+    'warm-up': decimal('seconds of flooding before the measurement', 5),
+    connections: integer('connections per load', 20),
+    only: text('run only the loads whose name contains TEXT', ''),
+  },
+  async run(options) {
+    const broker = await startSecuredBroker([FLOODER, USER])
+    try {
+      const probes = await probesOf(broker.ports)
+      await measureAll(broker.pid, 'alone', probes, 2)
+      const args = [JSON.stringify(broker.ports), FLOODER, `${options.connections}`, options.only]
+      const flooder = new Child(process.execPath, [
+        builtFile('test/process/hostile/flooder-main.js'),
+        ...args,
+      ])
+      await measureAll(broker.pid, 'while the flood starts', probes, options['warm-up'])
+      const results = await measureAll(broker.pid, 'during the flood', probes, options.seconds)
+      const [, metrics] = await httpOf(broker.ports.http, 'admin')('GET', '/metrics')
+      flooder.process.stdin!.end()
+      console.log(`responses to the flooder: ${await flooder.nextLine()}`)
+      console.log(metrics.match(/^millrace_endpoint_(rejections|request_memory).*/gm)?.join('\n'))
+      console.log(`peak memory of the broker: ${await peakMemoryMib(broker.pid)} MiB`)
+      return !results.some(({ errors, p99Ms }) => errors > 0 || p99Ms >= P99_MS_MAX)
+    } finally {
+      await broker.stop()
+    }
+  },
+})

@@ -1,0 +1,89 @@
+import { checkByGrpc, openGrpc, openTls } from './endpoint-clients.ts'
+import { basic, type Ports } from './secured-broker.ts'
+
+/**
+ * Floods every service as one user, until its input ends. Arguments: ports as JSON, user, connections per
+ * load, filter.
+ */
+const ports = JSON.parse(process.argv[2]!) as Ports
+const [user, connections, only] = process.argv.slice(3) as [string, string, string]
+const HTTP_DEPTH = 16
+const REDIS_DEPTH = 1_000
+const GRPC_DEPTH = 32
+const RECONNECT_MS = 100
+const responses: Record<string, number> = {}
+
+function count(load: string, more: number): void {
+  responses[load] = (responses[load] ?? 0) + more
+}
+
+/**
+ * Keeps `depth` requests in flight on one connection. Each response has `mark` once. Reconnects when it is
+ * closed.
+ */
+function pipeline(
+  load: string,
+  port: number,
+  first: string,
+  request: Buffer,
+  depth: number,
+  mark: string,
+): void {
+  const socket = openTls(port)
+  const send = (times: number) =>
+    socket.write(times === 1 ? request : Buffer.alloc(request.length * times, request))
+  socket.write(first)
+  send(depth)
+  socket.on('data', (bytes: Buffer) => {
+    let found = 0
+    for (let at = bytes.indexOf(mark); at >= 0; at = bytes.indexOf(mark, at + 1)) found++
+    count(load, found)
+    if (found > 0) send(found)
+  })
+  socket.on('close', () => setTimeout(pipeline, RECONNECT_MS, load, port, first, request, depth, mark))
+}
+
+function http(method: string, path: string, body?: unknown, depth = HTTP_DEPTH): (load: string) => void {
+  const json = body === undefined ? '' : JSON.stringify(body)
+  const head = `host: localhost\r\nauthorization: ${basic(user)}\r\ncontent-type: application/json`
+  const request = Buffer.from(
+    `${method} ${path} HTTP/1.1\r\n${head}\r\ncontent-length: ${json.length}\r\n\r\n${json}`,
+  )
+  return (load) => pipeline(load, ports.http, '', request, depth, 'HTTP/1.1 ')
+}
+
+function redis(command: string, mark: string): (load: string) => void {
+  const request = Buffer.from(`${command}\r\n`)
+  return (load) => pipeline(load, ports.redis, `AUTH ${user} ${user}\r\n`, request, REDIS_DEPTH, mark)
+}
+
+function grpc(load: string): void {
+  const session = openGrpc(ports.grpc).on('close', () => setTimeout(grpc, RECONNECT_MS, load))
+  const call = async (): Promise<void> => {
+    for (; !session.closed && !session.destroyed; count(load, 1)) await checkByGrpc(session, user)
+  }
+  for (let index = 0; index < GRPC_DEPTH; index++) void call()
+}
+
+const checks = Array.from({ length: 1_000 }, (_, index) => ({ name: 'api', key: `k${index}` }))
+const schedule = { pattern: '@manually', target: { topic: user, value: 'v' } }
+const LOADS: Readonly<Record<string, (load: string) => void>> = {
+  'http limit checks': http('POST', `/v1/limit-checks?domain=${user}`, checks[0]),
+  'http limit check batches': http('POST', `/v1/limit-checks?domain=${user}`, checks, 2),
+  'http counters': http('POST', `/v1/counters/${user}`, { name: 'c' }),
+  'http locks': http('PUT', `/v1/locks/${user}`, {}),
+  'http schedules': http('PUT', `/v1/schedules/${user}`, schedule),
+  'http webhooks': http('GET', '/v1/webhooks'),
+  'http produce': http('POST', `/v1/topics/${user}/records`, { value: 'x'.repeat(100_000) }, 2),
+  'http consume': http('GET', `/v1/topics/${user}/records`, undefined, 1),
+  'redis counters': redis(`INCR ${user}:c`, '\n'),
+  'redis pings': redis('PING', '\n'),
+  'grpc limit checks': grpc,
+}
+
+for (const [load, start] of Object.entries(LOADS))
+  if (load.includes(only)) for (let index = 0; index < Number(connections); index++) start(load)
+process.stdin.resume().on('end', () => {
+  console.log(JSON.stringify(responses))
+  process.exit(0)
+})

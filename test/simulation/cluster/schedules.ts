@@ -1,0 +1,147 @@
+import type { SchedulerCommand, SchedulerReply } from '../../../src/extensions/scheduler/state/commands.ts'
+import type { WorkerRun } from '../../../src/extensions/scheduler/state/runs/run-store.ts'
+import type { StoredSchedule } from '../../../src/extensions/scheduler/state/schedules/schedule-store.ts'
+import { isRejected } from '../../../src/state-machine/pending-requests.ts'
+import type { ClusterClient } from './cluster-client.ts'
+import { type ClusterSimulation, PARTITIONS } from './cluster-simulation.ts'
+import { COMMITTED, readPartition } from './consumers.ts'
+import { Violation } from './violation.ts'
+
+const KEY = 'schedules'
+const TOPIC = 'ticks'
+const STEP_MS = 5_000
+const WORKERS = 3
+const LEASE_MS = 3_000
+const COMPLETE_PROBABILITY = 0.7
+
+/**
+ * The scheduler workload: one schedule writes to a topic, and workers execute the runs of another. Each
+ * scheduled time must produce one record, no run may complete twice, and no token may be issued twice.
+ */
+export class ScheduleClients {
+  readonly #simulation: ClusterSimulation
+  readonly #tasks: Promise<void>[] = []
+  readonly #tokens = new Set<number>()
+  readonly #completed = new Set<string>()
+
+  constructor(simulation: ClusterSimulation) {
+    this.#simulation = simulation
+  }
+
+  start(isFinished: () => boolean): void {
+    const owner = this.#simulation.newClient('scheduler')
+    const ready = this.#setUp(owner)
+    this.#tasks.push(ready)
+    for (let index = 0; index < WORKERS; index++) {
+      const client = this.#simulation.newClient(`w${index}`)
+      const run = async (): Promise<void> => {
+        await ready
+        for (let number = 0; !isFinished(); number++) await this.#work(client, `w${index}-${number}`)
+      }
+      this.#tasks.push(run())
+    }
+    for (const task of this.#tasks) this.#simulation.spawn(task)
+  }
+
+  /** Pauses the schedule and checks its records. @throws Violation */
+  async finish(): Promise<void> {
+    await Promise.all(this.#tasks)
+    const client = this.#simulation.newClient('reader')
+    const paused = await submitToScheduler(this.#simulation, client, { kind: 'pause', id: TOPIC })
+    const { progress } = (paused as { readonly state: { readonly schedule: StoredSchedule } }).state.schedule
+    let times: number[] = []
+    while (times.length < progress.runs) {
+      await client.backOff()
+      times = (await this.#read(client)) ?? times
+    }
+    times.sort((a, b) => a - b)
+    // `sinceMs` is the leader's current time. A fast clock may have fired future runs and left gaps before
+    // them.
+    const past = times.filter((at) => at <= progress.sinceMs)
+    const wrong = past.findIndex((at, index) => at !== past[0]! + index * STEP_MS)
+    if (wrong >= 0)
+      throw new Violation(`schedules: the run at ${past[wrong - 1]} is followed by ${past[wrong]}`)
+    const lastMs = past.length === times.length ? (past.at(-1) ?? null) : progress.lastMs
+    if (times.length !== progress.runs || lastMs !== progress.lastMs || new Set(times).size !== times.length)
+      throw new Violation(`schedules: found ${times.length} runs, but ${progress.runs} were reported`)
+    this.#simulation.countEvent('a run of a schedule')
+  }
+
+  async #setUp(client: ClusterClient): Promise<void> {
+    await this.#simulation.ensureTopic(client, TOPIC, {})
+    const pattern = `@every ${STEP_MS / 1_000}s`
+    const misfire = { policy: 'fire_all', max: 10_000 } as const
+    const schedules = [
+      { id: TOPIC, definition: { pattern, misfire, target: { topic: TOPIC } }, endMs: null },
+      {
+        id: 'job',
+        definition: { pattern, target: { worker: 'w' }, overlap: 'buffer_all' as const },
+        endMs: null,
+      },
+    ]
+    while ((await submitToScheduler(this.#simulation, client, { kind: 'put', schedules })).kind !== 'put')
+      await client.backOff()
+  }
+
+  /** Leases a run, then completes or abandons it. */
+  async #work(client: ClusterClient, id: string): Promise<void> {
+    const { process } = client
+    const request = { id, worker: 'w', owner: id, leaseMs: LEASE_MS }
+    const leased = await submitOnce(this.#simulation, {
+      kind: 'work',
+      work: { kind: 'take', request, waitMs: 2_000 },
+    })
+    if (leased?.kind !== 'leased') return process.sleep(this.#simulation.profile.pauseMs * process.random())
+    const { run } = leased
+    const { token } = run.work
+    if (this.#tokens.has(token)) throw new Violation(`schedules: token ${token} was issued twice`)
+    this.#tokens.add(token)
+    await process.sleep(process.random() * LEASE_MS * 1.2)
+    if (process.random() > COMPLETE_PROBABILITY) return
+    const reply = await submitOnce(this.#simulation, {
+      kind: 'work',
+      work: { kind: 'complete', runId: run.id, token },
+    })
+    if (reply?.kind === 'run') this.#recordCompletion(reply.run)
+  }
+
+  #recordCompletion({ id }: WorkerRun): void {
+    if (this.#completed.has(id)) throw new Violation(`schedules: ${id} completed twice`)
+    this.#completed.add(id)
+    this.#simulation.countEvent('a worker completes a run')
+  }
+
+  /** Returns the scheduled times of all records, or null if a partition cannot be read now. */
+  async #read(client: ClusterClient): Promise<number[] | null> {
+    const times: number[] = []
+    for (let partition = 0; partition < PARTITIONS; partition++) {
+      const target = { topic: TOPIC, partition }
+      const found = await readPartition(client, target, COMMITTED)
+      if (found === null) return null
+      for (const { value } of found.records) times.push(Date.parse(value.slice(TOPIC.length + 1)))
+    }
+    return times
+  }
+}
+
+/** Submits a command to random brokers until one returns a reply. */
+export async function submitToScheduler(
+  simulation: ClusterSimulation,
+  client: ClusterClient,
+  command: SchedulerCommand,
+): Promise<SchedulerReply> {
+  for (;;) {
+    const reply = await submitOnce(simulation, command)
+    if (reply !== null) return reply
+    await client.backOff()
+  }
+}
+
+/** Returns null if the command was rejected or got no reply. */
+async function submitOnce(
+  simulation: ClusterSimulation,
+  command: SchedulerCommand,
+): Promise<SchedulerReply | null> {
+  const reply = await simulation.callRandomBroker(({ schedules }) => schedules.port.submit(KEY, command))
+  return reply === null || isRejected(reply) ? null : reply
+}

@@ -1,0 +1,34 @@
+import { describe, expect, it } from 'vitest'
+import { scenarioOf } from './scenario.ts'
+import { simulate } from './simulate.ts'
+
+const OPTIONS = { brokers: 3, minutes: 0.3, faults: 5, episode: null }
+
+describe('cluster simulation', () => {
+  it('is deterministic for a given seed', async () => {
+    const scenario = scenarioOf(7, {
+      ...OPTIONS,
+      workloads: ['transactions', 'groups', 'compaction', 'topics'],
+    })
+    const [first, second] = [await simulate(scenario), await simulate(scenario)]
+    expect(first.digest).toBe(second.digest)
+    expect(first.acknowledged).toBeGreaterThan(0)
+  }, 60_000)
+
+  it.each([
+    [1, 'counters'] as const,
+    [2, 'limits'] as const,
+    [3, 'locks'] as const,
+    [4, 'delayed'] as const,
+    [4, 'schedules'] as const,
+    [5, 'webhooks'] as const,
+  ])(
+    'preserves all invariants under broker failures (seed %i, with %s)',
+    async (seed, hosts) => {
+      expect(
+        (await simulate(scenarioOf(seed, { hosts, workloads: [], ...OPTIONS }))).acknowledged,
+      ).toBeGreaterThan(0)
+    },
+    60_000,
+  )
+})

@@ -1,0 +1,225 @@
+import { edit, type Mutant } from '../../harness/mutant.ts'
+
+const RUNTIME = 'src/state-machine/machine-runtime.js'
+const CYCLE = 'src/state-machine/rolling-checkpoint.js'
+const OUTBOX = 'src/state-machine/service/outbox.js'
+const STORED_REPLIES = 'src/state-machine/service/idempotency-store.js'
+const SHELL = 'src/state-machine/service/service-shell.js'
+const SENDER = 'src/state-machine/service/outbox-sender.js'
+const READER = 'src/state-machine/service/source-reader.js'
+/** The simulated partitions implement part of the protocol, so they are mutated too. */
+const TARGET = 'test/simulation/effects/target-partition.js'
+const SOURCE = 'test/simulation/effects/source-partition.js'
+/** The example state machine, for the rules that service authors must follow. */
+const WORD_COUNT = 'test/support/fakes/word-count.js'
+
+const mutant = (name: string, file: string, find: string, replace: string): Mutant => ({
+  name,
+  edits: [edit(file, find, replace)],
+})
+
+/**
+ * Each mutant removes a rule that effects, sources or checkpoints rely on.
+ *
+ * Some hazards have no mutant because the design excludes them: several batches in flight, resuming another
+ * leader's checkpoint, and choosing the partition at send time. Two rules are redundant. Batches are sent one
+ * at a time, so only a target that lost its state needs unknown producers to start at sequence 0. If a reader
+ * starts at the wrong slice, the state machine returns the correct position.
+ */
+export const MUTANTS: readonly Mutant[] = [
+  mutant(
+    'an effect is sent before its decision is committed',
+    RUNTIME,
+    'this.#effects.add(effect, this.#stateEndOffset)',
+    'this.#effects.add(effect, 0)',
+  ),
+  mutant(
+    'the sequence number of an effect is assigned at apply time',
+    OUTBOX,
+    'const target = this.#getOrCreateTarget(event.target, event.firstSequence);',
+    'const target = this.#getOrCreateTarget(event.target, 0); event = { ...event, firstSequence: target.nextSequence };',
+  ),
+  mutant(
+    'a re-created topic is confused with the deleted one',
+    OUTBOX,
+    'function partitionKey({ topicId, partition }) {',
+    'function partitionKey({ topicId, partition }) { return String(partition);',
+  ),
+  mutant(
+    'effects are sent with an uncommitted producer ID',
+    SENDER,
+    'return this.#producerIdCommit;',
+    'return this.#outbox.producerId !== null ? Promise.resolve(true) : this.#producerIdCommit;',
+  ),
+  mutant(
+    'a timeout counts as an acknowledgement',
+    SENDER,
+    "case 'unavailable':",
+    "case 'unavailable': return this.#onAcknowledged(progress, outgoing.firstSequence + outgoing.records.length - 1);",
+  ),
+  mutant(
+    'a target acknowledges a batch before it is committed',
+    TARGET,
+    "return this.#committedTo(this.#endOffset, { kind: 'committed' })",
+    "return Promise.resolve({ kind: 'committed' })",
+  ),
+  mutant(
+    'a target acknowledges a duplicate before the original is committed',
+    TARGET,
+    'return this.#committedTo(verdict.lastOffset + 1,',
+    'return this.#committedTo(0,',
+  ),
+  mutant(
+    'a target reports an uncommitted last sequence number',
+    TARGET,
+    "return this.#committedTo(this.#endOffset, { kind: 'out-of-order', lastSequence })",
+    "return Promise.resolve({ kind: 'out-of-order', lastSequence })",
+  ),
+  mutant(
+    'a target evicts the least recently active producer',
+    TARGET,
+    'new ProducerStateManager()',
+    'new ProducerStateManager({ producersMax: 1 })',
+  ),
+  mutant(
+    'a sender does not resume after the last sequence number of the target',
+    SENDER,
+    'if (targetSequence !== null && targetSequence >= progress.ackedSequence)',
+    'if (targetSequence !== null && targetSequence >= progress.ackedSequence) return false; if (false)',
+  ),
+  mutant(
+    'writes to a deleted topic are retried forever',
+    SENDER,
+    'return this.#onTopicDeleted(progress);',
+    'return false;',
+  ),
+  mutant(
+    'sequence numbers do not wrap after 2^31 - 1',
+    OUTBOX,
+    'return (sequence - epochStart) % WIRE_SEQUENCE_MODULUS',
+    'return sequence - epochStart',
+  ),
+  mutant(
+    'the source position is not persisted with the events',
+    SHELL,
+    'if (hasEvents || needsPersisting())',
+    'if (needsPersisting())',
+  ),
+  mutant(
+    'a slice is not split when its output is too large',
+    SHELL,
+    'byteLength + effectBytes > this.#batchBytesMax / 4',
+    'false',
+  ),
+  mutant(
+    'source records are consumed twice',
+    SHELL,
+    'slice.records.filter(({ offset }) => offset >= from)',
+    'slice.records',
+  ),
+  mutant(
+    'a partly consumed digest is consumed again',
+    SHELL,
+    'const isPartlyConsumed = slice.digest !== undefined && from > fromOffset',
+    'const isPartlyConsumed = false',
+  ),
+  mutant(
+    'the source position is not persisted with the events of a digest',
+    SHELL,
+    'hasEvents ||= extraEvents.length > 0',
+    'void extraEvents.length',
+  ),
+  mutant(
+    'a slice is consumed despite a gap before it',
+    SHELL,
+    'const isGap = fromOffset > Math.max(from, startOffset)',
+    'const isGap = false',
+  ),
+  mutant(
+    'the source position advances by record count instead of offset',
+    SHELL,
+    'isLast ? endOffset :',
+    'isLast ? from + records.length :',
+  ),
+  mutant(
+    'records deleted before consumption are not counted as missed',
+    SHELL,
+    'Math.max(0, Math.min(startOffset, endOffset) - from)',
+    '0',
+  ),
+  mutant(
+    'records of open transactions are read',
+    SOURCE,
+    'partition.lastStableOffset(partition.committedEnd)',
+    'partition.committedEnd',
+  ),
+  mutant('aborted records are read', SOURCE, "this.#partition.fateOf(entry) !== 'committed'", 'false'),
+  mutant(
+    'a reader does not retry an unavailable state machine',
+    READER,
+    'if (ready.length < this.#states.length)',
+    'if (false)',
+  ),
+  mutant('a checkpoint omits source positions', SHELL, 'of this.inbox.checkpoint()', 'of []'),
+  mutant(
+    'a retry with the same idempotency key is executed again',
+    STORED_REPLIES,
+    'this.#stored.set(id, stored)',
+    'void stored',
+  ),
+  mutant(
+    'idempotency keys are shared between users',
+    STORED_REPLIES,
+    'function idOf({ user, key }) {',
+    'function idOf({ user, key }) { return key;',
+  ),
+  mutant('a checkpoint omits stored replies', SHELL, 'of this.#idempotency.checkpoint()', 'of []'),
+  mutant('a checkpoint omits sequence numbers', OUTBOX, 'yield toTargetEvent(target);', ''),
+  mutant('a checkpoint omits pending effects', OUTBOX, 'yield effects;', ''),
+  mutant(
+    'a checkpoint omits the producer ID',
+    OUTBOX,
+    "yield { kind: 'producer', producerId: this.producerId };",
+    ';',
+  ),
+  mutant(
+    'a delta event creates a missing key',
+    WORD_COUNT,
+    'const count = this.counts.get(event.word);',
+    'const count = this.counts.get(event.word) ?? 0;',
+  ),
+  {
+    name: 'an event derives the value of one key from another key',
+    edits: [
+      edit(
+        WORD_COUNT,
+        '[this.#event(command.word, -count), this.#event(command.to, count)]',
+        "[{ kind: 'moved', word: command.word, to: command.to }]",
+      ),
+      edit(
+        WORD_COUNT,
+        "case 'next-id':",
+        `case 'moved': {
+          const sum = (this.counts.get(event.word) ?? 0) + (this.counts.get(event.to) ?? 0);
+          this.counts.delete(event.word);
+          if (sum === 0) this.counts.delete(event.to);
+          else this.counts.set(event.to, sum);
+          return;
+        }
+        case 'next-id':`,
+      ),
+    ],
+  },
+  mutant(
+    'the log start advances before the checkpoint is committed',
+    CYCLE,
+    'if (this.#endOffset === null || highWatermark < this.#endOffset)',
+    'if (this.#endOffset === null)',
+  ),
+  mutant(
+    'a checkpoint iterates by index while keys are added and deleted',
+    'src/state-machine/state-map.js',
+    'for (const [key, value] of this.#values) {',
+    'for (let index = 0; index < this.#values.size; index++) { const [key, value] = [...this.#values][index];',
+  ),
+]

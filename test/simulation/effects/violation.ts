@@ -1,0 +1,4 @@
+/** A violated invariant. */
+export class Violation extends Error {
+  override readonly name = 'Violation'
+}

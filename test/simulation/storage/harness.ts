@@ -1,0 +1,51 @@
+import { defineHarness } from '../../harness/definition.ts'
+import { rerunMutated } from '../../harness/mutation.ts'
+import { flag, integer, text } from '../../harness/options.ts'
+import { reportFinding, runSeeds, seedOptions } from '../../harness/seeds.ts'
+import { seededRandom } from '../../support/data/seeded-random.ts'
+import { MUTANT_HINTS } from './mutant-hints.ts'
+import { MUTANTS } from './mutants.ts'
+import { FAILURE_MODES, FAULTS, sweep } from './sweep.ts'
+import { TRIALS } from './trials/trials.ts'
+import { FULL_WORKLOAD, randomWorkload, type Step } from './workload.ts'
+
+export const harness = defineHarness({
+  details: 'Runs the trials, then one fixed workload, then one random workload per seed.',
+  options: {
+    ...seedOptions(20),
+    steps: integer('steps per random workload', 20),
+    trials: flag('run only the trials: corruption, full disks, power loss, file descriptor exhaustion'),
+    trial: text('skip the trials whose name does not contain TEXT', ''),
+  },
+  async run(options) {
+    let hasPassed = true
+    for (const trial of TRIALS.filter(({ name }) => name.includes(options.trial))) {
+      try {
+        console.log(`${trial.name}: ${await trial.run(seededRandom(options.seed))} variations`)
+      } catch (error) {
+        hasPassed = reportFinding(error, trial.name)
+        if (options.trials) break
+      }
+    }
+    if (options.trials) return hasPassed
+    await sweepWorkload('fixed workload', FULL_WORKLOAD).catch((error) => {
+      hasPassed = reportFinding(error, 'fixed workload')
+    })
+    const haveSeedsPassed = await runSeeds({ ...options, continuesOnFailure: true }, (seed) =>
+      sweepWorkload(`seed ${seed}`, randomWorkload(seededRandom(seed), options.steps)),
+    )
+    if (!hasPassed) console.log('a trial or the fixed workload failed')
+    return hasPassed && haveSeedsPassed
+  },
+  mutants: ({ seed }) => ({
+    list: MUTANTS,
+    detect: rerunMutated(['storage', '--trials', '--seed', seed], 120_000, MUTANT_HINTS),
+  }),
+})
+
+async function sweepWorkload(name: string, steps: readonly Step[]): Promise<{ faults: number }> {
+  let faults = 0
+  for (const fault of FAULTS) for (const mode of FAILURE_MODES) faults += await sweep(steps, fault, mode)
+  console.log(`${name}: ${faults} faults`)
+  return { faults }
+}

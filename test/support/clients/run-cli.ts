@@ -1,0 +1,32 @@
+import { systemEnvironment } from '../../../src/base/environment.ts'
+import { runCli as runProgram } from '../../../src/cli/program.ts'
+import { FakeIo } from '../fakes/fake-io.ts'
+
+/** The stdin and terminal settings of a command. */
+interface RunCliOptions {
+  readonly input?: Iterable<string | Buffer>
+  readonly columns?: number | null
+  readonly isTyped?: boolean
+}
+
+/**
+ * Runs a CLI command in this process against the local broker at `port`. `line` is split at spaces, except
+ * within single quotes.
+ */
+export async function runCli(port: number, line: string, options: RunCliOptions = {}) {
+  const io = new FakeIo(systemEnvironment)
+  io.inputChunks = options.input ?? []
+  io.columns = options.columns ?? null
+  io.isInteractive = options.isTyped ?? false
+  const args = Array.from(
+    line.matchAll(/(?<= |^)(?:'([^']*)'|\S+)(?= |$)/g),
+    ([word, quoted]) => quoted ?? word,
+  )
+  const exitCode = await runProgram([...args, '--bootstrap', `127.0.0.1:${port}`], io)
+  return { exitCode, out: io.outText, notes: io.notes, lines: io.outText.split('\n').slice(0, -1) }
+}
+
+/** Parses the output of a command that ran with `--json`. */
+export function jsonOf({ lines }: { readonly lines: readonly string[] }): unknown[] {
+  return lines.map((line) => JSON.parse(line))
+}

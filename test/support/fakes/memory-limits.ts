@@ -1,0 +1,29 @@
+import { MemoryReservations } from '../../../src/extensions/counters/state/memory-reservations.ts'
+import { NamespaceState } from '../../../src/extensions/counters/state/namespace-state.ts'
+import { MemoryPool } from '../../../src/state-machine/service/memory-account.ts'
+import { MemoryBudget, type PartitionMemory } from '../../../src/state-machine/service/memory-budget.ts'
+
+/** Returns a partition's memory in which every pool has `bytes`, and no reserve. */
+export function limitedMemory(bytes: number, userPercent = 100, resourcePercent = 100): PartitionMemory {
+  const config = {
+    totalBytes: () => bytes,
+    fraction: () => 1,
+    userPercent: () => userPercent,
+    resourcePercent: () => resourcePercent,
+  }
+  const { limits } = new MemoryBudget('test', 1, config).open().state
+  const pool = () => new MemoryPool({ ...limits, capacityBytes: () => bytes })
+  return { state: pool(), responses: pool(), fences: pool(), outbox: pool(), settings: pool(), cache: pool() }
+}
+
+/**
+ * Returns reservations for a counter namespace that has `freeBytes` left, and `growthBytes` more for existing
+ * state.
+ */
+export function reservationsWith(freeBytes: number, growthBytes = 0): MemoryReservations {
+  const capacityBytes = freeBytes + growthBytes
+  const reservePercent = growthBytes === 0 ? 0 : (100 * growthBytes) / capacityBytes
+  const pool = new MemoryPool(limitedMemory(capacityBytes).state.limits, reservePercent)
+  const namespace = new NamespaceState(pool.of(null))
+  return new MemoryReservations(pool, { get: () => namespace })
+}

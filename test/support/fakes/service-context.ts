@@ -1,0 +1,23 @@
+import type { PartitionId, ServiceContext } from '../../../src/state-machine/service/service-machine.ts'
+
+/**
+ * Builds the context for a service's `decide`. Every record is routed to `target`; null means that the topic
+ * does not exist.
+ */
+export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null): ServiceContext {
+  return {
+    wallMs,
+    monotonicMs: 0,
+    uniqueId: () => 'unique',
+    random: () => 0,
+    principal: null,
+    routeOf: () => target ?? 'no-topic',
+    denialOf: () => null,
+    sourceOwner: () => undefined,
+    storesReply: () => false,
+    isBlocked: () => false,
+    isOutboxFull: () => false,
+    positionOf: () => null,
+    positionsOf: () => null,
+  }
+}

@@ -1,0 +1,60 @@
+import { type HttpResponse, jsonResponse } from '../../../src/extensions/api/http-route.ts'
+import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
+import {
+  type BuiltInService,
+  defineService,
+  type ServicePort,
+} from '../../../src/state-machine/service/define-service.ts'
+import {
+  type WordCommand,
+  WordCount,
+  type WordEvent,
+  type WordQuery,
+  type WordReply,
+  wordCodec,
+} from './word-count.ts'
+
+/**
+ * Defines `WordCount` as a broker service that reads the topic `words` and writes each change to `changes`.
+ * POST `/words/:word` submits a command, and GET returns the count.
+ */
+export function wordCountService(
+  partitionCount = 2,
+): BuiltInService & { readonly port: ServicePort<WordCommand, WordReply, WordQuery> } {
+  return defineService<WordCommand, WordEvent, WordReply, WordQuery>({
+    name: 'word-count',
+    partitionCount,
+    codec: wordCodec,
+    createMachine: (timerQueue) => new WordCount(timerQueue, 'changes'),
+    sources: {
+      reads: (topic) => topic === 'words',
+      keyOf: ({ key }) => (key === null ? null : String(key)),
+      definitionOf: () => ({ owner: undefined, permissions: [] }),
+      startsAt: 'earliest',
+    },
+    routes: (port) => [
+      {
+        method: 'POST',
+        path: '/words/:word',
+        requires: 'authentication',
+        async handle(request) {
+          const word = request.parameters['word']!
+          return toResponse(await port.submit(word, { ...(request.body as WordCommand), word }, request))
+        },
+      },
+      {
+        method: 'GET',
+        path: '/words/:word',
+        requires: 'authentication',
+        async handle({ parameters }) {
+          const word = parameters['word']!
+          return toResponse(await port.query(word, { word }))
+        },
+      },
+    ],
+  })
+}
+
+function toResponse(reply: WordReply | Rejected): HttpResponse {
+  return jsonResponse('rejected' in reply ? 503 : 200, reply)
+}
