@@ -264,7 +264,7 @@ test('a request fails if its response has a malformed body', async () => {
   const requests = new PeerRequests(connection as never, new ManualEnvironment(), {} as never, 2)
   const response = requests.request('echo', null, 1_000)
   const truncatedArray = Buffer.of(0x92)
-  const frame = { kind: TRANSPORT_FRAME_KINDS.response, fields: [1], bytes: truncatedArray }
+  const frame = { kind: TRANSPORT_FRAME_KINDS.response, fields: [1], bytes: truncatedArray, release() {} }
   expect(() => requests.handleFrame(frame)).toThrow(FrameError)
   requests.close()
   await expect(response).rejects.toMatchObject({ failure: 'lost' })
