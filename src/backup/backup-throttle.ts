@@ -1,4 +1,5 @@
 import type { Environment } from '../base/environment.ts'
+import { sleep } from '../base/timing.ts'
 
 /** Limits the rate at which a backup copies bytes. */
 export class BackupThrottle {
@@ -17,6 +18,6 @@ export class BackupThrottle {
     if (this.#bytesPerSecond === null) return
     const nowMs = this.#environment.monotonicMs()
     this.#dueMs = Math.max(this.#dueMs, nowMs) + (byteLength * 1000) / this.#bytesPerSecond
-    await new Promise<void>((resolve) => this.#environment.setTimer(this.#dueMs - nowMs, resolve))
+    await sleep(this.#environment, this.#dueMs - nowMs)
   }
 }

@@ -1,4 +1,5 @@
 import type { Environment } from '../base/environment.ts'
+import { sleep } from '../base/timing.ts'
 import { isReservedTopic } from '../broker/metadata/internal-topics.ts'
 import { BackupThrottle } from './backup-throttle.ts'
 import {
@@ -169,7 +170,7 @@ class BackupRun {
       const wereBehind = [...failed.keys()].every((partition) => this.#stored.wasBehind(partition))
       if (attempt === SNAPSHOT_ATTEMPTS_MAX || (isPartial && wereBehind))
         return this.#skipFailedPartitions(failed, snapshot)
-      await new Promise<void>((resolve) => environment.setTimer(attempt * SNAPSHOT_RETRY_BACKOFF_MS, resolve))
+      await sleep(environment, attempt * SNAPSHOT_RETRY_BACKOFF_MS)
     }
   }
 

@@ -1,4 +1,5 @@
 import type { Environment } from './environment.ts'
+import { sleep } from './timing.ts'
 
 /** How long a task may block the event loop before it yields. */
 const TIME_SLICE_MS = 4
@@ -22,9 +23,7 @@ export class TimeSlice {
 
   /** Yields to the event loop, and then starts a new time slice. */
   async next(): Promise<void> {
-    await new Promise<void>((resolve) => {
-      this.#environment.setTimer(0, resolve)
-    })
+    await sleep(this.#environment, 0)
     this.#startMs = this.#environment.monotonicMs()
   }
 }

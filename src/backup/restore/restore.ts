@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { sleep } from '../../base/timing.ts'
 import { uuidFromString } from '../../base/uuid.ts'
 import { effectiveOverrides } from '../../broker/metadata/internal-topic-configs.ts'
 import {
@@ -315,9 +316,7 @@ class RestoreRun {
   async #waitUntilWritable(log: Log): Promise<void> {
     for (let rejection = log.appendRejection(); rejection !== null; rejection = log.appendRejection()) {
       if (rejection !== 'stalled') throw this.#exhaustionError(log)
-      await new Promise<void>((resolve) =>
-        this.#options.environment.setTimer(STALL_POLL_INTERVAL_MS, resolve),
-      )
+      await sleep(this.#options.environment, STALL_POLL_INTERVAL_MS)
     }
   }
 

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { parentDirectory } from '../../storage/files/file-names.ts'
 import {
   type FileSystem,
@@ -116,7 +117,7 @@ export class DirectoryStore implements ObjectStore {
         const isLocked = error instanceof StoreError && error.kind === 'locked'
         if (!isLocked || this.#environment.monotonicMs() >= deadlineMs) throw error
         onWait(error.message)
-        await new Promise<void>((resolve) => this.#environment.setTimer(LOCK_RETRY_MS, resolve))
+        await sleep(this.#environment, LOCK_RETRY_MS)
       }
     }
   }

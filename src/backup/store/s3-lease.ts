@@ -1,4 +1,5 @@
 import type { Environment, Timer } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { StoreError, type StoreLock } from './object-store.ts'
 
 /** The S3 object that backs a lease. Writes are conditional on the object's version (compare-and-swap). */
@@ -81,7 +82,7 @@ export class S3Lease implements StoreLock {
       const message = `${object.url}: in use by ${current.holder}`
       if (environment.monotonicMs() >= deadlineMs) throw new StoreError('locked', message)
       onWait(message)
-      await new Promise<void>((resolve) => environment.setTimer(POLL_INTERVAL_MS, resolve))
+      await sleep(environment, POLL_INTERVAL_MS)
     }
   }
 

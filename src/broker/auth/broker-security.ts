@@ -1,4 +1,5 @@
 import { OptionsError } from '../../base/options.ts'
+import { sleep } from '../../base/timing.ts'
 import type { ClusterAccess } from '../../sdk/kafka/sasl-client.ts'
 import { AclAuthorizer, parseSuperUsers } from '../../security/acl/acl-authorizer.ts'
 import { AclStore } from '../../security/acl/acl-store.ts'
@@ -178,7 +179,7 @@ async function createBootstrapUsers(
     const error = await ensureBootstrapUsers(users, accounts, tables, nonce)
     if (error === null) return
     logger.warn('failed to store the users from security.bootstrap.users; will retry', { reason: error })
-    await new Promise<void>((resolve) => environment.setTimer(RETRY_MS, resolve))
+    await sleep(environment, RETRY_MS)
   }
 }
 

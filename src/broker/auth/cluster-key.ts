@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { sleep } from '../../base/timing.ts'
 import type { SecurityStore } from '../../security/security-store.ts'
 import { syncSecurityStore } from '../../security/sync-security-store.ts'
 
@@ -78,7 +79,7 @@ export class ClusterKey {
       this.#logger.warn("failed to store the cluster's secret key in the metadata log; will retry", {
         reason: error,
       })
-      await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_MS, resolve))
+      await sleep(this.#environment, RETRY_MS)
     }
   }
 

@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { type Logger, silentLogger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
+import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom } from '../../base/uuid.ts'
 import { HANDSHAKE_FEATURES } from '../metadata/features.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -95,7 +96,7 @@ export async function negotiateBootstrap(
       if (logKey !== lastLogKey || round % LOG_INTERVAL_ROUNDS === 0)
         logger.info(step.message, { missing: step.missing.join(', ') || undefined })
       lastLogKey = logKey
-      await new Promise<void>((resolve) => environment.setTimer(RETRY_MS, resolve))
+      await sleep(environment, RETRY_MS)
     }
   } finally {
     await peers.close()

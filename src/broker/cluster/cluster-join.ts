@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
+import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
@@ -226,7 +227,7 @@ async function join(
           logger.warn(`failed to join the cluster, retrying${advice}`, { address, reason })
         }
       }
-      await new Promise<void>((resolve) => environment.setTimer(RETRY_MS, resolve))
+      await sleep(environment, RETRY_MS)
     }
 }
 

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
@@ -203,7 +204,7 @@ export class ClusterSnapshotCoordinator {
   }
 
   #backOff(): Promise<void> {
-    return new Promise((resolve) => this.#options.environment.setTimer(RETRY_MS, resolve))
+    return sleep(this.#options.environment, RETRY_MS)
   }
 
   async #takeWithRetries(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Consensus } from '../partition/consensus.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -80,6 +81,6 @@ export async function handOverLeaderships(
       } else if (sinceMs !== null && nowMs - sinceMs > TRANSFER_MS_MAX) replica.cancelTransfer()
     }
     if (pending.size === 0) return
-    await new Promise<void>((resolve) => environment.setTimer(POLL_INTERVAL_MS, resolve))
+    await sleep(environment, POLL_INTERVAL_MS)
   }
 }

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -142,7 +143,7 @@ export class LeadershipTransfers {
         consensus.cancelTransfer()
         return 'retry'
       }
-      await new Promise<void>((resolve) => this.#environment.setTimer(POLL_INTERVAL_MS, resolve))
+      await sleep(this.#environment, POLL_INTERVAL_MS)
     }
     return 'transferred'
   }

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { allVoters, isQuorum, type Voters } from '../../raft/quorum.ts'
 import { voterCandidates } from '../metadata/broker-states.ts'
@@ -94,7 +95,7 @@ export class MetadataVoterHandover {
         )
         return
       }
-      await new Promise<void>((resolve) => this.#environment.setTimer(POLL_INTERVAL_MS, resolve))
+      await sleep(this.#environment, POLL_INTERVAL_MS)
     }
   }
 

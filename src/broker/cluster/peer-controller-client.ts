@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { MetadataCommand, MetadataOutcome, TopicOutcome } from '../metadata/metadata-command.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
@@ -81,7 +82,7 @@ export class PeerControllerClient implements ControllerClient {
         if (!(error instanceof PeerRequestError)) throw error
         if (isOutcomeUnknown(error)) return UNAVAILABLE
       }
-      await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_MS, resolve))
+      await sleep(this.#environment, RETRY_MS)
       if (leader === self) return null
     }
     return UNAVAILABLE

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { brokerStatesOf } from '../metadata/broker-states.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -117,7 +118,7 @@ export class PreferredLeaderElections {
   async #waitForElections(elections: readonly Election<ElectionTarget>[], deadlineMs: number): Promise<void> {
     while (this.#environment.monotonicMs() < deadlineMs) {
       if (elections.every((election) => this.#isComplete(election))) return
-      await new Promise<void>((resolve) => this.#environment.setTimer(POLL_INTERVAL_MS, resolve))
+      await sleep(this.#environment, POLL_INTERVAL_MS)
     }
   }
 

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { allVoters } from '../../raft/quorum.ts'
 import { hasLostAckedEntries } from '../../raft/replicated-log.ts'
@@ -42,7 +43,7 @@ export async function laggingReplicas(
       if (timeSlice.isExpired) await timeSlice.next()
     }
     if (pending.size === 0 || environment.monotonicMs() >= deadlineMs) return [...pending.keys()]
-    await new Promise<void>((resolve) => environment.setTimer(POLL_MS, resolve))
+    await sleep(environment, POLL_MS)
   }
 }
 

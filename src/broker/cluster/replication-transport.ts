@@ -1,4 +1,5 @@
 import type { Environment, Timer } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { HEARTBEAT_INTERVAL_MS } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import {
@@ -146,7 +147,7 @@ export class ReplicationTransport implements ReplicaNetwork, CommitGate {
   async #recoverFromStall(): Promise<void> {
     this.#heartbeats.tick(this.#environment.monotonicMs())
     while (this.#heartbeats.isRecoveringFromPause(this.#environment.monotonicMs()))
-      await new Promise<void>((resolve) => this.#environment.setTimer(POLL_INTERVAL_MS, resolve))
+      await sleep(this.#environment, POLL_INTERVAL_MS)
   }
 
   isReachable(replica: ReplicaId): boolean {

@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { sleep } from '../../base/timing.ts'
 import { type Uuid, ZERO_UUID } from '../../base/uuid.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import { MachineHost } from '../../state-machine/machine-host.ts'
@@ -224,7 +225,7 @@ export class GroupCoordinator {
       if (isClosed()) return
     }
     while (unknownTopics.size > 0 && !(await passBarrier()) && !isClosed())
-      await new Promise<void>((resolve) => this.#environment.setTimer(DELETION_RETRY_MS, resolve))
+      await sleep(this.#environment, DELETION_RETRY_MS)
     machine.mayHoldNewerTopics = false
     if (isClosed() || unknownTopics.size === 0) return
     for (const [topic, ids] of unknownTopics) {

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
@@ -344,7 +345,7 @@ export class MetadataNode {
         logger.warn('no controller is elected; waiting for a quorum of brokers to start', {
           reason: outcome.rejected,
         })
-      await new Promise<void>((resolve) => environment.setTimer(REGISTER_RETRY_MS, resolve))
+      await sleep(environment, REGISTER_RETRY_MS)
     }
   }
 
@@ -411,8 +412,7 @@ export class MetadataNode {
       // A new controller finishes loading soon. It has not executed the command, so a retry is safe.
       const isLoading =
         controllerClient !== null && result !== null && 'rejected' in result && result.rejected === 'loading'
-      if (isLoading && environment.monotonicMs() < deadlineMs)
-        await new Promise<void>((resolve) => environment.setTimer(LOADING_RETRY_MS, resolve))
+      if (isLoading && environment.monotonicMs() < deadlineMs) await sleep(environment, LOADING_RETRY_MS)
       else if (result !== null) return 'rejected' in result ? result : (result.outcome as OutcomeOf<Kind>)
     }
   }

@@ -1,6 +1,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { sleep } from '../../base/timing.ts'
 import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
 import type { CorruptRange } from '../../storage/log/corrupt-ranges.ts'
 import type { Log } from '../../storage/log/log.ts'
@@ -303,7 +304,7 @@ export class SegmentRepairer {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => void this.#environment.setTimer(PAUSE_MS, resolve))
+    return sleep(this.#environment, PAUSE_MS)
   }
 }
 

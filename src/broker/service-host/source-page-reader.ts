@@ -1,4 +1,5 @@
 import type { Environment, Timer } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
 import { readSourceRecords } from '../../state-machine/service/source-records.ts'
 import type { SourcePage } from '../../state-machine/service/source-topics.ts'
@@ -78,7 +79,7 @@ export class SourcePageReader {
     const startMs = this.#environment.monotonicMs()
     const page = await this.#readPage(partition, offset)
     const elapsedMs = this.#environment.monotonicMs() - startMs
-    await new Promise<void>((resolve) => this.#environment.setTimer(elapsedMs, resolve))
+    await sleep(this.#environment, elapsedMs)
     return page
   }
 

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -121,6 +122,6 @@ export class SourceReadLimits {
   }
 
   #sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.#dependencies.environment.setTimer(delayMs, resolve))
+    return sleep(this.#dependencies.environment, delayMs)
   }
 }

@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { sleep } from '../../base/timing.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import type { RunningService, ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { DefinitionStatus, ServiceAccess } from '../../state-machine/service/service-access.ts'
@@ -218,8 +219,7 @@ export class SourceReaderManager {
     const { environment } = this.#dependencies
     this.#isStartingReaders = true
     // Creating the topic can fail while the disk is full.
-    while (!(await this.#topic.ensure()) && !this.#isClosed)
-      await new Promise<void>((resolve) => environment.setTimer(CREATE_TOPIC_RETRY_MS, resolve))
+    while (!(await this.#topic.ensure()) && !this.#isClosed) await sleep(environment, CREATE_TOPIC_RETRY_MS)
     const timeSlice = new TimeSlice(environment)
     for (const [partition, state] of this.#states) {
       if (this.#isClosed) return

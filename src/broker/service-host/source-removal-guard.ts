@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import type { RunningService, ServiceSources } from '../../state-machine/service/define-service.ts'
@@ -109,7 +110,7 @@ export class SourceRemovalGuard {
   async #retry(deadlineMs: number, attempt: () => Promise<boolean>): Promise<boolean> {
     while (!(await attempt())) {
       if (this.#environment.monotonicMs() >= deadlineMs) return false
-      await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_MS, resolve))
+      await sleep(this.#environment, RETRY_MS)
     }
     return true
   }

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os'
 import { type Command, Option } from 'commander'
 import type { Environment, Timer } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
 import type { CommandRunner } from '../common/command-runner.ts'
 import {
@@ -180,7 +181,7 @@ class ShellWorker {
   }
 
   #backOff(): Promise<void> {
-    return new Promise((resolve) => this.#io.environment.setTimer(RETRY_DELAY_MS, resolve))
+    return sleep(this.#io.environment, RETRY_DELAY_MS)
   }
 }
 

@@ -6,6 +6,7 @@ import {
   type ServerResponse,
 } from 'node:http'
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { eventTypeOf } from '../../extensions/webhooks/message/event-type.ts'
 import { type ReceivedDelivery, verifyDelivery } from './verify-delivery.ts'
 
@@ -124,7 +125,7 @@ export class WebhookReceiver {
     const id = headers['webhook-id'] ?? headers['ce-id'] ?? headers['x-github-delivery'] ?? null
     const type = headers['webhook-event-type'] ?? headers['ce-type'] ?? headers['x-github-event']
     const times = id === null ? 1 : this.#countDelivery(id)
-    if (delayMs > 0) await new Promise<void>((resolve) => this.#environment.setTimer(delayMs, resolve))
+    if (delayMs > 0) await sleep(this.#environment, delayMs)
     const status = problem === null ? await this.#statusFor(delivery) : 401
     this.#onDelivery({
       atMs,

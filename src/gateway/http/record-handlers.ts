@@ -1,5 +1,6 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import type { UserTraffic } from '../../broker/model/user-traffic.ts'
 import { type HttpRequest, type HttpResponse, jsonResponse } from '../../extensions/api/http-route.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../extensions/api/server-sent-events.ts'
@@ -190,7 +191,7 @@ export class RecordHandlers {
   }
 
   #sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.#environment.setTimer(delayMs, resolve))
+    return sleep(this.#environment, delayMs)
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { ClientError } from './client-error.ts'
 
 /** The timeout and exponential backoff for retries. */
@@ -45,7 +46,5 @@ export function backoff(policy: RetryPolicy, retryCount: number, random: number)
 
 /** Resolves after `delayMs`. */
 export function delay(environment: Environment, delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    environment.setTimer(delayMs, resolve)
-  })
+  return sleep(environment, delayMs)
 }

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { sleep } from '../../base/timing.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import type { Outbox, PendingSequenceRange } from './outbox.ts'
@@ -254,8 +255,6 @@ export class OutboxSender {
   }
 
   #backOff(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#environment.setTimer(delayMs * (0.5 + this.#environment.random()), resolve)
-    })
+    return sleep(this.#environment, delayMs * (0.5 + this.#environment.random()))
   }
 }

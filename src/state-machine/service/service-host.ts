@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { Logger } from '../../base/logger.ts'
+import { sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { Fence, LockTokenLookup } from '../../broker/model/fencing-token.ts'
 import { ProblemError } from '../../extensions/api/http-problem.ts'
@@ -341,7 +342,7 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
     const deadlineMs = environment.monotonicMs() + FIRST_LEADER_TIMEOUT_MS
     while (isRejected(await this.#host.queryPartition(partition, { kind: 'ping' }))) {
       if (this.#isClosed || environment.monotonicMs() >= deadlineMs) return
-      await new Promise<void>((resolve) => environment.setTimer(LEADER_POLL_MS, resolve))
+      await sleep(environment, LEADER_POLL_MS)
     }
   }
 

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { sleep } from '../../base/timing.ts'
 import { authorizedLookups } from './authorized-topics.ts'
 import { partitionKey } from './outbox.ts'
 import type { OutboxQuotas } from './outbox-quotas.ts'
@@ -144,7 +145,7 @@ export class TimerDispatcher {
       if (records === null) {
         if (!isOverloaded) queue.unavailableSinceMs ??= environment.monotonicMs()
         this.#postponeExcess(queue)
-        await new Promise<void>((resolve) => environment.setTimer(READ_RETRY_MS, resolve))
+        await sleep(environment, READ_RETRY_MS)
         this.#removeObsolete(queue)
         continue
       }
@@ -158,8 +159,7 @@ export class TimerDispatcher {
       const ids = [...records.keys()]
       for (let from = 0; from < ids.length; from += TIMERS_PER_COMMAND_MAX) {
         if (timeSlice.isExpired) await timeSlice.next()
-        while (!this.#isClosed && this.#isCongested)
-          await new Promise<void>((resolve) => environment.setTimer(CONGESTION_POLL_MS, resolve))
+        while (!this.#isClosed && this.#isCongested) await sleep(environment, CONGESTION_POLL_MS)
         if (this.#isClosed) return
         this.#submit({ kind: 'due', ids: ids.slice(from, from + TIMERS_PER_COMMAND_MAX), records })
       }

@@ -1,3 +1,4 @@
+import { sleep } from '../../base/timing.ts'
 import { gzipAsync } from '../../protocol/compression.ts'
 import {
   batchIsControl,
@@ -508,7 +509,7 @@ export class LogCompactor {
     const dueMs = ((this.#readBytes + this.#writtenBytes) / bytesPerSecondMax) * 1000
     const waitMs = Math.ceil(this.#startedMs + dueMs - this.#nowMs())
     if (waitMs <= 1) return
-    await new Promise<void>((resolve) => this.#context.environment.setTimer(Math.min(waitMs, 1000), resolve))
+    await sleep(this.#context.environment, Math.min(waitMs, 1000))
   }
 
   #throwIfStopped(options: CompactionRunOptions): void {

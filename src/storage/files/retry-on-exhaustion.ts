@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { isResourceExhaustion } from './storage-error.ts'
 
 /** The delay before retrying an operation that ran out of disk space or file descriptors. */
@@ -19,6 +20,6 @@ export async function retryOnExhaustion(
     } catch (error) {
       if (!isResourceExhaustion(error) || isCancelled()) throw error
     }
-    await new Promise<void>((resolve) => environment.setTimer(EXHAUSTION_RETRY_MS, resolve))
+    await sleep(environment, EXHAUSTION_RETRY_MS)
   }
 }

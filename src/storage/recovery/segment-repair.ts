@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { sleep } from '../../base/timing.ts'
 import {
   BATCH_HEADER_BYTES,
   batchAttributes,
@@ -342,7 +343,7 @@ export class SegmentRepair {
 
   #pause(): Promise<void> {
     const { environment } = this.#log.batches.context
-    return new Promise((resolve) => void environment.setTimer(PAUSE_MS, resolve))
+    return sleep(environment, PAUSE_MS)
   }
 }
 

@@ -1,4 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type CreatePartitionsRequestTopic,
@@ -6,7 +7,6 @@ import {
   defaultCreatePartitionsResponse,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { withTimeoutFallback } from '../timeout-fallback.ts'
 import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from './create-topics.ts'
 import type { AdminPorts } from './ports.ts'
@@ -85,7 +85,7 @@ async function createChunk(
     })),
     validateOnly,
   })
-  const outcome = await withTimeoutFallback(ports.environment, remainingMs(), addition, TIMED_OUT)
+  const outcome = await withTimeout(ports.environment, remainingMs(), addition, TIMED_OUT)
   if ('rejected' in outcome) {
     const errorCode = controllerErrorCode(outcome.rejected)
     return topics.map(({ name }) => topicResult(name, errorCode, null))

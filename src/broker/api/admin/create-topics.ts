@@ -1,4 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type CreateTopicsRequestTopic,
@@ -9,7 +10,6 @@ import {
 import { BROKER_DEFAULT, type TopicCreation } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { Handler } from '../../net/handler.ts'
-import { withTimeoutFallback } from '../timeout-fallback.ts'
 import { TopicConfigEntries } from './config-entries.ts'
 import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
 import type { AdminPorts } from './ports.ts'
@@ -109,7 +109,7 @@ async function createChunk(
     ...(owner === undefined ? {} : { owner }),
   }))
   const creation = ports.metadata.createTopics(creations, validateOnly)
-  const outcome = await withTimeoutFallback(ports.environment, remainingMs(), creation, TIMED_OUT)
+  const outcome = await withTimeout(ports.environment, remainingMs(), creation, TIMED_OUT)
   if ('rejected' in outcome)
     return topics.map(({ name }) => errorResult(name, controllerErrorCode(outcome.rejected), null))
   const entries = new TopicConfigEntries(ports.options, ports.metadata.image.dynamicConfigs)

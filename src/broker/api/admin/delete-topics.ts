@@ -1,4 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -8,7 +9,6 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { TopicReference } from '../../metadata/metadata-command.ts'
 import type { Handler } from '../../net/handler.ts'
-import { withTimeoutFallback } from '../timeout-fallback.ts'
 import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
 import type { AdminPorts } from './ports.ts'
 import { applyMutationQuota } from './topic-mutations.ts'
@@ -79,7 +79,7 @@ async function deleteChunk(
   const { environment, metadata } = ports
   const remainingMs = Math.max(1, deadlineMs - environment.monotonicMs())
   const deletion = metadata.submit({ kind: 'delete-topics', topics: topics.map(referenceTo) })
-  const outcome = await withTimeoutFallback(environment, remainingMs, deletion, TIMED_OUT)
+  const outcome = await withTimeout(environment, remainingMs, deletion, TIMED_OUT)
   if ('rejected' in outcome) {
     const errorCode = controllerErrorCode(outcome.rejected)
     return topics.map((topic) => topicResult(topic, errorCode, null))

@@ -1,4 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type {
   AlterPartitionReassignmentsResponseResponse,
@@ -11,7 +12,6 @@ import type { MetadataImage, TopicImage } from '../../metadata/metadata-image.ts
 import { isSameList, reassignmentOf } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
 import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced.ts'
-import { withTimeoutFallback } from '../timeout-fallback.ts'
 import { replicaBrokerIdsOf } from './cluster-view.ts'
 import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
 import type { AdminPorts } from './ports.ts'
@@ -91,7 +91,7 @@ async function catchUpMetadata(
   { metadata, environment }: AdminPorts,
   timeoutMs: number,
 ): Promise<PartitionResult | null> {
-  const outcome = await withTimeoutFallback(
+  const outcome = await withTimeout(
     environment,
     Math.max(1, timeoutMs),
     metadata.submit(NO_OP_COMMAND),
@@ -106,7 +106,7 @@ async function submitChange(
   deadlineMs: number,
 ): Promise<PartitionResult> {
   const remainingMs = Math.max(1, deadlineMs - environment.monotonicMs())
-  const outcome = await withTimeoutFallback(environment, remainingMs, metadata.submit(command), TIMED_OUT)
+  const outcome = await withTimeout(environment, remainingMs, metadata.submit(command), TIMED_OUT)
   return 'rejected' in outcome
     ? [controllerErrorCode(outcome.rejected), null]
     : [outcome.errorCode, outcome.message]

@@ -1,7 +1,7 @@
+import { withTimeout } from '../../../base/timing.ts'
 import { isInternalTopic, isReservedTopic } from '../../metadata/internal-topics.ts'
 import { BROKER_DEFAULT, type TopicCreation } from '../../metadata/metadata-command.ts'
 import { validateTopicName } from '../../metadata/topic-name.ts'
-import { withTimeoutFallback } from '../timeout-fallback.ts'
 import type { AdminPorts } from './ports.ts'
 
 /**
@@ -47,7 +47,7 @@ export class TopicAutoCreator {
     if (ordinary.length > 0) this.#track(ordinary, this.#createOrdinary(ordinary))
     for (const name of notStarted) if (isInternalTopic(name)) this.#track([name], this.#createInternal(name))
     const allCreated = Promise.all(requested.map((name) => this.#inFlight.get(name)))
-    await withTimeoutFallback(this.#ports.environment, AUTO_CREATION_WAIT_MS, allCreated, undefined)
+    await withTimeout(this.#ports.environment, AUTO_CREATION_WAIT_MS, allCreated, undefined)
   }
 
   #track(names: readonly string[], creation: Promise<void>): void {

@@ -1,9 +1,9 @@
+import { withTimeout } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { MetadataNode } from '../../metadata/metadata-node.ts'
 import type { ControllerMutationQuota } from '../../net/quotas/controller-mutation-quota.ts'
-import { withTimeoutFallback } from '../timeout-fallback.ts'
 import type { AdminPorts } from './ports.ts'
 
 /** Returns the keys that occur more than once. */
@@ -55,7 +55,7 @@ export async function waitForTopicReady(
     if (isReady) await leaders.elected
     return isReady
   })
-  const isReady = await withTimeoutFallback(environment, timeoutMs, ready, null)
+  const isReady = await withTimeout(environment, timeoutMs, ready, null)
   leaders.unsubscribe()
   if (isReady === null) return ERROR_CODES.REQUEST_TIMED_OUT
   return isReady ? ERROR_CODES.NONE : ERROR_CODES.KAFKA_STORAGE_ERROR

@@ -1,5 +1,6 @@
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
@@ -8,7 +9,6 @@ import type { Partition } from '../../partition/partition.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import { NO_EPOCH } from '../../partition/replica.ts'
 import { findDeposedLeaders } from '../deposed-leaders.ts'
-import { withTimeoutFallback } from '../timeout-fallback.ts'
 import { clampCommitWaitMs, waitForCommit } from './wait-for-commit.ts'
 
 type PartitionResult = ResponseOf<'DeleteRecords'>['topics'][number]['partitions'][number]
@@ -59,7 +59,7 @@ export function deleteRecordsHandler(
         if (timeSlice.isExpired) await timeSlice.next()
       }
     }
-    await withTimeoutFallback(environment, timeoutMs, Promise.all(deletions), null)
+    await withTimeout(environment, timeoutMs, Promise.all(deletions), null)
     return { throttleTimeMs: 0, topics }
   }
 }

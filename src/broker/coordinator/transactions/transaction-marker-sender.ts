@@ -1,5 +1,6 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { sleep } from '../../../base/timing.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { KnownTopics } from '../known-topics.ts'
 import type { CompletionEffect } from './transaction-types.ts'
@@ -133,8 +134,6 @@ export class TransactionMarkerSender {
   }
 
   #backOff(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#environment.setTimer(RETRY_MS, resolve)
-    })
+    return sleep(this.#environment, RETRY_MS)
   }
 }

@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander'
+import { sleep } from '../../../base/timing.ts'
 import { formatAddress, parseBootstrap } from '../../../sdk/kafka/address.ts'
 import { SecurityError } from '../../../sdk/kafka/client-error.ts'
 import { toConnectionError } from '../../../sdk/kafka/socket.ts'
@@ -199,7 +200,7 @@ export class BrokerHttpClient {
         )
           throw error
       }
-      await new Promise<void>((resolve) => environment.setTimer(SSE_RECONNECT_DELAY_MS, resolve))
+      await sleep(environment, SSE_RECONNECT_DELAY_MS)
     }
   }
 

@@ -1,4 +1,5 @@
 import type { Environment } from '../../../base/environment.ts'
+import { sleep } from '../../../base/timing.ts'
 import type { Principal } from '../../../security/model/access-control.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { AcquireRequest, LockCommand, LockReply } from '../state/lock-command.ts'
@@ -80,7 +81,7 @@ export class LockWithdrawalQueue {
       const [oldest] = this.#pending.values()
       if (this.#environment.monotonicMs() >= oldest!.deadlineMs) this.#remove(oldest!)
       else if (await this.#send(oldest!)) await this.#sendBatch()
-      else await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_DELAY_MS, resolve))
+      else await sleep(this.#environment, RETRY_DELAY_MS)
     }
     this.#isRunning = false
   }

@@ -1,4 +1,5 @@
 import type { Environment } from '../../../base/environment.ts'
+import { sleep } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { AuthorizedLookups } from '../../../state-machine/service/authorized-topics.ts'
 import { partitionKey } from '../../../state-machine/service/outbox.ts'
@@ -74,7 +75,7 @@ export class RecordLoader {
         // The lookup would be denied forever if it is only for webhooks that were deleted while they were
         // paused.
         if ([...requesters].every((progress) => progress.isRemoved)) resolveAsDeleted(waiters)
-        await new Promise<void>((resolve) => this.#environment.setTimer(RETRY_DELAY_MS, resolve))
+        await sleep(this.#environment, RETRY_DELAY_MS)
         continue
       }
       const records = new Map(found.records.map((record) => [record.offset, record]))

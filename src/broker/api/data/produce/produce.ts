@@ -1,5 +1,6 @@
 import type { Environment } from '../../../../base/environment.ts'
 import { TimeSlice } from '../../../../base/time-slice.ts'
+import { sleep } from '../../../../base/timing.ts'
 import type { TransactionVerifier } from '../../../coordinator/transactions/transaction-verifier.ts'
 import type { Handler, HandlerResult } from '../../../net/handler.ts'
 import type { BatchWorkerPool } from '../../../partition/batch-worker-pool.ts'
@@ -61,7 +62,7 @@ async function respondAfterLeaderTransfer(
 ): Promise<HandlerResult<'Produce'>> {
   const deadlineMs = environment.monotonicMs() + LEADER_TRANSFER_WAIT_MS_MAX
   while (responseBuilder.hasPendingLeaderTransfer && environment.monotonicMs() < deadlineMs)
-    await new Promise<void>((resolve) => environment.setTimer(LEADER_POLL_INTERVAL_MS, resolve))
+    await sleep(environment, LEADER_POLL_INTERVAL_MS)
   return responseBuilder.complete()
 }
 
