@@ -4,12 +4,12 @@ import { uuidFromBytes } from '../../src/base/uuid.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
 import { PoisonPills } from '../../src/state-machine/service/poison-pills.ts'
-import { ServiceShell } from '../../src/state-machine/service/service-shell.ts'
+import { ServiceWrapper } from '../../src/state-machine/service/service-wrapper.ts'
 import {
   type InternalEvent,
-  type ShellEvent,
-  shellCodec,
-} from '../../src/state-machine/service/shell-event.ts'
+  type WrapperEvent,
+  wrapperCodec,
+} from '../../src/state-machine/service/wrapper-event.ts'
 import { WordCount, type WordEvent, wordCodec } from '../support/fakes/word-count.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
@@ -19,7 +19,7 @@ const BATCH_BYTES_MAX = 1_000_000
 /** More events than a checkpoint of any generated log can contain. */
 const CHECKPOINT_EVENTS_MAX = 1_000
 
-const codec = shellCodec(wordCodec)
+const codec = wrapperCodec(wordCodec)
 
 /**
  * Fuzzes state machine log replay with mutated records and a valid CRC. Replay may fail, but not with an
@@ -36,17 +36,17 @@ export const machineLogs: FuzzTarget = {
     })
     const batch = encodeBatch({ records })
     inputs.set('batch', batch)
-    const shell = new ServiceShell(
+    const wrapper = new ServiceWrapper(
       new WordCount({ add: () => {} }),
       () => 'no-topic',
       new PoisonPills(silentLogger, 0),
       BATCH_BYTES_MAX,
     )
-    const event = (one: ShellEvent<WordEvent>) => shell.apply(one)
+    const event = (one: WrapperEvent<WordEvent>) => wrapper.apply(one)
     try {
       visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
       let eventCount = 0
-      for (const _ of shell.checkpoint())
+      for (const _ of wrapper.checkpoint())
         invariant(++eventCount < CHECKPOINT_EVENTS_MAX, 'a checkpoint must be finite')
       return isMutated ? 'mutated log applied' : 'log applied'
     } catch (error) {
@@ -57,7 +57,7 @@ export const machineLogs: FuzzTarget = {
   },
 }
 
-function eventOf(random: Random): ShellEvent<WordEvent> {
+function eventOf(random: Random): WrapperEvent<WordEvent> {
   if (random.chance(0.3))
     return { internal: null, event: { kind: 'count', word: `w${random.below(3)}`, count: 1 } }
   return { internal: ownEventOf(random), event: null }

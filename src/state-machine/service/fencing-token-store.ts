@@ -1,7 +1,7 @@
 import type { Fence } from '../../broker/model/fencing-token.ts'
 import { StateMap } from '../state-map.ts'
 import type { MemoryPool } from './memory-account.ts'
-import type { FencingTokenEvent, InternalEvent } from './shell-event.ts'
+import type { FencingTokenEvent, InternalEvent } from './wrapper-event.ts'
 
 /**
  * A request's fencing token, together with the lock's smallest valid token (`floor`) when the request was

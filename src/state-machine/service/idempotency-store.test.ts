@@ -6,9 +6,9 @@ import { silentLogger } from '../../base/logger.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
 import { PoisonPills } from './poison-pills.ts'
 import type { ServiceMachine } from './service-machine.ts'
-import { ServiceShell } from './service-shell.ts'
 import { DEFAULT_SERVICE_SIZES } from './service-sizes.ts'
-import type { ShellEvent } from './shell-event.ts'
+import { ServiceWrapper } from './service-wrapper.ts'
+import type { WrapperEvent } from './wrapper-event.ts'
 
 const DAY_MS = 86_400_000
 
@@ -42,15 +42,22 @@ class Counter implements ServiceMachine<string, string, number> {
   }
 }
 
-function createFixture(events: readonly ShellEvent<string>[] = [], memory = limitedMemory(1_000_000)) {
+function createFixture(events: readonly WrapperEvent<string>[] = [], memory = limitedMemory(1_000_000)) {
   const machine = new Counter()
   const pills = new PoisonPills(silentLogger, 0)
-  const shell = new ServiceShell(machine, () => 'no-topic', pills, 1_000_000, DEFAULT_SERVICE_SIZES, memory)
-  for (const event of events) shell.apply(event)
+  const wrapper = new ServiceWrapper(
+    machine,
+    () => 'no-topic',
+    pills,
+    1_000_000,
+    DEFAULT_SERVICE_SIZES,
+    memory,
+  )
+  for (const event of events) wrapper.apply(event)
   const log = [...events]
   let requestId = 0
-  const applyDecision = (decision: ReturnType<typeof shell.decide>) => {
-    for (const event of decision.events) shell.apply(event)
+  const applyDecision = (decision: ReturnType<typeof wrapper.decide>) => {
+    for (const event of decision.events) wrapper.apply(event)
     log.push(...decision.events)
     return decision.replies
   }
@@ -58,15 +65,15 @@ function createFixture(events: readonly ShellEvent<string>[] = [], memory = limi
   const submit = (key: string, command = 'now', wallMs = 0, principal = 'ann') => {
     const idempotency = { key, requestHash: command }
     return applyDecision(
-      shell.decide(
+      wrapper.decide(
         { kind: 'command', command, idempotency, principal },
         requestId++,
         fakeServiceContext(wallMs),
       ),
     )[0]?.reply
   }
-  const due = () => applyDecision(shell.decide({ kind: 'due', ids: [0] }, -1, fakeServiceContext()))
-  return { machine, shell, log, submit, due }
+  const due = () => applyDecision(wrapper.decide({ kind: 'due', ids: [0] }, -1, fakeServiceContext()))
+  return { machine, wrapper, log, submit, due }
 }
 
 test('stores a reply with many repeated values compactly', () => {
@@ -151,15 +158,15 @@ test('a user who fills its share of the stored responses leaves memory for other
 test('restores the same replies from a checkpoint at any position', () => {
   const { submit, log } = createFixture()
   for (const key of ['a', 'b', 'c']) submit(key)
-  type Shell = ReturnType<typeof createFixture>['shell']
-  const observe = (shell: Shell) =>
+  type Wrapper = ReturnType<typeof createFixture>['wrapper']
+  const observe = (wrapper: Wrapper) =>
     ['a', 'b', 'c'].map(
       (key, requestId) =>
-        shell.decide(
+        wrapper.decide(
           { kind: 'command', command: 'now', principal: 'ann', idempotency: { key, requestHash: 'now' } },
           requestId,
           fakeServiceContext(),
         ).replies,
     )
-  expectCheckpointEquivalence<ShellEvent<string>, Shell>(() => createFixture().shell, log, observe)
+  expectCheckpointEquivalence<WrapperEvent<string>, Wrapper>(() => createFixture().wrapper, log, observe)
 })

@@ -3,7 +3,7 @@ import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
 import type { RequestReply } from '../state-machine.ts'
 import { StateMap } from '../state-map.ts'
 import type { MemoryPool } from './memory-account.ts'
-import type { InternalEvent, ShellEvent } from './shell-event.ts'
+import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
 
 /**
  * Why a command with an Idempotency-Key was rejected.
@@ -113,7 +113,7 @@ export class IdempotencyStore<Reply> {
    */
   storeReplies<Event>(
     replies: readonly RequestReply<Reply>[],
-    events: ShellEvent<Event>[],
+    events: WrapperEvent<Event>[],
     atMs: number,
   ): readonly RequestReply<Reply>[] {
     return replies.map((entry) => {

@@ -2,7 +2,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { StateMap } from '../state-map.ts'
 import { partitionKey } from './outbox.ts'
 import type { PartitionId, SourceRecord } from './service-machine.ts'
-import type { InternalEvent } from './shell-event.ts'
+import type { InternalEvent } from './wrapper-event.ts'
 
 /** How far a service's state machine has consumed an input partition. */
 export interface SourcePosition {

@@ -5,7 +5,7 @@ import { uuidToString } from '../../base/uuid.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import type { Outbox, PendingSequenceRange } from './outbox.ts'
 import type { PartitionId } from './service-machine.ts'
-import type { OutgoingEffects } from './shell-decision.ts'
+import type { OutgoingEffects } from './wrapper-decision.ts'
 
 /** The result of producing a batch of outbox records to a partition. */
 export type OutboxProduceResult =

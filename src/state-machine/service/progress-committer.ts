@@ -2,15 +2,15 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { Inbox } from './inbox.ts'
 import { partitionKey } from './outbox.ts'
 import type { PartitionId } from './service-machine.ts'
-import { internalDecision, type ShellDecision } from './shell-decision.ts'
-import type { InternalEvent } from './shell-event.ts'
+import { internalDecision, type WrapperDecision } from './wrapper-decision.ts'
+import type { InternalEvent } from './wrapper-event.ts'
 
 /**
  * How long progress may be kept in memory only. After a crash that work is repeated, which has no visible
  * effect.
  */
 const COMMIT_INTERVAL_MS = 5_000
-const TIMER_KEY = 'shell: commit-progress'
+const TIMER_KEY = 'wrapper: commit-progress'
 
 /**
  * Commits a service partition's progress in batches: the outbox records that were acknowledged, and the
@@ -37,7 +37,7 @@ export class ProgressCommitter {
   /**
    * Returns a decision that starts the commit timer, or an empty decision if the timer is already running.
    */
-  schedule<Command, Event, Reply>(): ShellDecision<Command, Event, Reply> {
+  schedule<Command, Event, Reply>(): WrapperDecision<Command, Event, Reply> {
     if (this.#isScheduled) return internalDecision([])
     this.#isScheduled = true
     return {
@@ -46,12 +46,12 @@ export class ProgressCommitter {
     }
   }
 
-  onTimer<Command, Event, Reply>(): ShellDecision<Command, Event, Reply> {
+  onTimer<Command, Event, Reply>(): WrapperDecision<Command, Event, Reply> {
     this.#isScheduled = false
     return this.commit()
   }
 
-  commit<Command, Event, Reply>(): ShellDecision<Command, Event, Reply> {
+  commit<Command, Event, Reply>(): WrapperDecision<Command, Event, Reply> {
     const events: InternalEvent[] = [...this.#inbox.positionEvents()]
     for (const { target, sequence } of this.#acknowledged.values())
       events.push({ kind: 'delivered', target, sequence })

@@ -28,23 +28,23 @@ import type { RecordLookups } from './record-lookups.ts'
 import type { DefinitionStatus, ServiceAccess } from './service-access.ts'
 import type { EffectRouter, PartitionId, ServiceMachine, ServiceMachineFactory } from './service-machine.ts'
 import type { ServiceMetric, ServiceSample } from './service-metric.ts'
-import { ServiceShell } from './service-shell.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-sizes.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
+import { ServiceWrapper } from './service-wrapper.ts'
+import type { ConsumeResult, SourceConsumers } from './source-reader.ts'
+import type { SourceTopics } from './source-topics.ts'
+import { createMissingTopics, TimerDispatcher } from './timer-dispatcher.ts'
 import type {
   LimitsReply,
   PositionReply,
   RetentionReply,
-  ShellCommand,
-  ShellQuery,
-  ShellReply,
   SourceStart,
-} from './shell-command.ts'
-import type { OutgoingEffects } from './shell-decision.ts'
-import { type ShellEvent, shellCodec } from './shell-event.ts'
-import type { ConsumeResult, SourceConsumers } from './source-reader.ts'
-import type { SourceTopics } from './source-topics.ts'
-import { createMissingTopics, TimerDispatcher } from './timer-dispatcher.ts'
+  WrapperCommand,
+  WrapperQuery,
+  WrapperReply,
+} from './wrapper-command.ts'
+import type { OutgoingEffects } from './wrapper-decision.ts'
+import { type WrapperEvent, wrapperCodec } from './wrapper-event.ts'
 
 /** Opens a timer queue for each state machine instance. Implemented by `TimerService`. */
 export interface TimerQueueFactory {
@@ -116,7 +116,7 @@ const DELETION_RETRY_MS = 5_000
 const FIRST_LEADER_TIMEOUT_MS = 5_000
 const LEADER_POLL_MS = 20
 
-type Shell<Command, Event, Reply, Query> = ServiceShell<Command, Event, Reply, Query>
+type Wrapper<Command, Event, Reply, Query> = ServiceWrapper<Command, Event, Reply, Query>
 
 /**
  * Runs a built-in service on one broker. For each partition that the broker leads, the host runs the state
@@ -125,17 +125,17 @@ type Shell<Command, Event, Reply, Query> = ServiceShell<Command, Event, Reply, Q
 export class ServiceHost<Command, Event, Reply, Query = never> implements SourceConsumers {
   readonly budget: MemoryBudget
   readonly #host: MachineHost<
-    ShellCommand<Command>,
-    ShellEvent<Event>,
-    Reply | ShellReply,
+    WrapperCommand<Command>,
+    WrapperEvent<Event>,
+    Reply | WrapperReply,
     OutgoingEffects,
-    Shell<Command, Event, Reply, Query>,
-    ShellQuery<Query>
+    Wrapper<Command, Event, Reply, Query>,
+    WrapperQuery<Query>
   >
   readonly #options: ServiceHostOptions<Command, Event, Reply, Query>
   /** The poison pills of each partition of the service's topic. */
   readonly #poisonPills = new Map<number, PoisonPills>()
-  readonly #partitionByShell = new WeakMap<object, number>()
+  readonly #partitionByWrapper = new WeakMap<object, number>()
   #isClosed = false
 
   constructor(options: ServiceHostOptions<Command, Event, Reply, Query>) {
@@ -143,7 +143,7 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
     this.budget = options.budget ?? new MemoryBudget()
     this.#host = new MachineHost({
       ...options,
-      codec: shellCodec(options.codec),
+      codec: wrapperCodec(options.codec),
       cancellationOf: (request) => {
         // Do not cancel a command with an Idempotency-Key: the client will retry to get the reply.
         if (request.kind !== 'command' || request.idempotency !== undefined) return null
@@ -163,12 +163,13 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
   #createInstance(
     partition: number,
     log: MachineLog,
-    runtime: InstanceRuntime<ShellCommand<Command>, Reply | ShellReply>,
-  ): MachineInstance<Shell<Command, Event, Reply, Query>, OutgoingEffects> {
+    runtime: InstanceRuntime<WrapperCommand<Command>, Reply | WrapperReply>,
+  ): MachineInstance<Wrapper<Command, Event, Reply, Query>, OutgoingEffects> {
     const { timerService, batchBytesMax, createMachine, environment, routeOf } = this.#options
     const { access, lookups, sizes = DEFAULT_SERVICE_SIZES } = this.#options
-    const submit = (command: ShellCommand<Command>) => runtime.submit(command)
-    const trySubmit = (command: ShellCommand<Command>) => submit(command).then((reply) => !isRejected(reply))
+    const submit = (command: WrapperCommand<Command>) => runtime.submit(command)
+    const trySubmit = (command: WrapperCommand<Command>) =>
+      submit(command).then((reply) => !isRejected(reply))
     const timerQueue: TimerQueueHandle = timerService.open({
       onDue: (ids) => dispatcher.dispatch(ids),
       onLost: () => runtime.restart(),
@@ -177,7 +178,7 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
     // Each token takes at least one record, so this also exceeds the tokens in records that were lost.
     const machine = createMachine(timerQueue, idFloorForTerm(log.leaderEpoch) + log.endOffset, memory)
     let worker: ServiceWorker | undefined
-    const shell: Shell<Command, Event, Reply, Query> = new ServiceShell(
+    const wrapper: Wrapper<Command, Event, Reply, Query> = new ServiceWrapper(
       machine,
       routeOf,
       this.#poisonPillsOf(partition),
@@ -186,25 +187,25 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
       memory,
       access,
     )
-    this.#partitionByShell.set(shell, partition)
+    this.#partitionByWrapper.set(wrapper, partition)
     if (this.#options.isLossAccepted?.(partition, log.startOffset))
-      shell.logStart.acceptLossBefore(log.startOffset)
+      wrapper.logStart.acceptLossBefore(log.startOffset)
     const dispatcher = new TimerDispatcher({
-      shell,
+      wrapper,
       lookups,
       access,
       submit: (command) => trySubmit(command),
       reschedule: (id, delayMs = TIMER_RETRY_MS) => timerQueue.add(environment.wallMs() + delayMs, id),
       environment,
     })
-    const sender = this.#createSender(shell, trySubmit)
+    const sender = this.#createSender(wrapper, trySubmit)
     return {
-      machine: shell,
+      machine: wrapper,
       onEffect: (effects) => sender.onCommitted(effects),
       onLoaded: () => {
         timerQueue.start()
-        for (const topicId of shell.topicIds()) void this.#removeTopicIfDeleted(topicId, shell, submit)
-        worker = this.#startWorker(machine, shell, runtime)
+        for (const topicId of wrapper.topicIds()) void this.#removeTopicIfDeleted(topicId, wrapper, submit)
+        worker = this.#startWorker(machine, wrapper, runtime)
       },
       close: () => {
         worker?.close()
@@ -216,12 +217,12 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
   }
 
   #createSender(
-    shell: Shell<Command, Event, Reply, Query>,
-    trySubmit: (command: ShellCommand<Command>) => Promise<boolean>,
+    wrapper: Wrapper<Command, Event, Reply, Query>,
+    trySubmit: (command: WrapperCommand<Command>) => Promise<boolean>,
   ): OutboxSender {
     const { targets, environment, logger, access, lookups, sizes = DEFAULT_SERVICE_SIZES } = this.#options
     return new OutboxSender({
-      outbox: shell.outbox,
+      outbox: wrapper.outbox,
       targets,
       environment,
       logger,
@@ -233,7 +234,7 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
           trySubmit({ kind: 'producer-state-lost', target, sequence }),
         onTopicDeleted: ({ topicId }) => {
           const committed = trySubmit({ kind: 'topic-deleted', topicId })
-          createMissingTopics(shell, lookups, access)
+          createMissingTopics(wrapper, lookups, access)
           return committed
         },
       },
@@ -245,21 +246,21 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
    */
   async #removeTopicIfDeleted(
     topicId: Uuid,
-    shell: Shell<Command, Event, Reply, Query>,
-    submit: (command: ShellCommand<Command>) => Promise<unknown>,
+    wrapper: Wrapper<Command, Event, Reply, Query>,
+    submit: (command: WrapperCommand<Command>) => Promise<unknown>,
   ): Promise<void> {
     const { environment, isDeleted } = this.#options
     const isTopicDeleted = await isDeleted(topicId)
     if (isTopicDeleted === true) await submit({ kind: 'topic-deleted', topicId })
-    else if (isTopicDeleted === null && [...this.machines()].includes(shell))
-      environment.setTimer(DELETION_RETRY_MS, () => void this.#removeTopicIfDeleted(topicId, shell, submit))
+    else if (isTopicDeleted === null && [...this.machines()].includes(wrapper))
+      environment.setTimer(DELETION_RETRY_MS, () => void this.#removeTopicIfDeleted(topicId, wrapper, submit))
   }
 
   /** Starts the background worker of a loaded state machine, if the service defines one. */
   #startWorker(
     machine: ServiceMachine<Command, Event, Reply, Query>,
-    { quotas }: Shell<Command, Event, Reply, Query>,
-    runtime: InstanceRuntime<ShellCommand<Command>, Reply | ShellReply>,
+    { quotas }: Wrapper<Command, Event, Reply, Query>,
+    runtime: InstanceRuntime<WrapperCommand<Command>, Reply | WrapperReply>,
   ): ServiceWorker | undefined {
     const { access, startWorker, environment, logger, lookups, sender, sourceTopics } = this.#options
     return startWorker?.(machine, {
@@ -301,17 +302,17 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
     if (leaderless !== null) await this.#waitForLeader(leaderless)
     const idempotencyField =
       idempotency === undefined ? {} : { idempotency: { ...idempotency, key: `${idempotency.key}\n${key}` } }
-    const wrappedCaller = caller === null || idempotency !== undefined ? null : shellCaller(caller)
+    const wrappedCaller = caller === null || idempotency !== undefined ? null : wrapperCaller(caller)
     const fenceField = fence === undefined ? {} : { fence: await this.#resolveFence(fence) }
     const principalField = principal === undefined ? {} : { principal }
-    const shellCommand = {
+    const wrapperCommand = {
       kind: 'command',
       command,
       ...principalField,
       ...idempotencyField,
       ...fenceField,
     } as const
-    const reply = await this.#host.submit(key, shellCommand, wrappedCaller, queueOf(key, principal))
+    const reply = await this.#host.submit(key, wrapperCommand, wrappedCaller, queueOf(key, principal))
     if (isIdempotencyRejection(reply)) throw new ProblemError(idempotencyProblem(reply))
     if (fence !== undefined && isFenceRejection(reply)) throw new ProblemError(fenceProblem(reply))
     return reply as Reply | Rejected
@@ -399,7 +400,7 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
    * Yields the state machines of the partitions that this broker leads. Use them only in the current event
    * loop iteration.
    */
-  machines(): Iterable<ServiceShell<Command, Event, Reply, Query>> {
+  machines(): Iterable<ServiceWrapper<Command, Event, Reply, Query>> {
     return this.#host.machines()
   }
 
@@ -414,11 +415,11 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
 
   /** Yields the usage of each memory pool of the partitions that this broker leads. */
   *memoryUsage(): Iterable<MemoryUsage> {
-    for (const shell of this.machines())
-      for (const [pool, { usedBytes, limits }] of Object.entries(shell.memory)) {
+    for (const wrapper of this.machines())
+      for (const [pool, { usedBytes, limits }] of Object.entries(wrapper.memory)) {
         const capacityBytes = limits.capacityBytes()
         if (capacityBytes > 0)
-          yield { partition: this.#partitionByShell.get(shell)!, pool, usedBytes, capacityBytes }
+          yield { partition: this.#partitionByWrapper.get(wrapper)!, pool, usedBytes, capacityBytes }
       }
   }
 
@@ -434,7 +435,7 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
    */
   *statuses(): Iterable<DefinitionStatus> {
     for (const machine of [...this.machines()])
-      yield* machine.statuses(this.#options.access, this.#partitionByShell.get(machine)!)
+      yield* machine.statuses(this.#options.access, this.#partitionByWrapper.get(machine)!)
   }
 
   /** Returns the partition that owns `key`, or null if the service's topic does not exist yet. */
@@ -572,11 +573,11 @@ function queueOf(key: string, principal: string | undefined): string {
   return principal === undefined ? `key ${key}` : `user ${principal}`
 }
 
-function shellCaller<Command>({
+function wrapperCaller<Command>({
   client,
   onClose,
   disconnectCommand,
-}: Caller<Command>): Caller<ShellCommand<Command>> {
+}: Caller<Command>): Caller<WrapperCommand<Command>> {
   return {
     client,
     onClose,

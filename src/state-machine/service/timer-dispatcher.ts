@@ -7,22 +7,22 @@ import type { OutboxQuotas } from './outbox-quotas.ts'
 import type { RecordLookups } from './record-lookups.ts'
 import type { Actor, ServiceAccess } from './service-access.ts'
 import type { FoundRecord, PartitionId, RecordReference } from './service-machine.ts'
-import type { ShellCommand } from './shell-command.ts'
+import type { WrapperCommand } from './wrapper-command.ts'
 
-/** The parts of a `ServiceShell` that are needed to dispatch timers. */
+/** The parts of a `ServiceWrapper` that are needed to dispatch timers. */
 interface DispatchTarget {
   readonly missingTopics: Map<string, Actor>
   readonly quotas: Pick<OutboxQuotas, 'isCongested'>
-  isOverloaded(command: ShellCommand<never>): boolean
+  isOverloaded(command: WrapperCommand<never>): boolean
   recordFor(id: number): RecordReference | null | undefined
 }
 
 interface TimerDispatcherOptions {
-  readonly shell: DispatchTarget
+  readonly wrapper: DispatchTarget
   readonly lookups: RecordLookups | undefined
   readonly access: ServiceAccess
   /** Submits a command and resolves to whether it was accepted and committed. */
-  submit(command: ShellCommand<never>): Promise<boolean>
+  submit(command: WrapperCommand<never>): Promise<boolean>
   /** Schedules a timer to fire again after `delayMs`, or shortly if no delay is given. */
   reschedule(id: number, delayMs?: number): void
   readonly environment: Environment
@@ -82,14 +82,15 @@ export class TimerDispatcher {
    * later.
    */
   dispatch(ids: readonly number[]): boolean {
-    const { shell } = this.#options
-    if (this.#pendingCount() >= PENDING_LOOKUPS_MAX || shell.isOverloaded({ kind: 'due', ids })) return false
+    const { wrapper } = this.#options
+    if (this.#pendingCount() >= PENDING_LOOKUPS_MAX || wrapper.isOverloaded({ kind: 'due', ids }))
+      return false
     // Timers that need records wait in their lookup queues, which resume sooner than the timer queue retries.
     if (this.#queues.size === 0 && this.#isCongested) return false
     const idsWithoutRecord: number[] = []
     const queues = new Set<LookupQueue>()
     for (const id of ids) {
-      const reference = shell.recordFor(id)
+      const reference = wrapper.recordFor(id)
       if (reference === undefined) idsWithoutRecord.push(id)
       if (reference === undefined || reference === null) continue
       const queue = this.#queueOf(reference.source)
@@ -107,8 +108,8 @@ export class TimerDispatcher {
   }
 
   get #isCongested(): boolean {
-    const { environment, shell } = this.#options
-    return shell.quotas.isCongested(environment.monotonicMs())
+    const { environment, wrapper } = this.#options
+    return wrapper.quotas.isCongested(environment.monotonicMs())
   }
 
   #pendingCount(): number {
@@ -134,12 +135,12 @@ export class TimerDispatcher {
   }
 
   async #drain(queue: LookupQueue): Promise<void> {
-    const { environment, shell } = this.#options
+    const { environment, wrapper } = this.#options
     const timeSlice = new TimeSlice(environment)
     queue.isReading = true
     while (queue.pending.length > 0 && !this.#isClosed) {
       const batch = queue.pending.slice(0, queue.batchSize)
-      const isOverloaded = shell.isOverloaded({ kind: 'due', ids: [] })
+      const isOverloaded = wrapper.isOverloaded({ kind: 'due', ids: [] })
       const records = isOverloaded ? null : await this.#fetchRecords(queue, batch)
       if (this.#isClosed) return
       if (records === null) {
@@ -184,7 +185,7 @@ export class TimerDispatcher {
    * never become readable.
    */
   #removeObsolete(queue: LookupQueue): void {
-    queue.pending = queue.pending.filter(({ id }) => this.#options.shell.recordFor(id) !== null)
+    queue.pending = queue.pending.filter(({ id }) => this.#options.wrapper.recordFor(id) !== null)
   }
 
   /**
@@ -221,7 +222,7 @@ export class TimerDispatcher {
 
   /** Returns true if the state machine now refers to a different location for the timer's record. */
   #isMoved(id: number, source: PartitionId, offset: number): boolean {
-    const reference = this.#options.shell.recordFor(id)
+    const reference = this.#options.wrapper.recordFor(id)
     if (reference === null || reference === undefined) return false
     return reference.offset !== offset || partitionKey(reference.source) !== partitionKey(source)
   }
@@ -230,12 +231,12 @@ export class TimerDispatcher {
    * Submits due timers, and reschedules them if the command is rejected. Either the log is temporarily
    * unwritable, or the state machine was unloaded and its timer queue ignores them.
    */
-  #submit(command: ShellCommand<never> & { readonly kind: 'due' }): void {
-    const { access, reschedule, lookups, shell, submit } = this.#options
+  #submit(command: WrapperCommand<never> & { readonly kind: 'due' }): void {
+    const { access, reschedule, lookups, wrapper, submit } = this.#options
     void submit(command).then((isCommitted) => {
       if (!isCommitted) for (const id of command.ids) reschedule(id)
     })
-    createMissingTopics(shell, lookups, access)
+    createMissingTopics(wrapper, lookups, access)
   }
 }
 

@@ -80,7 +80,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     'counters and their source position are written in different batches',
     { seed: 1, options: { only: 'kill', hosts: 'counters' } },
     edit(
-      'src/state-machine/service/service-shell.js',
+      'src/state-machine/service/service-wrapper.js',
       'if (hasEvents || needsPersisting())',
       'if (needsPersisting())',
     ),

@@ -7,8 +7,8 @@ import type { EffectTargets, OutboxProduceResult } from '../../../src/state-mach
 import { UNRESTRICTED_ACCESS } from '../../../src/state-machine/service/service-access.ts'
 import { ServiceHost } from '../../../src/state-machine/service/service-host.ts'
 import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/service-sizes.ts'
-import type { InternalEvent } from '../../../src/state-machine/service/shell-event.ts'
 import { type SourceConsumers, SourceReader } from '../../../src/state-machine/service/source-reader.ts'
+import type { InternalEvent } from '../../../src/state-machine/service/wrapper-event.ts'
 import { Random } from '../../fuzz/random.ts'
 import {
   type WordCommand,

@@ -4,7 +4,7 @@ const RUNTIME = 'src/state-machine/machine-runtime.js'
 const CYCLE = 'src/state-machine/rolling-checkpoint.js'
 const OUTBOX = 'src/state-machine/service/outbox.js'
 const STORED_REPLIES = 'src/state-machine/service/idempotency-store.js'
-const SHELL = 'src/state-machine/service/service-shell.js'
+const WRAPPER = 'src/state-machine/service/service-wrapper.js'
 const SENDER = 'src/state-machine/service/outbox-sender.js'
 const READER = 'src/state-machine/service/source-reader.js'
 /** The simulated partitions implement part of the protocol, so they are mutated too. */
@@ -101,49 +101,49 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'the source position is not persisted with the events',
-    SHELL,
+    WRAPPER,
     'if (hasEvents || needsPersisting())',
     'if (needsPersisting())',
   ),
   mutant(
     'a slice is not split when its output is too large',
-    SHELL,
+    WRAPPER,
     'byteLength + effectBytes > this.#batchBytesMax / 4',
     'false',
   ),
   mutant(
     'source records are consumed twice',
-    SHELL,
+    WRAPPER,
     'slice.records.filter(({ offset }) => offset >= from)',
     'slice.records',
   ),
   mutant(
     'a partly consumed digest is consumed again',
-    SHELL,
+    WRAPPER,
     'const isPartlyConsumed = slice.digest !== undefined && from > fromOffset',
     'const isPartlyConsumed = false',
   ),
   mutant(
     'the source position is not persisted with the events of a digest',
-    SHELL,
+    WRAPPER,
     'hasEvents ||= extraEvents.length > 0',
     'void extraEvents.length',
   ),
   mutant(
     'a slice is consumed despite a gap before it',
-    SHELL,
+    WRAPPER,
     'const isGap = fromOffset > Math.max(from, startOffset)',
     'const isGap = false',
   ),
   mutant(
     'the source position advances by record count instead of offset',
-    SHELL,
+    WRAPPER,
     'isLast ? endOffset :',
     'isLast ? from + records.length :',
   ),
   mutant(
     'records deleted before consumption are not counted as missed',
-    SHELL,
+    WRAPPER,
     'Math.max(0, Math.min(startOffset, endOffset) - from)',
     '0',
   ),
@@ -160,7 +160,7 @@ export const MUTANTS: readonly Mutant[] = [
     'if (ready.length < this.#states.length)',
     'if (false)',
   ),
-  mutant('a checkpoint omits source positions', SHELL, 'of this.inbox.checkpoint()', 'of []'),
+  mutant('a checkpoint omits source positions', WRAPPER, 'of this.inbox.checkpoint()', 'of []'),
   mutant(
     'a retry with the same idempotency key is executed again',
     STORED_REPLIES,
@@ -173,7 +173,7 @@ export const MUTANTS: readonly Mutant[] = [
     'function idOf({ user, key }) {',
     'function idOf({ user, key }) { return key;',
   ),
-  mutant('a checkpoint omits stored replies', SHELL, 'of this.#idempotency.checkpoint()', 'of []'),
+  mutant('a checkpoint omits stored replies', WRAPPER, 'of this.#idempotency.checkpoint()', 'of []'),
   mutant('a checkpoint omits sequence numbers', OUTBOX, 'yield toTargetEvent(target);', ''),
   mutant('a checkpoint omits pending effects', OUTBOX, 'yield effects;', ''),
   mutant(

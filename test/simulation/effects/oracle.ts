@@ -5,12 +5,12 @@ import { visitEventBatch } from '../../../src/state-machine/event-batcher.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
 import { PoisonPills } from '../../../src/state-machine/service/poison-pills.ts'
 import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
-import { ServiceShell } from '../../../src/state-machine/service/service-shell.ts'
+import { ServiceWrapper } from '../../../src/state-machine/service/service-wrapper.ts'
 import {
   type InternalEvent,
-  type ShellEvent,
-  shellCodec,
-} from '../../../src/state-machine/service/shell-event.ts'
+  type WrapperEvent,
+  wrapperCodec,
+} from '../../../src/state-machine/service/wrapper-event.ts'
 import { type WordEvent, wordCodec } from '../../support/fakes/word-count.ts'
 import { EffectHistory, keyOf } from './effect-history.ts'
 import type { MachineObserver, MachinePartition } from './machine-partition.ts'
@@ -18,7 +18,7 @@ import { type DigestedEvent, OUTPUT, ResendingWordCount } from './resending-word
 import type { SourcePartition } from './source-partition.ts'
 import { Violation } from './violation.ts'
 
-export const codec = shellCodec(wordCodec)
+export const codec = wrapperCodec(wordCodec)
 
 /** The value of a record that is written in advance, to set a producer's initial sequence number. */
 export const FILLER = 'filler'
@@ -233,13 +233,13 @@ export class Oracle implements MachineObserver {
 }
 
 /** Decoded events by batch. Most batches are replayed many times. */
-const eventCache = new WeakMap<Buffer, readonly ShellEvent<WordEvent>[]>()
+const eventCache = new WeakMap<Buffer, readonly WrapperEvent<WordEvent>[]>()
 
-function eventsOf(batch: Buffer): readonly ShellEvent<WordEvent>[] {
+function eventsOf(batch: Buffer): readonly WrapperEvent<WordEvent>[] {
   const cached = eventCache.get(batch)
   if (cached !== undefined) return cached
-  const events: ShellEvent<WordEvent>[] = []
-  const event = (one: ShellEvent<WordEvent>) => void events.push(one)
+  const events: WrapperEvent<WordEvent>[] = []
+  const event = (one: WrapperEvent<WordEvent>) => void events.push(one)
   visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
   eventCache.set(batch, events)
   return events
@@ -247,14 +247,14 @@ function eventsOf(batch: Buffer): readonly ShellEvent<WordEvent>[] {
 
 function replay(batches: readonly Buffer[]) {
   const machine = new ResendingWordCount({ add: () => {} }, OUTPUT)
-  const shell = new ServiceShell(machine, () => 'no-topic', new PoisonPills(silentLogger, 0), 1)
-  for (const batch of batches) for (const event of eventsOf(batch)) shell.apply(event)
-  return { machine, shell }
+  const wrapper = new ServiceWrapper(machine, () => 'no-topic', new PoisonPills(silentLogger, 0), 1)
+  for (const batch of batches) for (const event of eventsOf(batch)) wrapper.apply(event)
+  return { machine, wrapper }
 }
 
 /** Serializes the state after a replay of `batches`, as sorted checkpoint events. */
 function describe(batches: readonly Buffer[]): string {
-  const { shell } = replay(batches)
-  const events = [...shell.checkpoint()].map((event) => JSON.stringify(event))
-  return `${shell.outbox.byteLength} bytes pending, ${events.sort().join('\n')}`
+  const { wrapper } = replay(batches)
+  const events = [...wrapper.checkpoint()].map((event) => JSON.stringify(event))
+  return `${wrapper.outbox.byteLength} bytes pending, ${events.sort().join('\n')}`
 }

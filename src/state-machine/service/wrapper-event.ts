@@ -61,7 +61,7 @@ export interface FencingTokenEvent extends Fence {
 }
 
 /**
- * The bookkeeping events that `ServiceShell` writes to a service's log, in addition to the service's own
+ * The bookkeeping events that `ServiceWrapper` writes to a service's log, in addition to the service's own
  * events.
  */
 export type InternalEvent =
@@ -96,7 +96,7 @@ export type InternalEvent =
 /**
  * An entry in a built-in service's log: either one of the service's events or an internal bookkeeping event.
  */
-export type ShellEvent<Event> =
+export type WrapperEvent<Event> =
   | { readonly internal: null; readonly event: Event }
   | { readonly internal: InternalEvent; readonly event: null }
 
@@ -109,7 +109,7 @@ const INTERNAL_HEADERS: readonly RecordHeader[] = [{ key: 'shell', value: null }
 const packr = new Packr({ useRecords: false })
 
 /** Extends a service's event codec so that it also encodes and decodes internal bookkeeping events. */
-export function shellCodec<Event>(codec: EventCodec<Event>): EventCodec<ShellEvent<Event>> {
+export function wrapperCodec<Event>(codec: EventCodec<Event>): EventCodec<WrapperEvent<Event>> {
   return {
     encode({ internal, event }) {
       if (internal === null) return codec.encode(event)

@@ -32,17 +32,17 @@ import type {
 } from './service-machine.ts'
 import type { ServiceSample } from './service-metric.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-sizes.ts'
-import type { ShellCommand, ShellQuery, ShellReply, SourceStart } from './shell-command.ts'
+import type { SourceStart, WrapperCommand, WrapperQuery, WrapperReply } from './wrapper-command.ts'
 import {
   internalDecision,
   type OutgoingEffects,
-  type ShellDecision,
   serviceDecision,
-  toShellTimer,
-} from './shell-decision.ts'
-import type { InternalEvent, ShellEvent } from './shell-event.ts'
+  toWrapperTimer,
+  type WrapperDecision,
+} from './wrapper-decision.ts'
+import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
 
-type ClientCommand<Command> = Extract<ShellCommand<Command>, { kind: 'command' }>
+type ClientCommand<Command> = Extract<WrapperCommand<Command>, { kind: 'command' }>
 
 /**
  * Above this fraction of the outbox limit, acknowledgements are committed immediately, because records stay
@@ -59,17 +59,17 @@ const UNDELIVERABLE_RECORDS_MAX = 1_000
  * Wraps a service's state machine with the features that all built-in services share: an outbox of records
  * for other partitions, consumed offsets, timers, idempotency keys and fencing tokens.
  *
- * The shell stores its state in the service's log, so that state changes atomically with the service's
- * events. The shell performs no I/O; `ServiceHost` does.
+ * The wrapper stores its state in the service's log, so that state changes atomically with the service's
+ * events. The wrapper performs no I/O; `ServiceHost` does.
  */
-export class ServiceShell<Command, Event, Reply, Query = never>
+export class ServiceWrapper<Command, Event, Reply, Query = never>
   implements
     HostedMachine<
-      ShellCommand<Command>,
-      ShellEvent<Event>,
-      Reply | ShellReply,
+      WrapperCommand<Command>,
+      WrapperEvent<Event>,
+      Reply | WrapperReply,
       OutgoingEffects,
-      ShellQuery<Query>
+      WrapperQuery<Query>
     >
 {
   readonly isAtomic = true
@@ -124,7 +124,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     if (sizes.checkpoint !== undefined) this.checkpointSizes = sizes.checkpoint
   }
 
-  isOverloaded(command: ShellCommand<Command>): boolean {
+  isOverloaded(command: WrapperCommand<Command>): boolean {
     const { kind } = command
     if (
       kind === 'consume' &&
@@ -136,10 +136,10 @@ export class ServiceShell<Command, Event, Reply, Query = never>
   }
 
   decide(
-    command: ShellCommand<Command>,
+    command: WrapperCommand<Command>,
     requestId: number,
     context: DecisionContext,
-  ): ShellDecision<Command, Event, Reply> {
+  ): WrapperDecision<Command, Event, Reply> {
     this.#currentInput = null
     this.#contextFactory.reset()
     if (command.kind === 'command')
@@ -158,10 +158,10 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     request: ClientCommand<Command>,
     requestId: number,
     baseContext: DecisionContext,
-  ): ShellDecision<Command, Event, Reply> {
+  ): WrapperDecision<Command, Event, Reply> {
     const context = this.#contextFactory.create(baseContext, request.principal)
     return request.idempotency === undefined
-      ? this.#toShellDecision(this.#machine.decide(request.command, requestId, context), context)
+      ? this.#toWrapperDecision(this.#machine.decide(request.command, requestId, context), context)
       : this.#decideIdempotent(
           request.command,
           { ...request.idempotency, user: userOf(request) },
@@ -179,7 +179,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     fence: ResolvedFence,
     requestId: number,
     context: DecisionContext,
-  ): ShellDecision<Command, Event, Reply> {
+  ): WrapperDecision<Command, Event, Reply> {
     // A retry gets its original reply, even if the lock has a new holder.
     const user = userOf(command)
     if (
@@ -201,10 +201,10 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     userKey: UserIdempotencyKey,
     requestId: number,
     context: ServiceContext,
-  ): ShellDecision<Command, Event, Reply> {
+  ): WrapperDecision<Command, Event, Reply> {
     const earlyReply = this.#idempotency.begin(userKey, requestId, context.wallMs)
     if (earlyReply !== null) return { ...internalDecision([]), replies: [{ requestId, reply: earlyReply }] }
-    const outcome = this.#toShellDecision(this.#machine.decide(command, requestId, context), context)
+    const outcome = this.#toWrapperDecision(this.#machine.decide(command, requestId, context), context)
     const deferred =
       outcome.events.length === 0 ? null : this.#idempotency.deferredReplyEvent(requestId, context.wallMs)
     return deferred === null
@@ -213,9 +213,9 @@ export class ServiceShell<Command, Event, Reply, Query = never>
   }
 
   #decideInternal(
-    command: Exclude<ShellCommand<Command>, { kind: 'command' | 'consume' | 'source-start' }>,
+    command: Exclude<WrapperCommand<Command>, { kind: 'command' | 'consume' | 'source-start' }>,
     context: DecisionContext,
-  ): ShellDecision<Command, Event, Reply> {
+  ): WrapperDecision<Command, Event, Reply> {
     switch (command.kind) {
       case 'due':
         return this.#decideEach(
@@ -233,13 +233,13 @@ export class ServiceShell<Command, Event, Reply, Query = never>
         // This timer handles whichever requests arrived in one iteration. An error fails only those requests,
         // so the timer is never a poison pill.
         if (command.isEndOfIteration)
-          return this.#toShellDecision(
+          return this.#toWrapperDecision(
             this.#machine.decide(command.command, -1, this.#contextFactory.create(context)),
             context,
           )
         if (this.#poisonPills.has(command.key)) return internalDecision([])
         return this.#withInput(command.key, () =>
-          this.#toShellDecision(
+          this.#toWrapperDecision(
             this.#machine.decide(command.command, -1, this.#contextFactory.create(context)),
             context,
           ),
@@ -293,7 +293,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     }: SourceStart,
     requestId: number,
     context: ServiceContext,
-  ): ShellDecision<Command, Event, Reply> {
+  ): WrapperDecision<Command, Event, Reply> {
     // Unconsumed records are still needed, unless the service no longer reads this source.
     const consumedOffset = isFormer ? Number.POSITIVE_INFINITY : (this.inbox.positionOf(source)?.offset ?? 0)
     const neededFrom = Math.min(
@@ -307,7 +307,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     return { ...serviceDecision(events), replies: [{ requestId, reply: { neededFrom, isPartial } }] }
   }
 
-  apply({ internal, event }: ShellEvent<Event>): void {
+  apply({ internal, event }: WrapperEvent<Event>): void {
     if (internal === null) {
       if (this.#currentInput === null) this.#machine.apply(event)
       else this.#withInput(this.#currentInput, () => this.#machine.apply(event))
@@ -333,7 +333,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     }
   }
 
-  query(query: ShellQuery<Query>, context: DecisionContext): Reply | ShellReply {
+  query(query: WrapperQuery<Query>, context: DecisionContext): Reply | WrapperReply {
     if (query.kind === 'ping') return { position: null }
     if (query.kind === 'limits')
       return {
@@ -352,13 +352,13 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     return this.#machine.recordFor?.(id)
   }
 
-  resume(context: DecisionContext): ShellDecision<Command, Event, Reply> {
+  resume(context: DecisionContext): WrapperDecision<Command, Event, Reply> {
     this.#idempotency.removeExpired(context.wallMs)
     const resumed = this.#machine.resume?.(this.#contextFactory.create(context))
     const outcome =
       resumed === undefined
         ? internalDecision<Command, Event, Reply>([])
-        : this.#toShellDecision(resumed, context)
+        : this.#toWrapperDecision(resumed, context)
     const pending = [...this.outbox.pendingTargets()].flatMap((target) => this.#pendingEffects(target))
     const events = [
       ...this.logStart.acceptanceEvents().map((internal) => ({ internal, event: null })),
@@ -371,7 +371,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     return this.logStart.isComplete(startOffset)
   }
 
-  *checkpoint(startOffset = 0): Generator<ShellEvent<Event> | null, void, undefined> {
+  *checkpoint(startOffset = 0): Generator<WrapperEvent<Event> | null, void, undefined> {
     for (const internal of this.outbox.checkpoint()) yield { internal, event: null }
     for (const internal of this.inbox.checkpoint()) yield { internal, event: null }
     for (const internal of this.#idempotency.checkpoint()) yield { internal, event: null }
@@ -405,7 +405,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
    * records, excluding any that it adds for the same topic. The sender repeats the command while records
    * remain.
    */
-  #returnUndeliverable(topicId: Uuid, context: DecisionContext): ShellDecision<Command, Event, Reply> {
+  #returnUndeliverable(topicId: Uuid, context: DecisionContext): WrapperDecision<Command, Event, Reply> {
     const pending = this.outbox.pendingRecords(topicId, UNDELIVERABLE_RECORDS_MAX, (record) =>
       this.#poisonPills.has(record),
     )
@@ -443,7 +443,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     return undefined
   }
 
-  #removeTopic(topicId: Uuid): ShellDecision<Command, Event, Reply> {
+  #removeTopic(topicId: Uuid): WrapperDecision<Command, Event, Reply> {
     if (this.outbox.pendingRecords(topicId, 1).length > 0) return internalDecision([])
     // Sequences restart if a decision based on stale metadata writes to this topic again.
     this.#progress.removeTopic(topicId)
@@ -459,7 +459,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     slice: SourceSlice,
     requestId: number,
     context: DecisionContext,
-  ): ShellDecision<Command, Event, Reply> {
+  ): WrapperDecision<Command, Event, Reply> {
     const { source, fromOffset, startOffset } = slice
     const current = this.inbox.positionOf(source)
     const from = current?.offset ?? fromOffset
@@ -521,20 +521,20 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     inputs: readonly Input[],
     context: DecisionContext,
     decide: (input: Input, context: ServiceContext) => ServiceDecision<Command, Event, Reply> | undefined,
-    trailer: (from: number, end: number, hasEvents: boolean) => ShellDecision<Command, Event, Reply>,
+    trailer: (from: number, end: number, hasEvents: boolean) => WrapperDecision<Command, Event, Reply>,
     extraEvents: readonly Event[] = [],
-  ): ShellDecision<Command, Event, Reply> {
+  ): WrapperDecision<Command, Event, Reply> {
     const serviceContext = this.#contextFactory.create(context)
-    const decideGroup = (from: number): ShellDecision<Command, Event, Reply> => {
+    const decideGroup = (from: number): WrapperDecision<Command, Event, Reply> => {
       const effects: Effect[] = []
       let hasEvents = false
       let effectBytes = 0
-      const step = (index: number, byteLength: number): ShellDecision<Command, Event, Reply> => {
+      const step = (index: number, byteLength: number): WrapperDecision<Command, Event, Reply> => {
         this.#checkSize(byteLength)
         // The next input may add half a batch, and the last quarter is reserved for the trailer.
         if (index === inputs.length || byteLength + effectBytes > this.#batchBytesMax / 4) {
           hasEvents ||= extraEvents.length > 0
-          const pending = this.#toShellDecision({ events: extraEvents, effects }, context)
+          const pending = this.#toWrapperDecision({ events: extraEvents, effects }, context)
           const last = (bytes: number) => {
             this.#checkSize(bytes)
             return trailer(from, index, hasEvents || effects.length > 0)
@@ -553,7 +553,7 @@ export class ServiceShell<Command, Event, Reply, Query = never>
           for (const record of effect.records) effectBytes += effectRecordBytes(record)
         }
         hasEvents ||= decision.events.length > 0
-        return { ...this.#toShellDecision({ ...decision, effects: [] }, context), next }
+        return { ...this.#toWrapperDecision({ ...decision, effects: [] }, context), next }
       }
       return step(from, 0)
     }
@@ -574,23 +574,23 @@ export class ServiceShell<Command, Event, Reply, Query = never>
     })
   }
 
-  #toShellDecision(
+  #toWrapperDecision(
     { events, replies = [], timers = [], effects }: ServiceDecision<Command, Event, Reply>,
     context: DecisionContext,
-  ): ShellDecision<Command, Event, Reply> {
-    const shellEvents: ShellEvent<Event>[] = events.map((event) => ({ internal: null, event }))
+  ): WrapperDecision<Command, Event, Reply> {
+    const wrapperEvents: WrapperEvent<Event>[] = events.map((event) => ({ internal: null, event }))
     const outcome = {
-      events: shellEvents,
+      events: wrapperEvents,
       replies: this.#idempotency.hasPending
-        ? this.#idempotency.storeReplies(replies, shellEvents, context.wallMs)
+        ? this.#idempotency.storeReplies(replies, wrapperEvents, context.wallMs)
         : replies,
-      timers: timers.length === 0 ? [] : timers.map(toShellTimer),
+      timers: timers.length === 0 ? [] : timers.map(toWrapperTimer),
     }
     if (effects === undefined || effects.length === 0) return outcome
     this.#contextFactory.verify(effects)
     const outgoing: OutgoingEffects[] = []
     for (const internal of this.outbox.eventsFor(effects, context.wallMs)) {
-      shellEvents.push({ internal, event: null })
+      wrapperEvents.push({ internal, event: null })
       outgoing.push({
         target: internal.target,
         lastSequence: internal.firstSequence + internal.records.length - 1,

@@ -1,8 +1,8 @@
 import type { HostedDecision } from '../machine-runtime.ts'
 import { END_OF_ITERATION, type RequestReply, type TimerChange } from '../state-machine.ts'
 import type { PartitionId } from './service-machine.ts'
-import type { ShellCommand, ShellReply } from './shell-command.ts'
-import type { InternalEvent, ShellEvent } from './shell-event.ts'
+import type { WrapperCommand, WrapperReply } from './wrapper-command.ts'
+import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
 
 /**
  * Notifies the outbox sender that the records for `target` up to and including `lastSequence` are committed
@@ -14,33 +14,33 @@ export interface OutgoingEffects {
 }
 
 /**
- * The result of a command to a `ServiceShell`. It combines the service's events and replies with the shell's
+ * The result of a command to a `ServiceWrapper`. It combines the service's events and replies with the wrapper's
  * bookkeeping.
  */
-export type ShellDecision<Command, Event, Reply> = HostedDecision<
-  ShellCommand<Command>,
-  ShellEvent<Event>,
-  Reply | ShellReply,
+export type WrapperDecision<Command, Event, Reply> = HostedDecision<
+  WrapperCommand<Command>,
+  WrapperEvent<Event>,
+  Reply | WrapperReply,
   OutgoingEffects
 >
 
 /** Returns a decision that only writes the given bookkeeping events. */
 export function internalDecision<Command, Event, Reply>(
   events: readonly InternalEvent[],
-): ShellDecision<Command, Event, Reply> {
-  const replies: readonly RequestReply<Reply | ShellReply>[] = []
+): WrapperDecision<Command, Event, Reply> {
+  const replies: readonly RequestReply<Reply | WrapperReply>[] = []
   return { events: events.map((internal) => ({ internal, event: null })), replies, timers: [] }
 }
 
 /** Returns a decision that only writes the given events of the service's state machine. */
 export function serviceDecision<Command, Event, Reply>(
   events: readonly Event[],
-): ShellDecision<Command, Event, Reply> {
+): WrapperDecision<Command, Event, Reply> {
   return { ...internalDecision([]), events: events.map((event) => ({ internal: null, event })) }
 }
 
-/** Wraps the command of a service's timer in a `ShellCommand`. */
-export function toShellTimer<Command>(change: TimerChange<Command>): TimerChange<ShellCommand<Command>> {
+/** Wraps the command of a service's timer in a `WrapperCommand`. */
+export function toWrapperTimer<Command>(change: TimerChange<Command>): TimerChange<WrapperCommand<Command>> {
   if (change.delayMs === null) return change
   const { key, command, delayMs } = change
   return {

@@ -6,10 +6,10 @@ import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import type { FoundRecord, PartitionId } from './service-machine.ts'
 
 /**
- * A command to a `ServiceShell`, from a client of the service or from the host's source readers, timers and
+ * A command to a `ServiceWrapper`, from a client of the service or from the host's source readers, timers and
  * outbox sender.
  */
-export type ShellCommand<Command> =
+export type WrapperCommand<Command> =
   /**
    * A command for the service itself. With `idempotency` it runs at most once. With `fence` it runs only if
    * the fencing token is valid.
@@ -99,9 +99,14 @@ export interface LimitsReply {
   readonly version: string
 }
 
-export type ShellReply = PositionReply | LimitsReply | RetentionReply | IdempotencyRejection | FenceRejection
+export type WrapperReply =
+  | PositionReply
+  | LimitsReply
+  | RetentionReply
+  | IdempotencyRejection
+  | FenceRejection
 
-export type ShellQuery<Query> =
+export type WrapperQuery<Query> =
   | { readonly kind: 'query'; readonly query: Query }
   | { readonly kind: 'position'; readonly source: PartitionId }
   /** Returns the offset up to which `source` must be consumed, or the limits of all sources. */
