@@ -21,7 +21,7 @@ export interface TlsIdentity {
   readonly certificate?: string
   readonly key?: string
   /** The trusted CA certificate. Replaces Node's default CAs. */
-  readonly authority?: string
+  readonly ca?: string
 }
 
 /** An HTTP request to an external server. */

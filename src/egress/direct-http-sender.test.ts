@@ -186,7 +186,7 @@ it.each([
     const url = `${scheme}://receiver.example:${await listen(server)}/`
     const fixture = createFixture({ 'receiver.example': ['127.0.0.1'] })
     const pending = new Set<PendingRequest>()
-    const result = fixture.sender.send({ ...REQUEST, url, identity: { authority: AUTHORITY } }, pending)
+    const result = fixture.sender.send({ ...REQUEST, url, identity: { ca: AUTHORITY } }, pending)
     await until(() => hasRequest)
     if (reason === 'it is abandoned') for (const request of pending) request.abort()
     else fixture.environment.advance(5_000)
@@ -222,7 +222,7 @@ it('can close after an oversized HTTPS response', async () => {
   )
   const fixture = createFixture({ 'receiver.example': ['127.0.0.1'] })
   const url = `https://receiver.example:${await listen(server)}/`
-  expect(await fixture.outcome(url, { identity: { authority: AUTHORITY } })).toBe(200)
+  expect(await fixture.outcome(url, { identity: { ca: AUTHORITY } })).toBe(200)
   await until(() => isClosed)
   await fixture.sender.close()
 })
@@ -361,7 +361,7 @@ it('authenticates both sides with mutual TLS', async () => {
     'other.example': ['127.0.0.1'],
   }
   const fixture = createFixture(names)
-  const identity = { certificate: SENDER_CERTIFICATE, key: SENDER_KEY, authority: AUTHORITY }
+  const identity = { certificate: SENDER_CERTIFICATE, key: SENDER_KEY, ca: AUTHORITY }
   const url = `https://receiver.example:${port}/`
   for (const host of ['receiver.example', 'receiver.example.'])
     expect(
@@ -375,7 +375,7 @@ it('authenticates both sides with mutual TLS', async () => {
   expect(await fixture.outcome(`https://other.example:${port}/`, { identity })).toBe('tls_error')
   expect(await fixture.outcome(`https://127.0.0.1:${port}/`, { identity })).toBe('tls_error')
   // Without a client certificate, older Node.js servers close the connection and newer ones send a TLS alert.
-  expect(await fixture.outcome(url, { identity: { authority: AUTHORITY } })).toBeOneOf([
+  expect(await fixture.outcome(url, { identity: { ca: AUTHORITY } })).toBeOneOf([
     'connection_reset',
     'tls_error',
   ])

@@ -199,7 +199,7 @@ export class DirectHttpSender implements HttpSender {
 
 /** Returns the connection pool key. URLs share a pool if they have the same origin and TLS identity. */
 function poolKey({ origin }: Destination, identity: TlsIdentity = NO_IDENTITY): string {
-  const { certificate, key, authority } = identity
+  const { certificate, key, ca } = identity
   if (identity === NO_IDENTITY) return origin
-  return [origin, certificate, key, authority].join('\0')
+  return [origin, certificate, key, ca].join('\0')
 }

@@ -36,10 +36,10 @@ function withFamily(address: string): LookupAddress {
  * Returns the TLS context for an identity, or null if the identity is invalid, e.g. if the key does not match
  * the certificate.
  */
-function secureContextOf({ certificate, key, authority }: TlsIdentity): SecureContext | null {
+function secureContextOf({ certificate, key, ca }: TlsIdentity): SecureContext | null {
   try {
-    if (certificate !== undefined || key !== undefined || authority !== undefined)
-      return createSecureContext({ cert: certificate, key, ca: authority })
+    if (certificate !== undefined || key !== undefined || ca !== undefined)
+      return createSecureContext({ cert: certificate, key, ca })
   } catch {
     return null
   }

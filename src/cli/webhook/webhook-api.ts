@@ -1,9 +1,9 @@
-import type { ApiWebhookDefinition } from '../../extensions/webhooks/http/api-field-names.ts'
+import type { WebhookDefinition } from '../../extensions/webhooks/definition.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
 import { parsePosition } from '../common/time-arguments.ts'
 
 /** A webhook and its delivery state, as returned by the HTTP API. */
-export interface WebhookResponse extends ApiWebhookDefinition {
+export interface WebhookResponse extends WebhookDefinition {
   readonly id: string
   /** The signing secret. Present only in the response to the request that created the secret. */
   readonly secret?: string

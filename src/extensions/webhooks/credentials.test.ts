@@ -43,7 +43,7 @@ it.each<[Partial<WebhookDefinition>, string]>([
   [{ url: 'http://shop.example/hook' }, 'host or port has changed'],
   [{ url: 'https://evil.example/?code=[redacted]', headers: {}, tls: {} }, 'URL parameter code'],
   [{ url: 'https://evil.example/', headers: {}, tls: { certificate: 'certificate' } }, 'tls.key'],
-  [{ tls: { authority: 'another CA' } }, 'tls.ca has changed'],
+  [{ tls: { ca: 'another CA' } }, 'tls.ca has changed'],
   [{ headers: { 'X-Echoed': REDACTED } }, 'no value is stored'],
 ])('does not keep a redacted value for %j', (update, reason) => {
   expect(keep(update)).toContain(reason)

@@ -107,7 +107,7 @@ export function restoreRedactedCredentials(
   const input = isKeyOmitted ? { ...update, tls: { certificate, key: REDACTED, ...tls } } : update
   const stored = previous === null ? new Map<string, string>() : credentialsOf(previous)
   const isSameOrigin = previous !== null && webhookOrigin(update) === webhookOrigin(previous)
-  const isSameCa = tls?.authority === previous?.tls?.authority
+  const isSameCa = tls?.ca === previous?.tls?.ca
   let error: string | null = null
   const restored = mapCredentials(input, (value, field) => {
     if (value !== REDACTED && value !== encodeURIComponent(REDACTED)) return value

@@ -18,7 +18,7 @@ export const ORDERINGS = ['none', 'key', 'partition'] as const
 type Ordering = (typeof ORDERINGS)[number]
 
 /**
- * The ways to handle a webhook that has `parked_max` records waiting for a retry or behind one:
+ * The ways to handle a webhook that has `max_parked` records waiting for a retry or behind one:
  *
  * - `shorten_retries`: retry the oldest failing record now, and dead-letter it if it fails although the
  *   receiver is healthy.
@@ -47,7 +47,7 @@ export interface WebhookDefinition extends MessageSettings, RecordFilterSettings
    * The maximum number of parked records: those that wait for a retry, or for an earlier record of their key
    * or partition.
    */
-  readonly parked_max?: number
+  readonly max_parked?: number
   readonly when_parked_full?: (typeof PARKED_POLICIES)[number]
   /** The dead-letter topic. Default: the source topic's name followed by `.dlq`. */
   readonly dead_letter?: string

@@ -8,12 +8,12 @@ import type { TlsIdentity } from '../../base/http-sender.ts'
 export function validateWebhookTls(tls: TlsIdentity = {}): string | null {
   for (const [name, pem] of Object.entries(tls))
     if (!pem.includes('-----BEGIN '))
-      return `the webhook's tls.${name === 'authority' ? 'ca' : name} must be PEM text that starts with -----BEGIN`
+      return `the webhook's tls.${name} must be PEM text that starts with -----BEGIN`
   if ((tls.certificate === undefined) !== (tls.key === undefined))
     return tls.key === undefined
       ? "the webhook's tls.key is missing: tls.certificate requires its private key"
       : "the webhook's tls.certificate is missing: tls.key requires its certificate"
-  if (tls.authority !== undefined && parseCertificate(tls.authority) === null)
+  if (tls.ca !== undefined && parseCertificate(tls.ca) === null)
     return "the webhook's tls.ca does not contain a valid PEM certificate"
   if (tls.certificate === undefined) return null
   const certificate = parseCertificate(tls.certificate)

@@ -2,7 +2,6 @@ import { LIMIT_FIELDS, validateFields, validateLimitDefinition } from '../../bas
 import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
 import type { WebhookDefinition } from './definition.ts'
 import { RecordFilter } from './filter/record-filter.ts'
-import { type ApiWebhookDefinition, fromApiNames } from './http/api-field-names.ts'
 import { validateMessageSettings, type WebhookMode } from './message/settings.ts'
 import { validateSigningSecret } from './message/signing-secret.ts'
 import { validateWebhookTls } from './validate-tls.ts'
@@ -10,7 +9,7 @@ import { validateWebhookTls } from './validate-tls.ts'
 /**
  * A webhook in a request body. It may include its name, and read-only fields copied from an earlier response.
  */
-export type WebhookInput = ApiWebhookDefinition & {
+export type WebhookInput = WebhookDefinition & {
   readonly id?: string
   readonly secret?: string
   readonly secrets?: unknown
@@ -34,7 +33,7 @@ export function definitionFromInput({
   state: _state,
   ...fields
 }: WebhookInput): WebhookDefinition {
-  return fromApiNames(fields)
+  return fields
 }
 
 /**

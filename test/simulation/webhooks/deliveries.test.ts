@@ -166,9 +166,9 @@ it('stops sending after a 410, even while the pause cannot be committed', async 
   expect(fixture.requestTimes.get('a')).toEqual([0, 60])
 })
 
-it('dead-letters only as many keys as needed to stay within parked_max', async () => {
+it('dead-letters only as many keys as needed to stay within max_parked', async () => {
   const fixture = new DeliveryFixture(() => FAILED)
-  fixture.put('a', { ordering: 'key', parked_max: 12, when_parked_full: 'dead_letter' })
+  fixture.put('a', { ordering: 'key', max_parked: 12, when_parked_full: 'dead_letter' })
   for (const key of [
     'one',
     'two',
@@ -194,7 +194,7 @@ it('dead-letters only as many keys as needed to stay within parked_max', async (
 
 it('a hanging receiver does not delay other webhooks', async () => {
   const fixture = new DeliveryFixture(({ url }) => (url === 'hanging' ? null : OK))
-  fixture.put('hanging', { parked_max: 1 })
+  fixture.put('hanging', { max_parked: 1 })
   fixture.put('well')
   for (let second = 0; second < 30; second++) {
     fixture.write(20)
@@ -207,7 +207,7 @@ it('limits pending dead letters while the dead letter topic cannot be created', 
   const fixture = new DeliveryFixture(() => FAILED)
   fixture.topics.byName.delete('orders.dlq')
   fixture.topics.isFull = true
-  fixture.put('a', { retry: { schedule_ms: [] }, parked_max: 10 })
+  fixture.put('a', { retry: { schedule_ms: [] }, max_parked: 10 })
   fixture.write(1_000)
   await fixture.advance(100)
   // This many records were already queued when the first ones failed.
@@ -289,7 +289,7 @@ it('delivers or dead-letters every record once and in order under random faults'
 it('dead-letters a key whose waiting records all arrived before its first failure', async () => {
   const fixture = new DeliveryFixture(() => FAILED)
   const retry = { schedule_ms: [1_000_000] }
-  fixture.put('a', { ordering: 'key', parked_max: 12, when_parked_full: 'dead_letter', retry })
+  fixture.put('a', { ordering: 'key', max_parked: 12, when_parked_full: 'dead_letter', retry })
   for (let count = 0; count < 15; count++) fixture.write(1, count % 3 === 1 ? 'two' : 'one')
   await fixture.advance(2)
   const { id } = fixture.topics.logsOf('orders.dlq')[0]!

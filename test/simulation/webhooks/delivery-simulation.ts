@@ -16,11 +16,11 @@ const REGIONS = ['eu', 'us', 'as']
 const KEYS = ['a', 'b', 'c', null]
 const IDS = ['one', 'two', 'three', 'four', 'five', 'six']
 /**
- * The number of ready records that a webhook may buffer in addition to `parked_max`, in-flight records and
+ * The number of ready records that a webhook may buffer in addition to `max_parked`, in-flight records and
  * one page per reader.
  */
 const READY_MAX = 200
-/** More records than a webhook with a small `parked_max` may buffer. */
+/** More records than a webhook with a small `max_parked` may buffer. */
 const BURST_RECORDS = 400
 
 /** One simulation run: topics, webhooks and receivers around one webhook state machine and its worker. */
@@ -176,7 +176,7 @@ export class DeliverySimulation implements SubscriberContext {
       ...base,
       ordering: random.pick(['none', 'key', 'partition']),
       concurrency: random.pick([1, 2, 10]),
-      parked_max: random.pick([1, 5, 1_000]),
+      max_parked: random.pick([1, 5, 1_000]),
       timeout_ms: random.pick([1_000, 15_000]),
       disable_after_ms: random.pick([null, 4_000]),
       ...(random.chance(0.2) ? { when_parked_full: 'dead_letter' } : {}),
@@ -266,7 +266,7 @@ export class DeliverySimulation implements SubscriberContext {
       const readers = logs.length + subscriber.replayCount
       const buffered = status.waiting + status.inFlight
       const bufferedMax =
-        (definition.parked_max ?? 10_000) + READY_MAX + 10 + readers * this.topics.faults.pageMax
+        (definition.max_parked ?? 10_000) + READY_MAX + 10 + readers * this.topics.faults.pageMax
       if (buffered > bufferedMax)
         this.reportViolation(`${id} buffers ${buffered} records, but the limit is ${bufferedMax}`)
     }

@@ -61,7 +61,7 @@ describe('records that a healthy receiver fails', () => {
   it.each([400, 500])(
     'with %d give up their long retries when parked records block other keys',
     async (status) => {
-      const { rig: fixture, goodSeconds } = selectiveFixture(status, { ordering: 'key', parked_max: 20 })
+      const { rig: fixture, goodSeconds } = selectiveFixture(status, { ordering: 'key', max_parked: 20 })
       fixture.write(1, 'bad')
       await fixture.advance(0.5)
       fixture.write(1, 'good')
@@ -76,7 +76,7 @@ describe('records that a healthy receiver fails', () => {
   )
 
   it('keep their long retries if when_parked_full is wait', async () => {
-    const { rig: fixture } = selectiveFixture(400, { parked_max: 5, when_parked_full: 'wait' })
+    const { rig: fixture } = selectiveFixture(400, { max_parked: 5, when_parked_full: 'wait' })
     fixture.write(10, 'bad')
     await fixture.advance(200)
     expect(fixture.deadLetterCount).toBe(0)
@@ -104,7 +104,7 @@ describe('a receiver that is down', () => {
         if (!isDown) delivered.add(headers['webhook-id']!)
         return isDown ? { ...FAILED, status } : OK
       })
-      fixture.put('a', { ...DEFAULTS, parked_max: 20 })
+      fixture.put('a', { ...DEFAULTS, max_parked: 20 })
       fixture.write(500)
       await fixture.advance(HOUR_S)
       expect(breakerOf(fixture)).toBe('open')
@@ -117,7 +117,7 @@ describe('a receiver that is down', () => {
 
   it('causes no dead letters when the parked records reach their limit', async () => {
     const fixture = new DeliveryFixture(() => FAILED)
-    fixture.put('a', { ...DEFAULTS, ordering: 'partition', parked_max: 5 })
+    fixture.put('a', { ...DEFAULTS, ordering: 'partition', max_parked: 5 })
     fixture.write(10)
     await fixture.advance(600)
     await Promise.all([fixture.leader.failOver(), fixture.advance(600)])

@@ -63,7 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
     'this.#webhook.pause === null && !committer',
     '!committer',
   ),
-  mutant('parked_max is ignored', DISPATCHER, 'this.#parkedCount >= this.#parkedMax', 'false'),
+  mutant('max_parked is ignored', DISPATCHER, 'this.#parkedCount >= this.#parkedMax', 'false'),
   mutant('a success does not reset the failure period', RECEIVER, 'isDelivered ? null :', ''),
   mutant(
     'an in-flight delivery of a deleted topic keeps its slot',

@@ -23,7 +23,6 @@ import type { KeyTotals } from './frequent-keys.ts'
 import { LeaderLimit, type LimitCounts, type LimitEventEmitter } from './leader-limit.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 import { LimitMemory } from './limit-memory.ts'
-import { fromStoredRule, type StoredRule, toStoredRule } from './stored-rule.ts'
 import {
   canStoreThrottleUsage,
   evaluateThrottleChecks,
@@ -81,7 +80,7 @@ interface ThrottleCommand {
 export type LimiterEvent = { readonly domain: string; readonly name: string } & (
   | {
       readonly kind: 'rule'
-      readonly rule: StoredRule
+      readonly rule: LimitRule
       readonly secret: number
       /**
        * The time at which usage is converted to the new rule. If absent, usage that needs a conversion is
@@ -224,7 +223,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         if (needsConversion && !existing.usage.canConvert)
           return { events: [], replies: [{ requestId, reply: STILL_CONVERTING }] }
         const stored = {
-          rule: toStoredRule(rule),
+          rule,
           secret: context.random(),
           ...(existing && { atMs: this.#nowMs }),
         }
@@ -311,8 +310,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         if (limits!.size === 0) this.#domains.delete(domain)
         return
       case 'rule': {
-        const rule = fromStoredRule(event.rule)
-        const { secret, atMs, slotCount } = event
+        const { rule, secret, atMs, slotCount } = event
         if (limit !== undefined && (atMs !== undefined || !limit.needsConversion(rule))) {
           limit.updateRule(rule, atMs ?? 0, slotCount)
           limit.owner = event.owner
@@ -342,7 +340,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
           kind: 'rule',
           domain,
           name,
-          rule: toStoredRule(rule),
+          rule,
           secret,
           ...(slotCount > 0 && { slotCount }),
           owner,

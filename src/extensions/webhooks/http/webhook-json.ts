@@ -1,7 +1,6 @@
 import { ownershipFields } from '../../../security/model/owner.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
-import { toApiNames } from './api-field-names.ts'
 
 /**
  * Responses show the last four characters of a signing secret only if it is at least this long, to avoid
@@ -34,7 +33,7 @@ export function webhookJson(
   { missingTopics, secret, plaintexts, publicKeys, lag = null }: WebhookJsonExtras,
 ): object {
   const { id, secrets, pause, failingSinceMs } = webhook
-  const definition = toApiNames(mapCredentials(webhook.definition, () => REDACTED))
+  const definition = mapCredentials(webhook.definition, () => REDACTED)
   const { key: _, ...tls } = definition.tls ?? {}
   const blockedReason = denial !== undefined ? 'unauthorized' : isUndecryptable ? 'secrets_unavailable' : null
   return {

@@ -148,7 +148,7 @@ export class WebhookDispatcher {
   }
 
   get #parkedMax(): number {
-    return this.#webhook.definition.parked_max ?? WEBHOOK_DEFAULTS.parkedMax
+    return this.#webhook.definition.max_parked ?? WEBHOOK_DEFAULTS.parkedMax
   }
 
   /** Queues a record that matches the webhook's filter for delivery. */
