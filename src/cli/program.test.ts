@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { FakeIo } from '../../test/support/fakes/fake-io.ts'
 import { advanceUntilSettled } from '../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../base/environment.ts'
+import { VERSION } from '../base/version.ts'
 import { CommandRunner } from './common/command-runner.ts'
-import { VERSION } from './common/version.ts'
 import { buildProgram, runCli } from './program.ts'
 
 function leaves(command: Command): Command[] {

@@ -1,5 +1,6 @@
-import { Command, CommanderError, Help, Option } from 'commander'
+import { type Command, CommanderError, Help, Option } from 'commander'
 import { nearestNames } from '../base/options.ts'
+import { VERSION } from '../base/version.ts'
 import { addAclCommands } from './access/acl-commands.ts'
 import { addApiKeyCommands } from './access/api-key-commands.ts'
 import { addAuditCommand } from './access/audit-command.ts'
@@ -10,11 +11,10 @@ import { addBenchCommand } from './bench/bench-command.ts'
 import { addBrokerCommands } from './cluster/broker-commands.ts'
 import { addClusterCommands } from './cluster/cluster-commands.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from './common/cli-error.ts'
-import { CommandRunner, helpWidth } from './common/command-runner.ts'
+import { CliCommand, CommandRunner, helpWidth } from './common/command-runner.ts'
 import { BOOTSTRAP_DEFAULT, type GlobalOptions, printError } from './common/connection/cli-session.ts'
 import { BOOTSTRAP_ENV, COMMAND_CONFIG_ENV } from './common/connection/command-config.ts'
 import type { Io } from './common/io/io.ts'
-import { VERSION } from './common/version.ts'
 import { addCompletionCommand } from './completion/completion-command.ts'
 import { addConfigCommands } from './config/config-commands.ts'
 import { addCounterCommands } from './counter/counter-commands.ts'
@@ -40,7 +40,7 @@ import { addTopicCommands } from './topic/topic-commands.ts'
 import { addTransactionCommands } from './transaction/transaction-commands.ts'
 import { addWebhookCommands } from './webhook/webhook-commands.ts'
 
-type AddCommands = (program: Command, runner: CommandRunner) => void
+type AddCommands = (program: CliCommand) => void
 
 /** The top-level commands, under their headings in `millrace --help`. */
 const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
@@ -85,18 +85,16 @@ const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
 
 /** Builds the `millrace` command tree. The executed command stores its exit code in `runner`. */
 export function buildProgram(runner: CommandRunner): Command {
-  const program = createRootCommand(runner.io)
+  const program = createRootCommand(runner)
   for (const [heading, group] of Object.entries(COMMAND_GROUPS)) {
     program.commandsGroup(heading)
-    for (const addCommands of group) addCommands(program, runner)
+    for (const addCommands of group) addCommands(program)
   }
-  runner.addDetails(
-    program,
+  program.details(
     "Run 'millrace help COMMAND' for the options and examples of a command.",
     'Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 unreachable.',
   )
-  runner.addExamples(
-    program,
+  program.examples(
     'millrace start --data ./millrace-data',
     'echo hello | millrace produce greetings',
     'millrace consume greetings --exit-at-end',
@@ -119,9 +117,10 @@ function formatItem(term: string, termWidth: number, description: string, help: 
 }
 
 /** Creates the `millrace` root command with the global options and no subcommands. */
-function createRootCommand(io: Io): Command {
+function createRootCommand(runner: CommandRunner): CliCommand {
+  const { io } = runner
   const bold = (text: string): string => `\x1b[1m${text}\x1b[22m`
-  const program: Command = new Command('millrace')
+  const program: CliCommand = new CliCommand(runner, 'millrace')
     .description('Millrace: a Kafka-compatible message broker and its command-line client')
     .version(VERSION, '--version', 'print the version')
     .option(

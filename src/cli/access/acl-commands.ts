@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import type { AclBinding, AclOperation, PatternType } from '../../security/acl/acl-binding.ts'
 import {
   CLUSTER_RESOURCE_NAME,
@@ -8,15 +8,11 @@ import {
   type ResourceType,
 } from '../../security/model/access-control.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type HttpOption,
-  withHttpOption,
-} from '../common/http/broker-http-client.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
-import type { Io } from '../common/io/io.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 
@@ -40,11 +36,11 @@ interface PermissionOptions {
 
 /** Implements `acl list`: lists ACLs, optionally filtered by principal or resource. */
 async function aclList(
-  io: Io,
-  json: boolean,
+  context: CommandContext,
   principal: string | undefined,
   { count, ...options }: HttpOption & ResourceOptions & { readonly count: number },
 ): Promise<number> {
+  const { io } = context
   const http = new BrokerHttpClient(io, options)
   const subject = principal === undefined ? {} : { principal: toPrincipal(principal) }
   const patterns = parseResourcePatterns(options)
@@ -57,7 +53,7 @@ async function aclList(
     rules.push(...page.items)
     hasMore ||= page.hasMore
   }
-  await printAcls(io, json, rules)
+  await printAcls(context, rules)
   if (hasMore) io.log(`showing the first ${count} ACLs; use --count to show more`)
   return EXIT_OK
 }
@@ -70,7 +66,7 @@ function resourceQuery({ type, pattern, name }: AclResourcePattern): Readonly<Re
   return { type, name, pattern: pattern === 'literal' && name !== WILDCARD ? 'match' : pattern }
 }
 
-async function printAcls(io: Io, json: boolean, rules: readonly AclBinding[]): Promise<void> {
+async function printAcls({ io, json }: CommandContext, rules: readonly AclBinding[]): Promise<void> {
   if (json) for (const rule of rules) await io.out(`${JSON.stringify(rule)}\n`)
   else if (rules.length === 0) io.log('no ACLs')
   else {
@@ -88,11 +84,11 @@ async function printAcls(io: Io, json: boolean, rules: readonly AclBinding[]): P
 
 /** Implements `acl add`: creates one ACL for each combination of operation and resource. */
 async function aclAdd(
-  io: Io,
-  json: boolean,
+  context: CommandContext,
   principal: string,
   { allow = [], deny = [], host = WILDCARD, ...options }: HttpOption & ResourceOptions & PermissionOptions,
 ): Promise<number> {
+  const { io } = context
   const patterns = parseResourcePatterns(options)
   if (patterns.length === 0)
     throw new CliError('specify a resource for the ACL, such as --topic NAME', EXIT_USAGE)
@@ -109,16 +105,16 @@ async function aclAdd(
   const response = bodyOrThrow(
     await new BrokerHttpClient(io, options).requestJson('POST', ACLS_PATH, { rules }),
   )
-  return printChange(io, json, 'added', (response as { readonly rules: readonly AclBinding[] }).rules)
+  return printChange(context, 'added', (response as { readonly rules: readonly AclBinding[] }).rules)
 }
 
 /** Implements `acl remove`: deletes a principal's ACLs that match the options. */
 async function aclRemove(
-  io: Io,
-  json: boolean,
+  context: CommandContext,
   principal: string,
   { allow, deny, host, ...options }: HttpOption & ResourceOptions & PermissionOptions,
 ): Promise<number> {
+  const { io } = context
   const http = new BrokerHttpClient(io, options)
   const patterns = parseResourcePatterns(options)
   const permissions = [
@@ -135,16 +131,16 @@ async function aclRemove(
     }
   if (removed.length === 0)
     throw new CliError(`no matching ACLs found for ${subject.principal}`, EXIT_NOT_FOUND)
-  return printChange(io, json, 'removed', removed)
+  return printChange(context, 'removed', removed)
 }
 
 async function printChange(
-  io: Io,
-  json: boolean,
+  context: CommandContext,
   verb: string,
   rules: readonly AclBinding[],
 ): Promise<number> {
-  if (json) await printAcls(io, json, rules)
+  const { io, json } = context
+  if (json) await printAcls(context, rules)
   else io.log(`${verb} ${rules.length} ${rules.length === 1 ? 'ACL' : 'ACLs'}`)
   return EXIT_OK
 }
@@ -201,7 +197,7 @@ const RESOURCE_HELP: Readonly<Record<Exclude<ResourceType, 'cluster'>, string>> 
 }
 
 /** Adds one option for each ACL resource type, such as `--topic`, and the `--http` option. */
-export function withResourceOptions(command: Command): Command {
+export function withResourceOptions(command: CliCommand): CliCommand {
   const collect = (text: string, previous: readonly string[] = []) => [...previous, text]
   for (const type of RESOURCE_TYPES)
     if (type === 'cluster') command.option('--cluster', 'the cluster resource')
@@ -209,7 +205,7 @@ export function withResourceOptions(command: Command): Command {
   return withHttpOption(command)
 }
 
-function withPermissionOptions(command: Command): Command {
+function withPermissionOptions(command: CliCommand): CliCommand {
   return withResourceOptions(command)
     .option(
       '--allow <operations>',
@@ -225,38 +221,27 @@ function withPermissionOptions(command: Command): Command {
 }
 
 /** Registers the `acl` command and its subcommands. */
-export function addAclCommands(program: Command, runner: CommandRunner): void {
+export function addAclCommands(program: CliCommand): void {
   const group = program.command('acl').description('manage access control lists (ACLs)')
-  const list = withResourceOptions(group.command('list [principal]').alias('ls'))
+  withResourceOptions(group.command('list [principal]').alias('ls'))
     .description('list ACLs, optionally only those of a principal or those that apply to a resource')
     .option('--count <count>', 'maximum number of ACLs to show', parseCount, 1000)
-    .action((principal: string | undefined, options: HttpOption & { readonly count: number }) =>
-      runner.runLocal(list, (io, json) => aclList(io, json, principal, { ...options })),
-    )
-  runner.addExamples(list, 'millrace acl list alice', 'millrace acl list --topic orders')
-  const add = withPermissionOptions(group.command('add <principal>'))
+    .localAction(aclList)
+    .examples('millrace acl list alice', 'millrace acl list --topic orders')
+  withPermissionOptions(group.command('add <principal>'))
     .description('add ACLs for a user (User:NAME) or a role (Role:NAME)')
-    .action((principal: string, options: HttpOption & PermissionOptions) =>
-      runner.runLocal(add, (io, json) => aclAdd(io, json, principal, { ...options })),
+    .localAction(aclAdd)
+    .details(
+      "Adds one ACL for each combination of operation and resource. A principal without a type is a user: alice means User:alice. The acl commands use the broker's HTTP API.",
+      'Operations: read, write, create, delete, alter, describe, cluster-action, describe-configs, alter-configs, idempotent-write, create-tokens, describe-tokens, two-phase-commit, all.',
     )
-  runner.addDetails(
-    add,
-    "Adds one ACL for each combination of operation and resource. A principal without a type is a user: alice means User:alice. The acl commands use the broker's HTTP API.",
-    'Operations: read, write, create, delete, alter, describe, cluster-action, describe-configs, alter-configs, idempotent-write, create-tokens, describe-tokens, two-phase-commit, all.',
-  )
-  runner.addExamples(
-    add,
-    "millrace acl add User:alice --allow read,write --topic 'orders*'",
-    'millrace acl add Role:reader --allow read --topic orders --group readers',
-  )
-  const remove = withPermissionOptions(group.command('remove <principal>').alias('rm'))
+    .examples(
+      "millrace acl add User:alice --allow read,write --topic 'orders*'",
+      'millrace acl add Role:reader --allow read --topic orders --group readers',
+    )
+  withPermissionOptions(group.command('remove <principal>').alias('rm'))
     .description('remove the ACLs of a user or a role: all of them, or those that match the options exactly')
-    .action((principal: string, options: HttpOption & PermissionOptions) =>
-      runner.runLocal(remove, (io, json) => aclRemove(io, json, principal, { ...options })),
-    )
-  runner.addDetails(
-    remove,
-    'Without options, removes every ACL of the principal. Exits with code 3 if no ACL matches.',
-  )
-  runner.addExamples(remove, 'millrace acl remove User:alice --allow write --topic orders')
+    .localAction(aclRemove)
+    .details('Without options, removes every ACL of the principal. Exits with code 3 if no ACL matches.')
+    .examples('millrace acl remove User:alice --allow write --topic orders')
 }

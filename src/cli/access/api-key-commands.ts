@@ -1,14 +1,9 @@
-import type { Command } from 'commander'
 import type { AclOperation } from '../../security/acl/acl-binding.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type HttpOption,
-  withHttpOption,
-} from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseDuration } from '../common/time-arguments.ts'
 import { parseOperations, parseResourcePatterns, withResourceOptions } from './acl-commands.ts'
@@ -40,7 +35,7 @@ interface ApiKeyResponse {
  * Implements `apikey create`: creates an API key. Only the key is printed on stdout, so that scripts can
  * capture it.
  */
-async function apiKeyCreate(io: Io, json: boolean, options: CreateOptions): Promise<number> {
+async function apiKeyCreate({ io, json }: CommandContext, options: CreateOptions): Promise<number> {
   const { owner, description, expires, allow = [], ...rest } = options
   const patterns = parseResourcePatterns(rest)
   if ((patterns.length === 0) !== (allow.length === 0))
@@ -64,7 +59,7 @@ async function apiKeyCreate(io: Io, json: boolean, options: CreateOptions): Prom
  * Implements `apikey list`: lists the caller's API keys, or all keys if the caller has describe permission on
  * the cluster.
  */
-async function apiKeyList(io: Io, json: boolean, options: HttpOption): Promise<number> {
+async function apiKeyList({ io, json }: CommandContext, options: HttpOption): Promise<number> {
   const response = bodyOrThrow(await new BrokerHttpClient(io, options).requestJson('GET', PATH))
   const { keys } = response as { readonly keys: readonly ApiKeyResponse[] }
   if (json) for (const key of keys) await io.out(`${JSON.stringify(key)}\n`)
@@ -92,8 +87,7 @@ function formatScope({ scope }: ApiKeyResponse): string {
 
 /** Implements `apikey revoke`: invalidates API keys immediately on all brokers. */
 async function apiKeyRevoke(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   ids: readonly string[],
   options: HttpOption,
 ): Promise<number> {
@@ -107,9 +101,9 @@ async function apiKeyRevoke(
 }
 
 /** Registers the `apikey` command and its subcommands. */
-export function addApiKeyCommands(program: Command, runner: CommandRunner): void {
+export function addApiKeyCommands(program: CliCommand): void {
   const group = program.command('apikey').description('manage API keys for HTTP, gRPC and Redis clients')
-  const create = withResourceOptions(group.command('create'))
+  withResourceOptions(group.command('create'))
     .description('create an API key and print it once')
     .option('--owner <user>', 'user that the key authenticates as (default: the current user)')
     .option('--description <text>', 'note on what the key is used for')
@@ -119,18 +113,14 @@ export function addApiKeyCommands(program: Command, runner: CommandRunner): void
       'restrict the key to these operations on the given resources, such as read,write',
       parseOperations,
     )
-    .action((options: CreateOptions) =>
-      runner.runLocal(create, (io, json) => apiKeyCreate(io, json, { ...options })),
-    )
-  runner.addExamples(create, "millrace apikey create --expires 90d --allow read --topic 'orders*'")
-  const list = withHttpOption(group.command('list').alias('ls'))
+    .localAction(apiKeyCreate)
+    .examples("millrace apikey create --expires 90d --allow read --topic 'orders*'")
+  withHttpOption(group.command('list').alias('ls'))
     .description('list your API keys, or all keys if you have describe permission on the cluster')
-    .action((options: HttpOption) => runner.runLocal(list, (io, json) => apiKeyList(io, json, options)))
-  runner.addExamples(list, 'millrace apikey list')
-  const revoke = withHttpOption(group.command('revoke <id...>'))
+    .localAction(apiKeyList)
+    .examples('millrace apikey list')
+  withHttpOption(group.command('revoke <id...>'))
     .description('revoke API keys immediately')
-    .action((ids: readonly string[], options: HttpOption) =>
-      runner.runLocal(revoke, (io, json) => apiKeyRevoke(io, json, ids, options)),
-    )
-  runner.addExamples(revoke, 'millrace apikey revoke Zk3vT0aB9xQe')
+    .localAction(apiKeyRevoke)
+    .examples('millrace apikey revoke Zk3vT0aB9xQe')
 }

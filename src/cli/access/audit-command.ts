@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import { Consumer } from '../../sdk/kafka/consumer.ts'
@@ -7,7 +6,7 @@ import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import type { StartPosition } from '../../sdk/kafka/topic-partition.ts'
 import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { parsePosition } from '../common/time-arguments.ts'
@@ -44,8 +43,7 @@ const READ_COMMITTED = 1
 const POLL_TIMEOUT_MS = 500
 
 /** Implements `audit`: prints the audit log, and with `--follow` keeps printing new events. */
-async function audit(session: CliSession, options: AuditOptions): Promise<number> {
-  const { io, json, cluster } = session
+async function audit({ io, json, cluster }: CliSession, options: AuditOptions): Promise<number> {
   const start = parsePosition(options.from, io.environment.wallMs())
   const [first, end] = await resolveOffsetRange(cluster, start)
   const consumer = new Consumer(cluster, { isolationLevel: READ_COMMITTED })
@@ -117,14 +115,14 @@ function formatAction({ event, mechanism, api, names = [], operation, type, name
 }
 
 /** Registers the `audit` command. */
-export function addAuditCommand(program: Command, runner: CommandRunner): void {
-  const command = program
+export function addAuditCommand(program: CliCommand): void {
+  program
     .command('audit')
     .description('show the audit log of logins, changes and denied requests')
     .option('--from <time>', 'start at this time, or this long ago, such as 1h', '1d')
     .option('--follow', 'keep printing new events until interrupted')
     .option('--user <user>', 'show only events of this user')
     .option('--denied', 'show only denied requests and failed logins')
-    .action((options: AuditOptions) => runner.runClient(command, (session) => audit(session, options)))
-  runner.addExamples(command, 'millrace audit --denied --from 1h', 'millrace audit --user alice --follow')
+    .kafkaAction(audit)
+    .examples('millrace audit --denied --from 1h', 'millrace audit --user alice --follow')
 }

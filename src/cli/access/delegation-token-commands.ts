@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import {
   createToken,
   type DelegationToken,
@@ -7,7 +6,7 @@ import {
   renewToken,
 } from '../../sdk/kafka/token-admin.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
@@ -23,8 +22,7 @@ interface CreateOptions {
  * Implements `token create`: creates a delegation token. This is the only command that prints a token's
  * secret.
  */
-async function tokenCreate(session: CliSession, options: CreateOptions): Promise<number> {
-  const { io, json, cluster } = session
+async function tokenCreate({ io, json, cluster }: CliSession, options: CreateOptions): Promise<number> {
   const { owner = null, renewer = [], lifetime } = options
   const token = await createToken(cluster, owner, renewer, parseOptionalDuration('--lifetime', lifetime))
   const password = token.hmac.toString('base64')
@@ -115,9 +113,9 @@ function parseOptionalDuration(option: string, text: string | undefined): number
 }
 
 /** Registers the `token` command and its subcommands. */
-export function addTokenCommands(program: Command, runner: CommandRunner): void {
+export function addTokenCommands(program: CliCommand): void {
   const token = program.command('token').description('manage delegation tokens')
-  const create = token
+  token
     .command('create')
     .description('create a delegation token and print its username and password')
     .option(
@@ -129,28 +127,28 @@ export function addTokenCommands(program: Command, runner: CommandRunner): void 
       '--lifetime <duration>',
       "maximum lifetime of the token, including renewals (default: the broker's delegation.token.max.lifetime.ms)",
     )
-    .action((options: CreateOptions) => runner.runClient(create, (session) => tokenCreate(session, options)))
-  runner.addExamples(create, 'millrace token create --renewer scheduler --lifetime 2d')
-  const list = token
+    .kafkaAction(tokenCreate)
+    .examples('millrace token create --renewer scheduler --lifetime 2d')
+  token
     .command('list')
     .alias('ls')
     .description('list the delegation tokens that you own, can renew or can describe')
-    .action(() => runner.runClient(list, tokenList))
-  runner.addExamples(list, 'millrace token list')
-  const renew = token
+    .kafkaAction(tokenList)
+    .examples('millrace token list')
+  token
     .command('renew <token...>')
     .description('extend the expiry time of delegation tokens')
     .option(
       '--for <duration>',
       "new lifetime of the token from now (default and maximum: the broker's delegation.token.expiry.time.ms)",
     )
-    .action((ids: string[], options: { readonly for?: string }) =>
-      runner.runClient(renew, (session) => tokenRenew(session, ids, options.for)),
+    .kafkaAction((session, ids: string[], options: { readonly for?: string }) =>
+      tokenRenew(session, ids, options.for),
     )
-  runner.addExamples(renew, 'millrace token renew Gg1xP3nZQ8mFh2yV5wKc7A --for 12h')
-  const expire = token
+    .examples('millrace token renew Gg1xP3nZQ8mFh2yV5wKc7A --for 12h')
+  token
     .command('expire <token...>')
     .description('expire delegation tokens immediately')
-    .action((ids: string[]) => runner.runClient(expire, (session) => tokenExpire(session, ids)))
-  runner.addExamples(expire, 'millrace token expire Gg1xP3nZQ8mFh2yV5wKc7A')
+    .kafkaAction(tokenExpire)
+    .examples('millrace token expire Gg1xP3nZQ8mFh2yV5wKc7A')
 }

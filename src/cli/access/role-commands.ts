@@ -1,14 +1,9 @@
-import type { Command } from 'commander'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type HttpOption,
-  withHttpOption,
-} from '../common/http/broker-http-client.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
 import { fetchPages, type PagedItems } from '../common/http/fetch-pages.ts'
-import type { Io } from '../common/io/io.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 
@@ -37,7 +32,10 @@ export function listRoles(
 }
 
 /** Implements `role list`: lists roles and their members. */
-async function roleList(io: Io, json: boolean, { prefix, count, ...options }: ListOptions): Promise<number> {
+async function roleList(
+  { io, json }: CommandContext,
+  { prefix, count, ...options }: ListOptions,
+): Promise<number> {
   const { items: roles, hasMore } = await listRoles(new BrokerHttpClient(io, options), count, prefix)
   if (json) for (const role of roles) await io.out(`${JSON.stringify(role)}\n`)
   else if (roles.length === 0) io.log('no roles')
@@ -52,8 +50,7 @@ async function roleList(io: Io, json: boolean, { prefix, count, ...options }: Li
 
 /** Sends one request for each path under the roles endpoint, and prints each result. */
 async function applyRoleChanges(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   options: HttpOption,
   method: 'PUT' | 'DELETE',
   changes: readonly (readonly [path: readonly string[], message: string])[],
@@ -69,43 +66,37 @@ async function applyRoleChanges(
 }
 
 /** Registers the `role` command and its subcommands. */
-export function addRoleCommands(program: Command, runner: CommandRunner): void {
+export function addRoleCommands(program: CliCommand): void {
   const group = program.command('role').description('manage roles, which share ACLs between users')
-  const list = withHttpOption(group.command('list').alias('ls'))
+  withHttpOption(group.command('list').alias('ls'))
     .description('list roles and their members')
     .option('--prefix <text>', 'show only roles whose names start with this prefix', '')
     .option('--count <count>', 'maximum number of roles to show', parseCount, 100)
-    .action((options: ListOptions) => runner.runLocal(list, (io, json) => roleList(io, json, options)))
-  runner.addExamples(list, 'millrace role list')
+    .localAction(roleList)
+    .examples('millrace role list')
   for (const [verb, method, description] of [
     ['create', 'PUT', 'create roles'],
     ['delete', 'DELETE', 'delete roles and their ACLs'],
   ] as const) {
-    const command = withHttpOption(group.command(`${verb} <role...>`))
+    withHttpOption(group.command(`${verb} <role...>`))
       .description(description)
-      .action((roles: readonly string[], options: HttpOption) =>
-        runner.runLocal(command, (io, json) => {
-          const changes = roles.map((role) => [[role], `${verb}d role ${role}`] as const)
-          return applyRoleChanges(io, json, options, method, changes)
-        }),
-      )
-    runner.addExamples(command, `millrace role ${verb} reader`)
+      .localAction((context, roles: readonly string[], options: HttpOption) => {
+        const changes = roles.map((role) => [[role], `${verb}d role ${role}`] as const)
+        return applyRoleChanges(context, options, method, changes)
+      })
+      .examples(`millrace role ${verb} reader`)
   }
   for (const [verb, method, description, message] of [
     ['grant', 'PUT', 'grant a role to users', 'now has role'],
     ['revoke', 'DELETE', 'revoke a role from users', 'no longer has role'],
   ] as const) {
-    const command = withHttpOption(group.command(`${verb} <role> <user...>`))
+    withHttpOption(group.command(`${verb} <role> <user...>`))
       .description(description)
-      .action((role: string, users: readonly string[], options: HttpOption) =>
-        runner.runLocal(command, (io, json) => {
-          const names = users.map((user) => user.replace(/^User:/, ''))
-          const changes = names.map(
-            (user) => [[role, 'members', user], `${user} ${message} ${role}`] as const,
-          )
-          return applyRoleChanges(io, json, options, method, changes)
-        }),
-      )
-    runner.addExamples(command, `millrace role ${verb} reader alice bob`)
+      .localAction((context, role: string, users: readonly string[], options: HttpOption) => {
+        const names = users.map((user) => user.replace(/^User:/, ''))
+        const changes = names.map((user) => [[role, 'members', user], `${user} ${message} ${role}`] as const)
+        return applyRoleChanges(context, options, method, changes)
+      })
+      .examples(`millrace role ${verb} reader alice bob`)
   }
 }

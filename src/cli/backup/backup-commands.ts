@@ -1,13 +1,13 @@
 import { existsSync } from 'node:fs'
-import type { Command } from 'commander'
 import { createBackup } from '../../backup/create-backup.ts'
 import { selectBackupsToPrune } from '../../backup/retention.ts'
 import { verifyRepository } from '../../backup/verify-repository.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { type HttpOption, withHttpOption } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import type { HttpOption } from '../common/http/broker-http-client.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
@@ -76,8 +76,7 @@ async function backupCreate(
 
 /** Implements `backup list`: lists the backups in a repository, oldest first. */
 async function backupList(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   location: string,
   options: RepositoryAccessOptions,
 ): Promise<number> {
@@ -112,8 +111,7 @@ async function backupList(
  * Implements `backup verify`: checks all backups in a repository, and returns exit code 1 if any is corrupt.
  */
 async function backupVerify(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   location: string,
   { quick = false, ...options }: RepositoryAccessOptions & { readonly quick?: boolean },
 ): Promise<number> {
@@ -142,8 +140,7 @@ async function backupVerify(
 
 /** Implements `backup prune`: deletes the backups that the `--keep-*` options do not retain. */
 async function backupPrune(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   location: string,
   { dryRun = false, ...options }: RepositoryAccessOptions & RetentionOptions & { readonly dryRun?: boolean },
 ): Promise<number> {
@@ -168,9 +165,9 @@ async function backupPrune(
 }
 
 /** Registers the `backup` command and its subcommands. */
-export function addBackupCommands(program: Command, runner: CommandRunner): void {
+export function addBackupCommands(program: CliCommand): void {
   const backup = program.command('backup').description('back up and restore a cluster')
-  const create = withPartialOption(withHttpOption(withRepositoryArgument(backup.command('create'))))
+  withPartialOption(withHttpOption(withRepositoryArgument(backup.command('create'))))
     .description('create an incremental backup of the whole cluster in a directory or in S3')
     .option(
       '--rate <bytes>',
@@ -183,50 +180,33 @@ export function addBackupCommands(program: Command, runner: CommandRunner): void
       parseDurationMs,
       60_000,
     )
-    .action((location: string, options: CreateOptions) =>
-      runner.runClient(create, (session) => backupCreate(session, location, options)),
+    .kafkaAction(backupCreate)
+    .details(
+      'If you pass a key for the first backup, the repository is encrypted with AES-256-GCM, and every later command needs the key. A key is 32 random bytes in base64 or hex.',
     )
-  runner.addDetails(
-    create,
-    'If you pass a key for the first backup, the repository is encrypted with AES-256-GCM, and every later command needs the key. A key is 32 random bytes in base64 or hex.',
-  )
-  runner.addExamples(
-    create,
-    'millrace backup create /mnt/backups/orders',
-    'millrace backup create s3://backups/orders --rate 50M --key-file backup.key',
-  )
-  addBackupScheduleCommand(backup, runner)
-  const list = withRepositoryArgument(backup.command('list'))
+    .examples(
+      'millrace backup create /mnt/backups/orders',
+      'millrace backup create s3://backups/orders --rate 50M --key-file backup.key',
+    )
+  addBackupScheduleCommand(backup)
+  withRepositoryArgument(backup.command('list'))
     .description('list the backups in a repository')
-    .action((location: string, options: RepositoryAccessOptions) =>
-      runner.runLocal(list, (io, json) => backupList(io, json, location, options)),
+    .localAction(backupList)
+    .details(
+      'NEW is the amount of data that the backup added. TOTAL is the amount that a restore writes. For a partial backup, BEHIND names the partitions that are out of date.',
     )
-  runner.addDetails(
-    list,
-    'NEW is the amount of data that the backup added. TOTAL is the amount that a restore writes. For a partial backup, BEHIND names the partitions that are out of date.',
-  )
-  runner.addExamples(list, 'millrace backup list /mnt/backups/orders')
-  const check = withRepositoryArgument(backup.command('verify'))
+    .examples('millrace backup list /mnt/backups/orders')
+  withRepositoryArgument(backup.command('verify'))
     .description('verify the checksums of all backups in a repository')
     .option('--quick', 'only check that all backup files exist and have the expected size')
-    .action((location: string, options: RepositoryAccessOptions & { readonly quick?: boolean }) =>
-      runner.runLocal(check, (io, json) => backupVerify(io, json, location, options)),
-    )
-  runner.addDetails(
-    check,
-    'Exits with code 1 if a backup is corrupt, and with code 3 if the repository has no backups.',
-  )
-  runner.addExamples(check, 'millrace backup verify /mnt/backups/orders')
-  addBackupRestoreCommand(backup, runner)
-  const prune = withRetentionOptions(withRepositoryArgument(backup.command('prune')))
+    .localAction(backupVerify)
+    .details('Exits with code 1 if a backup is corrupt, and with code 3 if the repository has no backups.')
+    .examples('millrace backup verify /mnt/backups/orders')
+  addBackupRestoreCommand(backup)
+  withRetentionOptions(withRepositoryArgument(backup.command('prune')))
     .description('delete the backups that no --keep option selects; the newest is always kept')
     .option('--dry-run', 'report which backups would be deleted without deleting them')
-    .action(
-      (
-        location: string,
-        options: RepositoryAccessOptions & RetentionOptions & { readonly dryRun?: boolean },
-      ) => runner.runLocal(prune, (io, json) => backupPrune(io, json, location, options)),
-    )
-  runner.addExamples(prune, 'millrace backup prune /mnt/backups/orders --keep-within 2d --keep-daily 30')
-  addBackupRotateKeyCommand(backup, runner)
+    .localAction(backupPrune)
+    .examples('millrace backup prune /mnt/backups/orders --keep-within 2d --keep-daily 30')
+  addBackupRotateKeyCommand(backup)
 }

@@ -1,7 +1,7 @@
 import { exec } from 'node:child_process'
 import { createReadStream } from 'node:fs'
-import type { Command } from 'commander'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 
 /**
@@ -17,7 +17,7 @@ const TEXT_BYTES_MAX = 4096
 const COMMAND_MS_MAX = 60_000
 
 /** Adds `--key-file` and `--key-command` to a command. */
-export function withKeyOptions(command: Command): Command {
+export function withKeyOptions(command: CliCommand): CliCommand {
   return command
     .option(
       '--key-file <file>',

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import {
   type ClusterSnapshot,
   type CompactionProgress,
@@ -14,6 +14,7 @@ import type { Compactions, Snapshot } from '../../sdk/http/generated/paths.ts'
 import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, type HttpOption, problemError } from '../common/http/broker-http-client.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseDirectory } from '../common/option-parsers.ts'
@@ -37,7 +38,7 @@ export interface PartialOption {
 }
 
 /** Adds `--partial`, which lets a backup succeed despite offline or unreadable partitions. */
-export function withPartialOption(command: Command): Command {
+export function withPartialOption(command: CliCommand): CliCommand {
   return command.option(
     '--partial',
     'do not fail the backup on offline or unreadable partitions; keep their records from earlier backups',
@@ -45,7 +46,7 @@ export function withPartialOption(command: Command): Command {
 }
 
 /** Adds the `<repository>` argument, the S3 options and the encryption key options to a backup command. */
-export function withRepositoryArgument(command: Command): Command {
+export function withRepositoryArgument(command: CliCommand): CliCommand {
   return withKeyOptions(command)
     .argument('<repository>', 'backup repository: a directory or s3://BUCKET/PREFIX', parseRepositoryLocation)
     .option('--endpoint <url>', 'URL of an S3-compatible store, such as MinIO (default: $AWS_ENDPOINT_URL)')

@@ -1,12 +1,11 @@
 import { resolve } from 'node:path'
-import type { Command } from 'commander'
 import { restoreBackup } from '../../backup/restore/restore.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDirectory, parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
@@ -24,8 +23,7 @@ interface RestoreOptions extends RepositoryAccessOptions {
  * before `--until`.
  */
 async function backupRestore(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   location: string,
   { data, until, nodeId, ...options }: RestoreOptions,
 ): Promise<number> {
@@ -97,8 +95,8 @@ function parseUntilMs(text: string, nowMs: number): number {
 }
 
 /** Registers the `backup restore` command. */
-export function addBackupRestoreCommand(backup: Command, runner: CommandRunner): void {
-  const command = withRepositoryArgument(backup.command('restore'))
+export function addBackupRestoreCommand(backup: CliCommand): void {
+  withRepositoryArgument(backup.command('restore'))
     .description('restore a backup into the data directory of a new cluster')
     .requiredOption(
       '--data <directory>',
@@ -110,16 +108,12 @@ export function addBackupRestoreCommand(backup: Command, runner: CommandRunner):
       'restore the last backup before this time, such as 2026-12-24T11:55Z, or 2h for two hours ago (default: the newest backup)',
     )
     .option('--node-id <id>', 'node ID of the broker that will use the data directory', parseNonNegative, 1)
-    .action((location: string, options: RestoreOptions) =>
-      runner.runLocal(command, (io, json) => backupRestore(io, json, location, options)),
+    .localAction(backupRestore)
+    .details(
+      'No broker needs to be running during a restore. The result is a cluster of one broker with a new cluster ID. Other brokers can join it with empty data directories.',
     )
-  runner.addDetails(
-    command,
-    'No broker needs to be running during a restore. The result is a cluster of one broker with a new cluster ID. Other brokers can join it with empty data directories.',
-  )
-  runner.addExamples(
-    command,
-    'millrace backup restore /mnt/backups/orders --data /var/lib/millrace',
-    'millrace backup restore s3://backups/orders --data ./restored --until 2026-12-24T11:55Z',
-  )
+    .examples(
+      'millrace backup restore /mnt/backups/orders --data /var/lib/millrace',
+      'millrace backup restore s3://backups/orders --data ./restored --until 2026-12-24T11:55Z',
+    )
 }

@@ -1,6 +1,6 @@
-import type { Command } from 'commander'
 import type { BackupRetentionPolicy } from '../../backup/retention.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
 
 /** The `--keep-*` options, which select the backups that survive pruning. */
@@ -14,7 +14,7 @@ export interface RetentionOptions {
 }
 
 /** Adds the `--keep-*` backup retention options to a command. */
-export function withRetentionOptions(command: Command): Command {
+export function withRetentionOptions(command: CliCommand): CliCommand {
   return command
     .option('--keep-last <count>', 'keep this many of the newest backups', parseCount)
     .option('--keep-within <duration>', 'keep all backups newer than this, such as 2d', parseDurationMs)

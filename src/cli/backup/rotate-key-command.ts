@@ -1,8 +1,7 @@
-import type { Command } from 'commander'
 import { keyIdOf, rotateKey } from '../../backup/repository/data-key.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { readEncryptionKey, resolveRepositoryKey } from './encryption-key.ts'
 import { type RepositoryAccessOptions, withRepositoryArgument, withStore } from './repository-access.ts'
 
@@ -12,8 +11,7 @@ interface RotateOptions extends RepositoryAccessOptions {
 }
 
 async function backupRotateKey(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   location: string,
   options: RotateOptions,
 ): Promise<number> {
@@ -32,20 +30,16 @@ async function backupRotateKey(
 }
 
 /** Registers the `backup rotate-key` command. */
-export function addBackupRotateKeyCommand(backup: Command, runner: CommandRunner): void {
-  const command = withRepositoryArgument(backup.command('rotate-key'))
+export function addBackupRotateKeyCommand(backup: CliCommand): void {
+  withRepositoryArgument(backup.command('rotate-key'))
     .description('replace the encryption key of a repository without rewriting its backups')
     .option('--new-key-file <file>', 'file with the new encryption key')
     .option('--new-key-command <command>', 'shell command that prints the new encryption key')
-    .action((location: string, options: RotateOptions) =>
-      runner.runLocal(command, (io, json) => backupRotateKey(io, json, location, options)),
+    .localAction(backupRotateKey)
+    .details(
+      'Backups can continue during the rotation. If the command is interrupted, keep both keys and run it again.',
     )
-  runner.addDetails(
-    command,
-    'Backups can continue during the rotation. If the command is interrupted, keep both keys and run it again.',
-  )
-  runner.addExamples(
-    command,
-    'millrace backup rotate-key /mnt/backups/orders --key-file backup.key --new-key-file new-backup.key',
-  )
+    .examples(
+      'millrace backup rotate-key /mnt/backups/orders --key-file backup.key --new-key-file new-backup.key',
+    )
 }

@@ -1,5 +1,4 @@
 import { rename, writeFile } from 'node:fs/promises'
-import type { Command } from 'commander'
 import { createBackup } from '../../backup/create-backup.ts'
 import type { BackupManifest } from '../../backup/repository/manifest.ts'
 import type { Repository } from '../../backup/repository/repository.ts'
@@ -7,9 +6,11 @@ import { type BackupRetentionPolicy, selectBackupsToPrune } from '../../backup/r
 import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
 import { ClientError } from '../../sdk/kafka/client-error.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import { type GlobalOptions, openCluster } from '../common/connection/cli-session.ts'
-import { type HttpOption, withHttpOption } from '../common/http/broker-http-client.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { openCluster } from '../common/connection/cli-session.ts'
+import type { HttpOption } from '../common/http/broker-http-client.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { backupToJson, formatBackupAge, formatBackupSummary, formatPartialWarning } from './backup-format.ts'
@@ -32,12 +33,7 @@ import {
   withRetentionOptions,
 } from './retention-options.ts'
 
-interface BackupScheduleOptions
-  extends RepositoryAccessOptions,
-    HttpOption,
-    RetentionOptions,
-    PartialOption,
-    GlobalOptions {
+interface BackupScheduleOptions extends RepositoryAccessOptions, HttpOption, RetentionOptions, PartialOption {
   readonly every: number
   readonly rate?: number
   readonly metrics?: string
@@ -159,8 +155,8 @@ class BackupScheduler {
   }
 
   async #backup(repository: Repository): Promise<BackupManifest> {
-    const { rate, bootstrap, partial = false } = this.#options
-    const cluster = await openCluster(this.#io, bootstrap)
+    const { rate, partial = false } = this.#options
+    const cluster = await openCluster(this.#io)
     try {
       return await createBackup({
         ...{ repository, lock: this.#lock!, environment: this.#io.environment },
@@ -236,8 +232,7 @@ function isPermanentError(error: CliError | ClientError): boolean {
 
 /** Implements `backup schedule`: creates and prunes backups periodically until interrupted. */
 async function backupSchedule(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   location: string,
   options: BackupScheduleOptions,
 ): Promise<number> {
@@ -260,10 +255,8 @@ async function backupSchedule(
 }
 
 /** Registers the `backup schedule` command. */
-export function addBackupScheduleCommand(backup: Command, runner: CommandRunner): void {
-  const command = withRetentionOptions(
-    withPartialOption(withHttpOption(withRepositoryArgument(backup.command('schedule')))),
-  )
+export function addBackupScheduleCommand(backup: CliCommand): void {
+  withRetentionOptions(withPartialOption(withHttpOption(withRepositoryArgument(backup.command('schedule')))))
     .description('create backups at an interval and prune old ones, until stopped')
     .option('--every <duration>', 'interval between the starts of two backups', parseDurationMs, 10_000)
     .option(
@@ -272,18 +265,12 @@ export function addBackupScheduleCommand(backup: Command, runner: CommandRunner)
       parseBackupRate,
     )
     .option('--metrics <file>', 'write backup metrics to this file for the Prometheus textfile collector')
-    .action((location: string) =>
-      runner.runLocal(command, (io, json) =>
-        backupSchedule(io, json, location, command.optsWithGlobals<BackupScheduleOptions>()),
-      ),
+    .localAction(backupSchedule)
+    .details(
+      'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. It retries while brokers or the repository are unavailable.',
     )
-  runner.addDetails(
-    command,
-    'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. It retries while brokers or the repository are unavailable.',
-  )
-  runner.addExamples(
-    command,
-    'millrace backup schedule /mnt/backups/orders',
-    'millrace backup schedule s3://backups/orders --every 1m --keep-within 2d --keep-daily 30',
-  )
+    .examples(
+      'millrace backup schedule /mnt/backups/orders',
+      'millrace backup schedule s3://backups/orders --every 1m --keep-within 2d --keep-daily 30',
+    )
 }

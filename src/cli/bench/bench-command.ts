@@ -1,4 +1,3 @@
-import { type Command, Option } from 'commander'
 import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
 import { Consumer } from '../../sdk/kafka/consumer.ts'
 import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
@@ -6,7 +5,7 @@ import { Producer } from '../../sdk/kafka/producer.ts'
 import { createTopic, deleteTopic, findOrAutoCreateTopic, findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
 import { EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
 import { renderTable } from '../common/io/table.ts'
@@ -81,12 +80,11 @@ async function fetchEndOffsets({ cluster }: CliSession, topic: string): Promise<
 }
 
 async function produceLoad(
-  session: CliSession,
+  { io, cluster }: CliSession,
   topic: string,
   options: BenchOptions,
   isStopped: () => boolean,
 ): Promise<PhaseResult> {
-  const { cluster, io } = session
   const { environment } = io
   const { acks, compression, records, recordBytes } = options
   const producer = new Producer(cluster, { acks, compression })
@@ -147,7 +145,7 @@ async function consumeLoad(
   starts: ReadonlyMap<string, number>,
   isStopped: () => boolean,
 ): Promise<PhaseResult> {
-  const { cluster, io } = session
+  const { io, cluster } = session
   const { environment } = io
   const ends = await fetchEndOffsets(session, topic)
   const { partitions } = await findTopic(cluster, topic)
@@ -212,8 +210,8 @@ function formatResults({ io }: CliSession, options: BenchOptions, results: reado
 }
 
 /** Registers the `bench` command. */
-export function addBenchCommand(program: Command, runner: CommandRunner): void {
-  const command = program
+export function addBenchCommand(program: CliCommand): void {
+  program
     .command('bench')
     .description('measure produce and consume throughput and latency')
     .option('--records <count>', 'number of records to produce', parseCount, 100_000)
@@ -222,7 +220,7 @@ export function addBenchCommand(program: Command, runner: CommandRunner): void {
     .addOption(
       acksOption('acknowledgments to wait for: a majority of the replicas, the leader only, or none'),
     )
-    .addOption(new Option('--compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'))
+    .choiceOption('--compression <codec>', 'compression codec', COMPRESSIONS, 'none')
     .option(
       '--rate <count>',
       'records to produce per second; set this to measure latency (default: unlimited)',
@@ -230,15 +228,13 @@ export function addBenchCommand(program: Command, runner: CommandRunner): void {
     )
     .option('--topic <name>', 'use this existing topic (default: a temporary topic)')
     .option('--keep', 'do not delete the temporary topic after the benchmark')
-    .action((options: BenchOptions) => runner.runClient(command, (session) => bench(session, options)))
-  runner.addDetails(
-    command,
-    'The benchmark runs one client in one process against any Kafka-compatible broker. Without ' +
-      '--rate, latencies include the time that records spend in a full send queue.',
-  )
-  runner.addExamples(
-    command,
-    'millrace bench --records 1000000 --partitions 4',
-    'millrace bench --rate 1000 --records 10000 --record-bytes 200',
-  )
+    .kafkaAction(bench)
+    .details(
+      'The benchmark runs one client in one process against any Kafka-compatible broker. Without ' +
+        '--rate, latencies include the time that records spend in a full send queue.',
+    )
+    .examples(
+      'millrace bench --records 1000000 --partitions 4',
+      'millrace bench --rate 1000 --records 10000 --record-bytes 200',
+    )
 }

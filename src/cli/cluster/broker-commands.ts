@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
 import { ClientError } from '../../sdk/kafka/client-error.ts'
@@ -12,7 +11,7 @@ import {
 } from '../../sdk/kafka/cluster-admin.ts'
 import { listTopics } from '../../sdk/kafka/topic-admin.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/progress-bar.ts'
 import { renderTable } from '../common/io/table.ts'
@@ -180,25 +179,25 @@ async function brokerUnregister({ io, json, cluster }: CliSession, id: number): 
 }
 
 /** Registers the `broker` command and its subcommands. */
-export function addBrokerCommands(program: Command, runner: CommandRunner): void {
+export function addBrokerCommands(program: CliCommand): void {
   const broker = program.command('broker').description('list, add, drain and remove brokers')
-  const list = broker
+  broker
     .command('list')
     .alias('ls')
     .description('list brokers with their leader and replica counts')
-    .action(() => runner.runClient(list, brokerList))
-  runner.addExamples(list, 'millrace broker list')
-  const describe = broker
+    .kafkaAction(brokerList)
+    .examples('millrace broker list')
+  broker
     .command('describe')
     .argument('[id...]', 'broker IDs')
     .description('show broker details and free disk space (default: all brokers)')
-    .action((ids: string[]) => runner.runClient(describe, (session) => brokerDescribe(session, ids)))
-  runner.addExamples(describe, 'millrace broker describe 2')
-  addBrokerLifecycleCommands(broker, runner)
-  const unregister = broker
+    .kafkaAction(brokerDescribe)
+    .examples('millrace broker describe 2')
+  addBrokerLifecycleCommands(broker)
+  broker
     .command('unregister')
     .argument('<id>', 'broker ID', parseNonNegative)
     .description('remove a permanently stopped broker from the cluster metadata')
-    .action((id: number) => runner.runClient(unregister, (session) => brokerUnregister(session, id)))
-  runner.addExamples(unregister, 'millrace broker unregister 4')
+    .kafkaAction(brokerUnregister)
+    .examples('millrace broker unregister 4')
 }

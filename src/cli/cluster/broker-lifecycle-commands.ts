@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import { planRebalance } from '../../broker/metadata/rebalance-plan.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { alterBrokerState, describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
@@ -17,7 +16,7 @@ import {
 } from '../../sdk/kafka/reassignments.ts'
 import { delay } from '../../sdk/kafka/retry.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
 import {
@@ -136,11 +135,8 @@ function partitionNames(partitions: readonly ResolvedPartition[]): string {
  * Runs `wait`. If it fails, extends the error with the state that the broker remains in and the command that
  * undoes it.
  */
-async function waitWithUndoHint(
-  { cluster }: CliSession,
-  id: number,
-  wait: () => Promise<void>,
-): Promise<void> {
+async function waitWithUndoHint(session: CliSession, id: number, wait: () => Promise<void>): Promise<void> {
+  const { cluster } = session
   try {
     await wait()
   } catch (error) {
@@ -294,12 +290,8 @@ async function reactivateBroker(session: CliSession, id: number, message: string
   return printState(session, id, 'active', `broker ${id} ${message}`)
 }
 
-async function printState(
-  { io, json }: CliSession,
-  id: number,
-  state: string,
-  text: string,
-): Promise<number> {
+async function printState(session: CliSession, id: number, state: string, text: string): Promise<number> {
+  const { io, json } = session
   if (json) await io.out(`${JSON.stringify({ broker: id, state })}\n`)
   else io.log(text)
   return EXIT_OK
@@ -340,13 +332,12 @@ function explainRemaining(partitions: readonly ResolvedPartition[], hasNoReassig
  * @throws CliError on timeout or interruption, or if the drain stalls or is cancelled
  */
 async function waitUntilEmpty(
-  session: CliSession,
+  { io, cluster }: CliSession,
   waitMs: number,
   label: string,
   listRemaining: () => Promise<readonly ResolvedPartition[]>,
   drainingId: number | null = null,
 ): Promise<void> {
-  const { io, cluster } = session
   const { environment } = io
   const deadlineMs = environment.monotonicMs() + waitMs
   const progress = new ProgressBar(io, label)
@@ -418,8 +409,8 @@ async function brokerAdd(session: CliSession, id: number, options: AddOptions): 
 }
 
 /** Registers `broker add`, `maintenance`, `drain` and `decommission`. */
-export function addBrokerLifecycleCommands(broker: Command, runner: CommandRunner): void {
-  const add = broker
+export function addBrokerLifecycleCommands(broker: CliCommand): void {
+  broker
     .command('add')
     .argument('<id>', 'broker ID', parseNonNegative)
     .description('move a share of replicas and leaders to a newly joined broker')
@@ -430,45 +421,35 @@ export function addBrokerLifecycleCommands(broker: Command, runner: CommandRunne
       parseByteRate,
     )
     .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
-    .action((id: number, options: AddOptions) =>
-      runner.runClient(add, (session) => brokerAdd(session, id, options)),
-    )
-  runner.addExamples(add, 'millrace broker add 4 --wait 1h')
-  const maintenance = broker
+    .kafkaAction(brokerAdd)
+    .examples('millrace broker add 4 --wait 1h')
+  broker
     .command('maintenance')
     .argument('<id>', 'broker ID', parseNonNegative)
     .description('move leadership off a broker and assign it no new replicas')
     .option('--disable', 'take the broker out of maintenance mode')
     .option('--wait <duration>', 'wait up to this long until the broker leads no partitions, such as 1m')
-    .action((id: number, options: StateChangeOptions) =>
-      runner.runClient(maintenance, (session) => brokerMaintenance(session, id, options)),
+    .kafkaAction(brokerMaintenance)
+    .details(
+      'In maintenance mode, the broker keeps its replicas and continues as a follower. It remains the leader of partitions that no other broker can lead.',
     )
-  runner.addDetails(
-    maintenance,
-    'In maintenance mode, the broker keeps its replicas and continues as a follower. It remains the leader of partitions that no other broker can lead.',
-  )
-  runner.addExamples(
-    maintenance,
-    'millrace broker maintenance 3 --wait 1m',
-    'millrace broker maintenance 3 --disable',
-  )
+    .examples('millrace broker maintenance 3 --wait 1m', 'millrace broker maintenance 3 --disable')
   const addDrainCommand = (name: string, brokerState: BrokerState, description: string): void => {
-    const drain = broker
+    broker
       .command(name)
       .argument('<id>', 'broker ID', parseNonNegative)
       .description(description)
       .option('-d, --dry-run', 'show how much data would move off the broker, without moving it')
       .option('--cancel', 'stop moving replicas and return the broker to service')
       .option('--wait <duration>', 'wait up to this long until the broker has no replicas, such as 1h')
-      .action((id: number, options: StateChangeOptions) =>
-        runner.runClient(drain, (session) => brokerDrain(session, id, brokerState, options)),
+      .kafkaAction((session, id: number, options: StateChangeOptions) =>
+        brokerDrain(session, id, brokerState, options),
       )
-    runner.addDetails(
-      drain,
-      'If a replica cannot move to another broker, the command fails and changes nothing. Otherwise the ' +
-        "cluster moves the broker's replicas in the background, even after this command exits or --wait expires.",
-    )
-    runner.addExamples(drain, `millrace broker ${name} 3 --wait 1h`)
+      .details(
+        'If a replica cannot move to another broker, the command fails and changes nothing. Otherwise the ' +
+          "cluster moves the broker's replicas in the background, even after this command exits or --wait expires.",
+      )
+      .examples(`millrace broker ${name} 3 --wait 1h`)
   }
   addDrainCommand('drain', 'draining', 'move all replicas off a broker, which stays in the cluster')
   addDrainCommand(

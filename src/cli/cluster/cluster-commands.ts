@@ -1,8 +1,7 @@
-import type { Command } from 'commander'
 import { describeCluster } from '../../sdk/kafka/cluster-admin.ts'
 import { describeFeatures, type FeatureDescription } from '../../sdk/kafka/feature-admin.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { addClusterFeaturesCommand, describeFeatureState, FEATURE_FINALIZED } from './features-command.ts'
@@ -56,16 +55,16 @@ function formatFeatures(features: readonly FeatureDescription[]): string {
 }
 
 /** Registers the `cluster` command and its subcommands. */
-export function addClusterCommands(program: Command, runner: CommandRunner): void {
+export function addClusterCommands(program: CliCommand): void {
   const cluster = program.command('cluster').description('inspect, rebalance and upgrade the cluster')
-  const describe = cluster
+  cluster
     .command('describe')
     .alias('info')
     .description('show the cluster ID, brokers, feature levels and partition counts')
-    .action(() => runner.runClient(describe, clusterDescribe))
-  runner.addExamples(describe, 'millrace cluster describe')
-  addClusterFeaturesCommand(cluster, runner)
-  addClusterHealthCommand(cluster, runner)
-  addClusterLogDirsCommand(cluster, runner)
-  addClusterRebalanceCommand(cluster, runner)
+    .kafkaAction(clusterDescribe)
+    .examples('millrace cluster describe')
+  addClusterFeaturesCommand(cluster)
+  addClusterHealthCommand(cluster)
+  addClusterLogDirsCommand(cluster)
+  addClusterRebalanceCommand(cluster)
 }

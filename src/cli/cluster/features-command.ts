@@ -1,9 +1,8 @@
-import type { Command } from 'commander'
 import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
 import { alterConfigs, describeConfigs } from '../../sdk/kafka/config-admin.ts'
 import { describeFeatures, type FeatureDescription, upgradeFeatures } from '../../sdk/kafka/feature-admin.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 
@@ -25,10 +24,9 @@ interface FeaturesOptions {
  * finalizes new levels.
  */
 async function clusterFeatures(
-  session: CliSession,
+  { io, json, cluster }: CliSession,
   { upgrade = false, hold }: FeaturesOptions,
 ): Promise<number> {
-  const { io, json, cluster } = session
   if (hold !== undefined) {
     await alterConfigs(
       cluster,
@@ -88,8 +86,8 @@ export function describeFeatureState({ level, supportedLevel, brokers }: Feature
 }
 
 /** Registers the `cluster features` command. */
-export function addClusterFeaturesCommand(cluster: Command, runner: CommandRunner): void {
-  const features = cluster
+export function addClusterFeaturesCommand(cluster: CliCommand): void {
+  cluster
     .command('features')
     .description('show feature levels, or finalize them after a rolling upgrade')
     .option(
@@ -104,8 +102,6 @@ export function addClusterFeaturesCommand(cluster: Command, runner: CommandRunne
       '--no-hold',
       'finalize feature levels automatically one day after all brokers support them (the default)',
     )
-    .action((options: FeaturesOptions) =>
-      runner.runClient(features, (session) => clusterFeatures(session, options)),
-    )
-  runner.addExamples(features, 'millrace cluster features', 'millrace cluster features --upgrade')
+    .kafkaAction(clusterFeatures)
+    .examples('millrace cluster features', 'millrace cluster features --upgrade')
 }

@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { ClientError } from '../../sdk/kafka/client-error.ts'
 import {
@@ -9,8 +8,9 @@ import {
 import { delay } from '../../sdk/kafka/retry.ts'
 import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import { type GlobalOptions, openCluster } from '../common/connection/cli-session.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { openCluster } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
 import { formatPartitions } from '../common/names/resolve-partitions.ts'
 import { parseCount } from '../common/option-parsers.ts'
@@ -20,7 +20,7 @@ import { describeFeatureState, featureToJson } from './features-command.ts'
 const POLL_INTERVAL_MS = 250
 
 /** The options of `cluster health`. */
-interface HealthOptions extends GlobalOptions {
+interface HealthOptions {
   readonly wait?: string
   /** Minimum number of live brokers for the cluster to count as healthy. */
   readonly brokers?: number
@@ -30,7 +30,8 @@ interface HealthOptions extends GlobalOptions {
  * Implements `cluster health`: checks the cluster. With `--wait`, polls until the cluster is healthy or the
  * timeout expires.
  */
-async function clusterHealthCheck(io: Io, json: boolean, options: HealthOptions): Promise<number> {
+async function clusterHealthCheck(context: CommandContext, options: HealthOptions): Promise<number> {
+  const { io } = context
   const waitMs = options.wait === undefined ? 0 : parseDuration(options.wait)
   if (waitMs === null)
     throw new CliError(`invalid --wait '${options.wait}': expected a duration such as 30s`, EXIT_USAGE)
@@ -43,11 +44,11 @@ async function clusterHealthCheck(io: Io, json: boolean, options: HealthOptions)
   })
   try {
     for (;;) {
-      const result = await fetchHealth(io, options)
+      const result = await fetchHealth(io)
       const isLastAttempt = stopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs
       if (isLastAttempt && result instanceof Error) throw result
       if (!(result instanceof Error) && (isLastAttempt || isHealthy(result, brokersMin)))
-        return await printHealth(io, json, result, brokersMin)
+        return await printHealth(context, result, brokersMin)
       io.setStatus('waiting for the cluster')
       await delay(environment, POLL_INTERVAL_MS)
     }
@@ -61,9 +62,9 @@ async function clusterHealthCheck(io: Io, json: boolean, options: HealthOptions)
  * Fetches the cluster's health over a new connection. Connection and request errors are returned instead of
  * thrown.
  */
-async function fetchHealth(io: Io, options: GlobalOptions): Promise<ClusterHealth | Error> {
+async function fetchHealth(io: Io): Promise<ClusterHealth | Error> {
   try {
-    const cluster = await openCluster(io, options.bootstrap)
+    const cluster = await openCluster(io)
     try {
       return await checkClusterHealth(cluster)
     } finally {
@@ -102,8 +103,7 @@ function liveBrokerCount({ brokers, fenced, unreachable }: ClusterHealth): numbe
 }
 
 async function printHealth(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   health: ClusterHealth,
   brokersMin: number,
 ): Promise<number> {
@@ -208,8 +208,8 @@ function partitionFinding(label: string, partitions: readonly TopicPartition[]):
 }
 
 /** Registers the `cluster health` command. */
-export function addClusterHealthCommand(cluster: Command, runner: CommandRunner): void {
-  const health = cluster
+export function addClusterHealthCommand(cluster: CliCommand): void {
+  cluster
     .command('health')
     .description('check brokers, disks and replication; exit with code 1 if unhealthy')
     .option(
@@ -221,19 +221,14 @@ export function addClusterHealthCommand(cluster: Command, runner: CommandRunner)
       'minimum number of live brokers for the cluster to count as healthy',
       parseCount,
     )
-    .action(() =>
-      runner.runLocal(health, (io, json) =>
-        clusterHealthCheck(io, json, health.optsWithGlobals<HealthOptions>()),
-      ),
+    .localAction(clusterHealthCheck)
+    .details(
+      'A cluster is healthy if it has a controller and a complete metadata quorum, every broker responds, ' +
+        'reaches the others and can write to its disk, and every partition has a leader and all its ' +
+        'replicas, caught up and free of known corruption. Hanging transactions and wrong clocks are failures. ' +
+        'Reassignments that keep the replica count, maintenance and pending feature levels are only listed.',
+      'In scripts, use --wait before you restart the next broker. Use --brokers during startup, ' +
+        'because the cluster only knows about brokers that have already joined.',
     )
-  runner.addDetails(
-    health,
-    'A cluster is healthy if it has a controller and a complete metadata quorum, every broker responds, ' +
-      'reaches the others and can write to its disk, and every partition has a leader and all its ' +
-      'replicas, caught up and free of known corruption. Hanging transactions and wrong clocks are failures. ' +
-      'Reassignments that keep the replica count, maintenance and pending feature levels are only listed.',
-    'In scripts, use --wait before you restart the next broker. Use --brokers during startup, ' +
-      'because the cluster only knows about brokers that have already joined.',
-  )
-  runner.addExamples(health, 'millrace cluster health', 'millrace cluster health --brokers 3 --wait 30s')
+    .examples('millrace cluster health', 'millrace cluster health --brokers 3 --wait 30s')
 }

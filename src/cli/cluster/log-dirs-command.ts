@@ -1,7 +1,6 @@
-import { type Command, Option } from 'commander'
 import { describeLogDirectories, type LogDirectory } from '../../sdk/kafka/cluster-admin.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/progress-bar.ts'
 import { renderTable, type TableColumn } from '../common/io/table.ts'
@@ -116,21 +115,13 @@ function formatTable(
 }
 
 /** Registers the `cluster logdirs` command. */
-export function addClusterLogDirsCommand(cluster: Command, runner: CommandRunner): void {
-  const logdirs = cluster
+export function addClusterLogDirsCommand(cluster: CliCommand): void {
+  cluster
     .command('logdirs')
     .description('show disk usage by topic, and free disk space')
     .option('--broker <id>', 'only this broker', parseNonNegative)
     .option('-t, --topic <name>', 'only this topic; repeatable', collectStrings)
-    .addOption(
-      new Option('--by <level>', 'group disk usage by this level').choices(LEVELS).default('topic' as const),
-    )
-    .action((options: LogDirsOptions) =>
-      runner.runClient(logdirs, (session) => clusterLogDirs(session, options)),
-    )
-  runner.addExamples(
-    logdirs,
-    'millrace cluster logdirs',
-    'millrace cluster logdirs --topic orders --by partition',
-  )
+    .choiceOption('--by <level>', 'group disk usage by this level', LEVELS, 'topic')
+    .kafkaAction(clusterLogDirs)
+    .examples('millrace cluster logdirs', 'millrace cluster logdirs --topic orders --by partition')
 }

@@ -1,11 +1,10 @@
-import type { Command } from 'commander'
 import { planRebalance, type RebalanceMove } from '../../broker/metadata/rebalance-plan.ts'
 import { ClientError } from '../../sdk/kafka/client-error.ts'
 import { electLeaders } from '../../sdk/kafka/election-admin.ts'
 import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
 import { listTopics } from '../../sdk/kafka/topic-admin.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/progress-bar.ts'
 import { parseByteRate } from '../common/option-parsers.ts'
@@ -94,8 +93,8 @@ export async function waitForRebalance(
 }
 
 /** Registers the `cluster rebalance` command. */
-export function addClusterRebalanceCommand(cluster: Command, runner: CommandRunner): void {
-  const rebalance = cluster
+export function addClusterRebalanceCommand(cluster: CliCommand): void {
+  cluster
     .command('rebalance')
     .description('balance data, replicas and leaders across brokers (dry run without --yes)')
     .option('--yes', 'apply the rebalance plan')
@@ -106,12 +105,9 @@ export function addClusterRebalanceCommand(cluster: Command, runner: CommandRunn
     )
     .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
     .option('--cancel', 'cancel all reassignments in the cluster and remove replication throttles')
-    .action((options: RebalanceOptions) =>
-      runner.runClient(rebalance, (session) => clusterRebalance(session, options)),
+    .kafkaAction(clusterRebalance)
+    .details(
+      'The rebalance plan never reduces the number of racks that a partition spans. It skips brokers that are fenced, draining or in maintenance mode.',
     )
-  runner.addDetails(
-    rebalance,
-    'The rebalance plan never reduces the number of racks that a partition spans. It skips brokers that are fenced, draining or in maintenance mode.',
-  )
-  runner.addExamples(rebalance, 'millrace cluster rebalance', 'millrace cluster rebalance --yes --wait 1h')
+    .examples('millrace cluster rebalance', 'millrace cluster rebalance --yes --wait 1h')
 }

@@ -1,11 +1,10 @@
-import type { Command } from 'commander'
-import {
-  type CliSession,
-  type GlobalOptions,
-  withErrorReporting,
-  withSession,
-} from './connection/cli-session.ts'
+import { Command, Option } from 'commander'
+import { keepProcessAlive } from '../../base/environment.ts'
+import { EXIT_OK } from './cli-error.ts'
+import type { CommandContext, HttpContext } from './command-context.ts'
+import { type CliSession, type GlobalOptions, printError, withSession } from './connection/cli-session.ts'
 import type { Io } from './io/io.ts'
+import { Output } from './io/output.ts'
 
 const HELP_WIDTH_MAX = 100
 
@@ -15,9 +14,15 @@ export function helpWidth({ columns }: Io): number {
 }
 
 /**
- * Runs the actions of commander commands and stores the resulting exit code. Also adds details and examples
- * to help texts.
+ * The implementation of a command. `Args` are its positional arguments, followed by its options. Resolves to
+ * the exit code, or to nothing on success.
  */
+type Action<Context, Args extends unknown[] = []> = (context: Context, ...args: Args) => Promise<ActionResult>
+
+// biome-ignore lint/suspicious/noConfusingVoidType: `Promise<undefined>` would reject `Promise<void>` functions
+type ActionResult = number | void
+
+/** Runs a command's action and stores the resulting exit code. */
 export class CommandRunner {
   readonly io: Io
   /** The exit code of the process; set by the command that ran. */
@@ -27,37 +32,81 @@ export class CommandRunner {
     this.io = io
   }
 
-  /** Runs a command's action with a Kafka connection to the cluster, and stores its exit code. */
-  async runClient(command: Command, action: (session: CliSession) => Promise<number>): Promise<void> {
-    this.exitCode = await withSession(this.io, command.optsWithGlobals<GlobalOptions>(), action)
+  /** Runs `action`. A CliError or ClientError is printed in one line and converted to an exit code. */
+  async run(json: boolean, action: Action<CommandContext>): Promise<void> {
+    const { io } = this
+    // Keep the process alive during retry backoffs, because the environment's timers do not.
+    const cleanups = [keepProcessAlive()]
+    const interruptSignal = (): AbortSignal => {
+      const controller = new AbortController()
+      cleanups.push(io.onInterrupt(() => controller.abort()))
+      return controller.signal
+    }
+    try {
+      this.exitCode = (await action({ io, json, output: new Output(io, json), interruptSignal })) ?? EXIT_OK
+    } catch (error) {
+      this.exitCode = printError(io, json, error)
+    } finally {
+      for (const cleanup of cleanups) cleanup()
+    }
+  }
+}
+
+/** A commander command with methods for the CLI's three kinds of action and its extra help sections. */
+export class CliCommand extends Command {
+  readonly #runner: CommandRunner
+
+  constructor(runner: CommandRunner, name?: string) {
+    super(name)
+    this.#runner = runner
   }
 
-  /**
-   * Runs a command's action without opening a Kafka connection, and stores its exit code. Used by offline and
-   * HTTP commands.
-   */
-  async runLocal(command: Command, action: (io: Io, json: boolean) => Promise<number>): Promise<void> {
-    const json = command.optsWithGlobals<GlobalOptions>().json === true
-    this.exitCode = await withErrorReporting(this.io, json, () => action(this.io, json))
+  override createCommand(name?: string): CliCommand {
+    return new CliCommand(this.#runner, name)
   }
 
-  /**
-   * Adds paragraphs below the options in a command's help. Call it before `addExamples`. Paragraphs are
-   * wrapped to the terminal width, except those that start with a space, such as tables.
-   */
-  addDetails(command: Command, ...paragraphs: readonly string[]): void {
-    command.addHelpText('after', () => {
-      const help = command.createHelp()
-      const width = helpWidth(this.io)
-      return paragraphs
-        .map((text) => `\n${text.startsWith(' ') ? text : help.boxWrap(text, width)}`)
-        .join('\n')
+  /** Adds an option whose value must be one of `choices`. */
+  choiceOption(flags: string, description: string, choices: readonly string[], defaultValue?: string): this {
+    return this.addOption(new Option(flags, description).choices(choices).default(defaultValue))
+  }
+
+  /** Sets an action that needs no broker, or that opens its own connections. */
+  localAction<Args extends unknown[]>(action: Action<CommandContext, Args>): this {
+    return this.action(() => {
+      const args = [...this.processedArgs, this.opts()] as Args
+      const { json = false } = this.optsWithGlobals<GlobalOptions>()
+      return this.#runner.run(json, (context) => action(context, ...args))
     })
   }
 
-  /** Appends example command lines to a command's help. */
-  addExamples(command: Command, ...lines: readonly string[]): void {
+  /** Sets an action that runs with a Kafka connection to the cluster. */
+  kafkaAction<Args extends unknown[]>(action: Action<CliSession, Args>): this {
+    return this.localAction((context, ...args: Args) =>
+      withSession(context, (session) => action(session, ...args)),
+    )
+  }
+
+  /** Sets an action that calls the HTTP API. The client applies `--http`, `--lock` and `--token`. */
+  httpAction<Args extends unknown[]>(action: Action<HttpContext, Args>): this {
+    return this.localAction(async (context, ...args: Args) => {
+      const { BrokerHttpClient } = await import('./http/broker-http-client.ts')
+      return action({ ...context, http: new BrokerHttpClient(context.io, this.opts()) }, ...args)
+    })
+  }
+
+  /**
+   * Adds paragraphs below the options in the help. Call it before `examples`. Paragraphs are wrapped to the
+   * terminal width, except those that start with a space, such as tables.
+   */
+  details(...paragraphs: readonly string[]): this {
+    const wrap = (text: string): string =>
+      text.startsWith(' ') ? text : this.createHelp().boxWrap(text, helpWidth(this.#runner.io))
+    return this.addHelpText('after', () => paragraphs.map((text) => `\n${wrap(text)}`).join('\n'))
+  }
+
+  /** Appends example command lines to the help. */
+  examples(...lines: readonly string[]): this {
     const title = lines.length === 1 ? 'Example:' : 'Examples:'
-    command.addHelpText('after', `\n${title}\n${lines.map((line) => `  $ ${line}`).join('\n')}`)
+    return this.addHelpText('after', `\n${title}\n${lines.map((line) => `  $ ${line}`).join('\n')}`)
   }
 }

@@ -75,10 +75,9 @@ export async function startReassignments(
 
 /** Cancels the ongoing reassignments of `partitions`, or of all partitions if null. Returns the exit code. */
 export async function cancelReassignments(
-  session: CliSession,
+  { io, json, cluster }: CliSession,
   partitions: readonly TopicPartition[] | null,
 ): Promise<number> {
-  const { io, json, cluster } = session
   const moves = filterReassignments(await listOngoingReassignments(cluster), partitions)
   const results =
     moves.length === 0

@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import {
   alterConfigs,
   type ConfigChanges,
@@ -7,7 +7,7 @@ import {
   describeConfigs,
 } from '../../sdk/kafka/config-admin.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { checkBrokerExists } from '../common/names/check-broker-exists.ts'
@@ -136,47 +136,47 @@ const KIND_HELP = 'resource type: topic, broker or group'
 const NAME_HELP = `topic or group name, broker ID, or '${ALL_BROKERS}' for the cluster-wide broker defaults`
 
 /** Registers the `config` command and its subcommands. */
-export function addConfigCommands(program: Command, runner: CommandRunner): void {
+export function addConfigCommands(program: CliCommand): void {
   const config = program.command('config').description('manage topic, broker and group configs')
-  const get = config
+  config
     .command('get')
     .description('show the config overrides of a topic, broker or group')
     .argument('<type>', KIND_HELP, parseKind)
     .argument('<name>', NAME_HELP)
     .argument('[config...]', 'show these configs, even if they are not overridden')
     .option('-a, --all', 'include default and inherited values')
-    .action((kind: ConfigKind, name: string, entries: string[], options: { all?: boolean }) =>
-      runner.runClient(get, (session) => configGet(session, parseResource(kind, name), entries, options)),
+    .kafkaAction((session, kind: ConfigKind, name: string, entries: string[], options: { all?: boolean }) =>
+      configGet(session, parseResource(kind, name), entries, options),
     )
-  runner.addExamples(get, 'millrace config get topic orders', 'millrace config get broker 1 --all')
-  const set = config
+    .examples('millrace config get topic orders', 'millrace config get broker 1 --all')
+  config
     .command('set')
     .description('set configs atomically, without a restart')
     .argument('<type>', KIND_HELP, parseKind)
     .argument('<name>', NAME_HELP)
     .argument('<config=value...>', 'configs to set')
     .option('--dry-run', 'validate the change without applying it')
-    .action((kind: ConfigKind, name: string, pairs: string[], options: { dryRun?: boolean }) =>
-      runner.runClient(set, (session) => {
+    .kafkaAction(
+      (session, kind: ConfigKind, name: string, pairs: string[], options: { dryRun?: boolean }) => {
         const changes = new Map(parseConfigPairs(pairs))
         return applyConfigChanges(session, parseResource(kind, name), changes, options)
-      }),
+      },
     )
-  runner.addExamples(set, 'millrace config set topic orders retention.ms=86400000 max.message.bytes=2000000')
-  const unset = config
+    .examples('millrace config set topic orders retention.ms=86400000 max.message.bytes=2000000')
+  config
     .command('unset')
     .description('remove config overrides, restoring the defaults')
     .argument('<type>', KIND_HELP, parseKind)
     .argument('<name>', NAME_HELP)
     .argument('<config...>', 'configs to reset')
     .option('--dry-run', 'validate the change without applying it')
-    .action((kind: ConfigKind, name: string, entries: string[], options: { dryRun?: boolean }) =>
-      runner.runClient(unset, (session) => {
+    .kafkaAction(
+      (session, kind: ConfigKind, name: string, entries: string[], options: { dryRun?: boolean }) => {
         const changes = new Map(entries.map((entry) => [entry, null] as const))
         return applyConfigChanges(session, parseResource(kind, name), changes, options)
-      }),
+      },
     )
-  runner.addExamples(unset, 'millrace config unset topic orders retention.ms')
+    .examples('millrace config unset topic orders retention.ms')
 }
 
 function parseConfigPairs(pairs: readonly string[]): readonly (readonly [string, string])[] {

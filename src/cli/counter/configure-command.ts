@@ -1,14 +1,9 @@
-import { type Command, Option } from 'commander'
 import { validateCounterName } from '../../extensions/counters/counter-name.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  type HttpOption,
-  problemError,
-  withHttpOption,
-} from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { BrokerHttpClient, type HttpOption, problemError } from '../common/http/broker-http-client.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 
 /** The settings of a counter namespace, as returned by the HTTP API. */
 export type NamespaceSettingsJson = Readonly<Record<string, unknown>>
@@ -27,8 +22,7 @@ const UNSET_VALUES: readonly string[] = ['none', 'off']
 
 /** Implements `counter configure`: shows a counter namespace's settings, or changes the specified ones. */
 async function counterConfigure(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   namespace: string,
   { http, clear, ...options }: ConfigureOptions,
 ): Promise<number> {
@@ -88,14 +82,13 @@ export function formatNamespaceSettings(settings: NamespaceSettingsJson): string
 }
 
 /** Registers the `counter configure` command. */
-export function addCounterConfigureCommand(group: Command, runner: CommandRunner): void {
-  const configure = withHttpOption(group.command('configure <namespace>'))
+export function addCounterConfigureCommand(group: CliCommand): void {
+  withHttpOption(group.command('configure <namespace>'))
     .description('show or change the settings of a counter namespace')
-    .addOption(
-      new Option(
-        '--windows <on|off>',
-        'track recent totals (time windows) for every counter in the namespace',
-      ).choices(['on', 'off']),
+    .choiceOption(
+      '--windows <on|off>',
+      'track recent totals (time windows) for every counter in the namespace',
+      ['on', 'off'],
     )
     .option(
       '--zone <name|none>',
@@ -107,12 +100,6 @@ export function addCounterConfigureCommand(group: Command, runner: CommandRunner
       "how long to keep the increment history that 'counter recount' needs to verify counters",
     )
     .option('--clear', 'remove all settings of the counter namespace')
-    .action((namespace: string, options: ConfigureOptions) =>
-      runner.runLocal(configure, (io, json) => counterConfigure(io, json, namespace, options)),
-    )
-  runner.addExamples(
-    configure,
-    'millrace counter configure web --windows on --ttl 30d',
-    'millrace counter configure web',
-  )
+    .localAction(counterConfigure)
+    .examples('millrace counter configure web --windows on --ttl 30d', 'millrace counter configure web')
 }

@@ -1,15 +1,13 @@
-import type { Command } from 'commander'
 import { CliError, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import {
   BrokerHttpClient,
   bodyOrThrow,
   type FencedHttpOptions,
   type HttpOption,
-  withHttpOption,
-  withLockOptions,
 } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { parseInt64Text } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { addCounterConfigureCommand } from './configure-command.ts'
@@ -40,19 +38,19 @@ interface GetOptions extends HttpOption {
 
 /** Implements `counter add`: increments counters and prints their new values. */
 async function counterAdd(
-  io: Io,
-  json: boolean,
+  context: CommandContext,
   namespace: string,
   names: readonly string[],
   { by, idempotencyKey, ...options }: AddOptions,
 ): Promise<number> {
+  const { io } = context
   const additions = names.map((name) => ({ name, by, get: true }))
   const headers = idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey }
   const http = new BrokerHttpClient(io, options)
   const body = bodyOrThrow(await http.requestJson('POST', counterPath(namespace), additions, headers))
   const { results } = body as { readonly results: readonly (CounterResponse & { readonly error?: string })[] }
   const succeeded = results.filter(({ error }) => error === undefined)
-  await printCounters(io, json, succeeded)
+  await printCounters(context, succeeded)
   const failed = results.find(({ error }) => error !== undefined)
   if (failed !== undefined) throw new CliError(`failed to increment counter ${failed.name}: ${failed.error}`)
   return EXIT_OK
@@ -60,21 +58,22 @@ async function counterAdd(
 
 /** Sends one HTTP request per counter name, in order, and prints each returned counter. */
 async function requestEach(
-  io: Io,
-  json: boolean,
+  context: CommandContext,
   names: readonly string[],
   options: FencedHttpOptions,
   buildRequest: (name: string) => readonly [method: string, path: string],
 ): Promise<number> {
+  const { io } = context
   const http = new BrokerHttpClient(io, options)
   for (const name of names)
-    await printCounters(io, json, [
+    await printCounters(context, [
       bodyOrThrow(await http.requestJson(...buildRequest(name))) as CounterResponse,
     ])
   return EXIT_OK
 }
 
-async function printCounters(io: Io, json: boolean, counters: readonly CounterResponse[]): Promise<void> {
+async function printCounters(context: CommandContext, counters: readonly CounterResponse[]): Promise<void> {
+  const { io, json } = context
   for (const counter of counters) {
     const { name, value, window, blocked_reason: reason } = counter
     if (reason !== undefined)
@@ -86,8 +85,7 @@ async function printCounters(io: Io, json: boolean, counters: readonly CounterRe
 
 /** Implements `counter watch`: prints a counter's value each time it changes. */
 async function counterWatch(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   namespace: string,
   name: string,
   options: HttpOption,
@@ -115,60 +113,50 @@ async function counterWatch(
 }
 
 /** Registers the `counter` command and its subcommands. */
-export function addCounterCommands(program: Command, runner: CommandRunner): void {
+export function addCounterCommands(program: CliCommand): void {
   const group = program.command('counter').description('manage durable counters')
-  const command = (usage: string): Command => withHttpOption(group.command(usage))
-  const add = withLockOptions(command('add <namespace> <name...>'))
+  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
+  withLockOptions(command('add <namespace> <name...>'))
     .description('increment counters and show their new values')
     .option('--by <number>', 'amount to add to each counter; can be negative', parseInt64Text, '1')
     .option(
       '--idempotency-key <key>',
       'make retries safe: a repeated command with this key increments the counters only once',
     )
-    .action((namespace: string, names: string[], options: AddOptions) =>
-      runner.runLocal(add, (io, json) => counterAdd(io, json, namespace, names, options)),
-    )
-  runner.addExamples(add, 'millrace counter add web home', 'millrace counter add stock apples --by -4')
-  const get = command('get <namespace> <name...>')
+    .localAction(counterAdd)
+    .examples('millrace counter add web home', 'millrace counter add stock apples --by -4')
+  command('get <namespace> <name...>')
     .description('show counter values')
     .option(
       '--window <duration>',
       'also show the amount added to each counter in a recent time window, such as 5m',
     )
-    .action((namespace: string, names: string[], { window, ...options }: GetOptions) =>
-      runner.runLocal(get, (io, json) =>
-        requestEach(io, json, names, options, (name) => [
-          'GET',
-          `${counterPath(namespace, name)}?${new URLSearchParams(window === undefined ? {} : { window })}`,
-        ]),
-      ),
+    .localAction((context, namespace: string, names: string[], { window, ...options }: GetOptions) =>
+      requestEach(context, names, options, (name) => [
+        'GET',
+        `${counterPath(namespace, name)}?${new URLSearchParams(window === undefined ? {} : { window })}`,
+      ]),
     )
-  runner.addExamples(get, 'millrace counter get web home', 'millrace counter get web home --window 5m')
-  addCounterListCommand(command, runner)
-  addCounterSketchCommands(command, runner)
-  const reset = withLockOptions(command('reset <namespace> <name...>'))
+    .examples('millrace counter get web home', 'millrace counter get web home --window 5m')
+  addCounterListCommand(command)
+  addCounterSketchCommands(command)
+  withLockOptions(command('reset <namespace> <name...>'))
     .description('reset counters to 0 and show their previous values')
-    .action((namespace: string, names: string[], options: FencedHttpOptions) =>
-      runner.runLocal(reset, (io, json) =>
-        requestEach(io, json, names, options, (name) => ['POST', counterPath(namespace, name, 'reset')]),
-      ),
+    .localAction((context, namespace: string, names: string[], options: FencedHttpOptions) =>
+      requestEach(context, names, options, (name) => ['POST', counterPath(namespace, name, 'reset')]),
     )
-  runner.addExamples(reset, 'millrace counter reset web home')
-  const remove = withLockOptions(command('delete <namespace> <name...>'))
+    .examples('millrace counter reset web home')
+  withLockOptions(command('delete <namespace> <name...>'))
     .description('delete counters and show their last values')
-    .action((namespace: string, names: string[], options: FencedHttpOptions) =>
-      runner.runLocal(remove, (io, json) =>
-        requestEach(io, json, names, options, (name) => ['DELETE', counterPath(namespace, name)]),
-      ),
+    .localAction((context, namespace: string, names: string[], options: FencedHttpOptions) =>
+      requestEach(context, names, options, (name) => ['DELETE', counterPath(namespace, name)]),
     )
-  runner.addExamples(remove, 'millrace counter delete web home')
-  const watch = command('watch <namespace> <name>')
+    .examples('millrace counter delete web home')
+  command('watch <namespace> <name>')
     .description("print a counter's value when it changes, at most once per second")
-    .action((namespace: string, name: string, options: HttpOption) =>
-      runner.runLocal(watch, (io, json) => counterWatch(io, json, namespace, name, options)),
-    )
-  runner.addExamples(watch, 'millrace counter watch web home')
-  addCounterConfigureCommand(group, runner)
-  addCounterRecountCommand(group, runner)
-  addCounterMergeCommand(group, runner)
+    .localAction(counterWatch)
+    .examples('millrace counter watch web home')
+  addCounterConfigureCommand(group)
+  addCounterRecountCommand(group)
+  addCounterMergeCommand(group)
 }

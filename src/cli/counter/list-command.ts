@@ -1,9 +1,8 @@
-import type { Command } from 'commander'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, type HttpOption } from '../common/http/broker-http-client.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
-import type { Io } from '../common/io/io.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatNamespaceSettings, type NamespaceSettingsJson } from './configure-command.ts'
@@ -39,8 +38,7 @@ const NAMESPACE_COLUMNS = [
 
 /** Implements `counter list`: lists the counters in a namespace, or all namespaces, by name. */
 async function counterList(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   namespace: string | undefined,
   { prefix, count, ...options }: ListOptions,
 ): Promise<number> {
@@ -76,17 +74,12 @@ function toRow(item: ListedCounter | ListedNamespace): readonly (string | number
 }
 
 /** Registers `counter list`. `createCommand` creates a subcommand with the group's common options. */
-export function addCounterListCommand(
-  createCommand: (usage: string) => Command,
-  runner: CommandRunner,
-): void {
-  const list = createCommand('list [namespace]')
+export function addCounterListCommand(createCommand: (usage: string) => CliCommand): void {
+  createCommand('list [namespace]')
     .alias('ls')
     .description('list the counters in a namespace, or list all namespaces')
     .option('--prefix <prefix>', 'list only names that start with this prefix', '')
     .option('--count <count>', 'maximum number of results', parseCount, 100)
-    .action((namespace: string | undefined, options: ListOptions) =>
-      runner.runLocal(list, (io, json) => counterList(io, json, namespace, options)),
-    )
-  runner.addExamples(list, 'millrace counter list', 'millrace counter list web --prefix blog/')
+    .localAction(counterList)
+    .examples('millrace counter list', 'millrace counter list web --prefix blog/')
 }

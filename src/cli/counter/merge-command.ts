@@ -1,15 +1,14 @@
-import type { Command } from 'commander'
 import type { Address } from '../../sdk/kafka/address.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import {
   BrokerHttpClient,
   bodyOrThrow,
   type HttpOption,
   problemError,
-  withHttpOption,
 } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { parseHttpBrokers } from '../common/option-parsers.ts'
 import { counterPath } from './counter-api.ts'
 
@@ -41,8 +40,7 @@ const PER_COUNTER_ERROR_STATUSES: readonly number[] = [400, 409]
  * new values.
  */
 async function counterMerge(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   namespace: string,
   names: readonly string[],
   { from, origin, ...options }: MergeOptions,
@@ -105,8 +103,8 @@ async function* listCounterNames(source: BrokerHttpClient, namespace: string): A
 }
 
 /** Registers the `counter merge` command. */
-export function addCounterMergeCommand(group: Command, runner: CommandRunner): void {
-  const merge = withHttpOption(group.command('merge <namespace> [name...]'))
+export function addCounterMergeCommand(group: CliCommand): void {
+  withHttpOption(group.command('merge <namespace> [name...]'))
     .description("merge another cluster's counters into this cluster (safe to repeat)")
     .requiredOption(
       '--from <host:port>',
@@ -117,8 +115,6 @@ export function addCounterMergeCommand(group: Command, runner: CommandRunner): v
       '--origin <name>',
       'your name for the cluster to merge counters from; use the same name in every merge',
     )
-    .action((namespace: string, names: string[], options: MergeOptions) =>
-      runner.runLocal(merge, (io, json) => counterMerge(io, json, namespace, names, options)),
-    )
-  runner.addExamples(merge, 'millrace counter merge web --from berlin.example:9644 --origin berlin')
+    .localAction(counterMerge)
+    .examples('millrace counter merge web --from berlin.example:9644 --origin berlin')
 }

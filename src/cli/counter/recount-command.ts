@@ -1,15 +1,14 @@
-import type { Command } from 'commander'
 import { validateCounterName } from '../../extensions/counters/counter-name.ts'
 import { CliError, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import {
   BrokerHttpClient,
   type HttpOption,
   problemError,
   readServerSentEvents,
-  withHttpOption,
 } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 
 /** The result of recomputing one counter from its history, as streamed by the broker. */
@@ -34,8 +33,7 @@ interface RecountOptions extends HttpOption {
  * differs.
  */
 async function counterRecount(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   namespace: string,
   name: string | undefined,
   { prefix, ...options }: RecountOptions,
@@ -78,12 +76,10 @@ function formatResult({ name, outcome, value, recounted, since_ms: sinceMs, reas
 }
 
 /** Registers the `counter recount` command. */
-export function addCounterRecountCommand(group: Command, runner: CommandRunner): void {
-  const command = withHttpOption(group.command('recount <namespace> [name]'))
+export function addCounterRecountCommand(group: CliCommand): void {
+  withHttpOption(group.command('recount <namespace> [name]'))
     .description('verify counters against their increment history; exit code 1 on a mismatch')
     .option('--prefix <prefix>', 'verify only counters whose name starts with this prefix')
-    .action((namespace: string, name: string | undefined, options: RecountOptions) =>
-      runner.runLocal(command, (io, json) => counterRecount(io, json, namespace, name, options)),
-    )
-  runner.addExamples(command, 'millrace counter recount votes', 'millrace counter recount votes lunch')
+    .localAction(counterRecount)
+    .examples('millrace counter recount votes', 'millrace counter recount votes lunch')
 }

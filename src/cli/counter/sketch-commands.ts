@@ -1,8 +1,7 @@
-import type { Command } from 'commander'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
@@ -45,8 +44,7 @@ interface QuantilesResponse {
  * Implements `counter uniq`: estimates the number of distinct elements of each counter, or of their union.
  */
 async function counterUniq(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   namespace: string,
   names: readonly string[],
   { add = [], union, window, ...options }: UniqOptions,
@@ -77,8 +75,7 @@ async function counterUniq(
  * Adds the `--add` values to a counter's top-k or quantile sketch, then prints the sketch as JSON or a table.
  */
 async function updateAndPrintSketch<Body extends object>(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   path: string,
   { add, query, options }: { add: readonly unknown[]; query: Record<string, string>; options: HttpOption },
   toRows: (body: Body) => readonly (readonly (string | number)[])[],
@@ -96,8 +93,7 @@ async function updateAndPrintSketch<Body extends object>(
 
 /** Implements `counter top`: prints the items that were added to a counter most often. */
 function counterTop(
-  io: Io,
-  json: boolean,
+  context: CommandContext,
   path: string,
   { add = [], count, ...options }: TopOptions,
 ): Promise<number> {
@@ -107,13 +103,12 @@ function counterTop(
     { title: 'ERROR', numeric: true },
   ]
   const toRows = ({ top }: TopItemsResponse) => top.map((entry) => [entry.item, entry.count, entry.error])
-  return updateAndPrintSketch(io, json, path, { add, query: { k: `${count}` }, options }, toRows, columns)
+  return updateAndPrintSketch(context, path, { add, query: { k: `${count}` }, options }, toRows, columns)
 }
 
 /** Implements `counter quantile`: prints quantiles of the values that were added to a counter. */
 function counterQuantile(
-  io: Io,
-  json: boolean,
+  context: CommandContext,
   path: string,
   { add = [], at, ...options }: QuantileOptions,
 ): Promise<number> {
@@ -124,8 +119,7 @@ function counterQuantile(
   const toRows = ({ count, quantiles }: QuantilesResponse) =>
     count === 0 ? [] : quantiles.map(({ q, value }) => [q, value!])
   return updateAndPrintSketch(
-    io,
-    json,
+    context,
     path,
     { add: add.map(Number), query: { q: at }, options },
     toRows,
@@ -137,42 +131,34 @@ function counterQuantile(
  * Registers `counter uniq`, `top` and `quantile`. `createCommand` creates a subcommand with the group's
  * common options.
  */
-export function addCounterSketchCommands(
-  createCommand: (usage: string) => Command,
-  runner: CommandRunner,
-): void {
-  const uniq = withAddOption(createCommand('uniq <namespace> <name...>'), 'element')
+export function addCounterSketchCommands(createCommand: (usage: string) => CliCommand): void {
+  withAddOption(createCommand('uniq <namespace> <name...>'), 'element')
     .description('estimate the number of distinct elements added to counters')
     .option('--union', 'show one distinct count for the union of all the named counters')
     .option('--window <duration>', 'also show the distinct count for a recent time window, such as 5m')
-    .action((namespace: string, names: string[], options: UniqOptions) =>
-      runner.runLocal(uniq, (io, json) => counterUniq(io, json, namespace, names, options)),
+    .localAction(counterUniq)
+    .examples(
+      'millrace counter uniq web home --add ann',
+      'millrace counter uniq web home about --union',
+      'millrace counter uniq web home --window 5m',
     )
-  runner.addExamples(
-    uniq,
-    'millrace counter uniq web home --add ann',
-    'millrace counter uniq web home about --union',
-    'millrace counter uniq web home --window 5m',
-  )
-  const top = withAddOption(createCommand('top <namespace> <name>'), 'item')
+  withAddOption(createCommand('top <namespace> <name>'), 'item')
     .description('show the most frequent items added to a counter (top-k)')
     .option('--count <count>', 'maximum number of items to show', parseCount, 10)
-    .action((namespace: string, name: string, options: TopOptions) =>
-      runner.runLocal(top, (io, json) => counterTop(io, json, counterPath(namespace, name, 'top'), options)),
+    .localAction((context, namespace: string, name: string, options: TopOptions) =>
+      counterTop(context, counterPath(namespace, name, 'top'), options),
     )
-  runner.addExamples(top, 'millrace counter top web searches --count 3')
-  const quantile = withAddOption(createCommand('quantile <namespace> <name>'), 'value')
+    .examples('millrace counter top web searches --count 3')
+  withAddOption(createCommand('quantile <namespace> <name>'), 'value')
     .description('show quantiles (percentiles) of the values added to a counter')
     .option('--at <quantiles>', 'comma-separated quantiles from 0 to 1', '0.5,0.9,0.99')
-    .action((namespace: string, name: string, options: QuantileOptions) =>
-      runner.runLocal(quantile, (io, json) =>
-        counterQuantile(io, json, counterPath(namespace, name, 'quantiles'), options),
-      ),
+    .localAction((context, namespace: string, name: string, options: QuantileOptions) =>
+      counterQuantile(context, counterPath(namespace, name, 'quantiles'), options),
     )
-  runner.addExamples(quantile, 'millrace counter quantile web latency --at 0.5,0.999')
+    .examples('millrace counter quantile web latency --at 0.5,0.999')
 }
 
-function withAddOption(command: Command, noun: string): Command {
+function withAddOption(command: CliCommand, noun: string): CliCommand {
   return command.option(
     `--add <${noun}>`,
     `add this ${noun} to the counter before reading it; repeatable`,

@@ -1,13 +1,8 @@
-import type { Command } from 'commander'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type HttpOption,
-  withHttpOption,
-} from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 
@@ -49,8 +44,7 @@ async function fetchPage(
 
 /** Implements `delayed list`: lists the records in a delay topic that are waiting for their delivery time. */
 async function delayedList(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   topic: string,
   { count, ...options }: ListOptions,
 ): Promise<number> {
@@ -83,8 +77,7 @@ async function delayedList(
 
 /** Implements `delayed count`: prints the number of pending records in each delay topic. */
 async function delayedCount(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   topics: readonly string[],
   options: HttpOption,
 ): Promise<number> {
@@ -99,8 +92,7 @@ async function delayedCount(
 
 /** Implements `delayed cancel`: cancels pending delayed records, so that they are never delivered. */
 async function delayedCancel(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   topic: string,
   ids: readonly string[],
   options: HttpOption,
@@ -115,29 +107,23 @@ async function delayedCancel(
 }
 
 /** Registers the `delayed` command and its subcommands. */
-export function addDelayedCommands(program: Command, runner: CommandRunner): void {
+export function addDelayedCommands(program: CliCommand): void {
   const group = program
     .command('delayed')
     .description('inspect and cancel delayed records, which wait for a delivery time')
-  const command = (usage: string): Command => withHttpOption(group.command(usage))
-  const list = command('list <topic>')
+  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
+  command('list <topic>')
     .alias('ls')
     .description('list the delayed records that are still waiting in a delay topic')
     .option('--count <count>', 'maximum number of records to list', parseCount, 100)
-    .action((topic: string, options: ListOptions) =>
-      runner.runLocal(list, (io, json) => delayedList(io, json, topic, options)),
-    )
-  runner.addExamples(list, 'millrace delayed list orders.delay')
-  const count = command('count <topic...>')
+    .localAction(delayedList)
+    .examples('millrace delayed list orders.delay')
+  command('count <topic...>')
     .description('count the delayed records that are still waiting in delay topics')
-    .action((topics: string[], options: HttpOption) =>
-      runner.runLocal(count, (io, json) => delayedCount(io, json, topics, options)),
-    )
-  runner.addExamples(count, 'millrace delayed count orders.delay')
-  const cancel = command('cancel <topic> <schedule-id...>')
+    .localAction(delayedCount)
+    .examples('millrace delayed count orders.delay')
+  command('cancel <topic> <schedule-id...>')
     .description('cancel delayed records so that they are never delivered')
-    .action((topic: string, ids: string[], options: HttpOption) =>
-      runner.runLocal(cancel, (io, json) => delayedCancel(io, json, topic, ids, options)),
-    )
-  runner.addExamples(cancel, 'millrace delayed cancel orders.delay 0-17 reminder-42')
+    .localAction(delayedCancel)
+    .examples('millrace delayed cancel orders.delay 0-17 reminder-42')
 }

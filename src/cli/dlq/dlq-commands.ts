@@ -1,11 +1,10 @@
-import type { Command } from 'commander'
 import { isDeadLetter, parseDeadLetterInfo } from '../../sdk/consumer/dead-letter.ts'
 import { recordToJson } from '../../sdk/kafka/json-record.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import { findTopic, listTopics } from '../../sdk/kafka/topic-admin.ts'
 import { groupByTopic } from '../../sdk/kafka/topic-partition.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
@@ -25,8 +24,7 @@ interface ShowOptions {
 /**
  * Implements `dlq list`: lists dead-letter topics with their record counts and most common failure reason.
  */
-async function dlqList(session: CliSession): Promise<number> {
-  const { io, json, cluster } = session
+async function dlqList({ io, json, cluster }: CliSession): Promise<number> {
   const topics = (await listTopics(cluster)).filter(({ internal }) => !internal)
   const partitions = topics.flatMap(({ name, partitions: list }) =>
     list.filter(({ leaderId }) => leaderId >= 0).map(({ index }) => ({ topic: name, partition: index })),
@@ -121,25 +119,22 @@ async function dlqShow(session: CliSession, topic: string, { count }: ShowOption
 }
 
 /** Registers the `dlq` command and its subcommands. */
-export function addDlqCommands(program: Command, runner: CommandRunner): void {
+export function addDlqCommands(program: CliCommand): void {
   const group = program.command('dlq').description('inspect and redrive dead-letter topics')
-  const list = group
+  group
     .command('list')
     .alias('ls')
     .description('list dead-letter topics and how many records await a redrive')
-    .action(() => runner.runClient(list, dlqList))
-  runner.addDetails(
-    list,
-    'Lists topics whose name ends in .dlq, -dlq, .dlt or -dlt, and topics whose newest record has dead-letter headers. PENDING counts the records that have not been redriven. REASON is the most common failure reason among the newest records.',
-  )
-  runner.addExamples(list, 'millrace dlq list')
-  const show = group
+    .kafkaAction(dlqList)
+    .details(
+      'Lists topics whose name ends in .dlq, -dlq, .dlt or -dlt, and topics whose newest record has dead-letter headers. PENDING counts the records that have not been redriven. REASON is the most common failure reason among the newest records.',
+    )
+    .examples('millrace dlq list')
+  group
     .command('show <topic>')
     .description('show the newest dead-lettered records with their source and failure reason')
     .option('-n, --count <count>', 'number of records to show', parseCount, 10)
-    .action((topic: string, options: ShowOptions) =>
-      runner.runClient(show, (session) => dlqShow(session, topic, options)),
-    )
-  runner.addExamples(show, 'millrace dlq show billing.dlq', 'millrace dlq show billing.dlq --count 1 --json')
-  addRedriveCommand(group, runner)
+    .kafkaAction(dlqShow)
+    .examples('millrace dlq show billing.dlq', 'millrace dlq show billing.dlq --count 1 --json')
+  addRedriveCommand(group)
 }

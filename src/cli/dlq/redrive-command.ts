@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import { parseDeadLetterInfo, toRedriveRecord } from '../../sdk/consumer/dead-letter.ts'
 import { ClientError, isKafkaError } from '../../sdk/kafka/client-error.ts'
 import { type CommittedOffset, commitOffsets } from '../../sdk/kafka/committed-offsets.ts'
@@ -7,7 +6,7 @@ import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
 import { TransactionalProducer } from '../../sdk/kafka/transactional-producer.ts'
 import { CliError, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { RateThrottle } from '../common/rate-throttle.ts'
@@ -214,8 +213,8 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
 }
 
 /** Registers the `dlq redrive` command. */
-export function addRedriveCommand(group: Command, runner: CommandRunner): void {
-  const command = group
+export function addRedriveCommand(group: CliCommand): void {
+  group
     .command('redrive <topic>')
     .description('send dead-lettered records back for reprocessing, once each')
     .option(
@@ -225,16 +224,12 @@ export function addRedriveCommand(group: Command, runner: CommandRunner): void {
     .option('--reason <text>', 'redrive only records whose failure reason contains this text')
     .option('--rate <count>', 'maximum number of records to redrive per second', parseCount)
     .option('--dry-run', 'show how many dead-lettered records would go to each topic, without writing them')
-    .action((topic: string, options: RedriveOptions) =>
-      runner.runClient(command, (session) => dlqRedrive(session, topic, options)),
+    .kafkaAction(dlqRedrive)
+    .details(
+      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
     )
-  runner.addDetails(
-    command,
-    "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
-  )
-  runner.addExamples(
-    command,
-    'millrace dlq redrive billing.dlq --dry-run',
-    'millrace dlq redrive billing.dlq --reason timeout --rate 100',
-  )
+    .examples(
+      'millrace dlq redrive billing.dlq --dry-run',
+      'millrace dlq redrive billing.dlq --reason timeout --rate 100',
+    )
 }

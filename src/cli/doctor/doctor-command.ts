@@ -1,7 +1,7 @@
-import type { Command } from 'commander'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 import {
   collectKeyValues,
@@ -37,8 +37,7 @@ const COLOURS: Readonly<Record<DiagnosisStatus, number>> = { ok: 32, warn: 33, f
  * fails.
  */
 async function doctor(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   options: DoctorOptions,
   fileSystem: FileSystem,
 ): Promise<number> {
@@ -92,8 +91,8 @@ function formatDiagnosis(io: Io, { check, status, message }: Diagnosis): string 
 }
 
 /** Registers the `doctor` command. */
-export function addDoctorCommand(program: Command, runner: CommandRunner): void {
-  const command = program
+export function addDoctorCommand(program: CliCommand): void {
+  program
     .command('doctor')
     .description('check whether this machine is ready to run a broker')
     .option('--data <directory>', 'data directory to check', parseDirectory)
@@ -105,18 +104,15 @@ export function addDoctorCommand(program: Command, runner: CommandRunner): void 
       'set a broker config, overriding the file and other options; repeatable',
       collectKeyValues,
     )
-    .action((options: DoctorOptions) =>
-      runner.runLocal(command, async (io, json) => {
-        const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
-        return doctor(io, json, options, nodeFileSystem)
-      }),
+    .localAction(async (context, options: DoctorOptions) => {
+      const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
+      return doctor(context, options, nodeFileSystem)
+    })
+    .details(
+      "Pass doctor the options that you would pass to 'millrace start'. The checks cover the Node.js version, native " +
+        'addons, the open file limit, memory, ports, security settings, the data directory, disk ' +
+        'space, fsync latency and the clock. Each check reports ok, warn or FAIL. The exit code is 1 ' +
+        'if any check fails.',
     )
-  runner.addDetails(
-    command,
-    "Pass doctor the options that you would pass to 'millrace start'. The checks cover the Node.js version, native " +
-      'addons, the open file limit, memory, ports, security settings, the data directory, disk ' +
-      'space, fsync latency and the clock. Each check reports ok, warn or FAIL. The exit code is 1 ' +
-      'if any check fails.',
-  )
-  runner.addExamples(command, 'millrace doctor --data /var/lib/millrace --listen 0.0.0.0:9092')
+    .examples('millrace doctor --data /var/lib/millrace --listen 0.0.0.0:9092')
 }

@@ -1,8 +1,7 @@
-import type { Command } from 'commander'
 import { deleteOffsets, fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import { deleteGroup, describeGroup } from '../../sdk/kafka/group-admin.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
 import { isPartitionSelected, parseTopicSelections } from '../common/names/name-selection.ts'
@@ -31,11 +30,10 @@ interface DeleteOffsetsOptions {
  * Implements `group delete-offsets`: deletes a consumer group's committed offsets for the selected topics.
  */
 async function groupDeleteOffsets(
-  session: CliSession,
+  { io, json, cluster }: CliSession,
   groupId: string,
   options: DeleteOffsetsOptions,
 ): Promise<number> {
-  const { io, json, cluster } = session
   const selections = parseTopicSelections(options.topic, options.partition)
   // Throws if the group does not exist.
   await describeGroup(cluster, groupId)
@@ -56,15 +54,15 @@ async function groupDeleteOffsets(
 }
 
 /** Registers `group reset-offsets`, `delete` and `delete-offsets`. */
-export function addGroupChangeCommands(group: Command, runner: CommandRunner): void {
-  addGroupResetCommand(group, runner)
-  const remove = group
+export function addGroupChangeCommands(group: CliCommand): void {
+  addGroupResetCommand(group)
+  group
     .command('delete')
     .argument('<name...>', 'group IDs')
     .description('delete empty consumer groups and their committed offsets')
-    .action((names: string[]) => runner.runClient(remove, (session) => groupDelete(session, names)))
-  runner.addExamples(remove, 'millrace group delete billing')
-  const removeOffsets = group
+    .kafkaAction(groupDelete)
+    .examples('millrace group delete billing')
+  group
     .command('delete-offsets')
     .argument('<group>', 'group ID')
     .alias('offset-delete')
@@ -75,8 +73,6 @@ export function addGroupChangeCommands(group: Command, runner: CommandRunner): v
       collectStrings,
     )
     .option('-p, --partition <number>', 'only this partition; requires exactly one --topic', parseNonNegative)
-    .action((name: string, options: DeleteOffsetsOptions) =>
-      runner.runClient(removeOffsets, (session) => groupDeleteOffsets(session, name, options)),
-    )
-  runner.addExamples(removeOffsets, 'millrace group delete-offsets billing --topic orders')
+    .kafkaAction(groupDeleteOffsets)
+    .examples('millrace group delete-offsets billing --topic orders')
 }

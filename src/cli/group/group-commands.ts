@@ -1,7 +1,6 @@
-import type { Command } from 'commander'
 import { describeGroup, type GroupDescription, listGroups } from '../../sdk/kafka/group-admin.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { forEachName, REGEX_HELP } from '../common/names/name-arguments.ts'
@@ -201,9 +200,9 @@ function formatGroup(session: CliSession, group: GroupDescription): string {
 }
 
 /** Registers the `group` command and its subcommands. */
-export function addGroupCommands(program: Command, runner: CommandRunner): void {
+export function addGroupCommands(program: CliCommand): void {
   const group = program.command('group').description('manage consumer groups and their offsets')
-  const list = group
+  group
     .command('list')
     .alias('ls')
     .description('list consumer groups')
@@ -212,11 +211,9 @@ export function addGroupCommands(program: Command, runner: CommandRunner): void 
       'only groups in this state, such as Stable or Empty; repeatable',
       collectStrings,
     )
-    .action((options: { state?: readonly string[] }) =>
-      runner.runClient(list, (session) => groupList(session, options)),
-    )
-  runner.addExamples(list, 'millrace group list', 'millrace group list --state Empty')
-  const describe = group
+    .kafkaAction(groupList)
+    .examples('millrace group list', 'millrace group list --state Empty')
+  group
     .command('describe')
     .argument('[name...]', 'group IDs')
     .description('show the state, members, offsets and lag of groups (default: all groups)')
@@ -224,14 +221,11 @@ export function addGroupCommands(program: Command, runner: CommandRunner): void 
     .option('-s, --summary', 'print one line per group with its state, member count and total lag')
     .option('-t, --by-topic', 'print one line per group and topic with its total lag')
     .option('-c, --commits', "print one group's committed offsets in the format of reset-offsets --to-file")
-    .action((args: string[], options: GroupDescribeOptions) =>
-      runner.runClient(describe, (session) => groupDescribe(session, args, options)),
+    .kafkaAction(groupDescribe)
+    .examples(
+      'millrace group describe billing',
+      'millrace group describe --summary',
+      'millrace group describe billing --commits > billing.offsets',
     )
-  runner.addExamples(
-    describe,
-    'millrace group describe billing',
-    'millrace group describe --summary',
-    'millrace group describe billing --commits > billing.offsets',
-  )
-  addGroupChangeCommands(group, runner)
+  addGroupChangeCommands(group)
 }

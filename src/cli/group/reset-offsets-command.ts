@@ -1,5 +1,4 @@
 import { readFileSync } from 'node:fs'
-import type { Command } from 'commander'
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import { commitOffsets, fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import { describeGroup } from '../../sdk/kafka/group-admin.ts'
@@ -7,7 +6,7 @@ import { resolveOffsets, type StartOffsetQuery } from '../../sdk/kafka/offset-lo
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { POSITION_HELP } from '../common/help-text.ts'
 import { renderTable } from '../common/io/table.ts'
@@ -100,11 +99,8 @@ async function printResets(
  * Throws if a consumer group has members, because they commit their own offsets. A missing group is allowed
  * only with `canCreate`, when the options specify the partitions.
  */
-async function checkGroupInactive(
-  { cluster }: CliSession,
-  groupId: string,
-  canCreate: boolean,
-): Promise<void> {
+async function checkGroupInactive(session: CliSession, groupId: string, canCreate: boolean): Promise<void> {
+  const { cluster } = session
   try {
     const { members } = await describeGroup(cluster, groupId)
     if (members.length > 0)
@@ -217,8 +213,8 @@ function readOffsets(path: string): OffsetFileEntry[] {
 }
 
 /** Registers the `group reset-offsets` command. */
-export function addGroupResetCommand(group: Command, runner: CommandRunner): void {
-  const reset = group
+export function addGroupResetCommand(group: CliCommand): void {
+  group
     .command('reset-offsets')
     .argument('<group>', 'group ID')
     .alias('seek')
@@ -238,19 +234,15 @@ export function addGroupResetCommand(group: Command, runner: CommandRunner): voi
     )
     .option('-p, --partition <number>', 'only this partition; requires exactly one --topic', parseNonNegative)
     .option('--execute', "commit the group's new offsets (default: dry run)")
-    .action((name: string, options: ResetOptions) =>
-      runner.runClient(reset, (session) => groupResetOffsets(session, name, options)),
+    .kafkaAction(groupResetOffsets)
+    .details(
+      'Stop the consumers of the group first. Offsets outside the log are clamped to its start or ' +
+        'end. A group that does not exist is created if you pass --topic, --to-group or --to-file.',
+      ...POSITION_HELP,
     )
-  runner.addDetails(
-    reset,
-    'Stop the consumers of the group first. Offsets outside the log are clamped to its start or ' +
-      'end. A group that does not exist is created if you pass --topic, --to-group or --to-file.',
-    ...POSITION_HELP,
-  )
-  runner.addExamples(
-    reset,
-    'millrace group reset-offsets billing --to 2h',
-    'millrace group reset-offsets billing --topic orders --shift-by -100 --execute',
-    'millrace group reset-offsets billing-2 --to-group billing --execute',
-  )
+    .examples(
+      'millrace group reset-offsets billing --to 2h',
+      'millrace group reset-offsets billing --topic orders --shift-by -100 --execute',
+      'millrace group reset-offsets billing-2 --to-group billing --execute',
+    )
 }

@@ -1,9 +1,8 @@
-import { type Command, Option } from 'commander'
 import type { LimitAction } from '../../extensions/rate-limiter/checks/limit-check.ts'
 import { isLimitName } from '../../extensions/rate-limiter/rules/limit-rule.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { collectKeyValues, parseNonNegative } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { type DomainOptions, type LimitCheckResponse, LimitsClient } from './limits-client.ts'
@@ -32,8 +31,7 @@ interface CheckOptions extends DomainOptions {
  * the keys' usage instead.
  */
 async function limitCheck(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   args: readonly string[],
   options: CheckOptions,
 ): Promise<number> {
@@ -92,7 +90,7 @@ function formatRemaining({ name, limit, remaining }: LimitCheckResponse): string
 }
 
 /** Defines the options, help and action of `limit check` on a subcommand that the caller created. */
-export function defineLimitCheckCommand(command: Command, runner: CommandRunner): void {
+export function defineLimitCheckCommand(command: CliCommand): void {
   command
     .description('check a request against rate limits; exit code 1 if it is rejected')
     .option(
@@ -109,24 +107,17 @@ export function defineLimitCheckCommand(command: Command, runner: CommandRunner)
       '--priority <name>',
       'priority of the request, for rate limits that give each priority a share (limit set --share)',
     )
-    .addOption(
-      new Option('--action <name>', "change the key's rate limit usage instead of checking it").choices(
-        ACTIONS,
-      ),
-    )
+    .choiceOption('--action <name>', "change the key's rate limit usage instead of checking it", ACTIONS)
     .option('--for <duration>', 'with --action block: how long the rate limit rejects the key, such as 10m')
     .option(
       '--lease <lease>',
       'with --action release: the lease ID that `limit check` printed when it took a slot of a concurrency limit',
     )
-    .action((args: string[], options: CheckOptions) =>
-      runner.runLocal(command, (io, json) => limitCheck(io, json, args, options)),
+    .localAction(limitCheck)
+    .examples(
+      'millrace limit check login=ann',
+      'millrace limit check all per-user=ann --cost 5',
+      'millrace limit check --descriptor user=ann --descriptor path=/login',
+      'millrace limit check login=ann --action block --for 10m',
     )
-  runner.addExamples(
-    command,
-    'millrace limit check login=ann',
-    'millrace limit check all per-user=ann --cost 5',
-    'millrace limit check --descriptor user=ann --descriptor path=/login',
-    'millrace limit check login=ann --action block --for 10m',
-  )
 }

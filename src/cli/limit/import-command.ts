@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { type Command, Option } from 'commander'
 import type { LimitRule } from '../../extensions/rate-limiter/rules/limit-rule.ts'
 import { CliError, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 import type { EnvoyImportOptions, LocatedRule } from './envoy-config.ts'
 import { type DomainOptions, formatLimitFields, LimitsClient } from './limits-client.ts'
@@ -32,7 +32,11 @@ const PRESERVED_FIELDS = ['events', 'on_error', 'keys']
  * Implements `limit import`: synchronizes each domain's imported rate limits with envoyproxy/ratelimit
  * configuration files.
  */
-async function limitImport(io: Io, json: boolean, names: string[], options: ImportOptions): Promise<number> {
+async function limitImport(
+  { io, json }: CommandContext,
+  names: string[],
+  options: ImportOptions,
+): Promise<number> {
   const files = await Promise.all(names.map(async (name) => ({ name, text: await readText(name) })))
   // Imported lazily, because no other command needs the YAML parser.
   const { convertEnvoyConfig } = await import('./envoy-config.ts')
@@ -128,22 +132,18 @@ async function applyAll(changes: readonly LimitChange[]): Promise<void> {
 }
 
 /** Defines the options, help and action of `limit import` on a subcommand that the caller created. */
-export function defineLimitImportCommand(command: Command, runner: CommandRunner): void {
+export function defineLimitImportCommand(command: CliCommand): void {
   command
     .description('import rate limits from envoyproxy/ratelimit configuration files')
     .option('--dry-run', 'show the changes without applying them')
-    .addOption(
-      new Option(
-        '--wildcards <position>',
-        'where a * is a wildcard in your version of envoyproxy/ratelimit',
-      ).choices(['trailing', 'anywhere']),
+    .choiceOption(
+      '--wildcards <position>',
+      'where a * is a wildcard in your version of envoyproxy/ratelimit',
+      ['trailing', 'anywhere'],
     )
-    .action((files: string[], options: ImportOptions) =>
-      runner.runLocal(command, (io, json) => limitImport(io, json, files, options)),
+    .localAction(limitImport)
+    .details(
+      'Pass all files of a domain in one command. Previously imported limits that are not in the files are deleted.',
     )
-  runner.addDetails(
-    command,
-    'Pass all files of a domain in one command. Previously imported limits that are not in the files are deleted.',
-  )
-  runner.addExamples(command, 'millrace limit import ratelimit.yaml --dry-run')
+    .examples('millrace limit import ratelimit.yaml --dry-run')
 }

@@ -1,8 +1,7 @@
-import type { Command } from 'commander'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import { withHttpOption } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { renderTable } from '../common/io/table.ts'
 import { defineLimitCheckCommand } from './check-command.ts'
 import { defineLimitImportCommand } from './import-command.ts'
@@ -14,8 +13,7 @@ import { defineLimitWatchCommand } from './watch-command.ts'
 
 /** Implements `limit set`: creates or replaces a rate limit. */
 async function limitSet(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   name: string,
   options: LimitRuleOptions & DomainOptions,
 ): Promise<number> {
@@ -27,7 +25,7 @@ async function limitSet(
 }
 
 /** Implements `limit list`: lists rate limits with their allowed and rejected counts. */
-async function limitList(io: Io, json: boolean, options: DomainOptions): Promise<number> {
+async function limitList({ io, json }: CommandContext, options: DomainOptions): Promise<number> {
   const limits = await new LimitsClient(io, options).list()
   if (json) {
     for (const limit of limits) await io.out(`${JSON.stringify(limit)}\n`)
@@ -68,8 +66,7 @@ async function limitList(io: Io, json: boolean, options: DomainOptions): Promise
  * limits.
  */
 async function limitDescribe(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   names: readonly string[],
   options: DomainOptions,
 ): Promise<number> {
@@ -83,8 +80,7 @@ async function limitDescribe(
 
 /** Implements `limit delete`: deletes rate limits and their recorded usage. */
 async function limitDelete(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   names: readonly string[],
   options: DomainOptions,
 ): Promise<number> {
@@ -121,44 +117,37 @@ function formatLimit({ counts, owner, blocked_reason: reason, ...rule }: LimitRe
 }
 
 /** Registers the `limit` command and its subcommands. */
-export function addLimitCommands(program: Command, runner: CommandRunner): void {
+export function addLimitCommands(program: CliCommand): void {
   const group = program.command('limit').description('manage rate limits')
-  const command = (usage: string, fallback = 'the domain named default'): Command =>
+  const command = (usage: string, fallback = 'the domain named default'): CliCommand =>
     withHttpOption(group.command(usage)).option(
       '--domain <name>',
       `domain (namespace) of the rate limits; if omitted, ${fallback}`,
     )
-  const set = withRuleOptions(command('set <name>'))
+  withRuleOptions(command('set <name>'))
     .description('create or replace a rate limit')
-    .action((name: string, options: LimitRuleOptions & DomainOptions) =>
-      runner.runLocal(set, (io, json) => limitSet(io, json, name, options)),
+    .localAction(limitSet)
+    .examples(
+      'millrace limit set login --limit 3 --window 1m',
+      'millrace limit set exports --limit 100 --window day --algorithm fixed_window --zone Europe/Berlin',
+      "millrace limit set writes --limit 50 --window 1s --match 'user=*' --match method=POST",
     )
-  runner.addExamples(
-    set,
-    'millrace limit set login --limit 3 --window 1m',
-    'millrace limit set exports --limit 100 --window day --algorithm fixed_window --zone Europe/Berlin',
-    "millrace limit set writes --limit 50 --window 1s --match 'user=*' --match method=POST",
-  )
-  const list = command('list')
+  command('list')
     .alias('ls')
     .description('list rate limits with their allowed and rejected request counts')
-    .action((options: DomainOptions) => runner.runLocal(list, (io, json) => limitList(io, json, options)))
-  runner.addExamples(list, 'millrace limit list')
-  const describe = command('describe [name...]')
+    .localAction(limitList)
+    .examples('millrace limit list')
+  command('describe [name...]')
     .description('show the definition and statistics of rate limits')
-    .action((names: string[], options: DomainOptions) =>
-      runner.runLocal(describe, (io, json) => limitDescribe(io, json, names, options)),
-    )
-  runner.addExamples(describe, 'millrace limit describe login')
-  const remove = command('delete <name...>')
+    .localAction(limitDescribe)
+    .examples('millrace limit describe login')
+  command('delete <name...>')
     .description('delete rate limits and their recorded usage')
-    .action((names: string[], options: DomainOptions) =>
-      runner.runLocal(remove, (io, json) => limitDelete(io, json, names, options)),
-    )
-  runner.addExamples(remove, 'millrace limit delete login')
-  defineLimitCheckCommand(command('check [name=key...]'), runner)
-  defineLimitTopCommand(command('top <name>'), runner)
-  defineLimitWatchCommand(command('watch'), runner)
-  addLimitSimulateCommand(group, runner)
-  defineLimitImportCommand(command('import <files...>', 'the domain that each file names'), runner)
+    .localAction(limitDelete)
+    .examples('millrace limit delete login')
+  defineLimitCheckCommand(command('check [name=key...]'))
+  defineLimitTopCommand(command('top <name>'))
+  defineLimitWatchCommand(command('watch'))
+  addLimitSimulateCommand(group)
+  defineLimitImportCommand(command('import <files...>', 'the domain that each file names'))
 }

@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import { ALGORITHMS, type LimitDefinition } from '../../base/rate/limit-definition.ts'
 import {
   LIMIT_MODES,
@@ -6,6 +6,7 @@ import {
   parseLimitRule,
 } from '../../extensions/rate-limiter/rules/limit-rule.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { collectKeyValues, parseNonNegative } from '../common/option-parsers.ts'
 
 /** Command-line options that set a rate limit's algorithm, capacity and window. */
@@ -24,7 +25,7 @@ export interface LimitRuleOptions extends LimitRateOptions {
 }
 
 /** Adds the options for a rate limit's algorithm, capacity and window. */
-export function withRateOptions(command: Command): Command {
+export function withRateOptions(command: CliCommand): CliCommand {
   return command
     .option(
       '--limit <number>',
@@ -35,9 +36,7 @@ export function withRateOptions(command: Command): Command {
       '--window <duration>',
       'rate limit window, such as 10s or 1d; for fixed_window also day, week, month or year',
     )
-    .addOption(
-      new Option('--algorithm <name>', 'rate limiting algorithm (default: token_bucket)').choices(ALGORITHMS),
-    )
+    .choiceOption('--algorithm <name>', 'rate limiting algorithm (default: token_bucket)', ALGORITHMS)
     .option(
       '--burst <number>',
       'maximum burst that the rate limit allows (default: --limit for token_bucket, 1 for leaky_bucket and gcra)',
@@ -64,7 +63,7 @@ export function withRateOptions(command: Command): Command {
 }
 
 /** Adds all options that define a rate limit. */
-export function withRuleOptions(command: Command): Command {
+export function withRuleOptions(command: CliCommand): CliCommand {
   return withRateOptions(command)
     .option('--lease <duration>', 'time after which an unreleased slot of a concurrency limit is freed')
     .option(
@@ -81,11 +80,10 @@ export function withRuleOptions(command: Command): Command {
     .option('--shadow', 'shadow mode: allow every request, but count those over the rate limit')
     .option('--events <topic>', 'topic that receives a record when a key is rejected or near the rate limit')
     .option('--on-error <policy>', 'result when the rate limiter is unavailable: allow (default) or deny')
-    .addOption(
-      new Option(
-        '--mode <name>',
-        'consistency mode of the rate limit in a cluster (default: strict)',
-      ).choices(LIMIT_MODES),
+    .choiceOption(
+      '--mode <name>',
+      'consistency mode of the rate limit in a cluster (default: strict)',
+      LIMIT_MODES,
     )
     .option(
       '--sync <duration>',

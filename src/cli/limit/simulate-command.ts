@@ -1,7 +1,7 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
@@ -120,8 +120,8 @@ function extractJsonField(value: Buffer | null, path: readonly string[]): string
 }
 
 /** Registers the `limit simulate` command. */
-export function addLimitSimulateCommand(group: Command, runner: CommandRunner): void {
-  const command = withRateOptions(group.command('simulate <topic>'))
+export function addLimitSimulateCommand(group: CliCommand): void {
+  withRateOptions(group.command('simulate <topic>'))
     .description('replay a topic against a rate limit to see which keys it would reject')
     .option(
       '--by <source>',
@@ -135,12 +135,9 @@ export function addLimitSimulateCommand(group: Command, runner: CommandRunner): 
     )
     .option('--until <position>', 'position in the topic to stop at', 'end')
     .option('--top <count>', 'number of most-rejected keys to show', parseCount, 20)
-    .action((topic: string, options: SimulateOptions) =>
-      runner.runClient(command, (session) => limitSimulate(session, topic, options)),
+    .kafkaAction(limitSimulate)
+    .examples(
+      'millrace limit simulate logins --limit 3 --window 1m',
+      'millrace limit simulate requests --limit 100 --window 1s --by value:user --from 1d',
     )
-  runner.addExamples(
-    command,
-    'millrace limit simulate logins --limit 3 --window 1m',
-    'millrace limit simulate requests --limit 100 --window 1s --by value:user --from 1d',
-  )
 }

@@ -1,7 +1,6 @@
-import { type Command, Option } from 'commander'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
@@ -16,7 +15,7 @@ interface TopOptions extends DomainOptions {
 /**
  * Implements `limit top`: prints a rate limit's keys with the highest recent usage or the most rejections.
  */
-async function limitTop(io: Io, json: boolean, name: string, options: TopOptions): Promise<number> {
+async function limitTop({ io, json }: CommandContext, name: string, options: TopOptions): Promise<number> {
   const { period_ms: periodMs, keys: allKeys } = await new LimitsClient(io, options).top(name, options.by)
   const keys = allKeys.slice(0, options.top)
   if (json) {
@@ -41,17 +40,16 @@ async function limitTop(io: Io, json: boolean, name: string, options: TopOptions
 }
 
 /** Defines the options, help and action of `limit top` on a subcommand that the caller created. */
-export function defineLimitTopCommand(command: Command, runner: CommandRunner): void {
+export function defineLimitTopCommand(command: CliCommand): void {
   command
     .description('show the busiest keys of a rate limit in the last 1 to 2 minutes')
-    .addOption(
-      new Option('--by <metric>', 'sort rate limit keys by units allowed (used) or units rejected')
-        .choices(['used', 'rejected'])
-        .default('used'),
+    .choiceOption(
+      '--by <metric>',
+      'sort rate limit keys by units allowed (used) or units rejected',
+      ['used', 'rejected'],
+      'used',
     )
     .option('--top <count>', 'number of rate limit keys to show, at most 400', parseCount, 20)
-    .action((name: string, options: TopOptions) =>
-      runner.runLocal(command, (io, json) => limitTop(io, json, name, options)),
-    )
-  runner.addExamples(command, 'millrace limit top login', 'millrace limit top login --by rejected')
+    .localAction(limitTop)
+    .examples('millrace limit top login', 'millrace limit top login --by rejected')
 }

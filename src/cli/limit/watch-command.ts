@@ -1,8 +1,7 @@
-import type { Command } from 'commander'
 import type { LimitCounts } from '../../extensions/rate-limiter/state/leader-limit.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { type DomainOptions, LimitsClient } from './limits-client.ts'
 
@@ -12,7 +11,7 @@ const OUTCOMES = ['allowed', 'near', 'rejected', 'shadow'] as const
 type CountDelta = Readonly<Record<(typeof OUTCOMES)[number], number>>
 
 /** Implements `limit watch`: prints each rate limit's check outcomes once per second until interrupted. */
-async function limitWatch(io: Io, json: boolean, options: DomainOptions): Promise<number> {
+async function limitWatch({ io, json }: CommandContext, options: DomainOptions): Promise<number> {
   const stop = new AbortController()
   const unsubscribe = io.onInterrupt(() => stop.abort())
   let previous: ReadonlyMap<string, LimitCounts> | null = null
@@ -57,9 +56,9 @@ function formatDelta(atMs: number, name: string, delta: CountDelta): string {
 }
 
 /** Defines the options, help and action of `limit watch` on a subcommand that the caller created. */
-export function defineLimitWatchCommand(command: Command, runner: CommandRunner): void {
+export function defineLimitWatchCommand(command: CliCommand): void {
   command
     .description('print the number of allowed and rejected rate limit checks every second')
-    .action((options: DomainOptions) => runner.runLocal(command, (io, json) => limitWatch(io, json, options)))
-  runner.addExamples(command, 'millrace limit watch')
+    .localAction(limitWatch)
+    .examples('millrace limit watch')
 }

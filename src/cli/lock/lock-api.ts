@@ -1,6 +1,7 @@
-import { type Command, Option } from 'commander'
+import { Option } from 'commander'
 import { createClient, type HttpClient, HttpProblemError, type LockOptions } from '../../sdk/http/client.ts'
 import { CliError } from '../common/cli-error.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, type HttpOption, problemError } from '../common/http/broker-http-client.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
@@ -34,7 +35,7 @@ export interface LockAcquireOptions extends HttpOption {
 }
 
 /** Adds the options that `lock acquire` and `lock run` share. */
-export function withAcquireOptions(command: Command): Command {
+export function withAcquireOptions(command: CliCommand): CliCommand {
   return command
     .option('--owner <text>', 'name of the lock holder, visible to other clients')
     .option('--data <text>', 'extra information about the lock holder for other clients, such as its address')

@@ -1,14 +1,10 @@
-import type { Command } from 'commander'
 import { acquireLock } from '../../sdk/http/with-lock.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type HttpOption,
-  withHttpOption,
-} from '../common/http/broker-http-client.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
@@ -30,8 +26,7 @@ interface ListOptions extends HttpOption {
 
 /** Implements `lock acquire`: acquires a distributed lock and prints its fencing token. */
 async function lockAcquire(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   name: string,
   options: LockAcquireOptions,
 ): Promise<number> {
@@ -44,8 +39,7 @@ async function lockAcquire(
 
 /** Implements `lock renew`: extends a lock's lease by its original TTL. */
 async function lockRenew(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   name: string,
   token: number,
   options: HttpOption,
@@ -61,8 +55,7 @@ async function lockRenew(
 
 /** Implements `lock release`: releases the lock that is held with a fencing token. */
 async function lockRelease(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   name: string,
   token: number,
   options: HttpOption,
@@ -77,8 +70,7 @@ async function lockRelease(
 
 /** Implements `lock get`: prints the current holders of the given locks. */
 async function lockGet(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   names: readonly string[],
   options: HttpOption,
 ): Promise<number> {
@@ -91,7 +83,10 @@ async function lockGet(
 }
 
 /** Implements `lock list`: lists the currently held locks by name. */
-async function lockList(io: Io, json: boolean, { prefix, count, ...options }: ListOptions): Promise<number> {
+async function lockList(
+  { io, json }: CommandContext,
+  { prefix, count, ...options }: ListOptions,
+): Promise<number> {
   const http = new BrokerHttpClient(io, options)
   const { items: locks, hasMore } = await fetchPages<LockResponse>(http, '/v1/locks', 'locks', count, {
     prefix,
@@ -124,7 +119,7 @@ function formatTable(io: Io, locks: readonly LockResponse[]): string {
 }
 
 /** Implements `lock watch`: prints a lock's holders each time they change. */
-async function lockWatch(io: Io, json: boolean, name: string, options: HttpOption): Promise<number> {
+async function lockWatch({ io, json }: CommandContext, name: string, options: HttpOption): Promise<number> {
   const stop = new AbortController()
   const unsubscribe = io.onInterrupt(() => stop.abort())
   try {
@@ -150,10 +145,10 @@ async function lockWatch(io: Io, json: boolean, name: string, options: HttpOptio
 }
 
 /** Registers the `lock` command and its subcommands. */
-export function addLockCommands(program: Command, runner: CommandRunner): void {
+export function addLockCommands(program: CliCommand): void {
   const group = program.command('lock').description('manage distributed locks')
-  const command = (usage: string): Command => withHttpOption(group.command(usage))
-  const acquire = withAcquireOptions(command('acquire <name>'))
+  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
+  withAcquireOptions(command('acquire <name>'))
     .description('acquire a lock and print its fencing token')
     .option(
       '--wait <duration>',
@@ -161,50 +156,38 @@ export function addLockCommands(program: Command, runner: CommandRunner): void {
       parseDurationMs,
       0,
     )
-    .action((name: string, options: LockAcquireOptions) =>
-      runner.runLocal(acquire, (io, json) => lockAcquire(io, json, name, options)),
+    .localAction(lockAcquire)
+    .details(
+      'Exits with code 1 if the lock is held and does not become free within --wait. Pass the printed fencing token to `lock renew` and `lock release`.',
     )
-  runner.addDetails(
-    acquire,
-    'Exits with code 1 if the lock is held and does not become free within --wait. Pass the printed fencing token to `lock renew` and `lock release`.',
-  )
-  runner.addExamples(acquire, 'millrace lock acquire report --owner alice --ttl 1m --wait 10s')
-  const renew = command('renew <name>')
+    .examples('millrace lock acquire report --owner alice --ttl 1m --wait 10s')
+  command('renew <name>')
     .argument('<token>', 'the fencing token printed by `lock acquire`', parseCount)
     .description('extend the lease on a lock by its original TTL')
-    .action((name: string, token: number, options: HttpOption) =>
-      runner.runLocal(renew, (io, json) => lockRenew(io, json, name, token, options)),
-    )
-  runner.addExamples(renew, 'millrace lock renew report 7')
-  const release = command('release <name>')
+    .localAction(lockRenew)
+    .examples('millrace lock renew report 7')
+  command('release <name>')
     .argument('<token>', 'the fencing token printed by `lock acquire` or `lock get`', parseCount)
     .description('release a lock')
-    .action((name: string, token: number, options: HttpOption) =>
-      runner.runLocal(release, (io, json) => lockRelease(io, json, name, token, options)),
+    .localAction(lockRelease)
+    .details(
+      'To force the release of a lock whose holder has crashed, use the fencing token shown by `lock get`.',
     )
-  runner.addDetails(
-    release,
-    'To force the release of a lock whose holder has crashed, use the fencing token shown by `lock get`.',
-  )
-  runner.addExamples(release, 'millrace lock release report 7')
-  const get = command('get <name...>')
+    .examples('millrace lock release report 7')
+  command('get <name...>')
     .description('show the current holders of locks')
-    .action((names: string[], options: HttpOption) =>
-      runner.runLocal(get, (io, json) => lockGet(io, json, names, options)),
-    )
-  runner.addExamples(get, 'millrace lock get report')
-  const list = command('list')
+    .localAction(lockGet)
+    .examples('millrace lock get report')
+  command('list')
     .alias('ls')
     .description('list the locks that are currently held')
     .option('--prefix <text>', 'list only locks whose name starts with this prefix', '')
     .option('--count <count>', 'maximum number of locks to list', parseCount, 100)
-    .action((options: ListOptions) => runner.runLocal(list, (io, json) => lockList(io, json, options)))
-  runner.addExamples(list, 'millrace lock list')
-  const watch = command('watch <name>')
+    .localAction(lockList)
+    .examples('millrace lock list')
+  command('watch <name>')
     .description('print the holders of a lock each time they change')
-    .action((name: string, options: HttpOption) =>
-      runner.runLocal(watch, (io, json) => lockWatch(io, json, name, options)),
-    )
-  runner.addExamples(watch, 'millrace lock watch report')
-  defineLockRunCommand(command('run <name>'), runner)
+    .localAction(lockWatch)
+    .examples('millrace lock watch report')
+  defineLockRunCommand(command('run <name>'))
 }

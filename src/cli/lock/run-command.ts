@@ -1,7 +1,6 @@
-import type { Command } from 'commander'
 import { withLock } from '../../sdk/http/client.ts'
 import { CliError } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { runChildProcess } from '../common/run-child-process.ts'
@@ -41,22 +40,17 @@ function lockRun(
 }
 
 /** Defines the options, help and action of `lock run` on a subcommand that the caller created. */
-export function defineLockRunCommand(command: Command, runner: CommandRunner): void {
+export function defineLockRunCommand(command: CliCommand): void {
   withAcquireOptions(command)
     .argument('<command...>', 'the program to run and its arguments, after --')
     .description('run a program while holding a lock; terminate it if the lock is lost')
     .option('--wait <duration>', 'maximum time to wait for the lock (default: no limit)', parseDurationMs)
-    .action((name: string, args: string[], options: LockAcquireOptions) =>
-      runner.runLocal(command, (io) => lockRun(io, name, args, options)),
+    .localAction(({ io }, name: string, args: string[], options: LockAcquireOptions) =>
+      lockRun(io, name, args, options),
     )
-  runner.addDetails(
-    command,
-    'Waits for the lock, renews it while the program runs, and releases it when the program exits. The program receives the fencing token in MILLRACE_LOCK_TOKEN. The exit code is that of the program.',
-    'If the lock is lost, or cannot be renewed for three quarters of --ttl, the program and its children receive SIGTERM, then SIGKILL after another eighth of --ttl. The exit code is then 1.',
-  )
-  runner.addExamples(
-    command,
-    'millrace lock run report -- ./make-report',
-    'millrace lock run leader --ttl 10s -- ./serve',
-  )
+    .details(
+      'Waits for the lock, renews it while the program runs, and releases it when the program exits. The program receives the fencing token in MILLRACE_LOCK_TOKEN. The exit code is that of the program.',
+      'If the lock is lost, or cannot be renewed for three quarters of --ttl, the program and its children receive SIGTERM, then SIGKILL after another eighth of --ttl. The exit code is then 1.',
+    )
+    .examples('millrace lock run report -- ./make-report', 'millrace lock run leader --ttl 10s -- ./serve')
 }

@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
@@ -20,7 +19,7 @@ import { applyRepair, collectRepairs, savedDataPath } from '../../storage/inspec
 import { planLossyRepairs } from '../../storage/inspection/lossy-repair.ts'
 import { recordUnsafeRecovery } from '../../storage/inspection/unsafe-recovery-history.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
 import { parseCount, parseOffset } from '../common/option-parsers.ts'
@@ -449,9 +448,9 @@ async function localFileSystem(): Promise<FileSystem> {
 }
 
 /** Registers the `log` command and its subcommands. */
-export function addLogCommands(program: Command, runner: CommandRunner): void {
+export function addLogCommands(program: CliCommand): void {
   const log = program.command('log').description('inspect, check and repair log files on disk')
-  const dump = log
+  log
     .command('dump')
     .description('print the contents of segment, index, snapshot and journal files')
     .argument('<path...>', 'files or partition directories')
@@ -459,47 +458,40 @@ export function addLogCommands(program: Command, runner: CommandRunner): void {
     .option('--decode', 'like --records, but decode internal topics (offsets, transactions, metadata)')
     .option('--from-offset <offset>', 'start at the batch that contains this offset', parseOffset)
     .option('--batches <count>', 'maximum number of batches per file', parseCount)
-    .action((paths: string[], options: DumpOptions) =>
-      runner.runLocal(dump, async (io, json) => {
-        try {
-          return await logDump(io, json, await localFileSystem(), paths, options)
-        } catch (error) {
-          throw translateStorageError(error)
-        }
-      }),
+    .localAction(async ({ io, json }, paths: string[], options: DumpOptions) => {
+      try {
+        return await logDump(io, json, await localFileSystem(), paths, options)
+      } catch (error) {
+        throw translateStorageError(error)
+      }
+    })
+    .details(
+      'This command only reads, so you can use it while the broker runs, and on Kafka data ' +
+        'directories. A batch with a wrong CRC is marked INVALID, and the exit code is 1.',
     )
-  runner.addDetails(
-    dump,
-    'This command only reads, so you can use it while the broker runs, and on Kafka data ' +
-      'directories. A batch with a wrong CRC is marked INVALID, and the exit code is 1.',
-  )
-  runner.addExamples(
-    dump,
-    'millrace log dump millrace-data/orders-0 --records --from-offset 1000 --batches 10',
-    'millrace log dump millrace-data/orders-0/00000000000000000000.index',
-    'millrace log dump millrace-data/__consumer_offsets-7 --decode',
-  )
-  const checkCommand = log
+    .examples(
+      'millrace log dump millrace-data/orders-0 --records --from-offset 1000 --batches 10',
+      'millrace log dump millrace-data/orders-0/00000000000000000000.index',
+      'millrace log dump millrace-data/__consumer_offsets-7 --decode',
+    )
+  log
     .command('check')
     .description('check segments, indexes, snapshots and the journal for corruption (read-only)')
     .argument('<path>', PATH_HELP)
     .option('--quick', 'check batch framing, CRCs and offsets without decoding records')
-    .action((path: string, options: CheckCommandOptions) =>
-      runner.runLocal(checkCommand, async (io, json) =>
-        logCheck(io, json, await localFileSystem(), path, options),
-      ),
+    .localAction(async ({ io, json }, path: string, options: CheckCommandOptions) =>
+      logCheck(io, json, await localFileSystem(), path, options),
     )
-  runner.addDetails(
-    checkCommand,
-    "Stop the broker first. The exit code is 1 if the check reports any finding other than 'note':",
-    CHECK_FINDINGS_HELP,
-  )
-  runner.addExamples(checkCommand, 'millrace log check millrace-data')
-  addLogRepairCommand(log, runner)
+    .details(
+      "Stop the broker first. The exit code is 1 if the check reports any finding other than 'note':",
+      CHECK_FINDINGS_HELP,
+    )
+    .examples('millrace log check millrace-data')
+  addLogRepairCommand(log)
 }
 
-function addLogRepairCommand(log: Command, runner: CommandRunner): void {
-  const repair = log
+function addLogRepairCommand(log: CliCommand): void {
+  log
     .command('repair')
     .description('truncate incomplete writes and rebuild indexes (dry run without --yes)')
     .argument('<path>', PATH_HELP)
@@ -509,23 +501,19 @@ function addLogRepairCommand(log: Command, runner: CommandRunner): void {
       "make this broker's replica the only one, when the other replicas are permanently lost (see unsafe-recover)",
     )
     .option('--yes', 'apply the repairs to the log files (default: dry run)')
-    .action((path: string, options: RepairOptions) =>
-      runner.runLocal(repair, async (io, json) =>
-        logRepair(io, json, await localFileSystem(), path, options),
-      ),
+    .localAction(async ({ io, json }, path: string, options: RepairOptions) =>
+      logRepair(io, json, await localFileSystem(), path, options),
     )
-  runner.addDetails(
-    repair,
-    'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +
-      'exit code is 1 while any problem remains.',
-    'Use --accept-loss only as a last resort: the discarded offsets stay empty forever. If ' +
-      "another broker has an intact replica, delete the partition's directory here instead, and the " +
-      'broker replicates it again.',
-  )
-  runner.addExamples(
-    repair,
-    'millrace log repair millrace-data',
-    'millrace log repair millrace-data --yes',
-    'millrace log repair millrace-data/orders-0 --accept-loss',
-  )
+    .details(
+      'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +
+        'exit code is 1 while any problem remains.',
+      'Use --accept-loss only as a last resort: the discarded offsets stay empty forever. If ' +
+        "another broker has an intact replica, delete the partition's directory here instead, and the " +
+        'broker replicates it again.',
+    )
+    .examples(
+      'millrace log repair millrace-data',
+      'millrace log repair millrace-data --yes',
+      'millrace log repair millrace-data/orders-0 --accept-loss',
+    )
 }

@@ -1,7 +1,6 @@
-import type { Command } from 'commander'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 import { collectIntegers, parseDirectory } from '../common/option-parsers.ts'
 import { logRepair } from './log-commands.ts'
@@ -60,8 +59,8 @@ export async function unsafeRecover(
 }
 
 /** Registers the `unsafe-recover` command. */
-export function addUnsafeRecoverCommand(program: Command, runner: CommandRunner): void {
-  const recover = program
+export function addUnsafeRecoverCommand(program: CliCommand): void {
+  program
     .command('unsafe-recover')
     .description('recover partitions that lost quorum (may lose data)')
     .argument('<directory>', 'data directory of the surviving broker, which must be stopped', parseDirectory)
@@ -72,23 +71,21 @@ export function addUnsafeRecoverCommand(program: Command, runner: CommandRunner)
       collectIntegers,
     )
     .option('--yes', 'perform the unsafe recovery (default: dry run)')
-    .action((directory: string, partitions: string[], { yes, lostBrokers }: RecoverOptions) =>
-      runner.runLocal(recover, async (io, json) => {
+    .localAction(
+      async ({ io, json }, directory: string, partitions: string[], { yes, lostBrokers }: RecoverOptions) => {
         const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
         return unsafeRecover(io, json, nodeFileSystem, directory, partitions, yes === true, lostBrokers)
-      }),
+      },
     )
-  runner.addDetails(
-    recover,
-    "Use unsafe-recover only when a majority of a partition's replicas is permanently lost. Run it on every " +
-      'surviving broker. Records stored only on the lost brokers are lost, even if they were ' +
-      'acknowledged. Never start those brokers with their old data again.',
-    'With up to three brokers, --lost-brokers defaults to all other brokers. A replica that was ' +
-      'still catching up, or whose partition has another surviving replica, is used for recovery only if you name its partition.',
-  )
-  runner.addExamples(
-    recover,
-    'millrace unsafe-recover /var/lib/millrace',
-    'millrace unsafe-recover /var/lib/millrace orders:0 --yes',
-  )
+    .details(
+      "Use unsafe-recover only when a majority of a partition's replicas is permanently lost. Run it on every " +
+        'surviving broker. Records stored only on the lost brokers are lost, even if they were ' +
+        'acknowledged. Never start those brokers with their old data again.',
+      'With up to three brokers, --lost-brokers defaults to all other brokers. A replica that was ' +
+        'still catching up, or whose partition has another surviving replica, is used for recovery only if you name its partition.',
+    )
+    .examples(
+      'millrace unsafe-recover /var/lib/millrace',
+      'millrace unsafe-recover /var/lib/millrace orders:0 --yes',
+    )
 }

@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import { ReplicaPlacement } from '../../broker/metadata/replica-placement.ts'
 import { type BrokerDescription, describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
 import {
@@ -8,7 +7,7 @@ import {
 } from '../../sdk/kafka/reassignments.ts'
 import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import {
@@ -179,8 +178,8 @@ async function printReassignments(
 }
 
 /** Registers the `partition move` command. */
-export function addPartitionMoveCommand(partition: Command, runner: CommandRunner): void {
-  const move = partition
+export function addPartitionMoveCommand(partition: CliCommand): void {
+  partition
     .command('move')
     .argument('[topic:partition...]', 'partitions such as orders:0, or whole topics')
     .description('reassign replicas to other brokers, or show reassignments in progress')
@@ -193,24 +192,20 @@ export function addPartitionMoveCommand(partition: Command, runner: CommandRunne
     .option('-d, --dry-run', 'show the reassignment plan without applying it')
     .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 10m')
     .option('--cancel', 'cancel reassignments in progress')
-    .action((args: string[], options: MoveOptions) =>
-      runner.runClient(move, (session) => partitionMove(session, args, options)),
+    .kafkaAction(partitionMove)
+    .details(
+      'Partitions stay available while they move. Old replicas are removed only after the new ones ' +
+        'have caught up. The command returns when the reassignment has started, unless you pass ' +
+        '--wait.',
+      'To change the replication factor, list more or fewer brokers in --to. For a whole topic, the ' +
+        'preferred leader rotates through those brokers. To undo a move, pass the BEFORE column to ' +
+        '--to.',
     )
-  runner.addDetails(
-    move,
-    'Partitions stay available while they move. Old replicas are removed only after the new ones ' +
-      'have caught up. The command returns when the reassignment has started, unless you pass ' +
-      '--wait.',
-    'To change the replication factor, list more or fewer brokers in --to. For a whole topic, the ' +
-      'preferred leader rotates through those brokers. To undo a move, pass the BEFORE column to ' +
-      '--to.',
-  )
-  runner.addExamples(
-    move,
-    'millrace partition move orders:0 --to 1,2,4',
-    'millrace partition move orders --to 1,2,3 --wait 10m',
-    'millrace partition move --from 3',
-    'millrace partition move --from 3 --to 4',
-    'millrace partition move --cancel',
-  )
+    .examples(
+      'millrace partition move orders:0 --to 1,2,4',
+      'millrace partition move orders --to 1,2,3 --wait 10m',
+      'millrace partition move --from 3',
+      'millrace partition move --from 3 --to 4',
+      'millrace partition move --cancel',
+    )
 }

@@ -1,9 +1,8 @@
-import type { Command } from 'commander'
 import { type ElectionType, electLeaders } from '../../sdk/kafka/election-admin.ts'
 import { listOngoingReassignments, reassign } from '../../sdk/kafka/reassignments.ts'
 import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { listAllPartitions, resolvePartitions, targetReplicas } from '../common/names/resolve-partitions.ts'
@@ -112,15 +111,15 @@ async function partitionElect(
 }
 
 /** Registers the `partition` command and its subcommands. */
-export function addPartitionCommands(program: Command, runner: CommandRunner): void {
+export function addPartitionCommands(program: CliCommand): void {
   const partition = program.command('partition').description('reassign partitions and elect leaders')
-  const describe = partition
+  partition
     .command('describe')
     .argument('[topic:partition...]', 'partitions such as orders:0, or whole topics')
     .description('show the leader and replicas of partitions or topics (default: all)')
-    .action((args: string[]) => runner.runClient(describe, (session) => partitionDescribe(session, args)))
-  runner.addExamples(describe, 'millrace partition describe orders:0', 'millrace partition describe orders')
-  const transfer = partition
+    .kafkaAction(partitionDescribe)
+    .examples('millrace partition describe orders:0', 'millrace partition describe orders')
+  partition
     .command('transfer')
     .argument('<topic:partition>', 'a partition such as orders:0, or a whole topic')
     .description('make another replica the leader and preferred leader of a partition')
@@ -129,13 +128,11 @@ export function addPartitionCommands(program: Command, runner: CommandRunner): v
       'ID of the new leader, which must have a replica of the partition',
       parseNonNegative,
     )
-    .action((arg: string, { to }: { to: number }) =>
-      runner.runClient(transfer, (session) => partitionTransfer(session, arg, to)),
-    )
-  runner.addExamples(transfer, 'millrace partition transfer orders:0 --to 2')
-  addPartitionMoveCommand(partition, runner)
-  addPartitionReassignCommand(partition, runner)
-  const elect = partition
+    .kafkaAction((session, arg: string, { to }: { to: number }) => partitionTransfer(session, arg, to))
+    .examples('millrace partition transfer orders:0 --to 2')
+  addPartitionMoveCommand(partition)
+  addPartitionReassignCommand(partition)
+  partition
     .command('elect')
     .argument('[topic:partition...]', 'partitions such as orders:0, or whole topics')
     .description('run a preferred leader election (default: all partitions)')
@@ -143,8 +140,6 @@ export function addPartitionCommands(program: Command, runner: CommandRunner): v
       '--unclean',
       'elect an out-of-sync replica, which can lose records; Kafka only, Millrace brokers reject this',
     )
-    .action((args: string[], options: { unclean?: boolean }) =>
-      runner.runClient(elect, (session) => partitionElect(session, args, options)),
-    )
-  runner.addExamples(elect, 'millrace partition elect', 'millrace partition elect orders:0')
+    .kafkaAction(partitionElect)
+    .examples('millrace partition elect', 'millrace partition elect orders:0')
 }

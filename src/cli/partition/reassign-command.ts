@@ -1,11 +1,10 @@
-import type { Command } from 'commander'
 import { ReplicaPlacement } from '../../broker/metadata/replica-placement.ts'
 import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
 import { listOngoingReassignments, reassign } from '../../sdk/kafka/reassignments.ts'
 import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import {
   formatPartitions,
@@ -191,8 +190,8 @@ async function generatePlan(
 }
 
 /** Registers the `partition reassign` command. */
-export function addPartitionReassignCommand(partition: Command, runner: CommandRunner): void {
-  const command = partition
+export function addPartitionReassignCommand(partition: CliCommand): void {
+  partition
     .command('reassign')
     .argument('[topic...]', 'topics for --generate')
     .description('reassign replicas with a kafka-reassign-partitions.sh plan file')
@@ -211,19 +210,15 @@ export function addPartitionReassignCommand(partition: Command, runner: CommandR
       parseByteRate,
     )
     .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
-    .action((topics: string[], options: ReassignOptions) =>
-      runner.runClient(command, (session) => partitionReassign(session, topics, options)),
+    .kafkaAction(partitionReassign)
+    .details(
+      "A reassignment plan has Kafka's format:",
+      '  {"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,4]}]}',
+      'To roll back a reassignment, save the previous assignment that --execute prints, and execute it as a plan.',
     )
-  runner.addDetails(
-    command,
-    "A reassignment plan has Kafka's format:",
-    '  {"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,4]}]}',
-    'To roll back a reassignment, save the previous assignment that --execute prints, and execute it as a plan.',
-  )
-  runner.addExamples(
-    command,
-    'millrace partition reassign orders --generate --brokers 1,2,4 > plan.json',
-    'millrace partition reassign --file plan.json --execute > before.json',
-    'millrace partition reassign --file plan.json --verify',
-  )
+    .examples(
+      'millrace partition reassign orders --generate --brokers 1,2,4 > plan.json',
+      'millrace partition reassign --file plan.json --execute > before.json',
+      'millrace partition reassign --file plan.json --verify',
+    )
 }

@@ -2,10 +2,11 @@ import { createWriteStream } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import { CliError, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import { BrokerHttpClient, type HttpOption, withHttpOption } from '../common/http/broker-http-client.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { BrokerHttpClient, type HttpOption } from '../common/http/broker-http-client.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 
 /** The supported profile types, keyed by their path under `/debug/profile/`. */
@@ -81,7 +82,7 @@ function parseSeconds(text: string): number {
 }
 
 /** Registers the `profile` command and its subcommands. */
-export function addProfileCommands(program: Command, runner: CommandRunner): void {
+export function addProfileCommands(program: CliCommand): void {
   const group = program.command('profile').description('capture CPU and memory profiles of a running broker')
   for (const [name, { hasDuration, description }] of Object.entries(PROFILES)) {
     const command = withHttpOption(group.command(name))
@@ -89,18 +90,15 @@ export function addProfileCommands(program: Command, runner: CommandRunner): voi
       .option('--output <file>', `output file (default: millrace.${PROFILES[name as ProfileName].extension})`)
     if (hasDuration)
       command.option('--seconds <seconds>', 'profiling duration, at most 300 (default: 10)', parseSeconds)
-    command.action((options: ProfileOptions) =>
-      runner.runLocal(command, (io, json) => captureProfile(io, json, name as ProfileName, options)),
-    )
-    runner.addDetails(
-      command,
-      'Open the profile in Chrome DevTools. The broker must have been started with --http.',
-    )
-    runner.addExamples(
-      command,
-      hasDuration
-        ? `millrace profile ${name} --seconds 30`
-        : `millrace profile ${name} --output now.heapsnapshot`,
-    )
+    command
+      .localAction(({ io, json }, options: ProfileOptions) =>
+        captureProfile(io, json, name as ProfileName, options),
+      )
+      .details('Open the profile in Chrome DevTools. The broker must have been started with --http.')
+      .examples(
+        hasDuration
+          ? `millrace profile ${name} --seconds 30`
+          : `millrace profile ${name} --output now.heapsnapshot`,
+      )
   }
 }

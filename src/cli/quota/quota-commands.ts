@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import {
   encodeQuotaEntity,
   isQuotaEntityType,
@@ -9,7 +9,7 @@ import { appliedQuota, quotaLevels } from '../../broker/net/quotas/quota-levels.
 import { alterQuotas, describeQuotas } from '../../sdk/kafka/quota-admin.ts'
 import { ANONYMOUS } from '../../security/model/access-control.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parsePairs } from '../common/option-parsers.ts'
@@ -252,9 +252,9 @@ function parseEntityType(kind: string): QuotaEntityType {
 }
 
 /** Registers the `quota` command and its subcommands. */
-export function addQuotaCommands(program: Command, runner: CommandRunner): void {
+export function addQuotaCommands(program: CliCommand): void {
   const quota = program.command('quota').description('manage client quotas')
-  const set = quota
+  quota
     .command('set')
     .description('set or remove quotas for a user, client ID or IP address')
     .argument(
@@ -273,35 +273,37 @@ export function addQuotaCommands(program: Command, runner: CommandRunner): void 
     )
     .option('--cluster', 'enforce the byte rate quota across all brokers combined instead of per broker')
     .option('--dry-run', 'validate the change without applying it')
-    .action((pairs: string[], options: SetOptions & { name?: EntityArguments; default?: EntityArguments }) =>
-      runner.runClient(set, (session) => {
+    .kafkaAction(
+      (
+        session,
+        pairs: string[],
+        options: SetOptions & { name?: EntityArguments; default?: EntityArguments },
+      ) => {
         const name = toEntityNames([...(options.name ?? []), ...(options.default ?? [])])
         return quotaSet(session, pairs, { ...options, name })
-      }),
+      },
     )
-  runner.addDetails(
-    set,
-    'Quotas for users and client IDs: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate. Quota for IP addresses: connection_creation_rate.',
-    'The change is atomic: if one quota is invalid, none is applied.',
-  )
-  runner.addExamples(
-    set,
-    'millrace quota set producer_byte_rate=1000000 --name client-id=loader',
-    'millrace quota set consumer_byte_rate=5000000 request_percentage=50 --default client-id',
-    'millrace quota set producer_byte_rate=1000000 --cluster --name client-id=loader',
-  )
-  const list = quota
+    .details(
+      'Quotas for users and client IDs: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate. Quota for IP addresses: connection_creation_rate.',
+      'The change is atomic: if one quota is invalid, none is applied.',
+    )
+    .examples(
+      'millrace quota set producer_byte_rate=1000000 --name client-id=loader',
+      'millrace quota set consumer_byte_rate=5000000 request_percentage=50 --default client-id',
+      'millrace quota set producer_byte_rate=1000000 --cluster --name client-id=loader',
+    )
+  quota
     .command('list')
     .alias('ls')
     .description('list all quotas')
-    .action(() => runner.runClient(list, quotaList))
-  runner.addExamples(list, 'millrace quota list')
-  const describe = quota
+    .kafkaAction(quotaList)
+    .examples('millrace quota list')
+  quota
     .command('describe')
     .description('show the effective quotas of a client and where each is configured')
     .option('--name <type=name>', `identity of the client; type is ${KINDS_HELP}; repeatable`, collectName)
-    .action(({ name = [] }: { name?: EntityArguments }) =>
-      runner.runClient(describe, (session) => quotaDescribe(session, toEntityNames(name))),
+    .kafkaAction((session, { name = [] }: { name?: EntityArguments }) =>
+      quotaDescribe(session, toEntityNames(name)),
     )
-  runner.addExamples(describe, 'millrace quota describe --name client-id=loader')
+    .examples('millrace quota describe --name client-id=loader')
 }

@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import { Consumer } from '../../sdk/kafka/consumer.ts'
 import { GroupConsumer } from '../../sdk/kafka/group-consumer.ts'
 import { recordToJson } from '../../sdk/kafka/json-record.ts'
@@ -8,7 +8,7 @@ import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey, type StartPosition, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { unknownPartitionMessage } from '../../sdk/kafka/unknown-partition-message.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { CONSUME_HELP } from '../common/help-text.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
@@ -111,8 +111,7 @@ interface PrintOptions {
   readonly ends: ReadonlyMap<string, number> | null
 }
 
-async function printAll(session: CliSession, source: RecordSource, options: PrintOptions): Promise<number> {
-  const { io } = session
+async function printAll({ io }: CliSession, source: RecordSource, options: PrintOptions): Promise<number> {
   const { print, filter, countMax, ends } = options
   const progress = new ProgressBar(io, 'reading')
   let readCount = 0
@@ -275,7 +274,7 @@ function toRecordSource(consumer: Consumer | GroupConsumer, unprinted: Map<strin
  * @throws CliError if all partitions end before it
  */
 async function checkStartOffset(
-  { cluster, io }: CliSession,
+  { io, cluster }: CliSession,
   partitions: readonly TopicPartition[],
   offset: number,
 ): Promise<void> {
@@ -295,7 +294,7 @@ async function checkStartOffset(
 }
 
 function openGroupSource(
-  { cluster, io }: CliSession,
+  { io, cluster }: CliSession,
   groupId: string,
   topics: readonly string[],
   start: StartPosition,
@@ -332,8 +331,8 @@ function parseFormat(text: string): string {
 }
 
 /** Registers the `consume` command. */
-export function addConsumeCommand(program: Command, runner: CommandRunner): void {
-  const command = program
+export function addConsumeCommand(program: CliCommand): void {
+  program
     .command('consume')
     .argument('<topic...>', 'topics to read')
     .description('read records from topics and print them')
@@ -372,15 +371,12 @@ export function addConsumeCommand(program: Command, runner: CommandRunner): void
     )
     .option('--base64', 'with --json, always encode keys, values and header values as base64')
     .option('--read-uncommitted', 'include records from open and aborted transactions')
-    .action((topics: string[], options: ConsumeOptions) =>
-      runner.runClient(command, (session) => consume(session, topics, options)),
+    .kafkaAction(consume)
+    .details(...CONSUME_HELP)
+    .examples(
+      'millrace consume orders --from 1h --format "%p:%o %k=%v\\n"',
+      'millrace consume orders -o -10 -e',
+      'millrace consume orders payments --group billing --json',
+      'millrace consume orders --exit-at-end --key customer-17 --value "/error|failed/i"',
     )
-  runner.addDetails(command, ...CONSUME_HELP)
-  runner.addExamples(
-    command,
-    'millrace consume orders --from 1h --format "%p:%o %k=%v\\n"',
-    'millrace consume orders -o -10 -e',
-    'millrace consume orders payments --group billing --json',
-    'millrace consume orders --exit-at-end --key customer-17 --value "/error|failed/i"',
-  )
 }

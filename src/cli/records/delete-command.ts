@@ -1,11 +1,10 @@
-import type { Command } from 'commander'
 import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
 import { deleteRecords } from '../../sdk/kafka/partition-admin.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
 import { unknownPartitionMessage } from '../../sdk/kafka/unknown-partition-message.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { POSITION_HELP } from '../common/help-text.ts'
 import { renderTable } from '../common/io/table.ts'
@@ -24,11 +23,10 @@ interface RecordsDeleteOptions {
  * deletes them.
  */
 async function recordsDelete(
-  session: CliSession,
+  { io, json, cluster }: CliSession,
   topic: string,
   options: RecordsDeleteOptions,
 ): Promise<number> {
-  const { io, json, cluster } = session
   const before = parsePosition(options.before, io.environment.wallMs(), '--before')
   if (before.kind === 'earliest')
     throw new CliError(
@@ -92,9 +90,9 @@ async function recordsDelete(
 }
 
 /** Registers the `records` command and its subcommands. */
-export function addRecordsCommands(program: Command, runner: CommandRunner): void {
+export function addRecordsCommands(program: CliCommand): void {
   const records = program.command('records').description('delete old records from a topic')
-  const remove = records
+  records
     .command('delete')
     .argument('<topic>', 'topic name')
     .alias('trim-prefix')
@@ -102,13 +100,10 @@ export function addRecordsCommands(program: Command, runner: CommandRunner): voi
     .requiredOption('-o, --before <position>', 'delete records before this position (see below)')
     .option('-p, --partition <number>', 'only this partition (default: all)', parseNonNegative)
     .option('--execute', 'delete the records (default: dry run)')
-    .action((topic: string, options: RecordsDeleteOptions) =>
-      runner.runClient(remove, (session) => recordsDelete(session, topic, options)),
+    .kafkaAction(recordsDelete)
+    .details(...POSITION_HELP)
+    .examples(
+      'millrace records delete orders --before 7d',
+      'millrace records delete orders --before 1000 --partition 0 --execute',
     )
-  runner.addDetails(remove, ...POSITION_HELP)
-  runner.addExamples(
-    remove,
-    'millrace records delete orders --before 7d',
-    'millrace records delete orders --before 1000 --partition 0 --execute',
-  )
 }

@@ -1,12 +1,12 @@
 import { createReadStream } from 'node:fs'
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import { Producer, type ProducerOptions } from '../../sdk/kafka/producer.ts'
 import type { OutgoingRecord, ProduceReceipt, RecordHeader } from '../../sdk/kafka/record.ts'
 import { findOrAutoCreateTopic, findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import { PRODUCE_HELP } from '../common/help-text.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
@@ -48,7 +48,7 @@ const IN_FLIGHT_MAX = 20_000
  * records that were stored.
  */
 async function produce(session: CliSession, topic: string, options: ProduceOptions): Promise<number> {
-  const { io, cluster, json } = session
+  const { io, json, cluster } = session
   checkOptions(options)
   const target = new TargetTopic(session, topic)
   await target.checkExists()
@@ -392,8 +392,8 @@ function parseAcks(text: string): -1 | 0 | 1 {
 }
 
 /** Registers the `produce` command. */
-export function addProduceCommand(program: Command, runner: CommandRunner): void {
-  const command = program
+export function addProduceCommand(program: CliCommand): void {
+  const command: CliCommand = program
     .command('produce')
     .argument('<topic>', 'topic to write to')
     .description('write each line of stdin to a topic as a record')
@@ -413,9 +413,7 @@ export function addProduceCommand(program: Command, runner: CommandRunner): void
     .addOption(
       acksOption('acknowledgments to wait for: a majority of the replicas, the leader only, or none'),
     )
-    .addOption(
-      new Option('-z, --compression <codec>', 'compression codec').choices(COMPRESSIONS).default('none'),
-    )
+    .choiceOption('-z, --compression <codec>', 'compression codec', COMPRESSIONS, 'none')
     .option(
       '--no-idempotent',
       'disable the idempotent producer, so a retry can store records twice; implied by --acks 1 and --acks 0',
@@ -425,23 +423,20 @@ export function addProduceCommand(program: Command, runner: CommandRunner): void
     .option('--file <path>', 'read from this file instead of stdin; repeatable', collectStrings)
     .option('--single-record', 'send all of stdin, or each file, as one record')
     .allowExcessArguments()
-    .action((topic: string, options: ProduceOptions) =>
-      runner.runClient(command, async (session) => {
-        const [, ...extraArgs] = command.args
-        if (extraArgs.length > 0)
-          throw new CliError(
-            `produce reads records from stdin, not from arguments: echo '${extraArgs.join(' ')}' | millrace produce ${topic}`,
-            EXIT_USAGE,
-          )
-        return produce(session, topic, options)
-      }),
+    .kafkaAction(async (session, topic: string, options: ProduceOptions) => {
+      const [, ...extraArgs] = command.args
+      if (extraArgs.length > 0)
+        throw new CliError(
+          `produce reads records from stdin, not from arguments: echo '${extraArgs.join(' ')}' | millrace produce ${topic}`,
+          EXIT_USAGE,
+        )
+      return produce(session, topic, options)
+    })
+    .details(...PRODUCE_HELP)
+    .examples(
+      'echo hello | millrace produce greetings',
+      'millrace produce orders --key-separator : --compression zstd --file orders.txt',
+      "millrace produce orders --format '%k %v'",
+      'millrace consume orders --exit-at-end --json | millrace produce orders-copy --from-json',
     )
-  runner.addDetails(command, ...PRODUCE_HELP)
-  runner.addExamples(
-    command,
-    'echo hello | millrace produce greetings',
-    'millrace produce orders --key-separator : --compression zstd --file orders.txt',
-    "millrace produce orders --format '%k %v'",
-    'millrace consume orders --exit-at-end --json | millrace produce orders-copy --from-json',
-  )
 }

@@ -1,9 +1,8 @@
-import type { Command } from 'commander'
 import { TimeZone } from '../../base/time-zone.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, bodyOrThrow, type FencedHttpOptions } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
 import { type ScheduleResponse, schedulePath } from './schedule-api.ts'
 import { parseZonedTime } from './schedule-options.ts'
 
@@ -14,8 +13,7 @@ interface BackfillOptions extends FencedHttpOptions {
 
 /** Implements `schedule backfill`: creates a schedule's runs for a past time range. */
 async function scheduleBackfill(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   id: string,
   { from, until, ...options }: BackfillOptions,
 ): Promise<number> {
@@ -40,7 +38,7 @@ async function scheduleBackfill(
 }
 
 /** Defines the options, help and action of `schedule backfill` on a subcommand that the caller created. */
-export function defineScheduleBackfillCommand(command: Command, runner: CommandRunner): void {
+export function defineScheduleBackfillCommand(command: CliCommand): void {
   command
     .description('create the runs of a cron schedule for a past time range')
     .requiredOption(
@@ -48,8 +46,6 @@ export function defineScheduleBackfillCommand(command: Command, runner: CommandR
       "start of the time range to backfill, inclusive; in the schedule's time zone unless it has a UTC offset",
     )
     .option('--until <time>', 'end of the time range to backfill, exclusive (default: now)')
-    .action((id: string, options: BackfillOptions) =>
-      runner.runLocal(command, (io, json) => scheduleBackfill(io, json, id, options)),
-    )
-  runner.addExamples(command, 'millrace schedule backfill report --from 2026-12-01 --until 2026-12-24')
+    .localAction(scheduleBackfill)
+    .examples('millrace schedule backfill report --from 2026-12-01 --until 2026-12-24')
 }

@@ -1,9 +1,8 @@
-import type { Command } from 'commander'
 import { dependenciesOf } from '../../extensions/scheduler/state/dag/dependencies.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, bodyOrThrow, type FencedHttpOptions } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
 import { formatNextRun, type ScheduleResponse, schedulePath } from './schedule-api.ts'
 
 /** A subcommand that acts on existing schedules, with one HTTP request per schedule. */
@@ -78,8 +77,7 @@ async function dependentsFirst(http: BrokerHttpClient, ids: readonly string[]): 
 }
 
 async function scheduleChange(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   { method, path, formatResult, order }: ScheduleAction,
   ids: readonly string[],
   options: FencedHttpOptions,
@@ -97,16 +95,13 @@ async function scheduleChange(
  * Registers `schedule trigger`, `pause`, `resume` and `delete`. `createCommand` creates a subcommand with the
  * group's common options.
  */
-export function addScheduleChangeCommands(
-  createCommand: (usage: string) => Command,
-  runner: CommandRunner,
-): void {
+export function addScheduleChangeCommands(createCommand: (usage: string) => CliCommand): void {
   for (const action of ACTIONS) {
-    const command = createCommand(`${action.name} <name...>`)
+    createCommand(`${action.name} <name...>`)
       .description(action.description)
-      .action((ids: string[], options: FencedHttpOptions) =>
-        runner.runLocal(command, (io, json) => scheduleChange(io, json, action, ids, options)),
+      .localAction((context, ids: string[], options: FencedHttpOptions) =>
+        scheduleChange(context, action, ids, options),
       )
-    runner.addExamples(command, `millrace schedule ${action.name} report`)
+      .examples(`millrace schedule ${action.name} report`)
   }
 }

@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import type { TimeZone } from '../../base/time-zone.ts'
 import {
   affectedLocalTimes,
@@ -12,8 +11,8 @@ import {
   type ParsedSchedule,
 } from '../../extensions/scheduler/cron/parsed-schedule.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { type ScheduleTimingOptions, scheduleFromOptions, withPatternOptions } from './schedule-options.ts'
@@ -37,8 +36,7 @@ interface ExplainOptions extends ScheduleTimingOptions {
  * handles a cron pattern's affected runs.
  */
 async function scheduleExplain(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   pattern: string,
   { year: requestedYear, ...options }: ExplainOptions,
 ): Promise<number> {
@@ -124,15 +122,12 @@ function formatRuns(zone: TimeZone, { atS }: ClockChange, runs: readonly number[
 }
 
 /** Registers the `schedule explain-dst` command. */
-export function addScheduleExplainCommand(group: Command, runner: CommandRunner): void {
-  const command = withPatternOptions(group.command('explain-dst <pattern...>'))
+export function addScheduleExplainCommand(group: CliCommand): void {
+  withPatternOptions(group.command('explain-dst <pattern...>'))
     .description('show how daylight saving time changes affect a cron pattern')
     .option('--year <year>', 'the year to examine (default: the current year)', parseCount)
-    .action((args: string[], options: ExplainOptions) =>
-      runner.runLocal(command, (io, json) => scheduleExplain(io, json, args.join(' '), options)),
+    .localAction((context, args: string[], options: ExplainOptions) =>
+      scheduleExplain(context, args.join(' '), options),
     )
-  runner.addExamples(
-    command,
-    "millrace schedule explain-dst '30 2 * * *' --zone America/New_York --year 2026",
-  )
+    .examples("millrace schedule explain-dst '30 2 * * *' --zone America/New_York --year 2026")
 }

@@ -1,10 +1,9 @@
-import { type Command, Option } from 'commander'
 import { RUN_STATES } from '../../extensions/scheduler/state/runs/run-store.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
-import type { Io } from '../common/io/io.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatNextRun, type ScheduleResponse, schedulePath } from './schedule-api.ts'
@@ -22,8 +21,7 @@ interface NextOptions extends HttpOption {
 
 /** Implements `schedule list`: lists cron schedules by name. */
 async function scheduleList(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   { prefix, count, ...options }: ListOptions,
 ): Promise<number> {
   const http = new BrokerHttpClient(io, options)
@@ -66,8 +64,7 @@ async function scheduleList(
 
 /** Implements `schedule get`: prints the definition and state of schedules. */
 async function scheduleGet(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   ids: readonly string[],
   options: HttpOption,
 ): Promise<number> {
@@ -88,8 +85,7 @@ function formatSchedule({ id, state, ...definition }: ScheduleResponse): string 
 
 /** Implements `schedule next`: prints a schedule's upcoming run times. */
 async function scheduleNext(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   id: string,
   { count, ...options }: NextOptions,
 ): Promise<number> {
@@ -117,8 +113,7 @@ interface RunsOptions extends NextOptions {
 
 /** Implements `schedule runs`: lists the recent runs of one schedule, or of all schedules. */
 async function scheduleRuns(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   schedule: string | undefined,
   { count, state, ...options }: RunsOptions,
 ): Promise<number> {
@@ -151,36 +146,27 @@ async function scheduleRuns(
  * Registers `schedule list`, `get`, `next` and `runs`. `createCommand` creates a subcommand with the group's
  * common options.
  */
-export function addScheduleListCommands(
-  createCommand: (usage: string) => Command,
-  runner: CommandRunner,
-): void {
-  const list = createCommand('list')
+export function addScheduleListCommands(createCommand: (usage: string) => CliCommand): void {
+  createCommand('list')
     .alias('ls')
     .description('list schedules')
     .option('--prefix <text>', 'list only schedules whose name starts with this prefix', '')
     .option('--count <count>', 'maximum number of schedules to list', parseCount, 100)
-    .action((options: ListOptions) => runner.runLocal(list, (io, json) => scheduleList(io, json, options)))
-  runner.addExamples(list, 'millrace schedule list')
-  const get = createCommand('get <name...>')
+    .localAction(scheduleList)
+    .examples('millrace schedule list')
+  createCommand('get <name...>')
     .description('show the definition and state of schedules')
-    .action((ids: string[], options: HttpOption) =>
-      runner.runLocal(get, (io, json) => scheduleGet(io, json, ids, options)),
-    )
-  runner.addExamples(get, 'millrace schedule get report')
-  const next = createCommand('next <name>')
+    .localAction(scheduleGet)
+    .examples('millrace schedule get report')
+  createCommand('next <name>')
     .description('show the next run times of an existing schedule')
     .option('--count <count>', 'number of upcoming run times to show', parseCount, 10)
-    .action((id: string, options: NextOptions) =>
-      runner.runLocal(next, (io, json) => scheduleNext(io, json, id, options)),
-    )
-  runner.addExamples(next, 'millrace schedule next report --count 3')
-  const runs = createCommand('runs [name]')
+    .localAction(scheduleNext)
+    .examples('millrace schedule next report --count 3')
+  createCommand('runs [name]')
     .description('list the recent and unfinished runs of one schedule or of all schedules')
     .option('--count <count>', 'maximum number of schedule runs to list', parseCount, 100)
-    .addOption(new Option('--state <state>', 'list only schedule runs in this state').choices(RUN_STATES))
-    .action((id: string | undefined, options: RunsOptions) =>
-      runner.runLocal(runs, (io, json) => scheduleRuns(io, json, id, options)),
-    )
-  runner.addExamples(runs, 'millrace schedule runs report')
+    .choiceOption('--state <state>', 'list only schedule runs in this state', RUN_STATES)
+    .localAction(scheduleRuns)
+    .examples('millrace schedule runs report')
 }

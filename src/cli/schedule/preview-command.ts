@@ -1,10 +1,9 @@
-import type { Command } from 'commander'
 import { affectedLocalTimes, clockChanges } from '../../extensions/scheduler/cron/clock-changes.ts'
 import { compensatesForDst, dueTime, nextRun } from '../../extensions/scheduler/cron/next-run.ts'
 import type { ParsedSchedule } from '../../extensions/scheduler/cron/parsed-schedule.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import {
@@ -35,8 +34,7 @@ interface PreviewOptions extends ScheduleTimingOptions {
  * them.
  */
 async function schedulePreview(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   pattern: string,
   { count = COUNT_DEFAULT, from, ...options }: PreviewOptions,
 ): Promise<number> {
@@ -102,21 +100,19 @@ function describeDstEffects(schedule: ParsedSchedule, lastMs: number, atMs: numb
 }
 
 /** Registers the `schedule preview` command. */
-export function addSchedulePreviewCommand(group: Command, runner: CommandRunner): void {
-  const command = withTimingOptions(withPatternOptions(group.command('preview <pattern...>')))
+export function addSchedulePreviewCommand(group: CliCommand): void {
+  withTimingOptions(withPatternOptions(group.command('preview <pattern...>')))
     .description('show the next run times of a cron pattern; needs no broker')
     .option('--count <count>', `number of run times to show (default: ${COUNT_DEFAULT})`, parseCount)
     .option('--from <time>', 'show run times starting at this time (default: now)')
-    .action((args: string[], options: PreviewOptions) =>
-      runner.runLocal(command, (io, json) => schedulePreview(io, json, args.join(' '), options)),
+    .localAction((context, args: string[], options: PreviewOptions) =>
+      schedulePreview(context, args.join(' '), options),
     )
-  runner.addDetails(
-    command,
-    "Quote the cron pattern so that the shell does not expand *. A time without a UTC offset, such as 2026-03-28T12:00, is read in the pattern's time zone.",
-  )
-  runner.addExamples(
-    command,
-    "millrace schedule preview '30 2 * * MON-FRI' --zone Europe/Berlin --count 10",
-    'millrace schedule preview @every 90m --start 2026-12-24',
-  )
+    .details(
+      "Quote the cron pattern so that the shell does not expand *. A time without a UTC offset, such as 2026-03-28T12:00, is read in the pattern's time zone.",
+    )
+    .examples(
+      "millrace schedule preview '30 2 * * MON-FRI' --zone Europe/Berlin --count 10",
+      'millrace schedule preview @every 90m --start 2026-12-24',
+    )
 }

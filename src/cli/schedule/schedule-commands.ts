@@ -1,6 +1,5 @@
-import type { Command } from 'commander'
-import type { CommandRunner } from '../common/command-runner.ts'
-import { withHttpOption, withLockOptions } from '../common/http/broker-http-client.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { defineScheduleBackfillCommand } from './backfill-command.ts'
 import { addScheduleChangeCommands } from './change-commands.ts'
 import { addScheduleExplainCommand } from './explain-dst-command.ts'
@@ -10,16 +9,16 @@ import { defineScheduleImportCommand, defineScheduleSetCommand } from './set-imp
 import { defineScheduleWorkerCommand } from './worker-command.ts'
 
 /** Registers the `schedule` command and its subcommands. */
-export function addScheduleCommands(program: Command, runner: CommandRunner): void {
+export function addScheduleCommands(program: CliCommand): void {
   const group = program.command('schedule').description('manage cron schedules')
-  const command = (usage: string): Command => withHttpOption(group.command(usage))
-  const fencedCommand = (usage: string): Command => withLockOptions(command(usage))
-  defineScheduleSetCommand(fencedCommand('set <name> [pattern...]'), runner)
-  addScheduleListCommands(command, runner)
-  defineScheduleBackfillCommand(fencedCommand('backfill <name>'), runner)
-  addScheduleChangeCommands(fencedCommand, runner)
-  defineScheduleImportCommand(fencedCommand('import <file>'), runner)
-  defineScheduleWorkerCommand(command('worker <name>'), runner)
-  addSchedulePreviewCommand(group, runner)
-  addScheduleExplainCommand(group, runner)
+  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
+  const fencedCommand = (usage: string): CliCommand => withLockOptions(command(usage))
+  defineScheduleSetCommand(fencedCommand('set <name> [pattern...]'))
+  addScheduleListCommands(command)
+  defineScheduleBackfillCommand(fencedCommand('backfill <name>'))
+  addScheduleChangeCommands(fencedCommand)
+  defineScheduleImportCommand(fencedCommand('import <file>'))
+  defineScheduleWorkerCommand(command('worker <name>'))
+  addSchedulePreviewCommand(group)
+  addScheduleExplainCommand(group)
 }

@@ -1,4 +1,3 @@
-import { type Command, Option } from 'commander'
 import type { TimeZone } from '../../base/time-zone.ts'
 import { DIALECT_NAMES, type DialectName } from '../../extensions/scheduler/cron/dialect.ts'
 import { parseSchedule, type ScheduleSettings } from '../../extensions/scheduler/cron/parse-schedule.ts'
@@ -10,6 +9,7 @@ import {
 import { ScheduleError } from '../../extensions/scheduler/cron/schedule-error.ts'
 import { TimeZoneCache } from '../../extensions/scheduler/cron/time-zone-cache.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { collectStrings, parseCount } from '../common/option-parsers.ts'
 import { parseDuration } from '../common/time-arguments.ts'
 
@@ -27,18 +27,18 @@ export interface ScheduleTimingOptions {
 }
 
 /** Adds the options for the dialect and time zone of a pattern. */
-export function withZoneOption(command: Command): Command {
-  const dialect = new Option(
-    '--dialect <name>',
-    'cron syntax of the pattern; required if the dialects disagree about its meaning',
-  ).choices(DIALECT_NAMES)
+export function withZoneOption(command: CliCommand): CliCommand {
   return command
-    .addOption(dialect)
+    .choiceOption(
+      '--dialect <name>',
+      'cron syntax of the pattern; required if the dialects disagree about its meaning',
+      DIALECT_NAMES,
+    )
     .option('--zone <name>', 'IANA time zone of the cron pattern, such as Europe/Berlin (default: UTC)')
 }
 
 /** Adds the options that affect how a cron pattern is parsed: `--dialect`, `--zone` and `--name`. */
-export function withPatternOptions(command: Command): Command {
+export function withPatternOptions(command: CliCommand): CliCommand {
   return withZoneOption(command).option(
     '--name <name>',
     'schedule name, used as the hash seed for --jitter and for H and ~ in the cron pattern',
@@ -46,13 +46,13 @@ export function withPatternOptions(command: Command): Command {
 }
 
 /** Adds the options that shift or restrict a schedule's run times, such as `--jitter` and `--exclude`. */
-export function withTimingOptions(command: Command): Command {
-  const dst = new Option(
-    '--dst <mode>',
-    'how to handle run times that daylight saving time skips or repeats (default: vixie, as in Vixie cron, or as in the --dialect)',
-  ).choices(DST_MODES)
+export function withTimingOptions(command: CliCommand): CliCommand {
   return command
-    .addOption(dst)
+    .choiceOption(
+      '--dst <mode>',
+      'how to handle run times that daylight saving time skips or repeats (default: vixie, as in Vixie cron, or as in the --dialect)',
+      DST_MODES,
+    )
     .option('--jitter <duration>', 'delay each schedule run by a pseudo-random amount up to this duration')
     .option(
       '--exclude <pattern>',

@@ -1,5 +1,4 @@
 import { readFile } from 'node:fs/promises'
-import { type Command, Option } from 'commander'
 import {
   MISFIRE_POLICIES,
   type MisfireSettings,
@@ -13,9 +12,9 @@ import {
   type ScheduleDependencies,
 } from '../../extensions/scheduler/state/dag/dependencies.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, type FencedHttpOptions } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
 import {
   collectKeyValues,
   collectStrings,
@@ -60,8 +59,7 @@ const BATCH_BYTES_MAX = 500_000
 
 /** Implements `schedule set`: creates or replaces a cron schedule. */
 async function scheduleSet(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   id: string,
   pattern: string,
   options: SetOptions,
@@ -160,8 +158,7 @@ function definedFields(fields: Readonly<Record<string, unknown>>): object | unde
  * --json`.
  */
 async function scheduleImport(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   file: string,
   options: FencedHttpOptions,
 ): Promise<number> {
@@ -216,7 +213,7 @@ function parseJsonLine(line: string, location: string): object {
 }
 
 /** Defines the options, help and action of `schedule set` on a subcommand that the caller created. */
-export function defineScheduleSetCommand(command: Command, runner: CommandRunner): void {
+export function defineScheduleSetCommand(command: CliCommand): void {
   withTimingOptions(withZoneOption(command))
     .description('create or replace a schedule')
     .option('--topic <name>', 'write a record to this topic each time the schedule runs')
@@ -237,7 +234,11 @@ export function defineScheduleSetCommand(command: Command, runner: CommandRunner
       'add a header to the record that each schedule run writes; repeatable',
       collectKeyValues,
     )
-    .addOption(misfireOption())
+    .choiceOption(
+      '--misfire <policy>',
+      'how to catch up on schedule runs missed while no broker was available (default: fire_once)',
+      MISFIRE_POLICIES,
+    )
     .option(
       '--misfire-window <duration>',
       'with --misfire window: catch up only on missed schedule runs that are at most this late (default: 366d)',
@@ -248,7 +249,11 @@ export function defineScheduleSetCommand(command: Command, runner: CommandRunner
       'maximum number of missed schedule runs to catch up on (default: 100)',
       parseCount,
     )
-    .addOption(overlapOption())
+    .choiceOption(
+      '--overlap <policy>',
+      'what to do if a schedule run is due while the previous run is unfinished (default: skip)',
+      OVERLAP_POLICIES,
+    )
     .option(
       '--priority <number>',
       "priority of the schedule's runs, from 0 to 9; workers receive higher priorities first (default: 0)",
@@ -276,51 +281,30 @@ export function defineScheduleSetCommand(command: Command, runner: CommandRunner
       collectStrings,
     )
     .option('--any', 'run as soon as any one of the --after schedules finishes, instead of waiting for all')
-    .action((id: string, args: string[], options: SetOptions) =>
-      runner.runLocal(command, (io, json) => {
-        // A schedule that runs after other schedules needs no cron pattern.
-        const pattern = args.length === 0 && options.after !== undefined ? '@manually' : args.join(' ')
-        return scheduleSet(io, json, id, pattern, options)
-      }),
+    .localAction((context, id: string, args: string[], options: SetOptions) => {
+      // A schedule that runs after other schedules needs no cron pattern.
+      const pattern = args.length === 0 && options.after !== undefined ? '@manually' : args.join(' ')
+      return scheduleSet(context, id, pattern, options)
+    })
+    .details(
+      "The schedule's pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.",
+      "Specify exactly one of --topic, --webhook and --worker as the schedule's target. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker or --lease.",
     )
-  addScheduleSetHelp(command, runner)
-}
-
-function misfireOption(): Option {
-  const help = 'how to catch up on schedule runs missed while no broker was available (default: fire_once)'
-  return new Option('--misfire <policy>', help).choices(MISFIRE_POLICIES)
-}
-
-function overlapOption(): Option {
-  const help = 'what to do if a schedule run is due while the previous run is unfinished (default: skip)'
-  return new Option('--overlap <policy>', help).choices(OVERLAP_POLICIES)
-}
-
-function addScheduleSetHelp(command: Command, runner: CommandRunner): void {
-  runner.addDetails(
-    command,
-    "The schedule's pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.",
-    "Specify exactly one of --topic, --webhook and --worker as the schedule's target. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker or --lease.",
-  )
-  runner.addExamples(
-    command,
-    "millrace schedule set report '30 2 * * MON-FRI' --zone Europe/Berlin --topic jobs --value report",
-    'millrace schedule set backup @daily --worker backups --overlap buffer_one --deadline 1h',
-    'millrace schedule set tidy --after backup --worker backups',
-    'millrace schedule set tick @every 10s --topic ticks --misfire skip',
-  )
+    .examples(
+      "millrace schedule set report '30 2 * * MON-FRI' --zone Europe/Berlin --topic jobs --value report",
+      'millrace schedule set backup @daily --worker backups --overlap buffer_one --deadline 1h',
+      'millrace schedule set tidy --after backup --worker backups',
+      'millrace schedule set tick @every 10s --topic ticks --misfire skip',
+    )
 }
 
 /** Defines the options, help and action of `schedule import` on a subcommand that the caller created. */
-export function defineScheduleImportCommand(command: Command, runner: CommandRunner): void {
+export function defineScheduleImportCommand(command: CliCommand): void {
   command
     .description('create or replace schedules from a JSON Lines file, as printed by `schedule list --json`')
-    .action((file: string, options: FencedHttpOptions) =>
-      runner.runLocal(command, (io, json) => scheduleImport(io, json, file, options)),
+    .localAction(scheduleImport)
+    .details(
+      'Schedules are imported in batches of up to 200. Each batch is atomic; the file as a whole is not.',
     )
-  runner.addDetails(
-    command,
-    'Schedules are imported in batches of up to 200. Each batch is atomic; the file as a whole is not.',
-  )
-  runner.addExamples(command, 'millrace schedule import schedules.jsonl')
+    .examples('millrace schedule import schedules.jsonl')
 }

@@ -1,9 +1,10 @@
 import { hostname } from 'node:os'
-import { type Command, Option } from 'commander'
+import { Option } from 'commander'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import {
   BrokerHttpClient,
   bodyOrThrow,
@@ -49,8 +50,7 @@ const GRACE_FRACTION = 1 / 8
  * name.
  */
 async function scheduleWorker(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   name: string,
   { run: shellCommand, lease, count, ...options }: WorkerOptions,
 ): Promise<number> {
@@ -237,7 +237,7 @@ class LeaseRenewer {
 }
 
 /** Defines the options, help and action of `schedule worker` on a subcommand that the caller created. */
-export function defineScheduleWorkerCommand(command: Command, runner: CommandRunner): void {
+export function defineScheduleWorkerCommand(command: CliCommand): void {
   command
     .description('start a worker that executes a shell command for each scheduled run')
     .requiredOption(
@@ -257,13 +257,10 @@ export function defineScheduleWorkerCommand(command: Command, runner: CommandRun
         .argParser(parseCount)
         .default(Number.POSITIVE_INFINITY, 'no limit'),
     )
-    .action((worker: string, options: WorkerOptions) =>
-      runner.runLocal(command, (io, json) => scheduleWorker(io, json, worker, options)),
+    .localAction(scheduleWorker)
+    .details(
+      'The worker executes one schedule run at a time. Start it on several hosts to share the work. If the shell command exits with code 0, the run is complete; any other exit code fails the attempt.',
+      "The worker's shell command receives MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN in its environment.",
     )
-  runner.addDetails(
-    command,
-    'The worker executes one schedule run at a time. Start it on several hosts to share the work. If the shell command exits with code 0, the run is complete; any other exit code fails the attempt.',
-    "The worker's shell command receives MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN in its environment.",
-  )
-  runner.addExamples(command, "millrace schedule worker reports --run './make-report'")
+    .examples("millrace schedule worker reports --run './make-report'")
 }

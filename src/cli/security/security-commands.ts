@@ -1,11 +1,12 @@
 import { isIP } from 'node:net'
 import { join, relative } from 'node:path'
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import { parseProperties } from '../../broker/options/properties.ts'
 import { parseJaasOptions } from '../../security/model/jaas-options.ts'
 import { formatKeyFile, SECRETS_KEY_BYTES, SECRETS_KEY_NAME } from '../../security/model/keyring.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { ensureBrokerCertificate, readBrokerHosts } from './broker-certificates.ts'
@@ -35,8 +36,7 @@ interface InitOptions {
  * and its admin clients.
  */
 async function securityInit(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   { dir, host = [], broker: nodeId }: InitOptions,
 ): Promise<number> {
   const files = new SecretFiles(dir)
@@ -107,9 +107,9 @@ function collectHosts(text: string, previous: readonly string[] = []): readonly 
 }
 
 /** Registers the `security` command and its subcommands. */
-export function addSecurityCommands(program: Command, runner: CommandRunner): void {
+export function addSecurityCommands(program: CliCommand): void {
   const group = program.command('security').description('set up TLS and authentication')
-  const init = group
+  group
     .command('init')
     .description('generate TLS certificates, an admin user, and config files for a broker and its clients')
     .option(
@@ -128,11 +128,10 @@ export function addSecurityCommands(program: Command, runner: CommandRunner): vo
       parseCount,
       1,
     )
-    .action((options: InitOptions) => runner.runLocal(init, (io, json) => securityInit(io, json, options)))
-  runner.addExamples(
-    init,
-    'millrace security init --host broker.example',
-    'millrace security init --broker 2 --host second.example',
-  )
-  addRotateClusterKeyCommand(group, runner)
+    .localAction(securityInit)
+    .examples(
+      'millrace security init --host broker.example',
+      'millrace security init --broker 2 --host second.example',
+    )
+  addRotateClusterKeyCommand(group)
 }

@@ -1,10 +1,10 @@
-import { type Command, Option } from 'commander'
+import { Option } from 'commander'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../protocol/scram/keys.ts'
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import { describeUserMechanisms, describeUsers, setPassword } from '../../sdk/kafka/user-admin.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { randomPassword, readNewPassword } from './password-input.ts'
@@ -48,7 +48,7 @@ async function assignPassword(
   mechanisms: readonly ScramMechanism[],
   { passwordFile, files: directory }: PasswordOptions,
 ): Promise<readonly string[]> {
-  const { cluster, io } = session
+  const { io, cluster } = session
   if (directory === undefined) {
     await setPassword(cluster, user, await readNewPassword(io, passwordFile), mechanisms)
     return []
@@ -109,7 +109,7 @@ async function printResult(
   return EXIT_OK
 }
 
-function withPasswordOptions(command: Command): Command {
+function withPasswordOptions(command: CliCommand): CliCommand {
   const files = new Option(
     '--files <directory>',
     'generate a random password and write ready-to-use client config files to this directory',
@@ -120,38 +120,31 @@ function withPasswordOptions(command: Command): Command {
 }
 
 /** Registers the `user` command and its subcommands. */
-export function addUserCommands(program: Command, runner: CommandRunner): void {
+export function addUserCommands(program: CliCommand): void {
   const user = program.command('user').description('manage users and passwords')
-  const add = withPasswordOptions(user.command('add <name>'))
+  withPasswordOptions(user.command('add <name>'))
     .description('add a user; the password is prompted for or read from stdin unless an option provides it')
-    .action((name: string, options: PasswordOptions) =>
-      runner.runClient(add, (session) => userAdd(session, name, options)),
+    .kafkaAction(userAdd)
+    .details(
+      "The new user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. If the broker has an authorizer, grant permissions with 'millrace acl add'.",
+      '--files requires a SASL_SSL connection. It writes ca.pem and settings for Java, kcat, KafkaJS, curl and redis-cli, and never overwrites a file.',
     )
-  runner.addDetails(
-    add,
-    "The new user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. If the broker has an authorizer, grant permissions with 'millrace acl add'.",
-    '--files requires a SASL_SSL connection. It writes ca.pem and settings for Java, kcat, KafkaJS, curl and redis-cli, and never overwrites a file.',
-  )
-  runner.addExamples(
-    add,
-    'millrace user add alice --files ./alice',
-    'millrace user add billing --password-file billing.password',
-  )
-  const list = user
+    .examples(
+      'millrace user add alice --files ./alice',
+      'millrace user add billing --password-file billing.password',
+    )
+  user
     .command('list')
     .alias('ls')
     .description('list users and their SCRAM mechanisms')
-    .action(() => runner.runClient(list, userList))
-  runner.addExamples(list, 'millrace user list')
-  const passwd = withPasswordOptions(user.command('passwd <name>'))
+    .kafkaAction(userList)
+    .examples('millrace user list')
+  withPasswordOptions(user.command('passwd <name>'))
     .description("change a user's password")
-    .action((name: string, options: PasswordOptions) =>
-      runner.runClient(passwd, (session) => userPasswd(session, name, options)),
+    .kafkaAction(userPasswd)
+    .details(
+      "After a password change, open Kafka connections stay authenticated until they close or connections.max.reauth.ms passes. The user's API keys and delegation tokens remain valid.",
     )
-  runner.addDetails(
-    passwd,
-    "After a password change, open Kafka connections stay authenticated until they close or connections.max.reauth.ms passes. The user's API keys and delegation tokens remain valid.",
-  )
-  runner.addExamples(passwd, 'millrace user passwd alice')
-  addUserDeleteCommand(user, runner)
+    .examples('millrace user passwd alice')
+  addUserDeleteCommand(user)
 }

@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import { hasAcls } from '../../sdk/kafka/acl-admin.ts'
 import { ClientError, isKafkaError } from '../../sdk/kafka/client-error.ts'
 import { describeQuotas } from '../../sdk/kafka/quota-admin.ts'
@@ -7,7 +6,7 @@ import type { AclBinding } from '../../security/acl/acl-binding.ts'
 import { ACLS_PATH } from '../access/acl-commands.ts'
 import { listRoles } from '../access/role-commands.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { loadCommandConfig } from '../common/connection/command-config.ts'
 import { BrokerHttpClient } from '../common/http/broker-http-client.ts'
@@ -60,7 +59,7 @@ interface Leftover {
  * Yields the quotas, ACLs and roles that still refer to a deleted user.
  * @throws ClientError or CliError if a lookup fails
  */
-async function* findLeftovers({ cluster, io }: CliSession, user: string): AsyncGenerator<Leftover> {
+async function* findLeftovers({ io, cluster }: CliSession, user: string): AsyncGenerator<Leftover> {
   for (const { names, quotas } of await describeQuotas(cluster)) {
     if (names.get('user') !== user) continue
     const entityArgs = Array.from(names, ([kind, name]) =>
@@ -98,12 +97,12 @@ function shellQuote(text: string): string {
 }
 
 /** Registers the `user delete` command. */
-export function addUserDeleteCommand(group: Command, runner: CommandRunner): void {
-  const remove = group
+export function addUserDeleteCommand(group: CliCommand): void {
+  group
     .command('delete <name...>')
     .description(
       'delete users with their API keys and delegation tokens, and list the ACLs, roles and quotas that remain',
     )
-    .action((names: string[]) => runner.runClient(remove, (session) => userDelete(session, names)))
-  runner.addExamples(remove, 'millrace user delete alice')
+    .kafkaAction(userDelete)
+    .examples('millrace user delete alice')
 }

@@ -1,9 +1,9 @@
-import { type Command, Option } from 'commander'
 import type { LogFields, Logger, LogLevel } from '../../base/logger.ts'
+import { VERSION } from '../../base/version.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { formatAddress } from '../../sdk/kafka/address.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
 import {
@@ -16,7 +16,6 @@ import {
   parseListenAddress,
   parsePeerAddress,
 } from '../common/option-parsers.ts'
-import { VERSION } from '../common/version.ts'
 import { translateBrokerError } from './broker-errors.ts'
 import { createBrokerLogger, LOG_FORMATS, LOG_LEVELS, type LogFormat } from './broker-logger.ts'
 import type { RunningBroker, StartBroker } from './start-broker.ts'
@@ -151,8 +150,8 @@ function readyLogFields({ listeners, http, nodeId, clusterId, dataDirectory }: R
 }
 
 /** Registers the `start` command. */
-export function addStartCommand(program: Command, runner: CommandRunner): void {
-  const command = program
+export function addStartCommand(program: CliCommand): void {
+  program
     .command('start')
     .description('start a broker')
     .option(
@@ -200,39 +199,30 @@ export function addStartCommand(program: Command, runner: CommandRunner): void {
       'on first start, form a new cluster from these --peer addresses; give every broker the same list; later starts use it to find brokers that moved',
       collectPeers,
     )
-    .addOption(new Option('--log-level <level>', 'minimum log level').choices(LOG_LEVELS).default('info'))
-    .addOption(
-      new Option(
-        '--log-format <format>',
-        'log format (default: pretty on a terminal, otherwise json)',
-      ).choices(LOG_FORMATS),
+    .choiceOption('--log-level <level>', 'minimum log level', LOG_LEVELS, 'info')
+    .choiceOption(
+      '--log-format <format>',
+      'log format (default: pretty on a terminal, otherwise json)',
+      LOG_FORMATS,
     )
-    .action((options: StartOptions) =>
-      runner.runLocal(command, async (io, json) => {
-        const { startBroker } = await import('./start-broker.ts')
-        return runStartCommand(io, json, options, startBroker)
-      }),
+    .localAction(async ({ io, json }, options: StartOptions) => {
+      const { startBroker } = await import('./start-broker.ts')
+      return runStartCommand(io, json, options, startBroker)
+    })
+    .details(
+      '--set overrides the other options, which override the --config file. An unknown config name ' +
+        'is an error in --set, and a warning in the file.',
+      'If the default HTTP or peer port is in use, the broker logs a warning and starts without ' +
+        'that listener. If you chose the address, startup fails instead. To disable either listener, ' +
+        'use --set http.listener=none or --set peer.listener=none.',
+      'SIGINT or SIGTERM starts a graceful shutdown, and a second signal exits immediately. With ' +
+        '--json, the broker prints one object with "ready":true and its addresses on stdout when ' +
+        'clients can connect.',
     )
-  addStartHelp(command, runner)
-}
-
-function addStartHelp(command: Command, runner: CommandRunner): void {
-  runner.addDetails(
-    command,
-    '--set overrides the other options, which override the --config file. An unknown config name ' +
-      'is an error in --set, and a warning in the file.',
-    'If the default HTTP or peer port is in use, the broker logs a warning and starts without ' +
-      'that listener. If you chose the address, startup fails instead. To disable either listener, ' +
-      'use --set http.listener=none or --set peer.listener=none.',
-    'SIGINT or SIGTERM starts a graceful shutdown, and a second signal exits immediately. With ' +
-      '--json, the broker prints one object with "ready":true and its addresses on stdout when ' +
-      'clients can connect.',
-  )
-  runner.addExamples(
-    command,
-    'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',
-    'millrace start --http :9644 --insecure',
-    'millrace start --data ./second --listen 127.0.0.1:9093 --peer 127.0.0.1:9193 --join 127.0.0.1:9192',
-    'millrace start --set auto.create.topics.enable=false --set num.partitions=4',
-  )
+    .examples(
+      'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',
+      'millrace start --http :9644 --insecure',
+      'millrace start --data ./second --listen 127.0.0.1:9093 --peer 127.0.0.1:9193 --join 127.0.0.1:9192',
+      'millrace start --set auto.create.topics.enable=false --set num.partitions=4',
+    )
 }

@@ -1,8 +1,8 @@
+import { VERSION } from '../../base/version.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { type Address, formatAddress } from '../../sdk/kafka/address.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
-import { VERSION } from '../common/version.ts'
 import type { RunningBroker } from './start-broker.ts'
 
 /**

@@ -1,9 +1,8 @@
-import type { Command } from 'commander'
 import type { ConfigChange } from '../../sdk/kafka/config-admin.ts'
 import { addPartitions } from '../../sdk/kafka/partition-admin.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
 import { collectKeyValues, collectStrings, parseCount } from '../common/option-parsers.ts'
@@ -85,8 +84,8 @@ async function topicAddPartitions(
 }
 
 /** Registers `topic alter` and `topic add-partitions`. */
-export function addTopicChangeCommands(topic: Command, runner: CommandRunner): void {
-  const alter = topic
+export function addTopicChangeCommands(topic: CliCommand): void {
+  topic
     .command('alter')
     .argument('<name...>', 'topic names')
     .alias('alter-config')
@@ -100,23 +99,18 @@ export function addTopicChangeCommands(topic: Command, runner: CommandRunner): v
     )
     .option('--subtract <name=value>', 'remove values from a list config; repeatable', collectKeyValues)
     .option('--dry-run', 'validate the change without applying it')
-    .action((names: string[], options: TopicAlterOptions) =>
-      runner.runClient(alter, (session) => topicAlter(session, names, options)),
+    .kafkaAction(topicAlter)
+    .examples(
+      'millrace topic alter orders --set retention.ms=86400000 --unset cleanup.policy',
+      'millrace topic alter orders payments --append cleanup.policy=compact',
     )
-  runner.addExamples(
-    alter,
-    'millrace topic alter orders --set retention.ms=86400000 --unset cleanup.policy',
-    'millrace topic alter orders payments --append cleanup.policy=compact',
-  )
-  const grow = topic
+  topic
     .command('add-partitions')
     .argument('<name...>', 'topic names')
     .description('add partitions to topics (cannot be undone)')
     .option('--to <count>', 'new total number of partitions', parseCount)
     .option('-n, --num <count>', 'number of partitions to add', parseCount)
     .option('--dry-run', 'validate the change without applying it')
-    .action((names: string[], options: AddPartitionsOptions) =>
-      runner.runClient(grow, (session) => topicAddPartitions(session, names, options)),
-    )
-  runner.addExamples(grow, 'millrace topic add-partitions orders --to 12')
+    .kafkaAction(topicAddPartitions)
+    .examples('millrace topic add-partitions orders --to 12')
 }

@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import type { TopicMetadata } from '../../sdk/kafka/metadata-cache.ts'
 import {
@@ -11,7 +10,7 @@ import {
 } from '../../sdk/kafka/topic-admin.ts'
 import type { TopicSpecification } from '../../sdk/kafka/topic-specification.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
 import { renderTable } from '../common/io/table.ts'
@@ -231,8 +230,7 @@ function topicToJson(topic: TopicDescription): object {
   }
 }
 
-function formatTopic(session: CliSession, topic: TopicDescription): string {
-  const { io } = session
+function formatTopic({ io }: CliSession, topic: TopicDescription): string {
   const configs = Object.entries(topic.configs).map(([name, value]) => `${name}=${value ?? '(hidden)'}`)
   const name = io.stdoutColour ? `\x1b[1m${topic.name}\x1b[22m` : topic.name
   const table = renderTable(
@@ -289,52 +287,39 @@ async function topicDelete(
 }
 
 /** Registers the `topic` command and its subcommands. */
-export function addTopicCommands(program: Command, runner: CommandRunner): void {
+export function addTopicCommands(program: CliCommand): void {
   const topic = program.command('topic').description('manage topics')
-  addTopicCreateCommand(topic, runner)
-  const list = topic
+  addTopicCreateCommand(topic)
+  topic
     .command('list')
     .argument('[name...]', 'topics to list (default: all)')
     .alias('ls')
     .description('list topics')
     .option('-i, --internal', 'include internal topics')
     .option('-r, --regex', REGEX_HELP)
-    .action((args: string[], options: TopicListOptions) =>
-      runner.runClient(list, (session) => topicList(session, args, options)),
-    )
-  runner.addExamples(list, 'millrace topic list --internal', "millrace topic list --regex 'orders-.*'")
-  const describe = topic
+    .kafkaAction(topicList)
+    .examples('millrace topic list --internal', "millrace topic list --regex 'orders-.*'")
+  topic
     .command('describe')
     .argument('[name...]', 'topic names')
     .description('show partitions, leaders, offsets and config overrides (default: all topics)')
     .option('-r, --regex', REGEX_HELP)
-    .action((args: string[], options: { regex?: boolean }) =>
-      runner.runClient(describe, (session) => topicDescribe(session, args, options)),
-    )
-  runner.addDetails(
-    describe,
-    'START is the first offset in the partition. END is the offset that the next record will get.',
-  )
-  runner.addExamples(describe, 'millrace topic describe orders')
-  addTopicChangeCommands(topic, runner)
-  const remove = topic
+    .kafkaAction(topicDescribe)
+    .details('START is the first offset in the partition. END is the offset that the next record will get.')
+    .examples('millrace topic describe orders')
+  addTopicChangeCommands(topic)
+  topic
     .command('delete')
     .argument('<name...>', 'topic names')
     .description('permanently delete topics and their records')
     .option('-r, --regex', `${REGEX_HELP}; dry run without --execute`)
     .option('--execute', 'with --regex, delete the matching topics')
-    .action((args: string[], options: TopicDeleteOptions) =>
-      runner.runClient(remove, (session) => topicDelete(session, args, options)),
-    )
-  runner.addExamples(
-    remove,
-    'millrace topic delete orders',
-    "millrace topic delete --regex 'test-.*' --execute",
-  )
+    .kafkaAction(topicDelete)
+    .examples('millrace topic delete orders', "millrace topic delete --regex 'test-.*' --execute")
 }
 
-function addTopicCreateCommand(topic: Command, runner: CommandRunner): void {
-  const create = topic
+function addTopicCreateCommand(topic: CliCommand): void {
+  topic
     .command('create')
     .argument('<name...>', 'topic names')
     .description('create topics')
@@ -355,18 +340,14 @@ function addTopicCreateCommand(topic: Command, runner: CommandRunner): void {
     )
     .option('--if-not-exists', 'succeed without changes if the topic already exists')
     .option('-d, --dry-run', 'validate the request without creating topics')
-    .action((names: string[], options: TopicCreateOptions) =>
-      runner.runClient(create, (session) => topicCreate(session, names, options)),
+    .kafkaAction(topicCreate)
+    .details(
+      'Writes need a majority of the replicas. With 3 replicas, one broker can be down. With 2 ' +
+        'replicas, both must be up.',
     )
-  runner.addDetails(
-    create,
-    'Writes need a majority of the replicas. With 3 replicas, one broker can be down. With 2 ' +
-      'replicas, both must be up.',
-  )
-  runner.addExamples(
-    create,
-    'millrace topic create orders --partitions 6 --config cleanup.policy=compact',
-    'millrace topic create orders payments -p 6 --if-not-exists',
-    'millrace topic create orders --delay',
-  )
+    .examples(
+      'millrace topic create orders --partitions 6 --config cleanup.policy=compact',
+      'millrace topic create orders payments -p 6 --if-not-exists',
+      'millrace topic create orders --delay',
+    )
 }

@@ -1,4 +1,3 @@
-import type { Command } from 'commander'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import {
   abortHangingTransaction,
@@ -8,7 +7,7 @@ import {
   listTransactions,
 } from '../../sdk/kafka/transaction-admin.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { renderTable } from '../common/io/table.ts'
 import { collectStrings, parseNonNegative, parseOffset } from '../common/option-parsers.ts'
@@ -88,11 +87,10 @@ async function transactionDescribe(session: CliSession, transactionalId: string)
  * transactions.
  */
 async function transactionProducers(
-  session: CliSession,
+  { io, json, cluster }: CliSession,
   topic: string,
   options: { partition?: number; open?: boolean },
 ): Promise<number> {
-  const { io, json, cluster } = session
   const { partitions } = await findTopic(cluster, topic)
   const selected = partitions.filter(
     ({ index }) => options.partition === undefined || index === options.partition,
@@ -150,6 +148,7 @@ async function transactionAbort(
   transactionalId: string | undefined,
   options: TransactionAbortOptions,
 ): Promise<number> {
+  const { io, json, cluster } = session
   const { topic, partition, startOffset } = options
   const locationOptionCount = [topic, partition, startOffset].filter((value) => value !== undefined).length
   if (
@@ -161,7 +160,6 @@ async function transactionAbort(
       EXIT_USAGE,
     )
   if (transactionalId !== undefined) return abortById(session, transactionalId)
-  const { io, json, cluster } = session
   const location = { topic: topic!, partition: partition!, startOffset: startOffset! }
   const { producerId, producerEpoch } = await abortHangingTransaction(cluster, location)
   if (json) await io.out(`${JSON.stringify({ ...location, producerId, producerEpoch, aborted: true })}\n`)
@@ -187,12 +185,12 @@ async function abortById({ io, json, cluster }: CliSession, transactionalId: str
 }
 
 /** Registers the `transaction` command and its subcommands. */
-export function addTransactionCommands(program: Command, runner: CommandRunner): void {
+export function addTransactionCommands(program: CliCommand): void {
   const transaction = program
     .command('transaction')
     .alias('txn')
     .description('inspect and abort transactions')
-  const list = transaction
+  transaction
     .command('list')
     .alias('ls')
     .description('list transactional IDs and their states')
@@ -205,46 +203,38 @@ export function addTransactionCommands(program: Command, runner: CommandRunner):
       '--open-for <duration>',
       'only transactions that have been open for longer than this, such as 15m',
     )
-    .action((options: TransactionListOptions) =>
-      runner.runClient(list, (session) => transactionList(session, options)),
-    )
-  runner.addExamples(list, 'millrace transaction list --state Ongoing --open-for 15m')
-  const describe = transaction
+    .kafkaAction(transactionList)
+    .examples('millrace transaction list --state Ongoing --open-for 15m')
+  transaction
     .command('describe')
     .argument('<id>', 'transactional ID')
     .description('show the state, producer and partitions of a transactional ID')
-    .action((id: string) => runner.runClient(describe, (session) => transactionDescribe(session, id)))
-  runner.addExamples(describe, 'millrace transaction describe billing-1')
-  const producers = transaction
+    .kafkaAction(transactionDescribe)
+    .examples('millrace transaction describe billing-1')
+  transaction
     .command('producers')
     .argument('<topic>', 'topic name')
     .alias('describe-producers')
     .description("list a topic's producers and the start offsets of their open transactions")
     .option('-p, --partition <number>', 'only this partition (default: all)', parseNonNegative)
     .option('--open', 'only producers with an open transaction')
-    .action((topic: string, options: { partition?: number; open?: boolean }) =>
-      runner.runClient(producers, (session) => transactionProducers(session, topic, options)),
-    )
-  runner.addExamples(producers, 'millrace transaction producers orders --open')
-  const abort = transaction
+    .kafkaAction(transactionProducers)
+    .examples('millrace transaction producers orders --open')
+  transaction
     .command('abort')
     .argument('[id]', 'transactional ID')
     .description('abort an open or hanging transaction')
     .option('-t, --topic <name>', 'topic of the hanging transaction')
     .option('-p, --partition <number>', 'partition of the hanging transaction', parseNonNegative)
     .option('--start-offset <offset>', 'first offset of the hanging transaction', parseOffset)
-    .action((id: string | undefined, options: TransactionAbortOptions) =>
-      runner.runClient(abort, (session) => transactionAbort(session, id, options)),
+    .kafkaAction(transactionAbort)
+    .details(
+      'With a transactional ID, this fences the producer, which aborts its open transaction. For a ' +
+        'hanging transaction that no coordinator knows about, pass --topic, --partition and ' +
+        "--start-offset instead. 'millrace transaction producers' shows these values.",
     )
-  runner.addDetails(
-    abort,
-    'With a transactional ID, this fences the producer, which aborts its open transaction. For a ' +
-      'hanging transaction that no coordinator knows about, pass --topic, --partition and ' +
-      "--start-offset instead. 'millrace transaction producers' shows these values.",
-  )
-  runner.addExamples(
-    abort,
-    'millrace transaction abort billing-1',
-    'millrace transaction abort --topic orders --partition 2 --start-offset 1507',
-  )
+    .examples(
+      'millrace transaction abort billing-1',
+      'millrace transaction abort --topic orders --partition 2 --start-offset 1507',
+    )
 }

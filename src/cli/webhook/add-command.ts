@@ -1,10 +1,11 @@
 import { readFile } from 'node:fs/promises'
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import { ORDERINGS } from '../../extensions/webhooks/definition.ts'
 import { WEBHOOK_MODES } from '../../extensions/webhooks/message/settings.ts'
 import { RETRY_PROFILES } from '../../extensions/webhooks/worker/retry-policy.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, bodyOrThrow, type FencedHttpOptions } from '../common/http/broker-http-client.ts'
 import type { Io } from '../common/io/io.ts'
 import {
@@ -36,8 +37,7 @@ interface AddOptions extends FencedHttpOptions {
 
 /** Implements `webhook add`: creates or replaces a webhook. */
 async function webhookAdd(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   id: string,
   url: string | undefined,
   options: AddOptions,
@@ -130,7 +130,7 @@ function parseRate(text: string): NonNullable<AddOptions['rate']> {
 }
 
 /** Defines the options, help and action of `webhook add` on a subcommand that the caller created. */
-export function defineWebhookAddCommand(command: Command, runner: CommandRunner): void {
+export function defineWebhookAddCommand(command: CliCommand): void {
   command
     .description('create or replace a webhook')
     .option('--topic <name>', 'topic whose records the webhook delivers; repeatable', collectStrings)
@@ -144,10 +144,10 @@ export function defineWebhookAddCommand(command: Command, runner: CommandRunner)
       'deliver only records with this header value to the webhook; repeat a header to accept any of several values',
       collectPairs,
     )
-    .addOption(
-      new Option('--mode <mode>', 'webhook request format and signature scheme (default: standard)').choices(
-        WEBHOOK_MODES,
-      ),
+    .choiceOption(
+      '--mode <mode>',
+      'webhook request format and signature scheme (default: standard)',
+      WEBHOOK_MODES,
     )
     .option('--envelope', 'wrap each record value in a JSON envelope in the webhook request')
     .option(
@@ -156,11 +156,10 @@ export function defineWebhookAddCommand(command: Command, runner: CommandRunner)
       collectKeyValues,
     )
     .option('--secret <secret>', 'webhook signing secret (default: keep the current secret, or generate one)')
-    .addOption(
-      new Option(
-        '--ordering <order>',
-        'webhook delivery order: none, per key or per partition (default: none)',
-      ).choices(ORDERINGS),
+    .choiceOption(
+      '--ordering <order>',
+      'webhook delivery order: none, per key or per partition (default: none)',
+      ORDERINGS,
     )
     .option(
       '--concurrency <count>',
@@ -169,11 +168,10 @@ export function defineWebhookAddCommand(command: Command, runner: CommandRunner)
     )
     .option('--rate <count/duration>', 'maximum webhook request rate, such as 100/1s', parseRate)
     .option('--timeout <duration>', 'timeout for each webhook request (default: 15s)', parseDurationMs)
-    .addOption(
-      new Option(
-        '--retry <profile>',
-        'retry schedule for failed webhook deliveries: standard starts after 1 second and lasts about 28 hours, short lasts about 30 seconds, long has fewer early retries than standard (default: standard)',
-      ).choices(RETRY_PROFILES),
+    .choiceOption(
+      '--retry <profile>',
+      'retry schedule for failed webhook deliveries: standard starts after 1 second and lasts about 28 hours, short lasts about 30 seconds, long has fewer early retries than standard (default: standard)',
+      RETRY_PROFILES,
     )
     .option(
       '--dead-letter <topic>',
@@ -181,19 +179,15 @@ export function defineWebhookAddCommand(command: Command, runner: CommandRunner)
     )
     .option('--from-beginning', "also deliver the records that are already in the webhook's topics")
     .option('--file <path>', 'read the webhook definition from a JSON file; flags override it')
-    .action((id: string, url: string | undefined, options: AddOptions) =>
-      runner.runLocal(command, (io, json) => webhookAdd(io, json, id, url, options)),
+    .localAction(webhookAdd)
+    .details(
+      'The command replaces the whole webhook definition, so settings that you omit return to their defaults. A generated signing secret is printed only once.',
+      'Some webhook settings have no flag. Pass them with --file, in the format that "millrace webhook describe --json" prints.',
+      'The webhook URL must use HTTPS on port 443 and resolve to a public address, unless the broker config egress.allowed.networks allows its address (SSRF protection).',
     )
-  runner.addDetails(
-    command,
-    'The command replaces the whole webhook definition, so settings that you omit return to their defaults. A generated signing secret is printed only once.',
-    'Some webhook settings have no flag. Pass them with --file, in the format that "millrace webhook describe --json" prints.',
-    'The webhook URL must use HTTPS on port 443 and resolve to a public address, unless the broker config egress.allowed.networks allows its address (SSRF protection).',
-  )
-  runner.addExamples(
-    command,
-    'millrace webhook add shop https://shop.example/hook --topic orders',
-    'millrace webhook add eu https://eu.example/hook --topic orders --match region=eu --rate 100/1s',
-    'millrace webhook add shop --file shop.json',
-  )
+    .examples(
+      'millrace webhook add shop https://shop.example/hook --topic orders',
+      'millrace webhook add eu https://eu.example/hook --topic orders --match region=eu --rate 100/1s',
+      'millrace webhook add shop --file shop.json',
+    )
 }

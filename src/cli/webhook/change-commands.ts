@@ -1,8 +1,7 @@
-import type { Command } from 'commander'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, bodyOrThrow, type FencedHttpOptions } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { printSigningSecret } from './add-command.ts'
 import { describeBlockedWebhook, omitUndefined, type WebhookResponse, webhookPath } from './webhook-api.ts'
@@ -36,8 +35,7 @@ const ACTIONS: readonly WebhookAction[] = [
 ]
 
 async function webhookChange(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   { name, method, path, pastTense }: WebhookAction,
   ids: readonly string[],
   options: FencedHttpOptions,
@@ -59,8 +57,7 @@ interface RotateOptions extends FencedHttpOptions {
 
 /** Implements `webhook rotate`: replaces a webhook's signing secret. */
 async function webhookRotate(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   id: string,
   { secret, grace, ...options }: RotateOptions,
 ): Promise<number> {
@@ -85,19 +82,16 @@ async function webhookRotate(
  * Registers `webhook pause`, `resume`, `delete` and `rotate`. `createCommand` creates a subcommand with the
  * group's common options.
  */
-export function addWebhookChangeCommands(
-  createCommand: (usage: string) => Command,
-  runner: CommandRunner,
-): void {
+export function addWebhookChangeCommands(createCommand: (usage: string) => CliCommand): void {
   for (const action of ACTIONS) {
-    const command = createCommand(`${action.name} <name...>`)
+    createCommand(`${action.name} <name...>`)
       .description(action.description)
-      .action((ids: string[], options: FencedHttpOptions) =>
-        runner.runLocal(command, (io, json) => webhookChange(io, json, action, ids, options)),
+      .localAction((context, ids: string[], options: FencedHttpOptions) =>
+        webhookChange(context, action, ids, options),
       )
-    runner.addExamples(command, `millrace webhook ${action.name} shop`)
+      .examples(`millrace webhook ${action.name} shop`)
   }
-  const rotate = createCommand('rotate <name>')
+  createCommand('rotate <name>')
     .description("rotate a webhook's signing secret")
     .option('--secret <secret>', 'new webhook signing secret (default: generate one)')
     .option(
@@ -105,8 +99,6 @@ export function addWebhookChangeCommands(
       'how long to keep signing webhook requests with the previous secret as well (default: 1d)',
       parseDurationMs,
     )
-    .action((id: string, options: RotateOptions) =>
-      runner.runLocal(rotate, (io, json) => webhookRotate(io, json, id, options)),
-    )
-  runner.addExamples(rotate, 'millrace webhook rotate shop --grace 7d')
+    .localAction(webhookRotate)
+    .examples('millrace webhook rotate shop --grace 7d')
 }

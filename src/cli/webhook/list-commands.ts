@@ -1,11 +1,10 @@
-import { type Command, Option } from 'commander'
 import { NON_ATTEMPT_EVENT_TYPES } from '../../extensions/webhooks/http/attempt-log.ts'
 import { ATTEMPT_STATES } from '../../extensions/webhooks/worker/attempt-record.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
-import type { Io } from '../common/io/io.ts'
 import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
@@ -18,8 +17,7 @@ interface ListOptions extends HttpOption {
 
 /** Implements `webhook list`: lists webhooks by name, with their delivery status. */
 async function webhookList(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   { prefix, count, ...options }: ListOptions,
 ): Promise<number> {
   const http = new BrokerHttpClient(io, options)
@@ -63,8 +61,7 @@ function formatStatus({ state }: WebhookResponse): string {
 
 /** Implements `webhook describe`: prints the definition and delivery state of webhooks. */
 async function webhookDescribe(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   ids: readonly string[],
   options: HttpOption,
 ): Promise<number> {
@@ -123,8 +120,7 @@ interface AttemptsOptions extends HttpOption {
 
 /** Implements `webhook attempts`: lists a webhook's most recent delivery attempts. */
 async function webhookAttempts(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   id: string,
   { state, message, since, count, ...options }: AttemptsOptions,
 ): Promise<number> {
@@ -177,48 +173,37 @@ function toRow(attempt: AttemptResponse): readonly (string | number)[] {
  * Registers `webhook list`, `describe` and `attempts`. `createCommand` creates a subcommand with the group's
  * common options.
  */
-export function addWebhookListCommands(
-  createCommand: (usage: string) => Command,
-  runner: CommandRunner,
-): void {
-  const list = createCommand('list')
+export function addWebhookListCommands(createCommand: (usage: string) => CliCommand): void {
+  createCommand('list')
     .alias('ls')
     .description('list webhooks')
     .option('--prefix <text>', 'list only webhooks whose name starts with this prefix', '')
     .option('--count <count>', 'maximum number of webhooks to list', parseCount, 100)
-    .action((options: ListOptions) => runner.runLocal(list, (io, json) => webhookList(io, json, options)))
-  runner.addDetails(
-    list,
-    'The DELIVERED and FAILED counts restart from zero when the broker that delivers the webhook changes or restarts.',
-  )
-  runner.addExamples(list, 'millrace webhook list')
-  const describe = createCommand('describe <name...>')
+    .localAction(webhookList)
+    .details(
+      'The DELIVERED and FAILED counts restart from zero when the broker that delivers the webhook changes or restarts.',
+    )
+    .examples('millrace webhook list')
+  createCommand('describe <name...>')
     .description('show the definition and delivery status of webhooks')
-    .action((ids: string[], options: HttpOption) =>
-      runner.runLocal(describe, (io, json) => webhookDescribe(io, json, ids, options)),
-    )
-  runner.addExamples(describe, 'millrace webhook describe shop')
-  const attempts = createCommand('attempts <name>')
+    .localAction(webhookDescribe)
+    .examples('millrace webhook describe shop')
+  createCommand('attempts <name>')
     .description("list a webhook's delivery attempts, newest first")
-    .addOption(
-      new Option('--state <state>', 'list only webhook delivery attempts or events in this state').choices([
-        ...ATTEMPT_STATES,
-        ...NON_ATTEMPT_EVENT_TYPES,
-      ]),
-    )
+    .choiceOption('--state <state>', 'list only webhook delivery attempts or events in this state', [
+      ...ATTEMPT_STATES,
+      ...NON_ATTEMPT_EVENT_TYPES,
+    ])
     .option('--message <id>', 'list only delivery attempts for this webhook message ID')
     .option(
       '--since <time>',
       'list only webhook delivery attempts since this timestamp, or since a duration ago such as 1h',
     )
     .option('--count <count>', 'maximum number of webhook delivery attempts to list', parseCount, 20)
-    .action((id: string, options: AttemptsOptions) =>
-      runner.runLocal(attempts, (io, json) => webhookAttempts(io, json, id, options)),
+    .localAction(webhookAttempts)
+    .details(
+      "A webhook delivery attempt is delivered, failed (will be retried), throttled (postponed), gone (410 response) or dead (dead-lettered). The other events are missed (records were deleted before delivery), breaker (the webhook's circuit breaker opened or closed) and disabled.",
+      "With --json, each delivery attempt includes the start of the receiver's response body.",
     )
-  runner.addDetails(
-    attempts,
-    "A webhook delivery attempt is delivered, failed (will be retried), throttled (postponed), gone (410 response) or dead (dead-lettered). The other events are missed (records were deleted before delivery), breaker (the webhook's circuit breaker opened or closed) and disabled.",
-    "With --json, each delivery attempt includes the start of the receiver's response body.",
-  )
-  runner.addExamples(attempts, 'millrace webhook attempts shop --state failed --since 1h')
+    .examples('millrace webhook attempts shop --state failed --since 1h')
 }

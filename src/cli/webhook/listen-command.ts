@@ -1,9 +1,9 @@
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import { CliError, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { collectStrings, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
@@ -23,7 +23,7 @@ const PORT_DEFAULT = 9700
 const HOST = '127.0.0.1'
 
 /** Implements `webhook listen`: runs a local test receiver and prints one line per webhook delivery. */
-async function webhookListen(io: Io, json: boolean, options: ListenOptions): Promise<number> {
+async function webhookListen({ io, json }: CommandContext, options: ListenOptions): Promise<number> {
   const { port, secret: secrets = [], status, failRate, delay: delayMs, forward = null } = options
   const counts = { deliveries: 0, duplicates: 0, rejected: 0, failed: 0 }
   const onDelivery = (delivery: HandledDelivery): void => {
@@ -110,8 +110,8 @@ function parseUrl(text: string): string {
 }
 
 /** Registers the `webhook listen` command. */
-export function addWebhookListenCommand(group: Command, runner: CommandRunner): void {
-  const command = group
+export function addWebhookListenCommand(group: CliCommand): void {
+  group
     .command('listen')
     .description('run a local test receiver that verifies and prints each webhook delivery')
     .option(
@@ -143,12 +143,9 @@ export function addWebhookListenCommand(group: Command, runner: CommandRunner): 
       'forward accepted webhook deliveries to this URL and respond with its status code',
       parseUrl,
     )
-    .action((options: ListenOptions) =>
-      runner.runLocal(command, (io, json) => webhookListen(io, json, options)),
+    .localAction(webhookListen)
+    .examples(
+      'millrace webhook listen --secret whsec_...',
+      'millrace webhook listen --fail-rate 0.1 --forward http://127.0.0.1:3000/hooks',
     )
-  runner.addExamples(
-    command,
-    'millrace webhook listen --secret whsec_...',
-    'millrace webhook listen --fail-rate 0.1 --forward http://127.0.0.1:3000/hooks',
-  )
 }

@@ -1,4 +1,3 @@
-import { type Command, Option } from 'commander'
 import { uuidFromRandom } from '../../base/uuid.ts'
 import { buildWebhookRequest } from '../../extensions/webhooks/message/build-request.ts'
 import { messageIdOf } from '../../extensions/webhooks/message/message-id.ts'
@@ -12,8 +11,8 @@ import {
   validateSigningSecret,
 } from '../../extensions/webhooks/message/signing-secret.ts'
 import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import { collectPairs, collectStrings } from '../common/option-parsers.ts'
 
 /** The options of `webhook preview`. */
@@ -30,8 +29,7 @@ const SECRET_BYTES = 32
 
 /** Implements `webhook preview`: prints the HTTP request that a webhook would send for a record. */
 async function webhookPreview(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   value: string | undefined,
   { mode, envelope = false, secret, topic, key, header = [] }: PreviewOptions,
 ): Promise<number> {
@@ -68,27 +66,20 @@ async function webhookPreview(
 }
 
 /** Registers the `webhook preview` command. */
-export function addWebhookPreviewCommand(group: Command, runner: CommandRunner): void {
-  const command = group
+export function addWebhookPreviewCommand(group: CliCommand): void {
+  group
     .command('preview')
     .argument('[value]', 'record value; omit it to preview a tombstone')
     .description('print the HTTP request that a webhook would send for a record')
-    .addOption(
-      new Option('--mode <mode>', 'webhook request format and signature scheme')
-        .choices(WEBHOOK_MODES)
-        .default('standard'),
-    )
+    .choiceOption('--mode <mode>', 'webhook request format and signature scheme', WEBHOOK_MODES, 'standard')
     .option('--envelope', 'wrap the record value in a JSON envelope in the webhook request')
     .option('--secret <secret>', 'webhook signing secret; repeatable (default: generate one)', collectStrings)
     .option('--topic <name>', 'topic of the record', 'orders')
     .option('-k, --key <text>', 'record key')
     .option('-H, --header <name=value>', 'record header; repeatable', collectPairs)
-    .action((value: string | undefined, options: PreviewOptions) =>
-      runner.runLocal(command, (io, json) => webhookPreview(io, json, value, options)),
+    .localAction(webhookPreview)
+    .examples(
+      `millrace webhook preview '{"type":"order.paid","id":17}'`,
+      `millrace webhook preview '{"id":17}' --mode github --secret hush -H event-type=order.paid`,
     )
-  runner.addExamples(
-    command,
-    `millrace webhook preview '{"type":"order.paid","id":17}'`,
-    `millrace webhook preview '{"id":17}' --mode github --secret hush -H event-type=order.paid`,
-  )
 }

@@ -1,16 +1,14 @@
-import type { Command } from 'commander'
 import type { SendErrorCode } from '../../base/http-sender.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import {
   BrokerHttpClient,
   bodyOrThrow,
   type FencedHttpOptions,
   type HttpOption,
-  withHttpOption,
-  withLockOptions,
 } from '../common/http/broker-http-client.ts'
-import type { Io } from '../common/io/io.ts'
+import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { collectStrings, parseNonNegative, parseOffset } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
@@ -39,8 +37,7 @@ interface TestOptions extends HttpOption {
  * delivery fails.
  */
 async function webhookTest(
-  io: Io,
-  json: boolean,
+  { io, json }: CommandContext,
   id: string,
   { eventType, body, ...options }: TestOptions,
 ): Promise<number> {
@@ -79,7 +76,8 @@ interface ReplayOptions extends FencedHttpOptions {
 }
 
 /** Implements `webhook replay`: delivers past records to a webhook again. */
-async function webhookReplay(io: Io, json: boolean, id: string, options: ReplayOptions): Promise<number> {
+async function webhookReplay(context: CommandContext, id: string, options: ReplayOptions): Promise<number> {
+  const { io, json } = context
   const { since, until, topic, partition, fromOffset, untilOffset, failed, message } = options
   if (since === undefined && fromOffset === undefined && !failed && message === undefined)
     throw new CliError(
@@ -114,16 +112,14 @@ async function webhookReplay(io: Io, json: boolean, id: string, options: ReplayO
 }
 
 /** Registers `webhook test` and `webhook replay`. */
-export function addWebhookSendCommands(group: Command, runner: CommandRunner): void {
-  const test = withHttpOption(group.command('test <name>'))
+export function addWebhookSendCommands(group: CliCommand): void {
+  withHttpOption(group.command('test <name>'))
     .description('send a test event to a webhook and show the response; exit with 1 if delivery fails')
     .option('--event-type <type>', 'event type of the test event (default: test)')
     .option('--body <text>', 'record value to send (default: a sample event)')
-    .action((id: string, options: TestOptions) =>
-      runner.runLocal(test, (io, json) => webhookTest(io, json, id, options)),
-    )
-  runner.addExamples(test, 'millrace webhook test shop')
-  const replay = withLockOptions(withHttpOption(group.command('replay <name>')))
+    .localAction(webhookTest)
+    .examples('millrace webhook test shop')
+  withLockOptions(withHttpOption(group.command('replay <name>')))
     .description('deliver records to a webhook again, with their original message IDs')
     .option(
       '--since <time>',
@@ -144,12 +140,9 @@ export function addWebhookSendCommands(group: Command, runner: CommandRunner): v
     )
     .option('--from-offset <offset>', 'first offset to replay', parseOffset)
     .option('--until-offset <offset>', 'stop the replay before this offset', parseOffset)
-    .action((id: string, options: ReplayOptions) =>
-      runner.runLocal(replay, (io, json) => webhookReplay(io, json, id, options)),
+    .localAction(webhookReplay)
+    .examples(
+      'millrace webhook replay shop --failed --since 1d',
+      'millrace webhook replay shop --since 2026-12-24T18:00:00Z --until 2026-12-24T19:00:00Z',
     )
-  runner.addExamples(
-    replay,
-    'millrace webhook replay shop --failed --since 1d',
-    'millrace webhook replay shop --since 2026-12-24T18:00:00Z --until 2026-12-24T19:00:00Z',
-  )
 }

@@ -1,7 +1,8 @@
 import { readFile } from 'node:fs/promises'
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import { CliError, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandRunner } from '../common/command-runner.ts'
+import type { CommandContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 import { collectStrings, parseDurationMs } from '../common/option-parsers.ts'
 import { verifyDelivery } from './verify-delivery.ts'
@@ -18,7 +19,7 @@ interface VerifyOptions {
 const TOLERANCE_MS = 5 * 60_000
 
 /** Implements `webhook verify`: verifies the signature of a captured webhook request. */
-async function webhookVerify(io: Io, json: boolean, options: VerifyOptions): Promise<number> {
+async function webhookVerify({ io, json }: CommandContext, options: VerifyOptions): Promise<number> {
   const { secret, header = {}, tolerance = TOLERANCE_MS } = options
   const headers = {
     ...(options.headers === undefined ? {} : parseHeaders((await readBytes(options.headers)).toString())),
@@ -86,8 +87,8 @@ function collectHeader(
 }
 
 /** Registers the `webhook verify` command. */
-export function addWebhookVerifyCommand(group: Command, runner: CommandRunner): void {
-  const command = group
+export function addWebhookVerifyCommand(group: CliCommand): void {
+  group
     .command('verify')
     .description('verify the signature of a received webhook request and explain any mismatch')
     .requiredOption(
@@ -103,15 +104,9 @@ export function addWebhookVerifyCommand(group: Command, runner: CommandRunner): 
       "maximum difference between the webhook request's signed timestamp and the current time (default: 5m)",
       parseDurationMs,
     )
-    .action((options: VerifyOptions) =>
-      runner.runLocal(command, (io, json) => webhookVerify(io, json, options)),
+    .localAction(webhookVerify)
+    .details(
+      'Checks the webhook-signature, stripe-signature and x-hub-signature-256 headers. Exits with 1 if no signature is valid. This command does not contact a broker.',
     )
-  runner.addDetails(
-    command,
-    'Checks the webhook-signature, stripe-signature and x-hub-signature-256 headers. Exits with 1 if no signature is valid. This command does not contact a broker.',
-  )
-  runner.addExamples(
-    command,
-    'millrace webhook verify --secret whsec_... --headers headers.txt --body body.json',
-  )
+    .examples('millrace webhook verify --secret whsec_... --headers headers.txt --body body.json')
 }

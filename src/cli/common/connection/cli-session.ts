@@ -1,4 +1,3 @@
-import { keepProcessAlive } from '../../../base/environment.ts'
 import { parseBootstrap } from '../../../sdk/kafka/address.ts'
 import {
   ClientError,
@@ -11,6 +10,7 @@ import {
 import { Cluster } from '../../../sdk/kafka/cluster.ts'
 import { StallTracker } from '../../../sdk/kafka/stall-tracker.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE, EXIT_USAGE } from '../cli-error.ts'
+import type { CommandContext } from '../command-context.ts'
 import type { Io } from '../io/io.ts'
 import { NOT_FOUND_ERRORS, withNameSuggestions } from '../names/name-suggestions.ts'
 import { BOOTSTRAP_ENV, loadCommandConfig, securityHint } from './command-config.ts'
@@ -20,9 +20,7 @@ export const BOOTSTRAP_DEFAULT = '127.0.0.1:9092'
 const KAFKA_PORT = 9092
 
 /** The context of a CLI command that is connected to a cluster over the Kafka protocol. */
-export interface CliSession {
-  readonly io: Io
-  readonly json: boolean
+export interface CliSession extends CommandContext {
   readonly cluster: Cluster
 }
 
@@ -32,51 +30,25 @@ export interface GlobalOptions {
   readonly json?: boolean
 }
 
-/**
- * Connects to the cluster, runs `action` and disconnects. Prints failures on stderr and returns the exit
- * code.
- */
-export async function withSession(
-  io: Io,
-  options: GlobalOptions,
-  action: (session: CliSession) => Promise<number>,
-): Promise<number> {
-  const json = options.json === true
-  return withErrorReporting(io, json, async () => {
-    const waitReasons = new StallTracker(io.environment)
-    const stopReporting = reportWaitReasons(io, json, waitReasons)
-    try {
-      const cluster = await openCluster(io, options.bootstrap, waitReasons)
-      try {
-        return await action({ io, json, cluster })
-      } catch (error) {
-        throw await withNameSuggestions(cluster, error)
-      } finally {
-        cluster.close()
-      }
-    } finally {
-      stopReporting()
-    }
-  })
-}
-
-/**
- * Runs `action` and returns its exit code. A CliError or ClientError is printed in one line and converted to
- * an exit code.
- */
-export async function withErrorReporting(
-  io: Io,
-  json: boolean,
-  action: () => Promise<number>,
-): Promise<number> {
-  // Keep the process alive during retry backoffs, because the environment's timers do not.
-  const release = keepProcessAlive()
+/** Connects to the cluster, runs `action` and disconnects. Adds name suggestions to "not found" errors. */
+export async function withSession<Result>(
+  context: CommandContext,
+  action: (session: CliSession) => Promise<Result>,
+): Promise<Result> {
+  const { io, json } = context
+  const waitReasons = new StallTracker(io.environment)
+  const stopReporting = reportWaitReasons(io, json, waitReasons)
   try {
-    return await action()
-  } catch (error) {
-    return printError(io, json, error)
+    const cluster = await openCluster(io, waitReasons)
+    try {
+      return await action({ ...context, cluster })
+    } catch (error) {
+      throw await withNameSuggestions(cluster, error)
+    } finally {
+      cluster.close()
+    }
   } finally {
-    release()
+    stopReporting()
   }
 }
 
@@ -103,13 +75,9 @@ function exitCodeForError(error: CliError | ClientError): number {
  * that order of precedence.
  * @throws CliError or ClientError if the settings are invalid or the connection fails
  */
-export async function openCluster(
-  io: Io,
-  bootstrapOption: string | undefined,
-  waitReasons = new StallTracker(io.environment),
-): Promise<Cluster> {
+export async function openCluster(io: Io, waitReasons = new StallTracker(io.environment)): Promise<Cluster> {
   const config = loadCommandConfig(io)
-  const text = bootstrapOption ?? io.variables[BOOTSTRAP_ENV] ?? config.bootstrap ?? BOOTSTRAP_DEFAULT
+  const text = io.variables[BOOTSTRAP_ENV] ?? config.bootstrap ?? BOOTSTRAP_DEFAULT
   const bootstrap = parseBootstrap(text, KAFKA_PORT)
   if (bootstrap === null)
     throw new CliError(

@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import { sleep } from '../../../base/timing.ts'
 import { formatAddress, parseBootstrap } from '../../../sdk/kafka/address.ts'
 import { SecurityError } from '../../../sdk/kafka/client-error.ts'
@@ -7,7 +7,7 @@ import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE, EXIT_USAGE } f
 import { BOOTSTRAP_ENV, loadCommandConfig, securityHint } from '../connection/command-config.ts'
 import type { Io } from '../io/io.ts'
 import { splitLines } from '../io/split-lines.ts'
-import { type BrokerHttpAddress, HTTP_DEFAULT, parseCount, parseHttpBrokers } from '../option-parsers.ts'
+import { type BrokerHttpAddress, HTTP_DEFAULT, parseHttpBrokers } from '../option-parsers.ts'
 import { HttpTransport } from './http-transport.ts'
 
 /** The `--http` option of commands that call a broker's HTTP API. */
@@ -22,25 +22,6 @@ export interface HttpOption {
 export interface FencedHttpOptions extends HttpOption {
   readonly lock?: string
   readonly token?: number
-}
-
-/** Adds the `--http` option, which lists the brokers' HTTP addresses. */
-export function withHttpOption(command: Command): Command {
-  return command.option(
-    '--http <host:port,...>',
-    `HTTP addresses of brokers; the first that responds is used (default: $MILLRACE_HTTP, or ${HTTP_DEFAULT})`,
-    parseHttpBrokers,
-  )
-}
-
-/**
- * Adds `--lock` and `--token`, which make a command fail if another client has since acquired the distributed
- * lock.
- */
-export function withLockOptions(command: Command): Command {
-  return command
-    .option('--lock <name>', 'fail if your fencing token (--token) for this distributed lock is stale')
-    .option('--token <number>', 'your fencing token for the lock given with --lock', parseCount)
 }
 
 /** Timeout for a JSON request to a broker. */

@@ -1,0 +1,66 @@
+import type { Io } from './io.ts'
+import { renderTable, type TableColumn } from './table.ts'
+
+/** A table column together with the function that computes its cells. A missing value is shown as `-`. */
+export interface Column<Item> extends TableColumn {
+  value(item: Item): string | number | null | undefined
+}
+
+/** Specifies how a list is printed as a table and as JSON. */
+interface ListFormat<Item> {
+  /** The message that replaces an empty table. Default: no message. */
+  readonly empty?: string | undefined
+  /** Converts an item to its `--json` output. Default: the item itself. */
+  readonly toJson?: (item: Item) => unknown
+  readonly columns: readonly Column<Item>[]
+}
+
+/** Prints a command's results as text, or with `--json` as one JSON value per line on stdout. */
+export class Output {
+  readonly #io: Io
+  readonly #isJson: boolean
+
+  constructor(io: Io, isJson: boolean) {
+    this.#io = io
+    this.#isJson = isJson
+  }
+
+  /** Prints `value` as one line of JSON, with or without `--json`. */
+  json(value: unknown): Promise<void> {
+    return this.#io.out(`${JSON.stringify(value)}\n`)
+  }
+
+  /** Prints requested data: `value` with `--json`, otherwise `text` and a newline on stdout. */
+  data(value: unknown, text: string): Promise<void> {
+    return this.#isJson ? this.json(value) : this.#io.out(`${text}\n`)
+  }
+
+  /** Prints the outcome of a change: `value` with `--json`, otherwise `message` on stderr. */
+  async status(value: unknown, message: string): Promise<void> {
+    if (this.#isJson) await this.json(value)
+    else this.#io.log(message)
+  }
+
+  /** Prints a message on stderr, except with `--json`. */
+  info(message: string): void {
+    if (!this.#isJson) this.#io.log(message)
+  }
+
+  /** Prints items as a table, or with `--json` as one line each. */
+  async list<Item>(items: readonly Item[], { empty, toJson, columns }: ListFormat<Item>): Promise<void> {
+    if (this.#isJson) for (const item of items) await this.json(toJson?.(item) ?? item)
+    else if (items.length > 0) await this.#io.out(this.formatTable(items, columns))
+    else if (empty !== undefined) this.#io.log(empty)
+  }
+
+  /** Returns a table with one row per item that fits the terminal and ends with a newline. */
+  formatTable<Item>(items: readonly Item[], columns: readonly Column<Item>[]): string {
+    const rows = items.map((item) => columns.map((column) => column.value(item) ?? '-'))
+    return renderTable(columns, rows, { columns: this.#io.columns, colour: this.#io.stdoutColour })
+  }
+
+  /** Returns `text` in bold if stdout supports colour. */
+  bold(text: string): string {
+    return this.#io.stdoutColour ? `\x1b[1m${text}\x1b[22m` : text
+  }
+}
