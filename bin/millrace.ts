@@ -1,9 +1,20 @@
 #!/usr/bin/env node
+import { CommandRunner } from '../src/cli/common/command-runner.ts'
 import { exitOnOutputError, processIo } from '../src/cli/common/io/io.ts'
-import { runCli } from '../src/cli/program.ts'
+import { createRootCommand, runProgram } from '../src/cli/root-command.ts'
+import { addStartCommand } from '../src/cli/start/start-command.ts'
+
+/** Runs the CLI. A broker does not load the other commands, which would stay in its memory (ADR 55). */
+async function run(args: readonly string[]): Promise<number> {
+  if (args[0] !== 'start') return (await import('../src/cli/program.ts')).runCli(args, processIo())
+  const runner = new CommandRunner(processIo())
+  const program = createRootCommand(runner)
+  addStartCommand(program)
+  return runProgram(program, runner, args)
+}
 
 exitOnOutputError()
-const exitCode = await runCli(process.argv.slice(2), processIo())
+const exitCode = await run(process.argv.slice(2))
 // Exit explicitly, because an open stdin would keep the process alive. Flush first, so that a write error is
 // reported.
 process.stdout.write('', () => setImmediate(() => process.exit(exitCode)))

@@ -26,6 +26,8 @@ describe('layering', () => {
     expect(lint(importing('../api/data/produce.ts'), 'src/broker/net/thing.ts')).toEqual(['1 layering'])
     expect(lint(importing('../net/connection.ts'), 'src/broker/partition/thing.ts')).toEqual(['1 layering'])
     expect(lint(importing('../../cli/program.ts'), 'src/broker/startup/thing.ts')).toEqual(['1 layering'])
+    for (const folder of ['auth', 'service-host'])
+      expect(lint(importing('../startup/broker.ts'), `src/broker/${folder}/thing.ts`)).toEqual(['1 layering'])
     expect(lint(importing('../locks/service.ts'), 'src/extensions/api/thing.ts')).toEqual(['1 layering'])
     expect(lint(importing('../../bench/main.ts'), 'src/broker/thing.ts')).toEqual(['1 layering'])
     expect(lint(importing('../../client/cluster.ts'), 'src/broker/net/thing.ts')).toEqual(['1 layering'])

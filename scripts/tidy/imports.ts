@@ -94,7 +94,7 @@ function checkProjectImport(from: string, to: string, inTest: boolean): Violatio
   }
   if (matches(from, CONTRACTS) && !matches(to, [...CONTRACTS, 'src/protocol/']))
     return { rule: 'layering', message: `a shared contract may not import ${to}` }
-  if (matches(to, [layer.folder, ...layer.mayImport])) return null
+  if (matches(to, [layer.folder, ...layer.mayImport]) && !matches(to, layer.mayNotImport ?? [])) return null
   return { rule: 'layering', message: `${layer.folder} may not import ${to}` }
 }
 

@@ -17,6 +17,8 @@ export function matches(path: string, patterns: readonly string[]): boolean {
 export interface Layer {
   readonly folder: string
   readonly mayImport: readonly string[]
+  /** Exceptions to `mayImport`. */
+  readonly mayNotImport?: readonly string[]
 }
 
 /** The paths outside src/storage/ that the storage engine may import. */
@@ -160,8 +162,8 @@ export const LAYERS: readonly Layer[] = [
       'src/broker/partition/',
     ],
   },
-  { folder: 'src/broker/auth/', mayImport: ['src/'] },
-  { folder: 'src/broker/service-host/', mayImport: ['src/'] },
+  { folder: 'src/broker/auth/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/broker/service-host/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/startup/', mayImport: ['src/'] },
   { folder: 'src/sdk/embedded/', mayImport: ['src/'] },
   { folder: 'src/sdk/limiter/', mayImport: ['src/'] },

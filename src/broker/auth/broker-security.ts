@@ -13,12 +13,12 @@ import { ensureBootstrapUsers, parseBootstrapUsers } from '../../security/users/
 import { PasswordHasher } from '../../security/users/password-hasher.ts'
 import { PasswordVerifier } from '../../security/users/password-verifier.ts'
 import { UserAccounts } from '../../security/users/user-accounts.ts'
+import type { BrokerSettings } from '../broker-settings.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { SaslServerOptions } from '../net/sasl-server-authenticator.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { NON_KAFKA_LISTENERS, type NonKafkaListener } from '../options/listeners.ts'
-import type { BrokerSettings } from '../startup/broker-settings.ts'
 import { ClusterKey } from './cluster-key.ts'
 import { createInternalClientAuth } from './internal-client-auth.ts'
 import { ListenerAuthentication } from './listener-authentication.ts'
@@ -94,8 +94,14 @@ export class BrokerSecurity {
     writeAudit: AuditWriter,
   ): Promise<BrokerSecurity> {
     const security = new BrokerSecurity(settings, metadata, writeAudit)
-    if (security.#isBrokerLoginEnabled) await security.clusterKey.ensure()
-    await createBootstrapUsers(settings, security)
+    try {
+      if (security.#isBrokerLoginEnabled) await security.clusterKey.ensure()
+      await createBootstrapUsers(settings, security)
+    } catch (error) {
+      await security.audit?.close()
+      security.close()
+      throw error
+    }
     warnIfUnenforced(settings, security.tables)
     return security
   }

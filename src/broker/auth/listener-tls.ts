@@ -2,11 +2,11 @@ import { parseOption } from '../../base/options.ts'
 import type { TlsOptions, TlsOptionValues } from '../../security/tls/tls-options.ts'
 import { validateTlsStores } from '../../security/tls/tls-stores.ts'
 import { TlsTerminator } from '../../security/tls/tls-terminator.ts'
+import type { BrokerSettings } from '../broker-settings.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { type BrokerOptionValues, brokerOptions } from '../options/broker-option-table.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { NonKafkaListener } from '../options/listeners.ts'
-import type { BrokerSettings } from '../startup/broker-settings.ts'
 
 interface ListenerTlsOptions {
   /** The name of a Kafka listener, or of the HTTP, Redis or gRPC listener. */

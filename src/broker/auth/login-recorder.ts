@@ -4,9 +4,9 @@ import type { AuditActor } from '../../security/audit/audit-event.ts'
 import type { AuditLog } from '../../security/audit/audit-log.ts'
 import { ANONYMOUS, type Caller } from '../../security/model/access-control.ts'
 import { FailedLoginThrottle } from '../../security/users/failed-login-throttle.ts'
+import type { BrokerSettings } from '../broker-settings.ts'
 import type { ClientConnectionInfo } from '../net/client-connection-info.ts'
 import type { NonKafkaListener } from '../options/listeners.ts'
-import type { BrokerSettings } from '../startup/broker-settings.ts'
 
 /**
  * Records authentication attempts in the metrics, the audit log and the broker log, and computes how long to

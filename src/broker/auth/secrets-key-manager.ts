@@ -12,10 +12,10 @@ import { parentDirectory } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists, writeFileAndSync } from '../../storage/files/file-system.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
+import type { BrokerSettings } from '../broker-settings.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { boundedString, listOf, nullOr, objectOf } from '../peers/schemas.ts'
-import type { BrokerSettings } from '../startup/broker-settings.ts'
 
 const SECRETS_KEY_REQUEST = 'secrets-key'
 const REQUEST_TIMEOUT_MS = 2_000

@@ -9,6 +9,7 @@ import type { HealthProblem, HealthReport } from '../model/health-report.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { ServiceHooks } from '../partition/service-hooks.ts'
 import { type AddressClaimReceiver, describeAddressConflict } from './address-claims.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import type { ClusterMember } from './cluster-member.ts'
@@ -28,6 +29,7 @@ interface BrokerHealthDependencies {
   /** Null on a broker without a peer listener. */
   readonly member: ClusterMember | null
   readonly claims: AddressClaimReceiver | null
+  readonly services: ServiceHooks | null
   readonly secretsKey: { readonly problem: string | null }
 }
 
@@ -37,8 +39,6 @@ interface BrokerHealthDependencies {
  * promises.
  */
 export class BrokerHealth {
-  /** Returns the health problems of the built-in services. Set once the services are open. */
-  serviceProblems: () => readonly HealthProblem[] = () => []
   readonly #dependencies: BrokerHealthDependencies
   readonly #hanging: HangingTransactions
 
@@ -85,7 +85,7 @@ export class BrokerHealth {
         "hanging transactions that block read_committed consumers (see 'millrace transaction abort')",
         hanging.map(({ partition, firstOffset }) => `${nameOf(partition)} at offset ${firstOffset}`),
       ),
-      ...this.serviceProblems(),
+      ...(this.#dependencies.services?.healthProblems() ?? []),
       ...(clockProblem === null ? [] : [{ kind: 'clock', message: clockProblem }]),
       ...(keyProblem === null ? [] : [{ kind: 'secrets-key', message: keyProblem }]),
       ...(conflict === null

@@ -9,7 +9,6 @@ import { isResourceExhaustion, type StorageError } from '../../storage/files/sto
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
-import type { LockTokenLookup } from '../model/fencing-token.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import { assignSoleVoter } from './assign-sole-voter.ts'
 import type { ReplicaNetwork } from './consensus.ts'
@@ -18,6 +17,7 @@ import { logConfigOf } from './log-config-of.ts'
 import { Partition } from './partition.ts'
 import { createProducerHooks } from './producer-hooks.ts'
 import type { Replica } from './replica.ts'
+import type { ServiceHooks } from './service-hooks.ts'
 
 export interface CurrentLeader {
   readonly leaderId: number
@@ -93,23 +93,17 @@ export class PartitionRegistry {
   #isDraining = false
   #waitersTimer: Timer | null = null
   readonly damageReports = new DamageReports()
-  /**
-   * Looks up the valid fencing tokens of a lock. Resolves to null (unknown) until the lock service is
-   * connected.
-   */
-  tokensOf: LockTokenLookup = async () => null
-  /**
-   * Called before DeleteRecords removes the records below `offset`. Resolves to whether all built-in services
-   * have dropped their copies of those records.
-   */
-  beforeDeleteRecords: (partition: Partition, offset: number) => Promise<boolean> = async () => true
+  readonly #services: () => ServiceHooks | null
 
   constructor(options: {
     nodeId: number
     environment: Environment
     logger: Logger
     network: ReplicaNetwork
+    /** Returns the built-in services, which start after the registry. Null until then, or if there are none. */
+    services?: () => ServiceHooks | null
   }) {
+    this.#services = options.services ?? (() => null)
     this.#network = options.network
     this.nodeId = options.nodeId
     this.#environment = options.environment
@@ -130,6 +124,11 @@ export class PartitionRegistry {
   attach(directory: DataDirectory): void {
     this.#directory = directory
     this.#scheduleWaiterExpiry()
+  }
+
+  /** Resolves to whether the built-in services allow DeleteRecords to remove the records below `offset`. */
+  beforeDeleteRecords(partition: Partition, offset: number): Promise<boolean> {
+    return this.#services()?.beforeDeleteRecords(partition, offset) ?? Promise.resolve(true)
   }
 
   get(topic: string, index: number): Partition | undefined {
@@ -444,7 +443,7 @@ export class PartitionRegistry {
       replicasWithWaiters: this.#replicasWithWaiters,
       onDamage: (path) => this.damageReports.report(partition, path),
       rebuild: () => this.rebuildReplica(partition),
-      tokensOf: (lock) => this.tokensOf(lock),
+      tokensOf: (lock) => this.#services()?.tokensOf(lock) ?? Promise.resolve(null),
       onLeadershipChanged: (isLeading) => {
         // Listeners are notified only once the partition can be looked up.
         if (topic.partitions[index] === partition) this.#notifyLeadership(partition, isLeading)

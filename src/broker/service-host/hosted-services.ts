@@ -6,14 +6,15 @@ import type {
   RunningService,
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
-import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
 import type { EffectRouter } from '../../state-machine/service/service-machine.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
 import { TimerService } from '../../state-machine/timers/timer-service.ts'
+import { TIMER_SPILL_FILE_NAME } from '../../storage/files/file-names.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { SpillFile } from '../../storage/files/spill-file.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
+import { StateMachineTopic } from '../cluster/state-machine-topic.ts'
 import {
   isInternalTopic,
   SERVICE_BATCH_BYTES_MAX,
@@ -21,14 +22,15 @@ import {
   serviceTopicSpec,
 } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
+import type { LockTokenRange } from '../model/fencing-token.ts'
+import type { HealthProblem } from '../model/health-report.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { LocalTopics } from '../partition/local-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { StateMachineTopic } from '../startup/state-machine-topic.ts'
+import type { ServiceHooks } from '../partition/service-hooks.ts'
 import { BrokerServiceAccess } from './broker-service-access.ts'
-import { EffectWriter } from './effect-writer.ts'
+import type { EffectWriter } from './effect-writer.ts'
 import type { LeaderRouting } from './partition-leader-query.ts'
 import { PausedDefinitionMonitor } from './paused-definition-monitor.ts'
 import { RecordLookup } from './record-lookup.ts'
@@ -42,27 +44,26 @@ import { TruncatedServiceMonitor } from './truncated-service-monitor.ts'
 import { WorkerRetentionGuard } from './worker-retention-guard.ts'
 
 /** The broker components that the built-in services depend on. */
-export interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
+interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
   readonly options: BrokerOptions
   readonly localTopics: LocalTopics
   readonly security: BrokerSecurity
-  readonly producerIds: ProducerIdAllocator
+  readonly effects: EffectWriter
   /** The client for outbound HTTP requests. Closed together with the services. */
   readonly sender: HttpSender
   readonly keyring: Keyring
-  /** The file to which timers that are due far in the future are spilled to save memory. */
-  readonly timerSpillFile: { readonly fileSystem: FileSystem; readonly path: string }
+  readonly fileSystem: FileSystem
 }
 
 /**
  * Runs the built-in services, such as locks and webhooks, on this broker and connects them to its partitions
  * and metadata.
  */
-export class HostedServices {
+export class HostedServices implements ServiceHooks {
   /** The running services, by name. */
   readonly hosts = new Map<string, RunningService>()
   readonly removalGuard: SourceRemovalGuard
-  readonly truncationMonitor: TruncatedServiceMonitor
+  readonly #truncationMonitor: TruncatedServiceMonitor
   readonly owners: OwnerAuthorizer
   readonly pauseMonitor: PausedDefinitionMonitor
   readonly #readers: SourceReaderManager[] = []
@@ -71,103 +72,78 @@ export class HostedServices {
   /** One retention guard for each service whose workers read topics directly. */
   readonly #workerRetentionGuards: WorkerRetentionGuard[] = []
   readonly #timers: TimerService
-  readonly #sender: HttpSender
+  readonly #offsets: SourceOffsetLookup
+  readonly #pages: SourcePageReader
+  readonly #records: RecordLookup
+  readonly #services: readonly BuiltInService[]
+  readonly #dependencies: HostedServicesDependencies
 
-  private constructor(
-    timers: TimerService,
-    dependencies: HostedServicesDependencies,
-    removalGuard: SourceRemovalGuard,
-  ) {
+  constructor(services: readonly BuiltInService[], dependencies: HostedServicesDependencies) {
+    const { options, metadata, fileSystem, environment, logger } = dependencies
+    this.#services = services
+    this.#dependencies = dependencies
+    const path = `${options.dataDirectory}/${TIMER_SPILL_FILE_NAME}`
+    const blocks = new SpillFile({ fileSystem, path, blockBytes: TIMER_BLOCK_BYTES, logger })
+    this.#timers = new TimerService({ environment, logger, blocks })
+    this.removalGuard = new SourceRemovalGuard(metadata, environment)
     this.owners = new OwnerAuthorizer(dependencies)
-    this.pauseMonitor = new PausedDefinitionMonitor(
-      this.owners,
-      dependencies.environment,
-      dependencies.logger,
-    )
-    const { options, metadata } = dependencies
-    this.removalGuard = removalGuard
-    this.truncationMonitor = new TruncatedServiceMonitor(this.hosts, options, metadata)
-    this.#timers = timers
-    this.#sender = dependencies.sender
+    this.pauseMonitor = new PausedDefinitionMonitor(this.owners, environment, logger)
+    this.#truncationMonitor = new TruncatedServiceMonitor(this.hosts, options, metadata)
+    this.#offsets = new SourceOffsetLookup(dependencies)
+    this.#pages = new SourcePageReader(dependencies)
+    this.#records = new RecordLookup(dependencies)
   }
 
   /**
    * Starts the services. Resolves when the state machines that this broker leads are loaded and the reading
-   * of source topics has been started.
+   * of source topics has been started. Retention, compaction and client listeners must not start earlier.
    */
-  static async open(
-    services: readonly BuiltInService[],
-    dependencies: HostedServicesDependencies,
-  ): Promise<HostedServices> {
-    const { environment, logger, timerSpillFile } = dependencies
-    const blocks = new SpillFile({ ...timerSpillFile, blockBytes: TIMER_BLOCK_BYTES, logger })
-    const removalGuard = new SourceRemovalGuard(dependencies.metadata, environment)
-    const hosted = new HostedServices(
-      new TimerService({ environment, logger, blocks }),
-      dependencies,
-      removalGuard,
-    )
-    const offsetLookup = new SourceOffsetLookup(dependencies)
-    const pages = new SourcePageReader(dependencies)
-    const lookups = new RecordLookup(dependencies)
-    const { metadata, registry } = dependencies
+  async start(): Promise<void> {
+    const { metadata, registry } = this.#dependencies
     metadata.subscribe((change) => {
-      if (change.kind === 'snapshot-loaded') for (const guard of hosted.#sourceRetentionGuards) guard.reset()
+      if (change.kind === 'snapshot-loaded') for (const guard of this.#sourceRetentionGuards) guard.reset()
       if (change.kind === 'topic-configs-changed')
         for (const { index } of change.topic.partitions) {
           const partition = registry.getById(change.topic.id, index)
           if (partition !== undefined)
-            for (const guard of hosted.#sourceRetentionGuards) guard.onConfigChanged(partition)
+            for (const guard of this.#sourceRetentionGuards) guard.onConfigChanged(partition)
         }
       if (change.kind !== 'topic-deleted') return
-      for (const host of hosted.hosts.values()) host.topicDeleted(change.topic.id)
+      for (const host of this.hosts.values()) host.topicDeleted(change.topic.id)
     })
-    const names = services.map(({ name }) => name)
-    for (const service of services) {
-      const memory = createServiceMemoryConfig(service.name, names, dependencies.options, metadata)
-      await hosted.#startService(service, dependencies, { offsetLookup, pages, lookups }, memory)
-    }
-    return hosted
+    for (const service of this.#services) await this.#startService(service)
   }
 
-  async #startService(
-    service: BuiltInService,
-    dependencies: HostedServicesDependencies,
-    {
-      offsetLookup,
-      pages,
-      lookups,
-    }: { offsetLookup: SourceOffsetLookup; pages: SourcePageReader; lookups: RecordLookup },
-    memory: MemoryConfig,
-  ): Promise<void> {
-    const { metadata, registry, localTopics, producerIds, calls, sender, environment, logger } = dependencies
+  async #startService(service: BuiltInService): Promise<void> {
+    const dependencies = this.#dependencies
+    const { options, metadata, registry, sender, environment, logger } = dependencies
     const name = serviceTopic(service.name)
-    const spec = serviceTopicSpec(name, service.partitionCount)
-    const topic = new StateMachineTopic({ topic: name, spec, metadata, registry, localTopics, calls })
+    const topic = new StateMachineTopic(name, dependencies, serviceTopicSpec(name, service.partitionCount))
+    const serviceNames = this.#services.map(({ name }) => name)
     const access = new BrokerServiceAccess(service, this.owners, metadata)
     const host = service.open({
       topic,
       access,
       routeOf: createRecordRouter(metadata, registry, access.internalTopics),
-      targets: new EffectWriter({ metadata, registry, producerIds, calls }),
+      targets: dependencies.effects,
       sourceTopics: {
-        ...offsetLookup.forSources(service.hasWorkers ? workerSources(service) : service.sources),
+        ...this.#offsets.forSources(service.hasWorkers ? workerSources(service) : service.sources),
         passBarrier: () => metadata.barrier.pass(),
-        read: (source, offset) => pages.read(source, offset),
-        longPoll: (source, offset) => pages.follow(source, offset),
+        read: (source, offset) => this.#pages.read(source, offset),
+        longPoll: (source, offset) => this.#pages.follow(source, offset),
       },
       isDeleted: (topicId) => metadata.barrier.isAbsent((image) => image.topicsById.get(topicId)),
       isLossAccepted: (partition, startOffset) =>
-        this.truncationMonitor.isLossAccepted(service.name, partition, startOffset),
+        this.#truncationMonitor.isLossAccepted(service.name, partition, startOffset),
       timerService: this.#timers,
-      lookups: lookups.forService(service),
-      lockTokensOf: (lock) => registry.tokensOf(lock),
+      lookups: this.#records.forService(service),
+      lockTokensOf: (lock) => this.tokensOf(lock),
       sender,
       keyring: dependencies.keyring,
       environment,
       logger,
       batchBytesMax: SERVICE_BATCH_BYTES_MAX,
-      memory,
+      memory: createServiceMemoryConfig(service.name, serviceNames, options, metadata),
     })
     this.hosts.set(service.name, host)
     await topic.attachHost(host)
@@ -186,10 +162,16 @@ export class HostedServices {
     readers.start()
   }
 
-  /**
-   * Returns the first offset of a partition that retention must keep for any service, or null if no service
-   * restricts retention.
-   */
+  tokensOf(lock: string): Promise<LockTokenRange | null> {
+    return (
+      this.#services.find(({ lockTokensOf }) => lockTokensOf)?.lockTokensOf?.(lock) ?? Promise.resolve(null)
+    )
+  }
+
+  healthProblems(): readonly HealthProblem[] {
+    return this.#truncationMonitor.problems()
+  }
+
   firstNeededOffset(partition: Partition): Promise<number> | null {
     return lowestOffset(
       [...this.#sourceRetentionGuards, ...this.#workerRetentionGuards].map((guard) =>
@@ -198,19 +180,11 @@ export class HostedServices {
     )
   }
 
-  /**
-   * Returns the offset below which all services allow a partition to be compacted, or null if no service
-   * restricts compaction.
-   */
   compactionLimit(partition: Partition): Promise<number> | null {
     return lowestOffset(this.#sourceRetentionGuards.map((guard) => guard.compactionLimit(partition)))
   }
 
-  /**
-   * Makes all services drop their references to records before `offset`, ahead of a client's DeleteRecords
-   * request. Resolves to whether all succeeded.
-   */
-  async releaseRecordsBefore(partition: Partition, offset: number): Promise<boolean> {
+  async beforeDeleteRecords(partition: Partition, offset: number): Promise<boolean> {
     const results = await Promise.all(
       this.#sourceRetentionGuards.map((guard) => guard.releaseRecordsBefore(partition, offset)),
     )
@@ -222,7 +196,7 @@ export class HostedServices {
     this.pauseMonitor.close()
     for (const readers of this.#readers) readers.close()
     for (const host of this.hosts.values()) host.close()
-    await Promise.all([this.#timers.close(), this.#sender.close()])
+    await Promise.all([this.#timers.close(), this.#dependencies.sender.close()])
   }
 }
 

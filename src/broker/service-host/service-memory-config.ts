@@ -1,8 +1,8 @@
 import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { parseNumbersByName, SERVICE_WEIGHT_DEFAULT } from '../options/service-options.ts'
-import { dynamicNumber, dynamicOption } from '../startup/dynamic-option.ts'
 
 /**
  * Returns a live view of the `service.memory.*` limits for one service. `services` names all hosted services,
@@ -14,7 +14,7 @@ export function createServiceMemoryConfig(
   options: BrokerOptions,
   metadata: MetadataNode,
 ): MemoryConfig {
-  const userPercent = dynamicNumber('service.memory.per.user.percent', options, metadata)
+  const userPercent = dynamicOption('service.memory.per.user.percent', options, metadata)
   const overrides = memoize(
     dynamicOption('service.memory.per.user.overrides', options, metadata),
     parseNumbersByName,
@@ -22,7 +22,7 @@ export function createServiceMemoryConfig(
   // Without an authorizer, any client can delete any state, so a share per user would protect nothing.
   const hasAuthorizer = options.get('authorizer.class.name') !== ''
   return {
-    totalBytes: dynamicNumber('service.memory.bytes', options, metadata),
+    totalBytes: dynamicOption('service.memory.bytes', options, metadata),
     fraction: memoize(dynamicOption('service.memory.weights', options, metadata), (entries) => {
       const weights = parseNumbersByName(entries)
       const weightOf = (name: string) => weights.get(name) ?? SERVICE_WEIGHT_DEFAULT
@@ -30,7 +30,7 @@ export function createServiceMemoryConfig(
     }),
     userPercent: (user) => (hasAuthorizer ? (overrides().get(user) ?? userPercent()) : 100),
     hasOverride: (user) => hasAuthorizer && overrides().has(user),
-    resourcePercent: dynamicNumber('service.memory.per.resource.percent', options, metadata),
+    resourcePercent: dynamicOption('service.memory.per.resource.percent', options, metadata),
   }
 }
 

@@ -1,9 +1,9 @@
 import type { RunningService } from '../../state-machine/service/define-service.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { HealthProblem } from '../model/health-report.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import { dynamicOption } from '../startup/dynamic-option.ts'
 
 const ACCEPT_LOSS_CONFIG = 'service.accept.state.loss'
 

@@ -1,7 +1,12 @@
+import { assert } from '../../base/assert.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import type { AdvertisedApi } from '../../protocol/api.ts'
 import { ALLOW_ALL_AUTHORIZER } from '../../security/model/access-control.ts'
+import type { FileSystem } from '../../storage/files/file-system.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
 import { partitionLeaderOf, reachableBrokers } from '../api/admin/cluster-view.ts'
 import { createAdminHandlers } from '../api/admin/handlers.ts'
+import type { AdminPorts, LogDirectory } from '../api/admin/ports.ts'
 import { FetchSessions } from '../api/data/fetch-sessions.ts'
 import { dataHandlers } from '../api/data/handlers.ts'
 import { createReplicaSelector } from '../api/data/replica-selector.ts'
@@ -11,39 +16,17 @@ import { withChangeAuditing } from '../api/security/change-auditing.ts'
 import { securityHandlers } from '../api/security/handlers.ts'
 import { StrandedClients } from '../api/stranded-clients.ts'
 import { transactionHandlers } from '../api/transactions/handlers.ts'
-import type { BrokerSecurity } from '../auth/broker-security.ts'
+import { validateListenerCertificates } from '../auth/listener-tls.ts'
 import { createRequestGuards } from '../auth/request-checks/create-request-guards.ts'
-import type { BrokerHealth } from '../cluster/broker-health.ts'
-import type { MetadataQuorumMonitor } from '../cluster/metadata-quorum-monitor.ts'
-import type { PreferredLeaderElections } from '../cluster/preferred-leader-elections.ts'
-import { OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
+import { METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
-import { createDispatcher, type RequestDispatcher } from '../net/request-dispatcher.ts'
+import { resolveByDns } from '../net/host-connection-limits.ts'
+import type { RequestDispatcher } from '../net/request-dispatcher.ts'
+import { createDispatcher } from '../net/request-dispatcher.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
-import type { LocalTopics } from '../partition/local-topics.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { HostedServices } from '../service-host/hosted-services.ts'
-import { createAdminPorts } from './admin-ports.ts'
-import type { BrokerSettings } from './broker-settings.ts'
-import type { Coordinators } from './coordinators.ts'
-
-/** The broker components that the Kafka API handlers use. */
-export interface DispatcherComponents extends Coordinators {
-  readonly metadata: MetadataNode
-  readonly registry: PartitionRegistry
-  readonly localTopics: LocalTopics
-  readonly batchThreads: BatchWorkerPool
-  /** Runs leader elections on request. Null for a standalone broker. */
-  readonly elections: PreferredLeaderElections | null
-  readonly quorum: MetadataQuorumMonitor
-  readonly health: BrokerHealth
-  readonly quotas: ClientQuotas
-  readonly security: BrokerSecurity
-  /** The built-in services, or null if the broker hosts none. */
-  readonly services: HostedServices | null
-}
+import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
 
 /**
  * Creates the dispatcher with the handlers and authorization guards of every Kafka API that this broker
@@ -51,8 +34,8 @@ export interface DispatcherComponents extends Coordinators {
  * @param isTimed whether to measure request durations for metrics
  */
 export function createBrokerDispatcher(
-  settings: BrokerSettings,
-  components: DispatcherComponents,
+  settings: ResolvedSettings,
+  components: BrokerComponents,
   isTimed: boolean,
 ): RequestDispatcher {
   const { options, environment, logger } = settings
@@ -138,7 +121,7 @@ function createCoordinatorLocator(
   host: Omit<CoordinatorLocator, 'leaderOf'>,
   topic: string,
   options: BrokerOptions,
-  { metadata, localTopics: partitions }: DispatcherComponents,
+  { metadata, localTopics: partitions }: BrokerComponents,
 ): CoordinatorLocator {
   return {
     ensureTopic: () => host.ensureTopic(),
@@ -152,4 +135,76 @@ function createCoordinatorLocator(
       return brokers.find(({ nodeId }) => nodeId === leaderId) ?? null
     },
   }
+}
+
+/** Adapts the broker's components to the interface that the Kafka admin API handlers use. */
+function createAdminPorts(
+  { options, environment, fileSystem }: ResolvedSettings,
+  components: BrokerComponents,
+  advertisedApis: () => readonly AdvertisedApi[],
+): AdminPorts {
+  const { metadata, registry, localTopics, elections, quorum, quotas } = components
+  const metadataPartition = registry.privatePartition(METADATA_TOPIC)
+  assert(metadataPartition !== undefined, 'the metadata log must be open')
+  return {
+    metadata,
+    options,
+    environment,
+    partitions: localTopics,
+    elections,
+    logDirectory: createLogDirectory(options.dataDirectory, fileSystem, registry, metadataPartition),
+    describeQuorum: () => quorum.describe(),
+    checkHealth: () => components.health.report(),
+    advertisedApis,
+    logLevels: () => new Map([['root', 'INFO']]),
+    validateCertificates: (configs, changedNames) =>
+      validateListenerCertificates(options, configs, changedNames),
+    prepareAlterations: async (alterations) => components.services?.removalGuard.prepare(alterations) ?? true,
+    ownerOf: (caller) => JSON.stringify(components.services?.owners.ownerOf(caller)),
+    quotas,
+    resolveHost: resolveByDns,
+  }
+}
+
+function createLogDirectory(
+  path: string,
+  fileSystem: FileSystem,
+  registry: PartitionRegistry,
+  metadataPartition: Partition,
+): LogDirectory {
+  const isFull = (): boolean =>
+    [metadataPartition, ...registry.partitions()].some(
+      ({ log }) => log.appendRejection() === 'full' || log.isLowOnSpace,
+    )
+  return {
+    path,
+    sizeOf: (topic, index) => registry.get(topic, index)?.log.sizeBytes ?? null,
+    async space() {
+      try {
+        const [totalBytes, usableBytes] = await Promise.all([
+          fileSystem.totalBytes(path),
+          fileSystem.freeBytes(path),
+        ])
+        // An in-memory file system may report an infinite size, which the Kafka protocol cannot encode.
+        return {
+          totalBytes: clampToSafeInteger(totalBytes),
+          usableBytes: isFull() ? 0 : clampToSafeInteger(usableBytes),
+        }
+      } catch (error) {
+        if (error instanceof StorageError) return null
+        throw error
+      }
+    },
+    hasFailed: () => OFFLINE_REASONS.has(metadataPartition.log.appendRejection()),
+  }
+}
+
+/** The reasons for a rejected write that mean that the entire data directory is offline. */
+const OFFLINE_REASONS: ReadonlySet<ReturnType<Partition['log']['appendRejection']>> = new Set([
+  'failed',
+  'stalled',
+])
+
+function clampToSafeInteger(bytes: number): number {
+  return Math.min(bytes, Number.MAX_SAFE_INTEGER)
 }

@@ -1,7 +1,6 @@
-import type { Environment } from '../../base/environment.ts'
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
 import { apiReferenceRoutes } from '../../gateway/http/api-reference.ts'
-import { backupRoutes, type ClusterSnapshotProvider } from '../../gateway/http/backup-routes.ts'
+import { backupRoutes } from '../../gateway/http/backup-routes.ts'
 import type { LocalBrokerAddress } from '../../gateway/http/gateway-kafka-client.ts'
 import { HealthProbes, healthRoutes } from '../../gateway/http/health.ts'
 import type { HttpListener, HttpListenerOptions } from '../../gateway/http/http-listener.ts'
@@ -16,19 +15,17 @@ import { RoleStore } from '../../security/acl/role-store.ts'
 import { type AclRouteContext, aclAndRoleRoutes } from '../../security/acl/routes.ts'
 import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
 import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
+import type { RunningService } from '../../state-machine/service/define-service.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
-import type { FileSystem } from '../../storage/files/file-system.ts'
 import { MeteredFileSystem } from '../../storage/files/metered-file-system.ts'
-import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { DeferredEndpointAuth } from '../auth/deferred-endpoint-auth.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
-import type { BrokerHealth } from '../cluster/broker-health.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { BoundAddress } from '../broker-settings.ts'
 import { authMetrics } from '../metrics/auth-metrics.ts'
 import { BrokerMetrics } from '../metrics/broker-metrics.ts'
-import { type ClockState, clockMetrics } from '../metrics/clock-metrics.ts'
-import { coordinatorMetrics, type HostStats } from '../metrics/coordinator-metrics.ts'
+import { clockMetrics } from '../metrics/clock-metrics.ts'
+import { coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
 import { endpointMetrics } from '../metrics/endpoint-metrics.ts'
 import { EventLoopDelayMonitor } from '../metrics/event-loop-delay-monitor.ts'
 import { scalarMetric } from '../metrics/metric-family.ts'
@@ -36,49 +33,13 @@ import { networkMetrics, peerMetrics } from '../metrics/network-metrics.ts'
 import { processMetrics } from '../metrics/process-metrics.ts'
 import { quotaMetrics } from '../metrics/quota-metrics.ts'
 import { replicationMetrics } from '../metrics/replication-metrics.ts'
-import { type ServiceMemoryStats, serviceMemoryMetrics } from '../metrics/service-memory-metrics.ts'
-import {
-  pausedDefinitionMetrics,
-  type ServiceMetricProvider,
-  serviceMetrics,
-} from '../metrics/service-metrics.ts'
+import { serviceMemoryMetrics } from '../metrics/service-memory-metrics.ts'
+import { pausedDefinitionMetrics, serviceMetrics } from '../metrics/service-metrics.ts'
 import { directoryMetrics, diskMetrics, logMaintenanceMetrics } from '../metrics/storage-metrics.ts'
 import { type SeriesLimits, topicMetrics } from '../metrics/topic-metrics.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
-import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
-import type { RequestDispatcher } from '../net/request-dispatcher.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
 import { isWildcard } from '../options/listeners.ts'
-import type { Compactor } from '../partition/compactor.ts'
-import type { LogMaintenance } from '../partition/log-maintenance.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { Scrubber } from '../partition/scrubber.ts'
-import type { BoundAddress, BrokerSettings } from './broker-settings.ts'
-import type { Coordinators } from './coordinators.ts'
-
-/** The broker components that the HTTP server needs for its metrics and routes once the broker is ready. */
-export interface HttpServerComponents extends Pick<Coordinators, 'coordinator' | 'transactions'> {
-  readonly registry: PartitionRegistry
-  readonly metadata: MetadataNode
-  readonly health: BrokerHealth
-  readonly dispatcher: RequestDispatcher
-  readonly listeners: readonly KafkaListener[]
-  readonly compactor: Compactor
-  readonly logMaintenance: LogMaintenance
-  readonly scrubber: Scrubber
-  readonly clock: ClockState
-  readonly quotas: ClientQuotas
-  readonly security: BrokerSecurity
-  readonly clusterSnapshots: ClusterSnapshotProvider
-  /** The inter-broker connection counters, or null if the broker has no inter-broker listener. */
-  readonly peers: { readonly relayedCount: number } | null
-  /** The built-in services, by name. */
-  readonly services: ReadonlyMap<string, HostStats & ServiceMetricProvider & ServiceMemoryStats>
-  /**
-   * Counts paused webhooks, schedules and other service definitions. Null if the broker hosts no services.
-   */
-  readonly pauseMonitor: Parameters<typeof pausedDefinitionMetrics>[0]
-}
+import type { ResolvedSettings, ServingComponents } from './broker-components.ts'
 
 const CLOSE_TIMEOUT_MS = 2000
 
@@ -93,8 +54,7 @@ export class BrokerHttpServer {
   readonly metrics = new BrokerMetrics()
   /** The broker's file system, wrapped to collect disk metrics. */
   readonly fileSystem: MeteredFileSystem
-  readonly #environment: Environment
-  readonly #options: BrokerOptions
+  readonly #settings: ResolvedSettings
   readonly #loopDelay: EventLoopDelayMonitor
   readonly #profiler: Profiler
   readonly #records: LazyRecordHandlers
@@ -103,16 +63,15 @@ export class BrokerHttpServer {
    * authorizer.
    */
   #aclContext: AclRouteContext | null | undefined
-  /** Takes cluster snapshots for backups. Null until the broker is ready. */
-  #clusterSnapshots: ClusterSnapshotProvider | null = null
-  #security: BrokerSecurity | null = null
+  /** Null until the broker is ready. */
+  #components: ServingComponents | null = null
   readonly #auth: DeferredEndpointAuth
   #listener: HttpListener | LazyHttpListener | null = null
   #recoveryStartedMs = 0
 
-  private constructor(options: BrokerOptions, environment: Environment, fileSystem: FileSystem) {
-    this.#options = options
-    this.#environment = environment
+  private constructor(settings: ResolvedSettings) {
+    const { options, environment, fileSystem } = settings
+    this.#settings = settings
     this.#loopDelay = new EventLoopDelayMonitor(environment)
     this.#profiler = new Profiler(environment)
     this.#records = new LazyRecordHandlers(environment)
@@ -124,9 +83,9 @@ export class BrokerHttpServer {
    * Starts the server on the `http.listener` address.
    * @throws the operating system's error, such as EADDRINUSE, if the address cannot be bound
    */
-  static async open(settings: BrokerSettings): Promise<BrokerHttpServer> {
-    const { options, environment, logger, fileSystem } = settings
-    const server = new BrokerHttpServer(options, environment, fileSystem ?? nodeFileSystem)
+  static async open(settings: ResolvedSettings): Promise<BrokerHttpServer> {
+    const { options, environment, logger } = settings
+    const server = new BrokerHttpServer(settings)
     const { health, metrics } = server
     metrics.add(processMetrics(server.#loopDelay))
     metrics.add({
@@ -137,7 +96,7 @@ export class BrokerHttpServer {
       ],
     })
     metrics.add(diskMetrics(server.fileSystem))
-    metrics.add(endpointMetrics(settings.admission?.endpoints ?? []))
+    metrics.add(endpointMetrics(settings.admission.endpoints))
     const routes = new HttpRoutes()
     routes.add(...healthRoutes(health), metricsRoute(metrics, server.#loopDelay))
     const isExplicitlyConfigured = settings.isHttpListenerOptional !== true
@@ -147,9 +106,12 @@ export class BrokerHttpServer {
       ...aclAndRoleRoutes(() => server.#aclContext),
       ...apiKeyRoutes(() => server.#auth.apiKeyContext),
     )
-    routes.add(clusterKeyRoute(() => server.#security))
-    routes.add(...backupRoutes(() => server.#clusterSnapshots), ...(settings.httpRoutes ?? []))
-    for (const service of settings.services ?? []) routes.add(...service.routes)
+    routes.add(clusterKeyRoute(() => server.#components?.security ?? null))
+    routes.add(
+      ...backupRoutes(() => server.#components?.clusterSnapshots ?? null),
+      ...(settings.httpRoutes ?? []),
+    )
+    for (const service of settings.services) routes.add(...service.routes)
     routes.add(openApiRoute(routes), ...apiReferenceRoutes())
     const listenerOptions = {
       ...options.httpListener!,
@@ -179,12 +141,12 @@ export class BrokerHttpServer {
 
   /** The bound address of the HTTP listener. */
   get address(): BoundAddress {
-    return { host: this.#options.httpListener!.host, port: this.#listener?.port ?? 0 }
+    return { host: this.#settings.options.httpListener!.host, port: this.#listener?.port ?? 0 }
   }
 
   /** Reports that log recovery has finished, and registers the metrics of the data directory. */
   onRecovered(directory: DataDirectory): void {
-    const recoveryDurationMs = this.#environment.monotonicMs() - this.#recoveryStartedMs
+    const recoveryDurationMs = this.#settings.environment.monotonicMs() - this.#recoveryStartedMs
     this.health.phase = 'loading'
     this.health.isDiskFull = () => directory.health.isRejectingProduce
     this.metrics.add(directoryMetrics(directory, this.fileSystem, recoveryDurationMs))
@@ -194,11 +156,12 @@ export class BrokerHttpServer {
    * Reports that the broker is ready for clients, registers the remaining metrics and enables the routes that
    * need a running broker.
    */
-  onReady(components: HttpServerComponents): void {
+  onReady(components: ServingComponents, listeners: readonly KafkaListener[]): void {
     const { coordinator, transactions, registry } = components
+    const services = components.services?.hosts ?? new Map<string, RunningService>()
     const limits = this.#seriesLimits()
-    this.metrics.add(networkMetrics(components.dispatcher.counters, components.listeners))
-    this.metrics.add(peerMetrics(components.peers))
+    this.metrics.add(networkMetrics(components.dispatcher.counters, listeners))
+    this.metrics.add(peerMetrics(components.member?.peers ?? null))
     this.metrics.add(quotaMetrics(components.quotas))
     this.metrics.add(authMetrics(components.security.counters))
     this.metrics.add(topicMetrics(registry, limits))
@@ -209,21 +172,20 @@ export class BrokerHttpServer {
           components.metadata.image.topicsById.get(topicId)?.partitions[index]?.replicas.length ?? 0,
       ),
     )
-    this.metrics.add(coordinatorMetrics(coordinator, transactions, registry, limits, components.services))
+    this.metrics.add(coordinatorMetrics(coordinator, transactions, registry, limits, services))
     this.metrics.add(
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
     )
-    this.metrics.add(clockMetrics(components.clock))
-    this.metrics.add(serviceMetrics(components.services.values()))
-    this.metrics.add(pausedDefinitionMetrics(components.pauseMonitor))
-    this.metrics.add(serviceMemoryMetrics(components.services))
+    this.metrics.add(clockMetrics(this.#settings.clock))
+    this.metrics.add(serviceMetrics(services.values()))
+    this.metrics.add(pausedDefinitionMetrics(components.services?.pauseMonitor ?? null))
+    this.metrics.add(serviceMemoryMetrics(services))
     const { acls, tables, audit } = components.security
-    this.#aclContext = acls && { acls, roles: new RoleStore(tables, acls, this.#environment), audit }
-    this.#clusterSnapshots = components.clusterSnapshots
-    this.#security = components.security
+    this.#aclContext = acls && { acls, roles: new RoleStore(tables, acls, this.#settings.environment), audit }
+    this.#components = components
     this.#auth.attach(components.security)
-    if (components.listeners.length > 0)
-      this.#records.open(this.#localBrokerAddress(registry.nodeId, components.listeners, components.security))
+    if (listeners.length > 0)
+      this.#records.open(this.#localBrokerAddress(registry.nodeId, listeners, components.security))
     this.health.countLaggingReplicas = () => components.health.countUnready()
     this.health.phase = 'ready'
   }
@@ -260,7 +222,7 @@ export class BrokerHttpServer {
     )
     const listener = listeners[index]!
     const { port } = listener
-    const { host } = this.#options.listeners[index]!
+    const { host } = this.#settings.options.listeners[index]!
     return {
       nodeId,
       host: isWildcard(host) ? '127.0.0.1' : host,
@@ -271,9 +233,9 @@ export class BrokerHttpServer {
 
   #seriesLimits(): SeriesLimits {
     return {
-      topicsMax: this.#options.get('metrics.topics.max'),
-      partitionsMax: this.#options.get('metrics.partitions.max'),
-      groupsMax: this.#options.get('metrics.groups.max'),
+      topicsMax: this.#settings.options.get('metrics.topics.max'),
+      partitionsMax: this.#settings.options.get('metrics.partitions.max'),
+      groupsMax: this.#settings.options.get('metrics.groups.max'),
     }
   }
 }

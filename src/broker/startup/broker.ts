@@ -1,44 +1,42 @@
-import { encryptedNetwork } from '../../base/node-network.ts'
+import type { HttpSender } from '../../base/http-sender.ts'
+import { IpNetwork } from '../../base/ip-network.ts'
+import { encryptedNetwork, nodeNetwork } from '../../base/node-network.ts'
+import { DirectHttpSender } from '../../egress/direct-http-sender.ts'
+import { createSystemDnsLookup, localAddresses } from '../../egress/system-dns-lookup.ts'
 import { BUILT_IN_SERVICES } from '../../extensions/services.ts'
+import { AdmissionControl } from '../../gateway/admission/admission-control.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
-import type { Keyring } from '../../security/model/keyring.ts'
-import type { TlsTerminator } from '../../security/tls/tls-terminator.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
-import { TIMER_SPILL_FILE_NAME } from '../../storage/files/file-names.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
 import { AuditTopicWriter } from '../auth/audit-topic-writer.ts'
 import { BrokerSecurity } from '../auth/broker-security.ts'
 import { openPeerTls } from '../auth/listener-tls.ts'
 import { SecretsKeyManager } from '../auth/secrets-key-manager.ts'
-import type { AddressClaimReceiver } from '../cluster/address-claims.ts'
+import type { BoundAddress, BrokerSettings } from '../broker-settings.ts'
 import { BrokerHealth } from '../cluster/broker-health.ts'
 import { ClusterClock } from '../cluster/cluster-clock.ts'
-import type { BrokerIdentity } from '../cluster/cluster-join.ts'
-import type { ClusterMember } from '../cluster/cluster-member.ts'
+import type { ClusterSnapshotCoordinator } from '../cluster/cluster-snapshot-coordinator.ts'
 import { MetadataQuorumMonitor } from '../cluster/metadata-quorum-monitor.ts'
 import { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { ReplicationTransport } from '../cluster/replication-transport.ts'
-import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
-import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
-import type { KafkaListener } from '../net/kafka-listener.ts'
 import { processDescriptorBudget } from '../net/open-files.ts'
-import type { RequestDispatcher } from '../net/request-dispatcher.ts'
-import { type TopicConfig, topicConfigOf } from '../options/topic-config.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import type { TopicConfig } from '../options/topic-config.ts'
+import { topicConfigOf } from '../options/topic-config.ts'
 import { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import { STANDALONE_NETWORK } from '../partition/consensus.ts'
 import { LocalTopics } from '../partition/local-topics.ts'
 import { logConfigOf } from '../partition/log-config-of.ts'
 import { PartitionRegistry } from '../partition/partition-registry.ts'
 import { EffectWriter } from '../service-host/effect-writer.ts'
-import type { HostedServices } from '../service-host/hosted-services.ts'
-import { createBrokerDispatcher, type DispatcherComponents } from './broker-dispatcher.ts'
+import { HostedServices } from '../service-host/hosted-services.ts'
+import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
+import { createBrokerDispatcher } from './broker-dispatcher.ts'
 import type { BrokerHttpServer } from './broker-http-server.ts'
-import type { BoundAddress, BrokerSettings, ClientListener, SettingsWithClock } from './broker-settings.ts'
 import {
   establishBrokerIdentity,
   openClusterMember,
@@ -46,38 +44,20 @@ import {
   startAddressClaimReceiver,
 } from './cluster-bootstrap.ts'
 import { openCoordinators } from './coordinators.ts'
-import { createEgressSender, type SettingsWithSender } from './egress-sender.ts'
-import { createEndpointAdmission } from './endpoint-admission.ts'
 import { GatewayListeners } from './gateway-listeners.ts'
 import { openKafkaListeners } from './kafka-listeners.ts'
 import { createLogFileSlots } from './log-file-slots.ts'
-import { type MaintenanceTasks, startMaintenanceTasks } from './maintenance-tasks.ts'
+import { startMaintenanceTasks } from './maintenance-tasks.ts'
 import { openMetadata, reconcileLogs } from './metadata-log.ts'
-import { type BrokerQuotas, openQuotas } from './quotas.ts'
+import { openQuotas } from './quotas.ts'
 import { createReplicationThrottleRules } from './replication-throttle-rules.ts'
 import { reportUnsafeRecoveries } from './report-unsafe-recoveries.ts'
 
-/** The components that are created at startup and live as long as the broker. */
-interface BrokerComponents extends MaintenanceTasks {
-  /** This broker's cluster membership, or null for a standalone broker. */
-  readonly member: ClusterMember | null
-  readonly addressClaims: AddressClaimReceiver | null
-  readonly settings: BrokerSettings
-  readonly directory: DataDirectory
-  readonly registry: PartitionRegistry
-  readonly metadata: MetadataNode
-  readonly localTopics: LocalTopics
-  readonly coordinator: GroupCoordinator
-  readonly transactions: TransactionCoordinator
-  readonly batchThreads: BatchWorkerPool
-  /** The built-in services, or null if the broker hosts none. */
-  readonly services: HostedServices | null
-  readonly listeners: readonly ClientListener[]
-  readonly dispatcher: RequestDispatcher
-  readonly quotas: BrokerQuotas
-  readonly security: BrokerSecurity
+/** All components of a broker that has started. */
+interface OpenComponents extends ServingComponents {
   /** The HTTP server, or null if the broker has no HTTP listener. */
   readonly httpServer: BrokerHttpServer | null
+  readonly gateways: GatewayListeners
 }
 
 const TAIL_CACHE_BYTES = 16 * 1024 * 1024
@@ -88,27 +68,23 @@ const CLOSE_TIMEOUT_MS = 10_000
  * components. One process can run several brokers, each with its own data directory.
  */
 export class Broker {
-  readonly #components: BrokerComponents
+  readonly #options: BrokerOptions
+  readonly #components: OpenComponents
   readonly #failureCallbacks: ((error: Error) => void)[] = []
   #failure: Error | null = null
-  readonly #peerTls: TlsTerminator | null
-  #gatewayListeners: GatewayListeners | null = null
   #closing: Promise<void> | null = null
 
-  private constructor(components: BrokerComponents, peerTls: TlsTerminator | null) {
-    this.#peerTls = peerTls
+  private constructor({ options, logger }: BrokerSettings, components: OpenComponents) {
+    this.#options = options
     this.#components = components
     components.directory.onFailure = (error) => {
-      components.settings.logger.error('data directory failed, shutting down', {
-        path: error.path,
-        reason: error.message,
-      })
+      logger.error('data directory failed, shutting down', { path: error.path, reason: error.message })
       components.httpServer?.onFailed(error)
       components.member?.scheduleDisconnect()
       this.#reportFailure(error)
     }
     components.member?.membershipEnded.catch((error: Error) => this.#reportFailure(error))
-    void components.addressClaims?.stopped.then((error) => this.#reportFailure(error))
+    void components.claims?.stopped.then((error) => this.#reportFailure(error))
   }
 
   #reportFailure(error: Error): void {
@@ -122,51 +98,33 @@ export class Broker {
    * @throws StorageError if the data directory is locked, damaged or full
    * @throws the operating system's error if a port cannot be bound
    */
-  static start(input: BrokerSettings): Promise<Broker> {
+  static async start(input: BrokerSettings): Promise<Broker> {
+    let broker: Broker | null = null
     let onSettled = () => {}
     const startupSettled = new Promise<void>((resolve) => {
       onSettled = resolve
     })
-    return Broker.#start(input, startupSettled).finally(onSettled)
-  }
-
-  static async #start(input: BrokerSettings, startupSettled: Promise<void>): Promise<Broker> {
     const clock = new ClusterClock(input.environment, input.logger)
-    const withClock = { ...input, clock, environment: clock.environment }
-    let broker: Broker | null = null
-    const descriptors = withClock.descriptors ?? processDescriptorBudget()
-    const withDefaults = {
-      descriptors,
+    const descriptors = input.descriptors ?? processDescriptorBudget()
+    const withClock = { ...input, descriptors, clock, environment: clock.environment }
+    const settings = {
+      fileSystem: nodeFileSystem,
+      network: nodeNetwork,
       admission: createEndpointAdmission(withClock),
       services: BUILT_IN_SERVICES.map((service) => service.clone()),
-      sender: createEgressSender({ ...withClock, descriptors }, () => broker?.ports ?? null, startupSettled),
+      sender: createEgressSender(withClock, () => broker?.ports ?? null, startupSettled),
       ...withClock,
     }
-    const httpServer = await openHttpServer(withDefaults)
-    const metered =
-      httpServer === null ? withDefaults : { ...withDefaults, fileSystem: httpServer.fileSystem }
-    let settings: typeof metered = metered
-    let peerTls: TlsTerminator | null = null
+    const opened: Partial<OpenComponents> = {}
     try {
-      // Bootstrapping and joining can write to the data directory before it is opened.
-      await checkDirectoryFormat(input.fileSystem ?? nodeFileSystem, input.options.dataDirectory)
-      peerTls = await openPeerTls(metered)
-      if (peerTls !== null) settings = { ...metered, encryptedNetwork: encryptedNetwork(peerTls) }
-      const identity = await establishBrokerIdentity(settings)
-      const options = settings.options.withNodeId(identity.nodeId)
-      broker = new Broker(await openBroker({ ...settings, options }, httpServer, identity), peerTls)
+      broker = new Broker(settings, await openComponents(settings, opened))
+      return broker
     } catch (error) {
-      peerTls?.close()
-      await httpServer?.close()
+      await closeComponents(opened)
       throw error
+    } finally {
+      onSettled()
     }
-    try {
-      broker.#gatewayListeners = await GatewayListeners.open(settings, broker.#components.security)
-    } catch (error) {
-      await broker.close()
-      throw error
-    }
-    return broker
   }
 
   get nodeId(): number {
@@ -182,8 +140,7 @@ export class Broker {
   }
 
   get listeners(): readonly BoundAddress[] {
-    const { options } = this.#components.settings
-    return options.listeners.map(({ host }, index) => ({
+    return this.#options.listeners.map(({ host }, index) => ({
       host,
       port: this.#components.listeners[index]!.port,
     }))
@@ -198,12 +155,12 @@ export class Broker {
    * The bound address of the gRPC listener for Envoy's rate limit service (RLS), or null if there is none.
    */
   get rls(): BoundAddress | null {
-    return this.#gatewayListeners?.rls ?? null
+    return this.#components.gateways.rls
   }
 
   /** The bound address of the Redis protocol (RESP) listener, or null if there is none. */
   get resp(): BoundAddress | null {
-    return this.#gatewayListeners?.resp ?? null
+    return this.#components.gateways.resp
   }
 
   /** The address at which other brokers connect to this one, or null for a standalone broker. */
@@ -211,13 +168,10 @@ export class Broker {
     return this.#components.member?.address ?? null
   }
 
-  /** The ports of all listeners, or null until all listeners are open. */
-  get ports(): readonly number[] | null {
-    if (this.#gatewayListeners === null) return null
-    const otherAddresses = [this.http, this.rls, this.resp, this.peerAddress].filter(
-      (address) => address !== null,
-    )
-    return [...this.listeners, ...otherAddresses].map(({ port }) => port)
+  /** The ports of all listeners. */
+  get ports(): readonly number[] {
+    const addresses = [...this.listeners, this.http, this.rls, this.resp, this.peerAddress]
+    return addresses.flatMap((address) => address?.port ?? [])
   }
 
   /** The metrics served at `/metrics`, or null if the broker has no HTTP listener. */
@@ -235,8 +189,8 @@ export class Broker {
    * `ClusterSnapshotCoordinator.take`.
    */
   takeClusterSnapshot(
-    ...args: Parameters<MaintenanceTasks['clusterSnapshots']['take']>
-  ): ReturnType<MaintenanceTasks['clusterSnapshots']['take']> {
+    ...args: Parameters<ClusterSnapshotCoordinator['take']>
+  ): ReturnType<ClusterSnapshotCoordinator['take']> {
     return this.#components.clusterSnapshots.take(...args)
   }
 
@@ -254,46 +208,127 @@ export class Broker {
    * directory so that the next start needs no recovery scan.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#close()
+    this.#closing ??= closeComponents(this.#components)
     return this.#closing
   }
+}
 
-  async #close(): Promise<void> {
-    const { compactor, coordinator, directory, logMaintenance, batchThreads, scrubber } = this.#components
-    const {
-      localTopics,
-      listeners,
-      metadata,
-      httpServer,
-      quotas,
-      registry,
-      security,
-      services,
-      transactions,
-    } = this.#components
-    httpServer?.onDraining()
-    await this.#gatewayListeners?.close()
-    await security.audit?.close()
-    await this.#components.member?.prepareShutdown(registry)
-    logMaintenance.close()
-    localTopics.close()
-    registry.drain()
-    coordinator.host.close()
-    transactions.host.close()
-    await services?.close()
-    await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)))
-    security.close()
-    metadata.close()
-    await Promise.all([compactor.close(), batchThreads.close(), scrubber.close()])
-    registry.close()
-    await this.#components.member?.close()
-    this.#peerTls?.close()
-    quotas.clients.cluster.close()
-    try {
-      await directory.close()
-    } finally {
-      await httpServer?.close()
-    }
+/**
+ * Adds components to `opened`, so that they are closed if a later step of startup fails. Also narrows the
+ * type of `opened`, so the compiler rejects a step that uses a component before it exists.
+ */
+function add<Opened extends object, Name extends keyof OpenComponents>(
+  opened: Opened,
+  components: Pick<OpenComponents, Name>,
+): asserts opened is Opened & Pick<OpenComponents, Name> {
+  Object.assign(opened, components)
+}
+
+/** Opens all components of a broker, and adds each one to `opened` as soon as it exists. */
+async function openComponents(
+  initial: ResolvedSettings,
+  opened: Partial<OpenComponents>,
+): Promise<OpenComponents> {
+  const { environment, logger } = initial
+  add(opened, { httpServer: await openHttpServer(initial) })
+  const metered = { ...initial, fileSystem: opened.httpServer?.fileSystem ?? initial.fileSystem }
+  // Bootstrapping and joining can write to the data directory before it is opened.
+  await checkDirectoryFormat(initial.fileSystem, initial.options.dataDirectory)
+  add(opened, { peerTls: await openPeerTls(metered) })
+  const peerNetwork = opened.peerTls === null ? initial.network : encryptedNetwork(opened.peerTls)
+  add(opened, { identity: await establishBrokerIdentity({ ...metered, network: peerNetwork }) })
+  const { nodeId } = opened.identity
+  const settings = { ...metered, options: initial.options.withNodeId(nodeId) }
+
+  const replication = settings.options.peerListener === null ? null : new ReplicationTransport(environment)
+  const network = replication ?? STANDALONE_NETWORK
+  const services = () => opened.services ?? null
+  add(opened, { registry: new PartitionRegistry({ nodeId, environment, logger, network, services }) })
+  const defaults = topicConfigOf(new Map(), settings.options)
+  add(opened, { directory: await openDataDirectory(settings, opened, defaults) })
+  opened.httpServer?.onRecovered(opened.directory)
+  add(opened, {
+    member: replication && (await openClusterMember(settings, opened, replication, peerNetwork)),
+  })
+  opened.registry.attach(opened.directory)
+  add(opened, { metadata: await openMetadata(settings, opened, defaults) })
+  add(opened, { claims: startAddressClaimReceiver(settings, opened) })
+  const { registry, directory, member, metadata } = opened
+  registry.setImage(metadata.image)
+  add(opened, { localTopics: new LocalTopics({ registry, metadata, environment, logger }) })
+  await opened.localTopics.start(await reconcileLogs(settings, directory, metadata))
+
+  add(opened, { calls: member && new PartitionLeaderRpc(member.peers, registry) })
+  add(opened, await openCoordinators(settings, opened, defaults))
+  add(opened, { batchThreads: new BatchWorkerPool() })
+  add(opened, openQuotas(settings, metadata, member))
+  const effects = new EffectWriter(opened)
+  const audit = new AuditTopicWriter(metadata, effects)
+  add(opened, { security: await BrokerSecurity.open(settings, metadata, (records) => audit.write(records)) })
+  const secretsKey = await SecretsKeyManager.open(settings, metadata, member?.peers ?? null)
+  add(opened, { elections: member?.startLeaderElections(registry) ?? null })
+  const metadataLog = registry.privatePartition(METADATA_TOPIC)!
+  add(opened, { quorum: member?.quorum ?? new MetadataQuorumMonitor(metadataLog, null, environment) })
+  const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring }
+  add(opened, {
+    services: settings.services.length === 0 ? null : new HostedServices(settings.services, hosting),
+  })
+  add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey }) })
+  await opened.services?.start()
+  return startServing(settings, opened)
+}
+
+/** Opens the client listeners and starts the background tasks, and adds them to `opened`. */
+async function startServing(
+  settings: ResolvedSettings,
+  opened: BrokerComponents & Pick<OpenComponents, 'httpServer'>,
+): Promise<OpenComponents> {
+  const { registry, directory, member, metadata, security, httpServer } = opened
+  add(opened, { dispatcher: createBrokerDispatcher(settings, opened, httpServer !== null) })
+  const injected = await settings.openClientListeners?.(opened.dispatcher, (name) =>
+    security.saslOptionsFor(name),
+  )
+  const tcpListeners =
+    injected === undefined ? await openKafkaListeners(settings, opened, opened.dispatcher) : []
+  add(opened, { listeners: injected ?? tcpListeners })
+  await reportUnsafeRecoveries(settings, directory.path, security.audit)
+  const throttles = createReplicationThrottleRules(settings.options, metadata, registry, settings.environment)
+  member?.attachPartitions(registry, directory.health, throttles)
+  await member?.registerAddresses(await resolveAdvertisedEndpoints(settings, opened.listeners))
+  add(opened, startMaintenanceTasks(settings, opened))
+  httpServer?.onReady(opened, tcpListeners)
+  add(opened, { gateways: new GatewayListeners() })
+  await opened.gateways.open(settings, security)
+  if (directory.health.failure !== null) throw directory.health.failure
+  return opened
+}
+
+/** Closes the components of a running broker, or those that a failed startup has opened. */
+async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
+  const { httpServer, registry, member, security, listeners = [] } = opened
+  httpServer?.onDraining()
+  await opened.gateways?.close()
+  await security?.audit?.close()
+  // A controlled shutdown requires a broker that has attached its partitions and registered its addresses.
+  if (opened.gateways !== undefined) await member?.prepareShutdown(registry!)
+  opened.logMaintenance?.close()
+  opened.localTopics?.close()
+  registry?.drain()
+  opened.coordinator?.host.close()
+  opened.transactions?.host.close()
+  await opened.services?.close()
+  await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)))
+  security?.close()
+  opened.metadata?.close()
+  await Promise.all([opened.compactor?.close(), opened.batchThreads?.close(), opened.scrubber?.close()])
+  registry?.close()
+  await member?.close()
+  opened.peerTls?.close()
+  opened.quotas?.cluster.close()
+  try {
+    await opened.directory?.close()
+  } finally {
+    await httpServer?.close()
   }
 }
 
@@ -306,7 +341,7 @@ function isSyscallError(error: unknown): error is NodeJS.ErrnoException {
  * Opens the HTTP server, or resolves to null if the broker runs without one. The HTTP code is imported only
  * if a listener is configured.
  */
-async function openHttpServer(settings: BrokerSettings): Promise<BrokerHttpServer | null> {
+async function openHttpServer(settings: ResolvedSettings): Promise<BrokerHttpServer | null> {
   if (settings.options.httpListener === null) return null
   const { BrokerHttpServer } = await import('./broker-http-server.ts')
   try {
@@ -325,198 +360,63 @@ async function openHttpServer(settings: BrokerSettings): Promise<BrokerHttpServe
   }
 }
 
-async function openBroker(
-  settings: SettingsWithSender & SettingsWithClock,
-  httpServer: BrokerHttpServer | null,
-  identity: BrokerIdentity,
-): Promise<BrokerComponents> {
-  const { options, environment, logger } = settings
-  const replication = options.peerListener === null ? null : new ReplicationTransport(environment)
-  const network = replication ?? STANDALONE_NETWORK
-  const registry = new PartitionRegistry({ nodeId: options.nodeId, environment, logger, network })
-  const defaults = topicConfigOf(new Map(), options)
-  const directory = await DataDirectory.open({
+function openDataDirectory(
+  settings: ResolvedSettings,
+  { identity, registry }: Pick<BrokerComponents, 'identity' | 'registry'>,
+  defaults: TopicConfig,
+): Promise<DataDirectory> {
+  const { options } = settings
+  return DataDirectory.open({
+    ...settings,
+    ...identity,
     path: options.dataDirectory,
-    fileSystem: settings.fileSystem ?? nodeFileSystem,
-    environment,
-    logger,
-    nodeId: options.nodeId,
-    clusterId: identity.clusterId,
-    directoryId: identity.directoryId,
     tailCache: new TailCache(TAIL_CACHE_BYTES),
-    ...(settings.processId === undefined ? {} : { processId: settings.processId }),
     configOf: () => logConfigOf(defaults),
-    ...(settings.descriptors === undefined ? {} : { fileSlots: createLogFileSlots(settings.descriptors) }),
+    fileSlots: createLogFileSlots(settings.descriptors),
     checkpointMs: options.get('log.flush.offset.checkpoint.interval.ms'),
     hooksOf: (topic, index) => registry.hooksOf(topic, index),
     diskSpaceLimits: options.diskSpaceLimits,
   })
-  let member: ClusterMember | null = null
-  try {
-    httpServer?.onRecovered(directory)
-    member = replication === null ? null : await openClusterMember(settings, directory, replication, identity)
-    const cluster = { ...identity, member }
-    const components = await createComponents(settings, directory, registry, defaults, httpServer, cluster)
-    if (directory.health.failure !== null) throw directory.health.failure
-    return components
-  } catch (error) {
-    await member?.close()
-    registry.close()
-    await directory.close()
-    throw error
-  }
-}
-
-async function createComponents(
-  settings: SettingsWithSender & SettingsWithClock,
-  directory: DataDirectory,
-  registry: PartitionRegistry,
-  defaults: TopicConfig,
-  httpServer: BrokerHttpServer | null,
-  cluster: BrokerIdentity & { readonly member: ClusterMember | null },
-): Promise<BrokerComponents> {
-  const { environment, logger } = settings
-  const { member } = cluster
-  registry.attach(directory)
-  const metadata = await openMetadata(settings, directory, registry, defaults, cluster)
-  const addressClaims = startAddressClaimReceiver(settings, cluster, metadata)
-  registry.setImage(metadata.image)
-  const localTopics = new LocalTopics({ registry, metadata, environment, logger })
-  await localTopics.start(await reconcileLogs(settings, directory, metadata))
-  const calls = member === null ? null : new PartitionLeaderRpc(member.peers, registry)
-  const coordinators = await openCoordinators(settings, { metadata, registry, localTopics, calls }, defaults)
-  const batchThreads = new BatchWorkerPool()
-  const quotas = openQuotas(settings, metadata, member)
-  const { producerIds } = coordinators
-  const security = await openSecurity(settings, { metadata, registry, producerIds, calls })
-  const core = { metadata, registry, localTopics, batchThreads, calls, quotas: quotas.clients, security }
-  const secretsKey = await SecretsKeyManager.open(settings, metadata, member?.peers ?? null)
-  const health = new BrokerHealth({
-    ...settings,
-    ...cluster,
-    ...coordinators,
-    ...core,
-    claims: addressClaims,
-    secretsKey,
-  })
-  const components = { health, ...core, ...coordinators, ...clusterComponents(member, registry, environment) }
-  const services = await openServices(settings, components, secretsKey.keyring)
-  attachServices(settings, services, registry, health)
-  const dispatcher = createBrokerDispatcher(settings, { ...components, services }, httpServer !== null)
-  const { sockets, listeners } = await openClientListeners(settings, dispatcher, metadata, quotas, security)
-  await reportUnsafeRecoveries(settings, directory.path, security.audit)
-  member?.attachPartitions(
-    registry,
-    directory.health,
-    createReplicationThrottleRules(settings.options, metadata, registry, environment),
-  )
-  await member?.registerAddresses(await resolveAdvertisedEndpoints(settings, listeners))
-  const maintenance = startMaintenanceTasks(settings, { directory, registry, metadata, services, member })
-  httpServer?.onReady({
-    ...components,
-    dispatcher,
-    listeners: sockets,
-    peers: member?.peers ?? null,
-    ...maintenance,
-    clock: settings.clock,
-    services: services?.hosts ?? new Map(),
-    pauseMonitor: services?.pauseMonitor ?? null,
-  })
-  return {
-    ...{ member, addressClaims, settings, directory, registry, metadata, localTopics },
-    coordinator: coordinators.coordinator,
-    transactions: coordinators.transactions,
-    ...maintenance,
-    batchThreads,
-    services,
-    listeners,
-    dispatcher,
-    quotas,
-    security,
-    httpServer,
-  }
-}
-
-/** Connects the services to record deletion, health reporting and fencing token checks. */
-function attachServices(
-  settings: BrokerSettings,
-  services: HostedServices | null,
-  registry: PartitionRegistry,
-  health: BrokerHealth,
-): void {
-  if (services !== null) {
-    registry.beforeDeleteRecords = (partition, offset) => services.releaseRecordsBefore(partition, offset)
-    health.serviceProblems = () => services.truncationMonitor.problems()
-  }
-  for (const { lockTokensOf } of settings.services ?? [])
-    if (lockTokensOf !== null) registry.tokensOf = lockTokensOf
-}
-
-/** Sets up authentication, authorization and the audit log, which the broker writes to an internal topic. */
-function openSecurity(
-  settings: BrokerSettings,
-  dependencies: ConstructorParameters<typeof EffectWriter>[0] & { readonly metadata: MetadataNode },
-): Promise<BrokerSecurity> {
-  const auditWriter = new AuditTopicWriter(dependencies.metadata, new EffectWriter(dependencies))
-  return BrokerSecurity.open(settings, dependencies.metadata, (records) => auditWriter.write(records))
 }
 
 /**
- * Opens the Kafka listeners. `sockets` lists the real TCP listeners, and is empty if the settings inject
- * another implementation.
+ * Creates the default client for outbound HTTP requests, such as webhook deliveries, with SSRF protection.
+ * @param ports returns the ports of the broker's own listeners, or null while they are being opened
  */
-async function openClientListeners(
-  settings: BrokerSettings,
-  dispatcher: RequestDispatcher,
-  metadata: MetadataNode,
-  quotas: BrokerQuotas,
-  security: BrokerSecurity,
-): Promise<{ readonly sockets: readonly KafkaListener[]; readonly listeners: readonly ClientListener[] }> {
-  if (settings.openClientListeners !== undefined) {
-    const saslOptionsFor = (name: string) => security.saslOptionsFor(name)
-    return { sockets: [], listeners: await settings.openClientListeners(dispatcher, saslOptionsFor) }
-  }
-  const sockets = await openKafkaListeners(settings, dispatcher, metadata, quotas.connections, security)
-  return { sockets, listeners: sockets }
-}
-
-/**
- * Returns the components behind the leader election and metadata quorum APIs. A standalone broker describes
- * the quorum from its local log.
- */
-function clusterComponents(
-  member: ClusterMember | null,
-  registry: PartitionRegistry,
-  environment: BrokerSettings['environment'],
-): Pick<DispatcherComponents, 'elections' | 'quorum'> {
-  const metadataLog = registry.privatePartition(METADATA_TOPIC)!
-  return {
-    elections: member?.startLeaderElections(registry) ?? null,
-    quorum: member?.quorum ?? new MetadataQuorumMonitor(metadataLog, null, environment),
-  }
-}
-
-/**
- * Starts the built-in services, or resolves to null if none is configured. The hosting code is imported only
- * if needed.
- */
-async function openServices(
-  settings: SettingsWithSender,
-  components: Omit<DispatcherComponents, 'services'> & { readonly calls: PartitionLeaderRpc | null },
-  keyring: Keyring,
-): Promise<HostedServices | null> {
-  const { services = [], sender, environment, logger } = settings
-  if (services.length === 0) return null
-  const { HostedServices } = await import('../service-host/hosted-services.ts')
-  const { fileSystem = nodeFileSystem, options } = settings
-  const timerSpillFile = { fileSystem, path: `${options.dataDirectory}/${TIMER_SPILL_FILE_NAME}` }
-  return HostedServices.open(services, {
-    ...components,
-    options,
-    sender,
-    keyring,
+function createEgressSender(
+  { options, environment, descriptors }: BrokerSettings,
+  ports: () => readonly number[] | null,
+  started: Promise<void>,
+): HttpSender {
+  return new DirectHttpSender({
     environment,
-    logger,
-    timerSpillFile,
+    descriptors,
+    allowed: options.get('egress.allowed.networks').map((text) => IpNetwork.parse(text)!),
+    listeners: { ports, addresses: localAddresses },
+    started,
+    lookup: createSystemDnsLookup(),
+  })
+}
+
+/**
+ * The minimum request memory, in request bodies of the maximum size. One user may use half of the memory and
+ * must fit two bodies.
+ */
+const REQUEST_BODIES_MIN = 4
+
+/**
+ * Creates the admission control (connection, memory and waiting-request limits) for the HTTP, Redis and gRPC
+ * listeners.
+ */
+function createEndpointAdmission({ options, environment }: BrokerSettings): AdmissionControl {
+  return new AdmissionControl(environment, {
+    'endpoint.max.connections.per.user': options.get('endpoint.max.connections.per.user'),
+    'endpoint.max.unauthenticated.connections': options.get('endpoint.max.unauthenticated.connections'),
+    'endpoint.request.memory.max.bytes': Math.max(
+      options.get('endpoint.request.memory.max.bytes'),
+      REQUEST_BODIES_MIN * options.get('http.request.max.bytes'),
+    ),
+    'http.max.waiting.requests': options.get('http.max.waiting.requests'),
+    'http.max.waiting.requests.per.user': options.get('http.max.waiting.requests.per.user'),
   })
 }

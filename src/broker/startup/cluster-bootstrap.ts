@@ -2,51 +2,45 @@ import { localAddressFor } from '../../base/local-address.ts'
 import type { Network } from '../../base/network.ts'
 import { nodeNetwork } from '../../base/node-network.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { DataDirectory } from '../../storage/directory/data-directory.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
+import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
+import { visitEventBatch } from '../../state-machine/event-batcher.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
 import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../../storage/files/file-names.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
-import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import { readFileIfExists } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { loadJournal } from '../../storage/journal/journal-loader.ts'
+import type { ClientListener } from '../broker-settings.ts'
 import { AddressBook } from '../cluster/address-book.ts'
 import { AddressClaimReceiver, rejectIfMarked } from '../cluster/address-claims.ts'
-import { type BrokerIdentity, resolveBrokerIdentity } from '../cluster/cluster-join.ts'
+import type { BrokerIdentity } from '../cluster/cluster-join.ts'
+import { resolveBrokerIdentity } from '../cluster/cluster-join.ts'
 import { ClusterMember } from '../cluster/cluster-member.ts'
 import type { ReplicationTransport } from '../cluster/replication-transport.ts'
 import { verifyClusterId } from '../cluster/verify-cluster-id.ts'
-import type { BrokerEndpoint } from '../metadata/broker-image.ts'
+import type { BrokerEndpoint, BrokerImage } from '../metadata/broker-image.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { metadataEventCodec } from '../metadata/metadata-event.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { formatHostAndPort, isLoopback, parseHostAndPort } from '../options/host-and-port.ts'
 import { isWildcard } from '../options/listeners.ts'
-import type { BrokerSettings, ClientListener, SettingsWithClock } from './broker-settings.ts'
-import { readRegisteredBrokers } from './read-registered-brokers.ts'
+import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
 
 /**
  * Determines this broker's node ID and cluster ID, either from its data directory or from the cluster that it
  * joins.
  */
-export async function establishBrokerIdentity(settings: BrokerSettings): Promise<BrokerIdentity> {
-  const { options, environment, logger, fileSystem = nodeFileSystem } = settings
-  const network = settings.encryptedNetwork ?? settings.network ?? nodeNetwork
+export async function establishBrokerIdentity(settings: ResolvedSettings): Promise<BrokerIdentity> {
+  const { options, fileSystem } = settings
   await rejectIfMarked(fileSystem, options.dataDirectory)
   const isMember = await hasMetadataLog(fileSystem, options.dataDirectory)
   await failIfJournalLost(settings, isMember)
-  if (isMember) await verifyClusterId({ options, environment, network, fileSystem })
+  if (isMember) await verifyClusterId(settings)
   // A broker with the default peer listener does not wait for address claims. If one arrives later,
   // `AddressClaimReceiver` stops the broker.
   const listensForClaims = hasFixedPeerPort(options) && settings.isPeerListenerOptional !== true
-  const identity = await resolveBrokerIdentity({
-    options,
-    environment,
-    logger,
-    network,
-    fileSystem,
-    isMember,
-    listensForClaims,
-  })
+  const identity = await resolveBrokerIdentity({ ...settings, isMember, listensForClaims })
   if (!isMember) return identity
   return {
     ...identity,
@@ -86,15 +80,14 @@ function isPeerPortAuthenticated(options: BrokerOptions): boolean {
  * belongs to one of its members. Returns null if this broker has no fixed inter-broker port.
  */
 export function startAddressClaimReceiver(
-  { options, environment, logger, fileSystem = nodeFileSystem }: BrokerSettings,
-  { member, isBootstrapping }: { readonly member: ClusterMember | null; readonly isBootstrapping: boolean },
-  metadata: MetadataNode,
+  { options, environment, logger, fileSystem }: ResolvedSettings,
+  { member, identity, metadata }: Pick<BrokerComponents, 'member' | 'identity' | 'metadata'>,
 ): AddressClaimReceiver | null {
   if (member === null || !hasFixedPeerPort(options)) return null
   const { image } = metadata
   // A cluster that shrinks to one broker is not new again: the removed brokers would stop it with their
   // claims.
-  let isNewSingleBroker = isBootstrapping && image.brokers.size === 1
+  let isNewSingleBroker = identity.isBootstrapping && image.brokers.size === 1
   metadata.subscribe(() => {
     isNewSingleBroker &&= image.brokers.size === 1
   })
@@ -140,7 +133,7 @@ async function hasMetadataLog(fileSystem: FileSystem, dataDirectory: string): Pr
  * @throws StorageError `corrupt` if the journal is missing
  */
 async function failIfJournalLost(
-  { options, logger, fileSystem = nodeFileSystem }: BrokerSettings,
+  { options, logger, fileSystem }: ResolvedSettings,
   isMember: boolean,
 ): Promise<void> {
   const { dataDirectory } = options
@@ -166,18 +159,17 @@ async function failIfJournalLost(
  * bound, resolves to null if the broker may run standalone, and rejects otherwise.
  */
 export async function openClusterMember(
-  settings: SettingsWithClock,
-  directory: DataDirectory,
+  settings: ResolvedSettings,
+  { directory, identity }: Pick<BrokerComponents, 'directory' | 'identity'>,
   replication: ReplicationTransport,
-  { members, hasJoined }: BrokerIdentity,
+  network: Network,
 ): Promise<ClusterMember | null> {
-  const { options, environment, logger, fileSystem = nodeFileSystem } = settings
-  const network = settings.encryptedNetwork ?? settings.network ?? nodeNetwork
+  const { options, environment, logger, fileSystem } = settings
   const { clusterId, directoryId } = directory
   try {
-    const host = await resolvePeerHost(options, settings.network ?? nodeNetwork)
+    const host = await resolvePeerHost(options, settings.network)
     const addresses = await AddressBook.open(fileSystem, directory.path, logger)
-    for (const peer of members) addresses.set(peer)
+    for (const peer of identity.members) addresses.set(peer)
     await addresses.flush()
     const localBroker = { clusterId, directoryId, host, clock: settings.clock }
     const memberOptions = { options, environment, logger, network, replication, addresses, ...localBroker }
@@ -199,7 +191,7 @@ export async function openClusterMember(
     return member
   } catch (error) {
     const isOnlyVoter = directory.get(METADATA_TOPIC, 0)?.replica.hasOtherVoters !== true
-    if (settings.isPeerListenerOptional !== true || hasJoined || !isOnlyVoter) throw error
+    if (settings.isPeerListenerOptional !== true || identity.hasJoined || !isOnlyVoter) throw error
     const reason = error instanceof Error ? error.message : String(error)
     logger.warn(
       'failed to open the inter-broker listener; running standalone, and other brokers cannot join',
@@ -222,7 +214,7 @@ async function resolvePeerHost(options: BrokerOptions, network: Network): Promis
 
 /** Returns the advertised address of each Kafka listener, which other brokers pass on to clients. */
 export async function resolveAdvertisedEndpoints(
-  { options, network = nodeNetwork }: BrokerSettings,
+  { options, network }: ResolvedSettings,
   listeners: readonly ClientListener[],
 ): Promise<BrokerEndpoint[]> {
   const hasWildcardListener = options.listeners.some(({ host }) => isWildcard(host))
@@ -233,4 +225,36 @@ export async function resolveAdvertisedEndpoints(
     const bound = { localHost, localPort: listeners[index]!.port }
     return { listener: name, ...options.advertisedAddress(name, bound) }
   })
+}
+
+/**
+ * Returns the brokers that are registered in the metadata log of a data directory. Reads the segment files
+ * directly, because opening the log without a Raft journal would import it as a foreign log.
+ */
+async function readRegisteredBrokers(
+  fileSystem: FileSystem,
+  dataDirectory: string,
+): Promise<ReadonlyMap<number, BrokerImage>> {
+  const brokers = new Map<number, BrokerImage>()
+  const visitor = {
+    event: (event: ReturnType<typeof metadataEventCodec.decode>) => {
+      if (event?.kind === 'broker-registered') brokers.set(event.broker.id, event.broker)
+      if (event?.kind === 'broker-unregistered') brokers.delete(event.brokerId)
+    },
+    eventInTransaction: () => {},
+    marker: () => {},
+  }
+  const path = `${dataDirectory}/${METADATA_TOPIC}-0`
+  for (const name of (await fileSystem.list(path)).filter((fileName) => fileName.endsWith('.log')).sort()) {
+    const bytes = (await readFileIfExists(fileSystem, `${path}/${name}`))!
+    const range = { from: Number.parseInt(name, 10), to: Number.MAX_SAFE_INTEGER, epoch: null }
+    const end = findValidBatchPrefix(bytes, 0, bytes.length, range).position
+    for (let position = 0; position < end; position += batchBytes(bytes, position))
+      visitEventBatch(
+        bytes.subarray(position, position + batchBytes(bytes, position)),
+        metadataEventCodec,
+        visitor,
+      )
+  }
+  return brokers
 }

@@ -1,5 +1,6 @@
 import type { Uuid } from '../../base/uuid.ts'
-import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
+import type { BrokerSettings } from '../broker-settings.ts'
+import { StateMachineTopic } from '../cluster/state-machine-topic.ts'
 import { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import { GROUP_CONFIG_DEFAULTS, type GroupConfig } from '../coordinator/groups/group-config.ts'
 import { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
@@ -7,25 +8,14 @@ import {
   TRANSACTION_CONFIG_DEFAULTS,
   type TransactionConfig,
 } from '../coordinator/transactions/transaction-config.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import { resolveBrokerOption } from '../options/resolved-option.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
-import type { LocalTopics } from '../partition/local-topics.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { BrokerSettings } from './broker-settings.ts'
-import { StateMachineTopic } from './state-machine-topic.ts'
+import type { BrokerComponents } from './broker-components.ts'
 import { TransactionMarkerWriter } from './transaction-marker-writer.ts'
-
-/** The group coordinator, the transaction coordinator and their supporting components. */
-export interface Coordinators {
-  readonly coordinator: GroupCoordinator
-  readonly transactions: TransactionCoordinator
-  readonly markerWriter: TransactionMarkerWriter
-  readonly producerIds: ProducerIdAllocator
-}
 
 /**
  * Creates the group and transaction coordinators. Resolves when they have loaded the partitions that this
@@ -33,22 +23,11 @@ export interface Coordinators {
  */
 export async function openCoordinators(
   { options, environment, logger }: BrokerSettings,
-  components: {
-    readonly metadata: MetadataNode
-    readonly registry: PartitionRegistry
-    readonly localTopics: LocalTopics
-    readonly calls: PartitionLeaderRpc | null
-  },
+  components: Pick<BrokerComponents, 'metadata' | 'registry' | 'localTopics' | 'calls'>,
   defaults: TopicConfig,
-): Promise<Coordinators> {
-  const { metadata, registry, localTopics, calls } = components
-  const offsetsTopic = new StateMachineTopic({
-    topic: OFFSETS_TOPIC,
-    metadata,
-    registry,
-    localTopics,
-    calls: null,
-  })
+): Promise<Pick<BrokerComponents, 'coordinator' | 'transactions' | 'markerWriter' | 'producerIds'>> {
+  const { metadata, registry, calls } = components
+  const offsetsTopic = new StateMachineTopic(OFFSETS_TOPIC, { ...components, calls: null })
   const topics = knownTopicsOf(metadata)
   const coordinator = new GroupCoordinator({
     topic: offsetsTopic,
@@ -65,22 +44,13 @@ export async function openCoordinators(
   await offsetsTopic.attachHost(coordinator.host)
   const producerIds = new ProducerIdAllocator(metadata)
   const markerWriter = new TransactionMarkerWriter(registry, coordinator, calls, metadata.barrier)
-  const transactionTopic = new StateMachineTopic({
-    topic: TRANSACTION_TOPIC,
-    metadata,
-    registry,
-    localTopics,
-    calls,
-  })
+  const transactionTopic = new StateMachineTopic(TRANSACTION_TOPIC, components)
   const transactions = new TransactionCoordinator({
     topic: transactionTopic,
     targets: markerWriter,
     topics,
     config: transactionConfigOf(options),
-    isVerificationEnabled: () => {
-      const name = 'transaction.partition.verification.enable'
-      return resolveBrokerOption(name, options, metadata.image.dynamicConfigs).value === 'true'
-    },
+    isVerificationEnabled: dynamicOption('transaction.partition.verification.enable', options, metadata),
     environment,
     logger,
     batchBytesMax: defaults.messageBytesMax,

@@ -1,8 +1,9 @@
 import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { DeferredEndpointAuth } from '../auth/deferred-endpoint-auth.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
+import type { BoundAddress } from '../broker-settings.ts'
 import type { NonKafkaListener } from '../options/listeners.ts'
-import type { BoundAddress, BrokerSettings } from './broker-settings.ts'
+import type { ResolvedSettings } from './broker-components.ts'
 
 /** A handle to an open gRPC or Redis listener. */
 interface GatewayListener {
@@ -25,23 +26,9 @@ export class GatewayListeners {
   #rls: BoundAddress | null = null
   #resp: BoundAddress | null = null
 
-  /**
-   * Opens the configured listeners, and closes them all if one fails. The code for a protocol is imported
-   * only if its listener is configured.
-   */
-  static async open(settings: BrokerSettings, security: BrokerSecurity): Promise<GatewayListeners> {
-    const listeners = new GatewayListeners()
-    try {
-      await listeners.#open(settings, security)
-    } catch (error) {
-      await listeners.close()
-      throw error
-    }
-    return listeners
-  }
-
-  async #open(settings: BrokerSettings, security: BrokerSecurity): Promise<void> {
-    const { options, services = [], environment, logger, descriptors, admission } = settings
+  /** Opens the configured listeners. The code for a protocol is imported only if it has a listener. */
+  async open(settings: ResolvedSettings, security: BrokerSecurity): Promise<void> {
+    const { options, services, environment, logger, descriptors, admission } = settings
     const { rlsListener, respListener } = options
     const createAuth = (listener: NonKafkaListener): DeferredEndpointAuth => {
       const auth = new DeferredEndpointAuth(options, listener)

@@ -1,21 +1,20 @@
 import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { Encryption } from '../../base/encryption.ts'
-import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
+import type { BrokerSettings } from '../broker-settings.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { AcceptRateLimiter } from '../net/accept-rate-limiter.ts'
 import { FileRegionSender } from '../net/file-region-sender.ts'
 import { FrameBufferPool } from '../net/frame-buffer-pool.ts'
 import { HostConnectionLimits } from '../net/host-connection-limits.ts'
 import { KafkaListener } from '../net/kafka-listener.ts'
-import type { ConnectionQuotas } from '../net/quotas/connection-quotas.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import { loadSendfileSyscalls } from '../net/sendfile-syscalls.ts'
 import { UnreadResponseLimiter } from '../net/unread-response-limiter.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import type { BrokerSettings } from './broker-settings.ts'
-import { dynamicNumber, dynamicOption } from './dynamic-option.ts'
+import type { BrokerComponents } from './broker-components.ts'
 
 /**
  * The default socket send buffer size. A smaller buffer wakes the sender too often. With the kernel's own
@@ -27,10 +26,8 @@ const SEND_BUFFER_BYTES = 262_144
 /** Opens all configured Kafka listeners. If one fails, closes the others and rethrows the error. */
 export async function openKafkaListeners(
   settings: BrokerSettings,
+  { metadata, connectionQuotas, security }: BrokerComponents,
   dispatcher: RequestDispatcher,
-  metadata: MetadataNode,
-  quotas: ConnectionQuotas,
-  security: BrokerSecurity,
 ): Promise<readonly KafkaListener[]> {
   const { options, environment, logger, descriptors } = settings
   const budget = new ByteBudget(options.requestMemoryBytes)
@@ -38,13 +35,13 @@ export async function openKafkaListeners(
   const waiting = new ByteAccount(options.get('queued.max.waiting.request.bytes'))
   const sender = new FileRegionSender(loadSendfileSyscalls())
   const memory = new FrameBufferPool({ recycling: true })
-  const connectionsMax = dynamicNumber('max.connections', options, metadata)
-  const connectionsPerHostMax = dynamicNumber('max.connections.per.ip', options, metadata)
+  const connectionsMax = dynamicOption('max.connections', options, metadata)
+  const connectionsPerHostMax = dynamicOption('max.connections.per.ip', options, metadata)
   const overrides = dynamicOption('max.connections.per.ip.overrides', options, metadata)
   const hostLimits = new HostConnectionLimits(logger)
   const acceptRate = new AcceptRateLimiter(
     environment,
-    dynamicNumber('max.connection.creation.rate', options, metadata),
+    dynamicOption('max.connection.creation.rate', options, metadata),
   )
   const sendBufferBytes = explicitValue(options, 'socket.send.buffer.bytes') ?? SEND_BUFFER_BYTES
   const tlsTerminators = await openTlsTerminators(settings, metadata)
@@ -73,7 +70,7 @@ export async function openKafkaListeners(
         descriptors,
         connectionsPerHostMax: (client) => hostLimits.limitOf(client, overrides()) ?? connectionsPerHostMax(),
         acceptRate,
-        connectionQuota: (client) => quotas.admit(client),
+        connectionQuota: (client) => connectionQuotas.admit(client),
         backlog: explicitValue(options, 'socket.listen.backlog.size'),
         sendBufferBytes: sendBufferBytes < 0 ? undefined : sendBufferBytes,
       }),

@@ -2,22 +2,19 @@ import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
-import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import { readUnsafeRecoveries } from '../../storage/inspection/unsafe-recovery-history.ts'
 import type { Log } from '../../storage/log/log.ts'
-import type { ClusterMember } from '../cluster/cluster-member.ts'
 import { readStoredPeerAddresses } from '../cluster/stored-peer-addresses.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { FeatureLevelReconciler } from '../metadata/feature-level-reconciler.ts'
 import { KAFKA_METADATA_TOPIC, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import type { DiscoveredTopic } from '../metadata/metadata-command.ts'
 import { MetadataNode } from '../metadata/metadata-node.ts'
 import { RETAIN_ALL_POLICY, type TopicConfig } from '../options/topic-config.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { isDamagedSoleReplica } from '../partition/replica.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
-import type { BrokerSettings, SettingsWithClock } from './broker-settings.ts'
-import { dynamicOption } from './dynamic-option.ts'
+import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
 
 /**
  * The segment size of the metadata log. It bounds how much obsolete data remains after each periodic
@@ -30,14 +27,13 @@ const SEGMENT_BYTES = 64 * 1024
  * cluster.
  */
 export async function openMetadata(
-  { options, environment, logger, clock }: SettingsWithClock,
-  directory: DataDirectory,
-  registry: PartitionRegistry,
+  { options, environment, logger, clock }: ResolvedSettings,
+  components: Pick<BrokerComponents, 'directory' | 'registry' | 'member' | 'identity'>,
   defaults: TopicConfig,
-  cluster: { readonly member: ClusterMember | null; readonly hasJoined: boolean },
 ): Promise<MetadataNode> {
+  const { directory, registry, member } = components
   const { clusterId, directoryId } = directory
-  const { member, hasJoined } = cluster
+  const { hasJoined } = components.identity
   const self = localReplicaId(directory, options.nodeId)
   await verifyMetadataLog(directory)
   const partition = await registry.openPrivate({
@@ -55,25 +51,26 @@ export async function openMetadata(
       minInsyncReplicas: 1,
     },
   })
-  const remoteMetadata = member?.createControllerClient(partition) ?? null
+  const controllerClient = member?.createControllerClient(partition) ?? null
   const metadata = new MetadataNode({
     clusterId,
     directoryId,
     options,
     environment,
     logger,
-    controllerClient: remoteMetadata,
+    controllerClient,
   })
   // If the disk fails while startup is waiting for other brokers, stop waiting and fail.
   directory.health.onFailure(() => metadata.close())
-  // A single broker leads the log and loads the image immediately. Other brokers receive the image from the
-  // leader.
-  if (partition.replica.isActiveLeader) await metadata.becomeController(new StateMachinePartition(partition))
-  if (remoteMetadata !== null) {
-    member!.discoverPeers(await readStoredPeerAddresses(partition))
-    member!.attachMetadata(partition, metadata, remoteMetadata, registry)
-  }
   try {
+    // A single broker leads the log and loads the image immediately. Other brokers receive the image from
+    // the leader.
+    if (partition.replica.isActiveLeader)
+      await metadata.becomeController(new StateMachinePartition(partition))
+    if (controllerClient !== null) {
+      member!.discoverPeers(await readStoredPeerAddresses(partition))
+      member!.attachMetadata(partition, metadata, controllerClient, registry)
+    }
     const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
     await (member === null ? registered : Promise.race([registered, member.membershipEnded]))
     const otherBrokerIds = () => [...metadata.image.brokers.keys()].filter((id) => id !== options.nodeId)
@@ -140,7 +137,7 @@ function localReplicaId(directory: DataDirectory, nodeId: number): ReplicaId {
  * barrier, so any of these topics that is missing from the metadata image was deleted.
  */
 export async function reconcileLogs(
-  { fileSystem = nodeFileSystem, logger }: BrokerSettings,
+  { fileSystem, logger }: ResolvedSettings,
   directory: DataDirectory,
   metadata: MetadataNode,
 ): Promise<ReadonlySet<Uuid>> {

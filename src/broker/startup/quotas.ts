@@ -1,4 +1,5 @@
 import type { ClusterMember } from '../cluster/cluster-member.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { resolveByDns } from '../net/host-connection-limits.ts'
 import { ClientQuotas } from '../net/quotas/client-quotas.ts'
@@ -12,8 +13,7 @@ import {
 import { ConnectionQuotas } from '../net/quotas/connection-quotas.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { booleanValue, boundedString, integerInRange, listOf, objectOf } from '../peers/schemas.ts'
-import type { BrokerSettings } from './broker-settings.ts'
-import { dynamicOption } from './dynamic-option.ts'
+import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
 
 /** The inter-broker request that reports how much of a cluster-wide quota clients have used. */
 const QUOTA_USAGE_REQUEST = 'quota-use'
@@ -34,21 +34,15 @@ const isUsageReport = objectOf<QuotaUsageReport>({
   ),
 })
 
-/** The client quotas and per-IP connection quotas that this broker enforces. */
-export interface BrokerQuotas {
-  readonly clients: ClientQuotas
-  readonly connections: ConnectionQuotas
-}
-
 /**
  * Starts enforcing the quotas stored in the cluster metadata. A change takes effect as soon as this broker
  * receives it.
  */
 export function openQuotas(
-  { options, environment, admission }: BrokerSettings,
+  { options, environment, admission }: ResolvedSettings,
   metadata: MetadataNode,
   member: ClusterMember | null,
-): BrokerQuotas {
+): Pick<BrokerComponents, 'quotas' | 'connectionQuotas'> {
   const { clientQuotas } = metadata.image
   const windowSeconds = options.get('quota.window.size.seconds')
   const burstSeconds = options.get('quota.window.num') * windowSeconds
@@ -61,7 +55,7 @@ export function openQuotas(
   const quotaPeers =
     member === null ? NO_QUOTA_PEERS : createQuotaPeers(member.peers, metadata, options.nodeId)
   const clients = new ClientQuotas(clientQuotas, windows, environment, quotaPeers)
-  if (admission !== undefined) admission.quotas = clients
+  admission.quotas = clients
   member?.peers.serve(QUOTA_USAGE_REQUEST, isUsageReport, async (report, from) => {
     if (from !== null) clients.cluster.applyReport(from, report)
     return null
@@ -73,7 +67,7 @@ export function openQuotas(
     clients.onQuotasChanged()
     connections.onQuotaChanged(change.entity)
   })
-  return { clients, connections }
+  return { quotas: clients, connectionQuotas: connections }
 }
 
 function createQuotaPeers(peers: PeerNetwork, metadata: MetadataNode, localNodeId: number): QuotaPeers {

@@ -1,10 +1,10 @@
 import type { Environment } from '../../base/environment.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReplicationQuota, ReplicationThrottleRules } from '../partition/replication-throttle.ts'
-import { dynamicNumber } from './dynamic-option.ts'
 
 /** The rate that means "not throttled". Config values of type long are clamped to this number. */
 const UNLIMITED = Number.MAX_SAFE_INTEGER
@@ -22,11 +22,11 @@ export function createReplicationThrottleRules(
   registry: Pick<PartitionRegistry, 'getById'>,
   environment: Environment,
 ): ReplicationThrottleRules {
-  const defaultRate = dynamicNumber('replica.copy.bytes.per.second', options, metadata)
-  const leaderRate = dynamicNumber('leader.replication.throttled.rate', options, metadata)
+  const defaultRate = dynamicOption('replica.copy.bytes.per.second', options, metadata)
+  const leaderRate = dynamicOption('leader.replication.throttled.rate', options, metadata)
   const leaderCounter = new ReplicatingLeaderCounter(metadata, environment)
   return {
-    concurrencyMax: dynamicNumber('replica.copy.partitions.max', options, metadata),
+    concurrencyMax: dynamicOption('replica.copy.partitions.max', options, metadata),
     limitsOf: (replication) => {
       // The metadata log is never throttled.
       const config = registry.getById(replication.topicId, replication.partition)?.config

@@ -5,7 +5,7 @@ import {
   markRecoveriesReported,
   readUnsafeRecoveries,
 } from '../../storage/inspection/unsafe-recovery-history.ts'
-import type { BrokerSettings } from './broker-settings.ts'
+import type { BrokerSettings } from '../broker-settings.ts'
 
 /**
  * The time allowed for writing the audit log before a recovery is marked as reported. A broker that stops

@@ -1,8 +1,8 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { BrokerSettings } from '../../broker/broker-settings.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { Broker } from '../../broker/startup/broker.ts'
-import type { BrokerSettings } from '../../broker/startup/broker-settings.ts'
 import type { Address } from '../../sdk/kafka/address.ts'
 import { restrictDataDirectory } from './data-directory-permissions.ts'
 

@@ -6,6 +6,7 @@ import { readByteSource } from '../../../src/base/byte-source.ts'
 import { DescriptorBudget } from '../../../src/base/descriptor-budget.ts'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { LogThrottle } from '../../../src/base/log-throttle.ts'
+import type { BrokerSettings } from '../../../src/broker/broker-settings.ts'
 import { Connection } from '../../../src/broker/net/connection.ts'
 import { FileRegionSender } from '../../../src/broker/net/file-region-sender.ts'
 import { FrameBufferPool } from '../../../src/broker/net/frame-buffer-pool.ts'
@@ -17,7 +18,6 @@ import { TrafficCounters } from '../../../src/broker/net/traffic-counters.ts'
 import { UnreadResponseLimiter } from '../../../src/broker/net/unread-response-limiter.ts'
 import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
 import { Broker } from '../../../src/broker/startup/broker.ts'
-import type { BrokerSettings } from '../../../src/broker/startup/broker-settings.ts'
 import {
   API_TABLE,
   type ApiName,

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { StateMachineTopic } from '../../../src/broker/cluster/state-machine-topic.ts'
 import { SourceReadLimits } from '../../../src/broker/service-host/source-read-limits.ts'
-import { StateMachineTopic } from '../../../src/broker/startup/state-machine-topic.ts'
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'

@@ -5,10 +5,10 @@ import type {
   NetworkConnection,
   NetworkListener,
 } from '../../../src/base/network.ts'
+import type { ClientListener } from '../../../src/broker/broker-settings.ts'
 import type { ConnectionInfo } from '../../../src/broker/net/handler.ts'
 import { type ExchangeOwner, KafkaExchange } from '../../../src/broker/net/kafka-exchange.ts'
 import type { RequestDispatcher } from '../../../src/broker/net/request-dispatcher.ts'
-import type { ClientListener } from '../../../src/broker/startup/broker-settings.ts'
 import { FrameSplitter } from '../../../src/protocol/frame-splitter.ts'
 import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
 

@@ -1,12 +1,12 @@
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import type { MachineLog } from '../../state-machine/machine-log.ts'
-import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { InternalTopicSpec } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { LocalTopics } from '../partition/local-topics.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import type { RequesterConnection } from '../peers/peer-requests.ts'
+import type { PartitionLeaderRpc } from './partition-leader-rpc.ts'
 
 /**
  * The part of a state machine host that receives leadership changes and requests forwarded by other brokers.
@@ -17,6 +17,14 @@ interface PartitionHost {
   handleForwarded(partition: number, request: unknown, connection: RequesterConnection): Promise<unknown>
 }
 
+interface Components {
+  readonly metadata: MetadataNode
+  readonly registry: PartitionRegistry
+  readonly localTopics: LocalTopics
+  /** Forwards requests to state machines that other brokers lead. If null, clients must find the leader. */
+  readonly calls: PartitionLeaderRpc | null
+}
+
 /**
  * The internal topic that stores the state of a coordinator or built-in service. Starts and stops a state
  * machine as this broker gains and loses the leadership of each partition. The topic is created on first use.
@@ -24,33 +32,14 @@ interface PartitionHost {
 export class StateMachineTopic implements InternalTopic {
   readonly #topic: string
   readonly #spec: InternalTopicSpec | undefined
-  readonly #metadata: MetadataNode
-  readonly #registry: PartitionRegistry
-  readonly #localTopics: LocalTopics
-  readonly #calls: PartitionLeaderRpc | null
+  readonly #components: Components
   #pendingEnsure: Promise<boolean> | null = null
 
-  constructor(options: {
-    topic: string
-    /**
-     * The settings with which the topic is created. Default: this release's settings for that internal topic.
-     */
-    spec?: InternalTopicSpec
-    metadata: MetadataNode
-    registry: PartitionRegistry
-    localTopics: LocalTopics
-    /**
-     * Forwards requests to state machines that other brokers lead. If null, clients must find the leader
-     * themselves.
-     */
-    calls: PartitionLeaderRpc | null
-  }) {
-    this.#topic = options.topic
-    this.#spec = options.spec
-    this.#metadata = options.metadata
-    this.#registry = options.registry
-    this.#localTopics = options.localTopics
-    this.#calls = options.calls
+  /** @param spec The settings with which the topic is created. Default: those of that internal topic. */
+  constructor(topic: string, components: Components, spec?: InternalTopicSpec) {
+    this.#topic = topic
+    this.#spec = spec
+    this.#components = components
   }
 
   /**
@@ -58,15 +47,15 @@ export class StateMachineTopic implements InternalTopic {
    * it leads now are loaded.
    */
   async attachHost(host: PartitionHost): Promise<void> {
-    this.#calls?.registerMachines(this.#topic, host)
-    this.#registry.onLeadership((partition, isLeading) => {
+    this.#components.calls?.registerMachines(this.#topic, host)
+    this.#components.registry.onLeadership((partition, isLeading) => {
       if (partition.topic !== this.#topic) return
       if (isLeading) void host.lead(partition.index, new StateMachinePartition(partition))
       else host.resign(partition.index)
     })
     const loads: Promise<void>[] = []
     for (let index = 0; index < (this.partitionCount() ?? 0); index++) {
-      const partition = this.#registry.get(this.#topic, index)
+      const partition = this.#components.registry.get(this.#topic, index)
       // Start all loads before awaiting any of them.
       if (partition?.replica.isActiveLeader)
         loads.push(host.lead(index, new StateMachinePartition(partition)))
@@ -82,28 +71,28 @@ export class StateMachineTopic implements InternalTopic {
   }
 
   catchUp(): Promise<boolean> {
-    return this.#metadata.barrier.pass()
+    return this.#components.metadata.barrier.pass()
   }
 
   forward(partition: number, request: unknown, client?: string): Promise<unknown> | null {
-    return this.#calls?.requestMachine(this.#topic, partition, request, client) ?? null
+    return this.#components.calls?.requestMachine(this.#topic, partition, request, client) ?? null
   }
 
   partitionCount(): number | null {
-    return this.#metadata.image.topics.get(this.#topic)?.partitions.length ?? null
+    return this.#components.metadata.image.topics.get(this.#topic)?.partitions.length ?? null
   }
 
   isLeaderPending(partition: number): boolean {
-    const partitionImage = this.#metadata.image.topics.get(this.#topic)?.partitions[partition]
+    const partitionImage = this.#components.metadata.image.topics.get(this.#topic)?.partitions[partition]
     if (partitionImage === undefined) return false
     // A topic appears in the metadata before its local logs are created.
-    if (partitionImage.leader === this.#registry.nodeId)
-      return this.#registry.get(this.#topic, partition)?.replica.isActiveLeader !== true
+    if (partitionImage.leader === this.#components.registry.nodeId)
+      return this.#components.registry.get(this.#topic, partition)?.replica.isActiveLeader !== true
     return partitionImage.leader === -1 && partitionImage.minor === -1
   }
 
   async #ensure(): Promise<boolean> {
-    const topic = await this.#metadata.ensureInternalTopic(this.#topic, this.#spec)
-    return topic !== null && this.#localTopics.whenOpen(topic.id)
+    const topic = await this.#components.metadata.ensureInternalTopic(this.#topic, this.#spec)
+    return topic !== null && this.#components.localTopics.whenOpen(topic.id)
   }
 }

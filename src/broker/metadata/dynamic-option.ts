@@ -1,6 +1,5 @@
 import { assert } from '../../base/assert.ts'
 import { parseOption } from '../../base/options.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
 import {
   type BrokerOptionName,
   type BrokerOptionValues,
@@ -12,17 +11,7 @@ import {
   NO_DYNAMIC_CONFIGS,
   resolveBrokerOption,
 } from '../options/resolved-option.ts'
-
-type NumberOption = {
-  [Name in BrokerOptionName]: BrokerOptionValues[Name] extends number ? Name : never
-}[BrokerOptionName]
-
-/** Returns a getter for the current value of a numeric broker config that can change at runtime. */
-export const dynamicNumber: (
-  name: NumberOption,
-  options: BrokerOptions,
-  metadata: MetadataNode,
-) => () => number = dynamicOption
+import type { MetadataNode } from './metadata-node.ts'
 
 /** Returns a getter for the current value of a broker config that can change at runtime. */
 export function dynamicOption<Name extends BrokerOptionName>(

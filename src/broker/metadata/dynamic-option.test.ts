@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { AdminFixture } from '../../../test/support/fixtures/admin-fixture.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
-import { dynamicNumber } from './dynamic-option.ts'
+import { dynamicOption } from './dynamic-option.ts'
 
 async function set(fixture: AdminFixture, broker: string, value: string | null): Promise<void> {
   const operation = value === null ? 'delete' : 'set'
@@ -23,7 +23,7 @@ describe('a dynamic numeric option', () => {
   it('uses the per-broker value, then the cluster-wide value, then the static value', async () => {
     const settings = { 'producer.id.expiration.ms': '1000' }
     const fixture = await AdminFixture.start(settings)
-    const current = dynamicNumber('producer.id.expiration.ms', BrokerOptions.from(settings), fixture.metadata)
+    const current = dynamicOption('producer.id.expiration.ms', BrokerOptions.from(settings), fixture.metadata)
     expect(current()).toBe(1000)
     await set(fixture, '', '2000')
     expect(current()).toBe(2000)

@@ -1,17 +1,15 @@
-import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import type { Environment } from '../../base/environment.ts'
-import type { HttpSender } from '../../base/http-sender.ts'
-import type { Logger } from '../../base/logger.ts'
-import type { Network } from '../../base/network.ts'
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
-import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
-import type { saltPassword } from '../../protocol/scram/keys.ts'
-import type { BuiltInService } from '../../state-machine/service/define-service.ts'
-import type { FileSystem } from '../../storage/files/file-system.ts'
-import type { ClusterClock } from '../cluster/cluster-clock.ts'
-import type { RequestDispatcher } from '../net/request-dispatcher.ts'
-import type { SaslServerOptions } from '../net/sasl-server-authenticator.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
+import type { DescriptorBudget } from '../base/descriptor-budget.ts'
+import type { Environment } from '../base/environment.ts'
+import type { HttpSender } from '../base/http-sender.ts'
+import type { Logger } from '../base/logger.ts'
+import type { Network } from '../base/network.ts'
+import type { HttpRoute } from '../extensions/api/http-route.ts'
+import type { saltPassword } from '../protocol/scram/keys.ts'
+import type { BuiltInService } from '../state-machine/service/define-service.ts'
+import type { FileSystem } from '../storage/files/file-system.ts'
+import type { RequestDispatcher } from './net/request-dispatcher.ts'
+import type { SaslServerOptions } from './net/sasl-server-authenticator.ts'
+import type { BrokerOptions } from './options/broker-options.ts'
 
 /** Returns the SASL options of the named Kafka listener, or null if authentication is disabled. */
 type SaslOptionsLookup = (listener: string) => SaslServerOptions | null
@@ -35,8 +33,6 @@ export interface BrokerSettings {
   readonly fileSystem?: FileSystem
   /** The network for inter-broker connections. Default: real TCP sockets. */
   readonly network?: Network
-  /** The network that replaces `network` if inter-broker TLS is configured. */
-  readonly encryptedNetwork?: Network | undefined
   /**
    * Opens one Kafka listener for each entry of the `listeners` config. Default: real TCP listeners. Cannot be
    * combined with an HTTP listener.
@@ -51,8 +47,6 @@ export interface BrokerSettings {
   readonly httpRoutes?: readonly HttpRoute[]
   /** The file descriptor budget. Default: the process-wide budget. */
   readonly descriptors?: DescriptorBudget
-  /** The limits and queues of the HTTP, Redis and gRPC listeners. Set by `Broker.start`. */
-  readonly admission?: AdmissionControl
   /** The built-in services to host. Default: all of them. */
   readonly services?: readonly BuiltInService[]
   /**
@@ -62,11 +56,6 @@ export interface BrokerSettings {
   readonly sender?: HttpSender
   /** The process ID that is reported to another process that finds the data directory locked. */
   readonly processId?: number
-}
-
-/** Broker settings plus the cluster clock. The `environment` field is the one that `clock` provides. */
-export interface SettingsWithClock extends BrokerSettings {
-  readonly clock: ClusterClock
 }
 
 /** The broker's handle to an open listener for Kafka clients. */

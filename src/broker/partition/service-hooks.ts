@@ -1,0 +1,20 @@
+import type { LockTokenRange } from '../model/fencing-token.ts'
+import type { HealthProblem } from '../model/health-report.ts'
+import type { Partition } from './partition.ts'
+
+/** The calls that the broker's core makes into the built-in services, such as locks and webhooks. */
+export interface ServiceHooks {
+  /** Resolves to the range of a lock's valid fencing tokens, or to null if that is currently unknown. */
+  tokensOf(lock: string): Promise<LockTokenRange | null>
+  /**
+   * Called before DeleteRecords removes the records below `offset`. Resolves to whether all services have
+   * dropped their references to those records.
+   */
+  beforeDeleteRecords(partition: Partition, offset: number): Promise<boolean>
+  /** Returns the first offset that retention must keep, or null if no service restricts retention. */
+  firstNeededOffset(partition: Partition): Promise<number> | null
+  /** Returns the offset below which compaction is allowed, or null if no service restricts compaction. */
+  compactionLimit(partition: Partition): Promise<number> | null
+  /** Returns the services' problems for `millrace cluster health`. */
+  healthProblems(): readonly HealthProblem[]
+}
