@@ -15,7 +15,7 @@ export type OptionType =
   | 'password'
 
 /** The optional attributes of a config definition. */
-interface OptionDetails {
+export interface OptionDetails {
   /** The inclusive bounds of a numeric option. */
   readonly min?: number
   readonly max?: number
@@ -63,7 +63,7 @@ interface ParsedTypes {
 export type OptionTable = Readonly<Record<string, OptionDefinition>>
 
 /** The type of an option's parsed value. It includes null only if the option has no default. */
-type OptionValue<Definition extends OptionDefinition> =
+export type OptionValue<Definition extends OptionDefinition> =
   | ParsedTypes[Definition['type']]
   | (Definition['default'] extends string ? never : null)
 

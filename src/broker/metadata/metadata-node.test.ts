@@ -203,7 +203,7 @@ describe('internal topics', () => {
     expect(one!.partitions.map(({ replicas }) => replicas)).toEqual([[1], [1], [1]])
     expect(node.topicConfig(one!)).toMatchObject({
       isCompacted: true,
-      deletes: false,
+      hasDeletePolicy: false,
       segmentBytesMax: 104857600,
     })
     expect(await node.ensureInternalTopic('ordinary')).toBeNull()

@@ -90,7 +90,7 @@ describe('option definitions', () => {
       minInsyncReplicas: 1,
       deleteRetentionMs: 86400000,
       isCompacted: false,
-      deletes: true,
+      hasDeletePolicy: true,
       durability: 'fsync',
     })
     expect(topicOptions['segment.bytes'].min).toBe(1048576)
@@ -201,7 +201,7 @@ describe('topic configs', () => {
     expect(topicConfigOf(overrides, options, dynamic)).toMatchObject({
       segmentBytesMax: 5000000,
       isCompacted: false,
-      deletes: false,
+      hasDeletePolicy: false,
     })
   })
 

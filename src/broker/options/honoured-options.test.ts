@@ -5,6 +5,7 @@ import { packageRoot } from '../../../test/support/runtime/package-root.ts'
 import { type OptionTable, optionSupport } from '../../base/options.ts'
 import { brokerOptions } from './broker-option-table.ts'
 import { BrokerOptions } from './broker-options.ts'
+import { brokerSynonymNames, isTopicOption } from './resolved-option.ts'
 import { topicConfigOf } from './topic-config.ts'
 import { topicOptions } from './topic-options.ts'
 
@@ -33,12 +34,16 @@ function honoured(table: OptionTable): string[] {
 it('every supported broker option is read by production code', () => {
   const text = sourceWithout(DECLARATIONS)
   const unused = honoured(brokerOptions).filter((name) => !text.includes(`'${name}'`))
-  expect(unused).toEqual([])
+  const topicDefaults = honoured(topicOptions).filter(isTopicOption).flatMap(brokerSynonymNames)
+  expect(unused.filter((name) => !topicDefaults.includes(name))).toEqual([])
 })
 
 it('every supported topic option is mapped into TopicConfig', () => {
   const text = readFileSync(join(packageRoot, 'src/broker/options/topic-config.ts'), 'utf8')
-  expect(honoured(topicOptions).filter((name) => !text.includes(`value('${name}')`))).toEqual([])
+  const withoutField = honoured(topicOptions)
+    .filter(isTopicOption)
+    .filter((name) => topicOptions[name].field === undefined)
+  expect(withoutField.filter((name) => !text.includes(`value('${name}')`))).toEqual([])
 })
 
 it('every TopicConfig field is used outside the options folder', () => {

@@ -46,69 +46,10 @@ export interface ResolvedOption {
   readonly synonyms: readonly ConfigSynonym[]
 }
 
-interface BrokerSynonym {
-  readonly name: string
-  /** The factor that converts the broker option's unit to the topic option's unit. */
-  readonly multiplier: number
-}
-
-const HOUR_MS = 3_600_000
-const MINUTE_MS = 60_000
-
-const sameUnit = (name: string): readonly BrokerSynonym[] => [{ name, multiplier: 1 }]
-
-/**
- * The broker options that provide the default for each topic option, by precedence. Unlisted topic options
- * have no broker default.
- */
-const BROKER_SYNONYMS: { readonly [Name in TopicOptionName]?: readonly BrokerSynonym[] } = {
-  'cleanup.policy': sameUnit('log.cleanup.policy'),
-  'compression.gzip.level': sameUnit('compression.gzip.level'),
-  'compression.lz4.level': sameUnit('compression.lz4.level'),
-  'compression.type': sameUnit('compression.type'),
-  'compression.zstd.level': sameUnit('compression.zstd.level'),
-  'delete.retention.ms': sameUnit('log.cleaner.delete.retention.ms'),
-  'file.delete.delay.ms': sameUnit('log.segment.delete.delay.ms'),
-  'flush.messages': sameUnit('log.flush.interval.messages'),
-  'flush.ms': [
-    { name: 'log.flush.interval.ms', multiplier: 1 },
-    { name: 'log.flush.scheduler.interval.ms', multiplier: 1 },
-  ],
-  'index.interval.bytes': sameUnit('log.index.interval.bytes'),
-  'local.retention.bytes': sameUnit('log.local.retention.bytes'),
-  'local.retention.ms': sameUnit('log.local.retention.ms'),
-  'max.compaction.lag.ms': sameUnit('log.cleaner.max.compaction.lag.ms'),
-  'max.message.bytes': sameUnit('message.max.bytes'),
-  'message.timestamp.after.max.ms': sameUnit('log.message.timestamp.after.max.ms'),
-  'message.timestamp.before.max.ms': sameUnit('log.message.timestamp.before.max.ms'),
-  'message.timestamp.type': sameUnit('log.message.timestamp.type'),
-  'min.cleanable.dirty.ratio': sameUnit('log.cleaner.min.cleanable.ratio'),
-  'min.compaction.lag.ms': sameUnit('log.cleaner.min.compaction.lag.ms'),
-  'min.insync.replicas': sameUnit('min.insync.replicas'),
-  preallocate: sameUnit('log.preallocate'),
-  'retention.bytes': sameUnit('log.retention.bytes'),
-  'retention.ms': [
-    { name: 'log.retention.ms', multiplier: 1 },
-    { name: 'log.retention.minutes', multiplier: MINUTE_MS },
-    { name: 'log.retention.hours', multiplier: HOUR_MS },
-  ],
-  'segment.bytes': sameUnit('log.segment.bytes'),
-  'segment.index.bytes': sameUnit('log.index.size.max.bytes'),
-  'segment.jitter.ms': [
-    { name: 'log.roll.jitter.ms', multiplier: 1 },
-    { name: 'log.roll.jitter.hours', multiplier: HOUR_MS },
-  ],
-  'segment.ms': [
-    { name: 'log.roll.ms', multiplier: 1 },
-    { name: 'log.roll.hours', multiplier: HOUR_MS },
-  ],
-  'unclean.leader.election.enable': sameUnit('unclean.leader.election.enable'),
-  durability: sameUnit('durability'),
-}
-
 /** Returns the names of the broker options that provide the default for a topic option, by precedence. */
 export function brokerSynonymNames(name: TopicOptionName): readonly string[] {
-  return (BROKER_SYNONYMS[name] ?? []).map((synonym) => synonym.name)
+  const { brokerOption, brokerSynonyms = {} } = topicOptions[name]
+  return brokerOption === undefined ? Object.keys(brokerSynonyms) : [brokerOption]
 }
 
 function convertUnit(text: string | null, multiplier: number): string | null {
@@ -134,16 +75,13 @@ export function resolveTopicOption(
   dynamic: DynamicBrokerConfigs = NO_DYNAMIC_CONFIGS,
 ): ResolvedOption {
   const synonyms: ConfigSynonym[] = []
-  const multipliers = new Map<string, number>()
   const override = overrides.get(name)
   if (override !== undefined) synonyms.push({ name, value: override, source: 'override' })
-  for (const [position, { name: fallback, multiplier }] of (BROKER_SYNONYMS[name] ?? []).entries()) {
-    multipliers.set(fallback, multiplier)
-    synonyms.push(...brokerSynonyms(fallback, options, dynamic, position === 0))
-  }
+  for (const [position, fallback] of brokerSynonymNames(name).entries())
+    synonyms.push(...brokerCandidates(fallback, options, dynamic, position === 0))
   const first = synonyms[0]
   if (first === undefined) return { value: topicOptions[name].default, source: 'default', synonyms }
-  const multiplier = first.source === 'override' ? 1 : (multipliers.get(first.name) ?? 1)
+  const multiplier = topicOptions[name].brokerSynonyms?.[first.name] ?? 1
   return { value: convertUnit(first.value, multiplier), source: first.source, synonyms }
 }
 
@@ -156,14 +94,14 @@ export function resolveBrokerOption(
   options: StaticSettings,
   dynamic: DynamicBrokerConfigs = NO_DYNAMIC_CONFIGS,
 ): ResolvedOption {
-  const synonyms = brokerSynonyms(name, options, dynamic, true)
+  const synonyms = brokerCandidates(name, options, dynamic, true)
   const first = synonyms[0]
   return first === undefined
     ? { value: null, source: 'default', synonyms }
     : { value: first.value, source: first.source, synonyms }
 }
 
-function brokerSynonyms(
+function brokerCandidates(
   name: string,
   options: StaticSettings,
   dynamic: DynamicBrokerConfigs,

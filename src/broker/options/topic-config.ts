@@ -9,7 +9,7 @@ import {
   type StaticSettings,
   type TopicOptionName,
 } from './resolved-option.ts'
-import { topicOptions } from './topic-options.ts'
+import { type TopicOption, type TopicOptionFields, topicOptions } from './topic-options.ts'
 
 /**
  * The rules for validating and removing a topic's records, derived from its configs. A new config that
@@ -43,34 +43,19 @@ interface RecordPolicy {
   /** Whether compaction retains only the latest record for each key. */
   readonly isCompacted: boolean
   /** Whether retention deletes old segments, that is, cleanup.policy includes `delete`. */
-  readonly deletes: boolean
+  readonly hasDeletePolicy: boolean
 }
 
 /**
  * The parsed topic configs that a partition needs. Durations are in milliseconds. For configs that allow it,
  * -1 means unlimited.
  */
-export interface TopicConfig extends RecordPolicy {
+export interface TopicConfig extends RecordPolicy, TopicOptionFields {
   /**
    * Whether `delayed.target` or `counter.enable` is set or ever was. A built-in service may then still need
    * the records.
    */
   readonly hasBeenSource: boolean
-  readonly segmentBytesMax: number
-  readonly segmentMs: number
-  readonly segmentJitterMs: number
-  readonly segmentIndexBytesMax: number
-  readonly indexIntervalBytes: number
-  /** The age after which segments are deleted, or -1 for no limit. */
-  readonly retentionMs: number
-  /** The partition size above which the oldest segments are deleted, or -1 for no limit. */
-  readonly retentionBytes: number
-  readonly fileDeleteDelayMs: number
-  readonly preallocates: boolean
-  readonly messageBytesMax: number
-  readonly messageTimestampType: 'CreateTime' | 'LogAppendTime'
-  readonly messageTimestampBeforeMaxMs: number
-  readonly messageTimestampAfterMaxMs: number
   /**
    * The codec that produced batches are recompressed with if theirs differs, or null to keep the producer's
    * codec.
@@ -78,25 +63,6 @@ export interface TopicConfig extends RecordPolicy {
   readonly codec: Compression | null
   /** The compression level for each codec that supports levels. */
   readonly compressionLevels: { readonly [Codec in Compression]?: number }
-  readonly minInsyncReplicas: number
-  /**
-   * When a record is acknowledged: once it is on disk (`fsync`), or once it is in the page cache (`cached`).
-   */
-  readonly durability: 'fsync' | 'cached'
-  readonly deleteRetentionMs: number
-  readonly minCompactionLagMs: number
-  readonly maxCompactionLagMs: number
-  readonly minCleanableDirtyRatio: number
-  /**
-   * The leader replicas to which replication throttling applies, as `PARTITION:BROKER` entries, or `*` for
-   * all.
-   */
-  readonly throttledLeaders: readonly string[]
-  /**
-   * The follower replicas to which replication throttling applies, as `PARTITION:BROKER` entries, or `*` for
-   * all.
-   */
-  readonly throttledFollowers: readonly string[]
 }
 
 /**
@@ -114,7 +80,11 @@ export function topicConfigOf(
     assert('value' in parsed, `stored topic config ${name} must be valid`)
     return parsed.value as OptionValues<typeof topicOptions>[Name]
   }
+  const fields = Object.entries<TopicOption>(topicOptions).flatMap(([name, { field }]) =>
+    field === undefined ? [] : [[field, value(name as TopicOptionName)]],
+  )
   return {
+    ...(Object.fromEntries(fields) as TopicOptionFields),
     ...recordPolicyOf(value('cleanup.policy') as readonly CleanupPolicy[], {
       isCounted: value('counter.enable'),
       isFenced: value('fence.enable'),
@@ -122,29 +92,8 @@ export function topicConfigOf(
       delayedTarget: value('delayed.target').trim(),
     }),
     hasBeenSource: hasBeenSource(overrides),
-    segmentBytesMax: value('segment.bytes'),
-    segmentMs: value('segment.ms'),
-    segmentJitterMs: value('segment.jitter.ms'),
-    segmentIndexBytesMax: value('segment.index.bytes'),
-    indexIntervalBytes: value('index.interval.bytes'),
-    retentionMs: value('retention.ms'),
-    retentionBytes: value('retention.bytes'),
-    fileDeleteDelayMs: value('file.delete.delay.ms'),
-    preallocates: value('preallocate'),
-    messageBytesMax: value('max.message.bytes'),
-    messageTimestampType: value('message.timestamp.type') as TopicConfig['messageTimestampType'],
-    messageTimestampBeforeMaxMs: value('message.timestamp.before.max.ms'),
-    messageTimestampAfterMaxMs: value('message.timestamp.after.max.ms'),
     codec: codecOf(value('compression.type') as CompressionType),
     compressionLevels: { gzip: value('compression.gzip.level'), zstd: value('compression.zstd.level') },
-    minInsyncReplicas: value('min.insync.replicas'),
-    durability: value('durability') as TopicConfig['durability'],
-    deleteRetentionMs: value('delete.retention.ms'),
-    minCompactionLagMs: value('min.compaction.lag.ms'),
-    maxCompactionLagMs: value('max.compaction.lag.ms'),
-    minCleanableDirtyRatio: value('min.cleanable.dirty.ratio'),
-    throttledLeaders: value('leader.replication.throttled.replicas'),
-    throttledFollowers: value('follower.replication.throttled.replicas'),
   }
 }
 
@@ -259,7 +208,7 @@ function recordPolicyOf(
     delayedTarget: delayedTarget === '' ? null : delayedTarget,
     decompressesBatches: isCompacted || isFenced || requiresFence,
     isCompacted,
-    deletes: policies.includes('delete'),
+    hasDeletePolicy: policies.includes('delete'),
   }
 }
 

@@ -13,8 +13,8 @@ export function logConfigOf(config: TopicConfig): LogConfig {
     retentionMs: config.retentionMs,
     retentionBytes: config.retentionBytes,
     fileDeleteDelayMs: config.fileDeleteDelayMs,
-    shouldPreallocate: config.preallocates,
-    hasDeletePolicy: config.deletes,
+    shouldPreallocate: config.shouldPreallocate,
+    hasDeletePolicy: config.hasDeletePolicy,
     durability: config.durability,
   }
 }

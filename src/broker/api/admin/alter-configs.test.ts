@@ -206,7 +206,7 @@ describe('IncrementalAlterConfigs for brokers', () => {
     await fixture.create('a')
     const config = fixture.metadata.topicConfig(fixture.metadata.image.topics.get('a')!)
     expect(config.messageBytesMax).toBe(6000)
-    expect([config.deletes, config.isCompacted]).toEqual([true, true])
+    expect([config.hasDeletePolicy, config.isCompacted]).toEqual([true, true])
   })
 
   it('rejects read-only configs, secrets, Java classes, and invalid or conflicting values', async () => {
