@@ -1,4 +1,4 @@
-import { BUILT_IN_SERVICES } from '../src/extensions/services.ts'
+import { BUILT_IN_SERVICES, SERVICE_MANIFESTS } from '../src/extensions/services.ts'
 import { MemoryBroker } from '../test/support/brokers/memory-broker.ts'
 import { table, writePage } from './generated-page.ts'
 
@@ -33,16 +33,9 @@ const SECTIONS: readonly Section[] = [
   },
   { title: 'Clock', names: /^clock/ },
   { title: 'Security', names: /^(logins|authorizations|audit)/ },
-  { title: 'Rate limits', names: /^limit/, intro: 'The broker that leads a domain reports its limits.' },
-  { title: 'Counters', names: /^counter/, intro: 'Each broker reports the counters that it leads.' },
-  { title: 'Locks', names: /^lock/, intro: 'Each broker reports the locks that it leads.' },
-  { title: 'Delayed records', names: /^delayed/, intro: 'Each broker reports the records that it delivers.' },
-  {
-    title: 'Schedules',
-    names: /^schedule/,
-    intro: 'The broker that leads the scheduler reports these metrics.',
-  },
-  { title: 'Webhooks', names: /^webhook/, intro: 'Each broker reports the webhooks that it delivers.' },
+  ...SERVICE_MANIFESTS.flatMap(({ metricsSection: section }) =>
+    section === undefined ? [] : { ...section, names: new RegExp(`^${section.prefix}`) },
+  ),
   { title: 'Other', names: /^/ },
 ]
 

@@ -36,6 +36,18 @@ describe('layering', () => {
     ])
   })
 
+  it('keeps the files of a service private', () => {
+    const manifest = importing('../../extensions/locks/manifest.ts')
+    for (const folder of ['broker/startup', 'security/acl', 'extensions/counters'])
+      expect(lint(manifest, `src/${folder}/thing.ts`)).toEqual(['1 layering'])
+    for (const folder of ['cli/lock', 'extensions/locks'])
+      expect(lint(manifest, `src/${folder}/thing.ts`)).toEqual([])
+    const declarations = importing('../../extensions/declarations.ts')
+    expect(lint(declarations, 'src/security/acl/thing.ts')).toEqual([])
+    for (const folder of ['security/model', 'protocol/scram', 'state-machine/service'])
+      expect(lint(declarations, `src/${folder}/thing.ts`)).toEqual(['1 layering'])
+  })
+
   it('accepts imports from permitted layers', () => {
     expect(lint(importing('../base/bytes.ts'), 'src/protocol/thing.ts')).toEqual([])
     expect(lint(importing('../protocol/record-batch.ts'), 'src/storage/thing.ts')).toEqual([])

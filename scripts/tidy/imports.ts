@@ -1,5 +1,7 @@
 import {
   CONTRACTS,
+  DECLARATION_READERS,
+  DECLARATIONS,
   EDGES,
   ENTRIES,
   FOR_SERVICES,
@@ -8,6 +10,8 @@ import {
   type Layer,
   matches,
   OUTSIDE,
+  SERVICE_IMPORTERS,
+  serviceFolderOf,
   TEST_SUPPORT,
 } from './layout.ts'
 import type { Finding, SourceFile } from './source-file.ts'
@@ -92,6 +96,11 @@ function checkProjectImport(from: string, to: string, inTest: boolean): Violatio
     const outward = from.startsWith('src/') && matches(to, ['bench/', 'bin/', 'scripts/'])
     return outward ? { rule: 'layering', message: `a test of src may not import ${to}` } : null
   }
+  const service = serviceFolderOf(to)
+  if (service !== null && from.startsWith('src/') && !matches(from, [service, ...SERVICE_IMPORTERS]))
+    return { rule: 'layering', message: `${to} is private to its service: use the service's manifest` }
+  if (matches(to, DECLARATIONS) && matches(from, DECLARATION_READERS) && !matches(from, CONTRACTS))
+    return null
   if (matches(from, CONTRACTS) && !matches(to, [...CONTRACTS, 'src/protocol/']))
     return { rule: 'layering', message: `a shared contract may not import ${to}` }
   if (matches(to, [layer.folder, ...layer.mayImport]) && !matches(to, layer.mayNotImport ?? [])) return null

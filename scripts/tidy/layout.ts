@@ -44,19 +44,29 @@ export const CONTRACTS = [
   'src/extensions/formats/',
 ]
 
+/** The list of built-in services, and the tables that are derived from their manifests (ADR 54). */
+export const DECLARATIONS = [
+  'src/extensions/services.ts',
+  'src/extensions/declarations.ts',
+  'src/security/protected-topics.ts',
+]
+
+/** The layers that may import `DECLARATIONS`, in addition to their `mayImport`. */
+export const DECLARATION_READERS = ['src/broker/', 'src/gateway/', 'src/security/']
+
+/** The only code under src/ that may import a file of a service from outside that service's folder. */
+export const SERVICE_IMPORTERS = ['src/extensions/services.ts', 'src/cli/', 'src/sdk/', 'src/index.ts']
+
+/** Returns the folder of the built-in service that contains `path`, or null. */
+export function serviceFolderOf(path: string): string | null {
+  return matches(path, CONTRACTS) ? null : (/^src\/extensions\/[^/]+\//.exec(path)?.[0] ?? null)
+}
+
 /** The import rules, one per folder. The most specific folder applies. */
 export const LAYERS: readonly Layer[] = [
   { folder: 'src/', mayImport: ['src/'] },
   { folder: 'src/base/', mayImport: [] },
-  // Record validation checks counter and delay headers in the same pass as the Kafka format.
-  {
-    folder: 'src/protocol/',
-    mayImport: [
-      'src/base/',
-      'src/extensions/formats/counter-increment.ts',
-      'src/extensions/formats/delay-headers.ts',
-    ],
-  },
+  { folder: 'src/protocol/', mayImport: ['src/base/'] },
   { folder: 'src/raft/model/', mayImport: ['src/base/'] },
   { folder: 'src/broker/model/', mayImport: ['src/base/'] },
   {

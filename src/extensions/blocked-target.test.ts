@@ -76,7 +76,7 @@ async function hostMachine<Command, Event, Reply, Query>(
           return { ...record, source, topic: 'delay', offset, timestamp: 0 }
         }),
       }),
-      configOf: (topicId) => ({ isCounted: false, delayedTarget: topicId.trim() }),
+      configOf: (topicId) => ({ sourceValues: { 'delayed.target': topicId.trim() } }),
       passBarrier: async () =>
         lookupMs === 0 || new Promise((resolve) => environment.setTimer(lookupMs, () => resolve(true))),
       createTopic: () => {},

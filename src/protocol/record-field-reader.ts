@@ -54,3 +54,11 @@ export class RecordFieldReader {
     while (bytes[this.position++]! >= 0x80);
   }
 }
+
+/** Returns whether the `length` bytes at `start` spell the ASCII header name `name`. Does not allocate. */
+export function nameEquals(name: string, bytes: Buffer, start: number, length: number): boolean {
+  if (length !== name.length) return false
+  for (let index = 0; index < length; index++)
+    if (bytes[start + index] !== name.charCodeAt(index)) return false
+  return true
+}

@@ -1,9 +1,3 @@
-import { type IncrementErrorKind, validateIncrements } from '../extensions/formats/counter-increment.ts'
-import {
-  type DelayedRecordErrorKind,
-  isDelayHeader,
-  validateDelayedRecords,
-} from '../extensions/formats/delay-headers.ts'
 import {
   type CompressionCodec,
   type DecompressionError,
@@ -21,6 +15,7 @@ import {
   NO_TIMESTAMP,
 } from './record-batch.ts'
 import type { RecordFormatErrorKind } from './record-cursor.ts'
+import { nameEquals } from './record-field-reader.ts'
 
 /**
  * The rules that a topic imposes on produced records. The timestamp bounds are inclusive, in ms. A record
@@ -28,18 +23,34 @@ import type { RecordFormatErrorKind } from './record-cursor.ts'
  */
 export interface RecordConstraints {
   readonly isKeyRequired: boolean
-  /** If true, every record must be a valid counter increment. See `parseIncrement`. */
-  readonly isCounterTopic?: boolean
-  /**
-   * If true, records are forwarded to another topic after a delay, so their delay headers must be valid. See
-   * `DelayHeaders`.
-   */
-  readonly isDelayTopic?: boolean
+  readonly serviceRules?: ServiceRecordRules
   readonly timestampMin: number
   readonly timestampMax: number
   /** Allows non-consecutive offsets, which compaction leaves in stored batches. */
   readonly canHaveGaps?: boolean
 }
+
+/**
+ * Calls `onError` for each invalid record among `recordCount` well-formed records that start at `position`.
+ * Runs once per produced batch, possibly in a worker thread, and should not allocate per record.
+ */
+export type RecordCheck<Reason extends string = string> = (
+  recordCount: number,
+  bytes: Buffer,
+  position: number,
+  onError: (index: number, reason: Reason) => void,
+) => void
+
+/** The rules that built-in services add to the validation of a topic's records. */
+export interface ServiceRecordRules {
+  /** Identifies the rules to a worker thread, which cannot receive functions. */
+  readonly id: number
+  readonly checks: readonly RecordCheck[]
+  /** The names of service headers that have no effect on this topic. They are reported, not rejected. */
+  readonly ignoredHeaders: readonly string[]
+}
+
+const NO_SERVICE_RULES: ServiceRecordRules = { id: 0, checks: [], ignoredHeaders: [] }
 
 /** Constraints that accept any well-formed records. */
 export const NO_RECORD_CONSTRAINTS: RecordConstraints = {
@@ -56,7 +67,8 @@ export const STORED_RECORD_CONSTRAINTS: RecordConstraints = { ...NO_RECORD_CONST
 /** A well-formed record that violates the topic's constraints. */
 export interface RejectedRecord {
   readonly index: number
-  readonly reason: 'no-key' | 'timestamp' | IncrementErrorKind | DelayedRecordErrorKind
+  /** `no-key`, `timestamp`, or a reason from a `RecordCheck`. */
+  readonly reason: string
   readonly timestamp: number
 }
 
@@ -77,8 +89,8 @@ export interface RecordValidationResult {
   readonly maxTimestamp: number
   /** Uncompressed size of the records, or 0 after a format error. */
   readonly bytes: number
-  /** Set if a record has a delay header that has no effect, because the topic is not a delay topic. */
-  readonly hasIgnoredDelay?: true
+  /** A header of these records that is listed in `ServiceRecordRules.ignoredHeaders`. */
+  readonly ignoredHeader?: string
   /** The underlying cause if `error` is `bad-compression`. */
   readonly decompressionError: Pick<DecompressionError, 'kind' | 'message'> | null
 }
@@ -167,12 +179,13 @@ export function validateUncompressedRecords(
   constraints: RecordConstraints,
 ): RecordValidationResult {
   const { isKeyRequired, timestampMin, timestampMax, canHaveGaps = false } = constraints
+  const { checks, ignoredHeaders } = constraints.serviceRules ?? NO_SERVICE_RULES
   const count = batchRecordCount(batch, 0)
   const baseTimestamp = batchBaseTimestamp(batch, 0)
   let rejected = NONE_REJECTED
   let maxTimestamp = NO_TIMESTAMP
   let at = start
-  hasDelayHeader = false
+  ignoredHeader = null
   for (let index = 0; index < count; index++) {
     if (end - at < RECORD_BYTES_MIN) return malformed('truncated', index, maxTimestamp, rejected)
     let byte = bytes[at]!
@@ -216,7 +229,7 @@ export function validateUncompressedRecords(
     if ((value & 1) === 0) at += value >>> 1
     if (at >= recordEnd) return malformed(errorAt(at, recordEnd), index, maxTimestamp, rejected)
 
-    at = bytes[at] === 0 ? at + 1 : skipHeaders(bytes, at, recordEnd)
+    at = bytes[at] === 0 ? at + 1 : skipHeaders(bytes, at, recordEnd, ignoredHeaders)
     if (at !== recordEnd) return malformed(errorAt(at, recordEnd), index, maxTimestamp, rejected)
     const timestamp = baseTimestamp + delta
     if (timestamp > maxTimestamp) maxTimestamp = timestamp
@@ -225,28 +238,16 @@ export function validateUncompressedRecords(
       rejected = addRejection(rejected, index, 'timestamp', timestamp)
   }
   if (at !== end) return malformed('trailing-bytes', -1, maxTimestamp, rejected)
-  if (constraints.isCounterTopic === true || constraints.isDelayTopic === true)
-    rejected = validateServiceFormats(rejected, constraints, count, bytes, start)
-  return withFindings(validRecordsResult(maxTimestamp, end - start), rejected, constraints)
-}
-
-/** Adds the rejected records or the ignored delay flag to `result`. Allocates only if there is either. */
-function withFindings(
-  result: RecordValidationResult,
-  rejected: RecordValidationResult['rejected'],
-  constraints: RecordConstraints,
-): RecordValidationResult {
+  if (checks.length > 0) rejected = runChecks(rejected, checks, count, bytes, start)
+  const result = validRecordsResult(maxTimestamp, end - start)
   if (rejected.length > 0) return { ...result, rejected }
-  return hasDelayHeader && constraints.isDelayTopic !== true ? { ...result, hasIgnoredDelay: true } : result
+  return ignoredHeader === null ? result : { ...result, ignoredHeader }
 }
 
-/**
- * Applies the record rules of counter topics and delay topics. Returns `rejected` plus the records that
- * violate those rules.
- */
-function validateServiceFormats(
+/** Returns `rejected` plus the records that fail one of the checks. */
+function runChecks(
   rejected: readonly RejectedRecord[],
-  constraints: RecordConstraints,
+  checks: readonly RecordCheck[],
   count: number,
   bytes: Buffer,
   start: number,
@@ -255,8 +256,7 @@ function validateServiceFormats(
   const reject = (index: number, error: RejectedRecord['reason']): void => {
     allRejected = addRejection(allRejected, index, error, NO_TIMESTAMP)
   }
-  if (constraints.isCounterTopic === true) validateIncrements(count, bytes, start, reject)
-  if (constraints.isDelayTopic === true) validateDelayedRecords(count, bytes, start, reject)
+  for (const check of checks) check(count, bytes, start, reject)
   return allRejected
 }
 
@@ -373,14 +373,14 @@ function varlong(bytes: Buffer, position: number, limit: number): number {
   return 0
 }
 
-/** Whether `skipHeaders` has seen `deliver-at` or `deliver-after` in the current batch. */
-let hasDelayHeader = false
+/** The last of the topic's ignored headers that `skipHeaders` has found in the current batch. */
+let ignoredHeader: string | null = null
 
 /**
  * Skips the header count at `position` and the headers, without reading past `limit`. Returns the end
  * position, or TRUNCATED, BAD_VARINT or BAD_HEADERS.
  */
-function skipHeaders(bytes: Buffer, position: number, limit: number): number {
+function skipHeaders(bytes: Buffer, position: number, limit: number, ignored: readonly string[]): number {
   const count = unzigzag(varintN(bytes, position, limit))
   if (varintEnd > limit) return varintEnd
   if (count < 0 || count * HEADER_BYTES_MIN > limit - varintEnd) return BAD_HEADERS
@@ -390,7 +390,8 @@ function skipHeaders(bytes: Buffer, position: number, limit: number): number {
     if (varintEnd > limit) return varintEnd
     if (nameLength < 0) return BAD_HEADERS
     if (nameLength > limit - varintEnd) return TRUNCATED
-    if (isDelayHeader(bytes, varintEnd, nameLength)) hasDelayHeader = true
+    for (let name = 0; name < ignored.length; name++)
+      if (nameEquals(ignored[name]!, bytes, varintEnd, nameLength)) ignoredHeader = ignored[name]!
     at = varintEnd + nameLength
     const valueLength = unzigzag(varintN(bytes, at, limit))
     if (varintEnd > limit) return varintEnd

@@ -4,6 +4,7 @@ import { parseLimitDurationMs } from '../../src/base/rate/limit-definition.ts'
 import { elementHash } from '../../src/base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../src/base/sketch/hyperloglog.ts'
 import { quantileBucketOf } from '../../src/base/sketch/quantile-sketch.ts'
+import { parseIncrement, validateIncrements } from '../../src/extensions/counters/counter-increment.ts'
 import { parseIncrements } from '../../src/extensions/counters/http/parse-increments.ts'
 import type {
   CounterChange,
@@ -17,7 +18,6 @@ import type { NamespaceSettings } from '../../src/extensions/counters/state/sett
 import { recordSketchUpdates } from '../../src/extensions/counters/state/sketches/record-sketch-updates.ts'
 import type { SketchUpdate } from '../../src/extensions/counters/state/sketches/sketch-changes.ts'
 import { SKETCH_KINDS } from '../../src/extensions/counters/state/sketches/sketch-kind.ts'
-import { parseIncrement, validateIncrements } from '../../src/extensions/formats/counter-increment.ts'
 import { BATCH_HEADER_BYTES } from '../../src/protocol/record-batch.ts'
 import { decodeRecords, encodeBatch, RecordCursor, type RecordInput } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'

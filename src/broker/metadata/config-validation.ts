@@ -13,9 +13,9 @@ import {
   resolveTopicOption,
   type StaticSettings,
 } from '../options/resolved-option.ts'
-import { delayedTargetOf, sourceConfigOf, validateTopicDefaults } from '../options/topic-config.ts'
+import { enabledSourceOptions, isOwnerConfig, ownerChanges, sourceValueOf } from '../options/source-config.ts'
+import { validateTopicDefaults } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
-import { isOwnerConfig, ownerChanges } from './config-owners.ts'
 import type { ConfigAlteration, ItemOutcome } from './metadata-command.ts'
 import type { ConfigChange, ConfigResource } from './metadata-event.ts'
 import { configsLengthOf, type MetadataImage } from './metadata-image.ts'
@@ -67,9 +67,8 @@ export function validateTopicConfigs(
     const parsed = parseOption(name, topicOptions[name], text)
     if ('error' in parsed) return parsed.error
   }
-  const policy = resolveTopicOption('cleanup.policy', overrides, options, dynamic).value ?? ''
-  if (delayedTargetOf(overrides) !== null && splitList(policy).includes('compact'))
-    return 'delayed.target cannot be combined with cleanup.policy=compact: compaction would delete records before they are delivered to the target topic'
+  for (const { compactionError } of enabledSourceOptions(overrides))
+    if (compactionError !== undefined && hasCompactPolicy(overrides, options, dynamic)) return compactionError
   const effective = (name: 'min.compaction.lag.ms' | 'max.compaction.lag.ms'): number =>
     Number(resolveTopicOption(name, overrides, options, dynamic).value)
   const lagMsMin = effective('min.compaction.lag.ms')
@@ -244,11 +243,13 @@ function validateCombination(
 ): string | null {
   const dynamic = image.dynamicConfigs
   switch (resource) {
-    case 'topic':
-      return (
-        validateTopicConfigs(configs, options, dynamic) ??
-        validateCounterEnable(image.topics.get(name)?.configs ?? configs, configs, options, dynamic)
-      )
+    case 'topic': {
+      const before = image.topics.get(name)?.configs ?? configs
+      const error = validateTopicConfigs(configs, options, dynamic)
+      if (error !== null || !hasCompactPolicy(before, options, dynamic)) return error
+      const added = enabledSourceOptions(configs).filter((option) => !sourceValueOf(option, before))
+      return added.find((option) => option.alreadyCompactedError)?.alreadyCompactedError ?? null
+    }
     case 'group':
       return validateGroupConfigs(configs, options)
     case 'client-metrics':
@@ -264,21 +265,13 @@ function validateCombination(
   }
 }
 
-/**
- * Returns an error message if `counter.enable` is turned on for an existing compacted topic. Compaction waits
- * for the counter service only on counted topics, so it may already have dropped increments.
- */
-function validateCounterEnable(
-  before: ReadonlyMap<string, string>,
-  after: ReadonlyMap<string, string>,
+function hasCompactPolicy(
+  configs: ReadonlyMap<string, string>,
   options: StaticSettings,
   dynamic: DynamicBrokerConfigs,
-): string | null {
-  if (sourceConfigOf(before).isCounted || !sourceConfigOf(after).isCounted) return null
-  const policy = resolveTopicOption('cleanup.policy', before, options, dynamic).value ?? ''
-  return splitList(policy).includes('compact')
-    ? 'counter.enable cannot be turned on for an existing compacted topic, because compaction may have removed increments: set it when you create the topic, or set cleanup.policy=delete first to count the records that remain'
-    : null
+): boolean {
+  const { value } = resolveTopicOption('cleanup.policy', configs, options, dynamic)
+  return splitList(value ?? '').includes('compact')
 }
 
 function validateSize(configs: ReadonlyMap<string, string>, resource: ConfigResource): string | null {

@@ -1,8 +1,9 @@
-import { WEBHOOK_CALLS_TOPIC } from '../../extensions/formats/webhook-calls.ts'
+import { SERVICE_CALLS_TOPICS } from '../../extensions/declarations.ts'
 import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
-import { HISTORY_TOPICS, isProtectedTopic } from '../../security/model/protected-topics.ts'
+import { HISTORY_TOPICS, isProtectedTopic } from '../../security/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import { SOURCE_CONFIG_NAMES, THROTTLE_CONFIG_NAMES } from '../options/topic-config.ts'
+import { SOURCE_CONFIG_NAMES } from '../options/source-config.ts'
+import { THROTTLE_CONFIG_NAMES } from '../options/topic-config.ts'
 import { isInternalTopic, SERVICE_BATCH_BYTES_MAX } from './internal-topics.ts'
 import type { ConfigChange } from './metadata-event.ts'
 
@@ -43,7 +44,7 @@ function builtInConfigs(topic: string, options: BrokerOptions): Readonly<Record<
 function isAlterable(topic: string, config: string): boolean {
   if (!isProtectedTopic(topic)) return !FIXED_ON_KAFKA_TOPICS.includes(config)
   // The calls topic is a queue of work, so its records are not just history.
-  const isHistory = HISTORY_TOPICS.has(topic) && topic !== WEBHOOK_CALLS_TOPIC
+  const isHistory = HISTORY_TOPICS.has(topic) && !SERVICE_CALLS_TOPICS.includes(topic)
   return THROTTLE_CONFIG_NAMES.includes(config) || (isHistory && RETENTION_CONFIG_NAMES.includes(config))
 }
 

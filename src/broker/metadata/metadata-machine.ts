@@ -3,7 +3,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FIRST_GENERATION, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { idFloorForTerm } from '../../raft/model/skipped-terms.ts'
-import { isProtectedTopic } from '../../security/model/protected-topics.ts'
+import { isProtectedTopic } from '../../security/protected-topics.ts'
 import type { Decision, DecisionContext, StateMachine } from '../../state-machine/state-machine.ts'
 import { EMPTY_DECISION } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -11,7 +11,6 @@ import { planFencing, planRegistration, planUnregistration } from './broker-regi
 import { planBrokerStateRemoval } from './broker-states.ts'
 import { CONFIGS_TOTAL_LENGTH_MAX, planConfigChanges, validateResourceConfigs } from './config-validation.ts'
 import { arePreconditionsMet, planOrphanedCredentialRemovals } from './credential-rules.ts'
-import { DelayTargetValidator } from './delay-target-validator.ts'
 import { validateEventLevels } from './event-feature-levels.ts'
 import { planFeatureUpgrade } from './feature-upgrade.ts'
 import { fixedConfigError } from './internal-topic-configs.ts'
@@ -31,6 +30,7 @@ import type {
 import type { MetadataEvent } from './metadata-event.ts'
 import { applyConfigChanges, configsLengthOf, createTopicImage, MetadataState } from './metadata-image.ts'
 import { planPartitionReports, planReassignment, planReplicaReconciliation } from './replica-changes.ts'
+import { sourceOptionValidator } from './source-option-validator.ts'
 import { planPartitionsAddition, planTopicCreation, planTopicDeletion } from './topic-changes.ts'
 import { TopicDeletions } from './topic-deletions.ts'
 import { validateTopicName } from './topic-name.ts'
@@ -192,7 +192,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   #createTopics(command: CommandOf<'create-topics'>, context: DecisionContext): CommandResult {
     const events: MetadataEvent[] = []
     const names = new Set<string>()
-    const delayTargets = new DelayTargetValidator(this.state)
+    const validateSources = sourceOptionValidator(this.state)
     let remainingPartitions = this.#remainingPartitions
     let remainingLength = this.#remainingConfigsLength
     const topics = command.topics.map((creation): TopicOutcome => {
@@ -207,8 +207,8 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       const topic = createTopicImage(event)
       const configsLength = configsLengthOf(topic.configs)
       if (configsLength > remainingLength && !isExempt) return { ...TOO_MANY_CONFIGS, topic: null }
-      const targetError = delayTargets.validateAndRecord(topic.name, topic.configs)
-      if (targetError !== null) return { ...invalidConfig(targetError), topic: null }
+      const sourceError = validateSources(topic.name, topic.configs)
+      if (sourceError !== null) return { ...invalidConfig(sourceError), topic: null }
       remainingLength -= configsLength
       remainingPartitions -= event.replicaIds.length
       events.push(event)
@@ -251,7 +251,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   #alterConfigs(command: CommandOf<'alter-configs'>): CommandResult {
     const events: MetadataEvent[] = []
     const seenResources = new Set<string>()
-    const delayTargets = new DelayTargetValidator(this.state)
+    const validateSources = sourceOptionValidator(this.state)
     let remainingLength = this.#remainingConfigsLength
     const alterations = command.alterations.map((alteration): ItemOutcome => {
       const key = `${alteration.resource}:${alteration.name}`
@@ -267,9 +267,8 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       if ('errorCode' in planned) return planned
       const { event, lengthDelta, configs } = planned
       if (lengthDelta > 0 && lengthDelta > remainingLength) return TOO_MANY_CONFIGS
-      const targetError =
-        alteration.resource === 'topic' ? delayTargets.validateAndRecord(alteration.name, configs) : null
-      if (targetError !== null) return invalidConfig(targetError)
+      const sourceError = alteration.resource === 'topic' ? validateSources(alteration.name, configs) : null
+      if (sourceError !== null) return invalidConfig(sourceError)
       remainingLength -= Math.max(0, lengthDelta)
       events.push(event)
       return { errorCode: ERROR_CODES.NONE, message: null }

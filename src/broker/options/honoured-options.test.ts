@@ -6,6 +6,7 @@ import { type OptionTable, optionSupport } from '../../base/options.ts'
 import { brokerOptions } from './broker-option-table.ts'
 import { BrokerOptions } from './broker-options.ts'
 import { brokerSynonymNames, isTopicOption } from './resolved-option.ts'
+import { SOURCE_CONFIG_NAMES } from './source-config.ts'
 import { topicConfigOf } from './topic-config.ts'
 import { topicOptions } from './topic-options.ts'
 
@@ -42,7 +43,7 @@ it('every supported topic option is mapped into TopicConfig', () => {
   const text = readFileSync(join(packageRoot, 'src/broker/options/topic-config.ts'), 'utf8')
   const withoutField = honoured(topicOptions)
     .filter(isTopicOption)
-    .filter((name) => topicOptions[name].field === undefined)
+    .filter((name) => topicOptions[name].field === undefined && !SOURCE_CONFIG_NAMES.includes(name))
   expect(withoutField.filter((name) => !text.includes(`value('${name}')`))).toEqual([])
 })
 

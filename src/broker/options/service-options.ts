@@ -1,4 +1,5 @@
 import { int, list, long, splitList } from '../../base/options.ts'
+import { SERVICE_MANIFESTS } from '../../extensions/services.ts'
 
 const ENTRY_PATTERN = /^(.+):(100|[1-9]\d?)$/
 
@@ -21,6 +22,11 @@ function validateEntries(text: string): string | null {
 /** The weight of a service that `service.memory.weights` does not list. */
 export const SERVICE_WEIGHT_DEFAULT = 10
 
+const DEFAULT_WEIGHTS = SERVICE_MANIFESTS.map(({ name, memoryWeight }) => ({
+  name,
+  weight: memoryWeight ?? SERVICE_WEIGHT_DEFAULT,
+})).sort((a, b) => b.weight - a.weight || (a.name < b.name ? -1 : 1))
+
 /** The broker options for the built-in services: memory limits, and recovery from truncated logs. */
 export const serviceOptions = {
   'service.accept.state.loss': list(
@@ -34,7 +40,7 @@ export const serviceOptions = {
     { isMillraceOnly: true, min: 1_048_576, dynamic: true },
   ),
   'service.memory.weights': list(
-    'counters:25,rate-limiter:25,delayed:18,scheduler:15,webhooks:12,locks:5',
+    DEFAULT_WEIGHTS.map(({ name, weight }) => `${name}:${weight}`).join(','),
     `Divides service.memory.bytes between the services, as a list of service:weight with weights from 1 to 100. A service that is not listed has the weight ${SERVICE_WEIGHT_DEFAULT}.`,
     { isMillraceOnly: true, check: validateEntries, dynamic: true },
   ),

@@ -1,4 +1,5 @@
 import type { OptionDefinition, OptionDetails, OptionType, OptionValue } from '../../base/options.ts'
+import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
 import {
   NO_TIERED_STORAGE,
   NO_UNCLEAN_ELECTION,
@@ -43,6 +44,14 @@ const list = topicOptionFactory('list')
 
 const HOUR_MS = 3_600_000
 const MINUTE_MS = 60_000
+
+/** The topic configs of the built-in services. The type hides their names, which the core must not use. */
+const serviceTopicOptions: object = Object.fromEntries(
+  SOURCE_OPTIONS.map(({ name, definition }) => [
+    name,
+    { ...definition, dynamic: true, isMillraceOnly: true },
+  ]),
+)
 
 /** The definitions of all topic configs, both Kafka's and Millrace's. */
 export const topicOptions = {
@@ -227,16 +236,7 @@ export const topicOptions = {
     'Allows an out-of-sync replica to become leader as a last resort, which can lose data.',
     { ignoredReason: NO_UNCLEAN_ELECTION, brokerOption: 'unclean.leader.election.enable' },
   ),
-  'counter.enable': boolean(
-    'false',
-    "Treats each record of the topic as an increment of one of the broker's built-in counters. The record's key names the counter, and the topic name is the counter namespace.",
-    { isMillraceOnly: true },
-  ),
-  'delayed.target': string(
-    '',
-    'Makes this topic a delay topic. Each record is delivered to the named target topic at the time in its deliver-at or deliver-after header.',
-    { isMillraceOnly: true },
-  ),
+  ...serviceTopicOptions,
   'fence.enable': boolean(
     'false',
     'Rejects records whose fence.lock and fence.token headers carry a stale fencing token for a distributed lock.',
@@ -245,7 +245,7 @@ export const topicOptions = {
   'fence.required': boolean(
     'false',
     'Rejects records that carry a stale fencing token for a distributed lock, like fence.enable, and also records without the fence.lock and fence.token headers. Built-in services cannot write to such a topic.',
-    { isMillraceOnly: true },
+    { isMillraceOnly: true, field: 'requiresFence' },
   ),
   durability: string(
     'fsync',

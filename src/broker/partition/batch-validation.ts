@@ -1,5 +1,5 @@
-import { SKETCH_UPDATES_MAX } from '../../extensions/formats/counter-sketch-headers.ts'
-import { DELAYED_RECORD_BYTES_MAX } from '../../extensions/formats/delay-headers.ts'
+import type { RecordFormat } from '../../extensions/api/source-option.ts'
+import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
 import {
   DECOMPRESSION_LIMITS,
   type DecompressionErrorKind,
@@ -12,7 +12,6 @@ import { batchBytes, batchRecordCount } from '../../protocol/record-batch.ts'
 import {
   type RecordConstraints,
   type RecordValidationResult,
-  type RejectedRecord,
   validateRecords,
 } from '../../protocol/records-validation.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
@@ -58,8 +57,7 @@ export function recordConstraintsOf(config: TopicConfig, nowMs: number): RecordC
   const usesCreateTime = config.messageTimestampType !== 'LogAppendTime'
   return {
     isKeyRequired: config.requiresKeys,
-    isCounterTopic: config.isCounted,
-    isDelayTopic: config.delayedTarget !== null,
+    serviceRules: config.serviceRules,
     timestampMin: usesCreateTime
       ? nowMs - limitOrInfinity(config.messageTimestampBeforeMaxMs)
       : Number.NEGATIVE_INFINITY,
@@ -137,95 +135,30 @@ export function recordsRejection(
       recordErrors: NO_RECORD_ERRORS,
     }
   }
-  const recordErrors = invalidRecords.map((record) => ({
-    batchIndex: record.index,
-    message: REJECTION_TEMPLATES[record.reason].recordMessage(record),
+  const recordErrors = invalidRecords.map(({ index, reason, timestamp }) => ({
+    batchIndex: index,
+    message:
+      reason === 'timestamp' ? `timestamp ${timestamp} is out of range` : REJECTION_MESSAGES[reason]!.record,
   }))
   if (decodeError !== null) {
     const message = `failed to decode the records: ${decodeError}`
     if (decodeErrorIndex >= 0) recordErrors.push({ batchIndex: decodeErrorIndex, message })
     return { errorCode: ERROR_CODES.INVALID_RECORD, message, recordErrors }
   }
-  const reason = invalidRecords.some((record) => record.reason === 'timestamp')
-    ? 'timestamp'
-    : invalidRecords[0]!.reason
-  const { errorCode, batchMessage } = REJECTION_TEMPLATES[reason]
-  return { errorCode, message: batchMessage(config), recordErrors }
+  if (invalidRecords.some((record) => record.reason === 'timestamp')) {
+    const { messageTimestampBeforeMaxMs: before, messageTimestampAfterMaxMs: after } = config
+    const message = `a record timestamp is out of range: it can be at most ${before} ms in the past or ${after} ms in the future`
+    return { errorCode: ERROR_CODES.INVALID_TIMESTAMP, message, recordErrors }
+  }
+  const message = REJECTION_MESSAGES[invalidRecords[0]!.reason]!.batch
+  return { errorCode: ERROR_CODES.INVALID_RECORD, message, recordErrors }
 }
 
-/** The error code and messages for one kind of invalid record. */
-interface RejectionTemplate {
-  readonly errorCode: number
-  readonly batchMessage: (config: TopicConfig) => string
-  readonly recordMessage: (record: RejectedRecord) => string
-}
-
-const REJECTION_TEMPLATES: { readonly [Reason in RejectedRecord['reason']]: RejectionTemplate } = {
-  timestamp: {
-    errorCode: ERROR_CODES.INVALID_TIMESTAMP,
-    batchMessage: ({ messageTimestampBeforeMaxMs: before, messageTimestampAfterMaxMs: after }) =>
-      `a record timestamp is out of range: it can be at most ${before} ms in the past or ${after} ms in the future`,
-    recordMessage: ({ timestamp }) => `timestamp ${timestamp} is out of range`,
-  },
-  'no-key': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () => 'records in a compacted topic must have a key',
-    recordMessage: () => 'the record has no key',
-  },
-  'invalid-counter-name': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () => 'records in a topic with counter.enable must have a counter name as their key',
-    recordMessage: () =>
-      'the record key must be a counter name: 1 to 200 characters, with no control characters',
-  },
-  'invalid-counter-amount': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () => 'records in a topic with counter.enable must specify an integer increment',
-    recordMessage: () =>
-      'the counter.incr header (or the record value, if the header is absent) must be a 64-bit integer such as +1',
-  },
-  'invalid-sketch-header': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () =>
-      'a record in a topic with counter.enable has an invalid counter.topk or counter.value header',
-    recordMessage: () =>
-      'the counter.topk header must be 1 to 200 characters, and counter.value must be a number between -1e15 and 1e15',
-  },
-  'too-many-sketch-headers': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () =>
-      `records in a topic with counter.enable can have at most ${SKETCH_UPDATES_MAX} counter.uniq, counter.topk and counter.value headers`,
-    recordMessage: () =>
-      `the record has more than ${SKETCH_UPDATES_MAX} counter.uniq, counter.topk and counter.value headers`,
-  },
-  'invalid-delivery-time': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () =>
-      'invalid delivery time for a delay topic: deliver-at must be a timestamp such as 2030-01-31T08:00:00Z or Unix milliseconds (not seconds), and deliver-after a duration such as PT30S or 30s, up to the year 9999 (both are record headers)',
-    recordMessage: () =>
-      'the record header deliver-at must be Unix milliseconds (not seconds) or a timestamp such as 2030-01-31T08:00:00Z, and deliver-after must be a duration such as PT30S or 30s',
-  },
-  'misspelled-delay-header': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () =>
-      'a record for a delay topic has a header that looks like a misspelling of deliver-at or deliver-after; correct the name, or add deliver-after=0 to deliver the record immediately',
-    recordMessage: () => 'the record has no deliver-at or deliver-after header, but one with a similar name',
-  },
-  'too-large-to-delay': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () =>
-      `records in a delay topic can be at most ${DELAYED_RECORD_BYTES_MAX} bytes uncompressed (a delay topic is one with delayed.target)`,
-    recordMessage: () =>
-      `the record is larger than ${DELAYED_RECORD_BYTES_MAX} bytes, the limit for delayed delivery`,
-  },
-  'invalid-schedule-id': {
-    errorCode: ERROR_CODES.INVALID_RECORD,
-    batchMessage: () =>
-      'the schedule-id header of a record in a delay topic (one with delayed.target) must be 1 to 200 bytes with no slashes',
-    recordMessage: () =>
-      'the record header schedule-id must be 1 to 200 bytes of text with no slashes or control characters, and must not be . or ..',
-  },
-}
+/** The error messages for each reason of a `RejectedRecord`, except `timestamp`. */
+const REJECTION_MESSAGES: RecordFormat['messages'] = Object.assign(
+  { 'no-key': { batch: 'records in a compacted topic must have a key', record: 'the record has no key' } },
+  ...SOURCE_OPTIONS.map(({ records }) => records?.messages),
+)
 
 const DECOMPRESSION_ERROR_CODES: { readonly [Kind in Exclude<DecompressionErrorKind, 'too-large'>]: number } =
   {

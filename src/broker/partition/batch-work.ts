@@ -7,6 +7,7 @@ import {
   validateRecords,
   validRecordsResult,
 } from '../../protocol/records-validation.ts'
+import { recordRulesById } from '../options/service-record-rules.ts'
 
 /** Specifies how to validate the records of one batch, and optionally how to recompress it. */
 export interface BatchWork {
@@ -35,8 +36,7 @@ type TaskFields = readonly [
   codec: number,
   level: number,
   needsKey: number,
-  isCounterTopic: number,
-  isDelayTopic: number,
+  serviceRulesId: number,
   canHaveGaps: number,
   timestampMin: number,
   timestampMax: number,
@@ -45,7 +45,7 @@ type TaskFields = readonly [
   bytesFree: number,
 ]
 
-const TASK_FIELD_COUNT: TaskFields['length'] = 12
+const TASK_FIELD_COUNT: TaskFields['length'] = 11
 const RESULT_FIELD_COUNT = 2
 
 /** The message that a worker thread sends once it has started. */
@@ -75,8 +75,7 @@ export function writeTask(task: BatchTask, batchBytes: number, work: BatchWork):
     codec === null ? -1 : compressionCode(codec),
     level ?? Number.NaN,
     constraints.isKeyRequired ? 1 : 0,
-    constraints.isCounterTopic === true ? 1 : 0,
-    constraints.isDelayTopic === true ? 1 : 0,
+    constraints.serviceRules?.id ?? 0,
     constraints.canHaveGaps === true ? 1 : 0,
     constraints.timestampMin,
     constraints.timestampMax,
@@ -95,8 +94,7 @@ export function runBatchTask(task: BatchTask, scratch: DecompressionScratch): Ba
     code,
     level,
     needsKey,
-    isCounterTopic,
-    isDelayTopic,
+    serviceRulesId,
     canHaveGaps,
     timestampMin,
     timestampMax,
@@ -111,8 +109,7 @@ export function runBatchTask(task: BatchTask, scratch: DecompressionScratch): Ba
       level: Number.isNaN(level) ? undefined : level,
       constraints: {
         isKeyRequired: needsKey === 1,
-        isCounterTopic: isCounterTopic === 1,
-        isDelayTopic: isDelayTopic === 1,
+        serviceRules: recordRulesById(serviceRulesId),
         canHaveGaps: canHaveGaps === 1,
         timestampMin,
         timestampMax,
@@ -121,7 +118,7 @@ export function runBatchTask(task: BatchTask, scratch: DecompressionScratch): Ba
     },
     scratch,
   )
-  if (batch !== null || !areRecordsValid(validation) || validation.hasIgnoredDelay)
+  if (batch !== null || !areRecordsValid(validation) || validation.ignoredHeader !== undefined)
     return { validation, batch: batch && new Uint8Array(batch) }
   const resultFields = trailerOf(task, RESULT_FIELD_COUNT)
   resultFields[0] = validation.maxTimestamp

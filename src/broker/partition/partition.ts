@@ -18,6 +18,7 @@ import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { TransactionMarker } from '../coordinator/transactions/transaction-marker-sender.ts'
 import type { LockTokenLookup } from '../model/fencing-token.ts'
+import { ignoredHeaderWarning } from '../options/service-record-rules.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import {
   type BatchRejection,
@@ -50,7 +51,7 @@ type AppendResult =
     }
   | BatchRejection
 
-const DELAY_WARNING_INTERVAL_MS = 3_600_000
+const HEADER_WARNING_INTERVAL_MS = 3_600_000
 const NO_RECORD_ERRORS: readonly RecordError[] = []
 const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
 
@@ -85,7 +86,7 @@ export class Partition {
   /** Null until the first batch arrives while `fence.enable` is set. */
   #tokenValidator: FencingTokenValidator | null = null
   #isDraining = false
-  #nextDelayWarningMs = 0
+  #nextHeaderWarningMs = 0
 
   constructor(options: {
     topic: string
@@ -184,7 +185,7 @@ export class Partition {
       : validateRecordsInline(batch, config, nowMs, decompressionLimitsOf(config))
     const recordRejection = recordsRejection(validation, config)
     if (recordRejection !== null) return recordRejection
-    if (validation.hasIgnoredDelay) this.#warnOfIgnoredDelay(nowMs)
+    if (validation.ignoredHeader !== undefined) this.#warnOfIgnoredHeader(validation.ignoredHeader, nowMs)
     const usesLogAppendTime = config.messageTimestampType === 'LogAppendTime'
     if (batchProducerId(batch, 0) >= 0) {
       const producerResult = this.#checkProducer(batch, admission)
@@ -208,19 +209,13 @@ export class Partition {
   }
 
   /**
-   * Logs a rate-limited warning about delay headers in a topic without delayed delivery. The records are
-   * accepted, because a mirror or an application with its own scheduler may use the same header names.
+   * Logs a rate-limited warning about a service's header that has no effect in this topic. The records are
+   * accepted, because a mirror or an application may use the same header names.
    */
-  #warnOfIgnoredDelay(nowMs: number): void {
-    if (nowMs < this.#nextDelayWarningMs) return
-    this.#nextDelayWarningMs = nowMs + DELAY_WARNING_INTERVAL_MS
-    this.#logger.warn(
-      'ignored a deliver-at or deliver-after header because the topic has no delayed.target',
-      {
-        topic: this.topic,
-        partition: this.index,
-      },
-    )
+  #warnOfIgnoredHeader(header: string, nowMs: number): void {
+    if (nowMs < this.#nextHeaderWarningMs) return
+    this.#nextHeaderWarningMs = nowMs + HEADER_WARNING_INTERVAL_MS
+    this.#logger.warn(ignoredHeaderWarning(header), { topic: this.topic, partition: this.index })
   }
 
   /** Applies the topic's config to this partition and its log, from the next append on. */

@@ -14,7 +14,7 @@ import {
 import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { sourceConfigOf } from '../options/topic-config.ts'
+import { sourceConfigOf } from '../options/source-config.ts'
 
 type TopicOperation = 'read' | 'write' | 'create'
 type SourceDefinition = ReturnType<ServiceSources['definitionOf']>

@@ -5,7 +5,7 @@ import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import type { RunningService, ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { ConfigAlteration } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { SOURCE_CONFIG_NAMES, sourceConfigOf } from '../options/topic-config.ts'
+import { SOURCE_CONFIG_NAMES, sourceConfigOf } from '../options/source-config.ts'
 
 /**
  * How long `prepare` retries. Long enough for a leader election, even in a service topic that was just

@@ -139,7 +139,7 @@ it.each([
       if (text === null) configs.delete(key)
       else configs.set(key, text)
   }
-  const { delayedTarget: _, ...config } = topicConfigOf(configs, { configuredText: () => null })
+  const config = topicConfigOf(configs, { configuredText: () => null })
   const { configure, environment, from, compactedTo } = createFixture([
     null,
     null,

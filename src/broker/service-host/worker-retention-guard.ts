@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../extensions/formats/webhook-calls.ts'
+import { SERVICE_CALLS_TOPICS } from '../../extensions/declarations.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import type { SourceStart } from '../../state-machine/service/wrapper-command.ts'
 import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
@@ -50,7 +50,7 @@ export class WorkerRetentionGuard {
    */
   firstNeededOffset(partition: Partition): Promise<number> | null {
     const { log, replica, topic, topicId, index } = partition
-    const isReadableByWorkers = topic === WEBHOOK_CALLS_TOPIC || !isInternalTopic(topic)
+    const isReadableByWorkers = SERVICE_CALLS_TOPICS.includes(topic) || !isInternalTopic(topic)
     if (this.#service.partitionCount === 0 || !isReadableByWorkers) return null
     const nowMs = this.#environment.wallMs()
     const desiredStartOffset = log.startOffsetAfterRetention(nowMs)

@@ -11,7 +11,7 @@ import { FeatureLevelReconciler } from '../metadata/feature-level-reconciler.ts'
 import { KAFKA_METADATA_TOPIC, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import type { DiscoveredTopic } from '../metadata/metadata-command.ts'
 import { MetadataNode } from '../metadata/metadata-node.ts'
-import { RETAIN_ALL_POLICY, type TopicConfig } from '../options/topic-config.ts'
+import type { TopicConfig } from '../options/topic-config.ts'
 import { isDamagedSoleReplica } from '../partition/replica.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
@@ -43,7 +43,10 @@ export async function openMetadata(
     internal: true,
     config: {
       ...defaults,
-      ...RETAIN_ALL_POLICY,
+      requiresKeys: false,
+      decompressesBatches: false,
+      isCompacted: false,
+      hasDeletePolicy: false,
       retentionMs: -1,
       retentionBytes: -1,
       segmentBytesMax: SEGMENT_BYTES,

@@ -1,10 +1,10 @@
 import { InvalidArgumentError } from 'commander'
+import { RESOURCE_TYPES, SERVICE_RESOURCES } from '../../extensions/declarations.ts'
 import type { AclBinding, AclOperation, PatternType } from '../../security/acl/acl-binding.ts'
 import {
   CLUSTER_RESOURCE_NAME,
   OPERATIONS,
   type Operation,
-  RESOURCE_TYPES,
   type ResourceType,
 } from '../../security/model/access-control.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
@@ -183,17 +183,13 @@ export function parseOperations(text: string): readonly AclOperation[] {
   })
 }
 
-const RESOURCE_HELP: Readonly<Record<Exclude<ResourceType, 'cluster'>, string>> = {
+const RESOURCE_HELP: Readonly<Record<string, string>> = {
   topic: 'topic name',
   group: 'consumer group ID',
   'transactional-id': 'transactional ID',
   'delegation-token': 'delegation token ID',
   user: 'user name (for delegation token permissions)',
-  limit: 'rate limit domain',
-  counter: 'counter namespace',
-  schedule: 'schedule name',
-  webhook: 'webhook name',
-  lock: 'lock name',
+  ...Object.fromEntries(SERVICE_RESOURCES.map(({ name, description }) => [name, description])),
 }
 
 /** Adds one option for each ACL resource type, such as `--topic`, and the `--http` option. */

@@ -1,3 +1,6 @@
+import type { ResourceType } from '../../security/model/access-control.ts'
+import type { SourceOption } from './source-option.ts'
+
 /**
  * What a built-in service needs from the broker. Every broker loads all manifests at startup, so a manifest
  * must not import the service's state machine or endpoints.
@@ -7,4 +10,29 @@ export interface ServiceManifest {
   readonly name: string
   /** The number of state machines, which is also the partition count of the service's internal topic. */
   readonly partitionCount: number
+  /** The service's entry in the default of `service.memory.weights`, from 1 to 100. Default: 10. */
+  readonly memoryWeight?: number
+  /**
+   * A protected topic (ADR 46) that the service writes and clients read. It has one partition and a retention
+   * of 7 days, which operators can change.
+   */
+  readonly historyTopic?: string
+  /** A protected topic through which one service passes work to another. Its retention is fixed at 7 days. */
+  readonly callsTopic?: string
+  /** The topic config that makes the service consume a topic. */
+  readonly sourceOption?: SourceOption
+  /** The service's ACL resource type. `description` is the CLI help for the name of such a resource. */
+  readonly resourceType?: ListEntry<ResourceType>
+  /** The OpenAPI tag of the service's routes. */
+  readonly openApiTag?: ListEntry
+  /** The section of the metrics reference for the names that start with `millrace_` and `prefix`. */
+  readonly metricsSection?: { readonly title: string; readonly prefix: string; readonly intro: string }
+}
+
+/** A service's entry in a list that users see, such as the OpenAPI tags. */
+export interface ListEntry<Name extends string = string> {
+  readonly name: Name
+  readonly description: string
+  /** The sort key among the entries of all services. Default: last. */
+  readonly order?: number
 }

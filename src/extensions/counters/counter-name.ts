@@ -1,5 +1,5 @@
 import { partitionOfKey } from '../../state-machine/partition-of-key.ts'
-import { COUNTER_NAME } from '../formats/counter-increment.ts'
+import { COUNTER_NAME } from './counter-increment.ts'
 
 /**
  * Matches a valid counter namespace. The rules are those of topic names, because counters fed by a topic use

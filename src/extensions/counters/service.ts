@@ -1,5 +1,5 @@
-import { countedTopicPermissions } from '../../security/model/service-permissions.ts'
 import { defineService } from '../../state-machine/service/define-service.ts'
+import { COUNTER_ENABLE } from './counter-enable-option.ts'
 import { COUNTER_METRICS } from './counter-metrics.ts'
 import { COUNTER_PARTITION_COUNT } from './counter-name.ts'
 import { counterRoutes } from './http/counter-routes.ts'
@@ -43,10 +43,10 @@ export const counterService = defineService<
     commands: counterCommands(port),
   }),
   sources: {
-    reads: (_topic, { isCounted }) => isCounted,
-    definitionOf: (topic, { counterOwner }) => ({
-      owner: counterOwner,
-      permissions: countedTopicPermissions(topic),
+    reads: (_topic, { sourceValues }) => COUNTER_ENABLE.name in sourceValues,
+    definitionOf: (topic, { sourceValues, sourceOwners }) => ({
+      owner: sourceOwners?.[COUNTER_ENABLE.name],
+      permissions: COUNTER_ENABLE.permissions(topic, sourceValues[COUNTER_ENABLE.name]),
     }),
     startsAt: 'earliest',
     createDigest: (topic, machineOf, isPerRecord) => new IncrementDigest(topic, machineOf, isPerRecord),

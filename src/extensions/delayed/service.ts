@@ -1,6 +1,6 @@
-import { delayTopicPermissions } from '../../security/model/service-permissions.ts'
 import { defineService } from '../../state-machine/service/define-service.ts'
-import { DELAYED_RECORD_BYTES_MAX } from '../formats/delay-headers.ts'
+import { DELAYED_RECORD_BYTES_MAX } from './delay-header-parser.ts'
+import { DELAYED_TARGET } from './delayed-target-option.ts'
 import { delayedRoutes } from './http/routes.ts'
 import { DELAYED_METRICS } from './metrics.ts'
 import { CopiesDigest, DELAYED_COPIES_TOPIC } from './state/copied-record.ts'
@@ -32,10 +32,10 @@ export const delayedService = defineService<DelayedCommand, DelayedEvent, Delaye
   metrics: DELAYED_METRICS,
   routes: delayedRoutes,
   sources: {
-    reads: (topic, { delayedTarget }) => delayedTarget !== null || topic === DELAYED_COPIES_TOPIC,
-    definitionOf: (topic, { delayedOwner, delayedTarget }) => ({
-      owner: delayedOwner,
-      permissions: delayTopicPermissions(topic, delayedTarget),
+    reads: (topic, { sourceValues }) => DELAYED_TARGET.name in sourceValues || topic === DELAYED_COPIES_TOPIC,
+    definitionOf: (topic, { sourceValues, sourceOwners }) => ({
+      owner: sourceOwners?.[DELAYED_TARGET.name],
+      permissions: DELAYED_TARGET.permissions(topic, sourceValues[DELAYED_TARGET.name]),
     }),
     isIndexOnly: true,
     startsAt: 'earliest',

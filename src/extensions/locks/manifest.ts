@@ -4,4 +4,18 @@ import type { ServiceManifest } from '../api/service-manifest.ts'
 export const lockManifest = {
   name: 'locks',
   partitionCount: 4,
+  memoryWeight: 5,
+  resourceType: { name: 'lock', description: 'lock name', order: 5 },
+  openApiTag: {
+    name: 'Locks',
+    description: 'Acquire, renew and release distributed locks with leases and fencing tokens.',
+    order: 5,
+  },
+  metricsSection: { title: 'Locks', prefix: 'lock', intro: 'Each broker reports the locks that it leads.' },
 } satisfies ServiceManifest
+
+declare module '../../security/model/access-control.ts' {
+  interface ServiceResourceTypes {
+    lock: true
+  }
+}

@@ -1,7 +1,29 @@
 import type { ServiceManifest } from '../api/service-manifest.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../formats/webhook-calls.ts'
+import { RUNS_TOPIC } from './runs-topic.ts'
 
 /** The cron scheduler. All schedules are stored in one partition. */
 export const schedulerManifest = {
   name: 'scheduler',
   partitionCount: 1,
+  memoryWeight: 15,
+  historyTopic: RUNS_TOPIC,
+  callsTopic: WEBHOOK_CALLS_TOPIC,
+  resourceType: { name: 'schedule', description: 'schedule name', order: 3 },
+  openApiTag: {
+    name: 'Schedules',
+    description: 'Manage cron schedules and their runs, and process runs with workers.',
+    order: 3,
+  },
+  metricsSection: {
+    title: 'Schedules',
+    prefix: 'schedule',
+    intro: 'The broker that leads the scheduler reports these metrics.',
+  },
 } satisfies ServiceManifest
+
+declare module '../../security/model/access-control.ts' {
+  interface ServiceResourceTypes {
+    schedule: true
+  }
+}

@@ -1,12 +1,12 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
-import { RUNS_TOPIC } from '../formats/schedule-runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../formats/webhook-calls.ts'
 import { runRoutes } from './http/run-routes.ts'
 import { scheduleRoutes } from './http/schedule-routes.ts'
 import { SchedulerFacade } from './http/scheduler-facade.ts'
 import { scheduleWorkerRoutes } from './http/worker-routes.ts'
 import { SCHEDULER_METRICS } from './metrics.ts'
+import { RUNS_TOPIC } from './runs-topic.ts'
 import type { SchedulerCommand, SchedulerEvent, SchedulerQuery, SchedulerReply } from './state/commands.ts'
 import { SchedulerMachine } from './state/scheduler-machine.ts'
 

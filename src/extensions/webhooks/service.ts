@@ -1,7 +1,7 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
-import { WEBHOOK_ATTEMPTS_TOPIC } from '../formats/webhook-attempts-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../formats/webhook-calls.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from './attempts-topic.ts'
 import { deliveryRoutes } from './http/delivery-routes.ts'
 import { WEBHOOK_PARTITION_COUNT, WebhookFacade } from './http/webhook-facade.ts'
 import { webhookRoutes } from './http/webhook-routes.ts'

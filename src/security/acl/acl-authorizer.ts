@@ -1,10 +1,10 @@
+import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
 import {
   type Authorizer,
   BROKER_PRINCIPAL,
   type Caller,
   CLUSTER_RESOURCE_NAME,
   type Operation,
-  RESOURCE_TYPES,
   type ResourceType,
 } from '../model/access-control.ts'
 import type { SecurityStore, SecurityTable } from '../security-store.ts'

@@ -1,8 +1,8 @@
+import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
 import {
   CLUSTER_RESOURCE_NAME,
   OPERATIONS,
   type Operation,
-  RESOURCE_TYPES,
   type ResourceType,
 } from '../model/access-control.ts'
 

@@ -1,5 +1,5 @@
 import type { Operation, ResourceType } from '../model/access-control.ts'
-import { isProtectedTopic } from '../model/protected-topics.ts'
+import { isProtectedTopic } from '../protected-topics.ts'
 
 /**
  * Returns whether an operation can be allowed only by an ACL with the exact resource name, not by a wildcard

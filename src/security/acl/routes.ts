@@ -6,8 +6,8 @@ import {
   jsonResponse,
 } from '../../extensions/api/http-route.ts'
 import { pageQuery } from '../../extensions/api/json-schemas.ts'
+import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
-import { RESOURCE_TYPES } from '../model/access-control.ts'
 import { type AclBinding, aclIdOf, validateAcl } from './acl-binding.ts'
 import type { AclBindingFilter, AclStore } from './acl-store.ts'
 import type { RoleStore } from './role-store.ts'

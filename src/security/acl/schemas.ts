@@ -6,7 +6,8 @@ import {
   object,
   pageLimit,
 } from '../../extensions/api/json-schemas.ts'
-import { OPERATIONS, RESOURCE_TYPES } from '../model/access-control.ts'
+import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
+import { OPERATIONS } from '../model/access-control.ts'
 import { ACL_PERMISSION_TYPES, PATTERN_TYPES } from './acl-binding.ts'
 
 /** The maximum number of ACLs that one HTTP request can add or delete. */

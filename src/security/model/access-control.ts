@@ -26,18 +26,12 @@ export const KAFKA_RESOURCE_TYPES = [
   'user',
 ] as const
 
-/**
- * All ACL resource types: Kafka's, plus those of the built-in services, which are hidden from Kafka clients.
- */
-export const RESOURCE_TYPES = [
-  ...KAFKA_RESOURCE_TYPES,
-  'limit',
-  'counter',
-  'schedule',
-  'webhook',
-  'lock',
-] as const
-export type ResourceType = (typeof RESOURCE_TYPES)[number]
+/** Has one key for each ACL resource type of a built-in service. The service's manifest adds the key. */
+// biome-ignore lint/suspicious/noEmptyInterface: manifests extend it by declaration merging.
+export interface ServiceResourceTypes {}
+
+/** An ACL resource type of Kafka or of a built-in service. */
+export type ResourceType = (typeof KAFKA_RESOURCE_TYPES)[number] | keyof ServiceResourceTypes
 
 /** The name of the only ACL resource of type 'cluster'. */
 export const CLUSTER_RESOURCE_NAME = 'kafka-cluster'

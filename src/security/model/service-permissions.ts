@@ -1,34 +1,5 @@
 import { CLUSTER_RESOURCE_NAME } from './access-control.ts'
-import { autoCreatedTopicPermissions } from './owner.ts'
 import { findMissingPermission, type Permission, type PermissionCheck } from './permissions.ts'
-
-/** Returns the name of a delay topic's dead-letter topic. */
-export function delayDeadLetterTopic(delayTopic: string): string {
-  return `${delayTopic}.dlq`
-}
-
-/**
- * Returns the permissions required of the user who sets the topic config `delayed.target`. `target` is null
- * if the config was removed.
- */
-export function delayTopicPermissions(topic: string, target: string | null): readonly Permission[] {
-  return [
-    { operation: 'read', type: 'topic', name: topic },
-    ...(target === null ? [] : [{ operation: 'write', type: 'topic', name: target } as const]),
-    ...autoCreatedTopicPermissions(delayDeadLetterTopic(topic)),
-  ]
-}
-
-/**
- * Returns the permissions required of the user who sets the topic config `counter.enable`. They include
- * `read`, because counters reveal record keys and values.
- */
-export function countedTopicPermissions(topic: string): readonly Permission[] {
-  return [
-    { operation: 'read', type: 'topic', name: topic },
-    { operation: 'write', type: 'counter', name: topic },
-  ]
-}
 
 /**
  * Returns the first permission that a stored definition (such as a webhook) needs and the principal lacks, or

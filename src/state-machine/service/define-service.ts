@@ -8,6 +8,7 @@ import { defineProblems, ProblemError } from '../../extensions/api/http-problem.
 import type { HttpRequest, HttpRoute } from '../../extensions/api/http-route.ts'
 import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
 import type { RespCommand } from '../../extensions/api/resp-command.ts'
+import type { SourceConfig } from '../../extensions/api/source-option.ts'
 import { Keyring } from '../../security/model/keyring.ts'
 import type { Owner } from '../../security/model/owner.ts'
 import type { Permission } from '../../security/model/permissions.ts'
@@ -33,7 +34,6 @@ import type {
 import type { ServiceMetric } from './service-metric.ts'
 import type { ServiceSizes } from './service-sizes.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
-import type { SourceConfig } from './source-config.ts'
 import type { DigestFactory } from './source-digest.ts'
 import type { SourceTopics } from './source-topics.ts'
 

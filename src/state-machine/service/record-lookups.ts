@@ -1,6 +1,6 @@
 import type { Uuid } from '../../base/uuid.ts'
+import type { SourceConfig } from '../../extensions/api/source-option.ts'
 import type { PartitionId, SourceRecord } from './service-machine.ts'
-import type { SourceConfig } from './source-config.ts'
 
 /** The result of reading records from a partition by offset. */
 export interface FoundRecords {

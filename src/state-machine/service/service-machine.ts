@@ -1,4 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
+import type { SourceConfig } from '../../extensions/api/source-option.ts'
 import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { Owner } from '../../security/model/owner.ts'
 import type { Decision, DecisionContext } from '../state-machine.ts'
@@ -6,7 +7,6 @@ import type { TimerQueue } from '../timers/timer-queue.ts'
 import type { PartitionMemory } from './memory-budget.ts'
 import type { Actor, DefinitionStatus, DenialChecks, DenialOf } from './service-access.ts'
 import type { ServiceSample } from './service-metric.ts'
-import type { SourceConfig } from './source-config.ts'
 
 /** Identifies a partition by topic ID. A topic that is deleted and re-created has a different ID. */
 export interface PartitionId {

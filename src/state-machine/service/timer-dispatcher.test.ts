@@ -30,7 +30,7 @@ function createFixture(find: (source: PartitionId, offsets: readonly number[]) =
         reads.push(offsets.length)
         return find(source, offsets)
       },
-      configOf: () => ({ isCounted: false, delayedTarget: null }),
+      configOf: () => ({ sourceValues: {} }),
       passBarrier: async () => true,
       createTopic: () => {},
     },

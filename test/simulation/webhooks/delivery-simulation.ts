@@ -1,4 +1,4 @@
-import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../src/extensions/formats/webhook-attempts-topic.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../src/extensions/webhooks/attempts-topic.ts'
 import type { WebhookDefinition } from '../../../src/extensions/webhooks/definition.ts'
 import type { PartitionReplay, WebhookStartOffset } from '../../../src/extensions/webhooks/state/commands.ts'
 import type { DecodedRecord } from '../../../src/protocol/records.ts'

@@ -1,5 +1,5 @@
 import type { OutboundRequest, OutboundResponse } from '../../../src/base/http-sender.ts'
-import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../src/extensions/formats/webhook-attempts-topic.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../src/extensions/webhooks/attempts-topic.ts'
 import type { WebhookDefinition } from '../../../src/extensions/webhooks/definition.ts'
 import type { Effect } from '../../../src/state-machine/service/service-machine.ts'
 import { Random } from '../../fuzz/random.ts'

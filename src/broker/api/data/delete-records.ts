@@ -133,6 +133,6 @@ function validateDeletion(partition: Partition, offset: number): number {
  * Returns whether cleanup.policy is `compact` without `delete`. A topic with an empty policy still allows
  * DeleteRecords.
  */
-function isCompactOnly({ isCompacted, deletes }: TopicConfig): boolean {
-  return isCompacted && !deletes
+function isCompactOnly({ isCompacted, hasDeletePolicy }: TopicConfig): boolean {
+  return isCompacted && !hasDeletePolicy
 }

@@ -18,7 +18,7 @@ import {
   defaultUpdateFeaturesResponse,
 } from '../../../protocol/generated/index.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
-import { isProtectedTopic } from '../../../security/model/protected-topics.ts'
+import { isProtectedTopic } from '../../../security/protected-topics.ts'
 import { THROTTLE_CONFIG_NAMES } from '../../options/topic-config.ts'
 import {
   chainChecks,

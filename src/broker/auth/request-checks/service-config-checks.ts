@@ -8,16 +8,11 @@ import {
 import {
   createPermissionCheck,
   createVisibilityCheck,
-  type Permission,
   permissionDeniedMessage,
 } from '../../../security/model/permissions.ts'
-import {
-  countedTopicPermissions,
-  delayTopicPermissions,
-  findMissingServicePermission,
-} from '../../../security/model/service-permissions.ts'
+import { findMissingServicePermission } from '../../../security/model/service-permissions.ts'
 import type { RequestContext } from '../../net/handler.ts'
-import { sourceConfigOf } from '../../options/topic-config.ts'
+import { enabledSourceOptions } from '../../options/source-config.ts'
 import { mapResponse, type RequestCheck, type RequestCheckDependencies } from './request-check.ts'
 
 const TOPIC_RESOURCE = 2
@@ -31,7 +26,7 @@ interface Denial {
 }
 
 /**
- * Checks that a client that sets `delayed.target` or `counter.enable` has the permissions that the service
+ * Checks that a client that enables a built-in service on a topic has the permissions that the service
  * will use on its behalf (ADR 45). Returns the error, or null if the configs are allowed.
  */
 function checkServiceConfigs(
@@ -40,27 +35,20 @@ function checkServiceConfigs(
   topic: string,
   configs: Configs,
 ): Denial | null {
-  const { delayedTarget, isCounted } = sourceConfigOf(
-    new Map(configs.map(({ name, value }) => [name, value?.trim() ?? ''])),
-  )
-  const checkPermissions = (config: string, permissions: readonly Permission[]): Denial | null => {
-    const hasTopic = (name: string): boolean => topics.idOf(name) !== null
+  const values = new Map(configs.map(({ name, value }) => [name, value?.trim() ?? '']))
+  // If several configs are denied, the error names the last one in the list of services.
+  for (const option of enabledSourceOptions(values).toReversed()) {
     const missing = findMissingServicePermission(
-      permissions,
-      hasTopic,
+      option.permissions(topic, values.get(option.name)),
+      (name) => topics.idOf(name) !== null,
       createPermissionCheck(authorizer, connection),
       createVisibilityCheck(authorizer, connection),
     )
-    if (missing === null) return null
-    const errorMessage = `Cannot set ${config}: ${permissionDeniedMessage(connection, missing)}`
+    if (missing === null) continue
+    const errorMessage = `Cannot set ${option.name}: ${permissionDeniedMessage(connection, missing)}`
     return { errorCode: ERROR_CODES.TOPIC_AUTHORIZATION_FAILED, errorMessage }
   }
-  return (
-    (delayedTarget === null
-      ? null
-      : checkPermissions('delayed.target', delayTopicPermissions(topic, delayedTarget))) ??
-    (isCounted ? checkPermissions('counter.enable', countedTopicPermissions(topic)) : null)
-  )
+  return null
 }
 
 /** Splits the items of a request into the allowed items and the error results for the denied items. */

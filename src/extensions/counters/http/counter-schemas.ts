@@ -1,7 +1,7 @@
 import { DURATION_PATTERN } from '../../../base/rate/limit-definition.ts'
 import type { JsonSchema } from '../../api/http-route.ts'
 import { exactObject, NEXT_PAGE_SCHEMA, object, ownershipProperties } from '../../api/json-schemas.ts'
-import { COUNTER_NAME } from '../../formats/counter-increment.ts'
+import { COUNTER_NAME } from '../counter-increment.ts'
 import { COUNTER_NAMESPACE_PATTERN } from '../counter-name.ts'
 
 /*

@@ -1,6 +1,6 @@
 import { type Int64, parseInt64 } from '../../../base/int64.ts'
 import { type FieldValidators, validateFields } from '../../../base/rate/limit-definition.ts'
-import { COUNTER_NAME } from '../../formats/counter-increment.ts'
+import { COUNTER_NAME } from '../counter-increment.ts'
 import { INVALID_COUNTER_NAME_MESSAGE } from '../counter-name.ts'
 import { INCREMENTS_PER_REQUEST_MAX } from './counter-schemas.ts'
 

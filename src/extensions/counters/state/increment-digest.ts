@@ -1,7 +1,7 @@
 import { addInt64, type Int64 } from '../../../base/int64.ts'
 import { type RecordCursor, readRecord } from '../../../protocol/records.ts'
 import type { SourceDigest } from '../../../state-machine/service/source-digest.ts'
-import { isCounterName, parseIncrement, tryParseSimpleAmount } from '../../formats/counter-increment.ts'
+import { isCounterName, parseIncrement, tryParseSimpleAmount } from '../counter-increment.ts'
 import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
 import { type AggregatedIncrements, type TopicIncrements, UNKNOWN_TIME_S } from './counter-change-batch.ts'
 import { recordSketchUpdates } from './sketches/record-sketch-updates.ts'

@@ -2,7 +2,7 @@ import type { Int64 } from '../../../base/int64.ts'
 import type { TimeSlice } from '../../../base/time-slice.ts'
 import type { TopicPositions } from '../../../state-machine/service/service-machine.ts'
 import type { SourceTopic, SourceTopics } from '../../../state-machine/service/source-topics.ts'
-import { parseIncrement } from '../../formats/counter-increment.ts'
+import { parseIncrement } from '../counter-increment.ts'
 import { type CounterSnapshot, wrappedSum } from '../state/history/counter-history.ts'
 
 /** A snapshot of a counter, with the source topic offsets that had been counted when it was taken. */

@@ -1,4 +1,3 @@
-import { delayDeadLetterTopic } from '../../../security/model/service-permissions.ts'
 import type {
   Effect,
   EffectRecord,
@@ -6,6 +5,7 @@ import type {
   PartitionId,
   ServiceContext,
 } from '../../../state-machine/service/service-machine.ts'
+import { delayDeadLetterTopic } from '../delayed-target-option.ts'
 import { type DelayedRecordLocation, toDeadLetterRecord } from './delivered-record.ts'
 
 /** Interval between checks for a missing dead-letter topic. */

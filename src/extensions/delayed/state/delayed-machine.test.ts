@@ -35,7 +35,12 @@ const positionsOf: ServiceContext['positionsOf'] = () => ({ topicId: QUEUE.topic
 
 function foundRecord(offset: number, delayedTarget: string | null = 'orders'): FoundRecord {
   const record = { offset, timestamp: 5, key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }
-  return { ...record, source: QUEUE, topic: 'orders.delay', config: { isCounted: false, delayedTarget } }
+  return {
+    ...record,
+    source: QUEUE,
+    topic: 'orders.delay',
+    config: { sourceValues: delayedTarget === null ? {} : { 'delayed.target': delayedTarget } },
+  }
 }
 
 function listPending(machine: DelayedMachine) {

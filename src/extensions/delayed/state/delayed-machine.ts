@@ -13,6 +13,7 @@ import type {
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
+import { DELAYED_TARGET } from '../delayed-target-option.ts'
 import { BlockedRecords, type RetryCommand } from './blocked-records.ts'
 import { toOriginalRecord } from './copied-record.ts'
 import { DeadLetterRouter } from './dead-letter-router.ts'
@@ -190,7 +191,8 @@ export class DelayedMachine
       return NO_CHANGE
     }
     if (record === null) return { events: [this.#complete(queue, offset, 'deleted')] }
-    const { delayedTarget: target, delayedOwner: owner } = record.config
+    const target = record.config.sourceValues[DELAYED_TARGET.name] ?? null
+    const owner = record.config.sourceOwners?.[DELAYED_TARGET.name]
     const location = { topic: queue.topic, partition: queue.id.partition, offset }
     const metadata = { name: queue.scheduleIdOf(offset), dueMs, firedAt: this.#firedAtHeader(context.wallMs) }
     const delivered = toDeliveredRecord(record, location, metadata)

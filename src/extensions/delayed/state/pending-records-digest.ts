@@ -2,7 +2,7 @@ import { uuidToString } from '../../../base/uuid.ts'
 import type { RecordCursor } from '../../../protocol/records.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { SourceDigest } from '../../../state-machine/service/source-digest.ts'
-import { DelayHeaders } from '../../formats/delay-headers.ts'
+import { DelayHeaders } from '../delay-header-parser.ts'
 import type { RecordsPendingEvent } from './delayed-event.ts'
 
 /** Maximum records per digest, which keeps the state machine's work to a few milliseconds. */

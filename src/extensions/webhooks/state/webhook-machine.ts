@@ -17,7 +17,7 @@ import type {
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import { validateVersionCondition } from '../../api/version-condition.ts'
-import { WEBHOOK_ATTEMPTS_TOPIC } from '../../formats/webhook-attempts-topic.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics } from '../definition.ts'
 import { webhookMetricSamples } from '../metrics.ts'

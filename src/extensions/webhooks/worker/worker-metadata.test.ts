@@ -43,7 +43,7 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
   const environment = new ManualEnvironment()
   const never = () => new Promise<never>(() => {})
   const passBarrier = async () => isCurrent
-  const configOf = () => topic && { isCounted: false, delayedTarget: null }
+  const configOf = () => topic && { sourceValues: {} }
   const worker = new WebhookWorker(machine.store, {
     saturatedTopics: () => new Set(),
     isOutboxFull: () => false,

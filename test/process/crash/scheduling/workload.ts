@@ -1,5 +1,5 @@
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
-import { RUNS_TOPIC } from '../../../../src/extensions/formats/schedule-runs-topic.ts'
+import { RUNS_TOPIC } from '../../../../src/extensions/scheduler/runs-topic.ts'
 import type { ConsumedRecord } from '../../../../src/sdk/kafka/record.ts'
 import { openCluster } from '../../../support/clients/open-cluster.ts'
 import { createTopic } from '../../../support/clients/topics.ts'

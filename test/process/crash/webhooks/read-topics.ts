@@ -1,4 +1,4 @@
-import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../../src/extensions/formats/webhook-attempts-topic.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../../src/extensions/webhooks/attempts-topic.ts'
 import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
 import type { ConsumedRecord } from '../../../../src/sdk/kafka/record.ts'
 import { readCommittedRecords } from '../committed-records.ts'

@@ -1,5 +1,5 @@
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
-import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../../src/extensions/formats/webhook-attempts-topic.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../../src/extensions/webhooks/attempts-topic.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
 import { CrashingBroker, type MillraceCrashPlan } from '../crashing-broker.ts'
 import { randomLeader } from '../random-leader.ts'

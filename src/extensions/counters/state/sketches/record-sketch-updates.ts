@@ -1,4 +1,4 @@
-import type { Increment } from '../../../formats/counter-increment.ts'
+import type { Increment } from '../../counter-increment.ts'
 import type { SketchUpdate } from './sketch-changes.ts'
 
 const NO_UPDATES: readonly SketchUpdate[] = []

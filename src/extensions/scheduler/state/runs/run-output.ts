@@ -8,10 +8,10 @@ import type {
   PartitionId,
   ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
-import { RUNS_TOPIC } from '../../../formats/schedule-runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../formats/webhook-calls.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { scheduleOwnerPermissions } from '../../permissions.ts'
+import { RUNS_TOPIC } from '../../runs-topic.ts'
 import type { ScheduleState } from '../commands.ts'
 import type { DependencyChecker } from '../dag/dependency-checker.ts'
 import type { StoredSchedule } from '../schedules/schedule-store.ts'

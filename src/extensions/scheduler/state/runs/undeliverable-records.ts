@@ -4,8 +4,8 @@ import type {
   EffectRecord,
   ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
-import { RUNS_TOPIC } from '../../../formats/schedule-runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../formats/webhook-calls.ts'
+import { RUNS_TOPIC } from '../../runs-topic.ts'
 import { EMPTY_DECISION, type SchedulerDecision } from '../decision.ts'
 import type { ScheduleStore } from '../schedules/schedule-store.ts'
 import { isRunHistoryRecord, type RunHistory } from './run-history.ts'

@@ -1,5 +1,5 @@
 import { type Int64, parseInt64 } from '../../base/int64.ts'
-import { RecordFieldReader } from '../../protocol/record-field-reader.ts'
+import { nameEquals, RecordFieldReader } from '../../protocol/record-field-reader.ts'
 import type { DecodedRecord, RecordCursor } from '../../protocol/records.ts'
 import {
   COUNTER_HEADER_PREFIX,
@@ -70,10 +70,7 @@ export function tryParseSimpleAmount(record: RecordCursor): number | null {
   if (headerCount === 0)
     return valueLength <= 0 ? 1 : parseSafeInteger(bytes, record.valuePosition, valueLength)
   const { headerKeyLength, headerKeyPosition, headerValuePosition, headerValueLength } = record
-  const isSimple =
-    headerCount === 1 &&
-    headerKeyLength === AMOUNT_HEADER.length &&
-    startsWith(bytes, headerKeyPosition, AMOUNT_HEADER)
+  const isSimple = headerCount === 1 && nameEquals(AMOUNT_HEADER, bytes, headerKeyPosition, headerKeyLength)
   return isSimple ? parseSafeInteger(bytes, headerValuePosition, headerValueLength) : null
 }
 
@@ -134,8 +131,10 @@ function validateValueAndHeaders(bytes: Buffer): IncrementErrorKind | null {
   for (let remaining = fields.varint(bytes); remaining > 0; remaining--) {
     fields.readHeader(bytes)
     const { nameStart, nameLength, valueStart: start, valueLength: length } = fields
-    if (nameLength >= COUNTER_HEADER_PREFIX.length && startsWith(bytes, nameStart, COUNTER_HEADER_PREFIX)) {
-      if (nameLength === AMOUNT_HEADER.length && startsWith(bytes, nameStart, AMOUNT_HEADER))
+    if (
+      nameEquals(COUNTER_HEADER_PREFIX, bytes, nameStart, Math.min(nameLength, COUNTER_HEADER_PREFIX.length))
+    ) {
+      if (nameEquals(AMOUNT_HEADER, bytes, nameStart, nameLength))
         hasValidAmount ??= length >= 0 && isInt64Text(bytes, start, start + length)
       else {
         const value = length < 0 ? null : bytes.subarray(start, start + length)
@@ -149,12 +148,6 @@ function validateValueAndHeaders(bytes: Buffer): IncrementErrorKind | null {
   if (!hasValidAmount) return 'invalid-counter-amount'
   if (!hasValidSketchHeaders) return 'invalid-sketch-header'
   return updateCount > SKETCH_UPDATES_MAX ? 'too-many-sketch-headers' : null
-}
-
-function startsWith(bytes: Buffer, position: number, text: string): boolean {
-  for (let index = 0; index < text.length; index++)
-    if (bytes[position + index] !== text.charCodeAt(index)) return false
-  return true
 }
 
 /** Returns whether `bytes[start, end)` is a valid counter name. */

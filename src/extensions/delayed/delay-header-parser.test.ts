@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
-import { DELAYED_RECORD_BYTES_MAX, DelayHeaders, validateDelayedRecords } from './delay-headers.ts'
+import { DELAYED_RECORD_BYTES_MAX, DelayHeaders, validateDelayedRecords } from './delay-header-parser.ts'
 
 const WRITTEN_MS = 1_700_000_000_000
 

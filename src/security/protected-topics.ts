@@ -1,16 +1,13 @@
-import { RUNS_TOPIC } from '../../extensions/formats/schedule-runs-topic.ts'
-import { WEBHOOK_ATTEMPTS_TOPIC } from '../../extensions/formats/webhook-attempts-topic.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../extensions/formats/webhook-calls.ts'
-import { AUDIT_TOPIC } from './audit-topic.ts'
+import { SERVICE_CALLS_TOPICS, SERVICE_HISTORY_TOPICS } from '../extensions/declarations.ts'
+import { AUDIT_TOPIC } from './model/audit-topic.ts'
 
 /** The prefix of the topics that hold the state of the built-in services. */
 export const STATE_TOPIC_PREFIX = '__millrace_'
 
 /** Internal topics whose records expire, and which mix the events of all users. */
 export const HISTORY_TOPICS: ReadonlySet<string> = new Set([
-  RUNS_TOPIC,
-  WEBHOOK_ATTEMPTS_TOPIC,
-  WEBHOOK_CALLS_TOPIC,
+  ...SERVICE_HISTORY_TOPICS,
+  ...SERVICE_CALLS_TOPICS,
   AUDIT_TOPIC,
 ])
 

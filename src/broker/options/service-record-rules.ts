@@ -1,0 +1,28 @@
+import type { SourceOption } from '../../extensions/api/source-option.ts'
+import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
+import type { ServiceRecordRules } from '../../protocol/records-validation.ts'
+
+const rulesById: ServiceRecordRules[] = []
+
+/** Returns the record rules of a topic on which exactly these configs of built-in services are enabled. */
+export function recordRulesFor(enabled: readonly SourceOption[]): ServiceRecordRules {
+  return recordRulesById(enabled.reduce((id, option) => id | (1 << SOURCE_OPTIONS.indexOf(option)), 0))
+}
+
+/** Returns the record rules with this ID, in which bit N is set if `SOURCE_OPTIONS[N]` is enabled. */
+export function recordRulesById(id: number): ServiceRecordRules {
+  rulesById[id] ??= {
+    id,
+    checks: SOURCE_OPTIONS.flatMap(({ records }, bit) => (id & (1 << bit) ? (records?.check ?? []) : [])),
+    ignoredHeaders: SOURCE_OPTIONS.flatMap(({ records }, bit) =>
+      id & (1 << bit) ? [] : (records?.headers ?? []),
+    ),
+  }
+  return rulesById[id]
+}
+
+/** Returns the log message for a service's header that was found in a topic without the service's config. */
+export function ignoredHeaderWarning(header: string): string {
+  const { name, records } = SOURCE_OPTIONS.find((option) => option.records?.headers?.includes(header))!
+  return `ignored a ${records!.headers!.join(' or ')} header because the topic has no ${name}`
+}
