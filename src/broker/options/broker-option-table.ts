@@ -3,14 +3,12 @@ import { auditOptions } from './audit-options.ts'
 import { clusterOptions } from './cluster-options.ts'
 import { coordinatorOptions } from './coordinator-options.ts'
 import { egressOptions } from './egress-options.ts'
+import { gatewayOptions } from './gateway-options.ts'
 import { generalOptions } from './general-options.ts'
-import { httpOptions } from './http-options.ts'
 import { logOptions } from './log-options.ts'
 import { networkOptions } from './network-options.ts'
 import { peerOptions } from './peer-options.ts'
 import { replicationOptions } from './replication-options.ts'
-import { respOptions } from './resp-options.ts'
-import { rlsOptions } from './rls-options.ts'
 import { securityOptions } from './security-options.ts'
 import { serviceOptions } from './service-options.ts'
 import { tieredStorageOptions } from './tiered-storage-options.ts'
@@ -26,9 +24,7 @@ export const brokerOptions = {
   ...tieredStorageOptions,
   ...securityOptions,
   ...auditOptions,
-  ...httpOptions,
-  ...rlsOptions,
-  ...respOptions,
+  ...gatewayOptions,
   ...egressOptions,
   ...serviceOptions,
   ...peerOptions,

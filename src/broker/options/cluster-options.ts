@@ -1,5 +1,6 @@
 import { boolean, int, list, long, string } from '../../base/options.ts'
 import {
+  ignored,
   MANAGED_INTERNALLY,
   NO_KRAFT,
   NO_THREAD_POOLS,
@@ -41,67 +42,54 @@ export const clusterOptions = {
       ignoredReason: MANAGED_INTERNALLY,
     },
   ),
-  'controller.listener.names': list(null, 'Listeners of the controller.', { ignoredReason: NO_KRAFT }),
-  'controller.quorum.append.linger.ms': int(
-    '25',
-    'Time that the controller waits to batch writes, in milliseconds.',
-    {
-      min: 0,
-      ignoredReason: NO_KRAFT,
-    },
-  ),
-  'controller.quorum.auto.join.enable': boolean('false', 'Lets a controller join the quorum automatically.', {
-    ignoredReason: NO_KRAFT,
-  }),
-  'controller.quorum.bootstrap.servers': list('', 'Addresses used to discover the controller quorum.', {
-    ignoredReason: NO_KRAFT,
-  }),
-  'controller.quorum.election.backoff.max.ms': int(
-    '1000',
-    'Maximum backoff between controller elections, in milliseconds.',
-    {
-      min: 0,
-      ignoredReason: NO_KRAFT,
-    },
-  ),
-  'controller.quorum.election.timeout.ms': int(
-    '1000',
-    'Time without an elected controller after which a new election starts, in milliseconds.',
-    { min: 0, ignoredReason: NO_KRAFT },
-  ),
-  'controller.quorum.fetch.max.bytes': int(
-    '1048576',
-    'Maximum size of a metadata fetch response, in bytes.',
-    {
-      min: 1,
-      ignoredReason: NO_KRAFT,
-    },
-  ),
-  'controller.quorum.fetch.snapshot.max.bytes': int(
-    '1048576',
-    'Maximum size of a metadata snapshot chunk, in bytes.',
-    { min: 1, ignoredReason: NO_KRAFT },
-  ),
-  'controller.quorum.fetch.timeout.ms': int(
-    '2000',
-    'Time without a response from the active controller after which an election starts, in milliseconds.',
-    { min: 0, ignoredReason: NO_KRAFT },
-  ),
-  'controller.quorum.request.timeout.ms': int(
-    '2000',
-    'Timeout for requests between controllers, in milliseconds.',
-    {
-      min: 0,
-      ignoredReason: NO_KRAFT,
-    },
-  ),
-  'controller.quorum.retry.backoff.ms': int(
-    '20',
-    'Backoff before a request between controllers is retried, in milliseconds.',
-    { min: 0, ignoredReason: NO_KRAFT },
-  ),
-  'controller.quorum.voters': list('', 'The voters of the controller quorum, as a list of id@host:port.', {
-    ignoredReason: NO_KRAFT,
+  ...ignored(NO_KRAFT, {
+    'controller.listener.names': list(null, 'Listeners of the controller.'),
+    'controller.quorum.append.linger.ms': int(
+      '25',
+      'Time that the controller waits to batch writes, in milliseconds.',
+      { min: 0 },
+    ),
+    'controller.quorum.auto.join.enable': boolean(
+      'false',
+      'Lets a controller join the quorum automatically.',
+    ),
+    'controller.quorum.bootstrap.servers': list('', 'Addresses used to discover the controller quorum.'),
+    'controller.quorum.election.backoff.max.ms': int(
+      '1000',
+      'Maximum backoff between controller elections, in milliseconds.',
+      { min: 0 },
+    ),
+    'controller.quorum.election.timeout.ms': int(
+      '1000',
+      'Time without an elected controller after which a new election starts, in milliseconds.',
+      { min: 0 },
+    ),
+    'controller.quorum.fetch.max.bytes': int(
+      '1048576',
+      'Maximum size of a metadata fetch response, in bytes.',
+      { min: 1 },
+    ),
+    'controller.quorum.fetch.snapshot.max.bytes': int(
+      '1048576',
+      'Maximum size of a metadata snapshot chunk, in bytes.',
+      { min: 1 },
+    ),
+    'controller.quorum.fetch.timeout.ms': int(
+      '2000',
+      'Time without a response from the active controller after which an election starts, in milliseconds.',
+      { min: 0 },
+    ),
+    'controller.quorum.request.timeout.ms': int(
+      '2000',
+      'Timeout for requests between controllers, in milliseconds.',
+      { min: 0 },
+    ),
+    'controller.quorum.retry.backoff.ms': int(
+      '20',
+      'Backoff before a request between controllers is retried, in milliseconds.',
+      { min: 0 },
+    ),
+    'controller.quorum.voters': list('', 'The voters of the controller quorum, as a list of id@host:port.'),
   }),
   'controller.quota.window.num': int(
     '11',
@@ -136,46 +124,38 @@ export const clusterOptions = {
     { min: 1 },
   ),
   'metadata.log.dir': string(null, 'Directory of the metadata log.', { ignoredReason: SINGLE_DATA_DIR }),
-  'metadata.log.max.record.bytes.between.snapshots': long(
-    '20971520',
-    'Bytes of metadata records between two snapshots.',
-    { min: 1, ignoredReason: NO_KRAFT },
-  ),
-  'metadata.log.max.snapshot.interval.ms': long(
-    '3600000',
-    'Maximum time between metadata snapshots, in milliseconds.',
-    { min: 0, ignoredReason: NO_KRAFT },
-  ),
-  'metadata.log.segment.bytes': int('1073741824', 'Segment size of the metadata log, in bytes.', {
-    min: 8388608,
-    ignoredReason: NO_KRAFT,
+  ...ignored(NO_KRAFT, {
+    'metadata.log.max.record.bytes.between.snapshots': long(
+      '20971520',
+      'Bytes of metadata records between two snapshots.',
+      { min: 1 },
+    ),
+    'metadata.log.max.snapshot.interval.ms': long(
+      '3600000',
+      'Maximum time between metadata snapshots, in milliseconds.',
+      { min: 0 },
+    ),
+    'metadata.log.segment.bytes': int('1073741824', 'Segment size of the metadata log, in bytes.', {
+      min: 8388608,
+    }),
+    'metadata.log.segment.ms': long(
+      '604800000',
+      "Age at which the metadata log's segment is rolled, in milliseconds.",
+    ),
+    'metadata.max.idle.interval.ms': int(
+      '500',
+      'Interval at which the active controller writes no-op records, in milliseconds.',
+      { min: 0 },
+    ),
+    'metadata.max.retention.bytes': long(
+      '104857600',
+      'Maximum retained size of the metadata log and its snapshots, in bytes.',
+    ),
+    'metadata.max.retention.ms': long(
+      '604800000',
+      'Retention time of the metadata log and its snapshots, in milliseconds.',
+    ),
   }),
-  'metadata.log.segment.ms': long(
-    '604800000',
-    "Age at which the metadata log's segment is rolled, in milliseconds.",
-    {
-      ignoredReason: NO_KRAFT,
-    },
-  ),
-  'metadata.max.idle.interval.ms': int(
-    '500',
-    'Interval at which the active controller writes no-op records, in milliseconds.',
-    { min: 0, ignoredReason: NO_KRAFT },
-  ),
-  'metadata.max.retention.bytes': long(
-    '104857600',
-    'Maximum retained size of the metadata log and its snapshots, in bytes.',
-    {
-      ignoredReason: NO_KRAFT,
-    },
-  ),
-  'metadata.max.retention.ms': long(
-    '604800000',
-    'Retention time of the metadata log and its snapshots, in milliseconds.',
-    {
-      ignoredReason: NO_KRAFT,
-    },
-  ),
   'num.replica.alter.log.dirs.threads': int(
     null,
     'Number of threads that move replicas between data directories.',
@@ -188,27 +168,20 @@ export const clusterOptions = {
     dynamic: true,
     ignoredReason: NO_THREAD_POOLS,
   }),
-  'replica.fetch.backoff.ms': int('1000', 'Backoff after a follower fetch fails, in milliseconds.', {
-    min: 0,
-    ignoredReason: PUSH_REPLICATION,
-  }),
-  'replica.fetch.max.bytes': int('1048576', 'Maximum bytes that a follower fetches per partition.', {
-    min: 0,
-    ignoredReason: PUSH_REPLICATION,
-  }),
-  'replica.fetch.min.bytes': int('1', 'Minimum bytes that a follower fetch waits for.', {
-    ignoredReason: PUSH_REPLICATION,
-  }),
-  'replica.fetch.response.max.bytes': int(
-    '10485760',
-    'Maximum size of a follower fetch response, in bytes.',
-    {
+  ...ignored(PUSH_REPLICATION, {
+    'replica.fetch.backoff.ms': int('1000', 'Backoff after a follower fetch fails, in milliseconds.', {
       min: 0,
-      ignoredReason: PUSH_REPLICATION,
-    },
-  ),
-  'replica.fetch.wait.max.ms': int('500', "Time a follower's fetch waits for records, in milliseconds.", {
-    ignoredReason: PUSH_REPLICATION,
+    }),
+    'replica.fetch.max.bytes': int('1048576', 'Maximum bytes that a follower fetches per partition.', {
+      min: 0,
+    }),
+    'replica.fetch.min.bytes': int('1', 'Minimum bytes that a follower fetch waits for.'),
+    'replica.fetch.response.max.bytes': int(
+      '10485760',
+      'Maximum size of a follower fetch response, in bytes.',
+      { min: 0 },
+    ),
+    'replica.fetch.wait.max.ms': int('500', "Time a follower's fetch waits for records, in milliseconds."),
   }),
   'replica.high.watermark.checkpoint.interval.ms': long(
     '5000',

@@ -1,3 +1,5 @@
+import type { OptionTable } from '../../base/options.ts'
+
 /**
  * User-facing explanations of why a Kafka option is accepted but has no effect, or behaves differently in
  * Millrace.
@@ -46,3 +48,9 @@ export const STORE_FORMAT_DETECTED =
   'the store format is detected from the file content: PEM, or PKCS12 for a key store'
 export const NO_TLS_EQUIVALENT = 'Node.js TLS has no equivalent setting'
 export const NO_TWO_PHASE_COMMIT = 'two-phase commit (InitProducerId version 6) is not supported'
+
+/** Marks all options of an unsupported feature as accepted, but without effect. */
+export function ignored<Table extends OptionTable>(ignoredReason: string, table: Table): Table {
+  const entries = Object.entries(table).map(([name, option]) => [name, { ...option, ignoredReason }])
+  return Object.fromEntries(entries)
+}

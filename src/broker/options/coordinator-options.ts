@@ -1,7 +1,8 @@
-import { boolean, int, list, long, short, string } from '../../base/options.ts'
+import { boolean, int, list, long, type OptionDetails, short, string } from '../../base/options.ts'
 import {
   COALESCED_WRITES,
   FIXED_LOAD_BUFFER,
+  ignored,
   NO_INTERNAL_COMPRESSION,
   NO_KIP_848,
   NO_SHARE_GROUPS,
@@ -9,72 +10,48 @@ import {
   NO_THREAD_POOLS,
   NO_TWO_PHASE_COMMIT,
 } from './compatibility-reasons.ts'
+import type { groupOptions } from './group-options.ts'
+
+/** Returns a function that defines a broker option with the given relation to a group config. */
+function groupConfigOption(relation: string) {
+  return (config: keyof typeof groupOptions, defaultValue: string, details?: OptionDetails) =>
+    int(defaultValue, `${relation} the group config ${config}.`, details)
+}
+
+const defaultOf = groupConfigOption('Default for')
+const maxOf = groupConfigOption('Upper bound of')
+const minOf = groupConfigOption('Lower bound of')
 
 /** The broker options for groups, committed offsets and transactions. */
 export const coordinatorOptions = {
-  'group.consumer.assignment.interval.ms': int(
-    '1000',
-    'Default for the group config consumer.assignment.interval.ms.',
-    { min: 0, dynamic: true, ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.assignors': list(
-    'uniform,range',
-    'Server-side assignors for consumer groups. The first is the default.',
-    { ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.heartbeat.interval.ms': int(
-    '5000',
-    'Default for the group config consumer.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.max.assignment.interval.ms': int(
-    '15000',
-    'Upper bound of the group config consumer.assignment.interval.ms.',
-    { min: 0, ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.max.heartbeat.interval.ms': int(
-    '15000',
-    'Upper bound of the group config consumer.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.max.session.timeout.ms': int(
-    '60000',
-    'Upper bound of the group config consumer.session.timeout.ms.',
-    { min: 1, ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.max.size': int('2147483647', 'Maximum number of members in a consumer group.', {
-    min: 1,
-    ignoredReason: NO_KIP_848,
+  ...ignored(NO_KIP_848, {
+    'group.consumer.assignment.interval.ms': defaultOf('consumer.assignment.interval.ms', '1000', {
+      min: 0,
+      dynamic: true,
+    }),
+    'group.consumer.assignors': list(
+      'uniform,range',
+      'Server-side assignors for consumer groups. The first is the default.',
+    ),
+    'group.consumer.heartbeat.interval.ms': defaultOf('consumer.heartbeat.interval.ms', '5000', { min: 1 }),
+    'group.consumer.max.assignment.interval.ms': maxOf('consumer.assignment.interval.ms', '15000', {
+      min: 0,
+    }),
+    'group.consumer.max.heartbeat.interval.ms': maxOf('consumer.heartbeat.interval.ms', '15000', { min: 1 }),
+    'group.consumer.max.session.timeout.ms': maxOf('consumer.session.timeout.ms', '60000', { min: 1 }),
+    'group.consumer.max.size': int('2147483647', 'Maximum number of members in a consumer group.', {
+      min: 1,
+    }),
+    'group.consumer.migration.policy': string(
+      'bidirectional',
+      'The directions in which a group may migrate between the classic and consumer protocols.',
+      { oneOf: ['DISABLED', 'DOWNGRADE', 'UPGRADE', 'BIDIRECTIONAL'], ignoreCase: true },
+    ),
+    'group.consumer.min.assignment.interval.ms': minOf('consumer.assignment.interval.ms', '0', { min: 0 }),
+    'group.consumer.min.heartbeat.interval.ms': minOf('consumer.heartbeat.interval.ms', '5000', { min: 1 }),
+    'group.consumer.min.session.timeout.ms': minOf('consumer.session.timeout.ms', '45000', { min: 1 }),
+    'group.consumer.session.timeout.ms': defaultOf('consumer.session.timeout.ms', '45000', { min: 1 }),
   }),
-  'group.consumer.migration.policy': string(
-    'bidirectional',
-    'The directions in which a group may migrate between the classic and consumer protocols.',
-    {
-      oneOf: ['DISABLED', 'DOWNGRADE', 'UPGRADE', 'BIDIRECTIONAL'],
-      ignoreCase: true,
-      ignoredReason: NO_KIP_848,
-    },
-  ),
-  'group.consumer.min.assignment.interval.ms': int(
-    '0',
-    'Lower bound of the group config consumer.assignment.interval.ms.',
-    { min: 0, ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.min.heartbeat.interval.ms': int(
-    '5000',
-    'Lower bound of the group config consumer.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.min.session.timeout.ms': int(
-    '45000',
-    'Lower bound of the group config consumer.session.timeout.ms.',
-    { min: 1, ignoredReason: NO_KIP_848 },
-  ),
-  'group.consumer.session.timeout.ms': int(
-    '45000',
-    'Default for the group config consumer.session.timeout.ms.',
-    { min: 1, ignoredReason: NO_KIP_848 },
-  ),
   'group.coordinator.append.linger.ms': int(
     '-1',
     'Time that the group coordinator waits to batch writes, in milliseconds. -1 means adaptive.',
@@ -117,171 +94,70 @@ export const coordinatorOptions = {
     '6000',
     'Minimum session timeout that a group member may request, in milliseconds.',
   ),
-  'group.share.assignment.interval.ms': int(
-    '1000',
-    'Default for the group config share.assignment.interval.ms.',
-    { min: 0, dynamic: true, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.assignors': list('simple', 'Server-side assignors of share groups.', {
-    ignoredReason: NO_SHARE_GROUPS,
+  ...ignored(NO_SHARE_GROUPS, {
+    'group.share.assignment.interval.ms': defaultOf('share.assignment.interval.ms', '1000', {
+      min: 0,
+      dynamic: true,
+    }),
+    'group.share.assignors': list('simple', 'Server-side assignors of share groups.'),
+    'group.share.delivery.count.limit': defaultOf('share.delivery.count.limit', '5', { min: 2, max: 10 }),
+    'group.share.heartbeat.interval.ms': defaultOf('share.heartbeat.interval.ms', '5000', { min: 1 }),
+    'group.share.max.assignment.interval.ms': maxOf('share.assignment.interval.ms', '15000', { min: 0 }),
+    'group.share.max.delivery.count.limit': maxOf('share.delivery.count.limit', '10', { min: 5, max: 25 }),
+    'group.share.max.heartbeat.interval.ms': maxOf('share.heartbeat.interval.ms', '15000', { min: 1 }),
+    'group.share.max.partition.max.record.locks': maxOf('share.partition.max.record.locks', '4000', {
+      min: 2000,
+      max: 10000,
+    }),
+    'group.share.max.record.lock.duration.ms': maxOf('share.record.lock.duration.ms', '60000', {
+      min: 30000,
+      max: 3600000,
+    }),
+    'group.share.max.session.timeout.ms': maxOf('share.session.timeout.ms', '60000', { min: 1 }),
+    'group.share.max.share.sessions': int('2000', 'Maximum number of share sessions.', { min: 1 }),
+    'group.share.max.size': int('200', 'Maximum number of members in a share group.', { min: 1, max: 1000 }),
+    'group.share.min.assignment.interval.ms': minOf('share.assignment.interval.ms', '0', { min: 0 }),
+    'group.share.min.delivery.count.limit': minOf('share.delivery.count.limit', '2', { min: 2, max: 5 }),
+    'group.share.min.heartbeat.interval.ms': minOf('share.heartbeat.interval.ms', '5000', { min: 1 }),
+    'group.share.min.partition.max.record.locks': minOf('share.partition.max.record.locks', '100', {
+      min: 100,
+      max: 2000,
+    }),
+    'group.share.min.record.lock.duration.ms': minOf('share.record.lock.duration.ms', '15000', {
+      min: 1000,
+      max: 30000,
+    }),
+    'group.share.min.session.timeout.ms': minOf('share.session.timeout.ms', '45000', { min: 1 }),
+    'group.share.partition.max.record.locks': defaultOf('share.partition.max.record.locks', '2000', {
+      min: 100,
+      max: 10000,
+    }),
+    'group.share.record.lock.duration.ms': defaultOf('share.record.lock.duration.ms', '30000', {
+      min: 1000,
+      max: 3600000,
+    }),
+    'group.share.session.timeout.ms': defaultOf('share.session.timeout.ms', '45000', { min: 1 }),
   }),
-  'group.share.delivery.count.limit': int('5', 'Default for the group config share.delivery.count.limit.', {
-    min: 2,
-    max: 10,
-    ignoredReason: NO_SHARE_GROUPS,
+  ...ignored(NO_STREAMS_GROUPS, {
+    'group.streams.assignment.interval.ms': defaultOf('streams.assignment.interval.ms', '1000', {
+      min: 0,
+      dynamic: true,
+    }),
+    'group.streams.heartbeat.interval.ms': defaultOf('streams.heartbeat.interval.ms', '5000', { min: 1 }),
+    'group.streams.initial.rebalance.delay.ms': defaultOf('streams.initial.rebalance.delay.ms', '3000', {
+      min: 0,
+    }),
+    'group.streams.max.assignment.interval.ms': maxOf('streams.assignment.interval.ms', '15000', { min: 0 }),
+    'group.streams.max.heartbeat.interval.ms': maxOf('streams.heartbeat.interval.ms', '15000', { min: 1 }),
+    'group.streams.max.session.timeout.ms': maxOf('streams.session.timeout.ms', '60000', { min: 1 }),
+    'group.streams.max.size': int('2147483647', 'Maximum number of members in a streams group.', { min: 1 }),
+    'group.streams.max.standby.replicas': maxOf('streams.num.standby.replicas', '2', { min: 0 }),
+    'group.streams.min.assignment.interval.ms': minOf('streams.assignment.interval.ms', '0', { min: 0 }),
+    'group.streams.min.heartbeat.interval.ms': minOf('streams.heartbeat.interval.ms', '5000', { min: 1 }),
+    'group.streams.min.session.timeout.ms': minOf('streams.session.timeout.ms', '45000', { min: 1 }),
+    'group.streams.num.standby.replicas': defaultOf('streams.num.standby.replicas', '0', { min: 0 }),
+    'group.streams.session.timeout.ms': defaultOf('streams.session.timeout.ms', '45000', { min: 1 }),
   }),
-  'group.share.heartbeat.interval.ms': int(
-    '5000',
-    'Default for the group config share.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.max.assignment.interval.ms': int(
-    '15000',
-    'Upper bound of the group config share.assignment.interval.ms.',
-    { min: 0, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.max.delivery.count.limit': int(
-    '10',
-    'Upper bound of the group config share.delivery.count.limit.',
-    { min: 5, max: 25, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.max.heartbeat.interval.ms': int(
-    '15000',
-    'Upper bound of the group config share.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.max.partition.max.record.locks': int(
-    '4000',
-    'Upper bound of the group config share.partition.max.record.locks.',
-    { min: 2000, max: 10000, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.max.record.lock.duration.ms': int(
-    '60000',
-    'Upper bound of the group config share.record.lock.duration.ms.',
-    { min: 30000, max: 3600000, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.max.session.timeout.ms': int(
-    '60000',
-    'Upper bound of the group config share.session.timeout.ms.',
-    { min: 1, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.max.share.sessions': int('2000', 'Maximum number of share sessions.', {
-    min: 1,
-    ignoredReason: NO_SHARE_GROUPS,
-  }),
-  'group.share.max.size': int('200', 'Maximum number of members in a share group.', {
-    min: 1,
-    max: 1000,
-    ignoredReason: NO_SHARE_GROUPS,
-  }),
-  'group.share.min.assignment.interval.ms': int(
-    '0',
-    'Lower bound of the group config share.assignment.interval.ms.',
-    { min: 0, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.min.delivery.count.limit': int(
-    '2',
-    'Lower bound of the group config share.delivery.count.limit.',
-    { min: 2, max: 5, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.min.heartbeat.interval.ms': int(
-    '5000',
-    'Lower bound of the group config share.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.min.partition.max.record.locks': int(
-    '100',
-    'Lower bound of the group config share.partition.max.record.locks.',
-    { min: 100, max: 2000, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.min.record.lock.duration.ms': int(
-    '15000',
-    'Lower bound of the group config share.record.lock.duration.ms.',
-    { min: 1000, max: 30000, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.min.session.timeout.ms': int(
-    '45000',
-    'Lower bound of the group config share.session.timeout.ms.',
-    { min: 1, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.partition.max.record.locks': int(
-    '2000',
-    'Default for the group config share.partition.max.record.locks.',
-    { min: 100, max: 10000, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.record.lock.duration.ms': int(
-    '30000',
-    'Default for the group config share.record.lock.duration.ms.',
-    { min: 1000, max: 3600000, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'group.share.session.timeout.ms': int('45000', 'Default for the group config share.session.timeout.ms.', {
-    min: 1,
-    ignoredReason: NO_SHARE_GROUPS,
-  }),
-  'group.streams.assignment.interval.ms': int(
-    '1000',
-    'Default for the group config streams.assignment.interval.ms.',
-    { min: 0, dynamic: true, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.heartbeat.interval.ms': int(
-    '5000',
-    'Default for the group config streams.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.initial.rebalance.delay.ms': int(
-    '3000',
-    'Default for the group config streams.initial.rebalance.delay.ms.',
-    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.max.assignment.interval.ms': int(
-    '15000',
-    'Upper bound of the group config streams.assignment.interval.ms.',
-    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.max.heartbeat.interval.ms': int(
-    '15000',
-    'Upper bound of the group config streams.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.max.session.timeout.ms': int(
-    '60000',
-    'Upper bound of the group config streams.session.timeout.ms.',
-    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.max.size': int('2147483647', 'Maximum number of members in a streams group.', {
-    min: 1,
-    ignoredReason: NO_STREAMS_GROUPS,
-  }),
-  'group.streams.max.standby.replicas': int(
-    '2',
-    'Upper bound of the group config streams.num.standby.replicas.',
-    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.min.assignment.interval.ms': int(
-    '0',
-    'Lower bound of the group config streams.assignment.interval.ms.',
-    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.min.heartbeat.interval.ms': int(
-    '5000',
-    'Lower bound of the group config streams.heartbeat.interval.ms.',
-    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.min.session.timeout.ms': int(
-    '45000',
-    'Lower bound of the group config streams.session.timeout.ms.',
-    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.num.standby.replicas': int(
-    '0',
-    'Default for the group config streams.num.standby.replicas.',
-    { min: 0, ignoredReason: NO_STREAMS_GROUPS },
-  ),
-  'group.streams.session.timeout.ms': int(
-    '45000',
-    'Default for the group config streams.session.timeout.ms.',
-    { min: 1, ignoredReason: NO_STREAMS_GROUPS },
-  ),
   'offset.metadata.max.bytes': int(
     '4096',
     'Maximum size of the metadata string in an offset commit, in bytes.',
@@ -405,63 +281,54 @@ export const coordinatorOptions = {
     'Idle time after which a transactional ID expires, in milliseconds.',
     { min: 1 },
   ),
-  'share.coordinator.append.linger.ms': int(
-    '-1',
-    'Time that the share coordinator waits to batch writes, in milliseconds. -1 means adaptive.',
-    { min: -1, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'share.coordinator.cached.buffer.max.bytes': int(
-    '1048588',
-    'Maximum size of a write buffer that the share coordinator keeps for reuse, in bytes.',
-    { min: 524288, dynamic: true, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'share.coordinator.load.buffer.size': int(
-    '5242880',
-    'Bytes read at a time when the share state topic is loaded.',
-    { min: 1, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'share.coordinator.snapshot.update.records.per.snapshot': int(
-    '500',
-    "Updates between two snapshots of a share partition's state.",
-    { min: 0, max: 500, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'share.coordinator.state.topic.compression.codec': int(
-    '0',
-    'Compression codec ID for the share state topic. 0 means no compression.',
-    { ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'share.coordinator.state.topic.min.isr': short('2', 'min.insync.replicas of the share state topic.', {
-    min: 1,
-    ignoredReason: NO_SHARE_GROUPS,
-  }),
-  'share.coordinator.state.topic.num.partitions': int(
-    '50',
-    'Number of partitions of the share state topic.',
-    {
+  ...ignored(NO_SHARE_GROUPS, {
+    'share.coordinator.append.linger.ms': int(
+      '-1',
+      'Time that the share coordinator waits to batch writes, in milliseconds. -1 means adaptive.',
+      { min: -1 },
+    ),
+    'share.coordinator.cached.buffer.max.bytes': int(
+      '1048588',
+      'Maximum size of a write buffer that the share coordinator keeps for reuse, in bytes.',
+      { min: 524288, dynamic: true },
+    ),
+    'share.coordinator.load.buffer.size': int(
+      '5242880',
+      'Bytes read at a time when the share state topic is loaded.',
+      { min: 1 },
+    ),
+    'share.coordinator.snapshot.update.records.per.snapshot': int(
+      '500',
+      "Updates between two snapshots of a share partition's state.",
+      { min: 0, max: 500 },
+    ),
+    'share.coordinator.state.topic.compression.codec': int(
+      '0',
+      'Compression codec ID for the share state topic. 0 means no compression.',
+    ),
+    'share.coordinator.state.topic.min.isr': short('2', 'min.insync.replicas of the share state topic.', {
       min: 1,
-      ignoredReason: NO_SHARE_GROUPS,
-    },
-  ),
-  'share.coordinator.state.topic.replication.factor': short(
-    '3',
-    'Replication factor of the share state topic.',
-    {
-      min: 1,
-      ignoredReason: NO_SHARE_GROUPS,
-    },
-  ),
-  'share.coordinator.state.topic.segment.bytes': int(
-    '104857600',
-    'Segment size of the share state topic, in bytes.',
-    { min: 1, ignoredReason: NO_SHARE_GROUPS },
-  ),
-  'share.coordinator.threads': int('1', 'Number of threads of the share coordinator.', {
-    min: 1,
-    ignoredReason: NO_SHARE_GROUPS,
+    }),
+    'share.coordinator.state.topic.num.partitions': int(
+      '50',
+      'Number of partitions of the share state topic.',
+      { min: 1 },
+    ),
+    'share.coordinator.state.topic.replication.factor': short(
+      '3',
+      'Replication factor of the share state topic.',
+      { min: 1 },
+    ),
+    'share.coordinator.state.topic.segment.bytes': int(
+      '104857600',
+      'Segment size of the share state topic, in bytes.',
+      { min: 1 },
+    ),
+    'share.coordinator.threads': int('1', 'Number of threads of the share coordinator.', { min: 1 }),
+    'share.coordinator.write.timeout.ms': int(
+      '5000',
+      'Time after which a write of the share coordinator fails, in milliseconds.',
+      { min: 1 },
+    ),
   }),
-  'share.coordinator.write.timeout.ms': int(
-    '5000',
-    'Time after which a write of the share coordinator fails, in milliseconds.',
-    { min: 1, ignoredReason: NO_SHARE_GROUPS },
-  ),
 }

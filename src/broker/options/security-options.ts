@@ -1,6 +1,7 @@
 import { boolean, className, double, int, list, long, password, short, string } from '../../base/options.ts'
 import {
   FIXED_SASL_SIZE,
+  ignored,
   NO_JVM,
   NO_KERBEROS,
   NO_SASL_CLIENT,
@@ -83,166 +84,118 @@ export const securityOptions = {
     kafkaDifference: SASL_DEFAULTS_DIFFER,
   }),
   'sasl.jaas.config': password(null, 'JAAS configuration of SASL.', { kafkaDifference: PARTIAL_JAAS }),
-  'sasl.kerberos.kinit.cmd': string('/usr/bin/kinit', 'Path of the Kerberos kinit command.', {
-    dynamic: true,
-    ignoredReason: NO_KERBEROS,
-  }),
-  'sasl.kerberos.min.time.before.relogin': long(
-    '60000',
-    'Minimum time between Kerberos logins, in milliseconds.',
-    {
+  ...ignored(NO_KERBEROS, {
+    'sasl.kerberos.kinit.cmd': string('/usr/bin/kinit', 'Path of the Kerberos kinit command.', {
       dynamic: true,
-      ignoredReason: NO_KERBEROS,
-    },
-  ),
-  'sasl.kerberos.principal.to.local.rules': list(
-    'DEFAULT',
-    'Rules that map Kerberos principals to short names.',
-    { dynamic: true, ignoredReason: NO_KERBEROS },
-  ),
-  'sasl.kerberos.service.name': string(null, 'Kerberos service name of the brokers.', {
-    dynamic: true,
-    ignoredReason: NO_KERBEROS,
+    }),
+    'sasl.kerberos.min.time.before.relogin': long(
+      '60000',
+      'Minimum time between Kerberos logins, in milliseconds.',
+      { dynamic: true },
+    ),
+    'sasl.kerberos.principal.to.local.rules': list(
+      'DEFAULT',
+      'Rules that map Kerberos principals to short names.',
+      { dynamic: true },
+    ),
+    'sasl.kerberos.service.name': string(null, 'Kerberos service name of the brokers.', { dynamic: true }),
+    'sasl.kerberos.ticket.renew.jitter': double(
+      '0.05',
+      'Random jitter added to the Kerberos ticket renewal time, as a fraction.',
+      { dynamic: true },
+    ),
+    'sasl.kerberos.ticket.renew.window.factor': double(
+      '0.8',
+      "Fraction of a Kerberos ticket's lifetime after which it is renewed.",
+      { dynamic: true },
+    ),
   }),
-  'sasl.kerberos.ticket.renew.jitter': double(
-    '0.05',
-    'Random jitter added to the Kerberos ticket renewal time, as a fraction.',
-    { dynamic: true, ignoredReason: NO_KERBEROS },
-  ),
-  'sasl.kerberos.ticket.renew.window.factor': double(
-    '0.8',
-    "Fraction of a Kerberos ticket's lifetime after which it is renewed.",
-    { dynamic: true, ignoredReason: NO_KERBEROS },
-  ),
   'sasl.login.callback.handler.class': className(null, 'Java class for SASL login callbacks.', {
     ignoredReason: NO_JVM,
   }),
   'sasl.login.class': className(null, 'Java class for the SASL login.', { ignoredReason: NO_JVM }),
-  'sasl.login.connect.timeout.ms': int(
-    null,
-    'Connection timeout for the SASL login provider, in milliseconds.',
-    {
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.login.read.timeout.ms': int(null, 'Read timeout for the SASL login provider, in milliseconds.', {
-    ignoredReason: NO_SASL_CLIENT,
-  }),
-  'sasl.login.refresh.buffer.seconds': short(
-    '300',
-    'Minimum time before its expiry at which a login credential is refreshed, in seconds.',
-    { dynamic: true, ignoredReason: NO_SASL_CLIENT },
-  ),
-  'sasl.login.refresh.min.period.seconds': short(
-    '60',
-    'Minimum time between refreshes of a SASL login credential, in seconds.',
-    {
+  ...ignored(NO_SASL_CLIENT, {
+    'sasl.login.connect.timeout.ms': int(
+      null,
+      'Connection timeout for the SASL login provider, in milliseconds.',
+    ),
+    'sasl.login.read.timeout.ms': int(null, 'Read timeout for the SASL login provider, in milliseconds.'),
+    'sasl.login.refresh.buffer.seconds': short(
+      '300',
+      'Minimum time before its expiry at which a login credential is refreshed, in seconds.',
+      { dynamic: true },
+    ),
+    'sasl.login.refresh.min.period.seconds': short(
+      '60',
+      'Minimum time between refreshes of a SASL login credential, in seconds.',
+      { dynamic: true },
+    ),
+    'sasl.login.refresh.window.factor': double(
+      '0.8',
+      "Fraction of a login credential's lifetime after which it is refreshed.",
+      { dynamic: true },
+    ),
+    'sasl.login.refresh.window.jitter': double(
+      '0.05',
+      'Random jitter added to the credential refresh time, as a fraction.',
+      { dynamic: true },
+    ),
+    'sasl.login.retry.backoff.max.ms': long(
+      '10000',
+      'Maximum backoff between SASL login attempts, in milliseconds.',
+    ),
+    'sasl.login.retry.backoff.ms': long(
+      '100',
+      'Initial backoff between SASL login attempts, in milliseconds.',
+    ),
+    'sasl.mechanism.controller.protocol': string('GSSAPI', 'SASL mechanism used to connect to controllers.'),
+    'sasl.mechanism.inter.broker.protocol': string('GSSAPI', 'SASL mechanism between brokers.', {
       dynamic: true,
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.login.refresh.window.factor': double(
-    '0.8',
-    "Fraction of a login credential's lifetime after which it is refreshed.",
-    {
-      dynamic: true,
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.login.refresh.window.jitter': double(
-    '0.05',
-    'Random jitter added to the credential refresh time, as a fraction.',
-    {
-      dynamic: true,
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.login.retry.backoff.max.ms': long(
-    '10000',
-    'Maximum backoff between SASL login attempts, in milliseconds.',
-    {
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.login.retry.backoff.ms': long(
-    '100',
-    'Initial backoff between SASL login attempts, in milliseconds.',
-    {
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.mechanism.controller.protocol': string('GSSAPI', 'SASL mechanism used to connect to controllers.', {
-    ignoredReason: NO_SASL_CLIENT,
+    }),
+    'sasl.oauthbearer.assertion.algorithm': string(
+      'RS256',
+      'Algorithm that signs an OAuth client assertion.',
+      { oneOf: ['ES256', 'RS256'], ignoreCase: true },
+    ),
+    'sasl.oauthbearer.assertion.claim.aud': string(null, 'Audience claim of an OAuth client assertion.'),
+    'sasl.oauthbearer.assertion.claim.exp.seconds': int(
+      '300',
+      'Lifetime of an OAuth client assertion, in seconds.',
+      { min: 0, max: 86400 },
+    ),
+    'sasl.oauthbearer.assertion.claim.iss': string(null, 'Issuer claim of an OAuth client assertion.'),
+    'sasl.oauthbearer.assertion.claim.jti.include': boolean(
+      'false',
+      'Includes a jti claim in the OAuth client assertion.',
+    ),
+    'sasl.oauthbearer.assertion.claim.nbf.seconds': int(
+      '60',
+      'Number of seconds in the past from which an OAuth client assertion is valid.',
+      { min: 0, max: 3600 },
+    ),
+    'sasl.oauthbearer.assertion.claim.sub': string(null, 'Subject claim of an OAuth client assertion.'),
+    'sasl.oauthbearer.assertion.file': string(
+      null,
+      'File that contains a pre-generated OAuth client assertion.',
+    ),
+    'sasl.oauthbearer.assertion.private.key.file': string(
+      null,
+      'Path of the key that signs OAuth client assertions.',
+    ),
+    'sasl.oauthbearer.assertion.private.key.passphrase': password(
+      null,
+      'Passphrase of the key that signs OAuth client assertions.',
+    ),
+    'sasl.oauthbearer.assertion.template.file': string(
+      null,
+      'File of headers and claims added to an OAuth client assertion.',
+    ),
+    'sasl.oauthbearer.client.credentials.client.id': string(null, 'Client id for the OAuth token endpoint.'),
+    'sasl.oauthbearer.client.credentials.client.secret': password(
+      null,
+      'Client secret for the OAuth token endpoint.',
+    ),
   }),
-  'sasl.mechanism.inter.broker.protocol': string('GSSAPI', 'SASL mechanism between brokers.', {
-    dynamic: true,
-    ignoredReason: NO_SASL_CLIENT,
-  }),
-  'sasl.oauthbearer.assertion.algorithm': string('RS256', 'Algorithm that signs an OAuth client assertion.', {
-    oneOf: ['ES256', 'RS256'],
-    ignoreCase: true,
-    ignoredReason: NO_SASL_CLIENT,
-  }),
-  'sasl.oauthbearer.assertion.claim.aud': string(null, 'Audience claim of an OAuth client assertion.', {
-    ignoredReason: NO_SASL_CLIENT,
-  }),
-  'sasl.oauthbearer.assertion.claim.exp.seconds': int(
-    '300',
-    'Lifetime of an OAuth client assertion, in seconds.',
-    {
-      min: 0,
-      max: 86400,
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.oauthbearer.assertion.claim.iss': string(null, 'Issuer claim of an OAuth client assertion.', {
-    ignoredReason: NO_SASL_CLIENT,
-  }),
-  'sasl.oauthbearer.assertion.claim.jti.include': boolean(
-    'false',
-    'Includes a jti claim in the OAuth client assertion.',
-    {
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.oauthbearer.assertion.claim.nbf.seconds': int(
-    '60',
-    'Number of seconds in the past from which an OAuth client assertion is valid.',
-    { min: 0, max: 3600, ignoredReason: NO_SASL_CLIENT },
-  ),
-  'sasl.oauthbearer.assertion.claim.sub': string(null, 'Subject claim of an OAuth client assertion.', {
-    ignoredReason: NO_SASL_CLIENT,
-  }),
-  'sasl.oauthbearer.assertion.file': string(
-    null,
-    'File that contains a pre-generated OAuth client assertion.',
-    {
-      ignoredReason: NO_SASL_CLIENT,
-    },
-  ),
-  'sasl.oauthbearer.assertion.private.key.file': string(
-    null,
-    'Path of the key that signs OAuth client assertions.',
-    { ignoredReason: NO_SASL_CLIENT },
-  ),
-  'sasl.oauthbearer.assertion.private.key.passphrase': password(
-    null,
-    'Passphrase of the key that signs OAuth client assertions.',
-    { ignoredReason: NO_SASL_CLIENT },
-  ),
-  'sasl.oauthbearer.assertion.template.file': string(
-    null,
-    'File of headers and claims added to an OAuth client assertion.',
-    { ignoredReason: NO_SASL_CLIENT },
-  ),
-  'sasl.oauthbearer.client.credentials.client.id': string(null, 'Client id for the OAuth token endpoint.', {
-    ignoredReason: NO_SASL_CLIENT,
-  }),
-  'sasl.oauthbearer.client.credentials.client.secret': password(
-    null,
-    'Client secret for the OAuth token endpoint.',
-    { ignoredReason: NO_SASL_CLIENT },
-  ),
   'sasl.oauthbearer.clock.skew.seconds': int(
     '30',
     'Clock skew allowed when validating an OAuth token, in seconds.',

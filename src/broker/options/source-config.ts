@@ -20,6 +20,13 @@ export function enabledSourceOptions(configs: ReadonlyMap<string, string>): read
   return SOURCE_OPTIONS.filter((option) => sourceValueOf(option, configs) !== undefined)
 }
 
+/** Returns the values of the services' topic configs that `configs` enables, by name. */
+export function sourceValuesOf(configs: ReadonlyMap<string, string>): SourceConfig['sourceValues'] {
+  return Object.fromEntries(
+    enabledSourceOptions(configs).map(({ name }) => [name, configs.get(name)!.trim()]),
+  )
+}
+
 const cache = new WeakMap<ReadonlyMap<string, string>, SourceConfig>()
 
 /**
@@ -29,14 +36,8 @@ const cache = new WeakMap<ReadonlyMap<string, string>, SourceConfig>()
 export function sourceConfigOf(configs: ReadonlyMap<string, string>): SourceConfig {
   const cached = cache.get(configs)
   if (cached !== undefined) return cached
-  const sourceValues: Record<string, string> = {}
-  const sourceOwners: Record<string, Owner | undefined> = {}
-  for (const option of SOURCE_OPTIONS) {
-    const value = sourceValueOf(option, configs)
-    if (value !== undefined) sourceValues[option.name] = value
-    sourceOwners[option.name] = parseOwner(configs.get(ownerConfigOf(option)))
-  }
-  const config = { sourceValues, sourceOwners }
+  const owners = SOURCE_OPTIONS.map((option) => [option.name, parseOwner(configs.get(ownerConfigOf(option)))])
+  const config = { sourceValues: sourceValuesOf(configs), sourceOwners: Object.fromEntries(owners) }
   cache.set(configs, config)
   return config
 }

@@ -1,140 +1,110 @@
 import { boolean, int, long, string } from '../../base/options.ts'
-import { NO_TIERED_STORAGE } from './compatibility-reasons.ts'
+import { ignored, NO_TIERED_STORAGE } from './compatibility-reasons.ts'
 import { mustBeFalse } from './validators.ts'
 
 /**
  * Kafka's broker options for tiered storage. They are accepted for compatibility, but tiered storage cannot
  * be enabled.
  */
-export const tieredStorageOptions = {
+export const tieredStorageOptions = ignored(NO_TIERED_STORAGE, {
   'remote.fetch.max.wait.ms': int('500', 'Time a fetch waits for the remote tier, in milliseconds.', {
     min: 1,
     dynamic: true,
-    ignoredReason: NO_TIERED_STORAGE,
   }),
   'remote.list.offsets.request.timeout.ms': long(
     '30000',
     'Timeout for an offset lookup on the remote tier, in milliseconds.',
-    { min: 1, dynamic: true, ignoredReason: NO_TIERED_STORAGE },
+    { min: 1, dynamic: true },
   ),
   'remote.log.index.file.cache.total.size.bytes': long(
     '1073741824',
     'Bytes of index files of the remote tier kept locally.',
-    { min: 1, dynamic: true, ignoredReason: NO_TIERED_STORAGE },
+    { min: 1, dynamic: true },
   ),
   'remote.log.manager.copier.thread.pool.size': int(
     '10',
     'Number of threads that copy segments to the remote tier.',
-    {
-      min: 1,
-      dynamic: true,
-      ignoredReason: NO_TIERED_STORAGE,
-    },
+    { min: 1, dynamic: true },
   ),
   'remote.log.manager.copy.max.bytes.per.second': long(
     '9223372036854775807',
     'Maximum rate of copying to the remote tier, in bytes per second.',
-    { min: 1, dynamic: true, ignoredReason: NO_TIERED_STORAGE },
+    { min: 1, dynamic: true },
   ),
   'remote.log.manager.copy.quota.window.num': int('11', 'Number of samples kept for the remote copy quota.', {
     min: 1,
-    ignoredReason: NO_TIERED_STORAGE,
   }),
   'remote.log.manager.copy.quota.window.size.seconds': int(
     '1',
     'Duration of each sample for the remote copy quota, in seconds.',
-    { min: 1, ignoredReason: NO_TIERED_STORAGE },
+    { min: 1 },
   ),
   'remote.log.manager.expiration.thread.pool.size': int(
     '10',
     'Number of threads that delete expired segments of the remote tier.',
-    { min: 1, dynamic: true, ignoredReason: NO_TIERED_STORAGE },
+    { min: 1, dynamic: true },
   ),
   'remote.log.manager.fetch.max.bytes.per.second': long(
     '9223372036854775807',
     'Maximum rate of fetching from the remote tier, in bytes per second.',
-    { min: 1, dynamic: true, ignoredReason: NO_TIERED_STORAGE },
+    { min: 1, dynamic: true },
   ),
   'remote.log.manager.fetch.quota.window.num': int(
     '11',
     'Number of samples kept for the remote fetch quota.',
-    { min: 1, ignoredReason: NO_TIERED_STORAGE },
+    { min: 1 },
   ),
   'remote.log.manager.fetch.quota.window.size.seconds': int(
     '1',
     'Duration of each sample for the remote fetch quota, in seconds.',
-    { min: 1, ignoredReason: NO_TIERED_STORAGE },
+    { min: 1 },
   ),
   'remote.log.manager.follower.thread.pool.size': int(
     '2',
     'Number of threads of followers on the remote tier.',
-    {
-      min: 1,
-      dynamic: true,
-      ignoredReason: NO_TIERED_STORAGE,
-    },
+    { min: 1, dynamic: true },
   ),
   'remote.log.manager.task.interval.ms': long(
     '30000',
     'Interval between runs of the tiering tasks, in milliseconds.',
-    {
-      min: 1,
-      ignoredReason: NO_TIERED_STORAGE,
-    },
+    { min: 1 },
   ),
-  'remote.log.manager.thread.pool.size': int('2', 'Number of threads of the tiering tasks.', {
-    min: 1,
-    ignoredReason: NO_TIERED_STORAGE,
-  }),
+  'remote.log.manager.thread.pool.size': int('2', 'Number of threads of the tiering tasks.', { min: 1 }),
   'remote.log.metadata.custom.metadata.max.bytes': int(
     '128',
     'Maximum size of the custom metadata that a storage plugin may attach to a segment, in bytes.',
-    { min: 0, ignoredReason: NO_TIERED_STORAGE },
+    { min: 0 },
   ),
   'remote.log.metadata.manager.class.name': string(
     'org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager',
     "Java class that keeps the remote tier's metadata.",
-    { ignoredReason: NO_TIERED_STORAGE },
   ),
-  'remote.log.metadata.manager.class.path': string(null, "Class path of the remote tier's metadata class.", {
-    ignoredReason: NO_TIERED_STORAGE,
-  }),
+  'remote.log.metadata.manager.class.path': string(null, "Class path of the remote tier's metadata class."),
   'remote.log.metadata.manager.impl.prefix': string(
     'rlmm.config.',
     "Prefix of the settings of the remote tier's metadata class.",
-    { ignoredReason: NO_TIERED_STORAGE },
   ),
   'remote.log.metadata.manager.listener.name': string(
     null,
     "Listener that the remote tier's metadata class connects to.",
-    { ignoredReason: NO_TIERED_STORAGE },
   ),
   'remote.log.reader.max.pending.tasks': int('100', 'Maximum number of queued reads from the remote tier.', {
     min: 1,
-    ignoredReason: NO_TIERED_STORAGE,
   }),
   'remote.log.reader.threads': int('10', 'Number of threads that read from the remote tier.', {
     min: 1,
     dynamic: true,
-    ignoredReason: NO_TIERED_STORAGE,
   }),
   'remote.log.storage.manager.class.name': string(
     null,
     'Java class that stores segments on the remote tier.',
-    {
-      ignoredReason: NO_TIERED_STORAGE,
-    },
   ),
-  'remote.log.storage.manager.class.path': string(null, "Class path of the remote tier's storage class.", {
-    ignoredReason: NO_TIERED_STORAGE,
-  }),
+  'remote.log.storage.manager.class.path': string(null, "Class path of the remote tier's storage class."),
   'remote.log.storage.manager.impl.prefix': string(
     'rsm.config.',
     "Prefix of the settings of the remote tier's storage class.",
-    { ignoredReason: NO_TIERED_STORAGE },
   ),
   'remote.log.storage.system.enable': boolean('false', 'Enables tiered storage.', {
     check: mustBeFalse(NO_TIERED_STORAGE),
-    ignoredReason: NO_TIERED_STORAGE,
   }),
-}
+})

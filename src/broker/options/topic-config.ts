@@ -11,7 +11,7 @@ import {
   type TopicOptionName,
 } from './resolved-option.ts'
 import { recordRulesFor } from './service-record-rules.ts'
-import { enabledSourceOptions, hasBeenSource, sourceConfigOf } from './source-config.ts'
+import { enabledSourceOptions, hasBeenSource, sourceValuesOf } from './source-config.ts'
 import { type TopicOption, type TopicOptionFields, topicOptions } from './topic-options.ts'
 
 /**
@@ -73,7 +73,7 @@ export function topicConfigOf(
   const isFenced = value('fence.enable') || value('fence.required')
   return {
     ...(Object.fromEntries(fields) as TopicOptionFields),
-    sourceValues: sourceConfigOf(new Map(overrides)).sourceValues,
+    sourceValues: sourceValuesOf(overrides),
     serviceRules: recordRulesFor(sources),
     requiresKeys: isCompacted,
     isFenced,

@@ -1,15 +1,15 @@
 import { int, list, string } from '../../base/options.ts'
 import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
-/**
- * The broker options for the HTTP listener, the limits that it shares with the Redis and gRPC listeners, and
- * its metrics.
- */
-export const httpOptions = {
-  'http.listener': string(
-    null,
+function listenerAddress(doc: string) {
+  const check = (text: string) => (text === NO_LISTENER ? null : validateHostAndPort(text))
+  return string(null, doc, { isMillraceOnly: true, check })
+}
+
+/** The broker options for the HTTP, gRPC (Envoy RLS) and Redis (RESP) listeners, and for metrics. */
+export const gatewayOptions = {
+  'http.listener': listenerAddress(
     'HOST:PORT of the HTTP listener, which serves the API, health checks, metrics, and CPU and heap profiles. Port 0 picks a free port, :PORT binds all interfaces, and none disables the listener. `millrace start` defaults to 127.0.0.1:9644.',
-    { isMillraceOnly: true, check: (text) => (text === NO_LISTENER ? null : validateHostAndPort(text)) },
   ),
   'http.max.connections': int(
     '16384',
@@ -69,4 +69,20 @@ export const httpOptions = {
     min: 0,
     isMillraceOnly: true,
   }),
+  'rls.listener': listenerAddress(
+    "HOST:PORT of the gRPC listener that implements Envoy's rate limit service. Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.",
+  ),
+  'rls.max.connections': int(
+    '10000',
+    'Maximum number of gRPC connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, or rejects the new connection if it belongs to that user.',
+    { min: 1, isMillraceOnly: true },
+  ),
+  'resp.listener': listenerAddress(
+    'HOST:PORT of the listener for Redis clients (RESP). Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.',
+  ),
+  'resp.max.connections': int(
+    '10000',
+    'Maximum number of Redis connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, or rejects the new connection if it belongs to that user.',
+    { min: 1, isMillraceOnly: true },
+  ),
 }
