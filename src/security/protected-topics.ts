@@ -1,4 +1,5 @@
 import { SERVICE_CALLS_TOPICS, SERVICE_HISTORY_TOPICS } from '../extensions/declarations.ts'
+import type { Operation, ResourceType } from './model/access-control.ts'
 import { AUDIT_TOPIC } from './model/audit-topic.ts'
 
 /** The prefix of the topics that hold the state of the built-in services. */
@@ -21,5 +22,16 @@ const UNDERSCORE = 0x5f
 export function isProtectedTopic(name: string): boolean {
   return (
     name.charCodeAt(0) === UNDERSCORE && (name.startsWith(STATE_TOPIC_PREFIX) || HISTORY_TOPICS.has(name))
+  )
+}
+
+/**
+ * Returns whether an operation can be allowed only by an ACL with the exact resource name, not by a wildcard
+ * or prefix. This applies to protected internal topics. Describing them is exempt: it exposes no records, and
+ * tools such as `millrace cluster health` depend on it.
+ */
+export function requiresExactAcl(operation: Operation, type: ResourceType, name: string): boolean {
+  return (
+    type === 'topic' && isProtectedTopic(name) && operation !== 'describe' && operation !== 'describe-configs'
   )
 }

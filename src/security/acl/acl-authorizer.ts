@@ -7,11 +7,11 @@ import {
   type Operation,
   type ResourceType,
 } from '../model/access-control.ts'
+import { requiresExactAcl } from '../protected-topics.ts'
 import type { SecurityStore, SecurityTable } from '../security-store.ts'
 import { parseAclEntryName } from './acl-binding.ts'
 import { AclIndex } from './acl-index.ts'
 import { ACL_ALLOWED, ACL_DENIED, ACL_NONE, aclGrantOf, operationBitOf } from './principal-acls.ts'
-import { requiresExactAcl } from './protected-topics.ts'
 import { parseMemberEntryName, rolePrincipalsOf } from './role-entries.ts'
 
 export interface AclAuthorizerOptions {

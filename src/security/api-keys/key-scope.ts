@@ -1,8 +1,8 @@
 import { ACL_WILDCARD } from '../acl/acl-binding.ts'
 import { aclGrantOf, operationBitOf } from '../acl/principal-acls.ts'
-import { requiresExactAcl } from '../acl/protected-topics.ts'
 import type { ApiKeyScope, Operation, ResourceType } from '../model/access-control.ts'
 import type { ScopeRule } from '../model/owner.ts'
+import { requiresExactAcl } from '../protected-topics.ts'
 
 /** The scope of an API key that has all of its owner's permissions. */
 const UNRESTRICTED: ApiKeyScope = { includes: () => true, includesAny: () => true }
