@@ -18,3 +18,8 @@ export function assert(condition: boolean, message: string): asserts condition {
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${String(value)}`)
 }
+
+/** A rejection handler for work whose failures are reported elsewhere. Ignores all but an AssertionError. */
+export function rethrowAssertion(error: unknown): void {
+  if (error instanceof AssertionError) throw error
+}

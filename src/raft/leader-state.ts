@@ -4,7 +4,7 @@ import { probePositionFor } from './log-matching.ts'
 import { comparePositions, type LogPosition } from './model/log-position.ts'
 import type { Mark } from './model/marks.ts'
 import type { ReplicaId } from './model/replica-id.ts'
-import { allVoters, quorumPosition, type Voters } from './quorum.ts'
+import { allVoters, mostUpToDate, quorumPosition, type Voters } from './quorum.ts'
 import { endPosition, isMarkCommitted, type ReplicatedLog } from './replicated-log.ts'
 
 /** The reason why a leadership transfer or a change of voters was rejected. */
@@ -98,19 +98,9 @@ export class LeaderState {
    * voter, the most up-to-date voter.
    */
   transferTarget(): ReplicaId | null {
-    return this.voters.current.includes(this.#self) ? this.transferee : this.#mostUpToDateVoter()
-  }
-
-  #mostUpToDateVoter(): ReplicaId | null {
-    let best: ReplicaId | null = null
-    let bestMatch: LogPosition | null = null
-    for (const voter of this.voters.current) {
-      const match = this.#progress.get(voter)?.match ?? null
-      if (match === null || (bestMatch !== null && comparePositions(match, bestMatch) <= 0)) continue
-      best = voter
-      bestMatch = match
-    }
-    return best
+    const { current } = this.voters
+    if (current.includes(this.#self)) return this.transferee
+    return mostUpToDate(current, (voter) => this.#progress.get(voter)?.match ?? null)
   }
 
   /**

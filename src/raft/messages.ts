@@ -25,7 +25,8 @@ export interface BatchesEntry {
 /** A log entry in an AppendEntries message. */
 export type RaftEntry = MarkEntry | BatchesEntry
 
-interface Envelope {
+/** The sender, receiver and term that every Raft message carries. */
+export interface Envelope {
   readonly from: ReplicaId
   readonly to: ReplicaId
   /** The sender's term. In a pre-vote request, the term in which the sender would campaign. */

@@ -100,3 +100,19 @@ function majorityPosition(
   positions.sort((a, b) => comparePositions(b, a))
   return positions[majority - 1]!
 }
+
+/** Returns the voter with the highest match position, the first one on a tie, or null if none is known. */
+export function mostUpToDate(
+  voters: readonly ReplicaId[],
+  matchOf: (voter: ReplicaId) => LogPosition | null,
+): ReplicaId | null {
+  let best: ReplicaId | null = null
+  let bestMatch: LogPosition | null = null
+  for (const voter of voters) {
+    const match = matchOf(voter)
+    if (match === null || (bestMatch !== null && comparePositions(match, bestMatch) <= 0)) continue
+    best = voter
+    bestMatch = match
+  }
+  return best
+}

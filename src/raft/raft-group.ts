@@ -15,8 +15,6 @@ import { comparePositions, type LogPosition } from './model/log-position.ts'
 import type { Mark } from './model/marks.ts'
 import type { ReplicaId } from './model/replica-id.ts'
 import { allVoters, electionVotersOf, type Voters } from './quorum.ts'
-import type { HardState, RaftGroupOptions } from './raft-group-options.ts'
-import type { Ready } from './ready.ts'
 import {
   containsPosition,
   endPosition,
@@ -36,6 +34,39 @@ import {
 } from './role.ts'
 import { VoteTracker } from './vote-tracker.ts'
 import { canGrantVote, logCompletenessFlags } from './voting.ts'
+
+/** The term and vote, which must be durable before a vote is requested or granted (Raft §5.2). */
+export interface HardState {
+  readonly term: number
+  readonly votedFor: ReplicaId | null
+}
+
+/** The initial state and the dependencies of a `RaftGroup`. */
+interface RaftGroupOptions {
+  readonly self: ReplicaId
+  readonly hardState: HardState
+  readonly log: ReplicatedLog
+  /** Returns whether neither the voter nor any copy of its data will ever take part in the group again. */
+  readonly isPermanentlyRemoved: (voter: ReplicaId) => boolean
+  /**
+   * Called before a leader advances its commit position. Return false to delay the commit, and call
+   * `onLogProgress` when it may proceed.
+   */
+  readonly canCommit: () => boolean
+  /** Like `canCommit`, for leaving a joint configuration. Default: always allowed. */
+  readonly canLeaveJoint?: () => boolean
+}
+
+/**
+ * The output of a `RaftGroup`, like etcd's Ready. The caller applies the log changes, writes the hard state
+ * and sends the messages, in that order.
+ */
+interface Ready {
+  readonly changes: readonly LogChange[]
+  /** The term and vote to write to the Raft journal after the records of `changes`, or null if unchanged. */
+  readonly hardState: HardState | null
+  readonly messages: readonly RaftMessage[]
+}
 
 const NO_REPLICAS: readonly ReplicaId[] = []
 

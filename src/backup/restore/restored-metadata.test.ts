@@ -61,7 +61,7 @@ it('drops broker metadata, and resets topics to default replication unless a fac
     partitions: [{ replicaIds: [REPLICA], leader: 1 }],
     configs: new Map([['retention.ms', '5']]),
   })
-  expect([...state.configuredBrokers.keys()]).toEqual([''])
+  expect([...state.configs.broker.keys()]).toEqual([''])
   expect([...state.access.keys(), ...state.configuredGroups.keys()]).toEqual(['user:alice', 'readers'])
   expect(state.nextProducerId).toBe(3000)
   expect(state.lastIssued.brokerId).toBe(2)

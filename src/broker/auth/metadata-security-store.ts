@@ -26,7 +26,7 @@ export class MetadataSecurityStore implements SecurityStore {
     ) as Tables
     for (const key of metadata.image.access.keys()) this.#refreshEntry(key)
     metadata.subscribe((change) => {
-      if (change.kind === 'access-changed') this.#refreshEntry(change.entry)
+      if (change.kind === 'access-configs-changed') this.#refreshEntry(change.name)
     })
   }
 

@@ -1,7 +1,10 @@
 import type { Logger } from '../../base/logger.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
 import { ADDRESS_BOOK_NAME } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
-import { StorageError } from '../../storage/files/storage-error.ts'
+import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
+import { decodeMetadataBatches } from '../metadata/metadata-event.ts'
+import type { Partition } from '../partition/partition.ts'
 import { listOf, objectOf } from '../peers/schemas.ts'
 import type { PeerBroker } from './cluster-join.ts'
 import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
@@ -16,21 +19,18 @@ const isMemberList = listOf(objectOf<PeerBroker>({ id: isNodeId, ...ADDRESS_FIEL
  * failure during a log reset.
  */
 export class AddressBook {
-  readonly #fileSystem: FileSystem
-  readonly #directory: string
+  readonly #save: (content: Buffer) => Promise<void>
   readonly #logger: Logger
   readonly #members: Map<number, PeerBroker>
   #isDirty = false
   #writing: Promise<void> | null = null
 
   private constructor(
-    fileSystem: FileSystem,
-    directory: string,
-    logger: Logger,
     members: readonly PeerBroker[],
+    save: (content: Buffer) => Promise<void>,
+    logger: Logger,
   ) {
-    this.#fileSystem = fileSystem
-    this.#directory = directory
+    this.#save = save
     this.#logger = logger
     this.#members = new Map(members.map((member) => [member.id, member]))
   }
@@ -41,7 +41,8 @@ export class AddressBook {
    */
   static async open(fileSystem: FileSystem, directory: string, logger: Logger): Promise<AddressBook> {
     const bytes = await readFileIfExists(fileSystem, `${directory}/${ADDRESS_BOOK_NAME}`)
-    return new AddressBook(fileSystem, directory, logger, bytes === null ? [] : parseMembers(bytes))
+    const save = (content: Buffer) => replaceFileAtomically(fileSystem, directory, ADDRESS_BOOK_NAME, content)
+    return new AddressBook(bytes === null ? [] : parseMembers(bytes), save, logger)
   }
 
   get members(): readonly PeerBroker[] {
@@ -74,7 +75,7 @@ export class AddressBook {
       this.#isDirty = false
       const content = Buffer.from(`${JSON.stringify(this.members, null, 2)}\n`)
       try {
-        await replaceFileAtomically(this.#fileSystem, this.#directory, ADDRESS_BOOK_NAME, content)
+        await this.#save(content)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         this.#logger.warn('failed to save the addresses of other brokers to disk', { reason: error.message })
@@ -91,4 +92,27 @@ function parseMembers(bytes: Buffer): readonly PeerBroker[] {
   } catch {
     return []
   }
+}
+
+/**
+ * Reads the brokers and their peer addresses from the local metadata log, including uncommitted records. A
+ * starting broker must contact its peers before it can know the commit offset.
+ */
+export async function readStoredPeerAddresses({ log }: Partition): Promise<PeerBroker[]> {
+  const members = new Map<number, PeerBroker>()
+  try {
+    await log.forEachBatchFrom(log.startOffset, (buffer, position) => {
+      const batch = buffer.subarray(position, position + batchBytes(buffer, position))
+      for (const event of decodeMetadataBatches(batch)) {
+        if (event.kind === 'broker-unregistered') members.delete(event.brokerId)
+        if (event.kind !== 'broker-registered') continue
+        const { id, peerAddress } = event.broker
+        if (peerAddress !== null) members.set(id, { id, ...peerAddress })
+      }
+    })
+  } catch (error) {
+    // A damaged log is repaired only after the leader has been found.
+    if (log.damage === null || !isCorruptOrUnreadable(error)) throw error
+  }
+  return [...members.values()]
 }

@@ -1,16 +1,18 @@
+import { PeriodicTask, withTimeout } from '../../base/timing.ts'
+import type { Infer } from '../peers/schemas.ts'
 /**
  * Keeps a broker that lost its disk from creating a second cluster (ADR 42). An empty data directory holds no
  * trace of the old cluster, so the other brokers send an address claim to the peer address of every
  * disconnected member.
  */
 
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import { formatHostAndPort } from '../options/host-and-port.ts'
+import type { PeerContext } from '../peers/hello.ts'
 import { requestAsNonMember } from '../peers/non-member-connection.ts'
-import type { PeerContext } from '../peers/peer-context.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { boundedString, objectOf } from '../peers/schemas.ts'
 import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
@@ -31,15 +33,10 @@ const LOG_INTERVAL_MS = 60_000
 const MARKER_NAME = 'address-conflict'
 
 /** States that the receiver's peer address is registered to broker `nodeId` of cluster `clusterId`. */
-interface AddressClaim {
-  readonly clusterId: string
-  readonly nodeId: number
-  /** The peer address of the sender. */
-  readonly host: string
-  readonly port: number
-}
+type AddressClaim = Infer<typeof isClaim>
 
-const isClaim = objectOf<AddressClaim>({ clusterId: boundedString(100), nodeId: isNodeId, ...ADDRESS_FIELDS })
+/** `host` and `port` are the peer address of the sender. */
+const isClaim = objectOf({ clusterId: boundedString(100), nodeId: isNodeId, ...ADDRESS_FIELDS })
 
 /**
  * The broker must not serve a new cluster, because its peer address belongs to a member of an existing one.
@@ -63,13 +60,10 @@ export function describeAddressConflict(claim: AddressClaim): string {
  * @throws AddressConflictError if a claim arrives
  */
 export async function rejectIfClaimed(peers: PeerNetwork, environment: Environment): Promise<void> {
-  const claim = await new Promise<AddressClaim | null>((resolve) => {
-    const timer = environment.setTimer(LISTEN_MS, () => resolve(null))
-    peers.serveNonMembers(REQUEST, isClaim, async (received) => {
-      timer.cancel()
-      resolve(received)
-    })
+  const received = new Promise<AddressClaim>((resolve) => {
+    peers.serveNonMembers(REQUEST, isClaim, async (claim) => resolve(claim))
   })
+  const claim = await withTimeout(environment, LISTEN_MS, received, null)
   if (claim !== null)
     throw new AddressConflictError(`cannot create a new cluster: ${describeAddressConflict(claim)}`)
 }
@@ -91,60 +85,31 @@ function stoppedError(reason: string, dataDirectory: string): AddressConflictErr
   )
 }
 
-type Member = PeerAddress & { readonly id: number }
-
-interface SenderOptions extends PeerContext {
-  /** The other brokers of the cluster that are not connected. */
-  readonly disconnected: () => readonly Member[]
-  readonly ownAddress: () => PeerAddress
-}
-
 /**
  * Periodically sends an address claim to each disconnected member, regardless of which side opens the regular
  * peer connection.
  */
-export class AddressClaimSender {
-  readonly #options: SenderOptions
-  readonly #inFlight = new Set<number>()
-  #timer: Timer
-
-  constructor(options: SenderOptions) {
-    this.#options = options
-    this.#timer = options.environment.setTimer(SEND_INTERVAL_MS, () => this.#sendAll())
-  }
-
-  close(): void {
-    this.#timer.cancel()
-  }
-
-  #sendAll(): void {
-    const { environment, disconnected } = this.#options
-    for (const member of disconnected()) if (!this.#inFlight.has(member.id)) void this.#send(member)
-    this.#timer = environment.setTimer(SEND_INTERVAL_MS, () => this.#sendAll())
-  }
-
-  async #send({ id, host, port }: Member): Promise<void> {
-    const { network, environment, secret, identity, ownAddress } = this.#options
-    const body: AddressClaim = { clusterId: identity.clusterId!, nodeId: id, ...ownAddress() }
-    // The handshake rejects a different cluster ID before authentication, so the ID travels in the body
-    // instead.
-    const nonMemberContext = {
-      network,
-      environment,
-      secret,
-      identity: { ...identity, clusterId: null, nodeId: null },
+export function startAddressClaims(
+  context: PeerContext,
+  ownAddress: PeerAddress,
+  disconnected: () => readonly (PeerAddress & { readonly id: number })[],
+): PeriodicTask {
+  const { environment, identity } = context
+  // The handshake rejects a different cluster ID before authentication, so the ID travels in the body
+  // instead.
+  const anonymous = { ...context, identity: { ...identity, clusterId: null, nodeId: null } }
+  const inFlight = new Set<number>()
+  return new PeriodicTask(environment, SEND_INTERVAL_MS, () => {
+    for (const { id, host, port } of disconnected()) {
+      if (inFlight.has(id)) continue
+      inFlight.add(id)
+      const body: AddressClaim = { clusterId: identity.clusterId!, nodeId: id, ...ownAddress }
+      // Failure is the normal case: the broker is down.
+      void requestAsNonMember(anonymous, { host, port, name: REQUEST, body, timeoutMs: SEND_TIMEOUT_MS })
+        .catch(() => {})
+        .then(() => inFlight.delete(id))
     }
-    this.#inFlight.add(id)
-    // Failure is the normal case: the broker is down.
-    await requestAsNonMember(nonMemberContext, {
-      host,
-      port,
-      name: REQUEST,
-      body,
-      timeoutMs: SEND_TIMEOUT_MS,
-    }).catch(() => {})
-    this.#inFlight.delete(id)
-  }
+  }).start()
 }
 
 interface ReceiverOptions {

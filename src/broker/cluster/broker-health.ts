@@ -1,17 +1,14 @@
-import type { Environment } from '../../base/environment.ts'
+import { isSameSet } from '../../base/collections.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { placeableBrokers } from '../metadata/broker-states.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { isSameSet } from '../metadata/partition-image.ts'
 import { targetReplicationFactor } from '../metadata/replica-changes.ts'
 import type { HealthProblem, HealthReport } from '../model/health-report.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
 import { type AddressClaimReceiver, describeAddressConflict } from './address-claims.ts'
 import type { ClusterClock } from './cluster-clock.ts'
+import type { ClusterContext } from './cluster-context.ts'
 import type { ClusterMember } from './cluster-member.ts'
 import { HangingTransactions, type TransactionTracker } from './hanging-transactions.ts'
 import { countUnreadyReplicas, isCorrupt, laggingReplicas, missingReplicas } from './replica-health.ts'
@@ -19,12 +16,8 @@ import { countUnreadyReplicas, isCorrupt, laggingReplicas, missingReplicas } fro
 /** The maximum number of items listed in one health message. */
 const LISTED_MAX = 5
 
-interface BrokerHealthDependencies {
-  readonly options: BrokerOptions
-  readonly environment: Environment
+interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logger'> {
   readonly clock: ClusterClock
-  readonly registry: PartitionRegistry
-  readonly metadata: MetadataNode
   readonly transactions: TransactionTracker
   /** Null on a broker without a peer listener. */
   readonly member: ClusterMember | null
@@ -60,37 +53,24 @@ export class BrokerHealth {
       this.#hanging.find(),
     ])
     const isController = registry.privatePartition(METADATA_TOPIC)!.replica.isActiveLeader
-    const clockProblem = clock.problem
-    const keyProblem = this.#dependencies.secretsKey.problem
     const conflict = claims?.conflict ?? null
+    const missing = missingReplicas(registry, metadata.image)
+    const corrupt = [...registry.partitions()].filter(isCorrupt).map(nameOf)
+    const behind = lagging.map(nameOf)
     const problems = [
       ...problemListing('disconnected', 'no direct connection to brokers', this.#disconnectedBrokers()),
-      ...problemListing(
-        'replica-missing',
-        'replicas that are not open',
-        missingReplicas(registry, metadata.image),
-      ),
-      ...problemListing(
-        'replica-corrupt',
-        'replicas that are corrupt or being repaired',
-        [...registry.partitions()].filter(isCorrupt).map(nameOf),
-      ),
-      ...problemListing(
-        'replica-behind',
-        'partitions with a replica that has not caught up',
-        lagging.map(nameOf),
-      ),
+      ...problemListing('replica-missing', 'replicas that are not open', missing),
+      ...problemListing('replica-corrupt', 'replicas that are corrupt or being repaired', corrupt),
+      ...problemListing('replica-behind', 'partitions with a replica that has not caught up', behind),
       ...problemListing(
         'transaction-hanging',
         "hanging transactions that block read_committed consumers (see 'millrace transaction abort')",
         hanging.map(({ partition, firstOffset }) => `${nameOf(partition)} at offset ${firstOffset}`),
       ),
       ...(this.#dependencies.services?.healthProblems() ?? []),
-      ...(clockProblem === null ? [] : [{ kind: 'clock', message: clockProblem }]),
-      ...(keyProblem === null ? [] : [{ kind: 'secrets-key', message: keyProblem }]),
-      ...(conflict === null
-        ? []
-        : [{ kind: 'address-conflict', message: describeAddressConflict(conflict) }]),
+      ...problemIfAny('clock', clock.problem),
+      ...problemIfAny('secrets-key', this.#dependencies.secretsKey.problem),
+      ...problemIfAny('address-conflict', conflict && describeAddressConflict(conflict)),
       ...(isController ? [...this.#replicaCountProblems(), ...this.#quorumProblems()] : []),
     ]
     return { isController, problems }
@@ -117,18 +97,13 @@ export class BrokerHealth {
   #replicaCountProblems(): HealthProblem[] {
     const { metadata, options } = this.#dependencies
     const brokerCount = placeableBrokers(metadata.image).filter(({ isFenced }) => !isFenced).length
-    const underReplicated: string[] = []
+    const pending: string[] = []
     for (const topic of metadata.image.topics.values()) {
       const factor = targetReplicationFactor(topic, options, brokerCount)
       for (const { index, replicas, voters } of topic.partitions)
-        if (voters.length < Math.max(factor, replicas.length))
-          underReplicated.push(`${topic.name} [${index}]`)
+        if (voters.length < Math.max(factor, replicas.length)) pending.push(`${topic.name} [${index}]`)
     }
-    return problemListing(
-      'replicas-pending',
-      'partitions that do not have all their replicas yet',
-      underReplicated,
-    )
+    return problemListing('replicas-pending', 'partitions that do not have all their replicas yet', pending)
   }
 
   /**
@@ -149,6 +124,10 @@ export class BrokerHealth {
 
 function nameOf({ topic, index }: Partition): string {
   return `${topic} [${index}]`
+}
+
+function problemIfAny(kind: string, message: string | null): HealthProblem[] {
+  return message === null ? [] : [{ kind, message }]
 }
 
 function problemListing(kind: string, label: string, items: readonly string[]): HealthProblem[] {

@@ -45,7 +45,7 @@ class BootstrapFixture {
   /** Starts a broker that already belongs to a cluster. */
   async startMember(nodeId: number, clusterId = 'meadow'): Promise<void> {
     const { peers } = await this.peerFixture.start(nodeId, { clusterId })
-    serveBootstrapStatus(peers, clusterId, [])
+    serveBootstrapStatus(peers, { clusterId, initialBrokers: [] })
   }
 
   round = (): Promise<void> => this.peerFixture.pass(ROUND_MS)

@@ -1,17 +1,15 @@
-import type { Environment } from '../../base/environment.ts'
 import { type Logger, silentLogger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom } from '../../base/uuid.ts'
 import { HANDSHAKE_FEATURES } from '../metadata/features.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
 import { parseHostAndPort } from '../options/host-and-port.ts'
-import { isBoundedString } from '../peers/field-validation.ts'
+import type { PeerContext, PeerIdentity } from '../peers/hello.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRejectedError } from '../peers/peer-rejected-error.ts'
-import { anyValue } from '../peers/schemas.ts'
-
+import { anyValue, boundedString, type Infer, listOf, nullOr, objectOf } from '../peers/schemas.ts'
 import { rejectIfClaimed } from './address-claims.ts'
+import type { ClusterContext } from './cluster-context.ts'
 
 const REQUEST = 'bootstrap-status'
 const REQUEST_MS_MAX = 2000
@@ -29,12 +27,14 @@ export class ClusterBootstrapError extends Error {
 }
 
 /** A broker's response to the query whether it already belongs to a cluster. */
-interface BootstrapStatus {
+type BootstrapStatus = Infer<typeof isStatus>
+
+const isStatus = objectOf({
   /** Null if the broker belongs to no cluster yet. */
-  readonly clusterId: string | null
+  clusterId: nullOr(boundedString(ADDRESS_LENGTH_MAX)),
   /** The responder's value of `peer.initial.brokers`. */
-  readonly initialBrokers: readonly string[]
-}
+  initialBrokers: listOf(boundedString(ADDRESS_LENGTH_MAX), Number.POSITIVE_INFINITY),
+})
 
 /**
  * The result of probing one address in `peer.initial.brokers`: another broker's status, this broker itself,
@@ -54,11 +54,19 @@ type BootstrapStep =
   | { readonly kind: 'join'; readonly addresses: readonly string[] }
   | { readonly kind: 'wait'; readonly message: string; readonly missing: readonly string[] }
 
-interface BootstrapContext {
-  readonly options: BrokerOptions
-  readonly environment: Environment
-  readonly logger: Logger
+/** What a broker needs to contact other brokers before it has loaded any metadata. */
+export interface BootstrapContext extends Pick<ClusterContext, 'options' | 'environment' | 'logger'> {
   readonly network: Network
+}
+
+/** Creates a peer identity with a new incarnation. By default, it has neither a cluster nor a node id. */
+export function createPeerContext(
+  { options, environment, network }: Omit<BootstrapContext, 'logger'>,
+  known: Partial<PeerIdentity> & Pick<PeerIdentity, 'directoryId'>,
+): PeerContext {
+  const incarnation = uuidFromRandom(environment.randomBytes(16))
+  const identity = { clusterId: null, nodeId: null, incarnation, features: HANDSHAKE_FEATURES, ...known }
+  return { network, environment, identity, secret: options.get('peer.secret') }
 }
 
 /**
@@ -78,7 +86,7 @@ export async function negotiateBootstrap(
   const { options, environment, logger } = context
   const initialBrokers = options.get('peer.initial.brokers') ?? []
   const peers = await openBootstrapListener(context, directoryId)
-  serveBootstrapStatus(peers, null, initialBrokers)
+  serveBootstrapStatus(peers, { clusterId: null, initialBrokers })
   try {
     const selfAddress = options.get('peer.advertised.listener')
     let probes = initialBrokers.map(
@@ -106,24 +114,12 @@ export async function negotiateBootstrap(
 /** Checks that no cluster has a member at this broker's peer address. @throws AddressConflictError */
 export async function checkAddressUnclaimed(context: BootstrapContext, directoryId: Uuid): Promise<void> {
   const peers = await openBootstrapListener(context, directoryId)
-  try {
-    await rejectIfClaimed(peers, context.environment)
-  } finally {
-    await peers.close()
-  }
+  await rejectIfClaimed(peers, context.environment).finally(() => peers.close())
 }
 
 /** Responds to queries from bootstrapping brokers about whether this broker belongs to a cluster. */
-export function serveBootstrapStatus(
-  peers: PeerNetwork,
-  clusterId: string | null,
-  initialBrokers: readonly string[],
-): void {
-  peers.serveNonMembers(
-    REQUEST,
-    anyValue,
-    async (): Promise<BootstrapStatus> => ({ clusterId, initialBrokers }),
-  )
+export function serveBootstrapStatus(peers: PeerNetwork, status: BootstrapStatus): void {
+  peers.serveNonMembers(REQUEST, anyValue, async () => status)
 }
 
 /**
@@ -148,15 +144,11 @@ export async function logForeignInitialBrokers(
 }
 
 /** Opens the peer port of a broker that has no cluster yet. The port serves non-member requests only. */
-function openBootstrapListener(
-  { options, environment, network }: BootstrapContext,
-  directoryId: Uuid,
-): Promise<PeerNetwork> {
-  const incarnation = uuidFromRandom(environment.randomBytes(16))
+function openBootstrapListener(context: BootstrapContext, directoryId: Uuid): Promise<PeerNetwork> {
   return PeerNetwork.open({
-    ...{ network, environment, logger: silentLogger, secret: options.get('peer.secret') },
-    ...options.peerListener!,
-    identity: { clusterId: null, nodeId: null, directoryId, incarnation, features: HANDSHAKE_FEATURES },
+    ...createPeerContext(context, { directoryId }),
+    ...context.options.peerListener!,
+    logger: silentLogger,
     listener: { onConnected() {}, onDisconnected() {}, onFrame() {}, onDrained() {} },
   })
 }
@@ -164,12 +156,9 @@ function openBootstrapListener(
 async function probeBroker(peers: PeerNetwork, { address }: Probe): Promise<Probe> {
   try {
     const request = { ...parseHostAndPort(address), name: REQUEST, body: null, timeoutMs: REQUEST_MS_MAX }
-    return {
-      address,
-      result: parseStatus(await peers.requestAsNonMember(request)) ?? {
-        failure: 'the server at this address is not a Millrace broker',
-      },
-    }
+    const result = await peers.requestAsNonMember(request)
+    if (isStatus(result)) return { address, result }
+    return { address, result: { failure: 'the server at this address is not a Millrace broker' } }
   } catch (error) {
     if (error instanceof PeerRejectedError) {
       if (error.rejection === 'connected-to-itself') return { address, result: 'self' }
@@ -177,18 +166,6 @@ async function probeBroker(peers: PeerNetwork, { address }: Probe): Promise<Prob
     }
     return { address, result: { failure: error instanceof Error ? error.message : String(error) } }
   }
-}
-
-/** Parses a bootstrap status response. Returns null if it is malformed. */
-function parseStatus(response: unknown): BootstrapStatus | null {
-  const { clusterId, initialBrokers } = (response ?? {}) as Record<string, unknown>
-  if (clusterId !== null && !isBoundedString(clusterId, ADDRESS_LENGTH_MAX)) return null
-  if (
-    !Array.isArray(initialBrokers) ||
-    !initialBrokers.every((address) => isBoundedString(address, ADDRESS_LENGTH_MAX))
-  )
-    return null
-  return { clusterId, initialBrokers }
 }
 
 /**
@@ -202,7 +179,7 @@ function nextStep(probes: readonly Probe[]): BootstrapStep {
   const selfAddresses: string[] = []
   for (const { address, result } of probes) {
     if (result === 'self') selfAddresses.push(address)
-    else if ('failure' in result) missing.push(address)
+    else if (!isStatus(result)) missing.push(address)
     else if (result.clusterId !== null) members.push({ address, clusterId: result.clusterId })
     else if (result.initialBrokers.join(', ') !== list) {
       const peerList = result.initialBrokers.join(', ') || 'none'

@@ -1,9 +1,9 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 import { JumpGuardedClock } from '../../base/jump-guarded-clock.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError } from '../peers/peer-requests.ts'
-import { anyValue, integerInRange, nullOr, objectOf } from '../peers/schemas.ts'
+import { PeriodicTask } from '../../base/timing.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
+import { anyValue, type Infer, integerInRange, nullOr, objectOf } from '../peers/schemas.ts'
 
 const CLOCK_REQUEST = 'clock'
 /** Two clocks agree if they differ by at most this much. */
@@ -24,15 +24,10 @@ const START_ROUNDS_MAX = 5
 const UNKNOWN_MS_MAX = 60_000
 const REPORT_INTERVAL_MS = 600_000
 
-interface ClockResponse {
+const isClockResponse = objectOf({
   /** The system clock, without any correction. */
-  readonly systemMs: number
-  /** The cluster time in epoch milliseconds, or null if the responder does not know it. */
-  readonly clusterMs: number | null
-}
-
-const isClockResponse = objectOf<ClockResponse>({
   systemMs: integerInRange(Number.MIN_SAFE_INTEGER),
+  /** The cluster time in epoch milliseconds, or null if the responder does not know it. */
   clusterMs: nullOr(integerInRange(Number.MIN_SAFE_INTEGER)),
 })
 
@@ -83,7 +78,7 @@ export class ClusterClock {
   #latestSkewMs = 0
   #trackingSinceMs = 0
   #reportedMs: number | null = null
-  #timer: Timer | null = null
+  #poller: PeriodicTask | null = null
   /**
    * Delays the effect of a forward clock step on expiry. Null until `trackBrokers` has determined the cluster
    * time.
@@ -108,11 +103,16 @@ export class ClusterClock {
   /** Responds to the clock requests of other brokers, and polls their clocks until `close`. */
   serve(peers: ClockPeers): void {
     this.#peers = peers
-    peers.serve(CLOCK_REQUEST, anyValue, async (): Promise<ClockResponse> => {
+    peers.serve(CLOCK_REQUEST, anyValue, async (): Promise<Infer<typeof isClockResponse>> => {
       const clusterMs = this.environment.wallMs()
       return { systemMs: this.#system.wallMs(), clusterMs: this.#clusterOriginMs === null ? null : clusterMs }
     })
-    this.#schedulePoll()
+    this.#poller = new PeriodicTask(this.#system, POLL_MS, async () => {
+      await Promise.all((this.#otherBrokers?.() ?? []).map((node) => this.sample(node)))
+      if (this.#poller!.isClosed) return
+      this.#evaluate()
+      this.#report()
+    }).start()
   }
 
   /**
@@ -149,8 +149,7 @@ export class ClusterClock {
   }
 
   close(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#poller?.close()
   }
 
   /**
@@ -253,11 +252,7 @@ export class ClusterClock {
 
   async #request(node: number): Promise<void> {
     const sentMs = this.#system.monotonicMs()
-    const response = await this.#peers!.request(node, CLOCK_REQUEST, null, ROUND_TRIP_MS_MAX).catch(
-      (error: unknown) => {
-        if (!(error instanceof PeerRequestError)) throw error
-      },
-    )
+    const response = await tryRequest(this.#peers!, node, CLOCK_REQUEST, null, ROUND_TRIP_MS_MAX)
     const sampledMs = this.#system.monotonicMs()
     if (!isClockResponse(response) || sampledMs - sentMs > ROUND_TRIP_MS_MAX) return
     const middleMs = (sentMs + sampledMs) / 2
@@ -267,16 +262,6 @@ export class ClusterClock {
       sampledMs,
     })
     this.#evaluate()
-  }
-
-  #schedulePoll(): void {
-    this.#timer = this.#system.setTimer(POLL_MS, async () => {
-      await Promise.all((this.#otherBrokers?.() ?? []).map((node) => this.sample(node)))
-      if (this.#timer === null) return
-      this.#evaluate()
-      this.#report()
-      this.#schedulePoll()
-    })
   }
 
   /**

@@ -1,6 +1,3 @@
-import type { Environment } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
-import type { Network } from '../../base/network.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
@@ -8,17 +5,19 @@ import { readMetaProperties } from '../../storage/directory/directory-identity.t
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import { BROKERS_MAX } from '../metadata/broker-registration.ts'
-import { type FeatureRange, HANDSHAKE_FEATURES, SUPPORTED_FEATURE_RANGES } from '../metadata/features.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
+import { SUPPORTED_FEATURE_RANGES } from '../metadata/features.ts'
 import { formatHostAndPort, parseHostAndPort } from '../options/host-and-port.ts'
-import { isUuid } from '../peers/field-validation.ts'
 import { requestAsNonMember } from '../peers/non-member-connection.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRejectedError } from '../peers/peer-rejected-error.ts'
 import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
-import { boundedString, either, listOf, nullOr, objectOf, oneOf } from '../peers/schemas.ts'
-import { checkAddressUnclaimed, negotiateBootstrap } from './cluster-bootstrap.ts'
+import { boundedString, type Infer, isUuid, listOf, nullOr, objectOf, optional } from '../peers/schemas.ts'
+import {
+  type BootstrapContext,
+  checkAddressUnclaimed,
+  createPeerContext,
+  negotiateBootstrap,
+} from './cluster-bootstrap.ts'
+import type { ClusterContext } from './cluster-context.ts'
 import { ADDRESS_FIELDS, isFeatureRangeList, isNodeId } from './metadata-command-schema.ts'
 
 const REQUEST = 'join'
@@ -36,10 +35,8 @@ const JOINED_FILE_NAME = 'joined-cluster'
 const JOINING_ID_FILE_NAME = 'joining-directory-id'
 
 /** The id and peer address of a broker. */
-export interface PeerBroker {
+export interface PeerBroker extends PeerAddress {
   readonly id: number
-  readonly host: string
-  readonly port: number
 }
 
 /** The cluster id, node id and data directory id with which a broker starts. */
@@ -60,26 +57,22 @@ export interface BrokerIdentity {
   readonly members: readonly PeerBroker[]
 }
 
-interface JoinResponse {
-  readonly clusterId: string
-  readonly nodeId: number
-  readonly members: readonly PeerBroker[]
+interface JoinContext extends BootstrapContext {
+  readonly fileSystem: FileSystem
+  /** Whether the directory has a metadata log already. */
+  readonly isMember: boolean
+  /** Whether to listen for the address claims of an existing cluster before creating a new one. */
+  readonly listensForClaims: boolean
 }
 
-interface JoinRequest {
-  readonly directoryId: Uuid
-  readonly nodeId: number | null
-  /** The feature levels that the joining broker supports. Absent in releases that predate feature levels. */
-  readonly features?: readonly FeatureRange[] | undefined
-}
-
-const isRequest = objectOf<JoinRequest>({
+const isRequest = objectOf({
   directoryId: isUuid,
   nodeId: nullOr(isNodeId),
-  features: either(isFeatureRangeList, oneOf(undefined)),
+  features: optional(isFeatureRangeList),
 })
 
-const isResponse = objectOf<JoinResponse>({
+type JoinResponse = Infer<typeof isResponse>
+const isResponse = objectOf({
   clusterId: boundedString(100),
   nodeId: isNodeId,
   members: listOf(objectOf<PeerBroker>({ id: isNodeId, ...ADDRESS_FIELDS }), BROKERS_MAX),
@@ -92,18 +85,10 @@ const isResponse = objectOf<JoinResponse>({
  * @throws PeerRequestError or `PeerRejectedError` if the cluster rejects the broker
  * @throws ClusterBootstrapError, AddressConflictError or StorageError
  */
-export async function resolveBrokerIdentity(context: {
-  readonly options: BrokerOptions
-  readonly environment: Environment
-  readonly logger: Logger
-  readonly network: Network
-  readonly fileSystem: FileSystem
-  /** Whether the directory has a metadata log already. */
-  readonly isMember: boolean
-  /** Whether to listen for the address claims of an existing cluster before creating a new one. */
-  readonly listensForClaims: boolean
-}): Promise<BrokerIdentity> {
+export async function resolveBrokerIdentity(context: JoinContext): Promise<BrokerIdentity> {
   const { options, environment, fileSystem, isMember } = context
+  const writeFile = (name: string, text: string) =>
+    replaceFileAtomically(fileSystem, options.dataDirectory, name, Buffer.from(text))
   const meta = await readMetaProperties(fileSystem, options.dataDirectory)
   const metaDirectoryId = meta?.directoryId == null ? null : uuidFromString(meta.directoryId)
   const isNodeIdConfigured = options.configuredText('node.id') !== null
@@ -111,7 +96,8 @@ export async function resolveBrokerIdentity(context: {
   const localIdentity = { nodeId, clusterId: null, directoryId: undefined, hasJoined: false, members: [] }
   const hasInitialBrokers = options.get('peer.initial.brokers') !== null
   if (isMember) return { ...localIdentity, isBootstrapping: false }
-  const storedDirectoryId = metaDirectoryId ?? (await readJoiningId(fileSystem, options.dataDirectory))
+  const storedDirectoryId =
+    metaDirectoryId ?? uuidFromString((await readText(context, JOINING_ID_FILE_NAME)) ?? '')
   const directoryId = storedDirectoryId ?? uuidFromRandom(environment.randomBytes(16))
   const addresses = hasInitialBrokers
     ? await negotiateBootstrap(context, directoryId)
@@ -128,19 +114,9 @@ export async function resolveBrokerIdentity(context: {
     // A request can arrive after a restart of its sender. With another ID, it would replace the restarted
     // broker.
     await fileSystem.makeDirectory(options.dataDirectory)
-    await replaceFileAtomically(
-      fileSystem,
-      options.dataDirectory,
-      JOINING_ID_FILE_NAME,
-      Buffer.from(uuidToString(directoryId)),
-    )
+    await writeFile(JOINING_ID_FILE_NAME, uuidToString(directoryId))
   }
-  const { clusterId, ...response } = await join(
-    context,
-    addresses,
-    directoryId,
-    isNodeIdConfigured ? nodeId : null,
-  )
+  const response = await join(context, addresses, directoryId, isNodeIdConfigured ? nodeId : null)
   if (metaDirectoryId === null) {
     // A directory that later loses its files must not return under this ID.
     await fileSystem.unlink(`${options.dataDirectory}/${JOINING_ID_FILE_NAME}`)
@@ -150,38 +126,25 @@ export async function resolveBrokerIdentity(context: {
     // This precedes meta.properties, which would otherwise let the next start create a second cluster with
     // the same ID.
     const lines = response.members.map((member) => `${formatHostAndPort(member)}\n`)
-    await replaceFileAtomically(
-      fileSystem,
-      options.dataDirectory,
-      JOINED_FILE_NAME,
-      Buffer.from(lines.join('')),
-    )
+    await writeFile(JOINED_FILE_NAME, lines.join(''))
   }
-  return { ...response, clusterId, directoryId, hasJoined: true, isBootstrapping: false }
+  return { ...response, directoryId, hasJoined: true, isBootstrapping: false }
 }
 
-/** Returns the directory ID of an earlier join attempt, or null if there was none or its file is invalid. */
-async function readJoiningId(fileSystem: FileSystem, directory: string): Promise<Uuid | null> {
-  const path = `${directory}/${JOINING_ID_FILE_NAME}`
-  if ((await fileSystem.stat(path)) === null) return null
-  return uuidFromString(String(await readFileIfExists(fileSystem, path)))
+/** Reads a file in the data directory. Returns null if it does not exist. */
+async function readText({ options, fileSystem }: JoinContext, name: string): Promise<string | null> {
+  const path = `${options.dataDirectory}/${name}`
+  return (await fileSystem.stat(path)) === null ? null : String(await readFileIfExists(fileSystem, path))
 }
 
 /**
  * Returns the addresses through which to resume a join that ended before the metadata log was created, or
  * null if there was no such join.
  */
-async function readInterruptedJoin({
-  options,
-  fileSystem,
-  logger,
-}: Parameters<typeof resolveBrokerIdentity>[0]): Promise<string[] | null> {
-  const path = `${options.dataDirectory}/${JOINED_FILE_NAME}`
-  if ((await fileSystem.stat(path)) === null) return null
-  const addresses = String(await readFileIfExists(fileSystem, path))
-    .trim()
-    .split('\n')
-  logger.info(
+async function readInterruptedJoin(context: JoinContext): Promise<string[] | null> {
+  const addresses = (await readText(context, JOINED_FILE_NAME))?.trim().split('\n')
+  if (addresses === undefined) return null
+  context.logger.info(
     'found an interrupted join and resumed it; to create a new cluster instead, empty the data directory',
     {
       addresses: addresses.join(', '),
@@ -191,23 +154,20 @@ async function readInterruptedJoin({
 }
 
 async function join(
-  { options, environment, logger, network }: Parameters<typeof resolveBrokerIdentity>[0],
+  context: BootstrapContext,
   addresses: readonly string[],
   directoryId: Uuid,
   nodeId: number | null,
 ): Promise<JoinResponse> {
-  const incarnation = uuidFromRandom(environment.randomBytes(16))
-  const identity = { clusterId: null, nodeId: null, directoryId, incarnation, features: HANDSHAKE_FEATURES }
-  const context = { network, environment, identity, secret: options.get('peer.secret') }
+  const { environment, logger } = context
+  const peer = createPeerContext(context, { directoryId })
+  const body = { directoryId, nodeId, features: SUPPORTED_FEATURE_RANGES }
   const loggedReasons = new Map<string, string>()
   for (let round = 1; ; round++)
     for (const address of addresses) {
       try {
-        const request = { ...parseHostAndPort(address), name: REQUEST, timeoutMs: REQUEST_MS_MAX }
-        const response = await requestAsNonMember(context, {
-          ...request,
-          body: { directoryId, nodeId, features: SUPPORTED_FEATURE_RANGES },
-        })
+        const request = { ...parseHostAndPort(address), name: REQUEST, body, timeoutMs: REQUEST_MS_MAX }
+        const response = await requestAsNonMember(peer, request)
         if (isResponse(response)) return response
         throw new PeerRequestError(
           'rejected',
@@ -241,47 +201,67 @@ function isPermanentError(error: unknown): boolean {
  * Handles join requests: registers the new broker, and responds with its node id and the addresses of all
  * members. `selfAddress` is this broker's peer address.
  */
-export function serveJoinRequests(
-  peers: PeerNetwork,
-  metadata: MetadataNode,
-  environment: Environment,
-  selfAddress: PeerAddress,
-): void {
-  peers.serveNonMembers(
-    REQUEST,
-    isRequest,
-    async ({ directoryId, nodeId, features }): Promise<JoinResponse> => {
-      const outcome = await metadata.submit({
-        kind: 'register-broker',
-        brokerId: nodeId,
-        directoryId,
-        incarnation: uuidFromRandom(environment.randomBytes(16)),
-        rack: null,
-        endpoints: [],
-        peerAddress: null,
-        isJoining: true,
-        features,
-      })
-      if ('rejected' in outcome)
-        throw new PeerRequestRejection('unavailable', 'cluster metadata is temporarily read-only')
-      // The id of a disconnected broker becomes available once that broker is fenced. Until then, the joining
-      // broker retries.
-      const isIdFreeSoon =
-        outcome.errorCode === ERROR_CODES.DUPLICATE_BROKER_REGISTRATION &&
-        nodeId !== null &&
-        nodeId !== metadata.image.nodeId &&
-        !peers.isConnected(nodeId)
-      if (outcome.errorCode !== 0)
-        throw new PeerRequestRejection(
-          isIdFreeSoon ? 'unavailable' : 'rejected',
-          outcome.message ?? 'the controller rejected the join request',
-        )
-      const { clusterId, brokers, nodeId: self } = metadata.image
-      const members = [...brokers.values()].flatMap(({ id, peerAddress }) => {
-        const address = id === self ? selfAddress : peerAddress
-        return address === null ? [] : [{ id, ...address }]
-      })
-      return { clusterId, nodeId: outcome.brokerId, members }
-    },
-  )
+export function serveJoinRequests(context: ClusterContext, selfAddress: PeerAddress): void {
+  const { peers, metadata, environment } = context
+  peers.serveNonMembers(REQUEST, isRequest, async (request): Promise<JoinResponse> => {
+    const { directoryId, nodeId, features } = request
+    const outcome = await metadata.submit({
+      kind: 'register-broker',
+      brokerId: nodeId,
+      directoryId,
+      incarnation: uuidFromRandom(environment.randomBytes(16)),
+      rack: null,
+      endpoints: [],
+      peerAddress: null,
+      isJoining: true,
+      features,
+    })
+    if ('rejected' in outcome)
+      throw new PeerRequestRejection('unavailable', 'cluster metadata is temporarily read-only')
+    // The id of a disconnected broker becomes available once that broker is fenced. Until then, the joining
+    // broker retries.
+    const isIdFreeSoon =
+      outcome.errorCode === ERROR_CODES.DUPLICATE_BROKER_REGISTRATION &&
+      nodeId !== null &&
+      nodeId !== metadata.image.nodeId &&
+      !peers.isConnected(nodeId)
+    if (outcome.errorCode !== 0)
+      throw new PeerRequestRejection(
+        isIdFreeSoon ? 'unavailable' : 'rejected',
+        outcome.message ?? 'the controller rejected the join request',
+      )
+    const { clusterId, brokers, nodeId: self } = metadata.image
+    const members = [...brokers.values()].flatMap(({ id, peerAddress }) => {
+      const address = id === self ? selfAddress : peerAddress
+      return address === null ? [] : [{ id, ...address }]
+    })
+    return { clusterId, nodeId: outcome.brokerId, members }
+  })
+}
+
+/** A request name that no broker serves. Only the result of the connection handshake matters. */
+const PROBE_REQUEST = 'handshake-probe'
+const PROBE_MS_MAX = 1000
+
+/**
+ * Verifies that an initialized data directory belongs to the cluster given in `peer.join`. Otherwise two
+ * separate clusters would run unnoticed. Unreachable brokers are ignored.
+ * @throws `PeerRejectedError` if the directory belongs to a different cluster
+ */
+export async function verifyClusterId(
+  context: Pick<JoinContext, 'options' | 'environment' | 'network' | 'fileSystem'>,
+): Promise<void> {
+  const { options, fileSystem } = context
+  const addresses = options.get('peer.join') ?? []
+  const meta = addresses.length === 0 ? null : await readMetaProperties(fileSystem, options.dataDirectory)
+  const directoryId = uuidFromString(meta?.directoryId ?? '')
+  if (meta === null || directoryId === null) return
+  const peer = createPeerContext(context, { clusterId: meta.clusterId, nodeId: meta.nodeId, directoryId })
+  const probes = addresses.map(async (address) => {
+    const request = { ...parseHostAndPort(address), name: PROBE_REQUEST, body: null, timeoutMs: PROBE_MS_MAX }
+    await requestAsNonMember(peer, request).catch((error: unknown) => {
+      if (error instanceof PeerRejectedError && error.rejection === 'wrong-cluster') throw error
+    })
+  })
+  await Promise.all(probes)
 }

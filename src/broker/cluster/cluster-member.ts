@@ -1,8 +1,6 @@
-import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import type { Logger } from '../../base/logger.ts'
-import type { Network } from '../../base/network.ts'
-import { type Uuid, uuidFromRandom } from '../../base/uuid.ts'
+import { withTimeout } from '../../base/timing.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
 import type { BrokerImage, PeerAddress } from '../metadata/broker-image.ts'
@@ -11,7 +9,6 @@ import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/featu
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataChange } from '../metadata/metadata-image.ts'
 import type { BrokerAddresses, MetadataNode } from '../metadata/metadata-node.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
 import { parseHostAndPort } from '../options/host-and-port.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -20,23 +17,33 @@ import type { ReplicaSource } from '../partition/segment-repairer.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { RELAY_FEATURE } from '../peers/relays.ts'
+import { anyValue } from '../peers/schemas.ts'
 import type { AddressBook } from './address-book.ts'
-import { AddressClaimSender } from './address-claims.ts'
-import { AddressDiscovery } from './address-discovery.ts'
-import { logForeignInitialBrokers, serveBootstrapStatus } from './cluster-bootstrap.ts'
+import { startAddressClaims } from './address-claims.ts'
+import { startAddressDiscovery } from './address-discovery.ts'
+import {
+  type BootstrapContext,
+  createPeerContext,
+  logForeignInitialBrokers,
+  serveBootstrapStatus,
+} from './cluster-bootstrap.ts'
 import type { ClusterClock } from './cluster-clock.ts'
+import type { ClusterContext } from './cluster-context.ts'
 import { type PeerBroker, serveJoinRequests } from './cluster-join.ts'
-import type { CommitGate } from './cluster-snapshot-participant.ts'
+import type { PausableCommits } from './cluster-snapshot-participant.ts'
 import { broadcastCommits } from './commit-broadcast.ts'
 import { ControllerLogReader } from './controller-log-reader.ts'
-import { DiskHealthReconciler } from './disk-health-reconciler.ts'
-import { startDiskSpaceReporter } from './disk-space-reporter.ts'
-import { LeaderBalancer } from './leader-balancer.ts'
-import { LeadershipDrainer } from './leadership-drainer.ts'
-import { handOverLeaderships, StoppingBrokers } from './leadership-handover.ts'
+import {
+  brokersWithHealthyDisk,
+  DiskHealthReconciler,
+  startDiskSpaceReporter,
+} from './disk-health-reconciler.ts'
+import { startLeaderBalancer } from './leader-balancer.ts'
+import { startLeadershipDrainer } from './leadership-drainer.ts'
+import { handOverLeaderships } from './leadership-handover.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
 import { MembershipMonitor, serveMembership } from './membership-monitor.ts'
-import { MetadataFollower } from './metadata-follower.ts'
+import { MetadataLoader } from './metadata-loader.ts'
 import { MetadataQuorumMonitor } from './metadata-quorum-monitor.ts'
 import { MetadataReconciler } from './metadata-reconciler.ts'
 import { MetadataVoterHandover } from './metadata-voter-handover.ts'
@@ -53,12 +60,10 @@ const HANDOVER_TIMEOUT_MS = 5000
  */
 const PARTITION_HANDOVER_TIMEOUT_MS = 1000
 const DISCONNECT_DELAY_MS = 500
+const STOPPING_REQUEST = 'leaving'
+const ANNOUNCE_MS_MAX = 500
 
-interface ClusterMemberContext {
-  readonly options: BrokerOptions
-  readonly environment: Environment
-  readonly logger: Logger
-  readonly network: Network
+interface ClusterMemberContext extends BootstrapContext {
   readonly replication: ReplicationTransport
   readonly clusterId: string
   readonly directoryId: Uuid
@@ -75,47 +80,54 @@ interface ClusterMemberContext {
 export class ClusterMember {
   readonly peers: PeerNetwork
   readonly #context: ClusterMemberContext
-  readonly #stoppingBrokers: StoppingBrokers
+  /** The brokers that have announced a shutdown. They get no leaderships, which they would only hand on. */
+  readonly #stoppingBrokers: Set<number>
   readonly #closeCallbacks: (() => void)[] = []
   #metadata: MetadataNode | null = null
   #quorum: MetadataQuorumMonitor | null = null
   #membership: MembershipMonitor | null = null
   #voterHandover: MetadataVoterHandover | null = null
   #rangeReader: ReplicaRangeReader | null = null
-  #diskReconciler: DiskHealthReconciler | null = null
   #closePromise: Promise<void> | null = null
 
-  private constructor(context: ClusterMemberContext, peers: PeerNetwork, stoppingBrokers: StoppingBrokers) {
+  private constructor(context: ClusterMemberContext, peers: PeerNetwork, stoppingBrokers: Set<number>) {
     this.#context = context
     this.peers = peers
     this.#stoppingBrokers = stoppingBrokers
-    stoppingBrokers.serve(peers)
-    context.clock.serve(peers)
-    this.#closeCallbacks.push(() => context.clock.close())
+    peers.serve(STOPPING_REQUEST, anyValue, async (_body, from) => {
+      if (from !== null) stoppingBrokers.add(from)
+      return null
+    })
+    this.#own(context.clock).serve(peers)
+  }
+
+  /** Returns `component`, and closes it when this member closes. */
+  #own<Component extends { close(): void }>(component: Component): Component {
+    this.#closeCallbacks.push(() => component.close())
+    return component
+  }
+
+  /** Available only after `attachMetadata` has stored the metadata node. */
+  #clusterContext(registry: PartitionRegistry): ClusterContext {
+    return { ...this.#context, peers: this.peers, metadata: this.#metadata!, registry }
   }
 
   /** Opens the peer listener. Rejects if the `peer.listener` address cannot be bound. */
   static async open(context: ClusterMemberContext): Promise<ClusterMember> {
-    const { options, environment, logger, network, replication, clusterId, directoryId } = context
-    const incarnation = uuidFromRandom(environment.randomBytes(16))
-    const stoppingBrokers = new StoppingBrokers()
+    const { options, environment, logger, replication, clusterId, directoryId } = context
+    const features = [...HANDSHAKE_FEATURES, RELAY_FEATURE]
+    const stoppingBrokers = new Set<number>()
     const throttle = new LogThrottle(logger, environment)
     let member: ClusterMember | null = null
     const peers = await PeerNetwork.open({
-      ...{ network, environment, logger, secret: options.get('peer.secret') },
-      validateFeatures: (features) => member?.validatePeerFeatures(features) ?? null,
+      ...createPeerContext(context, { clusterId, nodeId: options.nodeId, directoryId, features }),
       ...options.peerListener!,
-      identity: {
-        clusterId,
-        nodeId: options.nodeId,
-        directoryId,
-        incarnation,
-        features: [...HANDSHAKE_FEATURES, RELAY_FEATURE],
-      },
+      logger,
+      validateFeatures: (remoteFeatures) => member?.validatePeerFeatures(remoteFeatures) ?? null,
       payloadBytesMax: options.get('socket.request.max.bytes'),
       listener: {
         onConnected: (node) => {
-          stoppingBrokers.markReconnected(node)
+          stoppingBrokers.delete(node)
           replication.onPeerConnected(node)
           void context.clock.sample(node)
         },
@@ -150,19 +162,11 @@ export class ClusterMember {
     // Another broker may have taken over this broker's previous address.
     const seeds = [...configured.map(parseHostAndPort), ...storedMembers.filter(({ id }) => id === self.id)]
     const registered = () => this.#metadata?.image.brokers ?? new Map()
-    const discovery = new AddressDiscovery({
-      self,
-      seeds,
-      registered,
-      peers: this.peers,
-      addresses,
-      environment,
-    })
-    this.#closeCallbacks.push(() => discovery.close())
+    this.#own(startAddressDiscovery({ self, seeds, registered, peers: this.peers, addresses, environment }))
   }
 
-  /** The gate that pauses commits on this broker's partition leaders during a cluster snapshot. */
-  get commits(): CommitGate {
+  /** Pauses commits on this broker's partition leaders during a cluster snapshot. */
+  get commits(): PausableCommits {
     return this.#context.replication
   }
 
@@ -191,79 +195,49 @@ export class ClusterMember {
     controllerClient: PeerControllerClient,
     registry: PartitionRegistry,
   ): void {
-    const { environment, logger, options } = this.#context
+    const { environment, logger, options, clusterId, addresses, directoryId } = this.#context
+    const { peers } = this
+    const { consensus } = partition.replica
     this.#metadata = metadata
+    const context = this.#clusterContext(registry)
     this.#context.replication.attachMetadata(metadata)
     const controllerLog = new ControllerLogReader(partition, this.peers)
-    const follower = new MetadataFollower(partition, metadata, environment, logger, controllerLog)
-    const onLeadershipChange = (isLed: boolean): void => {
-      if (isLed) {
-        follower.pause()
+    const loader = this.#own(new MetadataLoader(partition, metadata, environment, logger, controllerLog))
+    const onLeadershipChange = (isLeader: boolean): void => {
+      if (isLeader) {
+        loader.pause()
         metadata.becomeController(new StateMachinePartition(partition)).catch((error: unknown) => {
           logger.error('failed to load cluster metadata', { reason: String(error) })
         })
       } else {
         metadata.resign()
-        follower.resume()
+        loader.resume()
       }
     }
-    if (partition.replica.isActiveLeader) follower.pause()
+    if (partition.replica.isActiveLeader) loader.pause()
     else onLeadershipChange(false)
-    const unsubscribe = registry.onLeadership((changedPartition, isLed) => {
-      if (changedPartition === partition) onLeadershipChange(isLed)
+    const unsubscribe = registry.onLeadership((changedPartition, isLeader) => {
+      if (changedPartition === partition) onLeadershipChange(isLeader)
     })
     controllerClient.serve(metadata)
-    serveJoinRequests(this.peers, metadata, environment, this.address)
-    serveMembership(this.peers, metadata)
-    this.#startMonitors(partition)
+    serveJoinRequests(context, this.address)
+    serveMembership(peers, metadata)
+    const self = { nodeId: options.nodeId, directoryId, hasController: () => consensus.leader !== null }
+    this.#membership = this.#own(new MembershipMonitor({ ...self, addresses, peers, environment }))
+    this.#quorum = this.#own(new MetadataQuorumMonitor(partition, peers, environment))
     const initialBrokers = options.get('peer.initial.brokers') ?? []
-    serveBootstrapStatus(this.peers, this.#context.clusterId, initialBrokers)
-    void logForeignInitialBrokers(this.peers, initialBrokers, logger)
-    const sessionMs = options.get('broker.session.timeout.ms')
-    const { peers } = this
-    const { consensus } = partition.replica
-    const voterHandover = new MetadataVoterHandover({
-      metadata,
-      options,
-      consensus,
-      peers,
-      stoppingBrokers: this.#stoppingBrokers,
-      environment,
-      logger,
-    })
-    this.#voterHandover = voterHandover
-    const reconciler = new MetadataReconciler({
-      partition,
-      metadata,
-      voterHandover,
-      peers,
-      environment,
-      logger,
-      sessionMs,
-    })
+    serveBootstrapStatus(peers, { clusterId, initialBrokers })
+    void logForeignInitialBrokers(peers, initialBrokers, logger)
+    this.#voterHandover = new MetadataVoterHandover(context, consensus, this.#stoppingBrokers)
+    this.#own(new MetadataReconciler(context, partition, this.#voterHandover))
     this.#closeCallbacks.push(
       unsubscribe,
       broadcastCommits(partition, this.#context.replication),
-      () => follower.close(),
-      () => reconciler.close(),
       metadata.subscribe((change) => this.#onMetadataChange(change)),
     )
     for (const broker of metadata.image.brokers.values()) this.#addPeer(broker)
     this.peers.revalidatePeers()
     this.#claimAddresses(metadata)
-  }
-
-  #startMonitors(partition: Partition): void {
-    const { addresses, directoryId, environment, options } = this.#context
-    const { nodeId } = options
-    const isLed = (): boolean => partition.replica.consensus.leader !== null
-    const self = { nodeId, directoryId, addresses, hasController: isLed }
-    const membership = new MembershipMonitor({ ...self, peers: this.peers, environment })
-    this.#membership = membership
-    this.#closeCallbacks.push(() => membership.close())
-    const quorum = new MetadataQuorumMonitor(partition, this.peers, environment)
-    this.#quorum = quorum
-    this.#closeCallbacks.push(() => quorum.close())
   }
 
   #claimAddresses(metadata: MetadataNode): void {
@@ -274,12 +248,7 @@ export class ClusterMember {
       const isRegistered = brokers.has(id) || !brokers.has(options.nodeId)
       return id !== options.nodeId && isRegistered && !this.peers.isConnected(id)
     }
-    const sender = new AddressClaimSender({
-      ...this.peers.context,
-      disconnected: () => addresses.members.filter(isMissing),
-      ownAddress: () => this.address,
-    })
-    this.#closeCallbacks.push(() => sender.close())
+    this.#own(startAddressClaims(this.peers.context, this.address, () => addresses.members.filter(isMissing)))
   }
 
   #onMetadataChange(change: MetadataChange): void {
@@ -317,27 +286,12 @@ export class ClusterMember {
     health: DirectoryHealth,
     throttleRules: ReplicationThrottleRules,
   ): void {
-    const { environment, logger, options, replication } = this.#context
-    replication.throttle.rules = throttleRules
-    const lagMsMax = options.get('replica.lag.time.max.ms')
-    const reconciler = new PartitionReconciler({ registry, metadata: this.#metadata!, environment, lagMsMax })
-    const canLead = this.#canLead
-    const drainer = new LeadershipDrainer({
-      ...{ registry, metadata: this.#metadata!, environment, logger, canLead },
-    })
-    this.#diskReconciler = new DiskHealthReconciler({
-      health,
-      registry,
-      peers: this.peers,
-      environment,
-      logger,
-    })
-    this.#closeCallbacks.push(
-      () => reconciler.close(),
-      () => drainer.close(),
-      () => this.#diskReconciler?.close(),
-      startDiskSpaceReporter(health, this.#metadata!, environment),
-    )
+    const context = this.#clusterContext(registry)
+    this.#context.replication.throttle.rules = throttleRules
+    this.#own(new PartitionReconciler(context))
+    this.#own(startLeadershipDrainer(context, this.#canLead))
+    this.#own(new DiskHealthReconciler(context, health))
+    this.#own(startDiskSpaceReporter(context, health))
     this.#rangeReader = new ReplicaRangeReader(this.peers, registry)
   }
 
@@ -391,25 +345,14 @@ export class ClusterMember {
    * entry point for preferred leader elections.
    */
   startLeaderElections(registry: PartitionRegistry): PreferredLeaderElections {
-    const { environment, logger, options } = this.#context
-    const metadata = this.#metadata!
-    const transfers = new LeadershipTransfers(this.peers, registry, environment)
+    const context = this.#clusterContext(registry)
+    const { environment, metadata, options, peers } = context
+    const transfers = new LeadershipTransfers(peers, registry, environment)
     if (options.get('auto.leader.rebalance.enable')) {
       const partitions = () => registry.partitions()
       const intervalMs = options.get('leader.imbalance.check.interval.seconds') * 1000
-      const filterHealthyBrokers = async (nodes: ReadonlySet<number>) =>
-        this.#diskReconciler?.filterHealthyBrokers(nodes) ?? nodes
-      const balancerOptions = {
-        partitions,
-        transfers,
-        metadata,
-        environment,
-        logger,
-        intervalMs,
-        filterHealthyBrokers,
-      }
-      const balancer = new LeaderBalancer(balancerOptions)
-      this.#closeCallbacks.push(() => balancer.close())
+      const filterHealthyBrokers = (nodes: ReadonlySet<number>) => brokersWithHealthyDisk(peers, nodes)
+      this.#own(startLeaderBalancer({ ...context, partitions, transfers, intervalMs, filterHealthyBrokers }))
     }
     return new PreferredLeaderElections(transfers, metadata, environment)
   }
@@ -462,7 +405,10 @@ export class ClusterMember {
     const { environment, options } = this.#context
     const brokers = [...(this.#metadata?.image.brokers.keys() ?? [])]
     const others = brokers.filter((id) => id !== options.nodeId)
-    await this.#stoppingBrokers.announce(this.peers, options.nodeId, others)
+    this.#stoppingBrokers.add(options.nodeId)
+    await Promise.allSettled(
+      others.map((id) => this.peers.request(id, STOPPING_REQUEST, null, ANNOUNCE_MS_MAX)),
+    )
     await this.#voterHandover?.waitUntilSafeToStop()
     await this.#handOverMetadata(registry)
     // Skip brokers that are draining, leaving or in maintenance. They would only hand the leadership on.
@@ -484,13 +430,7 @@ export class ClusterMember {
     // This command is a no-op. Its response shows that the next controller is active.
     const { brokerEpoch } = metadata
     const controllerReady = metadata.submit({ kind: 'unfence-broker', brokerId: options.nodeId, brokerEpoch })
-    await new Promise<void>((resolve) => {
-      const timer = environment.setTimer(PARTITION_HANDOVER_TIMEOUT_MS, resolve)
-      void controllerReady.then(() => {
-        timer.cancel()
-        resolve()
-      })
-    })
+    await withTimeout(environment, PARTITION_HANDOVER_TIMEOUT_MS, controllerReady, null)
   }
 
   /**

@@ -1,21 +1,26 @@
-import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
-import { anyValue, booleanValue, boundedString, listOf, objectOf, oneOf } from '../peers/schemas.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
+import { PeerRequestRejection } from '../peers/peer-requests.ts'
+import {
+  anyValue,
+  booleanValue,
+  boundedString,
+  type Infer,
+  listOf,
+  objectOf,
+  oneOf,
+} from '../peers/schemas.ts'
+import type { ClusterContext } from './cluster-context.ts'
 import {
   ClusterSnapshotParticipant,
-  type CommitGate,
   type CommittedPartitionRange,
   isCommittedPartitionRange,
+  type PausableCommits,
 } from './cluster-snapshot-participant.ts'
-import { LeaderlessPartitionTracker } from './leaderless-partition-tracker.ts'
 
 /**
  * The peer request that has the controller take a cluster snapshot. The controller then sends each broker a
@@ -35,6 +40,13 @@ const RETRY_TIMEOUT_MS = 8000
 const RETRY_MS = 250
 const LISTED_MAX = 20
 const PARTITIONS_MAX = 1_000_000
+/**
+ * A partition without a leader for this long counts as offline, since an election would have finished by
+ * then.
+ */
+const OFFLINE_AFTER_MS = 5_000
+/** Older observations are discarded, because the partitions may have had a leader in the meantime. */
+const OBSERVATION_AGE_MS_MAX = 30_000
 
 interface NamedPartition {
   readonly topic: string
@@ -88,24 +100,15 @@ interface SnapshotRejection {
   readonly isPartialPossible: boolean
 }
 
-interface SnapshotRequest {
-  /** Whether to skip partitions that have had no leader for several seconds, instead of failing. */
-  readonly isPartial: boolean
-}
+/** With `isPartial`, partitions that have had no leader for several seconds are skipped instead of failing. */
+const isSnapshotRequest = objectOf({ isPartial: booleanValue })
+type SnapshotRequest = Infer<typeof isSnapshotRequest>
 
-const STEPS = ['probe', 'pause', 'report', 'resume'] as const
-type Step = (typeof STEPS)[number]
-interface StepRequest {
-  readonly snapshotId: string
-  readonly step: Step
-}
+const isStep = objectOf({ snapshotId: boundedString(50), step: oneOf('probe', 'pause', 'report', 'resume') })
+type StepRequest = Infer<typeof isStep>
 
-const isSnapshotRequest = objectOf<SnapshotRequest>({ isPartial: booleanValue })
-const isStep = objectOf<StepRequest>({ snapshotId: boundedString(50), step: oneOf(...STEPS) })
 const isRangeList = listOf(isCommittedPartitionRange, PARTITIONS_MAX)
-const isOutcome = objectOf<{ readonly partitions: readonly unknown[] }>({
-  partitions: listOf(anyValue, PARTITIONS_MAX),
-})
+const isOutcome = objectOf({ partitions: listOf(anyValue, PARTITIONS_MAX) })
 
 const METADATA_PARTITION: NamedPartition = {
   topic: METADATA_TOPIC,
@@ -120,12 +123,9 @@ interface ExpectedTopics {
   readonly appliedEndOffset: number
 }
 
-interface CoordinatorOptions {
-  readonly metadata: MetadataNode
-  readonly registry: PartitionRegistry
+interface CoordinatorOptions extends Pick<ClusterContext, 'metadata' | 'registry' | 'environment'> {
   /** Null on a standalone broker. */
-  readonly cluster: { readonly peers: PeerNetwork; readonly commits: CommitGate } | null
-  readonly environment: Environment
+  readonly cluster: { readonly peers: PeerNetwork; readonly commits: PausableCommits } | null
 }
 
 /**
@@ -136,21 +136,18 @@ export class ClusterSnapshotCoordinator {
   readonly #options: CoordinatorOptions
   readonly #peers: PeerNetwork | null
   readonly #participant: ClusterSnapshotParticipant
-  readonly #leaderless: LeaderlessPartitionTracker
+  /** When each partition that had no leader at `#observedMs` was first seen without one. */
+  #leaderlessSinceMs: ReadonlyMap<string, number> = new Map()
+  #observedMs = Number.NEGATIVE_INFINITY
   /** Settles when the last queued snapshot has finished. */
   #lastSnapshot: Promise<unknown> = Promise.resolve()
 
   constructor(options: CoordinatorOptions) {
     this.#options = options
-    const { cluster, registry, environment } = options
+    const { cluster, registry } = options
     this.#peers = cluster?.peers ?? null
-    this.#participant = new ClusterSnapshotParticipant({
-      registry,
-      environment,
-      commits: cluster?.commits ?? null,
-    })
-    this.#leaderless = new LeaderlessPartitionTracker(environment)
-    this.#peers?.serve(STEP_REQUEST, isStep, ({ snapshotId, step }) => this.#runStepLocally(snapshotId, step))
+    this.#participant = new ClusterSnapshotParticipant({ ...options, commits: cluster?.commits ?? null })
+    this.#peers?.serve(STEP_REQUEST, isStep, (request) => this.#runStepLocally(request))
     this.#peers?.serve(SNAPSHOT_REQUEST, isSnapshotRequest, (request) => {
       if (this.#controllerId !== registry.nodeId)
         throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
@@ -160,18 +157,14 @@ export class ClusterSnapshotCoordinator {
 
   /** The broker id of the controller, or null if it is unknown. */
   get #controllerId(): number | null {
-    const leader = this.#metadataReplica.consensus.leader
+    const { leader } = this.#options.registry.privatePartition(METADATA_TOPIC)!.replica.consensus
     return leader === null ? null : nodeOfReplica(leader)
-  }
-
-  get #metadataReplica() {
-    return this.#options.registry.privatePartition(METADATA_TOPIC)!.replica
   }
 
   /** Collects the compaction progress of each partition from its leader. Does not pause commits. */
   async compactions(): Promise<readonly LeaderCompaction[]> {
     const brokers = [...this.#options.metadata.image.brokers.keys()]
-    const reports = await this.#runStep(brokers, '', 'probe', PROBE_MS_MAX)
+    const reports = await this.#runStep(brokers, { snapshotId: '', step: 'probe' })
     return [...reports.values()].flatMap((ranges) =>
       (isRangeList(ranges) ? ranges : []).map(([id, partition, leaderEpoch, , , compactedTo]) => {
         return { topicId: uuidToString(id), partition, leaderEpoch, compactedTo }
@@ -192,7 +185,7 @@ export class ClusterSnapshotCoordinator {
         ? await tryRequest(peers, leader, SNAPSHOT_REQUEST, request, SNAPSHOT_MS_MAX)
         : null
       if (isOutcome(response)) return response as ClusterSnapshot | SnapshotRejection
-      await this.#backOff()
+      await sleep(environment, RETRY_MS)
     } while (environment.monotonicMs() < deadlineMs)
     return incompleteRejection([METADATA_PARTITION], [])
   }
@@ -203,17 +196,13 @@ export class ClusterSnapshotCoordinator {
     return snapshot
   }
 
-  #backOff(): Promise<void> {
-    return sleep(this.#options.environment, RETRY_MS)
-  }
-
   async #takeWithRetries(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
     const { environment } = this.#options
     const deadlineMs = environment.monotonicMs() + RETRY_TIMEOUT_MS
     for (;;) {
       const outcome = await this.#attempt(request)
       if (!('rejected' in outcome) || environment.monotonicMs() >= deadlineMs) return outcome
-      await this.#backOff()
+      await sleep(environment, RETRY_MS)
     }
   }
 
@@ -225,15 +214,27 @@ export class ClusterSnapshotCoordinator {
     const { environment, metadata } = this.#options
     const snapshotId = environment.randomBytes(12).toString('base64url')
     const brokers = [...metadata.image.brokers.keys()]
-    const probed = await this.#runStep(brokers, snapshotId, 'probe', PROBE_MS_MAX)
+    const probed = await this.#runStep(brokers, { snapshotId, step: 'probe' })
     const { missing } = this.#mergeReports(probed, this.#expectedTopics())
-    const areAllOffline = this.#leaderless.observe(missing.map(keyOf))
+    const areAllOffline = this.#observeLeaderless(missing.map(keyOf))
     if (missing.length === 0 || (isPartial && areAllOffline && missing.every(canSkip)))
       return this.#takePaused([...probed.keys()], snapshotId, missing)
     return incompleteRejection(
       missing,
       brokers.filter((broker) => !probed.has(broker)),
     )
+  }
+
+  /**
+   * Records which partitions have no leader now. Returns true if all of them have been leaderless for at
+   * least `OFFLINE_AFTER_MS`.
+   */
+  #observeLeaderless(keys: readonly string[]): boolean {
+    const nowMs = this.#options.environment.monotonicMs()
+    const previous = nowMs - this.#observedMs > OBSERVATION_AGE_MS_MAX ? null : this.#leaderlessSinceMs
+    this.#leaderlessSinceMs = new Map(keys.map((key) => [key, previous?.get(key) ?? nowMs]))
+    this.#observedMs = nowMs
+    return [...this.#leaderlessSinceMs.values()].every((sinceMs) => nowMs - sinceMs >= OFFLINE_AFTER_MS)
   }
 
   /**
@@ -246,49 +247,38 @@ export class ClusterSnapshotCoordinator {
     offline: readonly NamedPartition[],
   ): Promise<ClusterSnapshot | SnapshotRejection> {
     const { environment, metadata } = this.#options
-    const paused = await this.#runStep(brokers, snapshotId, 'pause', STEP_MS_MAX)
+    const paused = await this.#runStep(brokers, { snapshotId, step: 'pause' })
     const areAllPaused = brokers.every((broker) => paused.get(broker) === true)
     const reports = areAllPaused
-      ? await this.#runStep(brokers, snapshotId, 'report', STEP_MS_MAX)
+      ? await this.#runStep(brokers, { snapshotId, step: 'report' })
       : new Map<number, unknown>()
     // Read the topics before commits resume, while the image still matches the reported metadata offset.
     const expected = this.#expectedTopics()
     const takenAtMs = environment.wallMs()
-    const resumed = await this.#runStep(brokers, snapshotId, 'resume', STEP_MS_MAX)
+    const resumed = await this.#runStep(brokers, { snapshotId, step: 'resume' })
     const { partitions, missing: skippedPartitions } = this.#mergeReports(reports, expected)
     const offlineKeys = new Set(offline.map(keyOf))
     const missing = skippedPartitions.filter((partition) => !offlineKeys.has(keyOf(partition)))
     const pauseDurationsMs = brokers.map((broker) => resumed.get(broker))
     const late = brokers.filter((_, index) => typeof pauseDurationsMs[index] !== 'number')
     if (late.length > 0 || missing.length > 0) return incompleteRejection(areAllPaused ? missing : [], late)
-    const { clusterId } = metadata.image
-    return {
-      clusterId,
-      takenAtMs,
-      pauseMs: Math.ceil(Math.max(...pauseDurationsMs.map(Number))),
-      partitions,
-      skippedPartitions,
-    }
+    const pauseMs = Math.ceil(Math.max(...pauseDurationsMs.map(Number)))
+    return { clusterId: metadata.image.clusterId, takenAtMs, pauseMs, partitions, skippedPartitions }
   }
 
   /**
    * Runs one snapshot step on the given brokers. Returns the responses by broker id, without the brokers that
    * did not respond.
    */
-  async #runStep(
-    brokers: readonly number[],
-    snapshotId: string,
-    step: Step,
-    timeoutMs: number,
-  ): Promise<ReadonlyMap<number, unknown>> {
+  async #runStep(brokers: readonly number[], request: StepRequest): Promise<ReadonlyMap<number, unknown>> {
+    const timeoutMs = request.step === 'probe' ? PROBE_MS_MAX : STEP_MS_MAX
     const { registry } = this.#options
     const peers = this.#peers
     const responses = new Map<number, unknown>()
     const runOn = async (broker: number): Promise<void> => {
       const isLocal = broker === registry.nodeId
-      const request: StepRequest = { snapshotId, step }
       const response = isLocal
-        ? await this.#runStepLocally(snapshotId, step)
+        ? await this.#runStepLocally(request)
         : peers && (await tryRequest(peers, broker, STEP_REQUEST, request, timeoutMs))
       if (response !== undefined) responses.set(broker, response)
     }
@@ -296,7 +286,7 @@ export class ClusterSnapshotCoordinator {
     return responses
   }
 
-  async #runStepLocally(snapshotId: string, step: Step): Promise<unknown> {
+  async #runStepLocally({ snapshotId, step }: StepRequest): Promise<unknown> {
     if (step === 'pause') return this.#participant.pause(snapshotId)
     return step === 'resume' ? this.#participant.resume(snapshotId) : this.#participant.committedRanges()
   }
@@ -371,21 +361,5 @@ function incompleteRejection(
     partitions: listed.map(({ topic, partition }) => `${topic}:${partition}`),
     brokers: brokers.slice(0, LISTED_MAX),
     isPartialPossible: missing.length > 0 && required.length === 0,
-  }
-}
-
-/** Sends a peer request. Resolves to the response, or to undefined if the request failed. */
-async function tryRequest(
-  peers: PeerNetwork,
-  broker: number,
-  name: string,
-  body: unknown,
-  timeoutMs: number,
-): Promise<unknown> {
-  try {
-    return await peers.request(broker, name, body, timeoutMs)
-  } catch (error) {
-    if (error instanceof PeerRequestError) return undefined
-    throw error
   }
 }

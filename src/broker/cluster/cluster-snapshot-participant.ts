@@ -1,8 +1,7 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Timer } from '../../base/environment.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { isIntegerAtLeast, isUuid } from '../peers/field-validation.ts'
-import type { PeerSchema } from '../peers/schemas.ts'
+import { isIntegerAtLeast, isUuid } from '../peers/schemas.ts'
+import type { ClusterContext } from './cluster-context.ts'
 
 /**
  * The longest that a broker pauses commits for a cluster snapshot. After that, commits resume and the
@@ -26,16 +25,14 @@ export type CommittedPartitionRange = readonly [
 ]
 
 /** Validates a partition range received from another broker. */
-export const isCommittedPartitionRange: PeerSchema<CommittedPartitionRange> = (
-  value,
-): value is CommittedPartitionRange => {
+export function isCommittedPartitionRange(value: unknown): value is CommittedPartitionRange {
   if (!Array.isArray(value) || value.length < 6 || !isUuid(value[0])) return false
   for (let position = 1; position < 6; position++) if (!isIntegerAtLeast(value[position], 0)) return false
   return true
 }
 
 /** Pauses and resumes commits on all partition leaders of a broker. */
-export interface CommitGate {
+export interface PausableCommits {
   /**
    * Stops advancing commit offsets, so new records are neither acknowledged nor readable. Appends and
    * replication continue.
@@ -51,28 +48,24 @@ interface Pause {
   readonly timer: Timer
 }
 
+interface ParticipantOptions extends Pick<ClusterContext, 'registry' | 'environment'> {
+  /**
+   * Null on a standalone broker, which needs no pause because it reads all offsets in one event loop
+   * iteration.
+   */
+  readonly commits: PausableCommits | null
+}
+
 /**
  * One broker's side of a cluster snapshot: pauses commits on the partitions that it leads, and reports their
  * committed offsets.
  */
 export class ClusterSnapshotParticipant {
-  readonly #registry: PartitionRegistry
-  readonly #environment: Environment
-  /**
-   * Null on a standalone broker, which needs no pause because it reads all offsets in one event loop
-   * iteration.
-   */
-  readonly #commits: CommitGate | null
+  readonly #options: ParticipantOptions
   #pause: Pause | null = null
 
-  constructor(options: {
-    readonly registry: PartitionRegistry
-    readonly environment: Environment
-    readonly commits: CommitGate | null
-  }) {
-    this.#registry = options.registry
-    this.#environment = options.environment
-    this.#commits = options.commits
+  constructor(options: ParticipantOptions) {
+    this.#options = options
   }
 
   /**
@@ -80,9 +73,9 @@ export class ClusterSnapshotParticipant {
    */
   pause(snapshotId: string): boolean {
     if (this.#pause !== null) return this.#pause.snapshotId === snapshotId
-    const timer = this.#environment.setTimer(PAUSE_MS_MAX, () => void this.resume(snapshotId))
-    this.#pause = { snapshotId, sinceMs: this.#environment.monotonicMs(), timer }
-    this.#commits?.pauseCommits()
+    const timer = this.#options.environment.setTimer(PAUSE_MS_MAX, () => void this.resume(snapshotId))
+    this.#pause = { snapshotId, sinceMs: this.#options.environment.monotonicMs(), timer }
+    this.#options.commits?.pauseCommits()
     return true
   }
 
@@ -95,8 +88,8 @@ export class ClusterSnapshotParticipant {
     if (pause === null || pause.snapshotId !== snapshotId) return null
     this.#pause = null
     pause.timer.cancel()
-    this.#commits?.resumeCommits()
-    return this.#environment.monotonicMs() - pause.sinceMs
+    this.#options.commits?.resumeCommits()
+    return this.#options.environment.monotonicMs() - pause.sinceMs
   }
 
   /**
@@ -105,7 +98,9 @@ export class ClusterSnapshotParticipant {
    * call. Each range therefore includes every record that was acknowledged or read before the call.
    */
   async committedRanges(): Promise<CommittedPartitionRange[]> {
-    const partitions = [...this.#registry.partitions()].filter(({ replica }) => replica.isActiveLeader)
+    const partitions = [...this.#options.registry.partitions()].filter(
+      ({ replica }) => replica.isActiveLeader,
+    )
     const confirmed = await Promise.all(partitions.map(({ replica }) => replica.confirmLeadership() ?? true))
     return partitions
       .filter(({ replica }, index) => confirmed[index] && replica.isActiveLeader)

@@ -1,26 +1,21 @@
 import { readByteSource } from '../../base/byte-source.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError } from '../peers/peer-requests.ts'
-import { integerInRange, objectOf } from '../peers/schemas.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
+import { type Infer, integerInRange, objectOf } from '../peers/schemas.ts'
 
 const REQUEST = 'read-metadata-log'
 const REQUEST_MS_MAX = 1000
 const READ_BYTES = 256 * 1024
 
 /** Committed batches of the metadata log. `bytes` is empty at the end of the log. */
-interface LogSlice {
-  /** The requested offset, or the log start offset if that is higher. */
-  readonly fromOffset: number
-  readonly endOffset: number
-  readonly bytes: Buffer
-}
+type LogSlice = Infer<typeof isSlice>
 
-const isSlice = objectOf<LogSlice>({
+const isSlice = objectOf({
+  /** The requested offset, or the log start offset if that is higher. */
   fromOffset: integerInRange(0),
   endOffset: integerInRange(0),
-  bytes: (value) => Buffer.isBuffer(value),
+  bytes: Buffer.isBuffer,
 })
 
 /**
@@ -41,13 +36,8 @@ export class ControllerLogReader {
   async read(offset: number): Promise<LogSlice | null> {
     const { leader, self } = this.#partition.replica.consensus
     if (leader === null || leader === self) return null
-    try {
-      const response = await this.#peers.request(nodeOfReplica(leader), REQUEST, offset, REQUEST_MS_MAX)
-      return isSlice(response) ? response : null
-    } catch (error) {
-      if (error instanceof PeerRequestError) return null
-      throw error
-    }
+    const response = await tryRequest(this.#peers, nodeOfReplica(leader), REQUEST, offset, REQUEST_MS_MAX)
+    return isSlice(response) ? response : null
   }
 
   /**
@@ -60,13 +50,8 @@ export class ControllerLogReader {
     const fromOffset = Math.max(offset, log.startOffset)
     if (fromOffset >= replica.highWatermark)
       return { fromOffset, endOffset: fromOffset, bytes: Buffer.alloc(0) }
-    const { errorCode, source, endOffset } = await this.#partition.read(
-      fromOffset,
-      READ_BYTES,
-      'uncommitted',
-      true,
-    )
-    const bytes = await readByteSource(source)
-    return errorCode === 0 && bytes.length > 0 ? { fromOffset, endOffset, bytes } : null
+    const read = await this.#partition.read(fromOffset, READ_BYTES, 'uncommitted', true)
+    const bytes = await readByteSource(read.source)
+    return read.errorCode === 0 && bytes.length > 0 ? { fromOffset, endOffset: read.endOffset, bytes } : null
   }
 }

@@ -1,17 +1,16 @@
-import type { Environment, Timer } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError } from '../peers/peer-requests.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { anyValue } from '../peers/schemas.ts'
+import type { ClusterContext } from './cluster-context.ts'
 import { handOverLeaderships } from './leadership-handover.ts'
 
 const REQUEST = 'disk-health'
 const REQUEST_MS_MAX = 500
 const POLL_INTERVAL_MS = 500
+const REPORT_INTERVAL_MS = 1000
 /**
  * The number of consecutive checks that must find the disk full. A shortage that retention resolves at once
  * does not move leaderships.
@@ -40,11 +39,8 @@ const LEADERLESS_MS = 3000
  */
 export class DiskHealthReconciler {
   readonly #health: DirectoryHealth
-  readonly #registry: PartitionRegistry
-  readonly #peers: PeerNetwork
-  readonly #environment: Environment
-  readonly #logger: Logger
-  #timer: Timer | null = null
+  readonly #context: ClusterContext
+  readonly #task: PeriodicTask
   #fullCheckCount = 0
   #slowUntilMs = Number.NEGATIVE_INFINITY
   /**
@@ -53,40 +49,21 @@ export class DiskHealthReconciler {
    */
   #yielding = new Map<Partition, number>()
   #wasDegraded = false
-  #isClosed = false
 
-  constructor(options: {
-    readonly health: DirectoryHealth
-    readonly registry: PartitionRegistry
-    readonly peers: PeerNetwork
-    readonly environment: Environment
-    readonly logger: Logger
-  }) {
-    this.#health = options.health
-    this.#registry = options.registry
-    this.#peers = options.peers
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#peers.serve(REQUEST, anyValue, async () => this.#isHealthy)
-    this.#scheduleCheck()
+  constructor(context: ClusterContext, health: DirectoryHealth) {
+    this.#context = context
+    this.#health = health
+    context.peers.serve(REQUEST, anyValue, async () => this.#isHealthy)
+    this.#task = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => this.#check()).start()
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
-  }
-
-  #scheduleCheck(): void {
-    this.#timer = this.#environment.setTimer(POLL_INTERVAL_MS, () => {
-      void this.#check().then(() => {
-        if (!this.#isClosed) this.#scheduleCheck()
-      })
-    })
+    this.#task.close()
   }
 
   /** Whether the local disk is healthy enough for this broker to take over leaderships. */
   get #isHealthy(): boolean {
-    const isCooldownOver = this.#environment.monotonicMs() >= this.#slowUntilMs
+    const isCooldownOver = this.#context.environment.monotonicMs() >= this.#slowUntilMs
     return isCooldownOver && !this.#isDegraded && this.#health.failure === null
   }
 
@@ -98,19 +75,17 @@ export class DiskHealthReconciler {
 
   async #check(): Promise<void> {
     this.#fullCheckCount = this.#health.isFull ? this.#fullCheckCount + 1 : 0
-    if (this.#health.isSlow) this.#slowUntilMs = this.#environment.monotonicMs() + SLOW_COOLDOWN_MS
+    if (this.#health.isSlow) this.#slowUntilMs = this.#context.environment.monotonicMs() + SLOW_COOLDOWN_MS
     if (this.#health.failure !== null) return
     // The leaders do not know that this broker dropped their appends while its disk was degraded.
     if (this.#wasDegraded && !this.#isDegraded)
-      for (const { replica } of this.#registry.partitions()) replica.consensus.onLogProgress()
+      for (const { replica } of this.#context.registry.partitions()) replica.consensus.onLogProgress()
     this.#wasDegraded = this.#isDegraded
-    const healthy = this.#isDegraded
-      ? await this.filterHealthyBrokers(this.#replicaPeers())
-      : new Set<number>()
+    const healthy = this.#isDegraded ? await this.#healthyPeers() : new Set<number>()
     const isHealthy = (voter: ReplicaId): boolean => healthy.has(nodeOfReplica(voter))
     const yielding = new Set<Partition>()
     if (healthy.size > 0)
-      for (const partition of this.#registry.partitions()) {
+      for (const partition of this.#context.registry.partitions()) {
         const { self, voters } = partition.replica.consensus
         if (voters.current.some((voter) => voter !== self && isHealthy(voter))) yielding.add(partition)
       }
@@ -118,38 +93,25 @@ export class DiskHealthReconciler {
     if (yielding.size > 0) await this.#resignLeaderships(yielding, healthy)
   }
 
-  /** Returns the other brokers that are voters of any local partition. */
-  #replicaPeers(): Set<number> {
+  /** Returns the other brokers that are voters of any local partition and have a healthy disk. */
+  #healthyPeers(): Promise<Set<number>> {
     const nodes = new Set<number>()
-    for (const { replica } of this.#registry.partitions())
+    for (const { replica } of this.#context.registry.partitions())
       for (const voter of replica.consensus.voters.current) nodes.add(nodeOfReplica(voter))
-    nodes.delete(this.#registry.nodeId)
-    return nodes
-  }
-
-  /** Queries the disk health of the given brokers, and returns those that report a healthy disk. */
-  async filterHealthyBrokers(nodes: ReadonlySet<number>): Promise<Set<number>> {
-    const healthy = new Set<number>()
-    const query = async (node: number): Promise<void> => {
-      try {
-        if ((await this.#peers.request(node, REQUEST, null, REQUEST_MS_MAX)) === true) healthy.add(node)
-      } catch (error) {
-        if (!(error instanceof PeerRequestError)) throw error
-      }
-    }
-    await Promise.all([...nodes].map(query))
-    return healthy
+    nodes.delete(this.#context.registry.nodeId)
+    return brokersWithHealthyDisk(this.#context.peers, nodes)
   }
 
   #setYielding(yielding: Set<Partition>): void {
+    const { logger } = this.#context
     if (yielding.size > 0 && this.#yielding.size === 0)
-      this.#logger.warn("handing partition leadership to other brokers until this broker's disk recovers", {
+      logger.warn("handing partition leadership to other brokers until this broker's disk recovers", {
         partitions: yielding.size,
       })
     if (yielding.size === 0 && this.#yielding.size > 0)
-      this.#logger.info('disk recovered; this broker can lead partitions again', {})
+      logger.info('disk recovered; this broker can lead partitions again', {})
     for (const { log } of this.#yielding.keys()) log.replica.isYieldingLeadership = false
-    const nowMs = this.#environment.monotonicMs()
+    const nowMs = this.#context.environment.monotonicMs()
     const leaderSeenMs = new Map<Partition, number>()
     for (const partition of yielding) {
       const hasLeader = partition.replica.consensus.leader !== null
@@ -173,7 +135,32 @@ export class DiskHealthReconciler {
         successor !== null && consensus.matchOf(successor)!.offset >= consensus.commit.offset
       return isElectable || this.#health.isStalled
     })
-    await handOverLeaderships(partitions, this.#environment, HANDOVER_TIMEOUT_MS, (node) => healthy.has(node))
+    const { environment } = this.#context
+    await handOverLeaderships(partitions, environment, HANDOVER_TIMEOUT_MS, (node) => healthy.has(node))
     for (const { replica } of partitions) if (replica.consensus.isLeading) replica.resignOnDiskFailure()
   }
+}
+
+/** Queries the disk health of the given brokers, and returns those that report a healthy disk. */
+export async function brokersWithHealthyDisk(
+  peers: PeerNetwork,
+  nodes: Iterable<number>,
+): Promise<Set<number>> {
+  const ids = [...nodes]
+  const responses = await Promise.all(ids.map((id) => tryRequest(peers, id, REQUEST, null, REQUEST_MS_MAX)))
+  return new Set(ids.filter((_, index) => responses[index] === true))
+}
+
+/**
+ * Reports to the controller when local disk space becomes low and when it recovers. New replicas are placed
+ * on other brokers in between.
+ */
+export function startDiskSpaceReporter(context: ClusterContext, health: DirectoryHealth): PeriodicTask {
+  const { metadata, environment } = context
+  return new PeriodicTask(environment, REPORT_INTERVAL_MS, async () => {
+    const { brokers, nodeId } = metadata.image
+    const isDiskLow = health.spaceLevel !== 'normal'
+    const isReported = (brokers.get(nodeId)?.isDiskLow ?? false) === isDiskLow
+    if (!isReported && brokers.size > 1) await metadata.reportDiskSpace(isDiskLow)
+  }).start()
 }

@@ -1,10 +1,8 @@
 import { TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError } from '../peers/peer-requests.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { integerInRange, listOf } from '../peers/schemas.ts'
+import type { ClusterContext } from './cluster-context.ts'
 
 const REQUEST = 'tracked-transactions'
 const REQUEST_MS_MAX = 2000
@@ -35,9 +33,7 @@ interface TrackedTransactions {
   readonly keys: readonly string[]
 }
 
-interface Options {
-  readonly registry: PartitionRegistry
-  readonly metadata: MetadataNode
+interface Options extends Pick<ClusterContext, 'registry' | 'metadata'> {
   readonly transactions: TransactionTracker
   /** Null on a broker without a peer listener. */
   readonly peers: PeerNetwork | null
@@ -82,13 +78,8 @@ export class HangingTransactions {
   async #trackedOn(node: number, producerIds: readonly number[]): Promise<TrackedTransactions> {
     const { peers, registry } = this.#options
     if (node === registry.nodeId) return this.#trackedLocally(producerIds)
-    try {
-      if (peers !== null)
-        return (await peers.request(node, REQUEST, producerIds, REQUEST_MS_MAX)) as TrackedTransactions
-    } catch (error) {
-      if (!(error instanceof PeerRequestError)) throw error
-    }
-    return { servedCount: 0, keys: [] }
+    const response = peers && (await tryRequest(peers, node, REQUEST, producerIds, REQUEST_MS_MAX))
+    return (response as TrackedTransactions | undefined) ?? { servedCount: 0, keys: [] }
   }
 
   #trackedLocally(producerIds: readonly number[]): TrackedTransactions {

@@ -1,10 +1,8 @@
-import type { Environment, Timer } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
+import { chunksOf } from '../../base/collections.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { brokerStatesOf } from '../metadata/broker-states.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { ClusterContext } from './cluster-context.ts'
 import { handOverLeaderships } from './leadership-handover.ts'
 
 const POLL_INTERVAL_MS = 500
@@ -17,67 +15,25 @@ const HANDOVER_TIMEOUT_MS = 1000
 /**
  * Moves partition leadership away while this broker is draining or in maintenance. The broker can still be
  * elected if no other replica can, and then leads until another replica is available.
+ * @param canLead Returns whether a broker is connected and not shutting down.
  */
-export class LeadershipDrainer {
-  readonly #registry: PartitionRegistry
-  readonly #metadata: Pick<MetadataNode, 'image'>
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #canLead: (node: number) => boolean
-  #timer: Timer | null = null
-  #isClosed = false
-
-  constructor(options: {
-    readonly registry: PartitionRegistry
-    readonly metadata: Pick<MetadataNode, 'image'>
-    readonly environment: Environment
-    readonly logger: Logger
-    /** Whether a broker is connected and not shutting down. */
-    readonly canLead: (node: number) => boolean
-  }) {
-    this.#registry = options.registry
-    this.#metadata = options.metadata
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#canLead = options.canLead
-    this.#scheduleCheck()
-  }
-
-  close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
-  }
-
-  #scheduleCheck(): void {
-    this.#timer = this.#environment.setTimer(POLL_INTERVAL_MS, () => {
-      void this.#check().then(() => {
-        if (!this.#isClosed) this.#scheduleCheck()
-      })
-    })
-  }
-
-  async #check(): Promise<void> {
-    const { image } = this.#metadata
-    if (!brokerStatesOf(image).has(image.nodeId)) return
-    const isEligible = (node: number): boolean =>
-      !brokerStatesOf(this.#metadata.image).has(node) && this.#canLead(node)
-    const transferable: Partition[] = []
-    for (const partition of this.#registry.partitions()) {
-      const { consensus } = partition.replica
-      if (consensus.bestSuccessor((voter) => isEligible(nodeOfReplica(voter))) !== null)
-        transferable.push(partition)
-    }
-    for (let from = 0; from < transferable.length && !this.#isClosed; from += CONCURRENT_TRANSFERS_MAX)
-      await handOverLeaderships(
-        transferable.slice(from, from + CONCURRENT_TRANSFERS_MAX),
-        this.#environment,
-        HANDOVER_TIMEOUT_MS,
-        isEligible,
-      )
+export function startLeadershipDrainer(
+  { registry, metadata, environment, logger }: ClusterContext,
+  canLead: (node: number) => boolean,
+): PeriodicTask {
+  const isEligible = (node: number): boolean => !brokerStatesOf(metadata.image).has(node) && canLead(node)
+  const task = new PeriodicTask(environment, POLL_INTERVAL_MS, async () => {
+    if (!brokerStatesOf(metadata.image).has(metadata.image.nodeId)) return
+    const transferable = [...registry.partitions()].filter(
+      ({ replica }) => replica.consensus.bestSuccessor((voter) => isEligible(nodeOfReplica(voter))) !== null,
+    )
+    for (const chunk of chunksOf(transferable, CONCURRENT_TRANSFERS_MAX))
+      if (!task.isClosed) await handOverLeaderships(chunk, environment, HANDOVER_TIMEOUT_MS, isEligible)
     if (transferable.length > 0)
-      this.#logger.info(
+      logger.info(
         'handed partition leadership to other brokers because this broker is draining or in maintenance',
         { partitions: transferable.length },
       )
-  }
+  })
+  return task.start()
 }

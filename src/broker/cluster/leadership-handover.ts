@@ -3,8 +3,6 @@ import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Consensus } from '../partition/consensus.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { anyValue } from '../peers/schemas.ts'
 
 const POLL_INTERVAL_MS = 10
 /**
@@ -12,43 +10,6 @@ const POLL_INTERVAL_MS = 10
  * down.
  */
 const TRANSFER_MS_MAX = 1000
-const STOPPING_REQUEST = 'leaving'
-const ANNOUNCE_MS_MAX = 500
-
-/**
- * Tracks the brokers that are shutting down. They receive no leaderships, which they would only have to hand
- * on.
- */
-export class StoppingBrokers {
-  readonly #nodes = new Set<number>()
-
-  /** Clears a broker's shutdown announcement when that broker reconnects. */
-  markReconnected(node: number): void {
-    this.#nodes.delete(node)
-  }
-
-  has(node: number): boolean {
-    return this.#nodes.has(node)
-  }
-
-  /** Starts receiving the shutdown announcements of other brokers. */
-  serve(peers: PeerNetwork): void {
-    peers.serve(STOPPING_REQUEST, anyValue, async (_body, from) => {
-      if (from !== null) this.#nodes.add(from)
-      return null
-    })
-  }
-
-  /**
-   * Notifies the other brokers that this broker, `self`, is shutting down. Resolves when each has responded
-   * or timed out.
-   */
-  async announce(peers: PeerNetwork, self: number, others: readonly number[]): Promise<void> {
-    this.#nodes.add(self)
-    const requests = others.map((node) => peers.request(node, STOPPING_REQUEST, null, ANNOUNCE_MS_MAX))
-    await Promise.allSettled(requests)
-  }
-}
 
 /**
  * Transfers the leadership of partitions to brokers for which `canLead` is true, as in Kafka's controlled

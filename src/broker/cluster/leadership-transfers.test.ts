@@ -6,7 +6,7 @@ import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { createPeerRoute, type PeerRequestHandler, type PeerRoute } from '../peers/peer-requests.ts'
 import type { PeerSchema } from '../peers/schemas.ts'
-import { LeaderBalancer } from './leader-balancer.ts'
+import { startLeaderBalancer } from './leader-balancer.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
 
 /**
@@ -97,7 +97,7 @@ describe('leadership transfer', () => {
     const brokers = new Map([1, 2, 3].map((id) => [id, broker]))
     let configs = new Map([['maintenance.brokers', '2']])
     const image = { brokers, topicsById: new Map([[TOPIC_ID, topic]]), brokerConfigs: () => configs }
-    const balancer = new LeaderBalancer({
+    const balancer = startLeaderBalancer({
       partitions: () => [leader.partition!],
       transfers,
       metadata: { image: image as never },

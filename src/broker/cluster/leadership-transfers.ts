@@ -1,13 +1,11 @@
+import { chunksOf } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import type { Uuid } from '../../base/uuid.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { isUuid } from '../peers/field-validation.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError } from '../peers/peer-requests.ts'
-import { integerInRange, listOf, objectOf } from '../peers/schemas.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
+import { type Infer, integerInRange, isUuid, listOf, objectOf } from '../peers/schemas.ts'
 import { isReplicaIdValue } from './metadata-command-schema.ts'
 
 const REQUEST = 'transfer-leaderships'
@@ -24,22 +22,11 @@ const TRANSFER_MS_MAX = 1000
 const POLL_INTERVAL_MS = 5
 
 /** A partition and the replica that should become its leader. */
-export interface LeadershipTransfer {
-  readonly topicId: Uuid
-  readonly index: number
-  readonly successor: ReplicaId
-}
+export type LeadershipTransfer = Infer<typeof isTransfer>
 
-interface TransferRequest {
-  readonly transfers: readonly LeadershipTransfer[]
-  readonly timeoutMs: number
-}
-
-const isRequest = objectOf<TransferRequest>({
-  transfers: listOf(
-    objectOf<LeadershipTransfer>({ topicId: isUuid, index: integerInRange(0), successor: isReplicaIdValue }),
-    TRANSFERS_PER_REQUEST_MAX,
-  ),
+const isTransfer = objectOf({ topicId: isUuid, index: integerInRange(0), successor: isReplicaIdValue })
+const isRequest = objectOf({
+  transfers: listOf(isTransfer, TRANSFERS_PER_REQUEST_MAX),
   timeoutMs: integerInRange(0),
 })
 
@@ -83,31 +70,13 @@ export class LeadershipTransfers {
     if (node === this.#registry.nodeId) return this.transferLocal(transfers, timeoutMs)
     const deadlineMs = this.#environment.monotonicMs() + timeoutMs
     const outcomes: TransferOutcome[] = []
-    for (let from = 0; from < transfers.length; from += TRANSFERS_PER_REQUEST_MAX) {
+    for (const chunk of chunksOf(transfers, TRANSFERS_PER_REQUEST_MAX)) {
       const remainingMs = Math.max(1, Math.ceil(deadlineMs - this.#environment.monotonicMs()))
-      outcomes.push(
-        ...(await this.#requestBatch(
-          node,
-          transfers.slice(from, from + TRANSFERS_PER_REQUEST_MAX),
-          remainingMs,
-        )),
-      )
+      const request: Infer<typeof isRequest> = { transfers: chunk, timeoutMs: remainingMs }
+      const response = await tryRequest(this.#peers, node, REQUEST, request, remainingMs)
+      outcomes.push(...((response as TransferOutcome[] | undefined) ?? chunk.map(() => 'retry' as const)))
     }
     return outcomes
-  }
-
-  async #requestBatch(
-    node: number,
-    transfers: readonly LeadershipTransfer[],
-    timeoutMs: number,
-  ): Promise<TransferOutcome[]> {
-    const request: TransferRequest = { transfers, timeoutMs }
-    try {
-      return (await this.#peers.request(node, REQUEST, request, timeoutMs)) as TransferOutcome[]
-    } catch (error) {
-      if (!(error instanceof PeerRequestError)) throw error
-      return transfers.map(() => 'retry')
-    }
   }
 
   /**
@@ -120,11 +89,9 @@ export class LeadershipTransfers {
   ): Promise<TransferOutcome[]> {
     const deadlineMs = this.#environment.monotonicMs() + timeoutMs
     const outcomes: TransferOutcome[] = []
-    for (let from = 0; from < transfers.length; from += CONCURRENT_TRANSFERS_MAX) {
+    for (const chunk of chunksOf(transfers, CONCURRENT_TRANSFERS_MAX)) {
       const isTimedOut = this.#environment.monotonicMs() >= deadlineMs
-      const batch = transfers
-        .slice(from, from + CONCURRENT_TRANSFERS_MAX)
-        .map((transfer) => (isTimedOut ? 'retry' : this.#transfer(transfer)))
+      const batch = chunk.map((transfer) => (isTimedOut ? 'retry' : this.#transfer(transfer)))
       outcomes.push(...(await Promise.all(batch)))
     }
     return outcomes

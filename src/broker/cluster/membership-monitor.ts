@@ -1,12 +1,11 @@
-import type { Environment, Timer } from '../../base/environment.ts'
-import type { Uuid } from '../../base/uuid.ts'
+import type { Environment } from '../../base/environment.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { NotAMemberError } from '../metadata/not-a-member-error.ts'
 import { ReleaseTooOldError } from '../metadata/release-too-old-error.ts'
-import { isUuid } from '../peers/field-validation.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
-import { boundedString, either, listOf, objectOf, oneOf } from '../peers/schemas.ts'
+import { boundedString, type Infer, isUuid, listOf, objectOf, optional } from '../peers/schemas.ts'
 import type { AddressBook } from './address-book.ts'
 import type { PeerBroker } from './cluster-join.ts'
 import { isNodeId } from './metadata-command-schema.ts'
@@ -25,26 +24,17 @@ const REASON_LENGTH_MAX = 1000
  * A peer's view of whether a broker belongs to the cluster. `unknown` means that the peer has not loaded the
  * metadata. `replaced` means that the node id now belongs to another data directory.
  */
-type MembershipStatus = 'member' | 'removed' | 'replaced' | 'unknown' | ReleaseTooOld
+type MembershipStatus = 'member' | 'removed' | 'replaced' | 'unknown' | Infer<typeof isTooOld>
 
 /** The cluster has finalized feature levels that the broker's release does not support. */
-interface ReleaseTooOld {
-  readonly tooOld: string
-}
+const isTooOld = objectOf({ tooOld: boundedString(REASON_LENGTH_MAX) })
 
-const isTooOld = objectOf<ReleaseTooOld>({ tooOld: boundedString(REASON_LENGTH_MAX) })
-
-interface MembershipRequest {
-  readonly nodeId: number
-  readonly directoryId: Uuid
-  /** The feature ranges that the requesting broker supports, encoded as in `PeerIdentity`. */
-  readonly features?: readonly string[] | undefined
-}
-
-const isRequest = objectOf<MembershipRequest>({
+type MembershipRequest = Infer<typeof isRequest>
+const isRequest = objectOf({
   nodeId: isNodeId,
   directoryId: isUuid,
-  features: either(listOf(boundedString(100), 100), oneOf(undefined)),
+  /** The feature ranges that the requesting broker supports, encoded as in `PeerIdentity`. */
+  features: optional(listOf(boundedString(100), 100)),
 })
 
 const REASONS = {
@@ -52,7 +42,7 @@ const REASONS = {
   replaced: "another broker, with a different data directory, now has this broker's node id",
 } as const
 
-interface MembershipOptions extends MembershipRequest {
+interface MembershipOptions extends Omit<MembershipRequest, 'features'> {
   readonly peers: PeerNetwork
   readonly addresses: AddressBook
   readonly environment: Environment
@@ -62,19 +52,16 @@ interface MembershipOptions extends MembershipRequest {
 
 /** Responds to brokers that cannot find a controller and query whether they still belong to the cluster. */
 export function serveMembership(peers: PeerNetwork, metadata: Pick<MetadataNode, 'image'>): void {
-  peers.serveNonMembers(
-    REQUEST,
-    isRequest,
-    async ({ nodeId, directoryId, features }): Promise<MembershipStatus> => {
-      const { brokers, levels, nodeId: selfId } = metadata.image
-      if (!brokers.has(selfId)) return 'unknown'
-      const tooOld = validateHandshakeFeatures(levels, features ?? [])
-      if (tooOld !== null) return { tooOld }
-      const broker = brokers.get(nodeId)
-      if (broker === undefined) return 'removed'
-      return broker.directoryId === null || broker.directoryId === directoryId ? 'member' : 'replaced'
-    },
-  )
+  peers.serveNonMembers(REQUEST, isRequest, async (request): Promise<MembershipStatus> => {
+    const { nodeId, directoryId, features } = request
+    const { brokers, levels, nodeId: selfId } = metadata.image
+    if (!brokers.has(selfId)) return 'unknown'
+    const tooOld = validateHandshakeFeatures(levels, features ?? [])
+    if (tooOld !== null) return { tooOld }
+    const broker = brokers.get(nodeId)
+    if (broker === undefined) return 'removed'
+    return broker.directoryId === null || broker.directoryId === directoryId ? 'member' : 'replaced'
+  })
 }
 
 /**
@@ -91,7 +78,7 @@ export class MembershipMonitor {
   readonly #options: MembershipOptions
   #fail: (error: Error) => void = () => {}
   #rejectedRounds = 0
-  #timer: Timer | null = null
+  readonly #task: PeriodicTask
   #isQuerying = false
 
   constructor(options: MembershipOptions) {
@@ -100,12 +87,11 @@ export class MembershipMonitor {
       this.#fail = reject
     })
     this.ended.catch(() => {})
-    this.#scheduleCheck()
+    this.#task = new PeriodicTask(options.environment, CHECK_INTERVAL_MS, () => this.#check()).start()
   }
 
   close(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#task.close()
   }
 
   /**
@@ -113,15 +99,7 @@ export class MembershipMonitor {
    * untrusted source.
    */
   checkReleaseCompatibility(): void {
-    if (this.#timer !== null && !this.#isQuerying) void this.#queryPeers()
-  }
-
-  #scheduleCheck(): void {
-    this.#timer = this.#options.environment.setTimer(CHECK_INTERVAL_MS, () => {
-      void this.#check().then(() => {
-        if (this.#timer !== null) this.#scheduleCheck()
-      })
-    })
+    if (!this.#task.isClosed && !this.#isQuerying) void this.#queryPeers()
   }
 
   async #check(): Promise<void> {
@@ -131,7 +109,7 @@ export class MembershipMonitor {
     const isRemoved =
       rejections.length * 2 > statuses.length && !statuses.includes('member') && !hasController()
     this.#rejectedRounds = isRemoved ? this.#rejectedRounds + 1 : 0
-    if (this.#rejectedRounds < CONFIRMATION_ROUNDS || this.#timer === null) return
+    if (this.#rejectedRounds < CONFIRMATION_ROUNDS || this.#task.isClosed) return
     this.close()
     this.#fail(new NotAMemberError(REASONS[rejections[0]!]))
   }
@@ -148,7 +126,7 @@ export class MembershipMonitor {
     const statuses = await Promise.all(others.map((peer) => this.#queryPeer(peer)))
     this.#isQuerying = false
     const tooOld = statuses.find((status) => isTooOld(status))
-    if (tooOld !== undefined && this.#timer !== null) {
+    if (tooOld !== undefined && !this.#task.isClosed) {
       this.close()
       this.#fail(new ReleaseTooOldError(tooOld.tooOld))
     }

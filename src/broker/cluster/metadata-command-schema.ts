@@ -2,19 +2,20 @@ import { isReplicaId, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import type { FeatureRange } from '../metadata/features.ts'
 import type { CommandOf, MetadataCommand } from '../metadata/metadata-command.ts'
-import { isUuid } from '../peers/field-validation.ts'
+import { CONFIG_RESOURCES } from '../metadata/metadata-event.ts'
 import {
   booleanValue,
   boundedString,
   either,
   integerInRange,
+  isUuid,
   listOf,
   nullOr,
   objectOf,
   oneOf,
+  optional,
   type PeerSchema,
-  pairOf,
-  tripleOf,
+  tupleOf,
 } from '../peers/schemas.ts'
 
 const INT32_MAX = 2 ** 31 - 1
@@ -34,18 +35,17 @@ export const isNodeId = integerInRange(0, INT32_MAX)
 const isIndex = integerInRange(0, INT32_MAX)
 const isInt32 = integerInRange(-INT32_MAX - 1, INT32_MAX)
 const isKafkaString = boundedString(TEXT_LENGTH_MAX)
-const isOwner: PeerSchema<string | undefined> = (value) => value === undefined || isKafkaString(value)
+const isOwner = optional(isKafkaString)
+const isFeatureName = boundedString(FEATURE_LENGTH_MAX)
+const isFeatureLevel = integerInRange(0, FEATURE_LEVEL_MAX)
+const BROKER_FIELDS = { brokerId: isNodeId, brokerEpoch: integerInRange(-1) }
 const isNodeList = listOf(isInt32, REPLICAS_MAX)
 export const isReplicaIdValue: PeerSchema<ReplicaId> = (value): value is ReplicaId =>
   typeof value === 'string' && isReplicaId(value)
 
 /** Validates the feature level ranges that a broker claims to support. */
 export const isFeatureRangeList = listOf<FeatureRange>(
-  tripleOf(
-    boundedString(FEATURE_LENGTH_MAX),
-    integerInRange(0, FEATURE_LEVEL_MAX),
-    integerInRange(0, FEATURE_LEVEL_MAX),
-  ),
+  tupleOf(isFeatureName, isFeatureLevel, isFeatureLevel),
   FEATURES_MAX,
 )
 
@@ -66,7 +66,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
         partitionCount: isInt32,
         replicationFactor: isInt32,
         assignment: nullOr(listOf(objectOf({ index: isInt32, replicas: isNodeList }), ITEMS_MAX)),
-        configs: listOf(pairOf(isKafkaString, nullOr(isKafkaString)), ITEMS_MAX),
+        configs: listOf(tupleOf(isKafkaString, nullOr(isKafkaString)), ITEMS_MAX),
         owner: isOwner,
       }),
       ITEMS_MAX,
@@ -87,7 +87,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
   'alter-configs': objectOf<Fields<'alter-configs'>>({
     alterations: listOf(
       objectOf({
-        resource: oneOf('topic', 'broker', 'group', 'client-metrics', 'client-quota', 'access'),
+        resource: oneOf(...CONFIG_RESOURCES),
         name: isKafkaString,
         replace: booleanValue,
         owner: isOwner,
@@ -99,9 +99,8 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
           }),
           ITEMS_MAX,
         ),
-        preconditions: either(
+        preconditions: optional(
           listOf(objectOf({ user: isKafkaString, mechanism: isKafkaString, keys: isKafkaString }), ITEMS_MAX),
-          oneOf(undefined),
         ),
       }),
       ITEMS_MAX,
@@ -115,35 +114,24 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
     incarnation: isUuid,
     rack: nullOr(isKafkaString),
     endpoints: listOf(
-      objectOf({
-        listener: isKafkaString,
-        host: boundedString(HOST_LENGTH_MAX),
-        port: integerInRange(0, 65_535),
-      }),
+      objectOf({ listener: isKafkaString, host: ADDRESS_FIELDS.host, port: integerInRange(0, 65_535) }),
       100,
     ),
     peerAddress: nullOr(objectOf<PeerAddress>(ADDRESS_FIELDS)),
-    isJoining: oneOf(true, false, undefined),
-    features: either(isFeatureRangeList, oneOf(undefined)),
-    isDiskLow: oneOf(true, false, undefined),
+    isJoining: optional(booleanValue),
+    features: optional(isFeatureRangeList),
+    isDiskLow: optional(booleanValue),
   }),
-  'fence-broker': objectOf<Fields<'fence-broker'>>({ brokerId: isNodeId, brokerEpoch: integerInRange(-1) }),
-  'unfence-broker': objectOf<Fields<'unfence-broker'>>({
-    brokerId: isNodeId,
-    brokerEpoch: integerInRange(-1),
-  }),
+  'fence-broker': objectOf<Fields<'fence-broker'>>(BROKER_FIELDS),
+  'unfence-broker': objectOf<Fields<'unfence-broker'>>(BROKER_FIELDS),
   'finalize-features': objectOf<Fields<'finalize-features'>>({
-    levels: listOf(
-      pairOf(boundedString(FEATURE_LENGTH_MAX), integerInRange(0, FEATURE_LEVEL_MAX)),
-      FEATURES_MAX,
-    ),
+    levels: listOf(tupleOf(isFeatureName, isFeatureLevel), FEATURES_MAX),
     validateOnly: booleanValue,
   }),
   'unregister-broker': objectOf<Fields<'unregister-broker'>>({ brokerId: isInt32 }),
   'report-partitions': objectOf<Fields<'report-partitions'>>({
-    brokerId: isNodeId,
-    brokerEpoch: integerInRange(-1),
-    generation: either(oneOf(undefined), integerInRange(0)),
+    ...BROKER_FIELDS,
+    generation: optional(integerInRange(0)),
     partitions: listOf(
       objectOf({
         topicId: isUuid,
@@ -151,7 +139,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
         leaderEpoch: isIndex,
         minor: integerInRange(0),
         voters: listOf(isReplicaIdValue, REPLICAS_MAX),
-        learners: either(oneOf(undefined), listOf(isReplicaIdValue, REPLICAS_MAX)),
+        learners: optional(listOf(isReplicaIdValue, REPLICAS_MAX)),
         isr: listOf(isNodeId, REPLICAS_MAX),
       }),
       ITEMS_MAX,
@@ -161,7 +149,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
     topicId: isUuid,
     partition: isInt32,
     replicas: isNodeList,
-    isCancellation: oneOf(undefined, true, false),
+    isCancellation: optional(booleanValue),
   }),
   'reconcile-replicas': objectOf<Fields<'reconcile-replicas'>>({}),
   'adopt-topics': objectOf<Fields<'adopt-topics'>>({

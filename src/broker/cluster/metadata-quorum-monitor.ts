@@ -1,15 +1,15 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { QuorumReplica, QuorumState } from '../metadata/quorum-state.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
+import { PeerRequestRejection } from '../peers/peer-requests.ts'
+import { oneOf } from '../peers/schemas.ts'
 
 const REQUEST = 'metadata-quorum'
 const REQUEST_MS_MAX = 5000
 const POLL_INTERVAL_MS = 500
-
-const isNull = (body: unknown): body is null => body === null
 
 interface FollowerTimes {
   lastContactMs: number
@@ -28,23 +28,26 @@ export class MetadataQuorumMonitor {
   /** The log end offset at the last sample, which was taken in `#term`. */
   #endOffset = 0
   #term = -1
-  #timer: Timer | null = null
+  readonly #poller: PeriodicTask
 
   /** `peers` is null on a standalone broker. */
   constructor(partition: Partition, peers: PeerNetwork | null, environment: Environment) {
     this.#partition = partition
     this.#peers = peers
     this.#environment = environment
-    peers?.serve(REQUEST, isNull, async () => {
+    peers?.serve(REQUEST, oneOf(null), async () => {
       const state = await this.#confirmedState()
       if (state === null) throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
       return state
     })
-    if (peers !== null) this.#poll(peers)
+    this.#poller = new PeriodicTask(environment, POLL_INTERVAL_MS, () => this.#sampleFollowers(peers!))
+    if (peers === null) return
+    this.#sampleFollowers(peers)
+    this.#poller.start()
   }
 
   close(): void {
-    this.#timer?.cancel()
+    this.#poller.close()
   }
 
   /**
@@ -67,12 +70,8 @@ export class MetadataQuorumMonitor {
     const localState = await this.#confirmedState()
     const { leader } = this.#partition.replica.consensus
     if (localState !== null || leader === null || this.#peers === null) return localState
-    try {
-      return (await this.#peers.request(nodeOfReplica(leader), REQUEST, null, REQUEST_MS_MAX)) as QuorumState
-    } catch (error) {
-      if (error instanceof PeerRequestError) return null
-      throw error
-    }
+    const response = await tryRequest(this.#peers, nodeOfReplica(leader), REQUEST, null, REQUEST_MS_MAX)
+    return (response as QuorumState | undefined) ?? null
   }
 
   /**
@@ -83,13 +82,9 @@ export class MetadataQuorumMonitor {
     return state === null || (await this.#partition.replica.confirmLeadership()) === false ? null : state
   }
 
-  #poll(peers: PeerNetwork): void {
-    if (this.#partition.replica.isActiveLeader) this.#sampleFollowers(peers)
-    this.#timer = this.#environment.setTimer(POLL_INTERVAL_MS, () => this.#poll(peers))
-  }
-
   #sampleFollowers(peers: PeerNetwork): void {
-    const { consensus } = this.#partition.replica
+    const { consensus, isActiveLeader } = this.#partition.replica
+    if (!isActiveLeader) return
     if (consensus.term !== this.#term) this.#times.clear()
     this.#term = consensus.term
     const nowMs = this.#environment.wallMs()
@@ -109,16 +104,12 @@ export class MetadataQuorumMonitor {
     if (!isActiveLeader) return null
     const nowMs = this.#environment.wallMs()
     const { current } = consensus.voters
-    const stateOf = (id: ReplicaId): QuorumReplica =>
-      id === consensus.self
-        ? { replica: id, endOffset: log.endOffset, lastContactMs: nowMs, caughtUpMs: nowMs }
-        : {
-            replica: id,
-            endOffset: consensus.matchOf(id)?.offset ?? -1,
-            lastContactMs: -1,
-            caughtUpMs: -1,
-            ...this.#times.get(id),
-          }
+    const stateOf = (id: ReplicaId): QuorumReplica => {
+      if (id === consensus.self)
+        return { replica: id, endOffset: log.endOffset, lastContactMs: nowMs, caughtUpMs: nowMs }
+      const times = this.#times.get(id) ?? { lastContactMs: -1, caughtUpMs: -1 }
+      return { replica: id, endOffset: consensus.matchOf(id)?.offset ?? -1, ...times }
+    }
     return {
       leader: consensus.self,
       leaderEpoch,

@@ -1,12 +1,10 @@
-import type { Environment, Timer } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
-import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { BrokerImage } from '../metadata/broker-image.ts'
 import { brokerStatesOf, isBeingDrained } from '../metadata/broker-states.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { metadataReplicaOf } from '../metadata/metadata-voters.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
+import type { ClusterContext } from './cluster-context.ts'
 import type { MetadataVoterHandover } from './metadata-voter-handover.ts'
 import { VoterReconciler } from './voter-reconciler.ts'
 
@@ -21,59 +19,34 @@ const CHECK_INTERVAL_MS = 500
  */
 export class MetadataReconciler {
   readonly #partition: Partition
-  readonly #metadata: MetadataNode
-  readonly #peers: PeerNetwork
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #sessionMs: number
+  readonly #context: ClusterContext
   readonly #voterHandover: MetadataVoterHandover
   readonly #voterReconciler = new VoterReconciler()
   /** The monotonic time at which each broker was last connected. */
   readonly #lastContactMs = new Map<number, number>()
   /** A fingerprint of the cluster state for which replicas were last reconciled. */
   #reconciledKey = ''
-  #timer: Timer | null = null
+  readonly #task: PeriodicTask
   readonly #unsubscribe: () => void
 
-  constructor(options: {
-    readonly partition: Partition
-    readonly metadata: MetadataNode
-    readonly voterHandover: MetadataVoterHandover
-    readonly peers: PeerNetwork
-    readonly environment: Environment
-    readonly logger: Logger
-    readonly sessionMs: number
-  }) {
-    this.#partition = options.partition
-    this.#metadata = options.metadata
-    this.#voterHandover = options.voterHandover
-    this.#peers = options.peers
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#sessionMs = options.sessionMs
+  constructor(context: ClusterContext, partition: Partition, voterHandover: MetadataVoterHandover) {
+    this.#context = context
+    this.#partition = partition
+    this.#voterHandover = voterHandover
     // Start replicating the metadata log to a new broker at once.
-    this.#unsubscribe = this.#metadata.subscribe(({ kind }) => {
-      if (kind === 'broker-registered') this.#environment.setTimer(0, () => this.#reconcileQuorum())
+    this.#unsubscribe = this.#context.metadata.subscribe(({ kind }) => {
+      if (kind === 'broker-registered') this.#context.environment.setTimer(0, () => this.#reconcileQuorum())
     })
-    this.#scheduleCheck()
+    this.#task = new PeriodicTask(context.environment, CHECK_INTERVAL_MS, () => this.#check()).start()
   }
 
   close(): void {
     this.#unsubscribe()
-    this.#timer?.cancel()
-    this.#timer = null
-  }
-
-  #scheduleCheck(): void {
-    this.#timer = this.#environment.setTimer(CHECK_INTERVAL_MS, () => {
-      void this.#check().then(() => {
-        if (this.#timer !== null) this.#scheduleCheck()
-      })
-    })
+    this.#task.close()
   }
 
   async #check(): Promise<void> {
-    const { brokers } = this.#metadata.image
+    const { brokers } = this.#context.metadata.image
     if (!this.#partition.replica.isActiveLeader || brokers.size < 2) {
       this.#lastContactMs.clear()
       return
@@ -81,32 +54,31 @@ export class MetadataReconciler {
     this.#reconcileQuorum()
     for (const broker of [...brokers.values()]) await this.#updateFencing(broker)
     await this.#reconcileReplicas()
-    for (const [id, brokerState] of brokerStatesOf(this.#metadata.image))
+    for (const [id, brokerState] of brokerStatesOf(this.#context.metadata.image))
       if (brokerState === 'leaving') await this.#unregisterIfDrained(id)
   }
 
   #reconcileQuorum(): void {
     const { consensus, isActiveLeader } = this.#partition.replica
-    const { image } = this.#metadata
+    const { image } = this.#context.metadata
     if (!isActiveLeader || image.brokers.size < 2) return
     const observers = [...image.brokers.values()].map(metadataReplicaOf)
     this.#voterReconciler.reconcile(consensus, this.#voterHandover.desiredVoters(), { observers })
   }
 
   async #updateFencing({ id, epoch, isFenced }: BrokerImage): Promise<void> {
-    const nowMs = this.#environment.monotonicMs()
-    const isConnected = id === this.#metadata.image.nodeId || this.#peers.isConnected(id)
+    const { environment, metadata, peers, options, logger } = this.#context
+    const nowMs = environment.monotonicMs()
+    const isConnected = id === metadata.image.nodeId || peers.isConnected(id)
     if (isConnected || !this.#lastContactMs.has(id)) this.#lastContactMs.set(id, nowMs)
-    const isSessionExpired = nowMs - this.#lastContactMs.get(id)! > this.#sessionMs
+    const isSessionExpired = nowMs - this.#lastContactMs.get(id)! > options.get('broker.session.timeout.ms')
     if (isFenced ? !isConnected : !isSessionExpired) return
     const kind = isFenced ? 'unfence-broker' : 'fence-broker'
-    const outcome = await this.#metadata.submit({ kind, brokerId: id, brokerEpoch: epoch })
+    const outcome = await this.#context.metadata.submit({ kind, brokerId: id, brokerEpoch: epoch })
     if ('rejected' in outcome || outcome.errorCode !== 0) return
-    if (isFenced) this.#logger.info('broker is reachable again and was unfenced', { node: id })
+    if (isFenced) logger.info('broker is reachable again and was unfenced', { node: id })
     else
-      this.#logger.warn('broker is unreachable and was fenced; clients are no longer directed to it', {
-        node: id,
-      })
+      logger.warn('broker is unreachable and was fenced; clients are no longer directed to it', { node: id })
   }
 
   /**
@@ -114,11 +86,11 @@ export class MetadataReconciler {
    * command before that.
    */
   async #unregisterIfDrained(id: number): Promise<void> {
-    const { image } = this.#metadata
+    const { image } = this.#context.metadata
     if (image.brokers.get(id)?.isFenced !== true || hasReplicas(id, image)) return
-    const outcome = await this.#metadata.submit({ kind: 'unregister-broker', brokerId: id })
+    const outcome = await this.#context.metadata.submit({ kind: 'unregister-broker', brokerId: id })
     if ('rejected' in outcome || outcome.errorCode !== 0) return
-    this.#logger.info('broker left the cluster', { node: id })
+    this.#context.logger.info('broker left the cluster', { node: id })
   }
 
   /**
@@ -126,7 +98,7 @@ export class MetadataReconciler {
    * broker still has replicas.
    */
   async #reconcileReplicas(): Promise<void> {
-    const { image } = this.#metadata
+    const { image } = this.#context.metadata
     const { brokers } = image
     const brokerStates = brokerStatesOf(image)
     for (const id of brokerStates.keys())
@@ -137,10 +109,10 @@ export class MetadataReconciler {
     const stateKeys = [...brokerStates].map(([id, brokerState]) => `${id} ${brokerState}`)
     const key = [...unfenced.sort(), ...stateKeys, reportedCount(image)].join(' ')
     if (key === this.#reconciledKey) return
-    const outcome = await this.#metadata.submit({ kind: 'reconcile-replicas' })
+    const outcome = await this.#context.metadata.submit({ kind: 'reconcile-replicas' })
     if ('rejected' in outcome) return
     if (outcome.changedCount > 0)
-      this.#logger.info(
+      this.#context.logger.info(
         'started adding or reassigning partition replicas after a change in cluster membership',
         {
           partitions: outcome.changedCount,
@@ -166,9 +138,4 @@ function hasReplicas(id: number, { topics }: MetadataImage): boolean {
   for (const { partitions } of topics.values())
     for (const { replicas } of partitions) if (replicas.includes(id)) return true
   return false
-}
-
-/** Returns the id of a broker's replica of the metadata log. */
-function metadataReplicaOf({ id, directoryId }: BrokerImage): ReplicaId {
-  return replicaIdOf(id, directoryId, FIRST_GENERATION)
 }

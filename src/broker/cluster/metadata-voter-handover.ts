@@ -1,18 +1,14 @@
-import type { Environment } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
 import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { allVoters, isQuorum, type Voters } from '../../raft/quorum.ts'
 import { voterCandidates } from '../metadata/broker-states.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { selectMetadataVoters, VOTERS_MIN } from '../metadata/metadata-voters.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
 import { resolveBrokerOption } from '../options/resolved-option.ts'
 import type { Consensus } from '../partition/consensus.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
+import { tryRequest } from '../peers/peer-network.ts'
+import { PeerRequestRejection } from '../peers/peer-requests.ts'
 import { anyValue } from '../peers/schemas.ts'
-import type { StoppingBrokers } from './leadership-handover.ts'
+import type { ClusterContext } from './cluster-context.ts'
 
 const REQUEST = 'vote-needed'
 const REQUEST_MS_MAX = 1000
@@ -28,31 +24,15 @@ const LEADERLESS_MS_MAX = 2000
  * voters first.
  */
 export class MetadataVoterHandover {
-  readonly #metadata: MetadataNode
-  readonly #options: BrokerOptions
+  readonly #context: ClusterContext
   readonly #consensus: Consensus
-  readonly #peers: PeerNetwork
-  readonly #stoppingBrokers: StoppingBrokers
-  readonly #environment: Environment
-  readonly #logger: Logger
+  readonly #stoppingBrokers: ReadonlySet<number>
 
-  constructor(options: {
-    readonly metadata: MetadataNode
-    readonly options: BrokerOptions
-    readonly consensus: Consensus
-    readonly peers: PeerNetwork
-    readonly stoppingBrokers: StoppingBrokers
-    readonly environment: Environment
-    readonly logger: Logger
-  }) {
-    this.#metadata = options.metadata
-    this.#options = options.options
-    this.#consensus = options.consensus
-    this.#peers = options.peers
-    this.#stoppingBrokers = options.stoppingBrokers
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#peers.serve(REQUEST, anyValue, async () => {
+  constructor(context: ClusterContext, consensus: Consensus, stoppingBrokers: ReadonlySet<number>) {
+    this.#context = context
+    this.#consensus = consensus
+    this.#stoppingBrokers = stoppingBrokers
+    this.#context.peers.serve(REQUEST, anyValue, async () => {
       if (this.#consensus.isLeading) return this.#areStoppingVotersNeeded()
       throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
     })
@@ -68,13 +48,13 @@ export class MetadataVoterHandover {
     const current = [...voters.current].sort((a, b) => Number(b === self) - Number(a === self))
     return (
       this.#replacementVoters() ??
-      selectMetadataVoters(voterCandidates(this.#metadata.image), current, this.#votersMax)
+      selectMetadataVoters(voterCandidates(this.#context.metadata.image), current, this.#votersMax)
     )
   }
 
   get #votersMax(): number {
-    const { dynamicConfigs } = this.#metadata.image
-    return Number(resolveBrokerOption('metadata.voters.max', this.#options, dynamicConfigs).value)
+    const { dynamicConfigs } = this.#context.metadata.image
+    return Number(resolveBrokerOption('metadata.voters.max', this.#context.options, dynamicConfigs).value)
   }
 
   /**
@@ -82,20 +62,20 @@ export class MetadataVoterHandover {
    * time.
    */
   async waitUntilSafeToStop(): Promise<void> {
-    const startMs = this.#environment.monotonicMs()
+    const startMs = this.#context.environment.monotonicMs()
     let controllerSeenMs = startMs
     for (;;) {
       const isNeeded = await this.#queryVoteNeeded()
-      const nowMs = this.#environment.monotonicMs()
+      const nowMs = this.#context.environment.monotonicMs()
       if (isNeeded !== null) controllerSeenMs = nowMs
       if (isNeeded === false || nowMs - controllerSeenMs >= LEADERLESS_MS_MAX) return
       if (nowMs - startMs >= HANDOVER_MS_MAX) {
-        this.#logger.warn(
+        this.#context.logger.warn(
           'timed out waiting for another broker to replace this one in the metadata quorum; shutting down anyway',
         )
         return
       }
-      await sleep(this.#environment, POLL_INTERVAL_MS)
+      await sleep(this.#context.environment, POLL_INTERVAL_MS)
     }
   }
 
@@ -105,16 +85,18 @@ export class MetadataVoterHandover {
    */
   async #queryVoteNeeded(): Promise<boolean | null> {
     const { self, leader, voters, isLeading } = this.#consensus
-    const isLast = ![...this.#metadata.image.brokers.keys()].some(this.#isStaying)
+    const isLast = ![...this.#context.metadata.image.brokers.keys()].some(this.#isStaying)
     if (isLast || !allVoters(voters).includes(self)) return false
     if (isLeading) return this.#areStoppingVotersNeeded()
     if (leader === null) return null
-    try {
-      return (await this.#peers.request(nodeOfReplica(leader), REQUEST, null, REQUEST_MS_MAX)) === true
-    } catch (error) {
-      if (error instanceof PeerRequestError) return null
-      throw error
-    }
+    const isNeeded = await tryRequest(
+      this.#context.peers,
+      nodeOfReplica(leader),
+      REQUEST,
+      null,
+      REQUEST_MS_MAX,
+    )
+    return isNeeded === undefined ? null : isNeeded === true
   }
 
   /** Whether stopping voters must wait until other brokers have replaced them. */
@@ -135,7 +117,7 @@ export class MetadataVoterHandover {
     if (old !== null || current.length === 1 || hasQuorum(voters, this.#isStaying)) return null
     // The quorum is already lost, so a membership change cannot be committed.
     if (!hasQuorum(voters, this.#isReachable)) return null
-    const brokers = new Map(voterCandidates(this.#metadata.image).brokers)
+    const brokers = new Map(voterCandidates(this.#context.metadata.image).brokers)
     for (const [id, broker] of brokers)
       if (!this.#isStaying(id)) brokers.set(id, { ...broker, isFenced: true })
     for (let votersMax = this.#votersMax; votersMax >= VOTERS_MIN; votersMax -= 2) {
@@ -146,7 +128,7 @@ export class MetadataVoterHandover {
   }
 
   readonly #isReachable = (node: number): boolean =>
-    node === this.#metadata.image.nodeId || this.#peers.isConnected(node)
+    node === this.#context.metadata.image.nodeId || this.#context.peers.isConnected(node)
 
   readonly #isStaying = (node: number): boolean => this.#isReachable(node) && !this.#stoppingBrokers.has(node)
 }

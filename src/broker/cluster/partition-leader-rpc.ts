@@ -1,9 +1,8 @@
 import type { Uuid } from '../../base/uuid.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { isUuid } from '../peers/field-validation.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError, type RequesterConnection } from '../peers/peer-requests.ts'
-import { boundedString, integerInRange, nullOr, objectOf, type PeerSchema } from '../peers/schemas.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
+import type { RequesterConnection } from '../peers/peer-requests.ts'
+import { boundedString, integerInRange, isUuid, nullOr, objectOf, type PeerSchema } from '../peers/schemas.ts'
 
 const REQUEST_MS_MAX = 35_000
 const TOPIC_LENGTH_MAX = 249
@@ -57,10 +56,7 @@ export class PartitionLeaderRpc {
     const node = this.#registry.leaderNode(topic, index)
     if (node === null || node === this.#registry.nodeId) return null
     const request: PartitionRequest<unknown> = { topic, index, topicId, body }
-    return this.#peers.request(node, name, request, REQUEST_MS_MAX, client).catch((error: unknown) => {
-      if (error instanceof PeerRequestError) return undefined
-      throw error
-    })
+    return tryRequest(this.#peers, node, name, request, REQUEST_MS_MAX, client)
   }
 
   /** Serves requests from other brokers to the state machines of an internal topic. */

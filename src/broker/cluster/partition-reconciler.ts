@@ -1,10 +1,9 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { Mark } from '../../raft/model/marks.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { ClusterContext } from './cluster-context.ts'
 import { PartitionReporter } from './partition-reporter.ts'
 import { VoterReconciler } from './voter-reconciler.ts'
 
@@ -27,10 +26,7 @@ interface ReportedState {
  * reports leader and ISR changes to the controller.
  */
 export class PartitionReconciler {
-  readonly #registry: PartitionRegistry
-  readonly #metadata: MetadataNode
-  readonly #environment: Environment
-  readonly #lagMsMax: number
+  readonly #context: ClusterContext
   readonly #voterReconciler = new VoterReconciler()
   readonly #reporter: PartitionReporter
   /**
@@ -46,59 +42,48 @@ export class PartitionReconciler {
    */
   readonly #resigned = new Map<Partition, { readonly sinceMs: number; readonly leaderEpoch: number }>()
   readonly #unsubscribe: (() => void)[]
-  #timer: Timer | null = null
+  readonly #task: PeriodicTask
 
-  constructor(options: {
-    readonly registry: PartitionRegistry
-    readonly metadata: MetadataNode
-    readonly environment: Environment
-    /** Kafka's replica.lag.time.max.ms. */
-    readonly lagMsMax: number
-  }) {
-    const { registry, metadata, environment } = options
-    this.#lagMsMax = options.lagMsMax
-    this.#registry = registry
-    this.#metadata = metadata
-    this.#environment = environment
+  constructor(context: ClusterContext) {
+    const { registry, metadata, environment } = context
+    this.#context = context
     this.#reporter = new PartitionReporter(metadata, environment)
     this.#unsubscribe = [
-      registry.onLeadership((partition, isLed) => {
-        if (isLed) this.#onLeadershipGained(partition)
+      registry.onLeadership((partition, isLeader) => {
+        if (isLeader) this.#onLeadershipGained(partition)
         else this.#onLeadershipLost(partition)
       }),
       metadata.subscribe((change) => this.#onMetadataChange(change)),
     ]
     this.#trackAllLeaders()
     this.#check()
+    this.#task = new PeriodicTask(environment, CHECK_INTERVAL_MS, () => this.#check()).start()
   }
 
   #trackAllLeaders(): void {
-    for (const partition of this.#registry.partitions())
+    for (const partition of this.#context.registry.partitions())
       if (partition.replica.isActiveLeader && !this.#reported.has(partition))
         this.#onLeadershipGained(partition)
   }
 
   close(): void {
     for (const unsubscribe of this.#unsubscribe) unsubscribe()
-    this.#timer?.cancel()
+    this.#task.close()
     this.#reporter.close()
   }
 
   #onLeadershipGained(partition: Partition): void {
     this.#resigned.delete(partition)
-    const { brokers, topicsById } = this.#metadata.image
+    const { brokers, topicsById } = this.#context.metadata.image
     if (brokers.size === 1 || !topicsById.has(partition.topicId)) return
     this.#reassigning.add(partition)
     this.#report(partition)
   }
 
   #report(partition: Partition): void {
-    this.#reported.set(partition, {
-      leaderEpoch: partition.replica.leaderEpoch,
-      mark: partition.replica.consensus.committedMark,
-      inSync: partition.replica.inSync,
-      followers: partition.replica.consensus.followers,
-    })
+    const { leaderEpoch, inSync, consensus } = partition.replica
+    const { committedMark: mark, followers } = consensus
+    this.#reported.set(partition, { leaderEpoch, mark, inSync, followers })
     this.#reporter.add(partition)
   }
 
@@ -107,7 +92,7 @@ export class PartitionReconciler {
     const leaderEpoch = this.#reported.get(partition)?.leaderEpoch
     this.#reported.delete(partition)
     if (leaderEpoch !== undefined)
-      this.#resigned.set(partition, { sinceMs: this.#environment.monotonicMs(), leaderEpoch })
+      this.#resigned.set(partition, { sinceMs: this.#context.environment.monotonicMs(), leaderEpoch })
   }
 
   /**
@@ -115,7 +100,7 @@ export class PartitionReconciler {
    * replicas is down. Otherwise the metadata would direct clients to this broker forever.
    */
   #reportLeaderless(): void {
-    const nowMs = this.#environment.monotonicMs()
+    const nowMs = this.#context.environment.monotonicMs()
     for (const [partition, { sinceMs, leaderEpoch }] of this.#resigned) {
       if (nowMs - sinceMs < LEADERLESS_REPORT_DELAY_MS) continue
       this.#resigned.delete(partition)
@@ -132,28 +117,28 @@ export class PartitionReconciler {
   }
 
   #startReassignment(topic: TopicImage, index: number): void {
-    const partition = this.#registry.getById(topic.id, index)
+    const partition = this.#context.registry.getById(topic.id, index)
     if (partition?.replica.isActiveLeader) this.#reassigning.add(partition)
   }
 
   #check(): void {
-    const { brokers } = this.#metadata.image
-    const isFenced = (replica: ReplicaId): boolean => brokers.get(nodeOfReplica(replica))?.isFenced !== false
+    const { brokers } = this.#context.metadata.image
+    const lagMsMax = this.#context.options.get('replica.lag.time.max.ms')
+    const isLost = (replica: ReplicaId): boolean => brokers.get(nodeOfReplica(replica))?.isFenced !== false
     for (const partition of this.#reassigning) this.#reconcile(partition)
     for (const [partition, { mark, inSync, followers }] of this.#reported) {
       const { replica } = partition
-      replica.updateInSync(this.#lagMsMax, isFenced)
+      replica.updateInSync(lagMsMax, isLost)
       const { consensus } = replica
       if (consensus.committedMark !== mark || replica.inSync !== inSync || consensus.followers !== followers)
         this.#report(partition)
     }
     this.#reportLeaderless()
-    this.#timer = this.#environment.setTimer(CHECK_INTERVAL_MS, () => this.#check())
   }
 
   #reconcile(partition: Partition): void {
     const { topicId, index, replica } = partition
-    const image = this.#metadata.image.topicsById.get(topicId)?.partitions[index]
+    const image = this.#context.metadata.image.topicsById.get(topicId)?.partitions[index]
     if (image === undefined) {
       this.#reassigning.delete(partition)
       return

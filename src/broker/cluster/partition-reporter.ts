@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { backoffMs } from '../../base/timing.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import type { ReportedPartition } from '../metadata/metadata-command.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
@@ -25,7 +26,7 @@ export class PartitionReporter {
    */
   readonly #pending = new Map<Partition, { readonly resignedEpoch: number | null }>()
   #isScheduled = false
-  #retryMs = RETRY_MS_MIN
+  #failureCount = 0
   #isClosed = false
 
   constructor(metadata: MetadataNode, environment: Environment) {
@@ -52,8 +53,10 @@ export class PartitionReporter {
     this.#environment.setTimer(delayMs, () => {
       void this.#report().then((isAccepted) => {
         this.#isScheduled = false
-        this.#retryMs = isAccepted ? RETRY_MS_MIN : Math.min(2 * this.#retryMs, RETRY_MS_MAX)
-        this.#scheduleReport(isAccepted ? LINGER_MS : this.#retryMs)
+        this.#failureCount = isAccepted ? 0 : this.#failureCount + 1
+        this.#scheduleReport(
+          isAccepted ? LINGER_MS : backoffMs(this.#failureCount, RETRY_MS_MIN, RETRY_MS_MAX),
+        )
       })
     })
   }

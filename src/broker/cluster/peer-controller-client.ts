@@ -6,7 +6,7 @@ import type { TopicImage } from '../metadata/metadata-image.ts'
 import type { ControllerClient, ControllerResult, MetadataNode } from '../metadata/metadata-node.ts'
 import type { PartitionImage } from '../metadata/partition-image.ts'
 import type { Consensus } from '../partition/consensus.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
 import { boundedString, integerInRange, objectOf } from '../peers/schemas.ts'
 import { isMetadataCommand } from './metadata-command-schema.ts'
@@ -26,17 +26,15 @@ const APPLIED_REQUEST = 'metadata-applied'
 const APPLY_WAIT_MS_MAX = 500
 const UNAVAILABLE = { rejected: 'unavailable' } as const
 
+type QuorumView = Pick<Consensus, 'leader' | 'self' | 'voters' | 'hasFailed'>
+
 /** Forwards metadata commands over the peer network when another broker is the controller. */
 export class PeerControllerClient implements ControllerClient {
   readonly #peers: PeerNetwork
   readonly #environment: Environment
-  readonly #replica: Pick<Consensus, 'leader' | 'self' | 'voters' | 'hasFailed'>
+  readonly #replica: QuorumView
 
-  constructor(
-    peers: PeerNetwork,
-    environment: Environment,
-    replica: Pick<Consensus, 'leader' | 'self' | 'voters' | 'hasFailed'>,
-  ) {
+  constructor(peers: PeerNetwork, environment: Environment, replica: QuorumView) {
     this.#peers = peers
     this.#environment = environment
     this.#replica = replica
@@ -64,11 +62,7 @@ export class PeerControllerClient implements ControllerClient {
   async waitUntilAppliedBy(nodes: readonly number[], endOffset: number): Promise<void> {
     const connected = nodes.filter((node) => this.#peers.isConnected(node))
     await Promise.all(
-      connected.map((node) =>
-        this.#peers.request(node, APPLIED_REQUEST, endOffset, APPLY_WAIT_MS_MAX).catch((error: unknown) => {
-          if (!(error instanceof PeerRequestError)) throw error
-        }),
-      ),
+      connected.map((node) => tryRequest(this.#peers, node, APPLIED_REQUEST, endOffset, APPLY_WAIT_MS_MAX)),
     )
   }
 
@@ -100,10 +94,7 @@ export class PeerControllerClient implements ControllerClient {
   }
 }
 
-const isResponse = objectOf<{ readonly outcome: { readonly kind: string }; readonly endOffset: number }>({
-  outcome: objectOf({ kind: boundedString(100) }),
-  endOffset: integerInRange(0),
-})
+const isResponse = objectOf({ outcome: objectOf({ kind: boundedString(100) }), endOffset: integerInRange(0) })
 
 /** Whether the controller may have executed the command despite the error. */
 function isOutcomeUnknown({ failure, rejection }: PeerRequestError): boolean {

@@ -1,16 +1,13 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import type { Uuid } from '../../base/uuid.ts'
 import { brokerStatesOf } from '../metadata/broker-states.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { PartitionImage } from '../metadata/partition-image.ts'
 import type { LeadershipTransfer, LeadershipTransfers } from './leadership-transfers.ts'
 
 /** A partition whose preferred replica should become the leader. */
-interface ElectionTarget {
-  readonly topicId: Uuid
-  readonly index: number
-}
+type ElectionTarget = Omit<LeadershipTransfer, 'successor'>
 
 /**
  * Why a preferred leader election failed: the replica is out of sync or unreachable (`unavailable`), or the
@@ -91,9 +88,7 @@ export class PreferredLeaderElections {
     const byLeader = new Map<number, Election<Target>[]>()
     for (const election of elections) {
       const leader = this.#imageOf(election.target)?.leader ?? -1
-      const leaderElections = byLeader.get(leader) ?? []
-      byLeader.set(leader, leaderElections)
-      leaderElections.push(election)
+      getOrCreate(byLeader, leader, () => []).push(election)
     }
     let shouldRetry = byLeader.delete(-1)
     const requests = [...byLeader].map(async ([leader, leaderElections]) => {

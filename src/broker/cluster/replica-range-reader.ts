@@ -1,14 +1,12 @@
 import { readByteSource } from '../../base/byte-source.ts'
-import type { Uuid } from '../../base/uuid.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { readForRepair } from '../../storage/compaction/read-for-repair.ts'
+import type { Log } from '../../storage/log/log.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReplicaSource } from '../partition/segment-repairer.ts'
-import { isUuid } from '../peers/field-validation.ts'
-import type { PeerNetwork } from '../peers/peer-network.ts'
-import { PeerRequestError } from '../peers/peer-requests.ts'
-import { integerInRange, objectOf } from '../peers/schemas.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
+import { type Infer, integerInRange, isUuid, objectOf } from '../peers/schemas.ts'
 
 const REQUEST = 'read-range'
 /** A range read that may return uncommitted batches. The requester checks their leader epochs. */
@@ -18,17 +16,11 @@ const REQUEST_MS_MAX = 10_000
 /** The size limit of a response. A single larger batch is still returned. */
 const RESPONSE_BYTES_MAX = 1024 * 1024
 
-interface RangeRequest {
-  readonly topicId: Uuid
-  readonly partition: number
-  readonly from: number
-  readonly to: number
-}
-
 /** The response for an offset range without records, because they were compacted away or discarded. */
 const EMPTY_RANGE = Buffer.alloc(0)
 
-const isRequest = objectOf<RangeRequest>({
+type RangeRequest = Infer<typeof isRequest>
+const isRequest = objectOf({
   topicId: isUuid,
   partition: integerInRange(0),
   from: integerInRange(0),
@@ -46,9 +38,10 @@ export class ReplicaRangeReader {
   constructor(peers: PeerNetwork, registry: PartitionRegistry) {
     this.#peers = peers
     this.#registry = registry
-    peers.serve(REQUEST, isRequest, (request) => this.#readLocal(request, true))
-    peers.serve(WRITTEN_REQUEST, isRequest, (request) => this.#readLocal(request, false))
-    peers.serve(COMPACTED_REQUEST, isRequest, (request) => this.#readCompacted(request))
+    // Uncommitted records may differ between replicas.
+    this.#serve(REQUEST, ({ log, replica }, range) => readBelow(replica.highWatermark, log, range))
+    this.#serve(WRITTEN_REQUEST, ({ log }, range) => readBelow(log.writtenEndOffset, log, range))
+    this.#serve(COMPACTED_REQUEST, readCompacted)
   }
 
   /** Returns a repair source for each other voter of a partition, the leader first. */
@@ -66,59 +59,40 @@ export class ReplicaRangeReader {
   }
 
   async #request(node: number, name: string, request: RangeRequest): Promise<Buffer | null> {
-    try {
-      const response = await this.#peers.request(node, name, request, REQUEST_MS_MAX)
-      return Buffer.isBuffer(response) ? response : null
-    } catch (error) {
-      if (error instanceof PeerRequestError) return null
-      throw error
-    }
+    const response = await tryRequest(this.#peers, node, name, request, REQUEST_MS_MAX)
+    return Buffer.isBuffer(response) ? response : null
   }
 
-  async #readCompacted({ topicId, partition: index, from, to }: RangeRequest): Promise<Buffer | null> {
-    const partition = this.#registry.replicaOf(topicId, index)
-    if (
-      partition === undefined ||
-      partition.log.replica.isTruncating ||
-      partition.log.appendRejection() === 'closed'
-    )
-      return null
-    const limit = Math.min(
-      to,
-      partition.replica.lastStableOffset,
-      partition.log.corruptRanges.readableEndOffset(from),
-    )
-    if (from >= limit) return null
-    try {
-      const bytes = await readForRepair(partition.log, from, limit, RESPONSE_BYTES_MAX)
-      return bytes?.length === 0 && limit < to ? null : bytes
-    } catch (error) {
-      partition.reportReadError(error)
-      return null
-    }
+  /** Serves reads of one kind. The response is null if the local replica cannot be read. */
+  #serve(name: string, read: (partition: Partition, range: RangeRequest) => Promise<Buffer | null>): void {
+    this.#peers.serve(name, isRequest, async (range) => {
+      const partition = this.#registry.replicaOf(range.topicId, range.partition)
+      if (partition === undefined || partition.log.replica.isTruncating) return null
+      if (partition.log.appendRejection() === 'closed') return null
+      return read(partition, range).catch((error: unknown) => {
+        partition.reportReadError(error)
+        return null
+      })
+    })
   }
+}
 
-  async #readLocal(
-    { topicId, partition: index, from, to }: RangeRequest,
-    isCommitted: boolean,
-  ): Promise<Buffer | null> {
-    const partition = this.#registry.replicaOf(topicId, index)
-    if (partition === undefined || partition.log.replica.isTruncating) return null
-    const { log, replica } = partition
-    if (log.appendRejection() === 'closed') return null
-    // Uncommitted records may differ between replicas.
-    const end = Math.min(to, isCommitted ? replica.highWatermark : log.writtenEndOffset)
-    const start = Math.max(from, log.startOffset)
-    const limit = Math.min(end, log.corruptRanges.readableEndOffset(start))
-    if (start >= limit) return null
-    try {
-      const read = await log.read(start, RESPONSE_BYTES_MAX, limit, true)
-      if ('outOfRange' in read) return null
-      if (read.source.byteLength > 0) return await readByteSource(read.source)
-      return limit === to ? EMPTY_RANGE : null
-    } catch (error) {
-      partition.reportReadError(error)
-      return null
-    }
-  }
+async function readCompacted(
+  { log, replica }: Partition,
+  { from, to }: RangeRequest,
+): Promise<Buffer | null> {
+  const limit = Math.min(to, replica.lastStableOffset, log.corruptRanges.readableEndOffset(from))
+  if (from >= limit) return null
+  const bytes = await readForRepair(log, from, limit, RESPONSE_BYTES_MAX)
+  return bytes?.length === 0 && limit < to ? null : bytes
+}
+
+async function readBelow(endOffset: number, log: Log, { from, to }: RangeRequest): Promise<Buffer | null> {
+  const start = Math.max(from, log.startOffset)
+  const limit = Math.min(to, endOffset, log.corruptRanges.readableEndOffset(start))
+  if (start >= limit) return null
+  const read = await log.read(start, RESPONSE_BYTES_MAX, limit, true)
+  if ('outOfRange' in read) return null
+  if (read.source.byteLength > 0) return await readByteSource(read.source)
+  return limit === to ? EMPTY_RANGE : null
 }

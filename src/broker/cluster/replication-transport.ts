@@ -1,5 +1,6 @@
-import type { Environment, Timer } from '../../base/environment.ts'
-import { sleep } from '../../base/timing.ts'
+import { getOrCreate } from '../../base/collections.ts'
+import type { Environment } from '../../base/environment.ts'
+import { PeriodicTask, sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { HEARTBEAT_INTERVAL_MS } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import {
@@ -24,7 +25,7 @@ import { ReplicationThrottle } from '../partition/replication-throttle.ts'
 import { APPLICATION_FRAME_KIND_MIN, type Frame } from '../peers/frame.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { decodeRaftMessage, encodeRaftMessage } from '../peers/raft-codec.ts'
-import type { CommitGate } from './cluster-snapshot-participant.ts'
+import type { PausableCommits } from './cluster-snapshot-participant.ts'
 
 /** The peer frame kind that carries a Raft message. */
 const MESSAGE_FRAME = APPLICATION_FRAME_KIND_MIN
@@ -47,7 +48,7 @@ const DATA_CHANNEL_TYPES: ReadonlySet<RaftMessage['type']> = new Set(['append', 
  * Carries Raft messages and heartbeats between the local replicas and other brokers, and drives the timers of
  * all Raft groups.
  */
-export class ReplicationTransport implements ReplicaNetwork, CommitGate {
+export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
   readonly #environment: Environment
   readonly throttle: ReplicationThrottle
   readonly #heartbeats: HeartbeatManager
@@ -62,7 +63,7 @@ export class ReplicationTransport implements ReplicaNetwork, CommitGate {
   #pausedLeaders: Set<Consensus> | null = null
   #peers: PeerNetwork | null = null
   #metadata: Pick<MetadataNode, 'image'> | null = null
-  #timer: Timer | null = null
+  #ticker: PeriodicTask | null = null
 
   constructor(environment: Environment) {
     this.#environment = environment
@@ -89,16 +90,13 @@ export class ReplicationTransport implements ReplicaNetwork, CommitGate {
   }
 
   close(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#ticker?.close()
+    this.#ticker = null
     this.#peers = null
   }
 
   register(replica: Consensus, isPreferred: boolean): void {
-    const { topicId, partition } = replica
-    const replicas = this.#replicas.get(topicId) ?? []
-    replicas[partition] = replica
-    this.#replicas.set(topicId, replicas)
+    getOrCreate(this.#replicas, replica.topicId, () => [])[replica.partition] = replica
     this.#heartbeats.addReplica(replica, isPreferred, this.#environment.monotonicMs())
   }
 
@@ -126,9 +124,7 @@ export class ReplicationTransport implements ReplicaNetwork, CommitGate {
     onReleased?.()
     const isResponse = message.type === 'append-ack' || message.type === 'append-reject'
     if (!(isBulk || isResponse) || !this.#peers?.isConnected(node)) return
-    const blocked = this.#blocked.get(node) ?? new Map<Consensus, AppendAck | AppendReject | ReplicaId>()
-    this.#blocked.set(node, blocked)
-    blocked.set(replica, isResponse ? message : message.to)
+    getOrCreate(this.#blocked, node, () => new Map()).set(replica, isResponse ? message : message.to)
   }
 
   confirmLeadership(replica: Consensus): Promise<boolean> | null {
@@ -139,7 +135,7 @@ export class ReplicationTransport implements ReplicaNetwork, CommitGate {
   }
 
   whenLeadershipFresh(): Promise<void> | null {
-    return this.#timer !== null && this.#heartbeats.isRecoveringFromPause(this.#environment.monotonicMs())
+    return this.#ticker !== null && this.#heartbeats.isRecoveringFromPause(this.#environment.monotonicMs())
       ? this.#recoverFromStall()
       : null
   }
@@ -193,7 +189,8 @@ export class ReplicationTransport implements ReplicaNetwork, CommitGate {
   onPeerConnected(node: number): void {
     this.#heartbeats.onConnected(node)
     // A single broker needs no heartbeats, so the timer starts with the first peer.
-    if (this.#timer === null) this.#scheduleTick()
+    const tick = () => this.#heartbeats.tick(this.#environment.monotonicMs())
+    this.#ticker ??= new PeriodicTask(this.#environment, HEARTBEAT_INTERVAL_MS, tick).start()
   }
 
   onPeerDisconnected(node: number): void {
@@ -255,12 +252,5 @@ export class ReplicationTransport implements ReplicaNetwork, CommitGate {
   #find(topicId: Uuid, partition: number, replicaId: ReplicaId): Consensus | null {
     const replica = this.#replicas.get(topicId)?.[partition]
     return replica?.self === replicaId && !replica.hasFailed ? replica : null
-  }
-
-  #scheduleTick(): void {
-    this.#timer = this.#environment.setTimer(HEARTBEAT_INTERVAL_MS, () => {
-      this.#heartbeats.tick(this.#environment.monotonicMs())
-      if (this.#peers !== null) this.#scheduleTick()
-    })
   }
 }

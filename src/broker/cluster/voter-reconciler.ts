@@ -1,6 +1,6 @@
+import { isSameSet } from '../../base/collections.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { allVoters, isQuorum } from '../../raft/quorum.ts'
-import { isSameSet } from '../metadata/partition-image.ts'
 import type { Consensus } from '../partition/consensus.ts'
 
 /** Options for how the reconciler treats replicas that are not voters. */
@@ -51,12 +51,7 @@ export class VoterReconciler {
     const hasCaughtUp = (id: ReplicaId): boolean => {
       if (id === replica.self) return true
       const match = replica.matchOf(id)
-      return (
-        match !== null &&
-        match.term === replica.term &&
-        match.offset >= previousHighWatermark &&
-        replica.isReachable(id)
-      )
+      return match?.term === replica.term && match.offset >= previousHighWatermark && replica.isReachable(id)
     }
     const { current } = replica.voters
     return (

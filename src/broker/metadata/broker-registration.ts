@@ -1,8 +1,7 @@
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { BrokerImage } from './broker-image.ts'
 import { retainedReplicaCount } from './broker-states.ts'
 import { initialFeatureLevels, validateFeatureRanges } from './features.ts'
-import type { CommandOf, ItemRejection, OutcomeOf } from './metadata-command.ts'
+import { type CommandOf, type ItemRejection, reject } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataState } from './metadata-image.ts'
 
@@ -16,52 +15,34 @@ const BROKER_ID_MAX = 2 ** 31 - 1
 export const BROKERS_MAX = 1000
 
 /**
- * Returns the outcome and events of a broker registration (KIP-631). A data directory keeps its broker id
+ * Plans a broker registration (KIP-631), or returns a rejection. A data directory keeps its broker id
  * permanently. Another directory can take over an id once the previous broker is fenced.
  */
 export function planRegistration(
   command: CommandOf<'register-broker'>,
   state: MetadataState,
-): { readonly outcome: OutcomeOf<'register-broker'>; readonly events: readonly MetadataEvent[] } {
+): { readonly broker: BrokerImage; readonly events: readonly MetadataEvent[] } | ItemRejection {
   const { directoryId, incarnation, rack, endpoints, peerAddress } = command
-  const reject = (errorCode: number, message: string) => ({
-    outcome: { kind: 'register-broker' as const, errorCode, message, brokerId: -1, epoch: -1 },
-    events: [],
-  })
   const owner = [...state.brokers.values()].find((broker) => broker.directoryId === directoryId)
   const id = command.brokerId ?? owner?.id ?? nextBrokerId(state)
   if (owner !== undefined && owner.id !== id)
-    return reject(ERROR_CODES.INVALID_REGISTRATION, `The data directory belongs to broker ${owner.id}`)
+    return reject('INVALID_REGISTRATION', `The data directory belongs to broker ${owner.id}`)
   if (!Number.isInteger(id) || id < 0 || id > BROKER_ID_MAX)
-    return reject(ERROR_CODES.INVALID_REGISTRATION, `Broker id ${id} is out of range`)
+    return reject('INVALID_REGISTRATION', `Broker id ${id} is out of range`)
   const existing = state.brokers.get(id)
   const hasOtherDirectory = existing !== undefined && existing !== owner && existing.directoryId !== null
   if (hasOtherDirectory && !existing.isFenced)
     return reject(
-      ERROR_CODES.DUPLICATE_BROKER_REGISTRATION,
+      'DUPLICATE_BROKER_REGISTRATION',
       `Broker id ${id} is in use by another broker that is running or stopped only recently`,
     )
   const features = command.features ?? []
   const error = validateFeatureRanges(state.levels, features)
-  if (error !== null) return reject(ERROR_CODES.UNSUPPORTED_VERSION, error)
-  const registered = (epoch: number) => ({
-    kind: 'register-broker' as const,
-    errorCode: ERROR_CODES.NONE,
-    message: null,
-    brokerId: id,
-    epoch,
-  })
+  if (error !== null) return reject('UNSUPPORTED_VERSION', error)
   if (existing === undefined && state.brokers.size >= BROKERS_MAX)
-    return reject(
-      ERROR_CODES.POLICY_VIOLATION,
-      `The cluster already has the maximum of ${BROKERS_MAX} brokers`,
-    )
-  if (
-    existing !== undefined &&
-    existing === owner &&
-    (command.isJoining || isDuplicateRegistration(command, existing))
-  )
-    return { outcome: registered(existing.epoch), events: [] }
+    return reject('POLICY_VIOLATION', `The cluster already has the maximum of ${BROKERS_MAX} brokers`)
+  if (owner !== undefined && (command.isJoining || isDuplicateRegistration(command, owner)))
+    return { broker: owner, events: [] }
   const epoch = state.lastIssued.brokerEpoch + 1
   const broker: BrokerImage = {
     id,
@@ -77,7 +58,7 @@ export function planRegistration(
     isDiskLow: command.isDiskLow || undefined,
   }
   const bootstrapEvents = isBootstrapped(state) ? [] : [INITIAL_FEATURES_EVENT]
-  return { outcome: registered(epoch), events: [...bootstrapEvents, { kind: 'broker-registered', broker }] }
+  return { broker, events: [...bootstrapEvents, { kind: 'broker-registered', broker }] }
 }
 
 /** The event that finalizes the feature levels of a new cluster. */
@@ -139,33 +120,33 @@ export function validateBrokerEpoch(
   const broker = state.brokers.get(brokerId)
   if (broker === undefined) return notRegisteredError(brokerId)
   if (broker.epoch === brokerEpoch) return null
-  return {
-    errorCode: ERROR_CODES.STALE_BROKER_EPOCH,
-    message: `Stale broker epoch ${brokerEpoch}: broker ${brokerId} is at epoch ${broker.epoch}`,
-  }
+  return reject(
+    'STALE_BROKER_EPOCH',
+    `Stale broker epoch ${brokerEpoch}: broker ${brokerId} is at epoch ${broker.epoch}`,
+  )
 }
 
 /**
  * Returns the event that permanently removes a broker, or a rejection if the broker is unknown, is not fenced
  * or still has replicas.
  */
-export function planUnregistration(
-  brokerId: number,
-  state: MetadataState,
-): MetadataEvent | ItemRejection | null {
+export function planUnregistration(brokerId: number, state: MetadataState): MetadataEvent | ItemRejection {
   const broker = state.brokers.get(brokerId)
   if (broker === undefined) return notRegisteredError(brokerId)
-  const reject = (message: string): ItemRejection => ({ errorCode: ERROR_CODES.INVALID_REQUEST, message })
   if (!broker.isFenced)
     return reject(
+      'INVALID_REQUEST',
       `Broker ${brokerId} is running or stopped only recently: stop it and wait until the cluster marks it offline`,
     )
   const count = retainedReplicaCount(brokerId, state)
   if (count > 0)
-    return reject(`Broker ${brokerId} still has replicas of ${count} partition(s): reassign them first`)
+    return reject(
+      'INVALID_REQUEST',
+      `Broker ${brokerId} still has replicas of ${count} partition(s): reassign them first`,
+    )
   return { kind: 'broker-unregistered', brokerId }
 }
 
 function notRegisteredError(brokerId: number): ItemRejection {
-  return { errorCode: ERROR_CODES.BROKER_ID_NOT_REGISTERED, message: `Broker ${brokerId} is not registered` }
+  return reject('BROKER_ID_NOT_REGISTERED', `Broker ${brokerId} is not registered`)
 }

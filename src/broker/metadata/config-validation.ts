@@ -1,5 +1,5 @@
 import { type OptionDefinition, parseOption, splitList, unknownOptionMessage } from '../../base/options.ts'
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import type { ErrorName } from '../../protocol/error-codes.ts'
 import { brokerOptions, isBrokerOption } from '../options/broker-option-table.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { clientMetricsOptions } from '../options/client-metrics-options.ts'
@@ -16,7 +16,7 @@ import {
 import { enabledSourceOptions, isOwnerConfig, ownerChanges, sourceValueOf } from '../options/source-config.ts'
 import { validateTopicDefaults } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
-import type { ConfigAlteration, ItemOutcome } from './metadata-command.ts'
+import { type ConfigAlteration, type ItemOutcome, reject } from './metadata-command.ts'
 import type { ConfigChange, ConfigResource } from './metadata-event.ts'
 import { configsLengthOf, type MetadataImage } from './metadata-image.ts'
 
@@ -85,30 +85,25 @@ function validateConfigName(resource: ResourceWithOptions, target: string, name:
   const definition = optionOf(resource, name)
   if (definition === null)
     return reject(
-      NAME_ERROR_CODES[resource],
+      ERRORS[resource].name,
       unknownOptionMessage(name, Object.keys(OPTIONS_BY_RESOURCE[resource])),
     )
   if (resource !== 'broker') return null
   const listenerOption = parseListenerOptionName(name)
   if (PER_LISTENER_OPTIONS.test(name))
-    return reject(
-      ERROR_CODES.INVALID_REQUEST,
-      `${name} must be set per listener, as listener.name.NAME.${name}`,
-    )
-  if (listenerOption !== null && !PER_LISTENER_OPTIONS.test(listenerOption.option))
-    return reject(ERROR_CODES.INVALID_REQUEST, `${name} can only be set at broker startup`)
-  if (definition.dynamic !== true)
-    return reject(ERROR_CODES.INVALID_REQUEST, `${name} can only be set at broker startup`)
+    return reject('INVALID_REQUEST', `${name} must be set per listener, as listener.name.NAME.${name}`)
+  if (
+    definition.dynamic !== true ||
+    (listenerOption !== null && !PER_LISTENER_OPTIONS.test(listenerOption.option))
+  )
+    return reject('INVALID_REQUEST', `${name} can only be set at broker startup`)
   if (definition.type === 'password')
-    return reject(ERROR_CODES.INVALID_REQUEST, `${name} is a secret and can only be set at broker startup`)
-  if (definition.ignoredReason === NO_JVM) return reject(ERROR_CODES.INVALID_REQUEST, `${name}: ${NO_JVM}`)
+    return reject('INVALID_REQUEST', `${name} is a secret and can only be set at broker startup`)
+  if (definition.ignoredReason === NO_JVM) return reject('INVALID_REQUEST', `${name}: ${NO_JVM}`)
   if (target === '' && (listenerOption !== null || PER_BROKER_OPTIONS.test(name)))
-    return reject(ERROR_CODES.INVALID_REQUEST, `${name} is a per-broker config: specify a broker id`)
+    return reject('INVALID_REQUEST', `${name} is a per-broker config: specify a broker id`)
   if (target !== '' && CLUSTER_WIDE_OPTIONS.test(name))
-    return reject(
-      ERROR_CODES.INVALID_REQUEST,
-      `${name} is a cluster-wide config and cannot be set for a single broker`,
-    )
+    return reject('INVALID_REQUEST', `${name} is a cluster-wide config and cannot be set for a single broker`)
   return null
 }
 
@@ -127,40 +122,22 @@ function optionOf(resource: ResourceWithOptions, name: string): OptionDefinition
   return resource === 'broker' ? brokerOptionDefinitionOf(name) : null
 }
 
-/**
- * The error code for an invalid config value. Kafka uses a different code for brokers than for topics and
- * groups.
- */
-const VALUE_ERROR_CODES: { readonly [Resource in ConfigResource]: number } = {
-  topic: ERROR_CODES.INVALID_CONFIG,
-  group: ERROR_CODES.INVALID_CONFIG,
-  broker: ERROR_CODES.INVALID_REQUEST,
-  'client-metrics': ERROR_CODES.INVALID_CONFIG,
-  'client-quota': ERROR_CODES.INVALID_REQUEST,
-  access: ERROR_CODES.INVALID_REQUEST,
+/** The errors for an unknown config name and for an invalid value. In Kafka, they differ by resource type. */
+const ERRORS: Readonly<Record<ConfigResource, { readonly name: ErrorName; readonly value: ErrorName }>> = {
+  topic: { name: 'INVALID_CONFIG', value: 'INVALID_CONFIG' },
+  group: { name: 'INVALID_CONFIG', value: 'INVALID_CONFIG' },
+  broker: { name: 'INVALID_CONFIG', value: 'INVALID_REQUEST' },
+  'client-metrics': { name: 'INVALID_REQUEST', value: 'INVALID_CONFIG' },
+  'client-quota': { name: 'INVALID_REQUEST', value: 'INVALID_REQUEST' },
+  access: { name: 'INVALID_REQUEST', value: 'INVALID_REQUEST' },
 }
 
 /**
  * Returns the error code for an invalid value. For client metrics subscriptions, Kafka distinguishes an
  * out-of-range number from a non-numeric value.
  */
-function valueErrorCode(resource: ConfigResource, text: string): number {
-  return resource === 'client-metrics' && /^-?\d+$/.test(text)
-    ? ERROR_CODES.INVALID_REQUEST
-    : VALUE_ERROR_CODES[resource]
-}
-
-/** The error code for an unknown config name. */
-const NAME_ERROR_CODES: { readonly [Resource in ResourceWithOptions]: number } = {
-  topic: ERROR_CODES.INVALID_CONFIG,
-  group: ERROR_CODES.INVALID_CONFIG,
-  broker: ERROR_CODES.INVALID_CONFIG,
-  'client-metrics': ERROR_CODES.INVALID_REQUEST,
-  'client-quota': ERROR_CODES.INVALID_REQUEST,
-}
-
-function reject(errorCode: number, message: string): ItemOutcome {
-  return { errorCode, message }
+function valueErrorCode(resource: ConfigResource, text: string): ErrorName {
+  return resource === 'client-metrics' && /^-?\d+$/.test(text) ? 'INVALID_REQUEST' : ERRORS[resource].value
 }
 
 /**
@@ -177,13 +154,13 @@ export function planConfigChanges(
   const seenNames = new Set<string>()
   for (const { name, operation, value } of alteration.changes) {
     if (seenNames.has(name))
-      return reject(ERROR_CODES.INVALID_REQUEST, `Config ${name} appears more than once in the request`)
+      return reject('INVALID_REQUEST', `Config ${name} appears more than once in the request`)
     seenNames.add(name)
     if (operation === 'delete') {
       planned.set(name, null)
       continue
     }
-    if (value === null) return reject(ERROR_CODES.INVALID_REQUEST, `Config ${name} must have a value`)
+    if (value === null) return reject('INVALID_REQUEST', `Config ${name} must have a value`)
     if (resource === 'access') {
       planned.set(name, value)
       continue
@@ -192,10 +169,7 @@ export function planConfigChanges(
     if (rejection !== null) return rejection
     const definition = optionOf(resource, name)!
     if (operation !== 'set' && definition.type !== 'list')
-      return reject(
-        ERROR_CODES.INVALID_CONFIG,
-        `Cannot append to or subtract from config ${name}: it is not a list`,
-      )
+      return reject('INVALID_CONFIG', `Cannot append to or subtract from config ${name}: it is not a list`)
     const text =
       operation === 'set'
         ? value.trim()
@@ -231,7 +205,7 @@ export function validateResourceConfigs(
 ): ItemOutcome | null {
   const error =
     validateSize(configs, resource) ?? validateCombination(resource, name, configs, image, options)
-  return error === null ? null : reject(VALUE_ERROR_CODES[resource], error)
+  return error === null ? null : reject(ERRORS[resource].value, error)
 }
 
 function validateCombination(

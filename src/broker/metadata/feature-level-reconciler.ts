@@ -23,9 +23,6 @@ interface FeatureLevelReconcilerOptions {
  * Finalizes feature levels after a rolling upgrade, once all brokers support them and have been running for a
  * delay. Until then, the operator can roll back. Every broker tracks the delay, so that it survives a
  * controller failover.
- *
- * Also re-registers this broker if the metadata is missing its supported features, which a controller that
- * predates feature levels does not store.
  */
 export class FeatureLevelReconciler {
   readonly #options: FeatureLevelReconcilerOptions
@@ -54,7 +51,7 @@ export class FeatureLevelReconciler {
 
   #check(waitMsMin = 0): void {
     const { metadata, environment, delayMs } = this.#options
-    const { brokers, levels, nodeId } = metadata.image
+    const { brokers, levels } = metadata.image
     const brokersKey = [...brokers.values()]
       .map(({ id, epoch, isFenced }) => `${id}.${epoch}.${isFenced}`)
       .join()
@@ -63,17 +60,11 @@ export class FeatureLevelReconciler {
     this.#timer?.cancel()
     this.#timer = null
     const remainingMs = this.#stableSinceMs + delayMs() - environment.monotonicMs()
-    if (brokers.get(nodeId)?.features.length === 0)
-      this.#schedule(CHECK_INTERVAL_MS, () => metadata.reregister())
-    else if (upgradableLevels(levels, brokers.values()).size > 0)
-      this.#schedule(Math.max(waitMsMin, Math.min(CHECK_INTERVAL_MS, remainingMs)), () => this.#finalize())
-  }
-
-  #schedule(delayMs: number, action: () => Promise<void>): void {
-    const timer = this.#options.environment.setTimer(delayMs, () => {
-      void action().then(() => {
-        if (this.#timer === timer) this.#check(RECHECK_MS_MIN)
-      })
+    if (upgradableLevels(levels, brokers.values()).size === 0) return
+    const waitMs = Math.max(waitMsMin, Math.min(CHECK_INTERVAL_MS, remainingMs))
+    const timer = environment.setTimer(waitMs, async () => {
+      await this.#finalize()
+      if (this.#timer === timer) this.#check(RECHECK_MS_MIN)
     })
     this.#timer = timer
   }

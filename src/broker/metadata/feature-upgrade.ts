@@ -1,6 +1,12 @@
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { FEATURES, featureLevelOf, featureRangeOf } from './features.ts'
-import type { CommandOf, ItemRejection } from './metadata-command.ts'
+import { isSameMap } from '../../base/collections.ts'
+import {
+  FEATURES,
+  type FinalizedLevels,
+  featureLevelOf,
+  featureRangeOf,
+  RELEASE_FEATURE,
+} from './features.ts'
+import { type CommandOf, type ItemRejection, reject } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataState } from './metadata-image.ts'
 
@@ -16,18 +22,14 @@ export function planFeatureUpgrade(
   for (const [name, level] of requested) {
     const error = validateLevel(name, level, state)
     if (error !== null)
-      return {
-        errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
-        message: `No feature was updated: ${name} cannot be set to ${level}: ${error}`,
-      }
+      return reject(
+        'INVALID_UPDATE_VERSION',
+        `No feature was updated: ${name} cannot be set to ${level}: ${error}`,
+      )
     if (level !== featureLevelOf(levels, name)) levels.set(name, level)
   }
-  if (validateOnly || levels.size === 0 || areLevelsEqual(levels, state.levels)) return null
+  if (validateOnly || levels.size === 0 || isSameMap(levels, state.levels)) return null
   return { kind: 'features-finalized', epoch: state.levelsEpoch + 1, levels: [...levels] }
-}
-
-function areLevelsEqual(a: ReadonlyMap<string, number>, b: ReadonlyMap<string, number>): boolean {
-  return a.size === b.size && [...a].every(([name, level]) => b.get(name) === level)
 }
 
 function validateLevel(name: string, level: number, { levels, brokers }: MetadataState): string | null {
@@ -44,4 +46,41 @@ function validateLevel(name: string, level: number, { levels, brokers }: Metadat
       return `broker ${id} last ran a release that supports this feature only up to level ${max}`
   }
   return null
+}
+
+/**
+ * The minimum `millrace.version` level at which each event kind may be written. It keeps events that an older
+ * release cannot decode out of the metadata log.
+ */
+const EVENT_LEVELS: Readonly<Record<MetadataEvent['kind'], number>> = {
+  'topic-created': 0,
+  'topic-deleted': 0,
+  'partitions-added': 0,
+  'replicas-changed': 0,
+  'partitions-reported': 0,
+  'configs-changed': 0,
+  'producer-ids-allocated': 0,
+  'broker-registered': 0,
+  'fencing-changed': 0,
+  'broker-unregistered': 0,
+  'topic-checkpoint': 0,
+  'configs-checkpoint': 0,
+  'deletion-checkpoint': 0,
+  'ids-checkpoint': 0,
+  'features-finalized': 1,
+}
+
+/**
+ * Returns an error message if an event needs a feature level that is not finalized yet, or null if every
+ * broker can decode the events.
+ */
+export function validateEventLevels(
+  levels: FinalizedLevels,
+  events: readonly MetadataEvent[],
+): string | null {
+  const finalized = events.find((event) => event.kind === 'features-finalized')
+  const level = featureLevelOf(finalized === undefined ? levels : new Map(finalized.levels), RELEASE_FEATURE)
+  const requiredLevel = Math.max(0, ...events.map(({ kind }) => EVENT_LEVELS[kind]))
+  if (requiredLevel <= level) return null
+  return `This operation requires ${RELEASE_FEATURE} level ${requiredLevel}, but the cluster is at level ${level}: see 'millrace cluster features' to raise the feature level`
 }

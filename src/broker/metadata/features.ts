@@ -14,8 +14,6 @@ interface Feature {
    * that does not advertise it.
    */
   readonly defaultLevel: number
-  /** A human-readable description of each level from 1 up. */
-  readonly descriptions: Readonly<Record<number, string>>
 }
 
 /** The feature that versions Millrace's own storage formats and peer messages. */
@@ -33,30 +31,18 @@ const KAFKA_METADATA_LEVEL = 25
  * release cannot read needs a new level of `millrace.version`: see "Change a format" in CONTRIBUTING.md.
  */
 export const FEATURES: readonly Feature[] = [
+  // Kafka tools treat the cluster as Kafka 4.0.
   {
     name: 'metadata.version',
     min: KAFKA_METADATA_LEVEL,
     max: KAFKA_METADATA_LEVEL,
     defaultLevel: KAFKA_METADATA_LEVEL,
-    descriptions: { [KAFKA_METADATA_LEVEL]: 'Kafka tools treat the cluster as Kafka 4.0' },
   },
-  {
-    name: RELEASE_FEATURE,
-    min: 0,
-    max: RELEASE_LEVEL_MAX,
-    defaultLevel: 0,
-    descriptions: { 1: 'feature levels are stored in the cluster metadata' },
-  },
-  {
-    name: 'transaction.version',
-    min: 0,
-    max: 2,
-    defaultLevel: 2,
-    descriptions: {
-      1: 'offset and transaction records support tagged fields (KIP-915)',
-      2: 'each transaction gets a new producer epoch, and partitions are added to it on first write (KIP-890)',
-    },
-  },
+  // Level 1: feature levels are stored in the cluster metadata.
+  { name: RELEASE_FEATURE, min: 0, max: RELEASE_LEVEL_MAX, defaultLevel: 0 },
+  // Level 1: offset and transaction records support tagged fields (KIP-915).
+  // Level 2: each transaction gets a new producer epoch, and partitions are added on first write (KIP-890).
+  { name: 'transaction.version', min: 0, max: 2, defaultLevel: 2 },
 ]
 
 /** The feature levels that this release supports, as sent in a broker registration. */

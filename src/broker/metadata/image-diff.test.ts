@@ -96,7 +96,7 @@ function contents(state: MetadataState) {
   return {
     topics: new Map(state.topics),
     brokers: new Map(state.brokers),
-    brokerConfigs: new Map(state.configuredBrokers),
+    brokerConfigs: new Map(state.configs.broker),
     groupConfigs: new Map(state.configuredGroups),
     given: state.lastIssued,
     nextProducerId: state.nextProducerId,
@@ -144,10 +144,10 @@ class ChangeSubscriber {
         expect(this.brokers.delete(change.broker.id), 'the broker was known').toBe(true)
         return
       case 'broker-configs-changed':
-        setOrDelete(this.brokerConfigs, change.broker, image.brokerConfigs(change.broker))
+        setOrDelete(this.brokerConfigs, change.name, image.brokerConfigs(change.name))
         return
       case 'group-configs-changed':
-        setOrDelete(this.groupConfigs, change.group, image.groupConfigs(change.group))
+        setOrDelete(this.groupConfigs, change.name, image.groupConfigs(change.name))
         return
     }
   }

@@ -1,6 +1,6 @@
+import { isSameMap } from '../../base/collections.ts'
+import { NON_TOPIC_RESOURCES } from './metadata-event.ts'
 import type { MetadataChange, MetadataState, TopicImage } from './metadata-image.ts'
-
-type ConfigsByName = ReadonlyMap<string, ReadonlyMap<string, string>>
 
 /**
  * Yields the changes between two metadata images, for subscribers of an image that skipped part of the log.
@@ -32,27 +32,10 @@ function* diffBrokers(before: MetadataState, after: MetadataState): Generator<Me
 }
 
 function* diffConfigs(before: MetadataState, after: MetadataState): Generator<MetadataChange> {
-  for (const broker of changedNames(before.configuredBrokers, after.configuredBrokers))
-    yield { kind: 'broker-configs-changed', broker }
-  for (const group of changedNames(before.configuredGroups, after.configuredGroups))
-    yield { kind: 'group-configs-changed', group }
-  for (const subscription of changedNames(before.clientMetrics, after.clientMetrics))
-    yield { kind: 'client-metrics-changed', subscription }
-  for (const entity of changedNames(before.clientQuotas, after.clientQuotas))
-    yield { kind: 'client-quotas-changed', entity }
-  for (const entry of changedNames(before.access, after.access)) yield { kind: 'access-changed', entry }
-}
-
-function changedNames(before: ConfigsByName, after: ConfigsByName): string[] {
-  const names = new Set([...before.keys(), ...after.keys()])
-  return [...names].filter((name) => !isSameMap(before.get(name), after.get(name)))
-}
-
-function isSameMap(
-  a: ReadonlyMap<string, string> = new Map(),
-  b: ReadonlyMap<string, string> = new Map(),
-): boolean {
-  return a === b || (a.size === b.size && [...a].every(([key, value]) => b.get(key) === value))
+  for (const resource of NON_TOPIC_RESOURCES)
+    for (const name of new Set([...before.configs[resource].keys(), ...after.configs[resource].keys()]))
+      if (!isSameMap(before.configsOf(resource, name), after.configsOf(resource, name)))
+        yield { kind: `${resource}-configs-changed`, name }
 }
 
 function* diffTopic(before: TopicImage, topic: TopicImage): Generator<MetadataChange> {

@@ -1,4 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
+import { ERROR_CODES, type ErrorName } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { StoredCredential } from '../../security/model/access-control.ts'
 import type { BrokerEndpoint, PeerAddress } from './broker-image.ts'
@@ -172,9 +173,7 @@ export type MetadataCommand =
   | { readonly kind: 'adopt-topics'; readonly brokerId: number; readonly topics: readonly DiscoveredTopic[] }
 
 /** The result of a command for one topic. `message` is null if `errorCode` needs no explanation. */
-export interface TopicOutcome {
-  readonly errorCode: number
-  readonly message: string | null
+export interface TopicOutcome extends ItemOutcome {
   /** The topic that was created, deleted or extended, also with `validateOnly`. Null on an error. */
   readonly topic: TopicImage | null
 }
@@ -199,6 +198,11 @@ export type SingleItemCommandKind =
 
 /** The result of a rejected command item: an `ItemOutcome` whose error code is not NONE. */
 export type ItemRejection = ItemOutcome
+
+/** Builds the result of a rejected command item. */
+export function reject(error: ErrorName, message: string | null): ItemRejection {
+  return { errorCode: ERROR_CODES[error], message }
+}
 
 /** The result of a metadata command. Per-item results are in the order of the command's items. */
 export type MetadataOutcome =
@@ -235,11 +239,6 @@ export type MetadataOutcome =
 
 export type OutcomeOf<Kind extends MetadataCommand['kind']> = Extract<MetadataOutcome, { kind: Kind }>
 export type CommandOf<Kind extends MetadataCommand['kind']> = Extract<MetadataCommand, { kind: Kind }>
-
-/** The metadata state machine's reply to a command. */
-export interface MetadataReply {
-  readonly outcome: MetadataOutcome
-}
 
 /**
  * A command that changes nothing and serves as a read barrier. Like any command, it completes only after the

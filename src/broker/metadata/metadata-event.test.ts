@@ -68,7 +68,7 @@ const events: fc.Arbitrary<MetadataEvent> = fc.oneof(
     brokerEpoch: fc.integer({ min: -1 }),
     generation: safeNat,
   }),
-  fc.record({ kind: fc.constant('topic-deleted' as const), id, name: fc.option(fc.string()) }),
+  fc.record({ kind: fc.constant('topic-deleted' as const), id, name: fc.string() }),
   fc.record({ kind: fc.constant('deletion-checkpoint' as const), id, name: fc.string() }),
   fc.record({
     kind: fc.constant('configs-checkpoint' as const),
@@ -129,44 +129,6 @@ describe('metadata event codec', () => {
   it('writes the version as the first field', () => {
     const { value } = metadataEventCodec.encode({ kind: 'producer-ids-allocated', brokerId: 1, end: 1000 })
     expect(packr.unpack(value!)).toEqual([2, 'producer-ids-allocated', 1, 1000])
-  })
-
-  it('decodes legacy records without directory IDs and derives replica IDs from broker IDs', () => {
-    const idText = 'WDaQ5WweSme_JX9wox9y8g'
-    const topicId = uuidFromString(idText)
-    const decode = (...fields: unknown[]) => metadataEventCodec.decode(null, packr.pack([2, ...fields]))
-    const assignment = [[1], [2, 1]]
-    const replicaIds = [['1'], ['2', '1']]
-    const expectedTopic = { name: 'a', id: topicId, internal: false, configs: [['retention.ms', '5']] }
-    const topicFields = ['a', idText, false, assignment, expectedTopic.configs]
-    expect(decode('topic-created', ...topicFields)).toEqual({
-      kind: 'topic-created',
-      ...expectedTopic,
-      replicaIds,
-      hasDefaultReplication: true,
-    })
-    expect(decode('topic-checkpoint', ...topicFields)).toEqual({
-      kind: 'topic-checkpoint',
-      ...expectedTopic,
-      partitions: replicaIds.map((ids, index) => createPartitionImage(index, ids)),
-      hasDefaultReplication: true,
-    })
-    expect(decode('partitions-added', idText, 1, assignment)).toMatchObject({ from: 1, replicaIds })
-    expect(decode('broker-registered', 1, idText, 4, null, [['PLAINTEXT', 'h', 9092]])).toEqual({
-      kind: 'broker-registered',
-      broker: {
-        id: 1,
-        incarnation: topicId,
-        epoch: 4,
-        rack: null,
-        endpoints: [{ listener: 'PLAINTEXT', host: 'h', port: 9092 }],
-        directoryId: null,
-        firstDirectoryId: null,
-        peerAddress: null,
-        isFenced: false,
-        features: [],
-      },
-    })
   })
 
   it('fits 10,000 partitions in one batch, even with one topic per partition', () => {

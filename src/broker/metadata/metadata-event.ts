@@ -1,7 +1,9 @@
 import { Packr } from 'msgpackr'
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import { FIRST_GENERATION, nodeOfReplica, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import { visitEventBatch } from '../../state-machine/event-batcher.ts'
 import type { EventCodec } from '../../state-machine/state-machine.ts'
 import type { BrokerImage } from './broker-image.ts'
 import { SUPPORTED_FEATURE_RANGES, validateFeatureRanges } from './features.ts'
@@ -28,8 +30,12 @@ import { ReleaseTooOldError } from './release-too-old-error.ts'
  * The resource types that have configs. `client-metrics` is a client metrics subscription (KIP-714),
  * `client-quota` is a quota entity (KIP-546), and `access` is an entry in the user, ACL and token tables.
  */
-const CONFIG_RESOURCES = ['topic', 'broker', 'group', 'client-metrics', 'client-quota', 'access'] as const
-export type ConfigResource = (typeof CONFIG_RESOURCES)[number]
+export type ConfigResource = 'topic' | NonTopicResource
+
+/** A resource type whose configs are stored by name. Topic configs are part of the topic instead. */
+export type NonTopicResource = (typeof NON_TOPIC_RESOURCES)[number]
+export const NON_TOPIC_RESOURCES = ['broker', 'group', 'client-metrics', 'client-quota', 'access'] as const
+export const CONFIG_RESOURCES = ['topic', ...NON_TOPIC_RESOURCES] as const
 
 /** A change to one config: the new value, or null to delete the config. */
 export type ConfigChange = readonly [name: string, value: string | null]
@@ -48,23 +54,23 @@ interface TopicChange<Change> {
   readonly partitions: readonly Change[]
 }
 
+/** The fields of a topic in a metadata event, excluding its partitions. */
+export interface TopicFields {
+  readonly name: string
+  readonly id: Uuid
+  readonly internal: boolean
+  readonly configs: Configs
+  /**
+   * Whether the replication factor was left to the default, so that the topic gains replicas as brokers
+   * join.
+   */
+  readonly hasDefaultReplication: boolean
+}
+
 /** A record in the metadata log. Applying the events in order yields the metadata image. */
 export type MetadataEvent =
-  | {
-      readonly kind: 'topic-created'
-      readonly name: string
-      readonly id: Uuid
-      readonly internal: boolean
-      readonly replicaIds: ReplicaAssignment
-      readonly configs: Configs
-      /**
-       * Whether the replication factor was left to the default, so that the topic gains replicas as brokers
-       * join.
-       */
-      readonly hasDefaultReplication: boolean
-    }
-  /** `name` is null in records written by release 0.1.0. */
-  | { readonly kind: 'topic-deleted'; readonly id: Uuid; readonly name: string | null }
+  | ({ readonly kind: 'topic-created'; readonly replicaIds: ReplicaAssignment } & TopicFields)
+  | { readonly kind: 'topic-deleted'; readonly id: Uuid; readonly name: string }
   | {
       readonly kind: 'partitions-added'
       readonly id: Uuid
@@ -114,15 +120,7 @@ export type MetadataEvent =
    * Checkpoint record with the complete state of one topic (see `MetadataMachine.checkpoint`). Brokers are
    * checkpointed as `broker-registered` events.
    */
-  | {
-      readonly kind: 'topic-checkpoint'
-      readonly name: string
-      readonly id: Uuid
-      readonly internal: boolean
-      readonly partitions: readonly PartitionImage[]
-      readonly configs: Configs
-      readonly hasDefaultReplication: boolean
-    }
+  | ({ readonly kind: 'topic-checkpoint'; readonly partitions: readonly PartitionImage[] } & TopicFields)
   /** Checkpoint record with all configs of one resource other than a topic. */
   | {
       readonly kind: 'configs-checkpoint'
@@ -164,29 +162,32 @@ export const metadataEventCodec: EventCodec<MetadataEvent> = {
   },
 }
 
+/** Decodes the events in whole batches of the metadata log, skipping those before `fromOffset`. */
+export function decodeMetadataBatches(bytes: Buffer, fromOffset?: number): MetadataEvent[] {
+  const events: MetadataEvent[] = []
+  const visitor = {
+    event: (event: MetadataEvent) => events.push(event),
+    eventInTransaction() {},
+    marker() {},
+  }
+  for (let position = 0; position < bytes.length; position += batchBytes(bytes, position)) {
+    const batch = bytes.subarray(position, position + batchBytes(bytes, position))
+    visitEventBatch(batch, metadataEventCodec, visitor, fromOffset)
+  }
+  return events
+}
+
 function encodeEvent(event: MetadataEvent): unknown[] {
   const table = new ReplicaTable()
   switch (event.kind) {
     case 'topic-created': {
-      const { name, id, internal, replicaIds, configs, hasDefaultReplication } = event
-      const tableIndexes = replicaIds.map((ids) => table.indexesOf(ids))
-      const nodes = nodesOf(replicaIds)
-      return [
-        name,
-        uuidToString(id),
-        internal,
-        nodes,
-        configs,
-        hasDefaultReplication,
-        table.ids,
-        tableIndexes,
-      ]
+      const tableIndexes = event.replicaIds.map((ids) => table.indexesOf(ids))
+      return [...encodeTopic(event, nodesOf(event.replicaIds)), table.ids, tableIndexes]
     }
     case 'topic-checkpoint': {
-      const { name, id, internal, partitions, configs, hasDefaultReplication } = event
-      const states = partitions.map((partition) => encodePartition(partition, table))
-      const nodes = partitions.map(({ replicas }) => replicas)
-      return [name, uuidToString(id), internal, nodes, configs, hasDefaultReplication, table.ids, states]
+      const states = event.partitions.map((partition) => encodePartition(partition, table))
+      const nodes = event.partitions.map(({ replicas }) => replicas)
+      return [...encodeTopic(event, nodes), table.ids, states]
     }
     case 'configs-checkpoint':
       return [event.resource, event.name, event.configs]
@@ -238,43 +239,27 @@ function encodeEvent(event: MetadataEvent): unknown[] {
 function decodeEvent(kind: string, fields: MetadataFieldReader): MetadataEvent {
   switch (kind) {
     case 'topic-created':
+      return { kind, ...decodeTopic(fields), replicaIds: decodeAssignment(fields) }
     case 'topic-checkpoint':
-      return decodeTopicEvent(kind, fields)
+      return { kind, ...decodeTopic(fields), partitions: decodePartitions(fields) }
     case 'configs-checkpoint':
       return { kind, resource: asResource(fields.text()), name: fields.text(), configs: fields.configs() }
     case 'deletion-checkpoint':
-      return { kind, id: fields.uuid(), name: fields.text() }
     case 'topic-deleted':
-      return { kind, id: fields.uuid(), name: fields.textOrNull() }
+      return { kind, id: fields.uuid(), name: fields.text() }
     case 'partitions-added': {
       const id = fields.uuid()
       const from = fields.integer()
-      return { kind, id, from, replicaIds: decodeAssignment(fields, fields.nodes()) }
+      fields.skipNodes()
+      return { kind, id, from, replicaIds: decodeAssignment(fields) }
     }
     case 'replicas-changed': {
       const generation = fields.integer()
-      const isFactorChosen = fields.flag()
-      fields.readReplicaTable()
-      const topics = fields.list(([id, partitions]) => ({
-        id: asUuid(id),
-        partitions: asArray(partitions)
-          .map(asArray)
-          .map(([index, tableIndexes]) => ({
-            index: asInteger(index),
-            replicaIds: fields.replicaIds(tableIndexes),
-          })),
-      }))
-      return { kind, generation, isFactorExplicit: isFactorChosen, topics }
+      const isFactorExplicit = fields.flag()
+      return { kind, generation, isFactorExplicit, topics: decodeTopicChanges(fields, decodeReplicaChange) }
     }
-    case 'partitions-reported': {
-      const leader = fields.integer()
-      fields.readReplicaTable()
-      const topics = fields.list(([id, partitions]) => ({
-        id: asUuid(id),
-        partitions: asArray(partitions).map((partition) => decodeReport(asArray(partition), fields)),
-      }))
-      return { kind, leader, topics }
-    }
+    case 'partitions-reported':
+      return { kind, leader: fields.integer(), topics: decodeTopicChanges(fields, decodeReport) }
     case 'configs-changed':
       return {
         kind,
@@ -320,42 +305,39 @@ function decodeFinalizedFeatures(fields: MetadataFieldReader): MetadataEvent {
   return { kind: 'features-finalized', epoch, levels }
 }
 
-function decodeTopicEvent(
-  kind: 'topic-created' | 'topic-checkpoint',
-  fields: MetadataFieldReader,
-): MetadataEvent {
+function encodeTopic(topic: TopicFields, nodes: readonly (readonly number[])[]): unknown[] {
+  const { name, id, internal, configs, hasDefaultReplication } = topic
+  return [name, uuidToString(id), internal, nodes, configs, hasDefaultReplication]
+}
+
+function decodeTopic(fields: MetadataFieldReader): TopicFields {
   const topic = { name: fields.text(), id: fields.uuid(), internal: fields.flag() }
-  const nodes = fields.nodes()
-  const configs = fields.configs()
-  // Records that predate cluster support omit this flag. Only one replica was possible then, so the factor
-  // was never an explicit choice.
-  const hasDefaultReplication = fields.isAtEnd || fields.flag()
-  if (kind === 'topic-created') {
-    const replicaIds = decodeAssignment(fields, nodes)
-    return { kind, ...topic, replicaIds, configs, hasDefaultReplication }
-  }
-  const partitions = fields.isAtEnd
-    ? decodeAssignment(fields, nodes).map((replicaIds, index) => createPartitionImage(index, replicaIds))
-    : decodePartitions(fields)
-  return { kind, ...topic, partitions, configs, hasDefaultReplication }
+  fields.skipNodes()
+  return { ...topic, configs: fields.configs(), hasDefaultReplication: fields.flag() }
+}
+
+function decodeTopicChanges<Change>(
+  fields: MetadataFieldReader,
+  decodeChange: (row: unknown[], fields: MetadataFieldReader) => Change,
+): TopicChange<Change>[] {
+  fields.readReplicaTable()
+  return fields.list(([id, rows]) => ({
+    id: asUuid(id),
+    partitions: asArray(rows).map((row) => decodeChange(asArray(row), fields)),
+  }))
+}
+
+function decodeReplicaChange([index, tableIndexes]: unknown[], fields: MetadataFieldReader): ReplicaChange {
+  return { index: asInteger(index), replicaIds: fields.replicaIds(tableIndexes) }
 }
 
 function nodesOf(replicaIds: ReplicaAssignment): number[][] {
   return replicaIds.map((ids) => ids.map(nodeOfReplica))
 }
 
-/**
- * Decodes the replica ids of each partition. Records that predate cluster support have none, so the ids are
- * derived from the broker ids.
- */
-function decodeAssignment(
-  fields: MetadataFieldReader,
-  nodes: readonly (readonly number[])[],
-): ReplicaAssignment {
-  if (fields.isAtEnd)
-    return nodes.map((brokerIds) => brokerIds.map((id) => replicaIdOf(id, null, FIRST_GENERATION)))
+function decodeAssignment(fields: MetadataFieldReader): ReplicaAssignment {
   fields.readReplicaTable()
-  return fields.rows().map((tableIndexes) => fields.replicaIds(tableIndexes))
+  return fields.list((tableIndexes) => fields.replicaIds(tableIndexes))
 }
 
 /**
@@ -386,7 +368,7 @@ function encodeLearners(learners: readonly ReplicaId[], table: ReplicaTable): un
 
 function decodePartitions(fields: MetadataFieldReader): PartitionImage[] {
   fields.readReplicaTable()
-  return fields.rows().map((row, index): PartitionImage => {
+  return fields.list((row, index): PartitionImage => {
     const [tableIndexes, isOriginal, leader, leaderEpoch, minor, isr, voters, learners] = row
     const created = createPartitionImage(index, fields.replicaIds(tableIndexes))
     if (isOriginal === undefined) return created
@@ -446,11 +428,9 @@ function decodeBroker(fields: MetadataFieldReader): BrokerImage {
     directoryId: fields.uuidOrNull(),
     firstDirectoryId: fields.uuidOrNull(),
     peerAddress: fields.optional(([host, port]) => ({ host: asText(host), port: asInteger(port) })),
-    isFenced: !fields.isAtEnd && fields.flag(),
-    features: fields.isAtEnd
-      ? []
-      : fields.list(([name, min, max]) => [asText(name), asInteger(min), asInteger(max)] as const),
-    isDiskLow: (!fields.isAtEnd && fields.flag()) || undefined,
+    isFenced: fields.flag(),
+    features: fields.list(([name, min, max]) => [asText(name), asInteger(min), asInteger(max)] as const),
+    isDiskLow: fields.flag() || undefined,
   }
 }
 

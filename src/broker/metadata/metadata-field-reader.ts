@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { type Uuid, uuidFromString } from '../../base/uuid.ts'
 import { isReplicaId, type ReplicaId } from '../../raft/model/replica-id.ts'
 
@@ -15,11 +16,7 @@ export class ReplicaTable {
   readonly #indexes = new Map<ReplicaId, number>()
 
   indexesOf(ids: readonly ReplicaId[]): number[] {
-    return ids.map((id) => {
-      const index = this.#indexes.get(id) ?? this.ids.push(id) - 1
-      this.#indexes.set(id, index)
-      return index
-    })
+    return ids.map((id) => getOrCreate(this.#indexes, id, () => this.ids.push(id) - 1))
   }
 }
 
@@ -34,11 +31,6 @@ export class MetadataFieldReader {
 
   constructor(fields: readonly unknown[]) {
     this.#fields = fields
-  }
-
-  /** Whether all fields have been read. Records from earlier releases have fewer fields. */
-  get isAtEnd(): boolean {
-    return this.#next >= this.#fields.length
   }
 
   text(): string {
@@ -69,9 +61,9 @@ export class MetadataFieldReader {
     return field === null ? null : asUuid(field)
   }
 
-  /** Reads a list of broker ids for each partition. */
-  nodes(): number[][] {
-    return asArray(this.#readField()).map(asIntegers)
+  /** Skips the broker ids of each partition. The replica ids in the same record contain them too. */
+  skipNodes(): void {
+    this.list(asIntegers)
   }
 
   /** Reads the record's `ReplicaTable`. Must be called before `replicaIds`. */
@@ -95,12 +87,8 @@ export class MetadataFieldReader {
     })
   }
 
-  rows(): unknown[][] {
-    return asArray(this.#readField()).map(asArray)
-  }
-
-  list<Element>(decode: (fields: unknown[]) => Element): Element[] {
-    return asArray(this.#readField()).map((fields) => decode(asArray(fields)))
+  list<Element>(decode: (fields: unknown[], index: number) => Element): Element[] {
+    return asArray(this.#readField()).map((fields, index) => decode(asArray(fields), index))
   }
 
   /** Decodes an array field, or returns null if the field is null or absent. */

@@ -1,10 +1,18 @@
 import { assert } from '../../base/assert.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DynamicBrokerConfigs } from '../options/resolved-option.ts'
 import type { BrokerImage } from './broker-image.ts'
 import type { FinalizedLevels } from './features.ts'
-import type { ConfigChange, ConfigResource, IssuedIds, MetadataEvent } from './metadata-event.ts'
+import {
+  type ConfigChange,
+  type IssuedIds,
+  type MetadataEvent,
+  NON_TOPIC_RESOURCES,
+  type NonTopicResource,
+  type TopicFields,
+} from './metadata-event.ts'
 import {
   applyPartitionReport,
   applyReassignment,
@@ -15,17 +23,10 @@ import {
 import { collisionKey } from './topic-name.ts'
 
 /** A topic in the metadata image. Immutable. */
-export interface TopicImage {
-  readonly name: string
-  readonly id: Uuid
+export interface TopicImage extends Omit<TopicFields, 'configs'> {
   readonly partitions: readonly PartitionImage[]
   /** The topic's validated config overrides. */
   readonly configs: ReadonlyMap<string, string>
-  readonly internal: boolean
-  /**
-   * Whether the replication factor was left to the default, so that the topic gains replicas as brokers join.
-   */
-  readonly hasDefaultReplication: boolean
 }
 
 /** A topic and the indexes of its changed partitions. */
@@ -40,13 +41,8 @@ export type MetadataChange =
   | { readonly kind: 'topic-deleted'; readonly topic: TopicImage }
   | { readonly kind: 'partitions-added'; readonly topic: TopicImage; readonly from: number }
   | { readonly kind: 'topic-configs-changed'; readonly topic: TopicImage }
-  /** `broker` is a broker id, or '' for the cluster-wide default. */
-  | { readonly kind: 'broker-configs-changed'; readonly broker: string }
-  | { readonly kind: 'group-configs-changed'; readonly group: string }
-  | { readonly kind: 'client-metrics-changed'; readonly subscription: string }
-  /** `entity` is the encoded quota entity whose quotas changed. */
-  | { readonly kind: 'client-quotas-changed'; readonly entity: string }
-  | { readonly kind: 'access-changed'; readonly entry: string }
+  /** `name` is the resource name, such as a broker id, or '' for the cluster-wide broker default. */
+  | { readonly kind: `${NonTopicResource}-configs-changed`; readonly name: string }
   /** The partitions have new target replicas. */
   | { readonly kind: 'replicas-changed'; readonly topics: readonly ChangedTopic[] }
   /** The partitions' leaders reported a change of leader, voters or ISR. */
@@ -117,11 +113,18 @@ export class MetadataState implements MetadataImage {
   configsLength = 0
   levels: FinalizedLevels = new Map()
   levelsEpoch = 0
-  readonly #brokerConfigs = new Map<string, ReadonlyMap<string, string>>()
-  readonly #groupConfigs = new Map<string, ReadonlyMap<string, string>>()
-  readonly clientMetrics = new Map<string, ReadonlyMap<string, string>>()
-  readonly clientQuotas = new Map<string, ReadonlyMap<string, string>>()
-  readonly access = new Map<string, ReadonlyMap<string, string>>()
+  /** The configs of each resource other than a topic, by resource name. */
+  readonly configs: Readonly<Record<NonTopicResource, Map<string, ReadonlyMap<string, string>>>> = {
+    broker: new Map(),
+    group: new Map(),
+    'client-metrics': new Map(),
+    'client-quota': new Map(),
+    access: new Map(),
+  }
+  readonly configuredGroups = this.configs.group
+  readonly clientMetrics = this.configs['client-metrics']
+  readonly clientQuotas = this.configs['client-quota']
+  readonly access = this.configs.access
   readonly #namesByCollisionKey = new Map<string, Set<string>>()
   readonly #internedIds = new Map<ReplicaId, ReplicaId>()
   lastIssued: IssuedIds = { brokerId: 0, brokerEpoch: -1, generation: 0 }
@@ -132,7 +135,7 @@ export class MetadataState implements MetadataImage {
   }
 
   brokerConfigs(broker: string): ReadonlyMap<string, string> {
-    return this.#brokerConfigs.get(broker) ?? NO_CONFIGS
+    return this.configsOf('broker', broker)
   }
 
   get dynamicConfigs(): DynamicBrokerConfigs {
@@ -140,16 +143,11 @@ export class MetadataState implements MetadataImage {
   }
 
   groupConfigs(group: string): ReadonlyMap<string, string> {
-    return this.#groupConfigs.get(group) ?? NO_CONFIGS
+    return this.configsOf('group', group)
   }
 
-  get configuredGroups(): ReadonlyMap<string, ReadonlyMap<string, string>> {
-    return this.#groupConfigs
-  }
-
-  /** The dynamic configs by broker id. The key '' holds the cluster-wide defaults. */
-  get configuredBrokers(): ReadonlyMap<string, ReadonlyMap<string, string>> {
-    return this.#brokerConfigs
+  configsOf(resource: NonTopicResource, name: string): ReadonlyMap<string, string> {
+    return this.configs[resource].get(name) ?? NO_CONFIGS
   }
 
   /**
@@ -187,13 +185,10 @@ export class MetadataState implements MetadataImage {
         return topic === null ? null : { kind: 'partitions-added', topic, from: event.from }
       }
       case 'configs-changed':
-        return this.#reconfigure(event.resource, event.name, event.changes)
-      case 'configs-checkpoint': {
-        const { resource, name, configs } = event
-        const configsByName = resource === 'topic' ? null : this.#configsOf(resource)
-        if (configsByName !== null) this.#setConfigs(configsByName, name, new Map(configs))
+        return this.#reconfigure(event)
+      case 'configs-checkpoint':
+        if (event.resource !== 'topic') this.#setConfigs(event.resource, event.name, new Map(event.configs))
         return null
-      }
       case 'producer-ids-allocated':
         assert(event.end >= this.nextProducerId, 'producer ids must not decrease')
         this.nextProducerId = event.end
@@ -252,11 +247,7 @@ export class MetadataState implements MetadataImage {
       [this.topics, other.topics],
       [this.topicsById, other.topicsById],
       [this.brokers, other.brokers],
-      [this.#brokerConfigs, other.#brokerConfigs],
-      [this.#groupConfigs, other.#groupConfigs],
-      [this.clientMetrics, other.clientMetrics],
-      [this.clientQuotas, other.clientQuotas],
-      [this.access, other.access],
+      ...NON_TOPIC_RESOURCES.map((resource) => [this.configs[resource], other.configs[resource]]),
     ] as [Map<unknown, unknown>, Map<unknown, unknown>][]) {
       target.clear()
       for (const [key, value] of source) target.set(key, value)
@@ -288,11 +279,9 @@ export class MetadataState implements MetadataImage {
       const broker = this.brokers.get(id)
       if (broker !== undefined) yield { kind: 'broker-registered', broker }
     }
-    for (const resource of ['broker', 'group', 'client-metrics', 'client-quota', 'access'] as const) {
-      const configsByName = this.#configsOf(resource)
-      for (const name of [...configsByName.keys()])
-        yield { kind: 'configs-checkpoint', resource, name, configs: [...(configsByName.get(name) ?? [])] }
-    }
+    for (const resource of NON_TOPIC_RESOURCES)
+      for (const name of [...this.configs[resource].keys()])
+        yield { kind: 'configs-checkpoint', resource, name, configs: [...this.configsOf(resource, name)] }
     for (const id of [...this.topicsById.keys()]) {
       const topic = this.topicsById.get(id)
       if (topic === undefined) continue
@@ -344,15 +333,12 @@ export class MetadataState implements MetadataImage {
   }
 
   /** Updates partitions, skipping unknown topics. Returns the change, or null if all topics are unknown. */
-  #updatePartitions<
-    Kind extends 'replicas-changed' | 'partitions-reported',
-    Change extends { readonly index: number },
-  >(
-    kind: Kind,
+  #updatePartitions<Change extends { readonly index: number }>(
+    kind: 'replicas-changed' | 'partitions-reported',
     changes: readonly { readonly id: Uuid; readonly partitions: readonly Change[] }[],
     update: (partition: PartitionImage, change: Change) => PartitionImage,
     isFactorExplicit = false,
-  ): { readonly kind: Kind; readonly topics: readonly ChangedTopic[] } | null {
+  ): MetadataChange | null {
     const topics: ChangedTopic[] = []
     for (const { id, partitions: topicChanges } of changes) {
       const existing = this.topicsById.get(id)
@@ -387,12 +373,8 @@ export class MetadataState implements MetadataImage {
   #restorePartitions(partitions: readonly PartitionImage[]): PartitionImage[] {
     return partitions.map((partition) => {
       const replicaIds = this.#intern(partition.replicaIds)
-      const hasTargetVoters = partition.voters === partition.replicaIds
-      return {
-        ...partition,
-        replicaIds,
-        voters: hasTargetVoters ? replicaIds : this.#intern(partition.voters),
-      }
+      const voters = partition.voters === partition.replicaIds ? replicaIds : this.#intern(partition.voters)
+      return { ...partition, replicaIds, voters }
     })
   }
 
@@ -400,20 +382,12 @@ export class MetadataState implements MetadataImage {
    * Interns replica id strings to save memory. Even a cluster with 10,000 partitions has few distinct ids.
    */
   #intern(ids: readonly ReplicaId[]): readonly ReplicaId[] {
-    return ids.map((id) => {
-      const existing = this.#internedIds.get(id)
-      if (existing !== undefined) return existing
-      if (this.#internedIds.size >= INTERNED_IDS_MAX) this.#internedIds.clear()
-      this.#internedIds.set(id, id)
-      return id
-    })
+    if (this.#internedIds.size >= INTERNED_IDS_MAX) this.#internedIds.clear()
+    return ids.map((id) => getOrCreate(this.#internedIds, id, () => id))
   }
 
-  #reconfigure(
-    resource: ConfigResource,
-    name: string,
-    changes: readonly ConfigChange[],
-  ): MetadataChange | null {
+  #reconfigure(event: MetadataEvent & { kind: 'configs-changed' }): MetadataChange | null {
+    const { resource, name, changes } = event
     if (resource === 'topic') {
       const topic = this.topics.get(name)
       if (topic === undefined) return null
@@ -422,46 +396,15 @@ export class MetadataState implements MetadataImage {
       this.#putTopic(changed)
       return { kind: 'topic-configs-changed', topic: changed }
     }
-    const configsByName = this.#configsOf(resource)
-    this.#setConfigs(configsByName, name, applyConfigChanges(configsByName.get(name) ?? NO_CONFIGS, changes))
-    switch (resource) {
-      case 'broker':
-        return { kind: 'broker-configs-changed', broker: name }
-      case 'group':
-        return { kind: 'group-configs-changed', group: name }
-      case 'client-metrics':
-        return { kind: 'client-metrics-changed', subscription: name }
-      case 'client-quota':
-        return { kind: 'client-quotas-changed', entity: name }
-      case 'access':
-        return { kind: 'access-changed', entry: name }
-    }
+    this.#setConfigs(resource, name, applyConfigChanges(this.configsOf(resource, name), changes))
+    return { kind: `${resource}-configs-changed`, name }
   }
 
-  #configsOf(resource: Exclude<ConfigResource, 'topic'>): Map<string, ReadonlyMap<string, string>> {
-    switch (resource) {
-      case 'broker':
-        return this.#brokerConfigs
-      case 'group':
-        return this.#groupConfigs
-      case 'client-metrics':
-        return this.clientMetrics
-      case 'client-quota':
-        return this.clientQuotas
-      case 'access':
-        return this.access
-    }
-  }
-
-  #setConfigs(
-    configsByName: Map<string, ReadonlyMap<string, string>>,
-    name: string,
-    configs: ReadonlyMap<string, string>,
-  ): void {
-    const current = configsByName.get(name) ?? NO_CONFIGS
+  #setConfigs(resource: NonTopicResource, name: string, configs: ReadonlyMap<string, string>): void {
+    const current = this.configsOf(resource, name)
     this.configsLength += resourceLengthOf(name, configs) - resourceLengthOf(name, current)
-    if (configs.size === 0) configsByName.delete(name)
-    else configsByName.set(name, configs)
+    if (configs.size === 0) this.configs[resource].delete(name)
+    else this.configs[resource].set(name, configs)
   }
 
   #putTopic(topic: TopicImage): void {
@@ -470,16 +413,8 @@ export class MetadataState implements MetadataImage {
   }
 
   #indexTopicName(name: string): void {
-    const key = collisionKey(name)
-    const names = this.#namesByCollisionKey.get(key)
-    if (names === undefined) this.#namesByCollisionKey.set(key, new Set([name]))
-    else names.add(name)
+    getOrCreate(this.#namesByCollisionKey, collisionKey(name), () => new Set()).add(name)
   }
-}
-
-/** The fields of a topic in a metadata event, excluding its partitions. */
-type TopicFields = Omit<TopicImage, 'partitions' | 'configs'> & {
-  readonly configs: readonly (readonly [name: string, value: string])[]
 }
 
 /** Builds the image of a new topic from its creation event. */

@@ -4,28 +4,31 @@ import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FIRST_GENERATION, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { idFloorForTerm } from '../../raft/model/skipped-terms.ts'
 import { isProtectedTopic } from '../../security/protected-topics.ts'
-import type { Decision, DecisionContext, StateMachine } from '../../state-machine/state-machine.ts'
-import { EMPTY_DECISION } from '../../state-machine/state-machine.ts'
+import {
+  type Decision,
+  type DecisionContext,
+  EMPTY_DECISION,
+  type StateMachine,
+} from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { planFencing, planRegistration, planUnregistration } from './broker-registration.ts'
 import { planBrokerStateRemoval } from './broker-states.ts'
 import { CONFIGS_TOTAL_LENGTH_MAX, planConfigChanges, validateResourceConfigs } from './config-validation.ts'
 import { arePreconditionsMet, planOrphanedCredentialRemovals } from './credential-rules.ts'
-import { validateEventLevels } from './event-feature-levels.ts'
-import { planFeatureUpgrade } from './feature-upgrade.ts'
+import { planFeatureUpgrade, validateEventLevels } from './feature-upgrade.ts'
 import { fixedConfigError } from './internal-topic-configs.ts'
 import { isInternalTopic } from './internal-topics.ts'
-import type {
-  CommandOf,
-  ConfigAlteration,
-  DiscoveredTopic,
-  ItemOutcome,
-  ItemRejection,
-  MetadataCommand,
-  MetadataOutcome,
-  MetadataReply,
-  SingleItemCommandKind,
-  TopicOutcome,
+import {
+  type CommandOf,
+  type ConfigAlteration,
+  type DiscoveredTopic,
+  type ItemOutcome,
+  type ItemRejection,
+  type MetadataCommand,
+  type MetadataOutcome,
+  reject,
+  type SingleItemCommandKind,
+  type TopicOutcome,
 } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import { applyConfigChanges, configsLengthOf, createTopicImage, MetadataState } from './metadata-image.ts'
@@ -57,8 +60,9 @@ const ACCESS_ENTRIES_MAX = 200_000
 export const QUOTA_ENTITIES_MAX = 10_000
 
 const BROKER_ID_PATTERN = /^(0|[1-9]\d{0,9})$/
+const SUCCESS: ItemOutcome = { errorCode: ERROR_CODES.NONE, message: null }
 
-type MetadataDecision = Decision<MetadataCommand, MetadataEvent, MetadataReply>
+type MetadataDecision = Decision<MetadataCommand, MetadataEvent, MetadataOutcome>
 
 /**
  * A validated config alteration: its event, the change in total config characters, and the resulting configs.
@@ -82,7 +86,7 @@ interface CommandResult {
  * Each item of a command is validated against the state before the command. Only the partition and config
  * size limits, duplicates and delay topic loops are checked across items.
  */
-export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEvent, MetadataReply> {
+export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEvent, MetadataOutcome> {
   readonly state: MetadataState
   /** The checkpoint thresholds are low, because the metadata is small. */
   readonly checkpointSizes = { intervalBytesMin: 16 * 1024, sliceBytesMin: 4096 }
@@ -99,12 +103,11 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
 
   decide(command: MetadataCommand, requestId: number, context: DecisionContext): MetadataDecision {
     const { outcome, events } = this.#enforceFeatureLevels(this.#execute(command, context))
-    const reply: MetadataReply = { outcome }
-    return { events, replies: [{ requestId, reply }], timers: [] }
+    return { events, replies: [{ requestId, reply: outcome }], timers: [] }
   }
 
   apply(event: MetadataEvent): void {
-    this.#deletions.apply(event, this.state)
+    this.#deletions.apply(event)
     this.state.apply(event)
   }
 
@@ -151,13 +154,11 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       case 'allocate-producer-ids':
         return this.#allocateProducerIds(command)
       case 'register-broker':
-        return planRegistration(command, this.state)
+        return this.#register(command)
       case 'fence-broker':
+        return singleItemResult(command.kind, planFencing(command, true, this.state))
       case 'unfence-broker':
-        return singleItemResult(
-          command.kind,
-          planFencing(command, command.kind === 'fence-broker', this.state),
-        )
+        return singleItemResult(command.kind, planFencing(command, false, this.state))
       case 'unregister-broker':
         return this.#unregister(command)
       case 'finalize-features':
@@ -173,6 +174,14 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       case 'adopt-topics':
         return this.#adoptTopics(command)
     }
+  }
+
+  #register(command: CommandOf<'register-broker'>): CommandResult {
+    const { kind } = command
+    const plan = planRegistration(command, this.state)
+    if ('errorCode' in plan) return { outcome: { kind, ...plan, brokerId: -1, epoch: -1 }, events: [] }
+    const { broker, events } = plan
+    return { outcome: { kind, ...SUCCESS, brokerId: broker.id, epoch: broker.epoch }, events }
   }
 
   #unregister({ kind, brokerId }: CommandOf<'unregister-broker'>): CommandResult {
@@ -256,14 +265,14 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
     const alterations = command.alterations.map((alteration): ItemOutcome => {
       const key = `${alteration.resource}:${alteration.name}`
       if (seenResources.has(key))
-        return {
-          errorCode: ERROR_CODES.INVALID_REQUEST,
-          message: 'The resource appears more than once in the request to alter configs',
-        }
+        return reject(
+          'INVALID_REQUEST',
+          'The resource appears more than once in the request to alter configs',
+        )
       seenResources.add(key)
       if (!arePreconditionsMet(alteration, this.state.access)) return CREDENTIAL_CHANGED
       const planned = this.#planAlteration(alteration)
-      if (planned === null) return { errorCode: ERROR_CODES.NONE, message: null }
+      if (planned === null) return SUCCESS
       if ('errorCode' in planned) return planned
       const { event, lengthDelta, configs } = planned
       if (lengthDelta > 0 && lengthDelta > remainingLength) return TOO_MANY_CONFIGS
@@ -271,7 +280,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       if (sourceError !== null) return invalidConfig(sourceError)
       remainingLength -= Math.max(0, lengthDelta)
       events.push(event)
-      return { errorCode: ERROR_CODES.NONE, message: null }
+      return SUCCESS
     })
     for (const removal of planOrphanedCredentialRemovals(events, this.state.access)) events.push(removal)
     return { outcome: { kind: 'alter-configs', alterations }, events: command.validateOnly ? [] : events }
@@ -282,28 +291,21 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
     const { resource, name } = alteration
     const current = this.#configsOf(alteration)
     if ('errorCode' in current) return current
-    const plan = planConfigChanges(alteration, current.configs)
+    const plan = planConfigChanges(alteration, current)
     if ('errorCode' in plan) return plan
     const fixedError = resource === 'topic' ? fixedConfigError(name, plan.changes, this.#options) : null
     if (fixedError !== null) return { errorCode: ERROR_CODES.POLICY_VIOLATION, message: fixedError }
-    const result = applyConfigChanges(current.configs, plan.changes)
+    const result = applyConfigChanges(current, plan.changes)
     const rejection = validateResourceConfigs(alteration, result, this.state, this.#options)
     if (rejection !== null) return rejection
     if (plan.changes.length === 0) return null
     const event: MetadataEvent = { kind: 'configs-changed', resource, name, changes: plan.changes }
-    const nameLength = current.configs.size === 0 && resource !== 'topic' ? name.length : 0
-    return {
-      event,
-      lengthDelta: nameLength + configsLengthOf(result) - configsLengthOf(current.configs),
-      configs: result,
-    }
+    const nameLength = current.size === 0 && resource !== 'topic' ? name.length : 0
+    const lengthDelta = nameLength + configsLengthOf(result) - configsLengthOf(current)
+    return { event, lengthDelta, configs: result }
   }
 
-  #configsOf(
-    alteration: ConfigAlteration,
-  ): { readonly configs: ReadonlyMap<string, string> } | ItemRejection {
-    const { resource, name } = alteration
-    const reject = (errorCode: number, message: string): ItemRejection => ({ errorCode, message })
+  #configsOf({ resource, name }: ConfigAlteration): ReadonlyMap<string, string> | ItemRejection {
     switch (resource) {
       case 'group':
         return lookUpConfigs(this.state.configuredGroups, name, 'group', CONFIGURED_GROUPS_MAX)
@@ -315,16 +317,16 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
         return lookUpConfigs(this.state.access, name, 'user or resource', ACCESS_ENTRIES_MAX)
       case 'broker':
         return name === '' || (BROKER_ID_PATTERN.test(name) && this.state.brokers.has(Number(name)))
-          ? { configs: this.state.brokerConfigs(name) }
-          : reject(ERROR_CODES.INVALID_REQUEST, `Broker ${name} is not registered`)
+          ? this.state.brokerConfigs(name)
+          : reject('INVALID_REQUEST', `Broker ${name} is not registered`)
       case 'topic': {
-        if (name === '') return reject(ERROR_CODES.INVALID_REQUEST, 'The topic name must not be empty')
+        if (name === '') return reject('INVALID_REQUEST', 'The topic name must not be empty')
         const topic = this.state.topics.get(name)
-        if (topic !== undefined) return { configs: topic.configs }
+        if (topic !== undefined) return topic.configs
         const error = validateTopicName(name)
         return error === null
-          ? reject(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, `Topic ${name} does not exist`)
-          : reject(ERROR_CODES.INVALID_TOPIC_EXCEPTION, error)
+          ? reject('UNKNOWN_TOPIC_OR_PARTITION', `Topic ${name} does not exist`)
+          : reject('INVALID_TOPIC_EXCEPTION', error)
       }
     }
   }
@@ -377,16 +379,16 @@ function invalidConfig(message: string): ItemRejection {
   return { errorCode: ERROR_CODES.INVALID_CONFIG, message }
 }
 
-const CREDENTIAL_CHANGED: ItemRejection = {
-  errorCode: ERROR_CODES.INVALID_REQUEST,
-  message: 'The user was deleted or its password was changed while the request was in progress',
-}
+const CREDENTIAL_CHANGED: ItemRejection = reject(
+  'INVALID_REQUEST',
+  'The user was deleted or its password was changed while the request was in progress',
+)
 
 /** The rejection for exceeding the cluster-wide config size limit. */
-const TOO_MANY_CONFIGS: ItemRejection = {
-  errorCode: ERROR_CODES.POLICY_VIOLATION,
-  message: `The cluster has reached its limit of ${CONFIGS_TOTAL_LENGTH_MAX} characters for all configs combined`,
-}
+const TOO_MANY_CONFIGS: ItemRejection = reject(
+  'POLICY_VIOLATION',
+  `The cluster has reached its limit of ${CONFIGS_TOTAL_LENGTH_MAX} characters for all configs combined`,
+)
 
 /**
  * Returns the configs of a resource that exists only through its configs. Rejects an empty name, or a new
@@ -397,16 +399,15 @@ function lookUpConfigs(
   name: string,
   label: string,
   countMax: number,
-): { readonly configs: ReadonlyMap<string, string> } | ItemRejection {
-  if (name === '')
-    return { errorCode: ERROR_CODES.INVALID_REQUEST, message: `The ${label} name must not be empty` }
+): ReadonlyMap<string, string> | ItemRejection {
+  if (name === '') return reject('INVALID_REQUEST', `The ${label} name must not be empty`)
   const configs = configsByName.get(name)
   if (configs === undefined && configsByName.size >= countMax)
-    return {
-      errorCode: ERROR_CODES.POLICY_VIOLATION,
-      message: `The cluster has reached its limit of ${countMax} ${label} entries with configs`,
-    }
-  return { configs: configs ?? new Map() }
+    return reject(
+      'POLICY_VIOLATION',
+      `The cluster has reached its limit of ${countMax} ${label} entries with configs`,
+    )
+  return configs ?? new Map()
 }
 
 /** Builds the result of a single-item command from an event, a rejection, or null for no change. */
@@ -415,13 +416,10 @@ function singleItemResult<Kind extends SingleItemCommandKind>(
   planned: MetadataEvent | ItemRejection | null,
 ): CommandResult {
   const isRejected = planned !== null && 'errorCode' in planned
-  const { errorCode, message } = isRejected ? planned : { errorCode: ERROR_CODES.NONE, message: null }
+  const { errorCode, message } = isRejected ? planned : SUCCESS
   return { outcome: { kind, errorCode, message }, events: planned === null || isRejected ? [] : [planned] }
 }
 
 function duplicateTopicError(label: string): ItemRejection {
-  return {
-    errorCode: ERROR_CODES.INVALID_REQUEST,
-    message: `The topic ${label} appears more than once in the request`,
-  }
+  return reject('INVALID_REQUEST', `The topic ${label} appears more than once in the request`)
 }

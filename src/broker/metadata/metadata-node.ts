@@ -1,6 +1,7 @@
+import { chunksOf } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { sleep } from '../../base/timing.ts'
+import { sleep, withTimeout } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
@@ -12,7 +13,6 @@ import { type TopicConfig, topicConfigOf } from '../options/topic-config.ts'
 import { type BrokerEndpoint, type PeerAddress, unfencedBrokers } from './broker-image.ts'
 import { SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { diffImages } from './image-diff.ts'
-import { ImageWaiters } from './image-waiters.ts'
 import { effectiveOverrides } from './internal-topic-configs.ts'
 import { internalTopicSpec } from './internal-topics.ts'
 import {
@@ -20,7 +20,6 @@ import {
   type DiscoveredTopic,
   type MetadataCommand,
   type MetadataOutcome,
-  type MetadataReply,
   NO_OP_COMMAND,
   type OutcomeOf,
   type TopicCreation,
@@ -40,7 +39,7 @@ interface CommandRejected {
 }
 
 /** The producer ids in [first, first + count). */
-export interface ProducerIdBlock {
+interface ProducerIdBlock {
   readonly first: number
   readonly count: number
 }
@@ -119,7 +118,7 @@ export class MetadataNode {
   #leadership: MachineSupervisor<
     MetadataCommand,
     MetadataEvent,
-    MetadataReply,
+    MetadataOutcome,
     never,
     MetadataMachine
   > | null = null
@@ -134,7 +133,8 @@ export class MetadataNode {
   #needsSnapshot = false
   /** The deleted topics, or null after `takeDeletions`. */
   #deletions: TopicDeletions | null = new TopicDeletions()
-  readonly #waiters: ImageWaiters
+  /** The callers that wait until the image has applied the log up to an offset. */
+  readonly #waiters = new Set<{ readonly endOffset: number; resolve(isReached: boolean): void }>()
   /** The log of the loaded state machine, while this broker is the controller. */
   #leaderLog: MetadataLeaderLog | null = null
   readonly #subscribers = new Set<(change: MetadataChange) => void>()
@@ -148,7 +148,6 @@ export class MetadataNode {
     this.#context = options
     this.#image = new MetadataState(options.clusterId, options.options.nodeId)
     this.#incarnation = uuidFromRandom(options.environment.randomBytes(16))
-    this.#waiters = new ImageWaiters(options.environment)
     const catchUp = async () => !('rejected' in (await this.submit(NO_OP_COMMAND)))
     this.barrier = new ReadBarrier(this.#image, options.environment, options.controllerClient && catchUp)
   }
@@ -233,7 +232,7 @@ export class MetadataNode {
     if (this.#deletions !== null) this.#deletions = deletions
     this.#appliedEndOffset = endOffset
     for (const change of changes) this.#notify(change)
-    this.#waiters.advanceTo(this.#appliedEndOffset)
+    this.#wakeWaiters()
   }
 
   /**
@@ -243,11 +242,15 @@ export class MetadataNode {
   applyCommitted(events: readonly MetadataEvent[], endOffset: number): void {
     this.#appliedEndOffset = endOffset
     for (const event of events) {
-      this.#deletions?.apply(event, this.#image)
+      this.#deletions?.apply(event)
       const change = this.#image.apply(event)
       if (change !== null) this.#notify(change)
     }
-    this.#waiters.advanceTo(this.#appliedEndOffset)
+    this.#wakeWaiters()
+  }
+
+  #wakeWaiters(): void {
+    for (const { endOffset, resolve } of this.#waiters) if (endOffset <= this.#appliedEndOffset) resolve(true)
   }
 
   #notify(change: MetadataChange): void {
@@ -286,16 +289,6 @@ export class MetadataNode {
       topics: this.#image.topics.size,
       partitions: this.#image.partitionCount,
     })
-  }
-
-  /**
-   * Submits this broker's registration again because the stored one is incomplete. It may still be incomplete
-   * afterwards.
-   */
-  async reregister(): Promise<void> {
-    const registration = this.#image.brokers.get(this.#context.options.nodeId)
-    if (registration !== undefined && !this.#isClosed)
-      await this.submit(this.#registrationCommand(registration))
   }
 
   /**
@@ -357,12 +350,7 @@ export class MetadataNode {
     const { controllerClient, options, directoryId } = this.#context
     const registration = this.#image.brokers.get(options.nodeId)
     if (controllerClient !== null && this.#image.brokers.size > 1) return
-    if (
-      registration === undefined ||
-      registration.directoryId === null ||
-      registration.directoryId === directoryId
-    )
-      return
+    if (registration?.directoryId == null || registration.directoryId === directoryId) return
     await this.submit({ kind: 'fence-broker', brokerId: registration.id, brokerEpoch: registration.epoch })
   }
 
@@ -375,7 +363,7 @@ export class MetadataNode {
   close(): void {
     this.#isClosed = true
     this.#leadership?.close('unavailable')
-    this.#waiters.cancelAll()
+    for (const { resolve } of this.#waiters) resolve(false)
     for (const callback of this.#closeCallbacks) callback()
   }
 
@@ -445,7 +433,7 @@ export class MetadataNode {
     const outcome = this.#rejectVoterRemoval(command)
     if (outcome !== null) return { outcome, endOffset: this.#appliedEndOffset }
     const reply = await leadership.submit(command)
-    return 'rejected' in reply ? reply : { outcome: reply.outcome, endOffset: this.#appliedEndOffset }
+    return 'rejected' in reply ? reply : { outcome: reply, endOffset: this.#appliedEndOffset }
   }
 
   /**
@@ -474,11 +462,17 @@ export class MetadataNode {
   /**
    * Resolves to true when the image has applied the log up to `endOffset`, or to false on timeout or close.
    */
-  waitUntilApplied(endOffset: number, timeoutMs: number): Promise<boolean> {
-    if (Number.isFinite(this.#appliedEndOffset) && this.#appliedEndOffset >= endOffset)
-      return Promise.resolve(true)
-    if (this.#isClosed) return Promise.resolve(false)
-    return this.#waiters.wait(endOffset, timeoutMs)
+  async waitUntilApplied(endOffset: number, timeoutMs: number): Promise<boolean> {
+    if (Number.isFinite(this.#appliedEndOffset) && this.#appliedEndOffset >= endOffset) return true
+    if (this.#isClosed) return false
+    const waiter = { endOffset, resolve: (_isReached: boolean) => {} }
+    const applied = new Promise<boolean>((resolve) => {
+      waiter.resolve = resolve
+    })
+    this.#waiters.add(waiter)
+    const isApplied = await withTimeout(this.#context.environment, timeoutMs, applied, false)
+    this.#waiters.delete(waiter)
+    return isApplied
   }
 
   /** Creates topics, a bounded number at a time; the outcomes are in the order of `topics`. */
@@ -487,10 +481,10 @@ export class MetadataNode {
     validateOnly: boolean,
   ): Promise<OutcomeOf<'create-topics'> | CommandRejected> {
     const outcomes: OutcomeOf<'create-topics'>['topics'][number][] = []
-    for (let from = 0; from < topics.length; from += TOPICS_PER_COMMAND_MAX) {
+    for (const chunk of chunksOf(topics, TOPICS_PER_COMMAND_MAX)) {
       const outcome = await this.submit({
         kind: 'create-topics',
-        topics: topics.slice(from, from + TOPICS_PER_COMMAND_MAX),
+        topics: chunk,
         validateOnly,
         internal: false,
       })
@@ -511,30 +505,19 @@ export class MetadataNode {
     const existing = this.#image.topics.get(name)
     if (existing !== undefined) return existing
     if (spec === null) return null
-    const creation: TopicCreation = { ...spec, assignment: null, configs: [...spec.configs] }
-    const outcome = await this.submit({
-      kind: 'create-topics',
-      topics: [creation],
-      validateOnly: false,
-      internal: true,
-    })
+    const topics = [{ ...spec, assignment: null, configs: [...spec.configs] }]
+    const outcome = await this.submit({ kind: 'create-topics', topics, validateOnly: false, internal: true })
     if ('rejected' in outcome) return null
-    const [created] = outcome.topics
-    if (created!.topic !== null) return created!.topic
-    if (created!.errorCode !== ERROR_CODES.TOPIC_ALREADY_EXISTS)
-      this.#context.logger.error('failed to create an internal topic', {
-        topic: name,
-        reason: created!.message,
-      })
+    const { topic, errorCode, message } = outcome.topics[0]!
+    if (topic !== null) return topic
+    if (errorCode !== ERROR_CODES.TOPIC_ALREADY_EXISTS)
+      this.#context.logger.error('failed to create an internal topic', { topic: name, reason: message })
     return this.#image.topics.get(name) ?? null
   }
 
   /** Allocates a block of producer ids that are unique in the cluster and never reused. */
   async allocateProducerIds(): Promise<ProducerIdBlock | CommandRejected> {
-    const outcome = await this.submit({
-      kind: 'allocate-producer-ids',
-      brokerId: this.#context.options.nodeId,
-    })
+    const outcome = await this.submit({ kind: 'allocate-producer-ids', brokerId: this.#image.nodeId })
     return 'rejected' in outcome ? outcome : outcome.block
   }
 
@@ -542,11 +525,7 @@ export class MetadataNode {
   async adoptTopics(
     topics: readonly DiscoveredTopic[],
   ): Promise<OutcomeOf<'adopt-topics'>['topics'] | CommandRejected> {
-    const outcome = await this.submit({
-      kind: 'adopt-topics',
-      brokerId: this.#context.options.nodeId,
-      topics,
-    })
+    const outcome = await this.submit({ kind: 'adopt-topics', brokerId: this.#image.nodeId, topics })
     return 'rejected' in outcome ? outcome : outcome.topics
   }
 

@@ -1,3 +1,4 @@
+import { isSameSet } from '../../base/collections.ts'
 import { FIRST_GENERATION, nodeOfReplica, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { type BrokerImage, isInCurrentDirectory, unfencedBrokers } from './broker-image.ts'
 import type { MetadataImage } from './metadata-image.ts'
@@ -40,8 +41,7 @@ export function selectMetadataVoters(
   let safe = largest
   while (safe.length >= VOTERS_MIN && hasRackMajority(safe, rackOf)) safe = safe.slice(0, -2)
   const voters = safe.length >= VOTERS_MIN ? safe : largest
-  const isSame = voters.length === current.length && current.every((id) => voters.includes(id))
-  return isSame || voters.length === 0 ? current : voters
+  return isSameSet(current, voters) || voters.length === 0 ? current : voters
 }
 
 /** The name of a rack, or the id of a broker that has none. */
@@ -87,6 +87,6 @@ export function isVoterBeingReplaced(
  * Returns the id of a broker's replica of the metadata log. Each data directory has one such replica for its
  * entire lifetime.
  */
-function metadataReplicaOf({ id, directoryId }: BrokerImage): ReplicaId {
+export function metadataReplicaOf({ id, directoryId }: BrokerImage): ReplicaId {
   return replicaIdOf(id, directoryId, FIRST_GENERATION)
 }

@@ -1,3 +1,4 @@
+import { isSameList, isSameSet } from '../../base/collections.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 
 /** A partition in the metadata image. Immutable. */
@@ -50,14 +51,10 @@ export const NO_LEARNERS: readonly ReplicaId[] = []
 export type ReplicaAssignment = readonly (readonly ReplicaId[])[]
 
 /** The leader epoch, Raft membership and ISR of a partition, as reported by its leader. */
-export interface PartitionReport {
-  readonly index: number
-  readonly leaderEpoch: number
-  readonly minor: number
-  readonly voters: readonly ReplicaId[]
-  readonly learners: readonly ReplicaId[]
-  readonly isr: readonly number[]
-}
+export type PartitionReport = Pick<
+  PartitionImage,
+  'index' | 'leaderEpoch' | 'minor' | 'voters' | 'learners' | 'isr'
+>
 
 /**
  * Builds the image of a new partition. A sole replica is the leader at once. With several replicas, the
@@ -133,12 +130,8 @@ interface Reassignment {
  * Returns a partition's reassignment in progress (KIP-455), or null if its voters are on the assigned brokers
  * and no other broker has a learner.
  */
-export function reassignmentOf({
-  replicas,
-  replicaIds,
-  voters,
-  learners,
-}: PartitionImage): Reassignment | null {
+export function reassignmentOf(partition: PartitionImage): Reassignment | null {
+  const { replicas, replicaIds, voters, learners } = partition
   if (voters === replicaIds && learners.length === 0) return null
   const current = voters.map(nodeOfReplica)
   const adding = replicas.filter((node) => !current.includes(node))
@@ -146,14 +139,4 @@ export function reassignmentOf({
     (node) => !replicas.includes(node),
   )
   return adding.length + removing.length === 0 ? null : { adding, removing }
-}
-
-/** True when both lists have the same elements in the same order. */
-export function isSameList<Element>(a: readonly Element[], b: readonly Element[]): boolean {
-  return a === b || (a.length === b.length && a.every((element, position) => element === b[position]))
-}
-
-/** True if two lists without duplicates have the same elements in any order. */
-export function isSameSet<Element>(a: readonly Element[], b: readonly Element[]): boolean {
-  return a.length === b.length && a.every((element) => b.includes(element))
 }

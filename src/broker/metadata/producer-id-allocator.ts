@@ -1,5 +1,5 @@
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import type { MetadataNode, ProducerIdBlock } from './metadata-node.ts'
+import type { MetadataNode } from './metadata-node.ts'
 
 /**
  * Issues producer ids from blocks that the controller allocates to this broker. Ids left in a block at
@@ -30,12 +30,8 @@ export class ProducerIdAllocator {
   async #allocate(): Promise<number> {
     const block = await this.#metadata.allocateProducerIds()
     if ('rejected' in block) return ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS
-    this.#useBlock(block)
-    return 0
-  }
-
-  #useBlock(block: ProducerIdBlock): void {
     this.#next = block.first
     this.#end = block.first + block.count
+    return 0
   }
 }

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { withTimeout } from '../../base/timing.ts'
 import type { MetadataImage } from './metadata-image.ts'
 
 /**
@@ -55,12 +56,7 @@ export class ReadBarrier {
 
   #start(catchUp: () => Promise<boolean>): Promise<boolean> {
     this.#queued = null
-    this.#running = new Promise<boolean>((resolve, reject) => {
-      const timer = this.#environment.setTimer(ATTEMPT_MS_MAX, () => resolve(false))
-      catchUp()
-        .then(resolve, reject)
-        .finally(() => timer.cancel())
-    }).finally(() => {
+    this.#running = withTimeout(this.#environment, ATTEMPT_MS_MAX, catchUp(), false).finally(() => {
       this.#running = null
     })
     return this.#running

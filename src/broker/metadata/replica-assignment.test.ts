@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest'
 import fc from '../../../test/support/data/property.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { BrokerAssignment } from './metadata-command.ts'
-import { assignReplicas, isAssignmentError } from './replica-assignment.ts'
+import { assignReplicas } from './replica-assignment.ts'
 import type { PlacementBroker } from './replica-placement.ts'
 
 const randomFraction = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
 function spread(count: number, factor: number, brokers: readonly PlacementBroker[], random: number) {
   const assignment = assignReplicas(count, factor, brokers, random)
-  if (isAssignmentError(assignment)) throw new Error(assignment.message)
+  if ('errorCode' in assignment) throw new Error(String(assignment.message))
   return assignment
 }
 

@@ -1,13 +1,11 @@
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { balancePreferredLeaders } from './balance-preferred-leaders.ts'
-import type { BrokerAssignment, PartitionAssignment } from './metadata-command.ts'
+import {
+  type BrokerAssignment,
+  type ItemRejection,
+  type PartitionAssignment,
+  reject,
+} from './metadata-command.ts'
 import { type PlacementBroker, ReplicaPlacement } from './replica-placement.ts'
-
-/** The Kafka error code and client-facing message for an invalid replica assignment. */
-interface AssignmentError {
-  readonly errorCode: number
-  readonly message: string
-}
 
 /**
  * Assigns the replicas of new partitions to unfenced brokers (see `ReplicaPlacement`). If there are too few,
@@ -19,17 +17,17 @@ export function assignReplicas(
   replicationFactor: number,
   brokers: Iterable<PlacementBroker>,
   random: number,
-): BrokerAssignment | AssignmentError {
+): BrokerAssignment | ItemRejection {
   const allBrokers = [...brokers]
   const placement = new ReplicaPlacement(allBrokers, random)
   const { brokerCount } = placement
   const missingCount = Math.max(0, replicationFactor - brokerCount)
   const fencedIds = allBrokers.filter(({ isFenced }) => isFenced).map(({ id }) => id)
   if (missingCount > fencedIds.length || missingCount * 2 >= replicationFactor)
-    return {
-      errorCode: ERROR_CODES.INVALID_REPLICATION_FACTOR,
-      message: `Replication factor ${replicationFactor} is larger than the number of available brokers (${brokerCount})`,
-    }
+    return reject(
+      'INVALID_REPLICATION_FACTOR',
+      `Replication factor ${replicationFactor} is larger than the number of available brokers (${brokerCount})`,
+    )
   const placed = Array.from({ length: partitionCount }, () =>
     placement.place([], replicationFactor - missingCount),
   )
@@ -47,14 +45,10 @@ export function assignReplicas(
 export function validateAssignmentOnline(
   assignment: BrokerAssignment,
   brokers: ReadonlyMap<number, PlacementBroker>,
-): AssignmentError | null {
+): ItemRejection | null {
   const isOffline = (replicas: readonly number[]) =>
     replicas.every((id) => brokers.get(id)?.isFenced !== false)
-  if (!assignment.some(isOffline)) return null
-  return {
-    errorCode: ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
-    message: 'All brokers in the replica assignment are offline',
-  }
+  return assignment.some(isOffline) ? invalid('All brokers in the replica assignment are offline') : null
 }
 
 /**
@@ -64,11 +58,7 @@ export function validateReplicas(
   replicas: readonly number[],
   replicationFactor: number | null,
   brokers: ReadonlySet<number>,
-): AssignmentError | null {
-  const invalid = (message: string): AssignmentError => ({
-    errorCode: ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
-    message,
-  })
+): ItemRejection | null {
   if (replicas.length === 0) return invalid('The replica assignment is empty')
   const seen = new Set<number>()
   for (const broker of replicas) {
@@ -91,11 +81,7 @@ export function validateReplicas(
 export function parseManualAssignment(
   requested: readonly PartitionAssignment[],
   brokers: ReadonlySet<number>,
-): BrokerAssignment | AssignmentError {
-  const invalid = (message: string): AssignmentError => ({
-    errorCode: ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
-    message,
-  })
+): BrokerAssignment | ItemRejection {
   const assignment: (readonly number[])[] = []
   const replicationFactor = requested[0]?.replicas.length ?? 0
   for (const { index, replicas } of [...requested].sort((a, b) => a.index - b.index)) {
@@ -109,7 +95,6 @@ export function parseManualAssignment(
   return assignment
 }
 
-/** Distinguishes an error from a successful replica assignment. */
-export function isAssignmentError(value: BrokerAssignment | AssignmentError): value is AssignmentError {
-  return !Array.isArray(value)
+function invalid(message: string): ItemRejection {
+  return reject('INVALID_REPLICA_ASSIGNMENT', message)
 }

@@ -1,5 +1,5 @@
+import { getOrCreate, isSameList, isSameSet } from '../../base/collections.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
   FIRST_GENERATION,
   isReplicaId,
@@ -12,12 +12,16 @@ import { type BrokerImage, isInCurrentDirectory } from './broker-image.ts'
 import { validateBrokerEpoch } from './broker-registration.ts'
 import { brokerStatesOf, isBeingDrained, placeableBrokers } from './broker-states.ts'
 import { internalReplicationFactor } from './internal-topics.ts'
-import type { BrokerAssignment, CommandOf, ItemRejection, ReportedPartition } from './metadata-command.ts'
+import {
+  type BrokerAssignment,
+  type CommandOf,
+  type ItemRejection,
+  type ReportedPartition,
+  reject,
+} from './metadata-command.ts'
 import type { MetadataEvent, ReplicaChange } from './metadata-event.ts'
 import type { MetadataState, TopicImage } from './metadata-image.ts'
 import {
-  isSameList,
-  isSameSet,
   type PartitionImage,
   type PartitionReport,
   type ReplicaAssignment,
@@ -35,11 +39,8 @@ const REASSIGNMENTS_MAX = 500
 /** Converts the broker assignment of new partitions to replica ids. */
 export function initialReplicaIds(assignment: BrokerAssignment, state: MetadataState): ReplicaAssignment {
   const idsByNode = new Map<number, ReplicaId>()
-  const idOf = (node: number): ReplicaId => {
-    const id = idsByNode.get(node) ?? newReplicaId(node, FIRST_GENERATION, state)
-    idsByNode.set(node, id)
-    return id
-  }
+  const idOf = (node: number) =>
+    getOrCreate(idsByNode, node, () => newReplicaId(node, FIRST_GENERATION, state))
   return assignment.map((replicas) => replicas.map(idOf))
 }
 
@@ -58,11 +59,10 @@ export function planPartitionReports(
   const rejection = validateBrokerEpoch(brokerId, brokerEpoch, state)
   if (rejection !== null) return rejection
   if (partitions.length > REPORTS_MAX || !partitions.every(isWellFormed))
-    return {
-      errorCode: ERROR_CODES.INVALID_REQUEST,
-      message:
-        "A broker's partition state report to the controller contains too many partitions or invalid ones",
-    }
+    return reject(
+      'INVALID_REQUEST',
+      "A broker's partition state report to the controller contains too many partitions or invalid ones",
+    )
   const changes = new ChangesByTopic<PartitionReport>()
   for (const { topicId, partition: index, ...report } of partitions) {
     const existing = state.topicsById.get(topicId)?.partitions[index]
@@ -112,13 +112,7 @@ type ReportVersion = Pick<PartitionReport, 'leaderEpoch' | 'minor'>
 /** Whether a report can be decoded again. It is written to the metadata log exactly as the broker sent it. */
 function isWellFormed({ leaderEpoch, minor, voters, isr }: ReportedPartition): boolean {
   const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
-  return (
-    isCount(leaderEpoch) &&
-    isCount(minor) &&
-    isr.every(isCount) &&
-    voters.length > 0 &&
-    voters.every(isReplicaId)
-  )
+  return [leaderEpoch, minor, ...isr].every(isCount) && voters.length > 0 && voters.every(isReplicaId)
 }
 
 /** Groups partition changes by topic. The last change to a partition wins. */
@@ -134,9 +128,7 @@ class ChangesByTopic<Change extends { readonly index: number }> {
   }
 
   set(id: Uuid, change: Change): void {
-    const topicChanges = this.#changes.get(id) ?? new Map<number, Change>()
-    topicChanges.set(change.index, change)
-    this.#changes.set(id, topicChanges)
+    getOrCreate(this.#changes, id, () => new Map()).set(change.index, change)
   }
 
   topics(): { readonly id: Uuid; readonly partitions: readonly Change[] }[] {
@@ -153,20 +145,16 @@ export function planReassignment(
   state: MetadataState,
 ): MetadataEvent | ItemRejection | null {
   const topic = state.topicsById.get(topicId)
-  if (topic === undefined) return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID, message: 'No topic has this id' }
+  if (topic === undefined) return reject('UNKNOWN_TOPIC_ID', 'No topic has this id')
   const partition = topic.partitions[index]
-  if (partition === undefined)
-    return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, message: 'The partition does not exist' }
+  if (partition === undefined) return reject('UNKNOWN_TOPIC_OR_PARTITION', 'The partition does not exist')
   const error = validateReplicas(replicas, null, new Set(state.brokers.keys()))
   if (error !== null) return error
   const generation = state.lastIssued.generation + 1
   const replicaIds = resolveReplicaIds(partition, replicas, generation, state)
   if (isSameList(replicaIds, partition.replicaIds)) return null
   if (!isReported(partition))
-    return {
-      errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE,
-      message: 'The partition has not elected its first leader yet',
-    }
+    return reject('LEADER_NOT_AVAILABLE', 'The partition has not elected its first leader yet')
   return {
     kind: 'replicas-changed',
     generation,
@@ -233,13 +221,13 @@ export function planReplicaReconciliation(
     changedCount++
   }
   const hasMore = position < candidates.length
-  if (changes.isEmpty) return { event: null, changedCount, hasMore }
-  const topics = changes.topics()
-  return {
-    event: { kind: 'replicas-changed', generation, isFactorExplicit: false, topics },
-    changedCount,
-    hasMore,
-  }
+  const event = {
+    kind: 'replicas-changed',
+    generation,
+    isFactorExplicit: false,
+    topics: changes.topics(),
+  } as const
+  return { event: changes.isEmpty ? null : event, changedCount, hasMore }
 }
 
 /**
@@ -313,13 +301,12 @@ function findReassignmentCandidates(
   availableRacks: ReadonlySet<string>,
 ): ReassignmentCandidate[] {
   const cache = new Map<ReplicaId, boolean>()
-  const needsReplacement = (id: ReplicaId): boolean => {
-    const cached = cache.get(id)
-    if (cached !== undefined) return cached
-    const result = isLost(id, state) && state.brokers.get(nodeOfReplica(id))?.isFenced === false
-    cache.set(id, result)
-    return result
-  }
+  const needsReplacement = (id: ReplicaId): boolean =>
+    getOrCreate(
+      cache,
+      id,
+      () => isLost(id, state) && state.brokers.get(nodeOfReplica(id))?.isFenced === false,
+    )
   const candidates: ReassignmentCandidate[] = []
   const brokerStates = brokerStatesOf(state)
   const isDraining = (node: number): boolean => isBeingDrained(brokerStates, node)
@@ -328,16 +315,10 @@ function findReassignmentCandidates(
     const needsRackSpread = topic.internal && topic.hasDefaultReplication
     for (const partition of topic.partitions) {
       const colocated = needsRackSpread ? colocatedReplicas(partition, state, availableRacks) : NO_REPLICAS
-      const needsMoreReplicas = isReported(partition) && partition.replicas.length < factor
-      const needsMove =
-        isReported(partition) &&
-        (colocated.length > 0 || (brokerStates.size > 0 && partition.replicas.some(isDraining)))
-      if (!needsMoreReplicas && !needsMove) placement.recordExisting(partition.replicas)
-      if (
-        needsMoreReplicas ||
-        needsMove ||
-        (isReported(partition) && partition.replicaIds.some(needsReplacement))
-      )
+      const needsMove = colocated.length > 0 || (brokerStates.size > 0 && partition.replicas.some(isDraining))
+      const needsPlacement = isReported(partition) && (needsMove || partition.replicas.length < factor)
+      if (!needsPlacement) placement.recordExisting(partition.replicas)
+      if (needsPlacement || (isReported(partition) && partition.replicaIds.some(needsReplacement)))
         candidates.push({ topicId: topic.id, partition, factor, colocated })
     }
   }

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { getOrCreate } from '../../base/collections.ts'
 
 /** The properties of a broker that affect replica placement. */
 export interface PlacementBroker {
@@ -42,15 +43,10 @@ export class ReplicaPlacement {
   #placedCount = 0
 
   constructor(brokers: Iterable<PlacementBroker>, random: number) {
-    const racks = new Map<string, RackLoad>()
+    const racks = new Map<string | number, RackLoad>()
     const sorted = [...brokers].sort((a, b) => a.id - b.id)
     for (const { id, rack: name, isFenced, isDiskLow = false } of sorted) {
-      const rack = (name === null ? undefined : racks.get(name)) ?? {
-        brokerCount: 0,
-        replicaCount: 0,
-        useCount: 0,
-      }
-      if (name !== null) racks.set(name, rack)
+      const rack = getOrCreate(racks, name ?? id, () => ({ brokerCount: 0, replicaCount: 0, useCount: 0 }))
       if (!isFenced) rack.brokerCount++
       this.#loads.set(id, { id, rack, isFenced, isDiskLow, replicaCount: 0, leaderCount: 0, isChosen: false })
     }

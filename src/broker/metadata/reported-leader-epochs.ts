@@ -1,6 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
-import { visitEventBatch } from '../../state-machine/event-batcher.ts'
-import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
+import { decodeMetadataBatches, type MetadataEvent } from './metadata-event.ts'
 
 /** Collects the highest leader epoch of each partition from metadata log batches, committed or not. */
 export class ReportedLeaderEpochs {
@@ -11,12 +10,7 @@ export class ReportedLeaderEpochs {
    * @throws MetadataRecordError if a record cannot be decoded
    */
   add(batch: Buffer): void {
-    const visitor = {
-      event: (event: MetadataEvent) => this.#record(event),
-      eventInTransaction: () => {},
-      marker: () => {},
-    }
-    visitEventBatch(batch, metadataEventCodec, visitor)
+    for (const event of decodeMetadataBatches(batch)) this.#record(event)
   }
 
   /** Returns the highest reported leader epoch of a partition, or 0 if none was reported. */

@@ -1,6 +1,5 @@
 import { assert } from '../../base/assert.ts'
 import { uuidFromString } from '../../base/uuid.ts'
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { DecisionContext } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { isOwnerConfig, ownerChanges } from '../options/source-config.ts'
@@ -13,6 +12,7 @@ import {
   type BrokerAssignment,
   type ItemRejection,
   type PartitionsAddition,
+  reject,
   type TopicCreation,
   type TopicReference,
 } from './metadata-command.ts'
@@ -20,20 +20,17 @@ import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataImage, MetadataState, TopicImage } from './metadata-image.ts'
 import {
   assignReplicas,
-  isAssignmentError,
   parseManualAssignment,
   validateAssignmentOnline,
   validateReplicas,
 } from './replica-assignment.ts'
 import { initialReplicaIds } from './replica-changes.ts'
-import { validateTopicName } from './topic-name.ts'
+import { collisionKey, validateTopicName } from './topic-name.ts'
 
 /** The number of attempts to generate an unused topic id before the random source is considered broken. */
 const ID_ATTEMPTS_MAX = 10
 
 type TopicCreated = MetadataEvent & { readonly kind: 'topic-created' }
-
-const reject = (errorCode: number, message: string | null): ItemRejection => ({ errorCode, message })
 
 /**
  * Returns the event that creates a topic, or a rejection. `remainingPartitions` is how many more partitions
@@ -49,40 +46,36 @@ export function planTopicCreation(
 ): TopicCreated | ItemRejection {
   const { name } = creation
   const error = validateTopicName(name)
-  if (error !== null) return reject(ERROR_CODES.INVALID_TOPIC_EXCEPTION, error)
-  if (state.topics.has(name))
-    return reject(ERROR_CODES.TOPIC_ALREADY_EXISTS, `Topic '${name}' already exists`)
+  if (error !== null) return reject('INVALID_TOPIC_EXCEPTION', error)
+  if (state.topics.has(name)) return reject('TOPIC_ALREADY_EXISTS', `Topic '${name}' already exists`)
   if (!internal && isReservedTopic(name))
-    return reject(
-      ERROR_CODES.INVALID_REQUEST,
-      `Topic ${name} is internal and can only be created by the broker`,
-    )
+    return reject('INVALID_REQUEST', `Topic ${name} is internal and can only be created by the broker`)
   // Periods and underscores collide, so a topic such as `__millrace.locks` would block the creation of an
   // internal one.
-  const normalized = name.replaceAll('.', '_')
+  const normalized = collisionKey(name)
   const colliding = internal ? null : isReservedTopic(normalized) ? normalized : state.collidingTopic(name)
   if (colliding !== null)
     return reject(
-      ERROR_CODES.INVALID_TOPIC_EXCEPTION,
+      'INVALID_TOPIC_EXCEPTION',
       `Topic '${name}' collides with the ${isReservedTopic(colliding) ? 'internal' : 'existing'} topic ${colliding}`,
     )
   const assignment = planAssignment(creation, state, options, remainingPartitions, context)
   if ('errorCode' in assignment) return assignment
   const configs = new Map<string, string>()
   for (const [option, value] of creation.configs) {
-    if (value === null) return reject(ERROR_CODES.INVALID_CONFIG, `Topic config ${option} must have a value`)
-    if (isOwnerConfig(option)) return reject(ERROR_CODES.INVALID_CONFIG, `Only brokers can set ${option}`)
+    if (value === null) return reject('INVALID_CONFIG', `Topic config ${option} must have a value`)
+    if (isOwnerConfig(option)) return reject('INVALID_CONFIG', `Only brokers can set ${option}`)
     configs.set(option, value.trim())
   }
   for (const [option, value] of ownerChanges(configs, creation.owner)) configs.set(option, value)
   const configError = validateTopicConfigs(configs, options, state.dynamicConfigs)
-  if (configError !== null) return reject(ERROR_CODES.INVALID_CONFIG, configError)
+  if (configError !== null) return reject('INVALID_CONFIG', configError)
   return {
     kind: 'topic-created',
     name,
     id: generateTopicId(state, context),
     internal: isInternalTopic(name),
-    replicaIds: initialReplicaIds(assignment.value, state),
+    replicaIds: initialReplicaIds(assignment, state),
     configs: [...configs],
     hasDefaultReplication:
       creation.assignment === null && (internal || creation.replicationFactor === BROKER_DEFAULT),
@@ -95,42 +88,32 @@ function planAssignment(
   options: BrokerOptions,
   remainingPartitions: number,
   context: DecisionContext,
-): { readonly value: BrokerAssignment } | ItemRejection {
+): BrokerAssignment | ItemRejection {
   if (creation.assignment !== null) {
     if (creation.partitionCount !== BROKER_DEFAULT)
-      return reject(
-        ERROR_CODES.INVALID_REQUEST,
-        'With a manual replica assignment the number of partitions must be -1',
-      )
+      return reject('INVALID_REQUEST', 'With a manual replica assignment the number of partitions must be -1')
     if (creation.replicationFactor !== BROKER_DEFAULT)
-      return reject(
-        ERROR_CODES.INVALID_REQUEST,
-        'With a manual replica assignment the replication factor must be -1',
-      )
+      return reject('INVALID_REQUEST', 'With a manual replica assignment the replication factor must be -1')
     if (creation.assignment.length > remainingPartitions) return tooManyPartitions(options)
     const ordered = parseManualAssignment(creation.assignment, new Set(state.brokers.keys()))
-    if (isAssignmentError(ordered)) return ordered
-    return validateAssignmentOnline(ordered, state.brokers) ?? { value: ordered }
+    if ('errorCode' in ordered) return ordered
+    return validateAssignmentOnline(ordered, state.brokers) ?? ordered
   }
   const count =
     creation.partitionCount === BROKER_DEFAULT ? options.get('num.partitions') : creation.partitionCount
   if (count < 1)
-    return reject(
-      ERROR_CODES.INVALID_PARTITIONS,
-      'The number of partitions must be positive, or -1 for the default',
-    )
+    return reject('INVALID_PARTITIONS', 'The number of partitions must be positive, or -1 for the default')
   const factor =
     creation.replicationFactor === BROKER_DEFAULT
       ? defaultReplicationFactor(state, options)
       : creation.replicationFactor
   if (factor < 1)
     return reject(
-      ERROR_CODES.INVALID_REPLICATION_FACTOR,
+      'INVALID_REPLICATION_FACTOR',
       'The replication factor must be positive, or -1 for the default',
     )
   if (count > remainingPartitions) return tooManyPartitions(options)
-  const placed = assignReplicas(count, factor, placeableBrokers(state), context.random())
-  return isAssignmentError(placed) ? placed : { value: placed }
+  return assignReplicas(count, factor, placeableBrokers(state), context.random())
 }
 
 /**
@@ -149,7 +132,7 @@ export function defaultReplicationFactor(
 
 function tooManyPartitions(options: BrokerOptions): ItemRejection {
   return reject(
-    ERROR_CODES.POLICY_VIOLATION,
+    'POLICY_VIOLATION',
     `The number of partitions would exceed max.broker.partitions (${options.get('max.broker.partitions')})`,
   )
 }
@@ -171,10 +154,10 @@ export function planTopicDeletion(
   const topic = 'id' in reference ? state.topicsById.get(reference.id) : state.topics.get(reference.name)
   if (topic === undefined)
     return 'id' in reference
-      ? reject(ERROR_CODES.UNKNOWN_TOPIC_ID, 'No topic has this id')
-      : reject(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The topic does not exist')
+      ? reject('UNKNOWN_TOPIC_ID', 'No topic has this id')
+      : reject('UNKNOWN_TOPIC_OR_PARTITION', 'The topic does not exist')
   if (topic.internal)
-    return reject(ERROR_CODES.INVALID_REQUEST, `Topic ${topic.name} is internal and cannot be deleted`)
+    return reject('INVALID_REQUEST', `Topic ${topic.name} is internal and cannot be deleted`)
   return topic
 }
 
@@ -187,15 +170,15 @@ export function planPartitionsAddition(
   context: DecisionContext,
 ): (MetadataEvent & { kind: 'partitions-added' }) | ItemRejection {
   const topic = state.topics.get(addition.name)
-  if (topic === undefined) return reject(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, null)
+  if (topic === undefined) return reject('UNKNOWN_TOPIC_OR_PARTITION', null)
   if (topic.internal)
-    return reject(ERROR_CODES.INVALID_REQUEST, `Cannot add partitions to internal topic ${topic.name}`)
+    return reject('INVALID_REQUEST', `Cannot add partitions to internal topic ${topic.name}`)
   const from = topic.partitions.length
   if (addition.count === from)
-    return reject(ERROR_CODES.INVALID_PARTITIONS, `The topic already has ${from} partition(s)`)
+    return reject('INVALID_PARTITIONS', `The topic already has ${from} partition(s)`)
   if (addition.count < from)
     return reject(
-      ERROR_CODES.INVALID_PARTITIONS,
+      'INVALID_PARTITIONS',
       `Topic ${topic.name} has ${from} partition(s) and cannot be reduced to ${addition.count}`,
     )
   const addedCount = addition.count - from
@@ -210,11 +193,11 @@ export function planPartitionsAddition(
   if (addition.assignment === null) {
     const factor = topic.hasDefaultReplication ? defaultReplicationFactor(state, options) : currentFactor
     const placed = assignReplicas(addedCount, factor, placeableBrokers(state), context.random())
-    return isAssignmentError(placed) ? placed : eventFor(placed)
+    return 'errorCode' in placed ? placed : eventFor(placed)
   }
   if (addition.assignment.length !== addedCount)
     return reject(
-      ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
+      'INVALID_REPLICA_ASSIGNMENT',
       `The request adds ${addedCount} partition(s), but has ${addition.assignment.length} replica assignment(s)`,
     )
   const brokers = new Set(state.brokers.keys())

@@ -1,6 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
 import type { MetadataEvent } from './metadata-event.ts'
-import type { MetadataState } from './metadata-image.ts'
 
 /** The number of deletions that the metadata log retains. */
 const DELETIONS_MAX = 10_000
@@ -28,12 +27,9 @@ export class TopicDeletions {
     return this.#names.size <= COMPLETE_MAX
   }
 
-  /** Updates the list for an event. Must be called before `state` applies that event. */
-  apply(event: MetadataEvent, state: MetadataState): void {
-    if (event.kind === 'topic-deleted') {
-      const name = state.topicsById.get(event.id)?.name ?? event.name
-      if (name !== null) this.#add(event.id, name)
-    } else if (event.kind === 'deletion-checkpoint') this.#add(event.id, event.name)
+  apply(event: MetadataEvent): void {
+    if (event.kind === 'topic-deleted' || event.kind === 'deletion-checkpoint')
+      this.#add(event.id, event.name)
     else if (event.kind === 'topic-created' || event.kind === 'topic-checkpoint') this.#names.delete(event.id)
   }
 

@@ -1,4 +1,5 @@
 import { Worker } from 'node:worker_threads'
+import { getOrCreate } from '../../base/collections.ts'
 import { DecompressionScratch, loadCompression } from '../../protocol/compression.ts'
 import type { RecompressionResult } from '../../protocol/recompression.ts'
 import {
@@ -92,10 +93,7 @@ export class BatchWorkerPool {
     const createWorker = this.#createWorker
     if (createWorker === null || this.#isClosed) return processInline(batch, work)
     return new Promise((resolve, reject) => {
-      const pending = { batch, copy, work, resolve, reject }
-      const waiting = this.#waiting.get(owner)
-      if (waiting === undefined) this.#waiting.set(owner, [pending])
-      else waiting.push(pending)
+      getOrCreate(this.#waiting, owner, () => []).push({ batch, copy, work, resolve, reject })
       this.#dispatch(createWorker)
     })
   }

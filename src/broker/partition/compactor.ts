@@ -1,21 +1,22 @@
-import { type Environment, expiryMs, latestWallMs, type Timer } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
+import { expiryMs, latestWallMs } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import {
-  type CompactionCandidate,
-  type CompactionResult,
-  LogCompactor,
-} from '../../storage/compaction/log-compactor.ts'
+import { PeriodicTask } from '../../base/timing.ts'
+import { type CompactionCandidate, LogCompactor } from '../../storage/compaction/log-compactor.ts'
 import {
   asStorageError,
   isCorruptOrUnreadable,
   isResourceExhaustion,
 } from '../../storage/files/storage-error.ts'
 import type { Log } from '../../storage/log/log.ts'
+import {
+  type DynamicBrokerConfigs,
+  resolveBrokerOption,
+  type StaticSettings,
+} from '../options/resolved-option.ts'
+import type { CleanupOptions } from './log-maintenance.ts'
 import type { Partition } from './partition.ts'
-import type { PartitionRegistry } from './partition-registry.ts'
 
-export interface CompactorSettings {
+interface CompactorSettings {
   /** How long to wait when no log needs compaction. */
   readonly backoffMs: number
   /** The memory limit for the key-to-offset map during a compaction (`log.cleaner.dedupe.buffer.size`). */
@@ -39,65 +40,39 @@ interface DirtyLog {
   readonly candidate: CompactionCandidate
 }
 
+interface CompactorOptions extends CleanupOptions {
+  settings: () => CompactorSettings
+  /** Persists the offset up to which each log is compacted. See `DataDirectory.persistCleanedEnds`. */
+  persistCleanedEnds: () => Promise<void>
+}
+
 /**
  * The log cleaner. Compacts one log at a time: first those past `max.compaction.lag.ms`, then the dirtiest.
  */
 export class Compactor {
   readonly counters = new CompactionCounters()
-  readonly #registry: PartitionRegistry
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #settings: () => CompactorSettings
-  readonly #persistCleanedEnds: () => Promise<void>
-  readonly #firstNeededOffset: (partition: Partition) => Promise<number> | null
-  readonly #passBarrier: () => Promise<boolean>
+  readonly #options: CompactorOptions
   /**
    * The logs that failed to compact, each with its repair count at that time. They are skipped until the next
    * repair or restart.
    */
   readonly #unreadableLogs = new WeakMap<Log, number>()
-  #timer: Timer | null = null
+  readonly #task: PeriodicTask
   #currentRun: Promise<void> | null = null
-  #isClosed = false
 
-  constructor(options: {
-    registry: PartitionRegistry
-    environment: Environment
-    logger: Logger
-    settings: () => CompactorSettings
-    /** Persists the offset up to which each log is compacted. See `DataDirectory.persistCleanedEnds`. */
-    persistCleanedEnds: () => Promise<void>
-    /**
-     * Returns the first offset that a built-in service still needs uncompacted, or null if there is no such
-     * limit.
-     */
-    firstNeededOffset: (partition: Partition) => Promise<number> | null
-    /**
-     * Confirms that this broker's metadata is up to date (`ReadBarrier.pass`). Stale configs could compact a
-     * topic that must now keep every record.
-     */
-    passBarrier: () => Promise<boolean>
-  }) {
-    this.#registry = options.registry
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#settings = options.settings
-    this.#persistCleanedEnds = options.persistCleanedEnds
-    this.#firstNeededOffset = options.firstNeededOffset
-    this.#passBarrier = options.passBarrier
+  constructor(options: CompactorOptions) {
+    this.#options = options
+    const intervalMs = () => options.settings().backoffMs
+    this.#task = new PeriodicTask(options.environment, intervalMs, () => this.compactAll())
   }
 
   start(): void {
-    if (this.#isClosed) return
-    this.#timer = this.#environment.setTimer(this.#settings().backoffMs, () => {
-      void this.compactAll().then(() => this.start())
-    })
+    this.#task.start()
   }
 
   /** Stops the compactor. Resolves when the compaction in progress has been completed or rolled back. */
   async close(): Promise<void> {
-    this.#isClosed = true
-    this.#timer?.cancel()
+    this.#task.close()
     await this.#currentRun
   }
 
@@ -112,12 +87,12 @@ export class Compactor {
   async #compactAll(): Promise<void> {
     // Each log is compacted at most once per round. An unfinished log continues in the next round.
     const seen = new Set<Log>()
-    while (!this.#isClosed) {
+    while (!this.#task.isClosed) {
       const dirtiest = await this.#findDirtiest(seen)
       if (dirtiest === null) return
       const { log, config } = dirtiest.partition
       seen.add(log)
-      if (!(await this.#passBarrier())) return
+      if (!(await this.#options.passBarrier())) return
       if (dirtiest.partition.config === config) await this.#compact(dirtiest)
     }
   }
@@ -125,14 +100,14 @@ export class Compactor {
   async #findDirtiest(seen: ReadonlySet<Log>): Promise<DirtyLog | null> {
     let found: DirtyLog | null = null
     let dirtyRatioMax = 0
-    const timeSlice = new TimeSlice(this.#environment)
-    for (const partition of [...this.#registry.partitions()]) {
+    const timeSlice = new TimeSlice(this.#options.environment)
+    for (const partition of [...this.#options.registry.partitions()]) {
       if (timeSlice.isExpired) await timeSlice.next()
       const { log, config } = partition
       const isAwaitingRepair = this.#unreadableLogs.get(log) === log.corruptRanges.repairCount
       if (!config.isCompacted || seen.has(log) || isAwaitingRepair) continue
       const candidate = await this.#candidateOf(partition)
-      if (candidate === null || this.#isClosed) continue
+      if (candidate === null || this.#task.isClosed) continue
       dirtyRatioMax = Math.max(dirtyRatioMax, candidate.dirtyRatio)
       if (!candidate.isOverdue && candidate.dirtyRatio <= config.minCleanableDirtyRatio) continue
       if (found === null || hasHigherPriority(candidate, found.candidate)) found = { partition, candidate }
@@ -144,10 +119,10 @@ export class Compactor {
   async #candidateOf(partition: Partition): Promise<CompactionCandidate | null> {
     const { log, config, replica } = partition
     try {
-      const firstNeededOffset = (await this.#firstNeededOffset(partition)) ?? Number.POSITIVE_INFINITY
+      const firstNeededOffset = (await this.#options.firstNeededOffset(partition)) ?? Number.POSITIVE_INFINITY
       return await new LogCompactor(log).findCandidate({
         limitOffset: Math.min(replica.lastStableOffset, firstNeededOffset),
-        nowMs: expiryMs(this.#environment),
+        nowMs: expiryMs(this.#options.environment),
         lagMsMin: config.minCompactionLagMs,
         lagMsMax: config.maxCompactionLagMs,
       })
@@ -159,27 +134,30 @@ export class Compactor {
 
   async #compact({ partition, candidate }: DirtyLog): Promise<void> {
     const { log, config, producers } = partition
-    const { keyBytesMax, bytesPerSecondMax } = this.#settings()
+    const { keyBytesMax, bytesPerSecondMax } = this.#options.settings()
     const bytesBefore = log.sizeBytes
     const purgeEndMax = purgeEndMaxOf(partition)
-    const startMs = this.#environment.monotonicMs()
-    const nowMs = expiryMs(this.#environment)
+    const startMs = this.#options.environment.monotonicMs()
+    const nowMs = expiryMs(this.#options.environment)
     try {
       const result = await new LogCompactor(log).run({
         endOffset: candidate.endOffset,
         nowMs,
         // New delete horizons count from the present, even while the expiry time is held back.
-        deleteRetentionMs: config.deleteRetentionMs + latestWallMs(this.#environment) - nowMs,
+        deleteRetentionMs: config.deleteRetentionMs + latestWallMs(this.#options.environment) - nowMs,
         purgeEndMax,
         offsetMapBytesMax: keyBytesMax,
         bytesPerSecondMax,
         isLastOfProducer: (buffer, position) => producers.isLastOfProducer(buffer, position),
-        isStopped: () => this.#isClosed,
-        persistCleanedEnd: this.#persistCleanedEnds,
+        isStopped: () => this.#task.isClosed,
+        persistCleanedEnd: this.#options.persistCleanedEnds,
       })
-      const elapsedMs = this.#environment.monotonicMs() - startMs
-      this.#recordMetrics(result, elapsedMs)
-      this.#logger.info('log compacted', {
+      const elapsedMs = this.#options.environment.monotonicMs() - startMs
+      this.counters.runs++
+      this.counters.readBytes += result.readBytes
+      this.counters.writtenBytes += result.writtenBytes
+      this.counters.durationMs += elapsedMs
+      this.#options.logger.info('log compacted', {
         topic: partition.topic,
         partition: partition.index,
         ...result,
@@ -193,13 +171,6 @@ export class Compactor {
     }
   }
 
-  #recordMetrics(result: CompactionResult, elapsedMs: number): void {
-    this.counters.runs++
-    this.counters.readBytes += result.readBytes
-    this.counters.writtenBytes += result.writtenBytes
-    this.counters.durationMs += elapsedMs
-  }
-
   #handleFailure(partition: Partition, error: unknown): void {
     this.counters.failures++
     const failure = asStorageError(error, partition.log.path)
@@ -207,7 +178,7 @@ export class Compactor {
       this.#unreadableLogs.set(partition.log, partition.log.corruptRanges.repairCount)
     if (isCorruptOrUnreadable(failure)) partition.reportReadError(failure)
     const { topic, index } = partition
-    this.#logger.error('log compaction failed', { topic, partition: index, reason: failure.message })
+    this.#options.logger.error('log compaction failed', { topic, partition: index, reason: failure.message })
   }
 }
 
@@ -227,4 +198,30 @@ function purgeEndMaxOf({ log, replica: { consensus } }: Partition): number {
 function hasHigherPriority(a: CompactionCandidate, b: CompactionCandidate): boolean {
   if (a.isOverdue !== b.isOverdue) return a.isOverdue
   return a.dirtyRatio > b.dirtyRatio
+}
+
+/**
+ * Smaller than Kafka's default, which assumes a larger heap. A log with very many keys needs more compaction
+ * passes as a result.
+ */
+const DEDUPE_BUFFER_BYTES_DEFAULT = 16 * 1024 * 1024
+const BACKOFF_MS_MIN = 100
+const BYTES_PER_SECOND_MIN = 1024
+
+/** Returns the settings of the compactor (Kafka's log cleaner) from the current broker configs. */
+export function compactorSettingsOf(
+  options: StaticSettings,
+  dynamic: DynamicBrokerConfigs,
+): CompactorSettings {
+  const resolveOption = (name: string) => resolveBrokerOption(name, options, dynamic)
+  const dedupeBufferSize = resolveOption('log.cleaner.dedupe.buffer.size')
+  return {
+    backoffMs: Math.max(BACKOFF_MS_MIN, Number(resolveOption('log.cleaner.backoff.ms').value)),
+    keyBytesMax:
+      dedupeBufferSize.source === 'default' ? DEDUPE_BUFFER_BYTES_DEFAULT : Number(dedupeBufferSize.value),
+    bytesPerSecondMax: Math.max(
+      BYTES_PER_SECOND_MIN,
+      Number(resolveOption('log.cleaner.io.max.bytes.per.second').value),
+    ),
+  }
 }

@@ -1,19 +1,18 @@
-import { AssertionError, assert } from '../../base/assert.ts'
+import { assert, rethrowAssertion } from '../../base/assert.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchBytes, batchLeaderEpoch, batchNextOffset } from '../../protocol/record-batch.ts'
 import type { LocalReplica } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import type { LeaderRejection } from '../../raft/leader-state.ts'
 import type { AppendAck, RaftEntry, RaftMessage } from '../../raft/messages.ts'
-import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
+import type { LogPosition } from '../../raft/model/log-position.ts'
 import type { Mark } from '../../raft/model/marks.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
-import type { Voters } from '../../raft/quorum.ts'
-import { RaftGroup } from '../../raft/raft-group.ts'
-import type { HardState } from '../../raft/raft-group-options.ts'
+import { mostUpToDate, type Voters } from '../../raft/quorum.ts'
+import { type HardState, RaftGroup } from '../../raft/raft-group.ts'
 import type { LogChange } from '../../raft/replicated-log.ts'
 import type { RoleName } from '../../raft/role.ts'
 import { DamageGuard, type DamageGuardOptions } from './damage-guard.ts'
-import { FollowerReplicator } from './follower-replicator.ts'
+import { FollowerReplicator, type ReplicatorOptions } from './follower-replicator.ts'
 import { LogStartAgreement } from './log-start-agreement.ts'
 import { PurgeGuard, type PurgeGuardOptions, withPurgeState } from './purge-guard.ts'
 import type { ReplicationThrottle } from './replication-throttle.ts'
@@ -79,7 +78,8 @@ export const STANDALONE_NETWORK: ReplicaNetwork = {
   throttle: null,
 }
 
-interface ConsensusOptions extends PurgeGuardOptions, DamageGuardOptions {
+/** The log, network and callbacks of one replica's `Consensus`. */
+export interface ConsensusOptions extends PurgeGuardOptions, DamageGuardOptions, ReplicatorOptions {
   readonly self: ReplicaId
   readonly network: ReplicaNetwork
   /** Appends a batch from the leader, which already has its offsets and term. */
@@ -97,10 +97,6 @@ interface ConsensusOptions extends PurgeGuardOptions, DamageGuardOptions {
   onLogStartMoved(): void
   /** Called when the Raft role, term, leader, voters or commit position may have changed. */
   onChanged(): void
-  /** Called when reading the log for a follower fails. The read is retried. */
-  onReadError(error: unknown): void
-  /** Returns whether replication to a follower can be throttled without delaying commits. */
-  canThrottle(follower: ReplicaId): boolean
   /** Called when a follower has committed records that are missing from this leader's log. */
   onFollowerDiverged(follower: ReplicaId, endOffset: number): void
 }
@@ -325,16 +321,8 @@ export class Consensus implements LocalReplica {
    */
   bestSuccessor(isEligible: (voter: ReplicaId) => boolean): ReplicaId | null {
     if (!this.isLeading) return null
-    let best: ReplicaId | null = null
-    let bestMatch: LogPosition | null = null
-    for (const voter of this.voters.current) {
-      const match = voter === this.self ? null : this.matchOf(voter)
-      if (match === null || !isEligible(voter)) continue
-      if (bestMatch !== null && comparePositions(match, bestMatch) <= 0) continue
-      best = voter
-      bestMatch = match
-    }
-    return best
+    const candidates = this.voters.current.filter((voter) => voter !== this.self && isEligible(voter))
+    return mostUpToDate(candidates, (voter) => this.matchOf(voter))
   }
 
   /**
@@ -439,15 +427,10 @@ export class Consensus implements LocalReplica {
    * reported there.
    */
   #awaitTruncation(truncation: Promise<void>): void {
-    truncation.then(
-      () => {
-        this.#options.onTruncationFinished()
-        this.onLogProgress()
-      },
-      (error: unknown) => {
-        if (error instanceof AssertionError) throw error
-      },
-    )
+    truncation.then(() => {
+      this.#options.onTruncationFinished()
+      this.onLogProgress()
+    }, rethrowAssertion)
   }
 }
 

@@ -1,4 +1,4 @@
-import { AssertionError } from '../../base/assert.ts'
+import { rethrowAssertion } from '../../base/assert.ts'
 import type { RaftMessage } from '../../raft/messages.ts'
 import type { RaftGroup } from '../../raft/raft-group.ts'
 import type { Log } from '../../storage/log/log.ts'
@@ -51,10 +51,8 @@ export class DamageGuard {
       return
     if (log.appendRejection() !== 'damaged' || log.replica.isTruncating) return
     this.#isTruncating = true
-    this.#truncate(group).catch((error: unknown) => {
-      // A storage error has already failed the data directory.
-      if (error instanceof AssertionError) throw error
-    })
+    // A storage error has already failed the data directory.
+    this.#truncate(group).catch(rethrowAssertion)
   }
 
   async #truncate(group: RaftGroup): Promise<void> {

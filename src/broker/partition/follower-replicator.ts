@@ -29,10 +29,18 @@ const RETRY_MS = 1000
 const POOLED_BYTES_MAX = 16 * 1024 * 1024
 const pool = new BufferPool(POOLED_BYTES_MAX)
 
-/** The part of `ReplicaNetwork` that `FollowerReplicator` uses. */
-interface ReplicatorNetwork {
-  readonly throttle: ReplicationThrottle | null
-  isReachable(replica: ReplicaId): boolean
+/** The parts of a replica that `FollowerReplicator` uses. */
+export interface ReplicatorOptions {
+  readonly log: Log
+  readonly environment: Environment
+  readonly network: {
+    readonly throttle: ReplicationThrottle | null
+    isReachable(replica: ReplicaId): boolean
+  }
+  /** Called when reading the log for a follower fails. The read is retried. */
+  onReadError(error: unknown): void
+  /** Returns whether replication to a follower can be throttled without delaying commits. */
+  canThrottle(follower: ReplicaId): boolean
 }
 
 /**
@@ -82,10 +90,7 @@ class SharedRead {
  */
 export class FollowerReplicator {
   readonly #log: Log
-  readonly #environment: Environment
-  readonly #onReadError: (error: unknown) => void
-  readonly #network: ReplicatorNetwork
-  readonly #canThrottle: (follower: ReplicaId) => boolean
+  readonly #options: ReplicatorOptions
   readonly #call: (send: (group: RaftGroup) => void) => void
   /** The followers with a disk read in progress or awaiting a retry in the current term. */
   readonly #reading = new Set<ReplicaId>()
@@ -96,22 +101,9 @@ export class FollowerReplicator {
   #sending: SharedRead | null = null
 
   /** @param call Runs a function on the Raft group and processes the group's output. */
-  constructor(
-    options: {
-      readonly log: Log
-      readonly environment: Environment
-      readonly onReadError: (error: unknown) => void
-      readonly network: ReplicatorNetwork
-      /** Returns whether replication to a follower can be throttled without delaying commits. */
-      readonly canThrottle: (follower: ReplicaId) => boolean
-    },
-    call: (send: (group: RaftGroup) => void) => void,
-  ) {
+  constructor(options: ReplicatorOptions, call: (send: (group: RaftGroup) => void) => void) {
     this.#log = options.log
-    this.#environment = options.environment
-    this.#onReadError = options.onReadError
-    this.#network = options.network
-    this.#canThrottle = options.canThrottle
+    this.#options = options
     this.#call = call
   }
 
@@ -158,7 +150,7 @@ export class FollowerReplicator {
    * the others form a quorum without it.
    */
   #canSendNow(group: RaftGroup, follower: ReplicaId, next: LogPosition): boolean {
-    const { throttle } = this.#network
+    const { throttle } = this.#options.network
     if (throttle === null) return true
     const isBehind = next.offset < group.commit.offset
     if (!isBehind && this.#catchUps.size === 0) return true
@@ -169,12 +161,12 @@ export class FollowerReplicator {
       if (catchUp !== undefined) throttle.release(catchUp)
       return true
     }
-    if (!this.#canThrottle(follower)) {
+    if (!this.#options.canThrottle(follower)) {
       if (catchUp !== undefined) this.#endCatchUp(follower)
       return true
     }
     // A replica on a replaced disk stays a voter until its successor has caught up, and must not delay that.
-    if (!this.#network.isReachable(follower)) {
+    if (!this.#options.network.isReachable(follower)) {
       if (catchUp !== undefined) this.#endCatchUp(follower)
       return false
     }
@@ -199,7 +191,7 @@ export class FollowerReplicator {
   #endCatchUp(follower: ReplicaId): void {
     const catchUp = this.#catchUps.get(follower)
     this.#catchUps.delete(follower)
-    if (catchUp !== undefined) this.#network.throttle?.release(catchUp)
+    if (catchUp !== undefined) this.#options.network.throttle?.release(catchUp)
   }
 
   /**
@@ -237,8 +229,8 @@ export class FollowerReplicator {
   #retry({ followers, term }: SharedRead, error: unknown): void {
     if (error instanceof AssertionError) throw error
     if (term !== this.#term) return
-    this.#onReadError(error)
-    this.#environment.setTimer(RETRY_MS, () => {
+    this.#options.onReadError(error)
+    this.#options.environment.setTimer(RETRY_MS, () => {
       if (term !== this.#term) return
       for (const follower of followers) this.#reading.delete(follower)
       this.#call(() => {})
@@ -259,7 +251,7 @@ export class FollowerReplicator {
     const catchUp = this.#catchUps.get(follower)
     if (catchUp !== undefined) {
       catchUp.sentOffset = next.offset
-      this.#network.throttle?.recordSent(catchUp, entriesByteLength(entries))
+      this.#options.network.throttle?.recordSent(catchUp, entriesByteLength(entries))
     }
     group.sendEntries(follower, next, entries)
   }
@@ -280,13 +272,9 @@ export class FollowerReplicator {
       if (entries.length >= MESSAGE_MARKS_MAX && !marks.isEmptyTerm(index)) return entries
       entries.push({ type: 'mark', mark: marks.at(++index) })
     }
-    const limit = Math.min(
-      marks.endOffsetOf(index, endOffset),
-      writtenEndOffset,
-      corruptRanges.readableEndOffset(offset),
-    )
-    if (offset >= limit)
-      return corruptRanges.readableEndOffset(offset) > offset ? entries : this.#rejectAsCorrupt(offset)
+    const intactEnd = corruptRanges.readableEndOffset(offset)
+    const limit = Math.min(marks.endOffsetOf(index, endOffset), writtenEndOffset, intactEnd)
+    if (offset >= limit) return intactEnd > offset ? entries : this.#rejectAsCorrupt(offset)
     const range = { from: offset, to: limit, epoch: marks.at(index).term }
     const read = this.#log.readForReplica(offset, MESSAGE_BYTES_MAX, limit)
     if (read instanceof Promise)

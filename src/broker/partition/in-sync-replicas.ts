@@ -55,11 +55,8 @@ export class InSyncReplicas {
     this.#lastCheckMs = check.nowMs
   }
 
-  #isInSync(
-    voter: ReplicaId,
-    consensus: Consensus,
-    { nowMs, lagMsMax, isReachable, isLost }: InSyncCheck,
-  ): boolean {
+  #isInSync(voter: ReplicaId, consensus: Consensus, check: InSyncCheck): boolean {
+    const { nowMs, lagMsMax, isReachable, isLost } = check
     if (voter === consensus.self) return true
     const match = consensus.matchOf(voter)
     if (match !== null && match.offset >= this.#endOffset && isReachable(voter)) {

@@ -1,20 +1,16 @@
 import { AssertionError } from '../../base/assert.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { SegmentPatcher } from '../../storage/recovery/segment-patcher.ts'
 import type { ReplicaBatchSource } from '../../storage/recovery/segment-repair.ts'
 import type { Partition } from './partition.ts'
-import type { PartitionRegistry } from './partition-registry.ts'
+import type { PartitionTaskContext } from './partition-registry.ts'
 
 /**
  * The time between attempts. It is longer than an election, because a leader is the usual source of a repair.
  */
 const RETRY_MS = 2000
 
-interface LeaderlessRepairOptions {
-  readonly environment: Environment
-  readonly logger: Logger
-  readonly registry: PartitionRegistry
+interface LeaderlessRepairOptions extends PartitionTaskContext {
   /** Returns the other replicas of a partition, as sources of batches that may be uncommitted. */
   sourcesOf(partition: Partition): readonly ReplicaBatchSource[]
   /** Called with the partition that replaces a repaired one. Its other segments may still need a repair. */
@@ -28,41 +24,36 @@ interface LeaderlessRepairOptions {
 export class LeaderlessRepair {
   readonly #options: LeaderlessRepairOptions
   readonly #patches = new Map<Partition, SegmentPatcher>()
-  #timer: Timer | null = null
+  readonly #task: PeriodicTask
   #currentRun: Promise<void> | null = null
-  #isClosed = false
 
   constructor(options: LeaderlessRepairOptions) {
     this.#options = options
+    this.#task = new PeriodicTask(options.environment, RETRY_MS, () => {
+      this.#currentRun = this.#repairAll()
+      return this.#currentRun
+    })
     for (const partition of options.registry.partitions()) this.#add(partition)
-    this.#schedule()
+    if (this.#patches.size > 0) this.#task.start()
   }
 
   /** Resolves when no repair is in progress. */
   async close(): Promise<void> {
-    this.#isClosed = true
-    this.#timer?.cancel()
+    this.#task.close()
     await this.#currentRun
   }
 
   #add(partition: Partition): void {
     if (partition.log.damage === null || partition.replica.isDamagedSoleReplica) return
-    const patch = SegmentPatcher.forLog(partition.log, () => this.#isClosed)
+    const patch = SegmentPatcher.forLog(partition.log, () => this.#task.isClosed)
     if (patch !== null) this.#patches.set(partition, patch)
-  }
-
-  #schedule(): void {
-    if (this.#isClosed || this.#patches.size === 0) return
-    this.#timer = this.#options.environment.setTimer(RETRY_MS, () => {
-      this.#currentRun = this.#repairAll().then(() => this.#schedule())
-    })
   }
 
   async #repairAll(): Promise<void> {
     const { registry, logger } = this.#options
     for (const [partition, patch] of this.#patches) {
       const { topic, index, log } = partition
-      if (this.#isClosed) return
+      if (this.#task.isClosed) return
       if (log.damage === null || registry.get(topic, index) !== partition) this.#patches.delete(partition)
       else
         await this.#repair(partition, patch).catch((error: unknown) => {
@@ -71,6 +62,7 @@ export class LeaderlessRepair {
           logger.warn('failed to repair a corrupt log', { topic, partition: index, reason: String(error) })
         })
     }
+    if (this.#patches.size === 0) this.#task.stop()
   }
 
   async #repair(partition: Partition, patch: SegmentPatcher): Promise<void> {

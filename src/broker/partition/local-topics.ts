@@ -10,7 +10,12 @@ import { isInCurrentDirectory } from '../metadata/broker-image.ts'
 import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { type PartitionImage, retainedReplicas } from '../metadata/partition-image.ts'
-import type { PartitionRegistry, ReplicaToOpen, TopicToOpen } from './partition-registry.ts'
+import type {
+  PartitionRegistry,
+  PartitionTaskContext,
+  ReplicaToOpen,
+  TopicToOpen,
+} from './partition-registry.ts'
 
 const RETRY_MS = 1000
 
@@ -33,12 +38,7 @@ export class LocalTopics {
   readonly #awaitingResources = new Set<string>()
   #isClosed = false
 
-  constructor(options: {
-    registry: PartitionRegistry
-    metadata: MetadataNode
-    environment: Environment
-    logger: Logger
-  }) {
+  constructor(options: PartitionTaskContext & { readonly metadata: MetadataNode }) {
     this.#registry = options.registry
     this.#metadata = options.metadata
     this.#environment = options.environment

@@ -1,11 +1,28 @@
-import { type Environment, expiryMs, type Timer } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
+import { expiryMs } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { Partition } from './partition.ts'
-import type { PartitionRegistry } from './partition-registry.ts'
+import type { PartitionTaskContext } from './partition-registry.ts'
 
 /** The interval between retention checks while disk space is low. */
 const LOW_DISK_INTERVAL_MS = 10_000
+
+/** The dependencies of retention and compaction, which both remove records. */
+export interface CleanupOptions extends PartitionTaskContext {
+  /** Returns the first offset that a built-in service needs kept, or null if there is no such limit. */
+  firstNeededOffset: (partition: Partition) => Promise<number> | null
+  /**
+   * Confirms that this broker's metadata is up to date (`ReadBarrier.pass`). Stale configs could delete
+   * records that the topic must now keep.
+   */
+  passBarrier: () => Promise<boolean>
+}
+
+interface LogMaintenanceOptions extends CleanupOptions {
+  intervalMs: number
+  producerExpirationMs: () => number
+  isDiskSpaceLow?: () => boolean
+}
 
 /** Periodically applies retention to every log and expires the state of idle producers. */
 export class LogMaintenance {
@@ -13,69 +30,36 @@ export class LogMaintenance {
   deletedSegments = 0
   /** The number of times that applying retention to a log has failed. */
   failures = 0
-  readonly #registry: PartitionRegistry
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #intervalMs: number
-  readonly #producerExpirationMs: () => number
-  readonly #firstNeededOffset: (partition: Partition) => Promise<number> | null
-  readonly #passBarrier: () => Promise<boolean>
-  readonly #isDiskSpaceLow: () => boolean
-  #timer: Timer | null = null
-  #isClosed = false
+  readonly #options: LogMaintenanceOptions
+  readonly #task: PeriodicTask
+  /** The time until the next regular run. It passes in steps of at most `LOW_DISK_INTERVAL_MS`. */
+  #remainingMs: number
 
-  constructor(options: {
-    registry: PartitionRegistry
-    environment: Environment
-    logger: Logger
-    intervalMs: number
-    producerExpirationMs: () => number
-    /**
-     * Returns the first offset that a built-in service needs kept regardless of retention, or null if there
-     * is no such limit.
-     */
-    firstNeededOffset: (partition: Partition) => Promise<number> | null
-    /**
-     * Confirms that this broker's metadata is up to date (`ReadBarrier.pass`). Stale configs could delete
-     * records that the topic must now keep.
-     */
-    passBarrier: () => Promise<boolean>
-    isDiskSpaceLow?: () => boolean
-  }) {
-    this.#registry = options.registry
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#intervalMs = options.intervalMs
-    this.#producerExpirationMs = options.producerExpirationMs
-    this.#firstNeededOffset = options.firstNeededOffset
-    this.#passBarrier = options.passBarrier
-    this.#isDiskSpaceLow = options.isDiskSpaceLow ?? (() => false)
-  }
-
-  start(): void {
-    this.#schedule(this.#intervalMs)
-  }
-
-  #schedule(remainingMs: number): void {
-    if (this.#isClosed) return
-    const waitMs = Math.min(remainingMs, LOW_DISK_INTERVAL_MS)
-    this.#timer = this.#environment.setTimer(waitMs, () => {
+  constructor(options: LogMaintenanceOptions) {
+    this.#options = options
+    this.#remainingMs = options.intervalMs
+    const stepMs = () => Math.min(this.#remainingMs, LOW_DISK_INTERVAL_MS)
+    this.#task = new PeriodicTask(options.environment, stepMs, () => {
       // Reading the clock detects a forward jump, and starts the hour for which expiry ignores that jump.
-      expiryMs(this.#environment)
-      if (remainingMs > waitMs && !this.#isDiskSpaceLow()) this.#schedule(remainingMs - waitMs)
-      else void this.#runIfMetadataCurrent()
+      expiryMs(options.environment)
+      this.#remainingMs -= stepMs()
+      return this.#remainingMs <= 0 || options.isDiskSpaceLow?.() ? this.#runIfMetadataCurrent() : null
     })
   }
 
+  start(): void {
+    this.#task.start()
+  }
+
   async #runIfMetadataCurrent(): Promise<void> {
-    if (!(await this.#passBarrier())) return this.#schedule(Math.min(this.#intervalMs, LOW_DISK_INTERVAL_MS))
-    await this.runOnce()
-    this.start()
+    const { passBarrier, intervalMs } = this.#options
+    const isCurrent = await passBarrier()
+    this.#remainingMs = isCurrent ? intervalMs : Math.min(intervalMs, LOW_DISK_INTERVAL_MS)
+    if (isCurrent) await this.runOnce()
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
+    this.#task.close()
   }
 
   /**
@@ -83,38 +67,35 @@ export class LogMaintenance {
    * other partitions.
    */
   async runOnce(): Promise<void> {
-    const timeSlice = new TimeSlice(this.#environment)
-    for (const partition of [...this.#registry.partitions()]) {
-      if (this.#isClosed) return
+    const timeSlice = new TimeSlice(this.#options.environment)
+    for (const partition of [...this.#options.registry.partitions()]) {
+      if (this.#task.isClosed) return
       if (!isEmpty(partition)) await this.#maintain(partition, timeSlice)
       if (timeSlice.isExpired) await timeSlice.next()
     }
   }
 
   async #maintain(partition: Partition, timeSlice: TimeSlice): Promise<void> {
-    const nowMs = expiryMs(this.#environment)
-    await partition.producers.expire(nowMs, this.#producerExpirationMs(), timeSlice)
+    const { topic, index, log } = partition
+    const { logger } = this.#options
+    const nowMs = expiryMs(this.#options.environment)
+    await partition.producers.expire(nowMs, this.#options.producerExpirationMs(), timeSlice)
     try {
       // Only a leader moves the log start offset. A follower deletes the segments below the start that it has
       // adopted.
       const firstNeededOffset = partition.replica.isActiveLeader
-        ? await this.#firstNeededOffset(partition)
-        : partition.log.startOffset
-      const { startOffset } = partition.log
-      const deleted = await partition.log.applyRetention(nowMs, firstNeededOffset ?? undefined)
-      if (deleted === 0 && partition.log.startOffset === startOffset) return
+        ? await this.#options.firstNeededOffset(partition)
+        : log.startOffset
+      const { startOffset } = log
+      const deleted = await log.applyRetention(nowMs, firstNeededOffset ?? undefined)
+      if (deleted === 0 && log.startOffset === startOffset) return
       this.deletedSegments += deleted
       partition.replica.onLogStartMoved()
-      const { topic, index, log } = partition
       const fields = { topic, partition: index, deleted, logStartOffset: log.startOffset }
-      this.#logger.info('retention deleted segments', fields)
+      logger.info('retention deleted segments', fields)
     } catch (error) {
       this.failures++
-      this.#logger.error('failed to apply log retention', {
-        topic: partition.topic,
-        partition: partition.index,
-        reason: String(error),
-      })
+      logger.error('failed to apply log retention', { topic, partition: index, reason: String(error) })
     }
   }
 }

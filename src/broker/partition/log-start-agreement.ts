@@ -1,4 +1,4 @@
-import { AssertionError } from '../../base/assert.ts'
+import { rethrowAssertion } from '../../base/assert.ts'
 import type { AppendAck } from '../../raft/messages.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { quorumPosition } from '../../raft/quorum.ts'
@@ -109,6 +109,7 @@ export class LogStartAgreement {
     this.#movingTo = offset
     // The replica raises the high watermark only afterwards, because that wakes readers.
     log.highWatermark = Math.max(log.highWatermark, offset)
+    // The log reports storage errors itself, and the next call into the Raft group retries.
     void log
       .advanceStartTo(offset)
       .then(this.#onMoved, rethrowAssertion)
@@ -116,12 +117,4 @@ export class LogStartAgreement {
         if (this.#movingTo === offset) this.#movingTo = 0
       })
   }
-}
-
-/**
- * Rethrows only assertion errors. The log reports storage errors itself, and the next call into the Raft
- * group retries the operation.
- */
-function rethrowAssertion(error: unknown): void {
-  if (error instanceof AssertionError) throw error
 }

@@ -1,6 +1,8 @@
 import { assert } from '../../base/assert.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
+import { chunksOf } from '../../base/collections.ts'
+import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
@@ -10,7 +12,6 @@ import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
-import { assignSoleVoter } from './assign-sole-voter.ts'
 import type { ReplicaNetwork } from './consensus.ts'
 import { DamageReports } from './damage-reports.ts'
 import { logConfigOf } from './log-config-of.ts'
@@ -25,6 +26,13 @@ export interface CurrentLeader {
 }
 
 export const NO_LEADER: CurrentLeader = { leaderId: -1, leaderEpoch: -1 }
+
+/** The dependencies of a background task that works on all partitions of this broker. */
+export interface PartitionTaskContext {
+  readonly environment: Environment
+  readonly logger: Logger
+  readonly registry: PartitionRegistry
+}
 
 /** A partition replica that is assigned to this broker. */
 export interface ReplicaToOpen {
@@ -48,10 +56,7 @@ export interface TopicToOpen {
   readonly config: TopicConfig
 }
 
-interface OpenTopic {
-  readonly name: string
-  readonly id: Uuid
-  readonly internal: boolean
+interface OpenTopic extends Omit<TopicToOpen, 'replicas'> {
   readonly partitions: (Partition | undefined)[]
   config: TopicConfig
   isDeleted: boolean
@@ -91,7 +96,7 @@ export class PartitionRegistry {
   #directory: DataDirectory | null = null
   image: MetadataImage | null = null
   #isDraining = false
-  #waitersTimer: Timer | null = null
+  readonly #waiterExpiry: PeriodicTask
   readonly damageReports = new DamageReports()
   readonly #services: () => ServiceHooks | null
 
@@ -108,6 +113,11 @@ export class PartitionRegistry {
     this.nodeId = options.nodeId
     this.#environment = options.environment
     this.#logger = options.logger
+    this.#waiterExpiry = new PeriodicTask(options.environment, WAITERS_CHECK_MS, () => {
+      const nowMs = this.#environment.monotonicMs()
+      for (const replica of this.#replicasWithWaiters)
+        if (!replica.expireWaiters(nowMs)) this.#replicasWithWaiters.delete(replica)
+    })
   }
 
   /**
@@ -123,7 +133,7 @@ export class PartitionRegistry {
   /** Sets the opened data directory. Must be called once, before the registry is used. */
   attach(directory: DataDirectory): void {
     this.#directory = directory
-    this.#scheduleWaiterExpiry()
+    this.#waiterExpiry.start()
   }
 
   /** Resolves to whether the built-in services allow DeleteRecords to remove the records below `offset`. */
@@ -168,8 +178,7 @@ export class PartitionRegistry {
       replica.resign()
       delete topic!.partitions[index]
       this.#network.unregister(replica.consensus)
-      this.#producers.delete(logKey(partition.topic, index))
-      await this.#directory!.deletePartition(log)
+      await this.#deleteLog(log)
     }
   }
 
@@ -348,14 +357,12 @@ export class PartitionRegistry {
    */
   async deleteLeftoverLogs(isLeftover: (log: Log) => boolean): Promise<void> {
     const leftovers = [...this.#directory!.logs.values()].filter(isLeftover)
-    for (let from = 0; from < leftovers.length; from += PARTITION_BATCH_SIZE) {
-      const chunk = leftovers.slice(from, from + PARTITION_BATCH_SIZE)
+    for (const chunk of chunksOf(leftovers, PARTITION_BATCH_SIZE)) {
       for (const { topic, partition, topicId } of chunk) {
         this.#logger.info('deleting the log of a partition no longer assigned here', { topic, partition })
         assert(!this.#topicsById.has(topicId), 'the logs of an open topic must not be deleted as leftovers')
-        this.#producers.delete(logKey(topic, partition))
       }
-      await Promise.all(chunk.map((log) => this.#directory!.deletePartition(log)))
+      await Promise.all(chunk.map((log) => this.#deleteLog(log)))
     }
   }
 
@@ -368,11 +375,13 @@ export class PartitionRegistry {
     if (topic === undefined) return
     this.#pendingDeletion.delete(topicId)
     const logs = topic.partitions.flatMap((partition) => partition?.log ?? [])
-    for (let from = 0; from < logs.length; from += PARTITION_BATCH_SIZE) {
-      const chunk = logs.slice(from, from + PARTITION_BATCH_SIZE)
-      for (const log of chunk) this.#producers.delete(logKey(log.topic, log.partition))
-      await Promise.all(chunk.map((log) => this.#directory!.deletePartition(log)))
-    }
+    for (const chunk of chunksOf(logs, PARTITION_BATCH_SIZE))
+      await Promise.all(chunk.map((log) => this.#deleteLog(log)))
+  }
+
+  #deleteLog(log: Log): Promise<void> {
+    this.#producers.delete(logKey(log.topic, log.partition))
+    return this.#directory!.deletePartition(log)
   }
 
   /**
@@ -386,7 +395,7 @@ export class PartitionRegistry {
 
   /** Stops the timeout checks, and makes every replica step down. The data directory closes the logs. */
   close(): void {
-    this.#waitersTimer?.cancel()
+    this.#waiterExpiry.close()
     for (const partition of this.partitions()) {
       partition.replica.resign()
       this.#network.unregister(partition.replica.consensus)
@@ -498,8 +507,7 @@ export class PartitionRegistry {
       topic: topic.name,
       partition: index,
     })
-    this.#producers.delete(logKey(topic.name, index))
-    await directory.deletePartition(log)
+    await this.#deleteLog(log)
     return null
   }
 
@@ -522,20 +530,11 @@ export class PartitionRegistry {
       if (topic.isDeleted) partition.replica.markDeleted()
       else if (partition.replica.isActiveLeader) this.#notifyLeadership(partition, true)
     }
-    this.#logger.debug('started leading partitions', { count: intact.length })
+    this.#logger.debug('opened partitions', { count: intact.length })
   }
 
   #notifyLeadership(partition: Partition, isLeading: boolean): void {
     for (const listener of this.#leadershipListeners) listener(partition, isLeading)
-  }
-
-  #scheduleWaiterExpiry(): void {
-    this.#waitersTimer = this.#environment.setTimer(WAITERS_CHECK_MS, () => {
-      const nowMs = this.#environment.monotonicMs()
-      for (const replica of this.#replicasWithWaiters)
-        if (!replica.expireWaiters(nowMs)) this.#replicasWithWaiters.delete(replica)
-      this.#scheduleWaiterExpiry()
-    })
   }
 }
 
@@ -545,4 +544,27 @@ function newTopic({ name, id, internal, config }: TopicToOpen): OpenTopic {
 
 function logKey(topic: string, index: number): string {
   return `${topic}-${index}`
+}
+
+/**
+ * Gives an imported log its replica ID, and makes that replica the only voter. Other logs are not changed.
+ */
+function assignSoleVoter({ replica }: Log, self: ReplicaId): void {
+  const last = replica.marks.last()
+  if (last.voters.length === 0 && last.term >= 0 && replica.damage === null)
+    replica.appendMark({ ...last, minor: last.minor + 1, startOffset: replica.endOffset, voters: [self] })
+  if (replica.id === '' && replica.marks.last().voters.includes(self)) replica.assignId(self)
+}
+
+/**
+ * Returns whether a partition's leadership is moving or has moved to another broker, while the metadata still
+ * directs clients to this one.
+ */
+export function isLeadershipMoving(registry: PartitionRegistry, topic: string, index: number): boolean {
+  const localReplica = registry.get(topic, index)?.replica
+  const metadata = registry.image?.topics.get(topic)?.partitions[index]
+  if (localReplica === undefined || metadata === undefined || metadata.leader !== registry.nodeId)
+    return false
+  const { leader, self } = localReplica.consensus
+  return localReplica.isResigning || (leader !== null && leader !== self)
 }

@@ -2,6 +2,7 @@ import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../base/byte-so
 import { type Environment, latestWallMs } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
   batchIsControl,
@@ -11,8 +12,7 @@ import {
   stampCreateTime,
   stampLogAppendTime,
 } from '../../protocol/record-batch.ts'
-import type { ReplicaId } from '../../raft/model/replica-id.ts'
-import type { Journal } from '../../storage/journal/journal.ts'
+import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogReadResult } from '../../storage/log/log.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
@@ -29,16 +29,45 @@ import {
   type ValidatedBatch,
   validateRecordsInline,
 } from './batch-validation.ts'
-import type { ReplicaNetwork } from './consensus.ts'
 import { FencingTokenValidator } from './fencing-token-validator.ts'
 import { logConfigOf } from './log-config-of.ts'
-import { failedRead, type PartitionRead, ReadErrorReporter } from './partition-read.ts'
 import { PartitionTraffic } from './partition-traffic.ts'
 import { RecentRejections } from './recent-rejections.ts'
-import { type Acknowledgement, type Isolation, NO_EPOCH, Replica } from './replica.ts'
+import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
 import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
 import { isAdmitted, type TransactionAdmission, TransactionAdmissions } from './transaction-admissions.ts'
-import { encodeMarkerBatch, markerErrorCode } from './transaction-marker.ts'
+
+/** The result of reading one partition for a fetch. */
+export interface PartitionRead {
+  readonly errorCode: number
+  readonly highWatermark: number
+  readonly lastStableOffset: number
+  readonly logStartOffset: number
+  readonly source: ByteSource
+  /** The offset after the last record in `source`, or the fetch offset if `source` is empty. */
+  readonly endOffset: number
+  /**
+   * The aborted transactions that overlap the records, sorted by first offset (E11), or null for a
+   * read_uncommitted fetch.
+   */
+  readonly abortedTransactions: readonly AbortedTransaction[] | null
+}
+
+/**
+ * Returns the result of a failed read. The watermarks are -1, so that clients do not mistake them for updates
+ * (E7).
+ */
+export function failedRead(errorCode: number = ERROR_CODES.OFFSET_OUT_OF_RANGE): PartitionRead {
+  return {
+    errorCode,
+    highWatermark: -1,
+    lastStableOffset: -1,
+    logStartOffset: -1,
+    source: EMPTY_SOURCE,
+    endOffset: -1,
+    abortedTransactions: null,
+  }
+}
 
 /** The result of an append. The batch may be acknowledged only when the log has reached `endOffset`. */
 type AppendResult =
@@ -52,14 +81,42 @@ type AppendResult =
   | BatchRejection
 
 const HEADER_WARNING_INTERVAL_MS = 3_600_000
+/** The minimum interval between log messages about failed reads of one partition. */
+const ERROR_LOG_INTERVAL_MS = 10_000
 const NO_RECORD_ERRORS: readonly RecordError[] = []
 const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
+
+const PRODUCER_ERRORS = {
+  'not-admitted': [ERROR_CODES.INVALID_TXN_STATE, 'cannot write: the producer has no open transaction'],
+  'out-of-order': [
+    ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER,
+    "the producer's sequence number is out of order",
+  ],
+  fenced: [ERROR_CODES.INVALID_PRODUCER_EPOCH, 'the producer was fenced by a newer producer epoch'],
+  'in-transaction': [
+    ERROR_CODES.INVALID_TXN_STATE,
+    'the batch is not valid while this producer has an open transaction',
+  ],
+} as const
 
 /** The rejection for producers while the remaining disk space is reserved for the broker's own writes. */
 const LOW_DISK_SPACE = createRejection(
   ERROR_CODES.KAFKA_STORAGE_ERROR,
   'the broker is critically low on disk space',
 )
+
+interface PartitionOptions
+  extends Omit<ReplicaOptions, 'onElected' | 'onReadError' | 'onFollowerDiverged' | 'onDamageTruncated'> {
+  topic: string
+  topicId: Uuid
+  index: number
+  config: TopicConfig
+  logger: Logger
+  /** Called with the path of a log file that is missing or unreadable. */
+  onDamage: (path: string) => void
+  /** Looks up the valid fencing tokens of a lock, for topics with `fence.enable`. */
+  tokensOf: LockTokenLookup
+}
 
 /**
  * The produce and fetch path of one partition: validates batches, assigns offsets and serves committed
@@ -81,39 +138,15 @@ export class Partition {
   config: TopicConfig
   readonly #environment: Environment
   readonly #logger: Logger
-  readonly #readErrors: ReadErrorReporter
+  readonly #onDamage: (path: string) => void
+  #nextReadErrorLogMs = Number.NEGATIVE_INFINITY
   readonly #tokensOf: LockTokenLookup
   /** Null until the first batch arrives while `fence.enable` is set. */
   #tokenValidator: FencingTokenValidator | null = null
   #isDraining = false
   #nextHeaderWarningMs = 0
 
-  constructor(options: {
-    topic: string
-    topicId: Uuid
-    index: number
-    log: Log
-    journal: Journal
-    /** The ID of the local replica. */
-    self: ReplicaId
-    network: ReplicaNetwork
-    /** Called when this broker gains or loses the leadership of the partition. */
-    onLeadershipChanged: (isLeading: boolean) => void
-    producers: ProducerStateManager
-    config: TopicConfig
-    environment: Environment
-    logger: Logger
-    replicasWithWaiters: Set<Replica>
-    /** Called with the path of a log file that is missing or unreadable. */
-    onDamage: (path: string) => void
-    /**
-     * Discards the log so that it is replicated again from the leader. Resolves to false if that is not
-     * possible now.
-     */
-    rebuild: () => Promise<boolean>
-    /** Looks up the valid fencing tokens of a lock, for topics with `fence.enable`. */
-    tokensOf: LockTokenLookup
-  }) {
+  constructor(options: PartitionOptions) {
     this.topic = options.topic
     this.topicId = options.topicId
     this.index = options.index
@@ -137,13 +170,11 @@ export class Partition {
           intactToOffset: this.log.endOffset,
           missingToOffset: this.log.replica.claim?.offset,
         }),
-      onReadError: (error) => this.#readErrors.report(error),
+      onReadError: (error) => this.reportReadError(error),
       onFollowerDiverged: (replica, endOffset) =>
         options.logger.error(
           "a follower's committed records differ from the leader's; stopped replicating to that follower",
-          {
-            ...{ topic: this.topic, partition: this.index, replica, endOffset },
-          },
+          { topic: this.topic, partition: this.index, replica, endOffset },
         ),
       onElected: () => {
         this.admissions.revokeAll()
@@ -155,7 +186,7 @@ export class Partition {
     this.#logger = options.logger
     this.#tokensOf = options.tokensOf
     this.recentRejections = new RecentRejections(options.environment)
-    this.#readErrors = new ReadErrorReporter(options)
+    this.#onDamage = options.onDamage
   }
 
   /**
@@ -251,7 +282,10 @@ export class Partition {
    * producer or coordinator epoch.
    */
   checkMarker(marker: TransactionMarker): number {
-    return markerErrorCode(marker, this.producers)
+    const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = marker
+    const result = this.producers.checkMarker(producerId, producerEpoch, coordinatorEpoch, transactionVersion)
+    if (result === 'ok') return 0
+    return ERROR_CODES[result === 'fenced' ? 'INVALID_PRODUCER_EPOCH' : 'TRANSACTION_COORDINATOR_FENCED']
   }
 
   /**
@@ -299,11 +333,19 @@ export class Partition {
   }
 
   /**
-   * Reports a failed log read and returns the Kafka error code for the client. Rethrows any error that is not
-   * a StorageError.
+   * Logs a failed log read, requests a corruption check of the file, and returns the Kafka error code for the
+   * client. Rethrows any error that is not a StorageError.
    */
   reportReadError(error: unknown): number {
-    return this.#readErrors.report(error)
+    if (!(error instanceof StorageError)) throw error
+    const nowMs = this.#environment.monotonicMs()
+    if (nowMs >= this.#nextReadErrorLogMs) {
+      this.#nextReadErrorLogMs = nowMs + ERROR_LOG_INTERVAL_MS
+      const fields = { topic: this.topic, partition: this.index, error: error.message }
+      this.#logger.error('failed to read a partition log', fields)
+    }
+    if (error.fault === 'missing' || isCorruptOrUnreadable(error)) this.#onDamage(error.path)
+    return error.fault === 'corrupt' ? ERROR_CODES.CORRUPT_MESSAGE : ERROR_CODES.KAFKA_STORAGE_ERROR
   }
 
   /**
@@ -347,38 +389,17 @@ export class Partition {
 
   #checkProducer(batch: Buffer, admission: TransactionAdmission | null): AppendResult | null {
     const result = this.producers.check(batch, 0, admission?.startsAtZero ?? false)
-    switch (result.kind) {
-      case 'ok':
-        return isAdmitted(batch, admission, this.admissions, this.producers)
-          ? null
-          : createRejection(
-              ERROR_CODES.INVALID_TXN_STATE,
-              'cannot write: the producer has no open transaction',
-            )
-      case 'duplicate':
-        return {
-          errorCode: 0,
-          baseOffset: result.baseOffset,
-          endOffset: result.lastOffset + 1,
-          // Kafka returns this timestamp for duplicates even on CreateTime topics.
-          logAppendTimeMs: result.timestampMs,
-        }
-      case 'out-of-order':
-        return createRejection(
-          ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER,
-          "the producer's sequence number is out of order",
-        )
-      case 'fenced':
-        return createRejection(
-          ERROR_CODES.INVALID_PRODUCER_EPOCH,
-          'the producer was fenced by a newer producer epoch',
-        )
-      case 'in-transaction':
-        return createRejection(
-          ERROR_CODES.INVALID_TXN_STATE,
-          'the batch is not valid while this producer has an open transaction',
-        )
-    }
+    if (result.kind === 'duplicate')
+      return {
+        errorCode: 0,
+        baseOffset: result.baseOffset,
+        endOffset: result.lastOffset + 1,
+        // Kafka returns this timestamp for duplicates even on CreateTime topics.
+        logAppendTimeMs: result.timestampMs,
+      }
+    if (result.kind === 'ok' && isAdmitted(batch, admission, this.admissions, this.producers)) return null
+    const [errorCode, message] = PRODUCER_ERRORS[result.kind === 'ok' ? 'not-admitted' : result.kind]
+    return createRejection(errorCode, message)
   }
 
   /** Sets the batch's base offset and leader epoch, and appends the batch. Returns the base offset. */
@@ -404,11 +425,8 @@ export class Partition {
       releaseSource(source)
       return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
     }
-    return this.#createRead(
-      source,
-      endOffset,
-      isReadCommitted ? this.log.abortedTransactionsBetween(offset, endOffset) : null,
-    )
+    const aborted = isReadCommitted ? this.log.abortedTransactionsBetween(offset, endOffset) : null
+    return this.#createRead(source, endOffset, aborted)
   }
 
   #createRead(
@@ -430,4 +448,9 @@ export class Partition {
 
 function createRejection(errorCode: number, message: string): BatchRejection {
   return { errorCode, message, recordErrors: NO_RECORD_ERRORS }
+}
+
+/** Encodes a transaction marker as a control batch, without its base offset and leader epoch (E12). */
+export function encodeMarkerBatch(marker: TransactionMarker, timestampMs: number): Buffer {
+  return encodeEndTransactionMarker({ ...marker, committed: marker.isCommit, timestamp: timestampMs })
 }

@@ -89,12 +89,7 @@ export class PurgeGuard {
   #requestResend(): void {
     const { from, to, term } = this.#dropped!
     this.#dropped = null
-    this.#send({
-      type: 'append-reject',
-      from: to,
-      to: from,
-      term,
-      hint: this.#options.log.replica.position(),
-    })
+    const hint = this.#options.log.replica.position()
+    this.#send({ type: 'append-reject', from: to, to: from, term, hint })
   }
 }

@@ -1,16 +1,13 @@
 import { assert } from '../../base/assert.ts'
-import type { Environment } from '../../base/environment.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { batchLastOffset, batchProducerId } from '../../protocol/record-batch.ts'
 import { comparePositions } from '../../raft/model/log-position.ts'
 import { hasOtherVoters } from '../../raft/model/marks.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { isQuorum, majoritySize } from '../../raft/quorum.ts'
-import type { Journal } from '../../storage/journal/journal.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
-import { Consensus, type ReplicaNetwork } from './consensus.ts'
-import { failQueuedAppends } from './fail-queued-appends.ts'
+import { Consensus, type ConsensusOptions } from './consensus.ts'
 import { InSyncReplicas } from './in-sync-replicas.ts'
 import { LeaderLogStart, type LogStartScope } from './leader-log-start.ts'
 import { FetchPurgatory, type OffsetWaiter, OffsetWaiters } from './purgatory.ts'
@@ -31,6 +28,27 @@ export type Isolation = 'uncommitted' | 'committed'
 /** The leader epoch that a client sends if it does not know the epoch. */
 export const NO_EPOCH = -1
 
+/** The options that a replica passes on to its `Consensus`. */
+type RaftOptions = Pick<
+  ConsensusOptions,
+  'self' | 'log' | 'journal' | 'network' | 'environment' | 'rebuild'
+> &
+  Pick<ConsensusOptions, 'onReadError' | 'onFollowerDiverged' | 'onDamageTruncated'>
+
+/** The dependencies and callbacks of a partition's local `Replica`. */
+export interface ReplicaOptions extends RaftOptions {
+  /** Called when this replica is elected leader, before it accepts the first batch. */
+  onElected: () => void
+  /** Called when this replica has committed its term as leader, and when it loses the leadership. */
+  onLeadershipChanged: (isLeading: boolean) => void
+  producers: ProducerStateManager
+  /**
+   * The replica adds itself to this set when a request starts waiting. The set's owner must then call
+   * `expireWaiters` periodically.
+   */
+  replicasWithWaiters: Set<Replica>
+}
+
 /**
  * This broker's replica of a partition. Tracks the leadership, high watermark and log start offset, and the
  * requests that wait for them to change. Does not validate batches. All state changes are synchronous;
@@ -40,10 +58,8 @@ export class Replica {
   readonly #log: Log
   /** This replica's member of the partition's Raft group. */
   readonly consensus: Consensus
-  readonly #network: ReplicaNetwork
   readonly #producers: ProducerStateManager
-  readonly #environment: Environment
-  readonly #replicasWithWaiters: Set<Replica>
+  readonly #options: ReplicaOptions
   readonly #writeWaiters = new OffsetWaiters()
   readonly #commitWaiters = new OffsetWaiters()
   /** The produce requests that wait for more replicas than a quorum, because of `min.insync.replicas`. */
@@ -58,8 +74,6 @@ export class Replica {
   #highWatermark: number
   #lastStableOffset: number
   #isDeleted = false
-  readonly #onElected: () => void
-  readonly #onLeadershipChanged: (isLeading: boolean) => void
   #wasLeading = false
   #wasActiveLeader = false
   /**
@@ -68,42 +82,11 @@ export class Replica {
    */
   #unstableBytes = 0
 
-  constructor(options: {
-    self: ReplicaId
-    log: Log
-    journal: Journal
-    network: ReplicaNetwork
-    /** Called when this replica is elected leader, before it accepts the first batch. */
-    onElected: () => void
-    /** Called when this replica has committed its term as leader, and when it loses the leadership. */
-    onLeadershipChanged: (isLeading: boolean) => void
-    producers: ProducerStateManager
-    environment: Environment
-    /** Called when reading the log for a follower fails. The read is retried. */
-    onReadError: (error: unknown) => void
-    /** Called when a follower has committed records that are missing from this leader's log. */
-    onFollowerDiverged: (follower: ReplicaId, endOffset: number) => void
-    /**
-     * Discards the log so that it is replicated again from the leader. Resolves to false if that is not
-     * possible now.
-     */
-    rebuild: () => Promise<boolean>
-    /** Called after a damaged log has been truncated in place. */
-    onDamageTruncated: () => void
-    /**
-     * The replica adds itself to this set when a request starts waiting. The set's owner must then call
-     * `expireWaiters` periodically.
-     */
-    replicasWithWaiters: Set<Replica>
-  }) {
+  constructor(options: ReplicaOptions) {
+    this.#options = options
     this.#log = options.log
-    this.#network = options.network
     this.#producers = options.producers
     this.#producers.truncateHead(options.log.startOffset)
-    this.#environment = options.environment
-    this.#onElected = options.onElected
-    this.#onLeadershipChanged = options.onLeadershipChanged
-    this.#replicasWithWaiters = options.replicasWithWaiters
     this.#highWatermark = options.log.startOffset
     this.#lastStableOffset = this.#highWatermark
     this.consensus = new Consensus({
@@ -162,9 +145,9 @@ export class Replica {
   updateInSync(lagMsMax: number, isLost: (replica: ReplicaId) => boolean = () => false): void {
     this.#inSync.update(this.consensus, {
       endOffset: this.#log.endOffset,
-      nowMs: this.#environment.monotonicMs(),
+      nowMs: this.#options.environment.monotonicMs(),
       lagMsMax,
-      isReachable: (voter) => this.#network.isReachable(voter),
+      isReachable: (voter) => this.#options.network.isReachable(voter),
       isLost,
     })
     if (this.#isrWaiters.count > 0 && this.inSync.length < this.#replicasMin)
@@ -259,7 +242,7 @@ export class Replica {
    * replica, which needs no confirmation.
    */
   confirmLeadership(): Promise<boolean> | null {
-    return this.isDamagedSoleReplica ? null : this.#network.confirmLeadership(this.consensus)
+    return this.isDamagedSoleReplica ? null : this.#options.network.confirmLeadership(this.consensus)
   }
 
   /**
@@ -306,8 +289,8 @@ export class Replica {
     }
     const waiters =
       kind === 'written' ? this.#writeWaiters : needsMoreThanQuorum ? this.#isrWaiters : this.#commitWaiters
-    if (waiters.count === 0) this.#replicasWithWaiters.add(this)
-    waiters.add(endOffset, this.#environment.monotonicMs() + timeoutMs, waiter)
+    if (waiters.count === 0) this.#options.replicasWithWaiters.add(this)
+    waiters.add(endOffset, this.#options.environment.monotonicMs() + timeoutMs, waiter)
   }
 
   /**
@@ -364,8 +347,8 @@ export class Replica {
    * change, or on the disks of all connected in-sync replicas. Resolves to an error code.
    */
   whenStartReplicated(scope: LogStartScope, timeoutMs: number): Promise<number> {
-    this.#replicasWithWaiters.add(this)
-    return this.#logStart.whenReplicated(scope, this.#environment.monotonicMs() + timeoutMs)
+    this.#options.replicasWithWaiters.add(this)
+    return this.#logStart.whenReplicated(scope, this.#options.environment.monotonicMs() + timeoutMs)
   }
 
   /**
@@ -428,9 +411,22 @@ export class Replica {
       return
     }
     this.#writeWaiters.advance(this.#log.writtenEndOffset)
-    if (rejection === 'full' || rejection === 'no-descriptors')
-      failQueuedAppends(this.#log, this.#produceWaiters)
+    if (rejection === 'full' || rejection === 'no-descriptors') this.#failQueuedAppends()
     this.consensus.onLogProgress()
+  }
+
+  /**
+   * Fails the produce requests for unwritten batches with KAFKA_STORAGE_ERROR, when the disk is full or file
+   * descriptors have run out. Waiting instead would block later responses on the same connection.
+   *
+   * The batches stay queued and may still be written, so their outcome is unknown to the producer. A retry is
+   * rejected while the disk is full, and afterwards deduplicated if the producer is idempotent (ADR 8).
+   */
+  #failQueuedAppends(): void {
+    // Batches that are already written can still be fsynced.
+    const { writtenEndOffset } = this.#log
+    for (const waiters of this.#produceWaiters)
+      waiters.failBeyond(writtenEndOffset, ERROR_CODES.KAFKA_STORAGE_ERROR)
   }
 
   /**
@@ -447,7 +443,7 @@ export class Replica {
     if (isLeading !== this.#wasLeading) {
       this.#wasLeading = isLeading
       if (isLeading) {
-        this.#onElected()
+        this.#options.onElected()
         this.updateInSync(Number.POSITIVE_INFINITY)
       } else this.#failWaiters(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
     }
@@ -459,7 +455,7 @@ export class Replica {
     if (isActiveLeader === this.#wasActiveLeader) return
     this.#wasActiveLeader = isActiveLeader
     if (isActiveLeader) this.wakeReaders()
-    this.#onLeadershipChanged(isActiveLeader)
+    this.#options.onLeadershipChanged(isActiveLeader)
   }
 
   #commitTo(offset: number): void {

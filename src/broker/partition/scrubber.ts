@@ -1,11 +1,11 @@
-import type { Environment } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
+import { setMaxListeners } from 'node:events'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { sleep } from '../../base/timing.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Segment } from '../../storage/log/segment.ts'
 import { LogScrubber, type SegmentCorruption } from '../../storage/recovery/log-scrubber.ts'
 import type { Partition } from './partition.ts'
-import type { PartitionRegistry } from './partition-registry.ts'
+import type { PartitionTaskContext } from './partition-registry.ts'
 import type { SegmentRepairer } from './segment-repairer.ts'
 
 /**
@@ -20,6 +20,12 @@ interface SealedSegment {
   readonly segment: Segment
 }
 
+interface ScrubberOptions extends PartitionTaskContext {
+  /** -1 disables periodic scrubbing. Files that fail a read are still checked. */
+  intervalMs: number
+  repairer: SegmentRepairer
+}
+
 /**
  * Checks sealed segments for corruption in the background. Reads one file at a time in 1 MiB steps, at a rate
  * that covers all data once per `intervalMs`. A file that failed a read is checked immediately. Corruption is
@@ -29,44 +35,30 @@ export class Scrubber {
   /** The number of bytes checked since startup. */
   checkedBytes = 0
   corruptionCount = 0
-  readonly #registry: PartitionRegistry
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #intervalMs: number
-  readonly #repairer: SegmentRepairer
-  /** The functions that end the current pauses early, for shutdown. */
-  readonly #pauseCancellers = new Set<() => void>()
+  readonly #options: ScrubberOptions
+  readonly #shutdown = new AbortController()
   readonly #tasks = new Set<Promise<void>>()
   /** When each segment was last checked because of a read error. */
   readonly #lastCheckMs = new WeakMap<Segment, number>()
-  #isClosed = false
 
-  /** An `intervalMs` of -1 disables periodic scrubbing. Files that fail a read are still checked. */
-  constructor(options: {
-    registry: PartitionRegistry
-    environment: Environment
-    logger: Logger
-    intervalMs: number
-    repairer: SegmentRepairer
-  }) {
-    this.#registry = options.registry
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#intervalMs = options.intervalMs
-    this.#repairer = options.repairer
+  constructor(options: ScrubberOptions) {
+    this.#options = options
+    // One pause per reported file can wait on the signal.
+    setMaxListeners(0, this.#shutdown.signal)
   }
 
   /** The number of corrupt segments repaired from other brokers since startup. */
   get repairedCount(): number {
-    return this.#repairer.repairedCount
+    return this.#options.repairer.repairedCount
   }
 
   start(): void {
-    this.#registry.damageReports.listen((partition, path) => {
-      if (!this.#isClosed) this.#track(this.#checkReportedFile(partition, path))
+    this.#options.registry.damageReports.listen((partition, path) => {
+      if (!this.#shutdown.signal.aborted) this.#track(this.#checkReportedFile(partition, path))
     })
-    for (const partition of this.#registry.partitions()) this.#repairer.addCorruptSegments(partition)
-    if (this.#intervalMs > 0) this.#track(this.#run())
+    for (const partition of this.#options.registry.partitions())
+      this.#options.repairer.addCorruptSegments(partition)
+    if (this.#options.intervalMs > 0) this.#track(this.#run())
   }
 
   #track(task: Promise<void>): void {
@@ -76,22 +68,22 @@ export class Scrubber {
 
   /** Stops scrubbing. Resolves when no check or repair is in progress. */
   async close(): Promise<void> {
-    this.#isClosed = true
-    for (const cancel of this.#pauseCancellers) cancel()
-    await Promise.all([...this.#tasks, this.#repairer.close()])
+    this.#shutdown.abort()
+    await Promise.all([...this.#tasks, this.#options.repairer.close()])
   }
 
   async #run(): Promise<void> {
     // The first round starts at a random segment, so that a broker that restarts often still checks all data
     // eventually.
     let isFirstRound = true
-    while (!this.#isClosed) {
+    while (!this.#shutdown.signal.aborted) {
       const round = await this.#listSealedSegments()
-      const from = isFirstRound ? Math.floor(this.#environment.random() * round.length) : 0
+      const from = isFirstRound ? Math.floor(this.#options.environment.random() * round.length) : 0
       isFirstRound = false
       const bytes = round.reduce((sum, { segment }) => sum + segment.byteLength, 0)
-      if (bytes === 0) await this.#pause(Math.min(IDLE_MS, this.#intervalMs))
-      for (const sealed of round.slice(from)) if (!this.#isClosed) await this.#scrub(sealed, bytes)
+      if (bytes === 0) await this.#pause(Math.min(IDLE_MS, this.#options.intervalMs))
+      for (const sealed of round.slice(from))
+        if (!this.#shutdown.signal.aborted) await this.#scrub(sealed, bytes)
     }
   }
 
@@ -99,7 +91,7 @@ export class Scrubber {
   async #checkReportedFile(partition: Partition, path: string): Promise<void> {
     const { log } = partition
     const segment = log.batches.segments.list.find(({ logPath }) => logPath === path)
-    const nowMs = this.#environment.monotonicMs()
+    const nowMs = this.#options.environment.monotonicMs()
     if (segment === undefined || nowMs - (this.#lastCheckMs.get(segment) ?? -IDLE_MS) < IDLE_MS) return
     this.#lastCheckMs.set(segment, nowMs)
     const isSealed = new LogScrubber(log).sealedSegments().includes(segment)
@@ -113,8 +105,8 @@ export class Scrubber {
 
   async #listSealedSegments(): Promise<SealedSegment[]> {
     const segments: SealedSegment[] = []
-    const timeSlice = new TimeSlice(this.#environment)
-    for (const partition of [...this.#registry.partitions()]) {
+    const timeSlice = new TimeSlice(this.#options.environment)
+    for (const partition of [...this.#options.registry.partitions()]) {
       const { log } = partition
       if (timeSlice.isExpired) await timeSlice.next()
       log.corruptRanges.trimTo(log.startOffset, log.endOffset)
@@ -129,24 +121,23 @@ export class Scrubber {
     const cursor = scrub.createCursor(segment)
     let isCorrupt = false
     try {
-      while (!this.#isClosed && log.appendRejection() !== 'closed') {
+      while (!this.#shutdown.signal.aborted && log.appendRejection() !== 'closed') {
         const stepBytes = await scrub.scrubNext(cursor, (corruption) => {
           isCorrupt = true
           this.#reportCorruption(log, corruption)
         })
         // Damage that was known before is included, because the partition may have gained replicas.
         if (isCorrupt || log.corruptRanges.readableEndOffset(segment.baseOffset) < segment.endOffset)
-          this.#repairer.add(partition, segment)
+          this.#options.repairer.add(partition, segment)
         if (stepBytes === 0) return
         this.checkedBytes += stepBytes
         // After the first corrupt batch, the rest of the segment is checked without the weekly rate limit.
-        await this.#pause(
-          isCorrupt ? PAUSE_MS_MIN : Math.max(PAUSE_MS_MIN, (stepBytes / roundBytes) * this.#intervalMs),
-        )
+        const pauseMs = isCorrupt ? 0 : (stepBytes / roundBytes) * this.#options.intervalMs
+        await this.#pause(Math.max(PAUSE_MS_MIN, pauseMs))
       }
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error)
-      this.#logger.error('failed to check a segment for corruption', { path: segment.path, reason })
+      this.#options.logger.error('failed to check a segment for corruption', { path: segment.path, reason })
       await this.#pause(IDLE_MS)
     }
   }
@@ -156,23 +147,14 @@ export class Scrubber {
     { path, position, error, baseOffset, endOffset }: SegmentCorruption,
   ): void {
     this.corruptionCount++
-    this.#logger.error('found corrupt records on disk; fetching them returns CORRUPT_MESSAGE', {
+    this.#options.logger.error('found corrupt records on disk; fetching them returns CORRUPT_MESSAGE', {
       ...{ topic, partition, path, position, reason: error },
       firstOffset: baseOffset,
       lastOffset: endOffset - 1,
     })
   }
 
-  async #pause(ms: number): Promise<void> {
-    if (this.#isClosed) return
-    await new Promise<void>((resolve) => {
-      const cancel = (): void => {
-        timer.cancel()
-        this.#pauseCancellers.delete(cancel)
-        resolve()
-      }
-      const timer = this.#environment.setTimer(ms, cancel)
-      this.#pauseCancellers.add(cancel)
-    })
+  #pause(delayMs: number): Promise<void> {
+    return sleep(this.#options.environment, delayMs, this.#shutdown.signal)
   }
 }

@@ -1,7 +1,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { sleep } from '../../base/timing.ts'
+import { backoffMs, sleep } from '../../base/timing.ts'
 import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
 import type { CorruptRange } from '../../storage/log/corrupt-ranges.ts'
 import type { Log } from '../../storage/log/log.ts'
@@ -10,7 +10,7 @@ import type { Segment } from '../../storage/log/segment.ts'
 import { type ReplicaBatchSource, SegmentRepair } from '../../storage/recovery/segment-repair.ts'
 import { LeaderlessRepair } from './leaderless-repair.ts'
 import type { Partition } from './partition.ts'
-import type { PartitionRegistry } from './partition-registry.ts'
+import type { PartitionRegistry, PartitionTaskContext } from './partition-registry.ts'
 import { createProducerHooks } from './producer-hooks.ts'
 
 /** The delay before a failed repair is retried. It doubles after each attempt, up to the maximum. */
@@ -18,6 +18,8 @@ const RETRY_MS_MIN = 250
 const RETRY_MS_MAX = 30_000
 /** The pause between reads while another replica is checked for corruption. */
 const PAUSE_MS = 20
+/** A leader steps down if corrupt uncommitted records block commits for this long. */
+const STUCK_MS_MAX = 30_000
 /** How long to allow for an election after this broker gives up the leadership. */
 const ELECTION_WAIT_MS = 5000
 
@@ -66,7 +68,7 @@ export class SegmentRepairer {
   readonly #remoteReplicas: RemoteReplicas
   readonly #leaderlessRepair: LeaderlessRepair
   #queue: DamagedSegment[] = []
-  #retryMs = RETRY_MS_MIN
+  #retryCount = 0
   /**
    * The earliest time of each partition's next leadership transfer. Limits the rate of transfers if several
    * replicas are corrupt.
@@ -76,12 +78,7 @@ export class SegmentRepairer {
   #currentRun: Promise<void> | null = null
   #isClosed = false
 
-  constructor(options: {
-    readonly environment: Environment
-    readonly logger: Logger
-    readonly registry: PartitionRegistry
-    readonly remoteReplicas: RemoteReplicas
-  }) {
+  constructor(options: PartitionTaskContext & { readonly remoteReplicas: RemoteReplicas }) {
     this.#environment = options.environment
     this.#logger = options.logger
     this.#registry = options.registry
@@ -106,7 +103,7 @@ export class SegmentRepairer {
     void this.#transferLeadership(partition)
     if (this.#queue.some((queued) => queued.segment === segment)) return
     this.#queue.push({ partition, segment, committedEnd: -1, committedSinceMs: 0 })
-    this.#retryMs = RETRY_MS_MIN
+    this.#retryCount = 0
     this.#startRun()
   }
 
@@ -132,8 +129,8 @@ export class SegmentRepairer {
     this.#currentRun = this.#repairAll().finally(() => {
       this.#currentRun = null
       if (this.#queue.length === 0 || this.#isClosed) return
-      this.#timer = this.#environment.setTimer(this.#retryMs, () => this.#startRun())
-      this.#retryMs = Math.min(RETRY_MS_MAX, 2 * this.#retryMs)
+      const delayMs = backoffMs(this.#retryCount++, RETRY_MS_MIN, RETRY_MS_MAX)
+      this.#timer = this.#environment.setTimer(delayMs, () => this.#startRun())
     })
   }
 
@@ -172,13 +169,9 @@ export class SegmentRepairer {
     try {
       if (isCompacted && (await this.#rebuildFromLeader(partition))) return true
       if (isCompacted && !isReplaceable(log, segment)) return false
-      const canCopy = this.#registry.get(topic, index) === partition
-      const repair = new SegmentRepair(log, segment, {
-        sources,
-        isCompacted,
-        canResync: canCopy,
-        isStopped: () => this.#isClosed,
-      })
+      const canResync = this.#registry.get(topic, index) === partition
+      const isStopped = () => this.#isClosed
+      const repair = new SegmentRepair(log, segment, { sources, isCompacted, canResync, isStopped })
       const outcome = await repair.run()
       if (outcome === 'needs-resync') return await this.#rebuildFromLeader(partition)
       if (outcome === 'repaired') {
@@ -245,7 +238,7 @@ export class SegmentRepairer {
     const from = log.corruptRanges.readableEndOffset(highWatermark)
     const nowMs = this.#environment.monotonicMs()
     const hasMoved = damaged.committedEnd !== highWatermark
-    if (!hasMoved && nowMs - damaged.committedSinceMs < RETRY_MS_MAX) return
+    if (!hasMoved && nowMs - damaged.committedSinceMs < STUCK_MS_MAX) return
     damaged.committedEnd = highWatermark
     damaged.committedSinceMs = nowMs
     if (replica.consensus.leader === null) log.replica.setUnreadableOffset(null)
@@ -284,9 +277,7 @@ export class SegmentRepairer {
     log.corruptRanges.markRepaired(0, Number.POSITIVE_INFINITY)
     this.#logger.info(
       `discarded a corrupt ${partition.config.isCompacted ? 'compacted ' : ''}log; replicating it again from the leader`,
-      {
-        ...{ topic, partition: index, endOffset },
-      },
+      { topic, partition: index, endOffset },
     )
     return true
   }
@@ -312,14 +303,9 @@ export class SegmentRepairer {
  * Returns whether a segment of a compacted log may be replaced with batches from other replicas. Known
  * corruption pauses compaction.
  */
-function isReplaceable(
-  { corruptRanges, batches, startOffset }: Log,
-  { baseOffset, endOffset }: Segment,
-): boolean {
-  return (
-    corruptRanges.overlapping(baseOffset, endOffset).length > 0 &&
-    batches.purgedEnd <= Math.max(baseOffset, startOffset)
-  )
+function isReplaceable(log: Log, { baseOffset, endOffset }: Segment): boolean {
+  const isCorrupt = log.corruptRanges.overlapping(baseOffset, endOffset).length > 0
+  return isCorrupt && log.batches.purgedEnd <= Math.max(baseOffset, log.startOffset)
 }
 
 /** Returns whether another replica has valid batches at the start of each range. */
@@ -332,11 +318,9 @@ async function canServe(
     const from = Math.max(baseOffset, log.startOffset)
     const to = log.highWatermark
     const bytes = await read(from, to)
-    if (
-      bytes === null ||
-      findValidBatchPrefix(bytes, 0, bytes.length, { from, to, epoch: null }).position < bytes.length
-    )
-      return false
+    if (bytes === null) return false
+    const valid = findValidBatchPrefix(bytes, 0, bytes.length, { from, to, epoch: null })
+    if (valid.position < bytes.length) return false
   }
   return true
 }

@@ -1,4 +1,4 @@
-import { AssertionError } from '../../base/assert.ts'
+import { rethrowAssertion } from '../../base/assert.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { LeadershipLostError, type MachineLog, TransientLogError } from '../../state-machine/machine-log.ts'
@@ -67,9 +67,7 @@ export class StateMachinePartition implements MachineLog {
 
   advanceStart(offset: number): void {
     // After a failure, the next checkpoint deletes these records. The log reports its own errors.
-    this.#partition.replica.deleteBefore(offset).catch((error: unknown) => {
-      if (error instanceof AssertionError) throw error
-    })
+    this.#partition.replica.deleteBefore(offset).catch(rethrowAssertion)
   }
 
   onCommit(callback: () => void): void {

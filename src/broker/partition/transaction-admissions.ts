@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { batchIsTransactional, batchProducerEpoch, batchProducerId } from '../../protocol/record-batch.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 
@@ -26,9 +27,7 @@ export class TransactionAdmissions {
 
   acquire(producerId: number, producerEpoch: number, startsAtZero: boolean): TransactionAdmission {
     const admission = { producerId, producerEpoch, startsAtZero }
-    const producerAdmissions = this.#byProducer.get(producerId)
-    if (producerAdmissions === undefined) this.#byProducer.set(producerId, new Set([admission]))
-    else producerAdmissions.add(admission)
+    getOrCreate(this.#byProducer, producerId, () => new Set()).add(admission)
     return admission
   }
 

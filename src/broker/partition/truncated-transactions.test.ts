@@ -4,7 +4,7 @@ import { nextTurn, until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { encodeBatch } from '../../protocol/records.ts'
-import { encodeMarkerBatch } from './transaction-marker.ts'
+import { encodeMarkerBatch } from './partition.ts'
 
 const timestamp = new ManualEnvironment().wallMs()
 

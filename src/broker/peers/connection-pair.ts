@@ -46,10 +46,7 @@ export class ConnectionPair {
   readonly remote: Hello
   isOpen = false
   readonly #owner: ConnectionPairOwner
-  readonly #connections: { control: FrameConnection | null; data: FrameConnection | null } = {
-    control: null,
-    data: null,
-  }
+  readonly #connections: Record<PeerChannel, FrameConnection | null> = { control: null, data: null }
   readonly #needsDrain = { control: false, data: false }
   #requests: PeerRequests | null = null
   #isEnded = false

@@ -1,7 +1,18 @@
+import type { Environment } from '../../base/environment.ts'
+import type { Network } from '../../base/network.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import { isBoundedString, isIntegerAtLeast, isUuid } from './field-validation.ts'
 import { packr } from './frame.ts'
 import { PeerRejectedError } from './peer-rejected-error.ts'
+import {
+  boundedString,
+  integerInRange,
+  isIntegerAtLeast,
+  isUuid,
+  listOf,
+  nullOr,
+  objectOf,
+  oneOf,
+} from './schemas.ts'
 
 /** Identifies the inter-broker protocol in the first frame of a connection. */
 const MAGIC = 'millrace-peer'
@@ -21,6 +32,16 @@ const NODE_ID_MAX = 2 ** 31 - 1
 const CHANNELS = ['control', 'data', 'non-member'] as const
 export type ChannelName = (typeof CHANNELS)[number]
 
+const isHello = objectOf<Hello>({
+  clusterId: nullOr(boundedString(CLUSTER_ID_LENGTH_MAX)),
+  nodeId: nullOr(integerInRange(0, NODE_ID_MAX)),
+  directoryId: isUuid,
+  incarnation: isUuid,
+  features: listOf(boundedString(100), FEATURES_MAX),
+  channel: oneOf(...CHANNELS),
+  pairId: integerInRange(0),
+})
+
 /** The identity that a broker process presents to other brokers. */
 export interface PeerIdentity {
   /** Null if the broker has not joined a cluster yet. */
@@ -34,12 +55,6 @@ export interface PeerIdentity {
   /** The capabilities that the broker supports in addition to its protocol version. */
   readonly features: readonly string[]
 }
-
-/**
- * Returns why a broker that advertises `features` is incompatible with the cluster, or null if it is
- * compatible.
- */
-export type FeatureValidator = (features: readonly string[]) => string | null
 
 /** The channel and the connection pair that an inter-broker connection belongs to. */
 export interface ConnectionPurpose {
@@ -85,7 +100,10 @@ export function decodeHello(fields: readonly unknown[]): { readonly hello: Hello
       `no common inter-broker protocol version (${versions}): ${advice}`,
     )
   }
-  return { hello: parseHelloFields(values.slice(2)), bytes }
+  const [clusterId, nodeId, directoryId, incarnation, features, channel, pairId, nonce] = values.slice(2)
+  const hello = { clusterId, nodeId, directoryId, incarnation, features, channel, pairId }
+  if (!isHello(hello) || !Buffer.isBuffer(nonce) || nonce.length !== NONCE_BYTES) throw notAPeerError()
+  return { hello, bytes }
 }
 
 function decodeArray(bytes: Buffer): readonly unknown[] {
@@ -99,27 +117,11 @@ function decodeArray(bytes: Buffer): readonly unknown[] {
   return values
 }
 
-function parseHelloFields(values: readonly unknown[]): Hello {
-  const [clusterId, nodeId, directoryId, incarnation, features, channelName, pairId, nonce] = values
-  const channel = CHANNELS.find((name) => name === channelName)
-  if (clusterId !== null && !isBoundedString(clusterId, CLUSTER_ID_LENGTH_MAX)) throw notAPeerError()
-  if (nodeId !== null && !(isIntegerAtLeast(nodeId, 0) && nodeId <= NODE_ID_MAX)) throw notAPeerError()
-  if (!isUuid(directoryId) || !isUuid(incarnation) || !isFeatureList(features)) throw notAPeerError()
-  if (channel === undefined || !isIntegerAtLeast(pairId, 0)) throw notAPeerError()
-  if (!Buffer.isBuffer(nonce) || nonce.length !== NONCE_BYTES) throw notAPeerError()
-  return { clusterId, nodeId, directoryId, incarnation, features, channel, pairId }
-}
-
-function notAPeerError(): PeerRejectedError {
+/** Returns the error for a connection that does not follow the inter-broker handshake. */
+export function notAPeerError(): PeerRejectedError {
   return new PeerRejectedError(
     'not-a-peer',
     'the other side of the inter-broker connection is not a Millrace broker',
-  )
-}
-
-function isFeatureList(value: unknown): value is readonly string[] {
-  return (
-    Array.isArray(value) && value.length <= FEATURES_MAX && value.every((name) => isBoundedString(name, 100))
   )
 }
 
@@ -152,10 +154,7 @@ export function checkHello(local: PeerIdentity, remote: Hello): void {
 }
 
 /** Throws a PeerRejectedError if the release of `remote` does not support a feature that the cluster uses. */
-export function checkRelease(
-  { validateFeatures }: { readonly validateFeatures?: FeatureValidator | undefined },
-  remote: PeerIdentity,
-): void {
+export function checkRelease({ validateFeatures }: PeerContext, remote: PeerIdentity): void {
   const error = validateFeatures?.(remote.features) ?? null
   if (error !== null)
     throw new PeerRejectedError(
@@ -165,13 +164,24 @@ export function checkRelease(
 }
 
 /** Returns the error that rejects `remote` because `holder` already uses its node id. */
-export function duplicateNodeIdError(
-  holder: Pick<PeerIdentity, 'nodeId' | 'directoryId'>,
-  remote: PeerIdentity,
-): PeerRejectedError {
+export function duplicateNodeIdError(holder: PeerIdentity, remote: PeerIdentity): PeerRejectedError {
   const directories = `${uuidToString(holder.directoryId)} and ${uuidToString(remote.directoryId)}`
   return new PeerRejectedError(
     'node-taken',
     `two brokers use node id ${holder.nodeId} (directory ids ${directories}): give one of them a different node.id`,
   )
+}
+
+/** The dependencies, identity and credentials shared by all of a broker's inter-broker connections. */
+export interface PeerContext {
+  readonly network: Network
+  readonly environment: Environment
+  readonly identity: PeerIdentity
+  /**
+   * The secret that all brokers share, or null for no authentication. It must resist offline guessing,
+   * because an impostor that accepts a connection receives an HMAC made with it.
+   */
+  readonly secret: string | null
+  /** Returns why a peer with these features must not connect, or null. Default: all peers are accepted. */
+  readonly validateFeatures?: ((features: readonly string[]) => string | null) | undefined
 }

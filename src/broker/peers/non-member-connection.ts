@@ -1,7 +1,7 @@
 import type { Environment, Timer } from '../../base/environment.ts'
 import { type Frame, FrameError, TRANSPORT_FRAME_KINDS } from './frame.ts'
 import type { FrameConnection, FrameHandler } from './frame-connection.ts'
-import type { PeerContext } from './peer-context.ts'
+import type { PeerContext } from './hello.ts'
 import { PeerHandshake } from './peer-handshake.ts'
 import { PeerRequestError, type PeerRequestHandlers, PeerRequests } from './peer-requests.ts'
 
@@ -74,7 +74,7 @@ export interface NonMemberRequest {
  * PeerRequestError, or with a PeerRejectedError if either side rejects the handshake.
  */
 export async function requestAsNonMember(context: PeerContext, request: NonMemberRequest): Promise<unknown> {
-  const { network, environment, identity, secret } = context
+  const { network, environment } = context
   const { host, port, name, body, timeoutMs } = request
   const deadlineMs = environment.monotonicMs() + timeoutMs
   const remainingMs = (): number => Math.max(1, deadlineMs - environment.monotonicMs())
@@ -84,9 +84,7 @@ export async function requestAsNonMember(context: PeerContext, request: NonMembe
   })
   return new Promise((resolve, reject) => {
     const handshake = new PeerHandshake(wire, {
-      environment,
-      secret,
-      local: identity,
+      context,
       purpose: { channel: 'non-member', pairId: 0 },
       validate: () => {},
       onComplete: (connection) => {

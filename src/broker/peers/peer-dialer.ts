@@ -1,9 +1,9 @@
 import type { Timer } from '../../base/environment.ts'
 import type { NetworkConnection } from '../../base/network.ts'
+import { backoffMs } from '../../base/timing.ts'
 import { ConnectionPair, type ConnectionPairOwner, type PeerChannel } from './connection-pair.ts'
 import type { FrameConnection } from './frame-connection.ts'
-import { type ConnectionPurpose, checkRelease, type Hello } from './hello.ts'
-import type { PeerContext } from './peer-context.ts'
+import { type ConnectionPurpose, checkRelease, type Hello, type PeerContext } from './hello.ts'
 import { PeerHandshake } from './peer-handshake.ts'
 import { PeerRejectedError } from './peer-rejected-error.ts'
 import type { Relays } from './relays.ts'
@@ -27,8 +27,8 @@ type Route = number | null
 const DIRECT = null
 
 /** The dependencies and callbacks of a `PeerDialer`. */
-interface DialerOwner extends ConnectionPairOwner {
-  readonly context: PeerContext
+export interface DialerOwner extends ConnectionPairOwner {
+  context(): PeerContext
   readonly relays: Relays
   relaysTo(node: number): number[]
   /** Returns a strictly increasing id for the next connection pair. */
@@ -52,7 +52,7 @@ export class PeerDialer {
   readonly #owner: DialerOwner
   #host: string
   #port: number
-  #retryMs = RETRY_MS_MIN
+  #retryCount = 0
   /** The failure reason last reported to the owner. */
   #lastFailureReason = ''
   #timer: Timer | null = null
@@ -94,9 +94,8 @@ export class PeerDialer {
    */
   scheduleReconnect(prefersRelay = false): void {
     this.stop()
-    const { environment } = this.#owner.context
-    const delayMs = this.#retryMs * (0.5 + environment.random() / 2)
-    this.#retryMs = Math.min(RETRY_MS_MAX, 2 * this.#retryMs)
+    const { environment } = this.#owner
+    const delayMs = backoffMs(this.#retryCount++, RETRY_MS_MIN, RETRY_MS_MAX, environment.random())
     this.#timer = environment.setTimer(delayMs, () => this.#startRound(prefersRelay))
   }
 
@@ -148,7 +147,7 @@ export class PeerDialer {
       this.#owner.onPairCreated(pair)
       this.#connect(attempt, route, { channel: 'data', pairId }, (data) => {
         pair.add('data', data)
-        this.#retryMs = RETRY_MS_MIN
+        this.#retryCount = 0
         if (route === DIRECT) this.#lastFailureReason = ''
         else this.#holdRelay()
         pair.open()
@@ -162,41 +161,30 @@ export class PeerDialer {
     purpose: ConnectionPurpose & { channel: PeerChannel },
     onComplete: (connection: FrameConnection, remote: Hello) => void,
   ): void {
-    const { network } = this.#owner.context
+    const { network } = this.#owner.context()
     const connecting =
       route === DIRECT
         ? network.connect(this.#host, this.#port, CONNECT_TIMEOUT_MS)
         : this.#owner.relays.connect(route, this.#node, purpose.channel, CONNECT_TIMEOUT_MS)
+    const startHandshake = (wire: NetworkConnection): void => {
+      this.#handshake = new PeerHandshake(wire, {
+        context: this.#owner.context(),
+        purpose,
+        validate: (remote) => this.#validatePeer(remote),
+        onComplete: (connection, remote) => {
+          this.#handshake = null
+          onComplete(connection, remote)
+        },
+        onFailed: (error) => {
+          this.#handshake = null
+          this.#onAttemptFailed(attempt, route, error)
+        },
+      })
+    }
     connecting.then(
-      (wire) => {
-        if (attempt === this.#attempt) this.#startHandshake(attempt, route, wire, purpose, onComplete)
-        else wire.destroy()
-      },
+      (wire) => (attempt === this.#attempt ? startHandshake(wire) : wire.destroy()),
       (error: Error) => this.#onAttemptFailed(attempt, route, error),
     )
-  }
-
-  #startHandshake(
-    attempt: number,
-    route: Route,
-    wire: NetworkConnection,
-    purpose: ConnectionPurpose,
-    onComplete: (connection: FrameConnection, remote: Hello) => void,
-  ): void {
-    this.#handshake = new PeerHandshake(wire, {
-      ...this.#owner.context,
-      local: this.#owner.context.identity,
-      purpose,
-      validate: (remote) => this.#validatePeer(remote),
-      onComplete: (connection, remote) => {
-        this.#handshake = null
-        onComplete(connection, remote)
-      },
-      onFailed: (error) => {
-        this.#handshake = null
-        this.#onAttemptFailed(attempt, route, error)
-      },
-    })
   }
 
   #validatePeer(remote: Hello): void {
@@ -209,7 +197,7 @@ export class PeerDialer {
       )
     if (this.#pair !== null && this.#pair.remote.incarnation !== incarnation)
       throw new PeerRejectedError('outdated', `node ${nodeId} restarted during the connection attempt`)
-    checkRelease(this.#owner.context, remote)
+    checkRelease(this.#owner.context(), remote)
   }
 
   #onAttemptFailed(attempt: number, route: Route, error: Error): void {

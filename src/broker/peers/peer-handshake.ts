@@ -1,4 +1,4 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Timer } from '../../base/environment.ts'
 import type { NetworkConnection } from '../../base/network.ts'
 import { type Frame, packr, TRANSPORT_FRAME_KINDS } from './frame.ts'
 import { FrameConnection, type FrameHandler } from './frame-connection.ts'
@@ -12,7 +12,8 @@ import {
   encodeHelloHeader,
   type Hello,
   NONCE_BYTES,
-  type PeerIdentity,
+  notAPeerError,
+  type PeerContext,
 } from './hello.ts'
 import { decodePeerRejection, PeerRejectedError } from './peer-rejected-error.ts'
 
@@ -22,14 +23,12 @@ const HELLO_BYTES_MAX = 4096
 
 /** The options for either side of a handshake. */
 interface HandshakeOptions {
-  readonly environment: Environment
-  readonly local: PeerIdentity
+  readonly context: PeerContext
   /**
    * The purpose chosen by the connecting side. Null on the accepting side, which learns it from the
    * HELLO.
    */
   readonly purpose: ConnectionPurpose | null
-  readonly secret: string | null
   /**
    * Throws a PeerRejectedError to reject the peer. The accepting side calls it after the peer has
    * authenticated.
@@ -63,7 +62,8 @@ export class PeerHandshake implements FrameHandler {
   #remote: { readonly hello: Hello; readonly bytes: Buffer } | null = null
 
   constructor(wire: NetworkConnection, options: HandshakeOptions) {
-    const { environment, purpose } = options
+    const { purpose } = options
+    const { environment } = options.context
     this.#options = options
     this.#side = purpose === null ? 'acceptor' : 'connector'
     this.#connection = new FrameConnection(wire, environment, this, HELLO_BYTES_MAX)
@@ -89,11 +89,7 @@ export class PeerHandshake implements FrameHandler {
       else if (kind === TRANSPORT_FRAME_KINDS.hello && this.#remote === null) this.#handleHello(fields)
       else if (kind === TRANSPORT_FRAME_KINDS.proof && this.#remote !== null)
         this.#handleProof(this.#remote.hello, fields[0])
-      else
-        throw new PeerRejectedError(
-          'not-a-peer',
-          'the other side of the inter-broker connection is not a Millrace broker',
-        )
+      else throw notAPeerError()
     } catch (error) {
       if (!(error instanceof PeerRejectedError)) throw error
       this.#timer.cancel()
@@ -115,9 +111,9 @@ export class PeerHandshake implements FrameHandler {
   }
 
   #handleHello(fields: readonly unknown[]): void {
-    const { local, validate } = this.#options
+    const { context, validate } = this.#options
     const remote = decodeHello(fields)
-    checkHello(local, remote.hello)
+    checkHello(context.identity, remote.hello)
     this.#remote = remote
     if (this.#side === 'connector') {
       validate(remote.hello)
@@ -126,17 +122,17 @@ export class PeerHandshake implements FrameHandler {
   }
 
   #sendHello({ channel, pairId }: ConnectionPurpose): void {
-    const { environment, local } = this.#options
-    this.#localHello = encodeHello({ ...local, channel, pairId }, environment.randomBytes(NONCE_BYTES))
+    const { environment, identity } = this.#options.context
+    this.#localHello = encodeHello({ ...identity, channel, pairId }, environment.randomBytes(NONCE_BYTES))
     this.#connection.send(TRANSPORT_FRAME_KINDS.hello, encodeHelloHeader(this.#localHello))
   }
 
   #handleProof(remote: Hello, proof: unknown): void {
-    const { local, validate, onComplete } = this.#options
+    const { context, validate, onComplete } = this.#options
     if (!isValidProof(this.#proofOf(this.#side === 'connector' ? 'acceptor' : 'connector'), proof))
       throw new PeerRejectedError(
         'wrong-secret',
-        `peer.secret differs between ${describePeer(local)} and ${describePeer(remote)}, or is set on only one of them`,
+        `peer.secret differs between ${describePeer(context.identity)} and ${describePeer(remote)}, or is set on only one of them`,
       )
     if (this.#side === 'acceptor') {
       validate(remote)
@@ -152,10 +148,7 @@ export class PeerHandshake implements FrameHandler {
 
   #proofOf(side: HandshakeSide): Buffer {
     const hellos = [this.#localHello, this.#remote!.bytes]
-    return computeHandshakeProof(
-      this.#options.secret,
-      side,
-      this.#side === 'connector' ? hellos : hellos.reverse(),
-    )
+    if (this.#side === 'acceptor') hellos.reverse()
+    return computeHandshakeProof(this.#options.context.secret, side, hellos)
   }
 }

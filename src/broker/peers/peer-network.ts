@@ -1,25 +1,37 @@
 import { assert } from '../../base/assert.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import { errorFields, type Logger } from '../../base/logger.ts'
+import { errorFields, type LogFields, type Logger } from '../../base/logger.ts'
 import type { NetworkConnection, NetworkListener } from '../../base/network.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { PeerChannel } from './connection-pair.ts'
-import { APPLICATION_FRAME_KIND_MIN, FRAME_HEADER_BYTES_MAX, FRAME_PREFIX_BYTES } from './frame.ts'
-import type { FrameConnection } from './frame-connection.ts'
-import type { Hello } from './hello.ts'
-import { logDisconnect } from './log-disconnect.ts'
+import { ConnectionPair, type PeerChannel } from './connection-pair.ts'
+import {
+  APPLICATION_FRAME_KIND_MIN,
+  FRAME_HEADER_BYTES_MAX,
+  FRAME_PREFIX_BYTES,
+  type Frame,
+} from './frame.ts'
+import { type FrameConnection, HeartbeatTimeoutError } from './frame-connection.ts'
+import {
+  checkRelease,
+  duplicateNodeIdError,
+  type Hello,
+  type PeerContext,
+  type PeerIdentity,
+} from './hello.ts'
 import { NonMemberConnection, type NonMemberRequest, requestAsNonMember } from './non-member-connection.ts'
-import type { PeerContext } from './peer-context.ts'
+import { type DialerOwner, PeerDialer } from './peer-dialer.ts'
 import { PeerHandshake } from './peer-handshake.ts'
 import { PeerRejectedError } from './peer-rejected-error.ts'
 import {
   createPeerRoute,
+  PeerRequestError,
   type PeerRequestHandler,
   type PeerRoute,
   peerUnreachableError,
 } from './peer-requests.ts'
-import { type PeerListener, PeerTable } from './peer-table.ts'
 import { RejectedConnectionLog } from './rejected-connection-log.ts'
+import { RELAY_FEATURE, Relays } from './relays.ts'
 import type { PeerSchema } from './schemas.ts'
 
 /**
@@ -30,6 +42,44 @@ const NON_MEMBER_CONNECTIONS_MAX = 64
 const PAYLOAD_BYTES_MAX = 16 * 1024 * 1024
 
 const NO_PIECES: readonly Buffer[] = []
+const KEEPALIVE_INTERVAL_MS = 1000
+/** The number of process incarnations remembered per broker, in order to reject superseded ones. */
+const INCARNATIONS_MAX = 20
+
+/**
+ * Receives frames and connection events from other brokers. `PeerNetwork` methods never call it
+ * synchronously, except that `removePeer` calls `onDisconnected`.
+ */
+export interface PeerListener {
+  /**
+   * Called when both connections to `node` are established. Unacknowledged messages on earlier connections
+   * may have been lost.
+   */
+  onConnected(node: number, info: PeerIdentity): void
+  onDisconnected(node: number): void
+  /** Called for each application frame. Its fields are untrusted and must be validated. */
+  onFrame(node: number, frame: Frame): void
+  /** Called when a channel for which `send` returned false can accept frames again. */
+  onDrained(node: number, channel: PeerChannel): void
+  /**
+   * Called when a handshake fails because a release, possibly this broker's, is too old. Any client of the
+   * port can trigger this, so verify it before acting.
+   */
+  onReleaseRejected?(): void
+  /** Returns whether `node` has announced that it is shutting down. */
+  isShuttingDown?(node: number): boolean
+}
+
+/** The connection state of another broker. */
+interface Peer {
+  pair: ConnectionPair | null
+  /** Whether the listener has been notified that the broker is connected. */
+  isConnected: boolean
+  /** Null if the other broker opens the connections. */
+  dialer: PeerDialer | null
+  /** The process incarnations that have connected with this node id, oldest first. */
+  incarnations: readonly Uuid[]
+}
 
 interface PeerNetworkOptions extends PeerContext {
   readonly logger: Logger
@@ -53,7 +103,13 @@ interface PeerNetworkOptions extends PeerContext {
  * two brokers is down, their connections run through a third broker (see `Relays`).
  */
 export class PeerNetwork {
-  readonly #table: PeerTable
+  #context: PeerContext
+  readonly #owner: DialerOwner
+  readonly #listener: PeerListener
+  readonly #peers = new Map<number, Peer>()
+  readonly #removed = new Set<number>()
+  readonly #keepalive: PeriodicTask
+  #lastPairId = 0
   readonly #log: LogThrottle
   readonly #rejectionLog: RejectedConnectionLog
   readonly #handlers = new Map<string, PeerRoute>()
@@ -64,16 +120,39 @@ export class PeerNetwork {
   #isClosed = false
 
   private constructor(options: PeerNetworkOptions) {
-    const { network, environment, identity, secret, validateFeatures, logger, listener, payloadBytesMax } =
-      options
-    const frameBytesMax = FRAME_PREFIX_BYTES + FRAME_HEADER_BYTES_MAX + (payloadBytesMax ?? PAYLOAD_BYTES_MAX)
-    const context = { network, environment, identity, secret, validateFeatures }
-    const handlers = { byName: this.#handlers, onError: this.#logHandlerError }
+    const { environment, logger, listener, payloadBytesMax = PAYLOAD_BYTES_MAX } = options
+    this.#context = options
+    this.#listener = listener
     this.#log = new LogThrottle(logger, environment)
     this.#rejectionLog = new RejectedConnectionLog(this.#log, environment)
-    this.#table = new PeerTable(context, handlers, frameBytesMax, listener, this.#log, (wire) =>
-      this.#accept(wire),
-    )
+    this.#keepalive = new PeriodicTask(environment, KEEPALIVE_INTERVAL_MS, () => this.#tick())
+    const relays = new Relays({
+      environment,
+      nodeId: () => this.#context.identity.nodeId,
+      relayPairOf: (node) => this.#relayPairOf(node),
+      accept: (wire) => this.#accept(wire),
+    })
+    this.#owner = {
+      environment,
+      relays,
+      handlers: { byName: this.#handlers, onError: this.#logHandlerError },
+      frameBytesMax: FRAME_PREFIX_BYTES + FRAME_HEADER_BYTES_MAX + payloadBytesMax,
+      context: () => this.#context,
+      relaysTo: (node) =>
+        [...this.#peers.keys()].filter((id) => id !== node && this.#relayPairOf(id) !== null),
+      nextPairId: () => ++this.#lastPairId,
+      onPairCreated: (pair) => this.#replacePair(this.#getOrCreatePeer(pair.node), pair),
+      onConnectFailed: (node, address, error) => {
+        this.#onHandshakeFailed(error)
+        const level = error instanceof PeerRejectedError ? 'warn' : 'info'
+        this.#log.log(level, 'failed to connect to another broker', { node, address, reason: error.message })
+      },
+      onOpened: (pair) => this.#onOpened(pair),
+      onFrame: ({ node }, frame) => listener.onFrame(node, frame),
+      onRelayedFrame: (pair, frame) => relays.handleFrame(pair, frame),
+      onDrained: ({ node }, channel) => listener.onDrained(node, channel),
+      onEnded: (pair, error) => this.#onEnded(pair, error),
+    }
   }
 
   /** Starts listening for other brokers. Rejects if the address cannot be bound. */
@@ -90,13 +169,18 @@ export class PeerNetwork {
 
   /** The identity and credentials with which this broker connects to others. */
   get context(): PeerContext {
-    return this.#table.context
+    return this.#context
   }
 
   /** Closes all connections without notifying the `PeerListener`. Pending requests fail. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#table.close()
+    this.#keepalive.close()
+    for (const { dialer, pair } of this.#peers.values()) {
+      dialer?.stop()
+      pair?.close()
+    }
+    this.#peers.clear()
     for (const handshake of [...this.#handshakes]) handshake.abort(new Error('the broker is shutting down'))
     for (const nonMember of [...this.#nonMembers]) nonMember.close()
     await this.#server?.close()
@@ -104,7 +188,8 @@ export class PeerNetwork {
 
   /** Sets this broker's identity once it has joined a cluster. `addPeer` requires that identity. */
   join(clusterId: string, nodeId: number): void {
-    this.#table.join(clusterId, nodeId)
+    assert(this.#peers.size === 0, 'the node id must not change after connecting to other brokers')
+    this.#context = { ...this.#context, identity: { ...this.#context.identity, clusterId, nodeId } }
   }
 
   /**
@@ -113,41 +198,63 @@ export class PeerNetwork {
    */
   addPeer(node: number, host: string, port: number): void {
     assert(!this.#isClosed, 'a stopped broker must not connect to other brokers')
-    this.#table.addPeer(node, host, port)
+    const { nodeId } = this.#context.identity
+    assert(
+      nodeId !== null && nodeId !== node,
+      'a broker must have a node id, different from that of the broker it connects to',
+    )
+    this.#removed.delete(node)
+    const peer = this.#getOrCreatePeer(node)
+    if (nodeId < node) return
+    if (peer.dialer === null) peer.dialer = new PeerDialer(node, host, port, this.#owner)
+    else peer.dialer.updateAddress(host, port)
   }
 
   /** Closes the connections to `node`, and rejects new ones until `addPeer` is called for it again. */
   removePeer(node: number): void {
-    this.#table.removePeer(node)
+    this.#removed.add(node)
+    const peer = this.#peers.get(node)
+    if (peer === undefined) return
+    this.#peers.delete(node)
+    peer.dialer?.stop()
+    peer.pair?.close()
+    if (peer.isConnected) this.#listener.onDisconnected(node)
   }
 
   /** Closes the connections to brokers that no longer pass `validateFeatures`. */
   revalidatePeers(): void {
-    this.#table.revalidatePeers()
+    for (const peer of this.#peers.values()) {
+      const { pair, dialer } = peer
+      if (pair === null || (this.#context.validateFeatures?.(pair.remote.features) ?? null) === null) continue
+      pair.close()
+      peer.pair = null
+      dialer?.scheduleReconnect()
+      this.#markDisconnected(pair.node, peer)
+    }
   }
 
   isConnected(node: number): boolean {
-    return this.#table.isConnected(node)
+    return this.#peers.get(node)?.isConnected ?? false
   }
 
   /** Whether `node` is connected through a third broker, because the direct connection failed. */
   isRelayed(node: number): boolean {
-    return this.isConnected(node) && this.#table.pairOf(node)?.relay !== null
+    return this.isConnected(node) && this.#pairOf(node)?.relay !== null
   }
 
   /** The number of brokers that are connected through a relay. */
   get relayedCount(): number {
-    return this.#table.relayedCount
+    return [...this.#peers.values()].filter(({ pair }) => pair?.isOpen && pair.relay !== null).length
   }
 
   /** Returns the data directory id of `node`, or null if that broker is not connected. */
   directoryOf(node: number): Uuid | null {
-    return this.isConnected(node) ? (this.#table.pairOf(node)?.remote.directoryId ?? null) : null
+    return this.isConnected(node) ? (this.#pairOf(node)?.remote.directoryId ?? null) : null
   }
 
   /** Returns the bytes queued for `node` that the kernel has not accepted yet. */
   bufferedBytes(node: number): number {
-    return this.#table.pairOf(node)?.bufferedBytes ?? 0
+    return this.#pairOf(node)?.bufferedBytes ?? 0
   }
 
   /**
@@ -170,7 +277,7 @@ export class PeerNetwork {
       kind >= APPLICATION_FRAME_KIND_MIN && kind < 256,
       'an inter-broker frame type must be in the unreserved range',
     )
-    return this.#table.pairOf(node)?.send(channel, kind, fields, bytes, onReleased) ?? false
+    return this.#pairOf(node)?.send(channel, kind, fields, bytes, onReleased) ?? false
   }
 
   /**
@@ -178,7 +285,7 @@ export class PeerNetwork {
    * unaffected. A new connection starts unpaused.
    */
   pauseData(node: number, isPaused: boolean): void {
-    this.#table.pairOf(node)?.pauseData(isPaused)
+    this.#pairOf(node)?.pauseData(isPaused)
   }
 
   /**
@@ -186,7 +293,7 @@ export class PeerNetwork {
    * PeerRequestError. `client` names the queue of a forwarded request (see `PeerRequests`).
    */
   request(node: number, name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
-    const requests = this.#table.pairOf(node)?.requests ?? null
+    const requests = this.#pairOf(node)?.requests ?? null
     return requests === null
       ? Promise.reject(peerUnreachableError(name))
       : requests.request(name, body, timeoutMs, client)
@@ -194,7 +301,7 @@ export class PeerNetwork {
 
   /** Sends one request to a broker known only by its address, for example to join its cluster. */
   requestAsNonMember(request: NonMemberRequest): Promise<unknown> {
-    return requestAsNonMember(this.#table.context, request)
+    return requestAsNonMember(this.#context, request)
   }
 
   /**
@@ -211,7 +318,6 @@ export class PeerNetwork {
   }
 
   #accept(wire: NetworkConnection): void {
-    const { environment, identity, secret } = this.#table.context
     if (this.#isClosed) {
       wire.destroy()
       return
@@ -221,9 +327,7 @@ export class PeerNetwork {
       oldest.abort(new Error('too many inter-broker connections are waiting to complete their handshake'))
     }
     const handshake = new PeerHandshake(wire, {
-      environment,
-      secret,
-      local: identity,
+      context: this.#context,
       purpose: null,
       validate: (remote) => this.#validatePeer(remote),
       onComplete: (connection, remote) => {
@@ -232,7 +336,7 @@ export class PeerNetwork {
       },
       onFailed: (error) => {
         this.#handshakes.delete(handshake)
-        this.#table.onHandshakeFailed(error)
+        this.#onHandshakeFailed(error)
         // A broker that dialed itself also gets the error on the dialing side, which knows whether that is a
         // mistake.
         const isSelfConnection =
@@ -254,23 +358,50 @@ export class PeerNetwork {
         'the broker has too many connections from brokers that are joining; try again later',
       )
     }
-    this.#table.validatePeer(remote)
+    const { nodeId, incarnation, pairId } = remote
+    const localNodeId = this.#context.identity.nodeId
+    if (this.#removed.has(nodeId!))
+      throw new PeerRejectedError('removed', `node ${nodeId} was removed from the cluster`)
+    if (nodeId! < localNodeId!)
+      throw new PeerRejectedError(
+        'wrong-direction',
+        `node ${nodeId} must wait for node ${localNodeId} to open the connection between the two brokers`,
+      )
+    checkRelease(this.#context, remote)
+    const peer = this.#peers.get(nodeId!)
+    if (peer?.incarnations.slice(0, -1).includes(incarnation))
+      throw new PeerRejectedError(
+        'outdated',
+        `a newer process is running as node ${nodeId}, with the same data directory or a copy of it: stop one of the two processes`,
+      )
+    const previous = peer?.pair?.remote
+    if (previous === undefined) return
+    if (previous.directoryId !== remote.directoryId) throw duplicateNodeIdError(previous, remote)
+    if (previous.incarnation === incarnation && pairId < previous.pairId)
+      throw new PeerRejectedError(
+        'outdated',
+        `node ${nodeId} has already opened a newer connection to this broker`,
+      )
   }
 
   #admit(connection: FrameConnection, remote: Hello): void {
     const { channel } = remote
     if (channel !== 'non-member') {
-      this.#table.admit(connection, channel, remote)
+      const node = remote.nodeId!
+      const peer = this.#getOrCreatePeer(node)
+      if (!peer.incarnations.includes(remote.incarnation))
+        peer.incarnations = [...peer.incarnations, remote.incarnation].slice(-INCARNATIONS_MAX)
+      if (!peer.pair?.matches(remote)) this.#replacePair(peer, new ConnectionPair(node, remote, this.#owner))
+      peer.pair!.add(channel, connection)
       return
     }
-    const { environment } = this.#table
+    const { environment } = this.#context
     const handlers = { byName: this.#nonMemberHandlers, onError: this.#logHandlerError }
     const nonMember = new NonMemberConnection(connection, environment, handlers, (error) => {
       this.#nonMembers.delete(nonMember)
       const fields = { address: connection.remoteAddress }
       if (error !== null)
-        logDisconnect(
-          this.#log,
+        this.#logDisconnect(
           'lost a temporary connection from another broker, such as one that is joining the cluster',
           fields,
           error,
@@ -279,10 +410,105 @@ export class PeerNetwork {
     this.#nonMembers.add(nonMember)
   }
 
+  /** Notifies the listener if a handshake failed because a release is too old. */
+  #onHandshakeFailed(error: Error): void {
+    if (error instanceof PeerRejectedError && error.rejection === 'release-too-old')
+      this.#listener.onReleaseRejected?.()
+  }
+
+  /** Returns the connection pair to `node`, which may not be open yet, or null if there is none. */
+  #pairOf(node: number): ConnectionPair | null {
+    return this.#peers.get(node)?.pair ?? null
+  }
+
+  /** Returns the open connection pair to `node` if it can carry tunnels, or else null. */
+  #relayPairOf(node: number): ConnectionPair | null {
+    const pair = this.#pairOf(node)
+    return pair?.isOpen && pair.relay === null && pair.remote.features.includes(RELAY_FEATURE) ? pair : null
+  }
+
+  #onOpened(pair: ConnectionPair): void {
+    const { node, remote } = pair
+    const peer = this.#peers.get(node)!
+    peer.isConnected = true
+    this.#keepalive.start()
+    if (pair.relay === null) this.#log.log('info', 'connected to another broker', { node })
+    else
+      this.#log.log(
+        'warn',
+        'connected to another broker through a relay because the direct connection failed; check the network between the two brokers',
+        { node, relay: pair.relay },
+      )
+    this.#listener.onConnected(node, remote)
+  }
+
+  #onEnded(pair: ConnectionPair, error: Error | null): void {
+    const { node } = pair
+    const peer = this.#peers.get(node)!
+    peer.pair = null
+    peer.dialer?.scheduleReconnect(error instanceof HeartbeatTimeoutError && pair.relay === null)
+    const fields = { node, address: pair.remoteAddress }
+    if (error?.cause === undefined && this.#listener.isShuttingDown?.(node) === true)
+      this.#log.log('info', 'another broker shut down', fields)
+    else this.#logDisconnect('lost the connection to another broker', fields, error)
+    this.#markDisconnected(node, peer)
+  }
+
+  #getOrCreatePeer(node: number): Peer {
+    let peer = this.#peers.get(node)
+    if (peer === undefined) {
+      peer = { pair: null, isConnected: false, dialer: null, incarnations: [] }
+      this.#peers.set(node, peer)
+    }
+    return peer
+  }
+
+  /**
+   * Replaces a peer's connection pair. A broker that reconnects has lost its old connections, even if this
+   * side has not noticed.
+   */
+  #replacePair(peer: Peer, pair: ConnectionPair): void {
+    peer.pair?.close()
+    peer.pair = pair
+    this.#markDisconnected(pair.node, peer)
+  }
+
+  #markDisconnected(node: number, peer: Peer): void {
+    if (!peer.isConnected) return
+    peer.isConnected = false
+    this.#listener.onDisconnected(node)
+  }
+
+  #tick(): void {
+    const peers = [...this.#peers.values()]
+    if (peers.every(({ pair }) => pair === null)) this.#keepalive.stop()
+    for (const { pair } of peers) pair?.tick()
+  }
+
+  /**
+   * Logs why an inter-broker connection closed. An error with a `cause` is an internal error of this broker and
+   * is logged with its stack.
+   */
+  #logDisconnect(message: string, fields: LogFields, error: Error | null): void {
+    if (error?.cause === undefined)
+      this.#log.log('warn', message, { ...fields, reason: error?.message ?? 'closed by the other side' })
+    else this.#log.log('error', message, { ...fields, ...errorFields(error.cause) })
+  }
+
   readonly #logHandlerError = (request: string, error: unknown): void => {
     this.#log.log('error', 'internal error while handling a request from another broker', {
       request,
       ...errorFields(error),
     })
   }
+}
+
+/** Like `PeerNetwork.request`, but resolves to undefined if the request fails or is rejected. */
+export function tryRequest(
+  peers: Pick<PeerNetwork, 'request'>,
+  ...request: Parameters<PeerNetwork['request']>
+): Promise<unknown> {
+  return peers.request(...request).catch((error: unknown) => {
+    if (!(error instanceof PeerRequestError)) throw error
+  })
 }

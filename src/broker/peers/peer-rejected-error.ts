@@ -1,4 +1,4 @@
-import { truncatePeerMessage } from './field-validation.ts'
+import { truncatePeerMessage } from './schemas.ts'
 
 /** The reasons for rejecting an inter-broker handshake. */
 const REJECTION_CODES = [

@@ -1,10 +1,9 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { RoundRobin } from '../../base/round-robin.ts'
-import { isBoundedString, isIntegerAtLeast, truncatePeerMessage } from './field-validation.ts'
 import { type Frame, FrameError, packr, TRANSPORT_FRAME_KINDS } from './frame.ts'
 import type { FrameConnection } from './frame-connection.ts'
-import type { PeerSchema } from './schemas.ts'
+import { isBoundedString, isIntegerAtLeast, type PeerSchema, truncatePeerMessage } from './schemas.ts'
 
 /**
  * The maximum number of in-flight requests per name, peer and direction. A flood of one kind must not block
@@ -155,34 +154,24 @@ export class PeerRequests implements RequesterConnection {
    * Sends a request and resolves with the response. Rejects with a PeerRequestError. Requests with the same
    * `client` are handled in order.
    */
-  request(name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
+  async request(name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
     const connection = this.#connection
-    if (connection.isClosed) return Promise.reject(peerUnreachableError(name))
+    if (connection.isClosed) throw peerUnreachableError(name)
     const queue = client?.slice(0, CLIENT_LENGTH_MAX)
     const [limitKey, countMax] = inFlightLimitOf(name, queue)
     const isBackedUp = queue === undefined && connection.bufferedBytes >= REQUEST_BACKLOG_BYTES_MAX
     if (isBackedUp || (this.#outgoingCounts.get(limitKey) ?? 0) >= countMax)
-      return Promise.reject(
-        new PeerRequestError(
-          'overloaded',
-          `cannot send the ${name} request: too many inter-broker requests are in flight`,
-        ),
+      throw new PeerRequestError(
+        'overloaded',
+        `cannot send the ${name} request: too many inter-broker requests are in flight`,
       )
     const id = ++this.#lastId
     const encoded = packr.pack(body)
     if (encoded.length > this.#bodyBytesMax)
-      return Promise.reject(
-        new PeerRequestError('too-large', `the inter-broker ${name} request is too large`),
-      )
-    return new Promise((resolve, reject) => {
+      throw new PeerRequestError('too-large', `the inter-broker ${name} request is too large`)
+    return await new Promise((resolve, reject) => {
       const timer = this.#environment.setTimer(timeoutMs, () =>
-        this.#fail(
-          id,
-          new PeerRequestError(
-            'timed-out',
-            `the inter-broker ${name} request timed out after ${timeoutMs} ms`,
-          ),
-        ),
+        this.#fail(id, 'timed-out', `the inter-broker ${name} request timed out after ${timeoutMs} ms`),
       )
       this.#pending.set(id, { name, limitKey, timer, resolve, reject })
       addTo(this.#outgoingCounts, limitKey, 1)
@@ -217,7 +206,9 @@ export class PeerRequests implements RequesterConnection {
       // pending.
       const body = decodeBody(bytes)
       this.#removePending(id)!.resolve(body)
-    } else this.#fail(id, decodeFailure(second, third))
+    } else if (second === 'overloaded' || second === 'too-large')
+      this.#fail(id, second, truncatePeerMessage(third))
+    else this.#fail(id, 'rejected', truncatePeerMessage(third), truncatePeerMessage(second))
   }
 
   /** Fails all pending requests and notifies the running handlers. Call when the connection closes. */
@@ -226,10 +217,8 @@ export class PeerRequests implements RequesterConnection {
     for (const [id, { name }] of this.#pending)
       this.#fail(
         id,
-        new PeerRequestError(
-          'lost',
-          `the connection was lost before the response to the inter-broker ${name} request arrived`,
-        ),
+        'lost',
+        `the connection was lost before the response to the inter-broker ${name} request arrived`,
       )
     const callbacks = [...this.#closeCallbacks]
     this.#closeCallbacks.clear()
@@ -303,8 +292,8 @@ export class PeerRequests implements RequesterConnection {
     else connection.send(kind, header, body === null ? undefined : [body])
   }
 
-  #fail(id: number, error: PeerRequestError): void {
-    this.#removePending(id)?.reject(error)
+  #fail(id: number, failure: RequestFailure, message: string, rejection?: string): void {
+    this.#removePending(id)?.reject(new PeerRequestError(failure, message, rejection))
   }
 
   #removePending(id: number): PendingRequest | null {
@@ -318,10 +307,7 @@ export class PeerRequests implements RequesterConnection {
 }
 
 /** Returns the key under which an in-flight request is counted, and the limit for that count. */
-function inFlightLimitOf(
-  name: string,
-  client: string | undefined,
-): readonly [share: string, countMax: number] {
+function inFlightLimitOf(name: string, client?: string): readonly [key: string, countMax: number] {
   return client === undefined ? [name, OUTSTANDING_MAX] : [`${name} ${client}`, FORWARDED_MAX]
 }
 
@@ -349,10 +335,4 @@ export function peerUnreachableError(name: string): PeerRequestError {
     'unreachable',
     `cannot send the ${name} request: not connected to the other broker`,
   )
-}
-
-function decodeFailure(rejection: unknown, message: unknown): PeerRequestError {
-  const text = truncatePeerMessage(message)
-  if (rejection === 'overloaded' || rejection === 'too-large') return new PeerRequestError(rejection, text)
-  return new PeerRequestError('rejected', text, truncatePeerMessage(rejection))
 }

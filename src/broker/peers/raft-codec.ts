@@ -1,10 +1,10 @@
 import type { Uuid } from '../../base/uuid.ts'
 import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
-import type { RaftEntry, RaftMessage } from '../../raft/messages.ts'
+import type { Envelope, RaftEntry, RaftMessage } from '../../raft/messages.ts'
 import type { LogPosition } from '../../raft/model/log-position.ts'
 import type { Mark } from '../../raft/model/marks.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
-import { isBoundedString, isIntegerAtLeast, isUuid } from './field-validation.ts'
+import { isBoundedString, isIntegerAtLeast, isUuid, listOf } from './schemas.ts'
 
 /** Identifies a Raft group by its partition. */
 interface RaftGroupId {
@@ -51,6 +51,7 @@ const VOTERS_MAX = 100
 const TERM_MAX = 2 ** 31 - 1
 
 const NO_PIECES: readonly Buffer[] = []
+const isVoterList = listOf(isReplicaId, VOTERS_MAX)
 
 /**
  * Encodes a Raft message as a frame. Its term marks must fit in the frame header and its batches in the
@@ -130,12 +131,6 @@ export function decodeRaftMessage(fields: readonly unknown[], bytes: Buffer): De
   return message === null || (type !== 'append' && bytes.length > 0) ? null : { group, message }
 }
 
-interface Envelope {
-  readonly from: ReplicaId
-  readonly to: ReplicaId
-  readonly term: number
-}
-
 function decodeBody(
   type: Exclude<RaftMessage['type'], 'append'>,
   envelope: Envelope,
@@ -149,16 +144,9 @@ function decodeBody(
     case 'vote-reply': {
       const position = decodePosition(fields, index + 2)
       if (typeof first !== 'boolean' || typeof second !== 'boolean' || position === null) return null
-      return type === 'vote-request'
-        ? {
-            type,
-            ...envelope,
-            isPreVote: first,
-            hasAllCommitted: second,
-            isInEveryQuorum: fields[index + 5] === true,
-            position,
-          }
-        : { type, ...envelope, isPreVote: first, isGranted: second, position }
+      if (type === 'vote-reply') return { type, ...envelope, isPreVote: first, isGranted: second, position }
+      const isInEveryQuorum = fields[index + 5] === true
+      return { type, ...envelope, isPreVote: first, hasAllCommitted: second, isInEveryQuorum, position }
     }
     case 'heartbeat': {
       const commit = decodePosition(fields, index)
@@ -195,13 +183,8 @@ function decodeAppend(envelope: Envelope, fields: readonly unknown[], bytes: Buf
   const commit = decodePosition(fields, BODY_FIELDS_START + 3)
   const startOffset = fields[BODY_FIELDS_START + 6]
   const encodedEntries = fields[BODY_FIELDS_START + 7]
-  if (
-    previous === null ||
-    commit === null ||
-    !isIntegerAtLeast(startOffset, 0) ||
-    !Array.isArray(encodedEntries)
-  )
-    return null
+  if (previous === null || commit === null) return null
+  if (!isIntegerAtLeast(startOffset, 0) || !Array.isArray(encodedEntries)) return null
   const entries: RaftEntry[] = []
   let position = 0
   for (const encoded of encodedEntries as readonly unknown[]) {
@@ -258,8 +241,4 @@ function isTerm(value: unknown, min: number): value is number {
 
 function isReplicaId(value: unknown): value is ReplicaId {
   return isBoundedString(value, REPLICA_ID_LENGTH_MAX) && value.length > 0
-}
-
-function isVoterList(value: unknown): value is readonly ReplicaId[] {
-  return Array.isArray(value) && value.length <= VOTERS_MAX && value.every(isReplicaId)
 }

@@ -1,8 +1,8 @@
 import type { Environment } from '../../base/environment.ts'
 import type { NetworkConnection } from '../../base/network.ts'
 import type { ConnectionPair, PeerChannel } from './connection-pair.ts'
-import { isIntegerAtLeast } from './field-validation.ts'
 import { type Frame, FrameError } from './frame.ts'
+import { isIntegerAtLeast } from './schemas.ts'
 import { TUNNEL_STEPS, Tunnel, type TunnelStep } from './tunnel.ts'
 
 /** The feature in the HELLO of a broker that forwards and accepts tunnels. */
@@ -26,7 +26,7 @@ interface Envelope {
 /** The dependencies of `Relays` on the local broker. */
 interface RelayHost {
   readonly environment: Environment
-  readonly nodeId: number | null
+  nodeId(): number | null
   /**
    * Returns the open connection pair to `node` if it is direct and `node` has RELAY_FEATURE, or else null.
    */
@@ -62,7 +62,7 @@ export class Relays {
     if (pair === null) return Promise.reject(failure())
     return new Promise((resolve, reject) => {
       const id = Math.floor(environment.random() * TUNNEL_ID_MAX)
-      const request: Envelope = { source: nodeId!, target: node, id, channel, step: 'open', position: 0 }
+      const request: Envelope = { source: nodeId()!, target: node, id, channel, step: 'open', position: 0 }
       const timer = environment.setTimer(timeoutMs, () => entry.tunnel.destroy())
       const entry = this.#createTunnel(pair, request, () => {
         timer.cancel()
@@ -84,7 +84,7 @@ export class Relays {
     const envelope = decodeEnvelope(fields)
     const { source, target, step } = envelope
     const isHandled =
-      target === this.#host.nodeId
+      target === this.#host.nodeId()
         ? this.#receive(pair, envelope, bytes)
         : source === pair.node && send(this.#host.relayPairOf(target), envelope, bytes, release)
     if (!isHandled && step !== 'close') send(pair, replyTo(envelope, 'close'))
@@ -117,7 +117,10 @@ export class Relays {
       tunnel.abort(new Error(`lost the connection to the relay, broker ${pair.node}`)),
     )
     const tunnel = new Tunnel({
-      ...{ environment: this.#host.environment, node, relay: pair.node, channel },
+      environment: this.#host.environment,
+      node,
+      relay: pair.node,
+      channel,
       send: (step, position, bytes) => send(pair, { ...outgoing, step, position }, bytes),
       onEnded: () => {
         this.#tunnels.delete(key)

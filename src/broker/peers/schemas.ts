@@ -1,5 +1,36 @@
+import type { Uuid } from '../../base/uuid.ts'
+
+const TEXT_LENGTH_MAX = 500
+const UUID_LENGTH = 16
+
+/** Returns whether `value` is a string of at most `lengthMax` characters. */
+
+export function isBoundedString(value: unknown, lengthMax: number): value is string {
+  return typeof value === 'string' && value.length <= lengthMax
+}
+
+/** Returns whether `value` is a safe integer of at least `min`. */
+export function isIntegerAtLeast(value: unknown, min: number): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= min
+}
+
+/** Returns whether `value` is a `Uuid`: a string of 16 one-byte characters. */
+export function isUuid(value: unknown): value is Uuid {
+  if (typeof value !== 'string' || value.length !== UUID_LENGTH) return false
+  for (let index = 0; index < UUID_LENGTH; index++) if (value.charCodeAt(index) > 0xff) return false
+  return true
+}
+
+/** Truncates a message from a peer for use in errors and logs. Returns '' if `value` is not a string. */
+export function truncatePeerMessage(value: unknown): string {
+  return typeof value === 'string' ? value.slice(0, TEXT_LENGTH_MAX) : ''
+}
+
 /** A type guard that validates an untrusted value from another broker. */
 export type PeerSchema<Type> = (value: unknown) => value is Type
+
+/** The type of the values that a `PeerSchema` accepts. */
+export type Infer<Schema> = Schema extends PeerSchema<infer Type> ? Readonly<Type> : never
 
 /* Schemas are composed from these combinators, so the compiler reports any field that is not validated. */
 
@@ -9,13 +40,12 @@ export const anyValue: PeerSchema<unknown> = (_value): _value is unknown => true
 export const booleanValue: PeerSchema<boolean> = (value) => typeof value === 'boolean'
 
 export function boundedString(lengthMax: number): PeerSchema<string> {
-  return (value): value is string => typeof value === 'string' && value.length <= lengthMax
+  return (value) => isBoundedString(value, lengthMax)
 }
 
 /** Returns a schema for integers from `min` to `max`, inclusive. */
 export function integerInRange(min: number, max = Number.MAX_SAFE_INTEGER): PeerSchema<number> {
-  return (value): value is number =>
-    Number.isSafeInteger(value) && min <= Number(value) && Number(value) <= max
+  return (value): value is number => isIntegerAtLeast(value, min) && value <= max
 }
 
 export function oneOf<const Literal>(...literals: readonly Literal[]): PeerSchema<Literal> {
@@ -32,23 +62,19 @@ export function listOf<Type>(schema: PeerSchema<Type>, lengthMax: number): PeerS
     Array.isArray(value) && value.length <= lengthMax && value.every((element) => schema(element))
 }
 
-/** Returns a schema for two-element tuples. */
-export function pairOf<First, Second>(
-  first: PeerSchema<First>,
-  second: PeerSchema<Second>,
-): PeerSchema<readonly [First, Second]> {
-  return (value): value is readonly [First, Second] =>
-    Array.isArray(value) && value.length === 2 && first(value[0]) && second(value[1])
+/** Returns a schema for a field that may be absent. */
+export function optional<Type>(schema: PeerSchema<Type>): PeerSchema<Type | undefined> {
+  return either(oneOf(undefined), schema)
 }
 
-/** Returns a schema for three-element tuples. */
-export function tripleOf<First, Second, Third>(
-  first: PeerSchema<First>,
-  second: PeerSchema<Second>,
-  third: PeerSchema<Third>,
-): PeerSchema<readonly [First, Second, Third]> {
-  return (value): value is readonly [First, Second, Third] =>
-    Array.isArray(value) && value.length === 3 && first(value[0]) && second(value[1]) && third(value[2])
+/** Returns a schema for arrays that have exactly one element for each of `schemas`. */
+export function tupleOf<Tuple extends readonly unknown[]>(
+  ...schemas: { [Index in keyof Tuple]: PeerSchema<Tuple[Index]> }
+): PeerSchema<Tuple> {
+  return (value): value is Tuple =>
+    Array.isArray(value) &&
+    value.length === schemas.length &&
+    schemas.every((schema, index) => schema(value[index]))
 }
 
 /**

@@ -63,9 +63,9 @@ export function openQuotas(
   const connections = new ConnectionQuotas(clientQuotas, burstSeconds, environment, resolveByDns)
   metadata.subscribe((change) => {
     if (change.kind === 'broker-configs-changed') clients.onQuotasChanged()
-    if (change.kind !== 'client-quotas-changed') return
+    if (change.kind !== 'client-quota-configs-changed') return
     clients.onQuotasChanged()
-    connections.onQuotaChanged(change.entity)
+    connections.onQuotaChanged(change.name)
   })
   return { quotas: clients, connectionQuotas: connections }
 }

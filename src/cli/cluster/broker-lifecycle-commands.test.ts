@@ -2,11 +2,11 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { startWithFollower } from '../../../test/support/brokers/lagging-metadata.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
-import type { MetadataFollower } from '../../broker/cluster/metadata-follower.ts'
+import type { MetadataLoader } from '../../broker/cluster/metadata-loader.ts'
 
 const brokers: MemoryBroker[] = []
 /** The metadata follower of broker 3. */
-let follower: MetadataFollower
+let follower: MetadataLoader
 const settings = { 'peer.listener': '127.0.0.1:0', 'broker.session.timeout.ms': '500' }
 const cli = (args: string) => runCli(brokers[0]!.port, args)
 

@@ -1,4 +1,4 @@
-import { isSameSet } from '../../broker/metadata/partition-image.ts'
+import { isSameSet } from '../../base/collections.ts'
 import {
   fetchReassignmentProgress,
   listOngoingReassignments,

@@ -40,23 +40,20 @@ export interface LocalReplica {
  * The full description of a Raft group that the sender of a heartbeat leads. Later heartbeats carry only
  * updates.
  */
-export interface GroupAnnouncement {
-  /** The number that identifies the group in later heartbeats, until it is listed in `ended`. */
-  readonly handle: number
+export interface GroupAnnouncement extends GroupCommitUpdate {
   readonly topicId: Uuid
   readonly partition: number
   readonly from: ReplicaId
   readonly to: ReplicaId
   readonly term: number
-  readonly commit: LogPosition
-  /** The leader's log start offset. */
-  readonly startOffset: number
 }
 
 /** The new commit position and log start offset of a Raft group that an earlier heartbeat announced. */
 export interface GroupCommitUpdate {
+  /** The number that identifies the group in later heartbeats, until it is listed in `ended`. */
   readonly handle: number
   readonly commit: LogPosition
+  /** The leader's log start offset. */
   readonly startOffset: number
 }
 

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import {
   ELECTION_GRACE_MS_MAX,
   ELECTION_TIMEOUT_MS,
@@ -255,12 +256,8 @@ export class ElectionTimers {
   }
 
   #getOrCreatePeer(node: number): Peer {
-    let peer = this.#peers.get(node)
-    if (peer === undefined) {
-      peer = { lastContactMs: Number.NEGATIVE_INFINITY, graceMs: 0, followers: new Set() }
-      this.#peers.set(node, peer)
-    }
-    return peer
+    const create = (): Peer => ({ lastContactMs: Number.NEGATIVE_INFINITY, graceMs: 0, followers: new Set() })
+    return getOrCreate(this.#peers, node, create)
   }
 }
 

@@ -19,14 +19,8 @@ const REPLICA_ID_LENGTH_MAX = 256
  * - announced: handle, topicId, partition, from, to, term, commit (term, minor, offset), log start offset
  * - updated: handle, commit (term, minor, offset), log start offset
  */
-export function encodeHeartbeat({
-  sequence,
-  isReset,
-  groupCount,
-  announced,
-  updated,
-  ended,
-}: CoalescedHeartbeat): unknown[] {
+export function encodeHeartbeat(heartbeat: CoalescedHeartbeat): unknown[] {
+  const { sequence, isReset, groupCount, announced, updated, ended } = heartbeat
   const announcedFields: (number | string)[] = []
   for (const { handle, topicId, partition, from, to, term, commit, startOffset } of announced) {
     announcedFields.push(handle, topicId, partition, from, to, term)
@@ -63,25 +57,16 @@ export function decodeHeartbeat(fields: unknown): CoalescedHeartbeat | null {
 }
 
 /** Encodes a heartbeat response as [sequence, needsReset (0 or 1), notFollowing]. */
-export function encodeHeartbeatResponse({
-  sequence,
-  needsReset,
-  notFollowing,
-}: CoalescedHeartbeatResponse): unknown[] {
-  return [sequence, needsReset ? 1 : 0, notFollowing]
+export function encodeHeartbeatResponse(response: CoalescedHeartbeatResponse): unknown[] {
+  return [response.sequence, response.needsReset ? 1 : 0, response.notFollowing]
 }
 
 /** Decodes an untrusted heartbeat response, or returns null if it is malformed. */
 export function decodeHeartbeatResponse(fields: unknown): CoalescedHeartbeatResponse | null {
   if (!Array.isArray(fields) || fields.length !== 3) return null
   const [sequence, needsReset, notFollowing] = fields as unknown[]
-  if (
-    !isNonNegativeInteger(sequence) ||
-    !isFlag(needsReset) ||
-    !isListOf(notFollowing, 1) ||
-    !notFollowing.every(isNonNegativeInteger)
-  )
-    return null
+  if (!isNonNegativeInteger(sequence) || !isFlag(needsReset)) return null
+  if (!isListOf(notFollowing, 1) || !notFollowing.every(isNonNegativeInteger)) return null
   return { sequence, needsReset: needsReset === 1, notFollowing }
 }
 

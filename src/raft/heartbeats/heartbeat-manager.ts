@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { LogPosition } from '../model/log-position.ts'
 import type { ReplicaId } from '../model/replica-id.ts'
 import type { RoleName } from '../role.ts'
@@ -357,12 +358,9 @@ export class HeartbeatManager {
   }
 
   #getOrCreatePeer(node: number): Peer {
-    let peer = this.#peers.get(node)
-    if (peer === undefined) {
+    return getOrCreate(this.#peers, node, () => {
       const receiver = new HeartbeatReceiver(this.#options.findReplica)
-      peer = { node, sender: new HeartbeatSender(), receiver, isConnected: false }
-      this.#peers.set(node, peer)
-    }
-    return peer
+      return { node, sender: new HeartbeatSender(), receiver, isConnected: false }
+    })
   }
 }

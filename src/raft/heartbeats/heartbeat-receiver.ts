@@ -71,13 +71,8 @@ export class HeartbeatReceiver {
     this.#announced = []
     for (const group of heartbeat.announced) {
       const { handle, topicId, partition, from, to, term } = group
-      const tracked = {
-        handle,
-        from,
-        term,
-        replica: this.#findReplica(topicId, partition, to),
-        isFollowing: false,
-      }
+      const replica = this.#findReplica(topicId, partition, to)
+      const tracked = { handle, from, term, replica, isFollowing: false }
       this.#groups.set(handle, tracked)
       this.#announced.push(tracked)
       addMessage(tracked, group)

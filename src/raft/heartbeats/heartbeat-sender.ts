@@ -177,17 +177,14 @@ export class HeartbeatSender {
     const deferred: HeartbeatTarget[] = []
     for (const target of this.#dirty) {
       if (target.hasEnded) continue
-      if (
-        target.announcedSequence === NOT_ANNOUNCED
-          ? announced.length === ANNOUNCEMENTS_MAX
-          : updated.length === UPDATES_MAX
-      ) {
+      const isAnnounced = target.announcedSequence !== NOT_ANNOUNCED
+      if (isAnnounced ? updated.length === UPDATES_MAX : announced.length === ANNOUNCEMENTS_MAX) {
         deferred.push(target)
         continue
       }
       target.isDirty = false
       const { handle, replica } = target
-      if (target.announcedSequence !== NOT_ANNOUNCED) {
+      if (isAnnounced) {
         updated.push({ handle, commit: replica.group.commit, startOffset: replica.group.startOffset })
         continue
       }

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { LeaderQuorum } from './leader-quorum.ts'
 
 /**
@@ -31,10 +32,7 @@ export class ReadIndexQueue {
 
   /** Adds a request. Calls back synchronously if the leader alone is a quorum. */
   add(group: LeaderQuorum, callback: ReadIndexCallback): void {
-    const request = { sequence: ++this.#lastSequence, callback }
-    const requests = this.#pending.get(group)
-    if (requests === undefined) this.#pending.set(group, [request])
-    else requests.push(request)
+    getOrCreate(this.#pending, group, () => []).push({ sequence: ++this.#lastSequence, callback })
     this.advance(group)
   }
 

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { isSameList } from '../../base/collections.ts'
 import type { LogPosition } from './log-position.ts'
 import type { ReplicaId } from './replica-id.ts'
 
@@ -245,14 +246,9 @@ export class Marks {
    * remains.
    */
   trimBelow(startOffset: number): void {
-    const keepFrom = this.#firstCovering(startOffset)
+    let keepFrom = 0
+    while (keepFrom + 1 < this.count && this.at(keepFrom + 1).startOffset < startOffset) keepFrom++
     if (keepFrom > 0) this.#marks.splice(0, keepFrom)
-  }
-
-  #firstCovering(startOffset: number): number {
-    let index = 0
-    while (index + 1 < this.#marks.length && this.#marks[index + 1]!.startOffset < startOffset) index++
-    return index
   }
 
   /**
@@ -285,8 +281,7 @@ export class Marks {
 }
 
 function areVotersEqual(a: readonly ReplicaId[] | null, b: readonly ReplicaId[] | null): boolean {
-  if (a === null || b === null) return a === b
-  return a.length === b.length && a.every((voter, index) => voter === b[index])
+  return a === null || b === null ? a === b : isSameList(a, b)
 }
 
 /**

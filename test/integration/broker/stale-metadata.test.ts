@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
-import type { MetadataFollower } from '../../../src/broker/cluster/metadata-follower.ts'
+import type { MetadataLoader } from '../../../src/broker/cluster/metadata-loader.ts'
 import { MetadataNode } from '../../../src/broker/metadata/metadata-node.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { type ErrorName, errorName } from '../../../src/protocol/error-codes.ts'
@@ -22,7 +22,7 @@ let cluster: MemoryCluster
 let controller: Member
 /** The broker whose metadata image stops advancing while `follower` is paused. */
 let stale: Member
-let follower: MetadataFollower
+let follower: MetadataLoader
 
 beforeEach(async () => {
   cluster = await MemoryCluster.start(SETTINGS, 2, [delayedService])

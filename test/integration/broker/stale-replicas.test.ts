@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
-import type { MetadataFollower } from '../../../src/broker/cluster/metadata-follower.ts'
+import type { MetadataLoader } from '../../../src/broker/cluster/metadata-loader.ts'
 import { errorName } from '../../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import { defaultCreateTopicsRequestTopic } from '../../../src/protocol/generated/topics.ts'
@@ -11,7 +11,7 @@ import { batchOf, produce } from '../../support/clients/data-requests.ts'
 const JOIN = { 'peer.join': 'h1:9192' }
 
 let cluster: NetworkedCluster
-let follower: MetadataFollower
+let follower: MetadataLoader
 
 // Topic `t` starts on brokers 1 and 3. Broker 3 sees no later metadata.
 beforeEach(async () => {

@@ -98,7 +98,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   mutant(
     'a corrupt segment is not repaired from other replicas',
     { seed: 1, options: { only: 'bit rot', disks: 'damage' } },
-    edit('src/broker/partition/scrubber.js', 'this.#repairer.add(partition, segment);', ''),
+    edit('src/broker/partition/scrubber.js', 'this.#options.repairer.add(partition, segment);', ''),
   ),
   mutant(
     'a schedule repeats its runs after a clock correction',
@@ -185,11 +185,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   mutant(
     'brokers do not relay around a failed link',
     { seed: 1, options: { episode: 'link-down', minutes: 0 }, symptom: /link-down: /, isQuick: true },
-    edit(
-      'src/broker/peers/peer-table.js',
-      'candidate !== node && this.relayPairOf(candidate) !== null',
-      'false',
-    ),
+    edit('src/broker/peers/peer-network.js', 'id !== node && this.#relayPairOf(id) !== null', 'false'),
   ),
   mutant(
     'the metadata voters ignore racks',

@@ -2,7 +2,7 @@ import type { BatchesEntry, RaftEntry } from '../../../src/raft/messages.ts'
 import { comparePositions, type LogPosition } from '../../../src/raft/model/log-position.ts'
 import { type Mark, Marks } from '../../../src/raft/model/marks.ts'
 import type { ReplicaId } from '../../../src/raft/model/replica-id.ts'
-import type { HardState } from '../../../src/raft/raft-group-options.ts'
+import type { HardState } from '../../../src/raft/raft-group.ts'
 import { endPosition, type LogChange, type ReplicatedLog } from '../../../src/raft/replicated-log.ts'
 
 /** Far fewer than a broker keeps, so that replicas often differ in which empty terms they have dropped. */

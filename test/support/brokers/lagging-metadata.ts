@@ -1,5 +1,5 @@
 import { vi } from 'vitest'
-import { MetadataFollower } from '../../../src/broker/cluster/metadata-follower.ts'
+import { MetadataLoader } from '../../../src/broker/cluster/metadata-loader.ts'
 
 /**
  * Starts a joining broker and exposes its metadata follower. Pause the follower to make the broker's metadata
@@ -7,11 +7,11 @@ import { MetadataFollower } from '../../../src/broker/cluster/metadata-follower.
  */
 export async function startWithFollower<Started>(
   start: () => Promise<Started>,
-): Promise<{ readonly started: Started; readonly follower: MetadataFollower }> {
-  const spy = vi.spyOn(MetadataFollower.prototype, 'resume')
+): Promise<{ readonly started: Started; readonly follower: MetadataLoader }> {
+  const spy = vi.spyOn(MetadataLoader.prototype, 'resume')
   try {
     const started = await start()
-    return { started, follower: spy.mock.contexts[0] as MetadataFollower }
+    return { started, follower: spy.mock.contexts[0] as MetadataLoader }
   } finally {
     spy.mockRestore()
   }

@@ -1,3 +1,4 @@
+import { isSameList } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -9,7 +10,7 @@ import type {
 import { nodeOfReplica } from '../../../raft/model/replica-id.ts'
 import { type CommandOf, NO_OP_COMMAND } from '../../metadata/metadata-command.ts'
 import type { MetadataImage, TopicImage } from '../../metadata/metadata-image.ts'
-import { isSameList, reassignmentOf } from '../../metadata/partition-image.ts'
+import { reassignmentOf } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
 import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced.ts'
 import { replicaBrokerIdsOf } from './cluster-view.ts'

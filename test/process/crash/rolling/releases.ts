@@ -14,7 +14,7 @@ export const NEXT_RELEASE: Mutant = {
   edits: [
     edit(`${METADATA}/features.js`, 'const RELEASE_LEVEL_MAX = 1;', 'const RELEASE_LEVEL_MAX = 2;'),
     edit(
-      `${METADATA}/event-feature-levels.js`,
+      `${METADATA}/feature-upgrade.js`,
       "'features-finalized': 1,",
       "'features-finalized': 1, 'report-logged': 2,",
     ),
@@ -45,8 +45,8 @@ export const NEXT_RELEASE: Mutant = {
     ),
     edit(
       `${METADATA}/metadata-machine.js`,
-      'import { planFeatureUpgrade }',
-      `${LEVEL_IMPORT.replace('../metadata', '.')}import { planFeatureUpgrade }`,
+      'import { planFeatureUpgrade,',
+      `${LEVEL_IMPORT.replace('../metadata', '.')}import { planFeatureUpgrade,`,
     ),
     edit(
       'src/broker/cluster/peer-controller-client.js',
@@ -72,7 +72,7 @@ export const UNGATED_MUTANTS: readonly Mutant[] = [
     name: 'a new record type is written before the level is finalised, and the level table does not gate it',
     edits: [
       edit(`${METADATA}/metadata-machine.js`, 'isAtLevel(this.state, 2)', 'true'),
-      edit(`${METADATA}/event-feature-levels.js`, "'report-logged': 2,", "'report-logged': 0,"),
+      edit(`${METADATA}/feature-upgrade.js`, "'report-logged': 2,", "'report-logged': 0,"),
     ],
   },
   {

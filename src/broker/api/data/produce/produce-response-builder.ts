@@ -9,9 +9,9 @@ import {
   type RequestContext,
 } from '../../../net/handler.ts'
 import type { RecordError } from '../../../partition/batch-validation.ts'
-import { isLeadershipMoving } from '../../../partition/is-leadership-moving.ts'
 import {
   type CurrentLeader,
+  isLeadershipMoving,
   NO_LEADER,
   type PartitionRegistry,
 } from '../../../partition/partition-registry.ts'

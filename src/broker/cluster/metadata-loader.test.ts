@@ -9,7 +9,7 @@ import type { MetadataCommand } from '../metadata/metadata-command.ts'
 import { type ControllerClient, MetadataNode } from '../metadata/metadata-node.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
-import { MetadataFollower } from './metadata-follower.ts'
+import { MetadataLoader } from './metadata-loader.ts'
 
 /** Forwards commands to the broker that the test assigns to `leader`. */
 class FakeControllerClient implements ControllerClient {
@@ -28,7 +28,7 @@ class TestBroker {
   readonly environment = new ManualEnvironment()
   readonly replica: TestReplica
   readonly node: MetadataNode
-  readonly follower: MetadataFollower
+  readonly follower: MetadataLoader
   readonly changes: string[] = []
 
   constructor(replica: TestReplica, controller: ControllerClient | null = null) {
@@ -45,7 +45,7 @@ class TestBroker {
     this.node.subscribe((change) => {
       if ('topic' in change) this.changes.push(`${change.kind} ${change.topic.name}`)
     })
-    this.follower = new MetadataFollower(replica.partition!, this.node, environment, silentLogger)
+    this.follower = new MetadataLoader(replica.partition!, this.node, environment, silentLogger)
     this.follower.resume()
   }
 
@@ -127,7 +127,7 @@ async function createTopics(group: ReplicaGroup, { node }: TestBroker, ...names:
   await done
 }
 
-describe('MetadataFollower', () => {
+describe('MetadataLoader', () => {
   it('applies committed changes to the metadata image', async () => {
     const { group, brokers } = await startCluster()
     await createTopics(group, brokers[0], 'a', 'b')

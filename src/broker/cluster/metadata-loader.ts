@@ -3,9 +3,7 @@ import { readByteSource } from '../../base/byte-source.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { errorName } from '../../protocol/error-codes.ts'
-import { batchBytes } from '../../protocol/record-batch.ts'
-import { visitEventBatch } from '../../state-machine/event-batcher.ts'
-import { type MetadataEvent, metadataEventCodec } from '../metadata/metadata-event.ts'
+import { decodeMetadataBatches, type MetadataEvent } from '../metadata/metadata-event.ts'
 import { MetadataState } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { TopicDeletions } from '../metadata/topic-deletions.ts'
@@ -18,7 +16,7 @@ const READ_BYTES = 256 * 1024
  * offset.
  */
 const RETRY_MS = 100
-/** How often an idle follower checks whether its disk has filled up, which no commit would announce. */
+/** How often an idle loader checks whether its disk has filled up, which no commit would announce. */
 const DISK_CHECK_MS = 1000
 
 /**
@@ -32,9 +30,9 @@ interface PendingImage {
 
 /**
  * Applies committed events from the local metadata log to the metadata image while another broker is the
- * controller.
+ * controller, like Kafka's class of the same name. Raft, not this class, replicates the log.
  */
-export class MetadataFollower {
+export class MetadataLoader {
   readonly #partition: Partition
   readonly #metadata: MetadataNode
   readonly #environment: Environment
@@ -46,7 +44,7 @@ export class MetadataFollower {
   #lastLoggedError = ''
   #isPaused = false
   /**
-   * Counts the pauses, so that a read that spans a pause is discarded even if the follower has resumed since.
+   * Counts the pauses, so that a read that spans a pause is discarded even if the loader has resumed since.
    */
   #pauseCount = 0
   #isReading = false
@@ -74,14 +72,13 @@ export class MetadataFollower {
   }
 
   /**
-   * Stops following the log. While this broker is the controller, its state machine publishes the committed
+   * Stops applying the log. While this broker is the controller, its state machine publishes the committed
    * events instead.
    */
   pause(): void {
     this.#isPaused = true
     this.#pauseCount++
     this.#timer?.cancel()
-    this.#timer = null
   }
 
   resume(): void {
@@ -134,7 +131,7 @@ export class MetadataFollower {
       if (slice === null || this.#pauseCount !== pauseCount) return
       if (slice.fromOffset !== fromOffset) image = this.#emptyImage(slice.fromOffset)
       if (slice.bytes.length === 0) break
-      const events = decodeEvents(slice.bytes, slice.fromOffset)
+      const events = decodeMetadataBatches(slice.bytes, slice.fromOffset)
       if (image === null) this.#metadata.applyCommitted(events, slice.endOffset)
       else applyEvents(image, events, slice.endOffset)
     }
@@ -149,10 +146,7 @@ export class MetadataFollower {
 
   #scheduleRead(delayMs: number): void {
     this.#timer?.cancel()
-    this.#timer = this.#environment.setTimer(delayMs, () => {
-      this.#timer = null
-      this.#wake()
-    })
+    this.#timer = this.#environment.setTimer(delayMs, () => this.#wake())
   }
 
   /** Reads and applies the next committed batches. Returns whether more may be available. */
@@ -177,7 +171,7 @@ export class MetadataFollower {
       return false
     }
     if (bytes.length === 0) return false
-    const events = decodeEvents(bytes, fromOffset)
+    const events = decodeMetadataBatches(bytes, fromOffset)
     if (isIncremental) this.#metadata.applyCommitted(events, read.endOffset)
     else applyEvents(this.#pendingImage!, events, read.endOffset)
     return true
@@ -214,25 +208,8 @@ export class MetadataFollower {
 
 function applyEvents(image: PendingImage, events: readonly MetadataEvent[], endOffset: number): void {
   for (const event of events) {
-    image.deletions.apply(event, image.state)
+    image.deletions.apply(event)
     image.state.apply(event)
   }
   image.endOffset = endOffset
-}
-
-function decodeEvents(bytes: Buffer, fromOffset: number): MetadataEvent[] {
-  const events: MetadataEvent[] = []
-  const visitor = {
-    event: (event: MetadataEvent) => events.push(event),
-    eventInTransaction: () => {},
-    marker: () => {},
-  }
-  for (let position = 0; position < bytes.length; position += batchBytes(bytes, position))
-    visitEventBatch(
-      bytes.subarray(position, position + batchBytes(bytes, position)),
-      metadataEventCodec,
-      visitor,
-      fromOffset,
-    )
-  return events
 }
