@@ -16,6 +16,12 @@ import { bundleProgram } from './bundle-program.ts'
  */
 const dist = join(dirname(fileURLToPath(import.meta.url)), '..')
 
+const manifest = JSON.parse(await readFile(join(dist, '../package.json'), 'utf8'))
+/** The packages that users do not have, so that the published declarations must not import them. */
+const DEVELOPMENT_PACKAGES = Object.keys(manifest.devDependencies).filter(
+  (name) => !(name in manifest.peerDependencies),
+)
+
 const outputFiles = await bundleProgram(dist)
 // Browsers load the HTTP client directly, so it is one self-contained file that includes openapi-fetch and
 // its licence.
@@ -69,6 +75,11 @@ async function collectDeclarations(...entries: readonly string[]): Promise<Map<s
     if (found.has(path)) continue
     const contents = await readFile(path.replace(join(dist, 'types'), join(dist, 'src')))
     found.set(path, contents)
+    const unavailable = DEVELOPMENT_PACKAGES.find((name) =>
+      new RegExp(`(?:from |import\\()['"]${name}['"/]`).test(contents.toString()),
+    )
+    if (unavailable !== undefined)
+      throw new Error(`the public types in ${path} import the development dependency ${unavailable}`)
     for (const [, specifier] of contents.toString().matchAll(/\b(?:from |import\()['"](\.[^'"]+)\.ts['"]/g))
       pending.push(join(dirname(path), `${specifier}.d.ts`))
   }

@@ -32,12 +32,12 @@ export function checkImports(files: readonly SourceFile[], packages: DeclaredPac
   const findings: Finding[] = []
   for (const file of files) {
     const inTest = isTest(file.path)
-    for (const { specifier, line } of file.imports) {
+    for (const { specifier, line, isTypeOnly } of file.imports) {
       const violation = specifier.startsWith('.')
         ? checkProjectImport(file.path, resolveImport(file.path, specifier), inTest)
         : specifier.startsWith('node:')
           ? checkNodeImport(file.path, specifier, inTest)
-          : checkPackageImport(file.path, specifier, packages, inTest)
+          : checkPackageImport(file.path, specifier, packages, inTest || isTypeOnly)
       if (violation !== null) findings.push({ path: file.path, line, ...violation })
     }
   }
@@ -121,7 +121,7 @@ function checkPackageImport(
   path: string,
   specifier: string,
   packages: DeclaredPackages,
-  inTest: boolean,
+  isAbsentFromBundle: boolean,
 ): Violation {
   const name = specifier
     .split('/')
@@ -131,7 +131,7 @@ function checkPackageImport(
   if (!packages.devDependencies.has(name)) {
     return { rule: 'package', message: `${name} is not declared in package.json` }
   }
-  if (inTest || matches(path, ['test/', 'bench/', 'scripts/', 'vitest.config.ts'])) return null
+  if (isAbsentFromBundle || matches(path, ['test/', 'bench/', 'scripts/', 'vitest.config.ts'])) return null
   return { rule: 'package', message: `${name} is a development dependency, and this file is shipped` }
 }
 

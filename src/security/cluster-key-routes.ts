@@ -1,5 +1,7 @@
+import { defineRoute } from '../extensions/api/define-route.ts'
 import { defineProblems } from '../extensions/api/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../extensions/api/http-route.ts'
+import { boolean, object } from '../extensions/api/json-schemas.ts'
 import type { AuditLog } from './audit/audit-log.ts'
 
 const problem = defineProblems({
@@ -13,22 +15,17 @@ interface ClusterKeyDependencies {
   readonly audit: AuditLog | null
 }
 
-const ROTATION = {
-  title: 'ClusterKeyRotation',
-  type: 'object',
+const ROTATION = object('ClusterKeyRotation', {
   description: 'The cluster key was replaced.',
-  required: ['rotated'],
-  properties: { rotated: { type: 'boolean', description: 'Always true.' } },
-} as const
+  properties: { rotated: boolean('Always true.') },
+})
 
 /**
  * Returns the route that rotates the key with which brokers authenticate to each other. `getDependencies`
  * returns null while the broker is starting.
  */
 export function clusterKeyRoute(getDependencies: () => ClusterKeyDependencies | null): HttpRoute {
-  return {
-    method: 'POST',
-    path: '/v1/cluster-key/rotate',
+  return defineRoute('POST', '/v1/cluster-key/rotate', {
     group: 'Access',
     requires: { operation: 'alter', type: 'cluster' },
     isSelfAuditing: true,
@@ -45,5 +42,5 @@ export function clusterKeyRoute(getDependencies: () => ClusterKeyDependencies | 
       const failure = await dependencies.clusterKey.rotate()
       return failure === null ? jsonResponse(200, { rotated: true }) : problem('not-ready', failure)
     },
-  }
+  })
 }

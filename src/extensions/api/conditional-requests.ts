@@ -1,4 +1,4 @@
-import { createProblemResponse, type ProblemKind } from './http-problem.ts'
+import { createProblemResponse, type ProblemKind, type ProblemResponse } from './http-problem.ts'
 import { type HttpRequest, type HttpResponse, jsonResponse } from './http-route.ts'
 import { formatEtag, matchesEtag, type VersionCondition } from './version-condition.ts'
 
@@ -27,24 +27,28 @@ export function parseVersionCondition({ headers = {} }: HttpRequest): {
 }
 
 /** Creates the 412 response for an error message from `validateVersionCondition`. */
-export function preconditionFailedResponse(detail: string): HttpResponse {
+export function preconditionFailedResponse(detail: string): ProblemResponse {
   return createProblemResponse(PRECONDITION_FAILED, detail)
 }
 
 /** Creates a JSON response whose ETag is the resource's version. */
-export function versionedResponse(status: number, value: object, version: string | number): HttpResponse {
-  return { ...jsonResponse(status, value), headers: { etag: formatEtag(version) } }
+export function versionedResponse<Json>(
+  status: number,
+  value: Json,
+  version: string | number,
+): HttpResponse<Json> {
+  return jsonResponse(status, value, { etag: formatEtag(version) })
 }
 
 /**
  * Creates the response to a GET: 304 without a body if If-None-Match matches `version`, otherwise 200 with
  * `value`.
  */
-export function conditionalGetResponse(
+export function conditionalGetResponse<Json>(
   { headers = {} }: HttpRequest,
-  value: object,
+  value: Json,
   version: string | number,
-): HttpResponse {
+): HttpResponse<Json> {
   const response = versionedResponse(200, value, version)
   const isNotModified = matchesEtag(headers['if-none-match'] ?? '', version)
   return isNotModified ? { ...response, status: 304, body: '' } : response

@@ -11,6 +11,12 @@ export interface ProblemKind {
   readonly title: string
 }
 
+/** An RFC 9457 error response. Every route may return one, whatever its response schemas. */
+export type ProblemResponse = HttpResponse<never>
+
+/** RFC 9457 problem types, by the last part of their `type` URN. */
+type ProblemTable<Name extends string> = Readonly<Record<Name, Omit<ProblemKind, 'name'>>>
+
 /**
  * Creates an RFC 9457 problem response. `detail` describes the error and its fix. `extensions` adds members
  * to the body.
@@ -19,7 +25,7 @@ export function createProblemResponse(
   { name, status, title }: ProblemKind,
   detail: string,
   extensions: object = {},
-): HttpResponse {
+): ProblemResponse {
   return {
     status,
     contentType: 'application/problem+json',
@@ -28,13 +34,12 @@ export function createProblemResponse(
 }
 
 /**
- * Returns a function that creates RFC 9457 responses for the given problem types. Responses with status 503
- * get `Retry-After: 1`.
+ * Returns a function that creates RFC 9457 responses for the given problem types and for `bad-request`.
+ * Responses with status 503 get `Retry-After: 1`.
  */
-export function defineProblems<Name extends string>(
-  kinds: Readonly<Record<Name, Omit<ProblemKind, 'name'>>>,
-): (name: Name, detail: string, extensions?: object) => HttpResponse {
-  return (name, detail, extensions) => {
+export function defineProblems<Name extends string>(table: ProblemTable<Name>) {
+  const kinds = { 'bad-request': { status: 400, title: 'Invalid request' }, ...table }
+  return (name: Name | 'bad-request', detail: string, extensions?: object): ProblemResponse => {
     const response = createProblemResponse({ name, ...kinds[name] }, detail, extensions)
     return response.status === 503 ? { ...response, headers: { 'retry-after': '1' } } : response
   }
@@ -48,7 +53,7 @@ export const PERMISSION_DENIED: ProblemKind = {
 }
 
 /** Creates the 403 response for a caller that lacks `permission`. */
-export function permissionDeniedResponse(caller: Caller, permission: Permission): HttpResponse {
+export function permissionDeniedResponse(caller: Caller, permission: Permission): ProblemResponse {
   const { operation, type, name } = permission
   return createProblemResponse(PERMISSION_DENIED, permissionDeniedMessage(caller, permission), {
     operation,
@@ -61,7 +66,7 @@ export function permissionDeniedResponse(caller: Caller, permission: Permission)
  * Checks access again after a request has waited. Returns a 403 response if the credential or the permission
  * was revoked, otherwise null.
  */
-export function recheckAccess(request: HttpRequest, permission: Permission): HttpResponse | null {
+export function recheckAccess(request: HttpRequest, permission: Permission): ProblemResponse | null {
   const isAllowed =
     request.principal.isRevoked?.() !== true &&
     request.isVisible(permission.operation, permission.type, permission.name)
@@ -87,4 +92,9 @@ export class ProblemError extends Error {
 export function requireAccess(request: HttpRequest, permission: Permission): void {
   const denial = recheckAccess(request, permission)
   if (denial !== null) throw new ProblemError(denial)
+}
+
+/** Ends the current HTTP request with an error response, by throwing a `ProblemError`. */
+export function failWith(response: ProblemResponse): never {
+  throw new ProblemError(response)
 }

@@ -5,8 +5,13 @@ import type { Caller, Operation, ResourceType } from '../../security/model/acces
 import type { Permission, PermissionCheck } from '../../security/model/permissions.ts'
 import type { IdempotencyKey } from './idempotency-key.ts'
 
-/** An HTTP request as passed to a route handler. Do not retain it after responding. */
-export interface HttpRequest extends Caller {
+type ParameterValues = Readonly<Record<string, unknown>>
+
+/**
+ * An HTTP request as passed to a route handler. Path and query parameters have the types that their schemas
+ * declare, or are strings if they have no schema. Do not retain the request after responding.
+ */
+export interface HttpRequest<Path = ParameterValues, Query = ParameterValues, Body = unknown> extends Caller {
   /** Checks a permission of the client, for cases that the route's `requires` cannot express. */
   readonly isAllowed: PermissionCheck
   /**
@@ -15,12 +20,12 @@ export interface HttpRequest extends Caller {
    */
   readonly isVisible: PermissionCheck
   /** The values of the route's `:name` path parameters. */
-  readonly parameters: Readonly<Record<string, string>>
-  readonly query: Readonly<Record<string, string>>
+  readonly parameters: Path
+  readonly query: Query
   /**
    * The parsed JSON body, or undefined if there is none. Validated only if the route declares a body schema.
    */
-  readonly body: unknown
+  readonly body: Body
   /** The request headers, by lowercase name. */
   readonly headers?: Readonly<Record<string, string>>
   /**
@@ -47,11 +52,13 @@ export interface HttpRequest extends Caller {
  * The response of an HTTP route. A stream body is sent incrementally, and a stream error closes the
  * connection.
  */
-export interface HttpResponse {
+export interface HttpResponse<Json = unknown> {
   readonly status: number
   readonly contentType: string
-  readonly headers?: Readonly<Record<string, string>>
+  readonly headers?: Readonly<Record<string, string>> | undefined
   readonly body: string | Buffer | Readable
+  /** Never set. Lets the compiler check the value in `body` against the route's response schemas. */
+  readonly jsonType?: Json
 }
 
 /**
@@ -183,6 +190,15 @@ export interface HttpRoute extends HttpRouteSchema {
 }
 
 /** Creates an HTTP response with a JSON body. */
-export function jsonResponse(status: number, value: object): HttpResponse {
-  return { status, contentType: 'application/json', body: `${JSON.stringify(value)}\n` }
+export function jsonResponse<const Json>(
+  status: number,
+  value: Json,
+  headers?: HttpResponse['headers'],
+): HttpResponse<Json> {
+  return { status, contentType: 'application/json', headers, body: `${JSON.stringify(value)}\n` }
+}
+
+/** Returns a copy of a response that caches must not store. */
+export function withNoStore<Json>(response: HttpResponse<Json>): HttpResponse<Json> {
+  return { ...response, headers: { ...response.headers, 'cache-control': 'no-store' } }
 }

@@ -1,75 +1,156 @@
-import type { JsonSchema } from './http-route.ts'
+import type { FromSchema, JSONSchema } from 'json-schema-to-ts'
+import { type JsonSchema, OPENAPI_SCHEMA } from './http-route.ts'
 
+/** JSON Schemas by field or parameter name. */
 type Properties = Readonly<Record<string, JsonSchema>>
+
+/** The type of the JSON values that match a schema. */
+export type JsonOf<Schema> = Schema extends JSONSchema
+  ? DeclaredFields<FromSchema<Schema, { keepDefaultedPropertiesOptional: true }>>
+  : unknown
+
+/** The type of a JSON object with these property schemas, of which `RequiredName` are required. */
+export type FieldsOf<Fields, RequiredName = never> = JsonOf<ObjectOf<Fields, RequiredName>>
+
+/** The type of an object schema. */
+export type ObjectOf<Fields, RequiredName> = { type: 'object'; properties: Fields; required: RequiredName[] }
+
+/** The type of a request value after validation, which sets each missing field that has a default. */
+export type Validated<Schema> = Schema extends JSONSchema ? DeclaredFields<FromSchema<Schema>> : unknown
+
+/** The values that serialize to JSON that matches a schema. An optional field may be `undefined`. */
+export type Serializable<Schema> = AllowUndefined<JsonOf<Schema>>
+type AllowUndefined<Value> = Value extends object
+  ? { [Key in keyof Value]: AllowUndefined<Value[Key]> | (undefined extends Value[Key] ? undefined : never) }
+  : Value
+
+/**
+ * Makes a JSON type deeply readonly, and removes the index signature of objects that allow unknown fields.
+ * Reading a misspelled field is then a compile error.
+ */
+type DeclaredFields<Value> = Value extends readonly (infer Item)[]
+  ? readonly DeclaredFields<Item>[]
+  : Value extends object
+    ? { readonly [Key in keyof Value as DeclaredKey<Key, Value[Key]>]: DeclaredFields<Value[Key]> }
+    : Value
+type DeclaredKey<Key, Field> = [string, unknown] extends [Key, Field] ? never : Key
+
+interface ObjectKeywords<Fields, RequiredName> {
+  readonly description?: string
+  readonly properties: Fields
+  /** Default: all properties. */
+  readonly required?: readonly RequiredName[]
+}
 
 const PAGE_SIZE_MAX = 1_000
 
 /**
- * Returns the schema of a response object. It allows additional properties, so that clients accept fields
- * added later.
+ * Returns the schema of a response object, which OpenAPI publishes under `title`. It allows additional
+ * properties, so that clients accept fields added later.
  */
-export function object(
-  properties: Properties,
-  required: readonly string[] = Object.keys(properties),
-): JsonSchema {
-  return { type: 'object', properties, required }
+export function object<const Fields extends Properties, Name extends keyof Fields = keyof Fields>(
+  title: string,
+  { properties, required = Object.keys(properties) as Name[], ...rest }: ObjectKeywords<Fields, Name>,
+) {
+  return { title, type: 'object', properties, required, ...rest } as const
 }
 
 /** Returns the schema of an object that allows no additional properties, such as a request body. */
-export function exactObject(properties: Properties, required?: readonly string[]): JsonSchema {
-  return { ...object(properties, required), additionalProperties: false }
+export function exactObject<const Fields extends Properties, Name extends keyof Fields = keyof Fields>(
+  title: string,
+  keywords: ObjectKeywords<Fields, Name>,
+) {
+  const { type, properties, required, ...rest } = object(title, keywords)
+  return { type, properties, required, additionalProperties: false, ...rest } as const
 }
 
-/**
- * Returns the schema of an object that has all `required` properties, any of the `optional` ones, and no
- * others.
- */
-export function withOptional(optional: Properties, required: Properties): JsonSchema {
-  return exactObject({ ...required, ...optional }, Object.keys(required))
+/** Returns the `properties` and `required` keywords of an object with a few optional properties. */
+export function withOptional<const Optional extends Properties, const Fields extends Properties>(
+  optional: Optional,
+  required: Fields,
+) {
+  return { properties: { ...required, ...optional }, required: Object.keys(required) as (keyof Fields)[] }
+}
+
+/** Returns a function that builds schemas from `base`, a description and further keywords. */
+function schemaBuilder<const Base extends JsonSchema>(base: Base) {
+  return <const Keywords = unknown>(description: string, keywords?: Keywords) =>
+    ({ ...base, ...keywords, description }) as unknown as Base & NoInfer<Keywords>
+}
+
+export const COUNT_SCHEMA = { type: 'integer', minimum: 0 } as const
+
+export const string = schemaBuilder({ type: 'string' })
+export const nullableString = schemaBuilder({ type: ['string', 'null'] })
+export const boolean = schemaBuilder({ type: 'boolean' })
+export const number = schemaBuilder({ type: 'number' })
+export const integer = schemaBuilder({ type: 'integer' })
+export const nonNegativeInteger = schemaBuilder(COUNT_SCHEMA)
+/** Returns the schema of a response that streams server-sent events. */
+export const eventStream = schemaBuilder({ type: 'string', contentMediaType: 'text/event-stream' })
+
+/** Returns the schema of a string that must be one of `values`. */
+export function enumOf<const Value extends string, const Keywords = unknown>(
+  values: readonly Value[],
+  description: string,
+  keywords?: Keywords,
+) {
+  return schemaBuilder({ type: 'string', enum: values })(description, keywords)
+}
+
+/** Returns the schema of an array whose elements match `items`. */
+export function arrayOf<const Item extends JsonSchema>(
+  items: Item,
+  description: string,
+  keywords?: JsonSchema,
+) {
+  return { type: 'array', ...(keywords as object), items, description } as const
 }
 
 /** The schema of the `next` field of a paginated response. */
-export const NEXT_PAGE_SCHEMA: JsonSchema = {
-  type: ['string', 'null'],
-  description: 'Pass this value as `cursor` to get the next page. Null on the last page.',
-}
+export const NEXT_PAGE_SCHEMA = nullableString(
+  'Pass this value as `cursor` to get the next page. Null on the last page.',
+)
 
 /** The schema of the `cursor` query parameter, which selects where a page starts. */
-export const CURSOR_SCHEMA: JsonSchema = {
-  type: 'string',
+export const CURSOR_SCHEMA = string('The `next` value of the previous page. Omit it for the first page.', {
   default: '',
-  description: 'The `next` value of the previous page. Omit it for the first page.',
-}
+})
 
 /** Returns the schemas of the query parameters for a paginated list of named resources. */
-export function pageQuery(pluralNoun: string): Properties {
+export function pageQuery(pluralNoun: string) {
   return {
-    prefix: {
-      type: 'string',
-      default: '',
-      description: `Return only ${pluralNoun} whose names start with this prefix.`,
-    },
+    prefix: string(`Return only ${pluralNoun} whose names start with this prefix.`, { default: '' }),
     cursor: CURSOR_SCHEMA,
     limit: pageLimit(`The maximum number of ${pluralNoun} per page.`),
   }
 }
 
-export function pageLimit(description: string): JsonSchema {
-  return { type: 'integer', minimum: 1, maximum: PAGE_SIZE_MAX, default: 100, description }
+export function pageLimit(description: string) {
+  return integer(description, { minimum: 1, maximum: PAGE_SIZE_MAX, default: 100 })
 }
 
 /** The optional response field that names the owner of a definition. */
-export const OWNER_SCHEMA: JsonSchema = {
-  type: 'string',
-  description:
-    'The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated.',
-}
+export const OWNER_SCHEMA = string(
+  'The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated.',
+)
 
 /**
  * Returns the schemas of the response fields `owner` and `blocked_reason`. `paused` names the work that
  * stops, such as "delivery".
  */
-export function ownershipProperties(paused: string): Properties {
+export function ownershipProperties(paused: string) {
   const description = `Why ${paused} is paused, such as a permission that the owner has lost. Omitted otherwise.`
-  return { owner: OWNER_SCHEMA, blocked_reason: { type: 'string', description } }
+  return { owner: OWNER_SCHEMA, blocked_reason: string(description) }
+}
+
+/** Returns the schema of the name of a stored definition, such as a schedule. */
+export function definitionName(noun: string) {
+  const pattern = '^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$'
+  return string(`The ${noun} name: up to 200 letters, digits, dots, hyphens and underscores.`, { pattern })
+}
+
+/** Returns `schema` for validation and typing, and publishes `documented` in the OpenAPI document instead. */
+export function documentedAs<const Schema>(schema: Schema, documented: JsonSchema): Schema {
+  return { ...schema, [OPENAPI_SCHEMA]: documented }
 }

@@ -14,7 +14,7 @@ export interface ServerSentEvent {
  * Creates a response that streams server-sent events, pulling them only as fast as the client reads. A null
  * event sends a keep-alive comment. If `events` throws, the connection closes and the client reconnects.
  */
-export function eventStreamResponse(events: AsyncIterable<ServerSentEvent | null>): HttpResponse {
+export function eventStreamResponse(events: AsyncIterable<ServerSentEvent | null>): HttpResponse<string> {
   return {
     status: 200,
     contentType: 'text/event-stream',

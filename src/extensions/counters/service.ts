@@ -4,7 +4,6 @@ import { COUNTER_METRICS } from './counter-metrics.ts'
 import { COUNTER_PARTITION_COUNT } from './counter-name.ts'
 import { counterRoutes } from './http/counter-routes.ts'
 import { multiClusterRoutes } from './http/multi-cluster-routes.ts'
-import { namespacesRoute } from './http/namespaces-route.ts'
 import { recountRoute } from './http/recount-route.ts'
 import { counterSettingsRoutes } from './http/settings-routes.ts'
 import { sketchRoutes } from './http/sketch-routes.ts'
@@ -32,7 +31,6 @@ export const counterService = defineService<
   startWorker: ({ settings }, { environment }, port) => new SettingsReconciler(settings, port, environment),
   endpoints: (port) => ({
     routes: [
-      namespacesRoute(port),
       ...counterRoutes(port),
       ...sketchRoutes(port),
       ...counterSettingsRoutes(port),

@@ -1,12 +1,21 @@
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../base/rfc3339.ts'
 import type { Owner } from '../../security/model/owner.ts'
-import type { DialectName } from './cron/dialect.ts'
+import {
+  arrayOf,
+  enumOf,
+  exactObject,
+  type FieldsOf,
+  integer,
+  type JsonOf,
+  string,
+} from '../api/json-schemas.ts'
+import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
-import type { DstMode, ParsedSchedule } from './cron/parsed-schedule.ts'
+import { DST_MODES, type ParsedSchedule } from './cron/parsed-schedule.ts'
 import { ScheduleError } from './cron/schedule-error.ts'
 import type { TimeZoneCache } from './cron/time-zone-cache.ts'
-import { dependenciesOf, type ScheduleDependencies } from './state/dag/dependencies.ts'
+import { DEPENDENCIES_SCHEMA, dependenciesOf, type ScheduleDependencies } from './state/dag/dependencies.ts'
 
 /**
  * The policies for runs that were missed because no broker was available:
@@ -17,15 +26,9 @@ import { dependenciesOf, type ScheduleDependencies } from './state/dag/dependenc
  * - `window`: fire the missed runs that are at most `window_ms` late.
  */
 export const MISFIRE_POLICIES = ['fire_once', 'fire_all', 'skip', 'window'] as const
-type MisfirePolicy = (typeof MISFIRE_POLICIES)[number]
 
 /** How a schedule handles missed runs, with the field names of the HTTP API. */
-export interface MisfireSettings {
-  readonly policy?: MisfirePolicy
-  readonly window_ms?: number
-  /** The maximum number of missed runs to fire. The newest are chosen. */
-  readonly max?: number
-}
+export type MisfireSettings = JsonOf<typeof MISFIRE>
 
 /**
  * The policies for a run that is due while an earlier run of its schedule is unfinished. They match those of
@@ -48,56 +51,136 @@ export const OVERLAP_POLICIES = [
 ] as const
 export type OverlapPolicy = (typeof OVERLAP_POLICIES)[number]
 
-/** The retry policy for schedule runs that a worker executes. */
-interface RunRetrySettings {
-  /** The maximum number of attempts, including the first. */
-  readonly attempts?: number
-  /** The delay before the first retry. It doubles with each retry, up to `delay_max_ms`. */
-  readonly delay_ms?: number
-  readonly delay_max_ms?: number
-}
+const YEAR_MS = 366 * 86_400_000
+const TEXT_LENGTH_MAX = 65_536
+const MISFIRE = exactObject('Misfire', {
+  description: 'How to handle schedule runs that were missed because no broker was available.',
+  properties: {
+    policy: enumOf(
+      MISFIRE_POLICIES,
+      'Which missed schedule runs to catch up on: the latest (`fire_once`), all (`fire_all`), those within `window_ms` (`window`) or none (`skip`). Default: `fire_once`.',
+    ),
+    window_ms: integer(
+      'With the `window` misfire policy, catch up only on missed schedule runs that are at most this many milliseconds late. Default: one year.',
+      { minimum: 0, maximum: YEAR_MS },
+    ),
+    max: integer(
+      'The maximum number of missed schedule runs to catch up on. The most recent are chosen. Default: 100.',
+      { minimum: 1, maximum: 10_000 },
+    ),
+  },
+  required: [],
+})
+
+const TARGET = exactObject('ScheduleTarget', {
+  description: 'What each run of the schedule does. Set exactly one of `topic`, `webhook` and `worker`.',
+  properties: {
+    topic: string('The topic that each run of the schedule writes a record to.', {
+      minLength: 1,
+      maxLength: 249,
+    }),
+    webhook: string('The name of the webhook that each run of the schedule sends a record to.', {
+      minLength: 1,
+      maxLength: 200,
+    }),
+    worker: string(
+      'The name of a group of worker processes. Each run of the schedule is leased to one of the workers that poll under this name.',
+      { minLength: 1, maxLength: 200 },
+    ),
+    lease_ms: integer(
+      'For a schedule that writes to a `topic`: requires the consumer of each record to complete or renew the run within this many milliseconds. Otherwise the run is retried and the record is written again.',
+      { minimum: 1_000, maximum: YEAR_MS },
+    ),
+    key: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
+    value: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
+    headers: {
+      type: 'object',
+      maxProperties: 100,
+      additionalProperties: { type: 'string' },
+      description:
+        'Headers for the record that each schedule run writes, in addition to those that the scheduler adds, such as `run-id`.',
+    },
+  },
+  required: [],
+})
+
+const RETRY = exactObject('Retry', {
+  description:
+    'The retry policy for failed schedule runs. Requires a target with `worker` or `lease_ms`, because only those runs report an outcome.',
+  properties: {
+    attempts: integer('The maximum number of attempts per schedule run, including the first. Default: 3.', {
+      minimum: 1,
+      maximum: 100,
+    }),
+    delay_ms: integer(
+      'The delay before the first retry of a failed schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds.',
+      { minimum: 0, maximum: YEAR_MS },
+    ),
+    delay_max_ms: integer(
+      'The maximum delay between retries of a failed schedule run, in milliseconds. Default: 1 hour.',
+      { minimum: 0, maximum: YEAR_MS },
+    ),
+  },
+  required: [],
+})
+
+/** The schemas of a schedule's fields. Definitions are stored as sent, so these are also the disk format. */
+export const SCHEDULE_FIELDS = {
+  pattern: string(
+    'When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`.',
+    { maxLength: 1_000 },
+  ),
+  dialect: enumOf(
+    DIALECT_NAMES,
+    'The cron syntax of `pattern` and `exclude`: `unix` (Vixie cron), `kubernetes` (CronJob), `quartz` or `millrace`. If you omit it, `millrace` is used, and a pattern that has another meaning in another dialect is rejected.',
+  ),
+  zone: string("The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC."),
+  dst: enumOf(
+    DST_MODES,
+    'How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron), or the behaviour of Kubernetes or Quartz with those dialects.',
+  ),
+  jitter_ms: integer(
+    'Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds.',
+    { minimum: 0, maximum: YEAR_MS },
+  ),
+  exclude: arrayOf(
+    { type: 'string', maxLength: 1_000 },
+    'Cron patterns and dates on which the schedule does not run.',
+    { maxItems: 1_020 },
+  ),
+  start: string('The schedule does not run before this time.'),
+  end: string('The schedule does not run at or after this time.'),
+  limit: integer('The maximum number of runs of the schedule, counted from its `start` time.', {
+    minimum: 1,
+    maximum: 10_000,
+  }),
+  misfire: MISFIRE,
+  target: TARGET,
+  overlap: enumOf(
+    OVERLAP_POLICIES,
+    'What to do if a schedule run is due while the previous run is unfinished. Default: `skip`.',
+  ),
+  priority: integer('Workers receive schedule runs with a higher priority first. Default: 0.', {
+    minimum: 0,
+    maximum: 9,
+  }),
+  retry: RETRY,
+  deadline_ms: integer(
+    'A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries.',
+    { minimum: 1_000, maximum: YEAR_MS },
+  ),
+  depends_on: DEPENDENCIES_SCHEMA,
+  dead_letter: string('The dead-letter topic for schedule runs that fail permanently.'),
+} as const
 
 /**
  * The destination and content of the record that each run of a schedule produces. Exactly one of `topic`,
  * `webhook` and `worker` is set.
  */
-export interface ScheduleTarget {
-  readonly topic?: string
-  readonly webhook?: string
-  readonly worker?: string
-  /**
-   * The time within which the record's consumer must finish the run or renew its lease. Valid only with
-   * `topic`.
-   */
-  readonly lease_ms?: number
-  readonly key?: string | null
-  readonly value?: string | null
-  readonly headers?: Readonly<Record<string, string>>
-}
+export type ScheduleTarget = JsonOf<typeof TARGET>
 
 /** A schedule as clients send and receive it over HTTP: when it runs and what each run does. */
-export interface ScheduleDefinition {
-  readonly pattern: string
-  readonly dialect?: DialectName
-  readonly zone?: string
-  readonly dst?: DstMode
-  readonly jitter_ms?: number
-  readonly exclude?: readonly string[]
-  readonly start?: string
-  readonly end?: string
-  readonly limit?: number
-  readonly misfire?: MisfireSettings
-  readonly target: ScheduleTarget
-  readonly overlap?: OverlapPolicy
-  /** From 0 to 9. Workers receive runs with a higher priority first. */
-  readonly priority?: number
-  readonly retry?: RunRetrySettings
-  /** The time limit for a run, counted from when it becomes available to workers. */
-  readonly deadline_ms?: number
-  /** The topic for runs that have failed permanently. */
-  readonly dead_letter?: string
-  readonly depends_on?: ScheduleDependencies
-}
+export type ScheduleDefinition = FieldsOf<typeof SCHEDULE_FIELDS, 'pattern' | 'target'>
 
 /**
  * A validated schedule definition with its name and owner. `endMs` is the exclusive end of its run times, or

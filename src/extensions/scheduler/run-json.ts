@@ -2,7 +2,7 @@ import type { ScheduledRun } from './state/commands.ts'
 import { formatRunTime } from './state/runs/run-record.ts'
 
 /** Returns the JSON representation of a schedule run, for HTTP responses and the run history topic. */
-export function runJson({ schedule, run }: ScheduledRun, formatTime = formatRunTime): object {
+export function runJson({ schedule, run }: ScheduledRun, formatTime = formatRunTime) {
   const { work } = run
   const endedMs = work === undefined ? run.firedMs : work.endedMs
   return {

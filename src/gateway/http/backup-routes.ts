@@ -1,9 +1,7 @@
-import {
-  type HttpRequest,
-  type HttpResponse,
-  type HttpRoute,
-  jsonResponse,
-} from '../../extensions/api/http-route.ts'
+import { bindRoutes, defineRoute } from '../../extensions/api/define-route.ts'
+import { failWith } from '../../extensions/api/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
+import { arrayOf, boolean, nonNegativeInteger, object, string } from '../../extensions/api/json-schemas.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 interface NamedPartition {
@@ -32,7 +30,7 @@ interface Compaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | '
 }
 
 /** Creates consistent cluster snapshots for backups. Implemented by `ClusterSnapshotCoordinator`. */
-export interface ClusterSnapshotProvider {
+interface ClusterSnapshotProvider {
   take(request: { readonly isPartial: boolean }): Promise<Snapshot | SnapshotRejection>
   compactions(): Promise<readonly Compaction[]>
 }
@@ -44,21 +42,16 @@ interface SnapshotRejection {
   readonly isPartialPossible: boolean
 }
 
-const nonNegativeInteger = (description: string) => ({ type: 'integer', minimum: 0, description }) as const
-
 const NAMED_PARTITION = {
-  topic: { type: 'string', description: 'The topic name.' },
-  topic_id: { type: 'string', description: 'The topic ID in base64url, as Kafka prints it.' },
+  topic: string('The topic name.'),
+  topic_id: string('The topic ID in base64url, as Kafka prints it.'),
   partition: nonNegativeInteger('The partition number.'),
 } as const
 
-const SNAPSHOT = {
-  title: 'Snapshot',
-  type: 'object',
+const SNAPSHOT = object('Snapshot', {
   description: 'The committed offset range of every partition at one consistent point in time.',
-  required: ['cluster_id', 'created_at_ms', 'pause_ms', 'partitions', 'skipped_partitions'],
   properties: {
-    cluster_id: { type: 'string', description: 'The cluster ID.' },
+    cluster_id: string('The cluster ID.'),
     created_at_ms: nonNegativeInteger(
       'When the backup snapshot was created, in milliseconds since the Unix epoch.',
     ),
@@ -68,10 +61,7 @@ const SNAPSHOT = {
     partitions: {
       type: 'array',
       description: 'The partitions in the backup snapshot, including those of internal topics.',
-      items: {
-        title: 'SnapshotPartition',
-        type: 'object',
-        required: ['topic', 'topic_id', 'partition', 'leader', 'leader_epoch', 'start_offset', 'end_offset'],
+      items: object('SnapshotPartition', {
         properties: {
           ...NAMED_PARTITION,
           leader: nonNegativeInteger(
@@ -87,50 +77,39 @@ const SNAPSHOT = {
             "The offset after the partition's last record in the backup snapshot (exclusive).",
           ),
         },
-      },
+        required: ['topic', 'topic_id', 'partition', 'leader', 'leader_epoch', 'start_offset', 'end_offset'],
+      }),
     },
-    skipped_partitions: {
-      type: 'array',
-      description:
-        'The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true.',
-      items: {
-        title: 'SkippedPartition',
-        type: 'object',
-        required: ['topic', 'topic_id', 'partition'],
+    skipped_partitions: arrayOf(
+      object('SkippedPartition', {
         properties: NAMED_PARTITION,
-      },
-    },
+        required: ['topic', 'topic_id', 'partition'],
+      }),
+      'The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true.',
+    ),
   },
-} as const
+})
 
 const SNAPSHOT_REQUEST = {
   title: 'SnapshotRequest',
   type: 'object',
   additionalProperties: false,
   properties: {
-    partial: {
-      type: 'boolean',
-      default: false,
-      description:
-        'Skip partitions that have had no leader for several seconds, instead of failing the backup snapshot. Partitions of internal topics are never skipped.',
-    },
+    partial: boolean(
+      'Skip partitions that have had no leader for several seconds, instead of failing the backup snapshot. Partitions of internal topics are never skipped.',
+      { default: false },
+    ),
   },
 } as const
 
 const NOT_READY = gatewayProblemResponse('not-ready', 'the broker is still starting; retry shortly')
 
-const COMPACTIONS = {
-  title: 'Compactions',
-  type: 'object',
+const COMPACTIONS = object('Compactions', {
   description: 'The log compaction progress of every partition that has a leader.',
-  required: ['partitions'],
   properties: {
     partitions: {
       type: 'array',
-      items: {
-        title: 'Compaction',
-        type: 'object',
-        required: ['topic_id', 'partition', 'leader_epoch', 'compacted_to'],
+      items: object('Compaction', {
         properties: {
           topic_id: NAMED_PARTITION.topic_id,
           partition: NAMED_PARTITION.partition,
@@ -141,10 +120,10 @@ const COMPACTIONS = {
             'The offset that compaction has reached. Records at or after it have not yet caused any older record to be removed.',
           ),
         },
-      },
+      }),
     },
   },
-} as const
+})
 
 const EXAMPLE_PARTITION = { topic_id: 'Gg1xP3nZQ8mFh2yV5wKc7A', partition: 0, leader_epoch: 3 }
 
@@ -178,57 +157,40 @@ const DOCS = {
  * Returns the routes that `millrace backup` uses. `getProvider` returns null while the broker is starting.
  */
 export function backupRoutes(getProvider: () => ClusterSnapshotProvider | null): readonly HttpRoute[] {
-  return [
-    {
-      method: 'POST',
-      path: '/v1/backups/snapshots',
-      group: 'Backups',
-      requires: { operation: 'cluster-action', type: 'cluster' },
-      operation: 'createSnapshot',
-      ...DOCS.createSnapshot,
-      body: SNAPSHOT_REQUEST,
-      isBodyOptional: true,
-      responseSchemas: { 200: SNAPSHOT },
-      handle: (request) => createSnapshot(getProvider(), request),
-    },
-    {
-      method: 'GET',
-      path: '/v1/backups/compactions',
-      group: 'Backups',
-      requires: { operation: 'cluster-action', type: 'cluster' },
-      operation: 'listCompactions',
-      ...DOCS.listCompactions,
-      responseSchemas: { 200: COMPACTIONS },
-      handle: async () => {
-        const provider = getProvider()
-        if (provider === null) return NOT_READY
-        return jsonResponse(200, { partitions: (await provider.compactions()).map(compactionJson) })
-      },
-    },
-  ]
+  const requireProvider = () => getProvider() ?? failWith(NOT_READY)
+  return bindRoutes('Backups', DOCS, requireProvider, { createSnapshot, listCompactions })
 }
 
-async function createSnapshot(
-  provider: ClusterSnapshotProvider | null,
-  { body }: HttpRequest,
-): Promise<HttpResponse> {
-  if (provider === null) return NOT_READY
-  const { partial = false } = body as { readonly partial?: boolean }
-  const outcome = await provider.take({ isPartial: partial })
-  if (!('rejected' in outcome)) return jsonResponse(200, snapshotJson(outcome))
-  const { partitions, brokers, isPartialPossible } = outcome
-  const leaderless = partitions.length === 0 ? '' : `; partitions without a leader: ${partitions.join(', ')}`
-  const unresponsive =
-    brokers.length === 0 ? '' : `; brokers that did not respond in time: ${brokers.join(', ')}`
-  const detail = `cannot create a consistent backup snapshot because part of the cluster is unavailable${leaderless}${unresponsive}`
-  return gatewayProblemResponse('snapshot-unavailable', detail, {
-    partitions,
-    brokers,
-    partial_possible: isPartialPossible,
-  })
-}
+const listCompactions = defineRoute('GET', '/v1/backups/compactions', {
+  requires: { operation: 'cluster-action', type: 'cluster' },
+  responseSchemas: { 200: COMPACTIONS },
+  handle: async (_, getProvider: () => ClusterSnapshotProvider) =>
+    jsonResponse(200, { partitions: (await getProvider().compactions()).map(compactionJson) }),
+})
 
-function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartitions }: Snapshot): object {
+const createSnapshot = defineRoute('POST', '/v1/backups/snapshots', {
+  requires: { operation: 'cluster-action', type: 'cluster' },
+  body: SNAPSHOT_REQUEST,
+  isBodyOptional: true,
+  responseSchemas: { 200: SNAPSHOT },
+  async handle({ body }, getProvider: () => ClusterSnapshotProvider) {
+    const outcome = await getProvider().take({ isPartial: body.partial })
+    if (!('rejected' in outcome)) return jsonResponse(200, snapshotJson(outcome))
+    const { partitions, brokers, isPartialPossible } = outcome
+    const leaderless =
+      partitions.length === 0 ? '' : `; partitions without a leader: ${partitions.join(', ')}`
+    const unresponsive =
+      brokers.length === 0 ? '' : `; brokers that did not respond in time: ${brokers.join(', ')}`
+    const detail = `cannot create a consistent backup snapshot because part of the cluster is unavailable${leaderless}${unresponsive}`
+    return gatewayProblemResponse('snapshot-unavailable', detail, {
+      partitions,
+      brokers,
+      partial_possible: isPartialPossible,
+    })
+  },
+})
+
+function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartitions }: Snapshot) {
   return {
     cluster_id: clusterId,
     created_at_ms: takenAtMs,
@@ -244,10 +206,10 @@ function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartit
   }
 }
 
-function partitionJson({ topic, topicId, partition }: NamedPartition): object {
+function partitionJson({ topic, topicId, partition }: NamedPartition) {
   return { topic, topic_id: topicId, partition }
 }
 
-function compactionJson({ topicId, partition, leaderEpoch, compactedTo }: Compaction): object {
+function compactionJson({ topicId, partition, leaderEpoch, compactedTo }: Compaction) {
   return { topic_id: topicId, partition, leader_epoch: leaderEpoch, compacted_to: compactedTo }
 }

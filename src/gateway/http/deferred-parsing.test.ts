@@ -27,7 +27,7 @@ async function openWithBacklog() {
     method: 'POST',
     path: '/',
     requires: 'authentication',
-    handle: ({ body }) => jsonResponse(200, body as object),
+    handle: ({ body }) => jsonResponse(200, body),
   })
   const listener = await HttpListener.open({
     ...{ host: '127.0.0.1', port: 0, routes, admission, security: NO_LISTENER_AUTH, isRouterPreloaded: true },

@@ -58,7 +58,7 @@ const INVALID_PATH = 'the URL path is not valid percent-encoded UTF-8: write a l
  */
 const PARAMETER_LENGTH_MAX = 16 * 1024
 
-type StringParameters = Readonly<Record<string, string>>
+type RouteTypes = { Params: HttpRequest['parameters']; Querystring: HttpRequest['query'] }
 
 const PROBLEM_BY_STATUS: { readonly [status: number]: ProblemName } = {
   400: 'bad-request',
@@ -76,14 +76,8 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     bodyLimit: Math.max(1, bodyBytesMax),
     return503OnClosing: false,
     routerOptions: { maxParamLength: PARAMETER_LENGTH_MAX },
-    frameworkErrors: (error, _request, reply) =>
-      send(
-        reply,
-        gatewayProblemResponse(
-          'bad-request',
-          error.code === 'FST_ERR_BAD_URL' ? INVALID_PATH : error.message,
-        ),
-      ),
+    frameworkErrors: ({ code, message }, _request, reply) =>
+      send(reply, gatewayProblemResponse('bad-request', code === 'FST_ERR_BAD_URL' ? INVALID_PATH : message)),
     ajv: {
       customOptions: { removeAdditional: false, coerceTypes: false, allowUnionTypes: true, verbose: true },
     },
@@ -91,17 +85,14 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
   })
   parseJsonInSlices(app)
   for (const route of routes)
-    app.route({
+    app.route<RouteTypes>({
       method: route.method,
       url: route.path,
       exposeHeadRoute: route.longPolls !== true,
       schema: fastifySchemaOf(route),
       preValidation: async (request) => {
-        request.params = coerceParameters(request.params as StringParameters, route.parameters)
-        request.query = coerceParameters(
-          lastValues(request.query as Record<string, string | string[]>),
-          route.query,
-        )
+        request.params = coerceParameters(request.params, route.parameters)
+        request.query = coerceParameters(request.query, route.query)
         if (route.isBodyOptional === true) request.body ??= {}
         if (route.body !== undefined && request.body === undefined)
           throw httpProblemError('bad-request', 'this operation requires a JSON request body')
@@ -144,12 +135,9 @@ function registerErrorHandler(app: FastifyInstance, { logger, bodyBytesMax }: Fa
     const problem = PROBLEM_BY_STATUS[error.statusCode ?? 500]
     if (problem === 'unsupported-media-type')
       return send(reply, gatewayProblemResponse(problem, JSON_REQUIRED))
-    if (problem !== undefined)
-      return send(
-        reply,
-        gatewayProblemResponse(problem, bodyErrorMessage(error.code, bodyBytesMax) ?? error.message),
-      )
-    return send(reply, internalErrorResponse(error, request.url, logger))
+    if (problem === undefined) return send(reply, internalErrorResponse(error, request.url, logger))
+    const detail = bodyErrorMessage(error.code, bodyBytesMax) ?? error.message
+    return send(reply, gatewayProblemResponse(problem, detail))
   })
 }
 
@@ -229,7 +217,7 @@ function isLongLived({ longPolls }: HttpRoute, body: unknown): boolean {
  */
 async function handle(
   route: HttpRoute,
-  request: FastifyRequest,
+  request: FastifyRequest<RouteTypes>,
   reply: FastifyReply,
   options: FastifyRouterOptions,
 ): Promise<FastifyReply> {
@@ -284,7 +272,7 @@ function onStreamClosed(
 
 function invokeRoute(
   route: HttpRoute,
-  request: FastifyRequest,
+  request: FastifyRequest<RouteTypes>,
   reply: FastifyReply,
   { authentication, logger }: FastifyRouterOptions,
 ): Promise<HttpResponse> {
@@ -302,8 +290,8 @@ function invokeRoute(
     clientHost: caller.clientHost,
     isAllowed: createPermissionCheck(authorizer, caller),
     isVisible: createVisibilityCheck(authorizer, caller),
-    parameters: stringifyValues(request.params as object),
-    query: stringifyValues(request.query as object),
+    parameters: request.params,
+    query: request.query,
     body: request.body,
     traffic: exchange.connection.slot.account,
     flushed: () => waitForFlush(exchange),
@@ -365,18 +353,4 @@ function closedSignal(response: ServerResponse): AbortSignal {
 function send(reply: FastifyReply, response: HttpResponse): FastifyReply {
   if (response.headers !== undefined) void reply.headers(response.headers)
   return reply.code(response.status).header('content-type', response.contentType).send(response.body)
-}
-
-/**
- * Converts validated parameters back to strings, which route handlers expect regardless of the schema type.
- */
-function stringifyValues(values: object): StringParameters {
-  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, String(value)]))
-}
-
-/** Reduces each repeated query parameter to its last value. */
-function lastValues(query: Readonly<Record<string, string | string[]>>): StringParameters {
-  return Object.fromEntries(
-    Object.entries(query).map(([name, value]) => [name, Array.isArray(value) ? value.at(-1)! : value]),
-  )
 }

@@ -1,9 +1,7 @@
-import {
-  type HttpResponse,
-  type HttpRoute,
-  type JsonSchema,
-  jsonResponse,
-} from '../../extensions/api/http-route.ts'
+import { defineRoute } from '../../extensions/api/define-route.ts'
+import type { ProblemResponse } from '../../extensions/api/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
+import { boolean, enumOf, object } from '../../extensions/api/json-schemas.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 /** The lifecycle phases of a broker. */
@@ -34,7 +32,7 @@ export class HealthProbes {
    * Responds to the liveness probe. It fails only if the broker has failed and needs a restart, not during
    * recovery or shutdown.
    */
-  live(): HttpResponse {
+  live() {
     if (this.failure !== null) return gatewayProblemResponse('directory-failed', this.failure)
     return jsonResponse(200, { status: 'live', phase: this.phase })
   }
@@ -43,19 +41,17 @@ export class HealthProbes {
    * Responds to the readiness probe. A broker with a full disk stays ready: it still serves reads, groups and
    * in-memory offsets, and clients must reach it to see why writes fail.
    */
-  ready(): HttpResponse {
-    if (this.failure !== null) return gatewayProblemResponse('directory-failed', this.failure)
-    if (this.phase !== 'ready')
-      return gatewayProblemResponse('not-ready', PHASE_DESCRIPTIONS[this.phase], { phase: this.phase })
-    return jsonResponse(200, { status: 'ready', disk_full: this.isDiskFull() })
+  ready() {
+    return this.#notReadyProblem() ?? jsonResponse(200, { status: 'ready', disk_full: this.isDiskFull() })
   }
 
   /**
    * Responds to the rolling restart probe. It passes if the broker is ready and all of its replicas have
    * caught up once since startup. Later replication lag does not fail the probe.
    */
-  caughtUp(): HttpResponse {
-    if (!this.isReady) return this.ready()
+  caughtUp() {
+    const problem = this.#notReadyProblem()
+    if (problem !== null) return problem
     const laggingCount = this.#hasCaughtUp ? 0 : this.countLaggingReplicas()
     if (laggingCount > 0)
       return gatewayProblemResponse(
@@ -69,19 +65,39 @@ export class HealthProbes {
     this.#hasCaughtUp = true
     return jsonResponse(200, { status: 'caught-up' })
   }
+
+  #notReadyProblem(): ProblemResponse | null {
+    if (this.failure !== null) return gatewayProblemResponse('directory-failed', this.failure)
+    const { phase } = this
+    return phase === 'ready'
+      ? null
+      : gatewayProblemResponse('not-ready', PHASE_DESCRIPTIONS[phase], { phase })
+  }
 }
 
-/** Returns the response schema of a passing health check. */
-function healthSchema(title: string, description: string, properties: Readonly<Record<string, JsonSchema>>) {
-  return { 200: { title, type: 'object', description, required: Object.keys(properties), properties } }
-}
+const LIVENESS = object('Liveness', {
+  description: 'The broker is running and its data directory has not failed.',
+  properties: {
+    status: { type: 'string', const: 'live' },
+    phase: enumOf([...Object.keys(PHASE_DESCRIPTIONS), 'ready'], 'The lifecycle phase of the broker.'),
+  },
+})
+const READINESS = object('Readiness', {
+  description: 'The broker is ready for clients.',
+  properties: {
+    status: { type: 'string', const: 'ready' },
+    disk_full: boolean('True while the broker rejects writes because its disk is full.'),
+  },
+})
+const CAUGHT_UP = object('CaughtUp', {
+  description: 'All replicas on this broker have caught up.',
+  properties: { status: { type: 'string', const: 'caught-up' } },
+})
 
 /** Returns the routes `/health/live`, `/health/ready` and `/health/caught-up`. */
 export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
   return [
-    {
-      method: 'GET',
-      path: '/health/live',
+    defineRoute('GET', '/health/live', {
       requires: 'nothing',
       isPlain: true,
       operation: 'getLiveness',
@@ -89,23 +105,10 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
       description:
         'Returns 200 while the broker process runs, including during recovery and shutdown. Returns 503 after a write or fsync to the data directory has failed; restart the broker then.',
       example: { response: { status: 'live', phase: 'ready' } },
-      responseSchemas: healthSchema(
-        'Liveness',
-        'The broker is running and its data directory has not failed.',
-        {
-          status: { type: 'string', const: 'live' },
-          phase: {
-            type: 'string',
-            enum: [...Object.keys(PHASE_DESCRIPTIONS), 'ready'],
-            description: 'The lifecycle phase of the broker.',
-          },
-        },
-      ),
+      responseSchemas: { 200: LIVENESS },
       handle: () => health.live(),
-    },
-    {
-      method: 'GET',
-      path: '/health/ready',
+    }),
+    defineRoute('GET', '/health/ready', {
       requires: 'nothing',
       isPlain: true,
       operation: 'getReadiness',
@@ -113,18 +116,10 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
       description:
         'Returns 200 when the broker accepts clients. Returns 503 with a `phase` field while the broker is recovering, loading or shutting down. A broker with a full disk stays ready, because it still serves reads.',
       example: { response: { status: 'ready', disk_full: false } },
-      responseSchemas: healthSchema('Readiness', 'The broker is ready for clients.', {
-        status: { type: 'string', const: 'ready' },
-        disk_full: {
-          type: 'boolean',
-          description: 'True while the broker rejects writes because its disk is full.',
-        },
-      }),
+      responseSchemas: { 200: READINESS },
       handle: () => health.ready(),
-    },
-    {
-      method: 'GET',
-      path: '/health/caught-up',
+    }),
+    defineRoute('GET', '/health/caught-up', {
       requires: 'nothing',
       isPlain: true,
       operation: 'getCaughtUp',
@@ -132,10 +127,8 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
       description:
         'Returns 200 once every replica assigned to this broker has caught up with its leader and votes, and 503 before that. It then stays 200 until the broker restarts. During a rolling restart, wait for 200 before you restart the next broker.',
       example: { response: { status: 'caught-up' } },
-      responseSchemas: healthSchema('CaughtUp', 'All replicas on this broker have caught up.', {
-        status: { type: 'string', const: 'caught-up' },
-      }),
+      responseSchemas: { 200: CAUGHT_UP },
       handle: () => health.caughtUp(),
-    },
+    }),
   ]
 }

@@ -6,6 +6,7 @@ import { fakeAccessControl } from '../../../test/support/fakes/fake-access-contr
 import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { defineRoute } from '../../extensions/api/define-route.ts'
 import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
 import type { Authenticator } from '../../security/model/access-control.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
@@ -54,17 +55,13 @@ const ROUTES: readonly HttpRoute[] = [
     longPolls: true,
     handle: () => new Promise((resolve) => polls.push(() => resolve(jsonResponse(200, { records: [] })))),
   },
-  {
-    method: 'POST',
-    path: '/copies',
+  defineRoute('POST', '/copies', {
     requires: 'authentication',
     isIdempotent: true,
-    extraPermissions: ({ body }) => [
-      { operation: 'write', type: 'topic', name: (body as { to: string }).to },
-    ],
+    extraPermissions: ({ body }) => [{ operation: 'write', type: 'topic', name: body.to }],
     body: { type: 'object', required: ['to'], properties: { to: { type: 'string' } } },
     handle: ({ idempotency }) => jsonResponse(200, { hash: idempotency?.requestHash ?? '' }),
-  },
+  }),
 ]
 
 const LISTENER_OPTIONS = {
@@ -224,9 +221,9 @@ it('aborts long polls and streams within a second after their API key is revoked
     longPolls: true,
     handle: ({ aborted: signal, parameters }) =>
       new Promise((resolve) => {
-        started.push(parameters['user']!)
+        started.push(String(parameters['user']))
         signal.addEventListener('abort', () => {
-          aborted.push(parameters['user']!)
+          aborted.push(String(parameters['user']))
           resolve(jsonResponse(200, {}))
         })
       }),

@@ -318,7 +318,7 @@ describe('shutdown', () => {
 it('handles the requests of one event loop iteration as a batch', async () => {
   const handled: string[] = []
   const handle: HttpRoute['handle'] = ({ query }) => {
-    handled.push(query['n']!)
+    handled.push(String(query['n']))
     return jsonResponse(200, {})
   }
   const callbacks: (() => void)[] = []

@@ -1,5 +1,8 @@
-import { createProblemResponse, PERMISSION_DENIED } from '../../extensions/api/http-problem.ts'
-import type { HttpResponse } from '../../extensions/api/http-route.ts'
+import {
+  createProblemResponse,
+  PERMISSION_DENIED,
+  type ProblemResponse,
+} from '../../extensions/api/http-problem.ts'
 import { ClientError, InvalidOperationError, KafkaError } from '../../sdk/kafka/client-error.ts'
 import { gatewayProblemResponse, type ProblemName } from './problem.ts'
 
@@ -22,7 +25,7 @@ const PROBLEM_BY_KAFKA_ERROR: Readonly<Record<string, ProblemName>> = {
  * Converts an error from the gateway's Kafka client to an RFC 9457 problem response. Rethrows anything that
  * is not a `ClientError`.
  */
-export function kafkaErrorResponse(error: unknown, extensions: object = {}): HttpResponse {
+export function kafkaErrorResponse(error: unknown, extensions: object = {}): ProblemResponse {
   if (!(error instanceof ClientError)) throw error
   if (error instanceof KafkaError && error.name.endsWith('_AUTHORIZATION_FAILED'))
     return createProblemResponse(PERMISSION_DENIED, error.message, extensions)

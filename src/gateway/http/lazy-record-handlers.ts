@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import type { HttpRequest, HttpResponse } from '../../extensions/api/http-route.ts'
+import type { HttpResponse } from '../../extensions/api/http-route.ts'
 import type { LocalBrokerAddress } from './gateway-kafka-client.ts'
 import { httpProblemError } from './problem.ts'
 import type { RecordHandlers } from './record-handlers.ts'
@@ -33,10 +33,8 @@ export class LazyRecordHandlers {
     ;(await this.#handlers)?.records.close()
   }
 
-  async handle(
-    operation: 'write' | 'readPartition' | 'readTopic' | 'watch',
-    request: HttpRequest,
-  ): Promise<HttpResponse> {
+  /** Runs `operation` with the handlers, and converts a Kafka error to an HTTP error response. */
+  async run<Json>(operation: (handlers: RecordHandlers) => Promise<HttpResponse<Json>>) {
     const localBroker = this.#localBroker
     if (localBroker === null)
       throw httpProblemError(
@@ -46,6 +44,7 @@ export class LazyRecordHandlers {
     this.#handlers ??= import('./record-handlers.ts').then(
       ({ RecordHandlers }) => new RecordHandlers(localBroker, this.#environment),
     )
-    return (await this.#handlers)[operation](request)
+    const handlers = await this.#handlers
+    return operation(handlers).catch(handlers.errorResponse)
   }
 }

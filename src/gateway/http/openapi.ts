@@ -65,7 +65,7 @@ export function openApiRoute(routes: Iterable<HttpRoute>): HttpRoute {
   }
 }
 
-/** Builds the OpenAPI 3.1 document for the given routes. */
+/** Builds the OpenAPI 3.1 document for the given routes. Serialization omits its undefined fields. */
 function buildOpenApiDocument(routes: Iterable<HttpRoute>): object {
   const schemas: Record<string, unknown> = {}
   const paths: Record<string, Record<string, object>> = {}
@@ -139,14 +139,14 @@ function describeOperation(route: HttpRoute): object {
   const { isVersioned, isBodyOptional, example = {} } = route
   const parameter = (location: 'path' | 'query' | 'header', name: string, schema: JsonSchema): object => ({
     ...describeParameter(location, name, schema),
-    ...exampleOf(example.parameters?.[name]),
+    example: example.parameters?.[name],
   })
   const etagHeader = isVersioned === true && method !== 'DELETE' ? { headers: { ETag: ETAG } } : {}
   const pathParameters = [...path.matchAll(/:(\w+)/g)].map(([, name]) => name!)
   return {
     operationId: operation ?? operationIdOf(method, path),
     tags: [group ?? 'Broker'],
-    ...(summary === undefined ? {} : { summary }),
+    summary,
     description: [route.description, describePermission(route)]
       .filter((text) => text !== undefined)
       .join('\n\n'),
@@ -158,14 +158,10 @@ function describeOperation(route: HttpRoute): object {
       ...Object.entries(query).map(([name, schema]) => parameter('query', name, schema)),
       ...Object.entries(headersOf(route)).map(([name, schema]) => parameter('header', name, schema)),
     ],
-    ...(body === undefined
-      ? {}
-      : {
-          requestBody: {
-            required: isBodyOptional !== true,
-            content: { 'application/json': { schema: body, ...exampleOf(example.request) } },
-          },
-        }),
+    requestBody: body && {
+      required: isBodyOptional !== true,
+      content: { 'application/json': { schema: body, example: example.request } },
+    },
     responses: {
       ...Object.fromEntries(
         Object.entries(responseSchemas).map(([status, schema]) => [
@@ -193,10 +189,6 @@ function describePermission({ requires }: HttpRoute): string | undefined {
   return `If authorization is enabled, requires the \`${requires.operation}\` permission on the ${requires.type}.`
 }
 
-function exampleOf(example: unknown): object {
-  return example === undefined ? {} : { example }
-}
-
 function describeProblem(description: string): object {
   return { description, content: { 'application/problem+json': { schema: PROBLEM } } }
 }
@@ -219,7 +211,7 @@ function describeParameter(location: 'path' | 'query' | 'header', name: string, 
     name,
     in: location,
     ...(location === 'path' ? { required: true } : {}),
-    ...(description === undefined ? {} : { description }),
+    description,
     schema: rest,
   }
 }
@@ -231,7 +223,7 @@ function describeParameter(location: 'path' | 'query' | 'header', name: string, 
 function describeResponse({ responses, example }: HttpRoute, status: number, schema: JsonSchema): object {
   const { description, contentMediaType = 'application/json', ...rest } = schema
   const bodySchema = 'title' in rest ? { description, ...rest } : rest
-  const media = { schema: bodySchema, ...exampleOf(status < 300 ? example?.response : undefined) }
+  const media = { schema: bodySchema, example: status < 300 ? example?.response : undefined }
   return {
     description: responses?.[status] ?? description ?? 'Success',
     ...('type' in rest || 'anyOf' in rest ? { content: { [String(contentMediaType)]: media } } : {}),

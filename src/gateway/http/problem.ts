@@ -1,35 +1,18 @@
-import { createProblemResponse, ProblemError, type ProblemKind } from '../../extensions/api/http-problem.ts'
-import type { HttpResponse } from '../../extensions/api/http-route.ts'
+import {
+  createProblemResponse,
+  ProblemError,
+  type ProblemKind,
+  type ProblemResponse,
+} from '../../extensions/api/http-problem.ts'
 
 /**
  * The gateway's error types. Each name is part of the RFC 9457 `type` URI, which clients use to distinguish
  * errors.
  */
-export type ProblemName =
-  | 'bad-request'
-  | 'body-too-large'
-  | 'directory-failed'
-  | 'cross-origin'
-  | 'internal'
-  | 'method-not-allowed'
-  | 'snapshot-unavailable'
-  | 'not-authenticated'
-  | 'not-enabled'
-  | 'not-found'
-  | 'not-ready'
-  | 'offset-out-of-range'
-  | 'host-not-allowed'
-  | 'profile-running'
-  | 'record-rejected'
-  | 'shutting-down'
-  | 'limit-reached'
-  | 'quota-exceeded'
-  | 'too-many-waiting'
-  | 'unavailable'
-  | 'unknown-topic'
-  | 'unsupported-media-type'
+export type ProblemName = keyof typeof PROBLEMS
 
-const PROBLEMS: { readonly [Name in ProblemName]: readonly [status: number, title: string] } = {
+/** The HTTP status and title of each problem type. */
+const PROBLEMS = {
   'bad-request': [400, 'Invalid request'],
   'body-too-large': [413, 'Request body too large'],
   'directory-failed': [503, 'Data directory failed'],
@@ -52,7 +35,7 @@ const PROBLEMS: { readonly [Name in ProblemName]: readonly [status: number, titl
   unavailable: [503, 'Partition temporarily unavailable'],
   'unknown-topic': [404, 'Unknown topic or partition'],
   'unsupported-media-type': [415, 'Unsupported media type'],
-}
+} as const
 
 /** Returns the gateway's RFC 9457 problem types, for the API reference. */
 export function gatewayProblems(): readonly ProblemKind[] {
@@ -64,7 +47,7 @@ export function gatewayProblemResponse(
   problem: ProblemName,
   detail: string,
   extensions: object = {},
-): HttpResponse {
+): ProblemResponse {
   const [status, title] = PROBLEMS[problem]
   return createProblemResponse({ name: problem, status, title }, detail, extensions)
 }
@@ -82,7 +65,7 @@ export function limitReachedResponse(
   reason: string,
   limit: string,
   problem: ProblemName = 'limit-reached',
-): HttpResponse {
+): ProblemResponse {
   const response = gatewayProblemResponse(problem, `${reason} (${limit}): retry later, or raise that limit`, {
     limit,
   })

@@ -1,4 +1,5 @@
-import type { HttpRequest, HttpResponse, HttpRoute, JsonSchema } from '../../extensions/api/http-route.ts'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
+import { number } from '../../extensions/api/json-schemas.ts'
 import { gatewayProblemResponse } from './problem.ts'
 import type { ProfileKind, Profiler } from './profiler.ts'
 
@@ -6,13 +7,11 @@ const SECONDS_DEFAULT = 10
 const SECONDS_MAX = 300
 const MS_PER_SECOND = 1000
 
-const SECONDS: JsonSchema = {
-  type: 'number',
+const SECONDS = number('How long to record the CPU or allocation profile, in seconds.', {
   exclusiveMinimum: 0,
   maximum: SECONDS_MAX,
   default: SECONDS_DEFAULT,
-  description: 'How long to record the CPU or allocation profile, in seconds.',
-}
+})
 
 const ENABLED_BY = 'Profiling is available only if the broker was started with `--http`.'
 const DOCS = {
@@ -74,7 +73,7 @@ async function recordProfile(
   kind: ProfileKind,
   request: HttpRequest,
 ): Promise<HttpResponse> {
-  const { seconds = String(SECONDS_DEFAULT) } = request.query
+  const seconds = String(request.query['seconds'] ?? SECONDS_DEFAULT)
   const durationMs = /^\d+(\.\d+)?$/.test(seconds) ? Number(seconds) * MS_PER_SECOND : Number.NaN
   if (!(durationMs > 0 && durationMs <= SECONDS_MAX * MS_PER_SECOND))
     return gatewayProblemResponse(
@@ -86,24 +85,12 @@ async function recordProfile(
   request.aborted.addEventListener('abort', stop)
   const profile = await profiler.record(kind, durationMs)
   request.aborted.removeEventListener('abort', stop)
-  return profile === null
-    ? busyResponse()
-    : {
-        status: 200,
-        contentType: 'application/json',
-        headers: attachmentHeaders(`millrace.${kind}profile`),
-        body: profile,
-      }
+  return profile === null ? busyResponse() : attachment(`millrace.${kind}profile`, profile)
 }
 
 async function takeHeapSnapshot(profiler: Profiler): Promise<HttpResponse> {
   if (profiler.isRunning) return busyResponse()
-  return {
-    status: 200,
-    contentType: 'application/json',
-    headers: attachmentHeaders('millrace.heapsnapshot'),
-    body: await profiler.heapSnapshot(),
-  }
+  return attachment('millrace.heapsnapshot', await profiler.heapSnapshot())
 }
 
 function disabledResponse(): HttpResponse {
@@ -120,6 +107,7 @@ function busyResponse(): HttpResponse {
   )
 }
 
-function attachmentHeaders(name: string): Record<string, string> {
-  return { 'content-disposition': `attachment; filename="${name}"` }
+function attachment(fileName: string, body: HttpResponse['body']): HttpResponse {
+  const headers = { 'content-disposition': `attachment; filename="${fileName}"` }
+  return { status: 200, contentType: 'application/json', headers, body }
 }

@@ -2,7 +2,8 @@ import { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import type { UserTraffic } from '../../broker/model/user-traffic.ts'
-import { type HttpRequest, type HttpResponse, jsonResponse } from '../../extensions/api/http-route.ts'
+import type { NoParameters, RequestOf } from '../../extensions/api/define-route.ts'
+import { type HttpRequest, jsonResponse } from '../../extensions/api/http-route.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../extensions/api/server-sent-events.ts'
 import { recordFromJson, recordToJson } from '../../sdk/kafka/json-record.ts'
 import type { OutgoingRecord, ProduceReceipt } from '../../sdk/kafka/record.ts'
@@ -14,6 +15,16 @@ import { decodeRecordCursor, encodeRecordCursor } from './record-cursor.ts'
 import type { FetchedRecordPage, ReadPositions } from './record-page.ts'
 import { checkQuota, quotaBytesOf } from './record-quotas.ts'
 import type { PageLimits } from './record-reader.ts'
+import type {
+  PARTITION_PARAMETERS,
+  READ_PARTITION_QUERY,
+  READ_TOPIC_QUERY,
+  RECORD_PAGE_QUERY,
+  TOPIC_PARAMETERS,
+  WATCH_TOPIC_QUERY,
+} from './record-schemas.ts'
+
+type TopicRequest<Query = NoParameters> = RequestOf<typeof TOPIC_PARAMETERS, Query>
 
 const MS_PER_SECOND = 1000
 /**
@@ -34,6 +45,8 @@ const SMALL_PAGE_BYTES = 16 * 1024
  */
 export class RecordHandlers {
   readonly records: GatewayKafkaClient
+  /** Converts an error of a handler. Exposed here because it must be loaded with the Kafka client. */
+  readonly errorResponse = kafkaErrorResponse
   readonly #environment: Environment
   readonly #writeBudgets = new WeakMap<UserTraffic, ByteBudget>()
 
@@ -42,7 +55,7 @@ export class RecordHandlers {
     this.#environment = environment
   }
 
-  async write(request: HttpRequest): Promise<HttpResponse> {
+  async write(request: TopicRequest) {
     const { body } = request
     const traffic = request.traffic!
     checkQuota(traffic, 'produce')
@@ -64,70 +77,49 @@ export class RecordHandlers {
     }
   }
 
-  async #write(
-    { parameters, isAllowed }: HttpRequest,
-    outgoing: readonly OutgoingRecord[],
-  ): Promise<HttpResponse> {
-    try {
-      const topic = parameters['topic']!
-      // Evaluated only if the topic does not exist. Otherwise the audit log would record a false denial.
-      const canCreate = (): boolean =>
-        isAllowed('create', 'topic', topic) || isAllowed('create', 'cluster', CLUSTER_RESOURCE_NAME)
-      const outcomes = await this.records.write(topic, outgoing, canCreate)
-      const failure = outcomes.find((outcome) => outcome.status === 'rejected')
-      const records = outcomes.map((outcome) =>
-        outcome.status === 'fulfilled' ? receiptJson(outcome.value) : null,
-      )
-      return failure === undefined
-        ? jsonResponse(200, { records })
-        : kafkaErrorResponse(failure.reason, { records })
-    } catch (error) {
-      return kafkaErrorResponse(error)
-    }
+  async #write({ parameters: { topic }, isAllowed }: TopicRequest, outgoing: readonly OutgoingRecord[]) {
+    // Evaluated only if the topic does not exist. Otherwise the audit log would record a false denial.
+    const canCreate = (): boolean =>
+      isAllowed('create', 'topic', topic) || isAllowed('create', 'cluster', CLUSTER_RESOURCE_NAME)
+    const outcomes = await this.records.write(topic, outgoing, canCreate)
+    const failure = outcomes.find((outcome) => outcome.status === 'rejected')
+    const records = outcomes.map((outcome) =>
+      outcome.status === 'fulfilled' ? receiptJson(outcome.value) : null,
+    )
+    return failure === undefined
+      ? jsonResponse(200, { records: records.filter((record) => record !== null) })
+      : kafkaErrorResponse(failure.reason, { records })
   }
 
-  async readPartition(request: HttpRequest): Promise<HttpResponse> {
-    const topic = request.parameters['topic']!
-    const partition = Number(request.parameters['partition'])
+  async readPartition(request: RequestOf<typeof PARTITION_PARAMETERS, typeof READ_PARTITION_QUERY>) {
+    const { topic, partition } = request.parameters
     const { offset } = request.query
     checkQuota(request.traffic!, 'consume')
-    try {
-      const positions =
-        offset === 'earliest' || offset === 'latest'
-          ? await this.records.position(topic, partition, offset)
-          : new Map([[partition, Number(offset)]])
-      const page = await this.records.read(topic, positions, limitsOf(request))
-      return pageResponse(page, String(page.next.get(partition)))
-    } catch (error) {
-      return kafkaErrorResponse(error)
-    }
+    const positions =
+      offset === 'earliest' || offset === 'latest'
+        ? await this.records.position(topic, partition, offset)
+        : new Map([[partition, Number(offset)]])
+    const page = await this.records.read(topic, positions, limitsOf(request))
+    return pageResponse(page, String(page.next.get(partition)))
   }
 
-  async readTopic(request: HttpRequest): Promise<HttpResponse> {
-    const topic = request.parameters['topic']!
+  async readTopic(request: TopicRequest<typeof READ_TOPIC_QUERY>) {
+    const { topic } = request.parameters
     checkQuota(request.traffic!, 'consume')
-    try {
-      const positions = await this.#resolveCursor(topic, request.query['cursor']!)
-      const page = await this.records.read(topic, positions, limitsOf(request))
-      return pageResponse(page, encodeRecordCursor(page.next))
-    } catch (error) {
-      return kafkaErrorResponse(error)
-    }
+    const positions = await this.#resolveCursor(topic, request.query.cursor)
+    const page = await this.records.read(topic, positions, limitsOf(request))
+    return pageResponse(page, encodeRecordCursor(page.next))
   }
 
   /**
    * Streams records as server-sent events. Each event ID is the cursor after that record, so a client can
    * resume with `Last-Event-ID`.
    */
-  async watch(request: HttpRequest): Promise<HttpResponse> {
-    const topic = request.parameters['topic']!
-    try {
-      const cursor = request.headers?.['last-event-id'] ?? request.query['cursor']!
-      const positions = await this.#resolveCursor(topic, cursor)
-      return eventStreamResponse(this.#events(topic, positions, request))
-    } catch (error) {
-      return kafkaErrorResponse(error)
-    }
+  async watch(request: TopicRequest<typeof WATCH_TOPIC_QUERY>) {
+    const { topic } = request.parameters
+    const cursor = request.headers?.['last-event-id'] ?? request.query.cursor
+    const positions = await this.#resolveCursor(topic, cursor)
+    return eventStreamResponse(this.#events(topic, positions, request))
   }
 
   async *#events(
@@ -143,12 +135,12 @@ export class RecordHandlers {
     while (!aborted.aborted && !this.records.isDraining) {
       const throttle = traffic.throttle('consume')
       if (throttle !== null) {
-        await this.#sleep(Math.min(throttle.delayMs, MS_PER_SECOND))
+        await sleep(this.#environment, Math.min(throttle.delayMs, MS_PER_SECOND))
         yield null
         continue
       }
       if (yield* this.#eventsOfPage(topic, positions, request)) continue
-      await this.#sleep(MS_PER_SECOND)
+      await sleep(this.#environment, MS_PER_SECOND)
       yield null
     }
   }
@@ -190,10 +182,6 @@ export class RecordHandlers {
     }
   }
 
-  #sleep(delayMs: number): Promise<void> {
-    return sleep(this.#environment, delayMs)
-  }
-
   /**
    * Resolves a cursor to a start offset per partition. Partitions added after the cursor was issued start at
    * their earliest offset.
@@ -216,19 +204,14 @@ function parseRecord(record: unknown, index: number): OutgoingRecord {
   })
 }
 
-function receiptJson({ partition, offset, timestampMs }: ProduceReceipt): object {
+function receiptJson({ partition, offset, timestampMs }: ProduceReceipt) {
   return { partition, offset, timestamp: timestampMs }
 }
 
-function limitsOf({ query, aborted, traffic }: HttpRequest): PageLimits {
-  return {
-    recordsMax: Number(query['limit']),
-    waitMs: Number(query['wait']) * MS_PER_SECOND,
-    aborted,
-    traffic: traffic!,
-  }
+function limitsOf({ query, aborted, traffic }: TopicRequest<typeof RECORD_PAGE_QUERY>): PageLimits {
+  return { recordsMax: query.limit, waitMs: query.wait * MS_PER_SECOND, aborted, traffic: traffic! }
 }
 
-function pageResponse({ records }: FetchedRecordPage, next: string): HttpResponse {
+function pageResponse({ records }: FetchedRecordPage, next: string) {
   return jsonResponse(200, { records: records.map((record) => recordToJson(record, false)), next })
 }

@@ -1,14 +1,16 @@
+import { bindRoutes, defineRoute, resourceAccess } from '../../extensions/api/define-route.ts'
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
 import type { LazyRecordHandlers } from './lazy-record-handlers.ts'
 import {
-  PARTITION_PARAMETER,
+  PARTITION_PARAMETERS,
+  READ_PARTITION_QUERY,
+  READ_TOPIC_QUERY,
   RECEIPTS,
-  RECORD_CURSOR,
   RECORD_PAGE,
-  RECORD_PAGE_QUERY,
   RECORD_STREAM,
   RECORDS_TO_WRITE,
-  TOPIC_PARAMETER,
+  TOPIC_PARAMETERS,
+  WATCH_TOPIC_QUERY,
 } from './record-schemas.ts'
 
 const EXAMPLE_RECORD = {
@@ -23,7 +25,6 @@ const EXAMPLE_RECORD = {
 
 const DOCS = {
   writeRecords: {
-    operation: 'writeRecords',
     summary: 'Write records to a topic',
     description:
       'Writes one record or an array of up to 1,000, and responds once they are acknowledged as with `acks=all`. A missing topic is created if `auto.create.topics.enable` is true. Each record succeeds or fails on its own, and a retry can create duplicates.',
@@ -34,7 +35,6 @@ const DOCS = {
     },
   },
   readPartition: {
-    operation: 'readPartition',
     summary: 'Read records from a partition',
     description:
       'Returns a page of committed records from one partition, starting at `offset`. Pass `next` as the `offset` of the following request.',
@@ -44,14 +44,12 @@ const DOCS = {
     },
   },
   readRecords: {
-    operation: 'readRecords',
     summary: 'Read records from a topic',
     description:
       'Returns a page of committed records from all partitions. The broker does not store your position: pass `next` as the `cursor` of the following request.',
     example: { parameters: { topic: 'orders' }, response: { records: [EXAMPLE_RECORD], next: '1' } },
   },
   watchRecords: {
-    operation: 'watchRecords',
     summary: 'Stream records from a topic',
     description:
       'Streams committed records from all partitions as server-sent events. To resume after a disconnect, send the last event ID in the `Last-Event-ID` header.',
@@ -64,69 +62,33 @@ const DOCS = {
 
 /** Returns the HTTP routes under `/v1/topics/` that produce, consume and stream records. */
 export function recordRoutes(records: LazyRecordHandlers): readonly HttpRoute[] {
-  const routeDefaults = { group: 'Records' } as const
-  const readDefaults = {
-    ...routeDefaults,
-    requires: { operation: 'read', type: 'topic', nameParameter: 'topic' },
-  } as const
-  return [
-    {
-      method: 'POST',
-      path: '/v1/topics/:topic/records',
-      ...routeDefaults,
-      requires: { operation: 'write', type: 'topic', nameParameter: 'topic' },
-      ...DOCS.writeRecords,
-      parameters: { topic: TOPIC_PARAMETER },
+  const topicAccess = resourceAccess('topic', 'topic', { parameters: TOPIC_PARAMETERS })
+  const readDefaults = { ...topicAccess('read'), longPolls: true } as const
+  return bindRoutes('Records', DOCS, undefined, {
+    writeRecords: defineRoute('POST', '/v1/topics/:topic/records', {
+      ...topicAccess('write'),
       body: RECORDS_TO_WRITE,
       responseSchemas: { 200: RECEIPTS },
-      handle: (request) => records.handle('write', request),
-    },
-    {
-      method: 'GET',
-      path: '/v1/topics/:topic/partitions/:partition/records',
+      handle: (request) => records.run((handlers) => handlers.write(request)),
+    }),
+    readPartition: defineRoute('GET', '/v1/topics/:topic/partitions/:partition/records', {
       ...readDefaults,
-      ...DOCS.readPartition,
-      parameters: { topic: TOPIC_PARAMETER, partition: PARTITION_PARAMETER },
-      query: {
-        offset: {
-          type: 'string',
-          pattern: '^(?:earliest|latest|\\d{1,15})$',
-          default: 'earliest',
-          description:
-            'Where to start reading the partition: an offset, `earliest`, or `latest` for new records only.',
-        },
-        ...RECORD_PAGE_QUERY,
-      },
+      parameters: PARTITION_PARAMETERS,
+      query: READ_PARTITION_QUERY,
       responseSchemas: { 200: RECORD_PAGE },
-      longPolls: true,
-      handle: (request) => records.handle('readPartition', request),
-    },
-    {
-      method: 'GET',
-      path: '/v1/topics/:topic/records',
+      handle: (request) => records.run((handlers) => handlers.readPartition(request)),
+    }),
+    readRecords: defineRoute('GET', '/v1/topics/:topic/records', {
       ...readDefaults,
-      ...DOCS.readRecords,
-      parameters: { topic: TOPIC_PARAMETER },
-      query: {
-        cursor: { ...RECORD_CURSOR, default: 'earliest' },
-        ...RECORD_PAGE_QUERY,
-      },
+      query: READ_TOPIC_QUERY,
       responseSchemas: { 200: RECORD_PAGE },
-      longPolls: true,
-      handle: (request) => records.handle('readTopic', request),
-    },
-    {
-      method: 'GET',
-      path: '/v1/topics/:topic/records/watch',
+      handle: (request) => records.run((handlers) => handlers.readTopic(request)),
+    }),
+    watchRecords: defineRoute('GET', '/v1/topics/:topic/records/watch', {
       ...readDefaults,
-      ...DOCS.watchRecords,
-      parameters: { topic: TOPIC_PARAMETER },
-      query: {
-        cursor: { ...RECORD_CURSOR, default: 'latest' },
-      },
+      query: WATCH_TOPIC_QUERY,
       responseSchemas: { 200: RECORD_STREAM },
-      longPolls: true,
-      handle: (request) => records.handle('watch', request),
-    },
-  ]
+      handle: (request) => records.run((handlers) => handlers.watch(request)),
+    }),
+  })
 }

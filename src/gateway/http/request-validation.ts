@@ -28,18 +28,19 @@ function withoutPatterns(schemas: Readonly<Record<string, JsonSchema>>): Record<
 
 /**
  * Converts path or query parameters to the types that their schemas declare. Values that cannot be converted
- * stay strings, and fail validation later.
+ * stay strings, and fail validation later. A repeated query parameter has its last value.
  */
 export function coerceParameters(
-  values: Readonly<Record<string, string>>,
+  values: Readonly<Record<string, unknown>>,
   schemas: Readonly<Record<string, JsonSchema>> = {},
 ): Record<string, unknown> {
   return Object.fromEntries(
-    Object.entries(values).map(([name, text]) => [name, coerceValue(text, schemas[name]?.['type'])]),
+    Object.entries(values).map(([name, value]) => [name, coerceValue(value, schemas[name]?.['type'])]),
   )
 }
 
-function coerceValue(text: string, type: unknown): unknown {
+function coerceValue(value: unknown, type: unknown): unknown {
+  const text = String(Array.isArray(value) ? value.at(-1) : value)
   if ((type === 'integer' || type === 'number') && /^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(text))
     return Number(text)
   if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true'

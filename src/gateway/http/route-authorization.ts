@@ -70,7 +70,7 @@ function* requiredPermissions(
       type === 'cluster'
         ? CLUSTER_RESOURCE_NAME
         : (request.parameters[requires.nameParameter] ?? request.query[requires.nameParameter])
-    yield { operation, type, name: name ?? '' }
+    yield { operation, type, name: String(name ?? '') }
   }
   // A fenced request reveals whether another client has acquired the lock, so it requires permission on the
   // lock.

@@ -34,7 +34,7 @@ export function bytesToJson(bytes: Buffer | null, base64: boolean): string | nul
 }
 
 /** Converts a record to the JSON object format that `recordFromJson` accepts. */
-export function recordToJson(record: SerializableRecord, base64: boolean): object {
+export function recordToJson(record: SerializableRecord, base64: boolean) {
   return {
     topic: record.topic,
     partition: record.partition,

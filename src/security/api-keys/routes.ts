@@ -1,13 +1,13 @@
-import { defineProblems, permissionDeniedResponse } from '../../extensions/api/http-problem.ts'
+import { bindRoutes, defineRoute } from '../../extensions/api/define-route.ts'
+import { defineProblems, failWith, permissionDeniedResponse } from '../../extensions/api/http-problem.ts'
 import {
   type HttpRequest,
-  type HttpResponse,
   type HttpRoute,
   jsonResponse,
+  withNoStore,
 } from '../../extensions/api/http-route.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
 import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../model/access-control.ts'
-import type { ScopeRule } from '../model/owner.ts'
 import type { ApiKey, ApiKeys } from './api-keys.ts'
 import { API_KEY_ROUTE_DOCS } from './route-docs.ts'
 import {
@@ -19,22 +19,11 @@ import {
 } from './schemas.ts'
 
 const problem = defineProblems({
-  'bad-request': { status: 400, title: 'Invalid request' },
   'api-key-not-allowed': { status: 403, title: 'An API key cannot create API keys' },
   'not-found': { status: 404, title: 'API key not found' },
   'too-many-keys': { status: 409, title: 'The user has too many API keys' },
   'not-ready': { status: 503, title: 'API keys are temporarily unavailable' },
 })
-
-interface CreateKeyBody {
-  readonly owner?: string
-  readonly description: string
-  readonly expires_in_ms?: number
-  readonly scope?: readonly ScopeRule[]
-}
-
-// Users manage their own keys. Managing other users' keys requires permissions on the cluster.
-const ROUTE_DEFAULTS = { path: '/v1/api-keys', group: 'Access', requires: 'authentication' } as const
 
 /** The dependencies of the API key routes. */
 export interface ApiKeyRouteContext {
@@ -45,97 +34,77 @@ export interface ApiKeyRouteContext {
 
 /**
  * Returns the HTTP routes that manage API keys. `getContext` is called for each request, and returns null
- * while the broker is starting.
+ * while the broker is starting. Users manage their own keys. Managing other users' keys requires permissions
+ * on the cluster.
  */
 export function apiKeyRoutes(getContext: () => ApiKeyRouteContext | null): readonly HttpRoute[] {
-  const handle =
-    (handler: (context: ApiKeyRouteContext, request: HttpRequest) => HttpResponse | Promise<HttpResponse>) =>
-    (request: HttpRequest) => {
-      const context = getContext()
-      return context === null
-        ? problem('not-ready', 'the broker is still starting; retry shortly')
-        : handler(context, request)
-    }
-  return [
-    {
-      method: 'GET',
-      ...ROUTE_DEFAULTS,
-      operation: 'listApiKeys',
-      ...API_KEY_ROUTE_DOCS.listApiKeys,
-      responseSchemas: { 200: API_KEY_LIST },
-      handle: handle(({ keys }, request) => {
-        const canListAll = request.isVisible('describe', 'cluster', CLUSTER_RESOURCE_NAME)
-        const visible = keys.list((owner) => canListAll || isOwner(request, owner))
-        return jsonResponse(200, { keys: visible.map(apiKeyJson) })
-      }),
-    },
-    {
-      method: 'POST',
-      ...ROUTE_DEFAULTS,
-      operation: 'createApiKey',
-      ...API_KEY_ROUTE_DOCS.createApiKey,
-      body: NEW_API_KEY,
-      isBodyOptional: true,
-      responseSchemas: { 201: CREATED_API_KEY },
-      handle: handle(create),
-    },
-    {
-      method: 'DELETE',
-      ...ROUTE_DEFAULTS,
-      path: `${ROUTE_DEFAULTS.path}/:id`,
-      parameters: API_KEY_ID_PARAMETER,
-      operation: 'revokeApiKey',
-      ...API_KEY_ROUTE_DOCS.revokeApiKey,
-      responseSchemas: { 200: API_KEY_METADATA },
-      handle: handle(revoke),
-    },
-  ]
+  const requireContext = () =>
+    getContext() ?? failWith(problem('not-ready', 'the broker is still starting; retry shortly'))
+  return bindRoutes('Access', API_KEY_ROUTE_DOCS, requireContext, { listApiKeys, createApiKey, revokeApiKey })
 }
 
-async function create({ keys, audit }: ApiKeyRouteContext, request: HttpRequest): Promise<HttpResponse> {
-  const { principal, body } = request
-  const {
-    owner = principal.name,
-    description,
-    expires_in_ms: lifetimeMs,
-    scope = null,
-  } = body as CreateKeyBody
-  // Otherwise a short-lived or restricted key could create a key with a longer lifetime or more permissions.
-  if (principal.scope !== null)
-    return problem(
-      'api-key-not-allowed',
-      'to create an API key, authenticate with a password, an OAuth token or a client certificate',
-    )
-  if (owner === ANONYMOUS.name)
-    return problem(
-      'bad-request',
-      'an API key cannot belong to ANONYMOUS; authenticate, or set "owner" to a user name',
-    )
-  if (!isOwner(request, owner) && !canManageAllKeys(request))
-    return permissionDeniedResponse(request, {
-      operation: 'alter',
-      type: 'cluster',
-      name: CLUSTER_RESOURCE_NAME,
-    })
-  const created = await keys.create({ owner, description, lifetimeMs: lifetimeMs ?? null, scope }, principal)
-  if (created === null)
-    return problem('too-many-keys', `user ${owner} has reached the API key limit; revoke unused keys first`)
-  if (typeof created === 'string') return problem('not-ready', created)
-  audit?.recordChange(request, 'createApiKey', [auditNameOf(created.metadata)])
-  const response = jsonResponse(201, { ...apiKeyJson(created.metadata), key: created.key })
-  return { ...response, headers: { 'cache-control': 'no-store' } }
-}
+const listApiKeys = defineRoute('GET', '/v1/api-keys', {
+  requires: 'authentication',
+  responseSchemas: { 200: API_KEY_LIST },
+  handle(request, getContext: () => ApiKeyRouteContext) {
+    const { keys } = getContext()
+    const canListAll = request.isVisible('describe', 'cluster', CLUSTER_RESOURCE_NAME)
+    const visible = keys.list((owner) => canListAll || isOwner(request, owner))
+    return jsonResponse(200, { keys: visible.map(apiKeyJson) })
+  },
+})
 
-async function revoke({ keys, audit }: ApiKeyRouteContext, request: HttpRequest): Promise<HttpResponse> {
-  const id = request.parameters['id']!
-  const key = keys.list().find((candidate) => candidate.id === id)
-  // Do not reveal whether another user's key exists.
-  if (key === undefined || (!isOwner(request, key.owner) && !canManageAllKeys(request)))
-    return problem('not-found', `API key ${id} does not exist, or you do not have permission to revoke it`)
-  audit?.recordChange(request, 'revokeApiKey', [auditNameOf(key)])
-  const error = await keys.revoke(id)
-  return error === null ? jsonResponse(200, apiKeyJson(key)) : problem('not-ready', error)
-}
+const createApiKey = defineRoute('POST', '/v1/api-keys', {
+  requires: 'authentication',
+  body: NEW_API_KEY,
+  isBodyOptional: true,
+  responseSchemas: { 201: CREATED_API_KEY },
+  async handle(request, getContext: () => ApiKeyRouteContext) {
+    const { keys, audit } = getContext()
+    const { principal, body } = request
+    const { owner = principal.name, description, expires_in_ms: lifetimeMs = null, scope = null } = body
+    // Otherwise a short-lived or restricted key could create a key with a longer lifetime or more permissions.
+    if (principal.scope !== null)
+      return problem(
+        'api-key-not-allowed',
+        'to create an API key, authenticate with a password, an OAuth token or a client certificate',
+      )
+    if (owner === ANONYMOUS.name)
+      return problem(
+        'bad-request',
+        'an API key cannot belong to ANONYMOUS; authenticate, or set "owner" to a user name',
+      )
+    if (!isOwner(request, owner) && !canManageAllKeys(request))
+      return permissionDeniedResponse(request, {
+        operation: 'alter',
+        type: 'cluster',
+        name: CLUSTER_RESOURCE_NAME,
+      })
+    const created = await keys.create({ owner, description, lifetimeMs, scope }, principal)
+    if (created === null)
+      return problem('too-many-keys', `user ${owner} has reached the API key limit; revoke unused keys first`)
+    if (typeof created === 'string') return problem('not-ready', created)
+    audit?.recordChange(request, 'createApiKey', [auditNameOf(created.metadata)])
+    return withNoStore(jsonResponse(201, { ...apiKeyJson(created.metadata), key: created.key }))
+  },
+})
+
+const revokeApiKey = defineRoute('DELETE', '/v1/api-keys/:id', {
+  requires: 'authentication',
+  parameters: API_KEY_ID_PARAMETER,
+  responseSchemas: { 200: API_KEY_METADATA },
+  async handle(request, getContext: () => ApiKeyRouteContext) {
+    const { keys, audit } = getContext()
+    const { id } = request.parameters
+    const key = keys.list().find((candidate) => candidate.id === id)
+    // Do not reveal whether another user's key exists.
+    if (key === undefined || (!isOwner(request, key.owner) && !canManageAllKeys(request)))
+      return problem('not-found', `API key ${id} does not exist, or you do not have permission to revoke it`)
+    audit?.recordChange(request, 'revokeApiKey', [auditNameOf(key)])
+    const error = await keys.revoke(id)
+    return error === null ? jsonResponse(200, apiKeyJson(key)) : problem('not-ready', error)
+  },
+})
 
 /**
  * Returns whether the client authenticated as `owner` with something other than an API key. A leaked key must
@@ -154,7 +123,7 @@ function auditNameOf({ id, owner }: ApiKey): string {
   return `${id} (owner ${owner})`
 }
 
-function apiKeyJson({ id, owner, description, createdMs, expiresMs, scope }: ApiKey): object {
+function apiKeyJson({ id, owner, description, createdMs, expiresMs, scope }: ApiKey) {
   return {
     id,
     owner,

@@ -2,7 +2,7 @@ import type { PageRequest } from '../../base/page-collector.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
 
 /** One page of named items. `next` is the name after which the next page starts, or null on the last page. */
-interface ItemPage<Item> {
+export interface ItemPage<Item> {
   readonly items: readonly Item[]
   readonly next: string | null
 }

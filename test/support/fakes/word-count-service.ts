@@ -1,4 +1,6 @@
+import { defineRoute } from '../../../src/extensions/api/define-route.ts'
 import { type HttpResponse, jsonResponse } from '../../../src/extensions/api/http-route.ts'
+import { object, string } from '../../../src/extensions/api/json-schemas.ts'
 import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
 import {
   type BuiltInService,
@@ -13,6 +15,14 @@ import {
   type WordReply,
   wordCodec,
 } from './word-count.ts'
+
+const PARAMETERS = { word: string('The word to count.') }
+const COMMAND_SCHEMA = {
+  anyOf: [
+    object('AddWord', { properties: { kind: { const: 'add' }, by: { type: 'number' } } }),
+    object('AddWordLater', { properties: { kind: { const: 'later' }, dueMs: { type: 'number' } } }),
+  ],
+} as const
 
 /**
  * Defines `WordCount` as a broker service that reads the topic `words` and writes each change to `changes`.
@@ -33,24 +43,23 @@ export function wordCountService(
       startsAt: 'earliest',
     },
     routes: (port) => [
-      {
-        method: 'POST',
-        path: '/words/:word',
+      defineRoute('POST', '/words/:word', {
+        parameters: PARAMETERS,
         requires: 'authentication',
+        body: COMMAND_SCHEMA,
         async handle(request) {
-          const word = request.parameters['word']!
-          return toResponse(await port.submit(word, { ...(request.body as WordCommand), word }, request))
+          const { word } = request.parameters
+          return toResponse(await port.submit(word, { ...request.body, word }, request))
         },
-      },
-      {
-        method: 'GET',
-        path: '/words/:word',
+      }),
+      defineRoute('GET', '/words/:word', {
+        parameters: PARAMETERS,
         requires: 'authentication',
         async handle({ parameters }) {
-          const word = parameters['word']!
+          const { word } = parameters
           return toResponse(await port.query(word, { word }))
         },
-      },
+      }),
     ],
   })
 }

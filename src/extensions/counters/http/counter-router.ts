@@ -12,6 +12,7 @@ import type { CounterEntry } from '../state/counter-event.ts'
 import { mergeNamespacePages, type NamespaceSummary } from '../state/namespace-page.ts'
 import { submitCounterChanges } from '../submit-counter-changes.ts'
 
+export type CounterPort = RoutePort<CounterCommand, CounterReply, CounterQuery>
 type ReplyWith<Member extends string> = Extract<CounterReply, Readonly<Record<Member, unknown>>>
 
 /**
@@ -19,9 +20,9 @@ type ReplyWith<Member extends string> = Extract<CounterReply, Readonly<Record<Me
  * the replies.
  */
 export class CounterRouter {
-  readonly #port: RoutePort<CounterCommand, CounterReply, CounterQuery>
+  readonly #port: CounterPort
 
-  constructor(port: RoutePort<CounterCommand, CounterReply, CounterQuery>) {
+  constructor(port: CounterPort) {
     this.#port = port
   }
 
@@ -74,12 +75,7 @@ export class CounterRouter {
 
   /** Starts tracking time-window sums for a counter. */
   async trackWindows(namespace: string, name: string): Promise<ReplyWith<'hasWindows'> | Rejected> {
-    const reply = await this.#port.submit(
-      counterMachineKey(namespace, name),
-      { kind: 'track-windows', namespace, name },
-      null,
-    )
-    return reply as ReplyWith<'hasWindows'> | Rejected
+    return this.#submit<'hasWindows'>(namespace, name, { kind: 'track-windows', namespace, name })
   }
 
   /**
@@ -93,15 +89,15 @@ export class CounterRouter {
     if (sourceEnds === null) return { rejected: 'not-leader' }
     const endOffsets = sourceEnds.map(({ endOffset }) => endOffset)
     const command: CounterCommand = { kind: 'catch-up', topicId: source.topicId, endOffsets }
-    const reply = await this.#port.submit(counterMachineKey(namespace, name), command, null)
-    return isRejected(reply) ? reply : !(reply as ReplyWith<'isBehind'>).isBehind
+    const reply = await this.#submit<'isBehind'>(namespace, name, command)
+    return isRejected(reply) ? reply : !reply.isBehind
   }
 
   /**
    * Returns the HTTP response fields that report how far the namespace's source topic has been counted.
    * Returns no fields if `offsets` is null, which means that there is no source topic.
    */
-  async progressFields(namespace: string, offsets: readonly number[] | null): Promise<object> {
+  async progressFields(namespace: string, offsets: readonly number[] | null) {
     if (offsets === null) return {}
     const source = this.#port.sourceTopics?.find(namespace)
     const ownership = ownershipFields(source?.owner, source?.denial)
@@ -132,12 +128,14 @@ export class CounterRouter {
 
   /** Waits one second, then returns the counter's value, or null if the counter does not exist. */
   async pollValue(namespace: string, name: string): Promise<Int64 | null | Rejected> {
-    const reply = await this.#port.submit(
-      counterMachineKey(namespace, name),
-      { kind: 'watch', namespace, name },
-      null,
-    )
-    return isRejected(reply) ? reply : (reply as ReplyWith<'value'>).value
+    const reply = await this.#submit<'value'>(namespace, name, { kind: 'watch', namespace, name })
+    return isRejected(reply) ? reply : reply.value
+  }
+
+  /** Submits a command, whose reply has the field `Member`, to the state machine that owns a counter. */
+  #submit<Member extends string>(namespace: string, name: string, command: CounterCommand) {
+    const reply = this.#port.submit(counterMachineKey(namespace, name), command, null)
+    return reply as Promise<ReplyWith<Member> | Rejected>
   }
 
   /** Lists a page of the namespaces that have counters or settings. */

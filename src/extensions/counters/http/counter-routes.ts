@@ -1,11 +1,17 @@
+import type { Int64 } from '../../../base/int64.ts'
 import { parseLimitDurationMs } from '../../../base/rate/limit-definition.ts'
-import { isRejected } from '../../../state-machine/pending-requests.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import { type HttpRequest, type HttpResponse, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import type { Operation } from '../../../security/model/access-control.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import { trimPage } from '../../../state-machine/service/authorized-page.ts'
+import { defineListRoute } from '../../../state-machine/service/crud-routes.ts'
+import { bindRoutes, defineRoute, resourceAccess } from '../../api/define-route.ts'
+import { failWith } from '../../api/http-problem.ts'
+import { type HttpRequest, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
 import { pageQuery } from '../../api/json-schemas.ts'
+import { eventStreamResponse, type ServerSentEvent } from '../../api/server-sent-events.ts'
 import type { CounterChangeError, CounterChangeResult } from '../state/counter-change-batch.ts'
-import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from '../state/counter-command.ts'
-import { CounterRouter } from './counter-router.ts'
+import type { CounterQuery, CounterValue } from '../state/counter-command.ts'
+import { type CounterPort, CounterRouter } from './counter-router.ts'
 import {
   COUNTER_DETAILS_SCHEMA,
   COUNTER_PAGE_SCHEMA,
@@ -14,6 +20,7 @@ import {
   GET_COUNTER_QUERY,
   INCREMENT_REQUEST_SCHEMA,
   INCREMENT_RESPONSE_SCHEMA,
+  NAMESPACE_PAGE_SCHEMA,
   NAMESPACE_PARAMETER,
   PREVIOUS_COUNTER_SCHEMA,
 } from './counter-schemas.ts'
@@ -22,108 +29,47 @@ import {
   counterNotFound,
   counterProblem,
   countersUnavailableProblem,
-  validateCounterPath,
+  unwrap,
+  validNames,
 } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
-import { watchCounter } from './watch-counter.ts'
+
+/** The access fields of the routes of a namespace. They validate names and bodies with their own messages. */
+export const namespaceAccess = resourceAccess('counter', 'namespace', {
+  parameters: NAMESPACE_PARAMETER,
+  isSelfValidating: true,
+})
+
+/** Returns the access fields of a route of one counter. ACLs apply to its whole namespace. */
+export function counterAccess(operation: Operation) {
+  return { ...namespaceAccess(operation), parameters: COUNTER_PARAMETERS }
+}
 
 /** Returns the HTTP routes that increment, read, reset and delete counters; see docs/guides/counters.md. */
-export function counterRoutes(
-  port: RoutePort<CounterCommand, CounterReply, CounterQuery>,
-): readonly HttpRoute[] {
-  const counters = new CounterRouter(port)
-  return [...collectionRoutes(counters), ...itemRoutes(counters)]
+export function counterRoutes(port: CounterPort): readonly HttpRoute[] {
+  return bindRoutes('Counters', COUNTER_ROUTE_DOCS, new CounterRouter(port), {
+    listNamespaces,
+    addToCounters,
+    listCounters,
+    getCounter,
+    deleteCounter: resetOrDelete('DELETE', '/v1/counters/:namespace/:name', 'delete'),
+    resetCounter: resetOrDelete('POST', '/v1/counters/:namespace/:name/reset', 'reset'),
+    watchCounter,
+  })
 }
 
-function collectionRoutes(counters: CounterRouter): readonly HttpRoute[] {
-  const collectionRoute = {
-    path: '/v1/counters/:namespace',
-    parameters: NAMESPACE_PARAMETER,
-    ...COUNTER_ROUTE_DEFAULTS,
-  }
-  return [
-    {
-      method: 'POST',
-      ...collectionRoute,
-      requires: COUNTER_WRITE_PERMISSION,
-      operation: 'addToCounters',
-      ...COUNTER_ROUTE_DOCS.addToCounters,
-      body: INCREMENT_REQUEST_SCHEMA,
-      responseSchemas: { 200: INCREMENT_RESPONSE_SCHEMA },
-      handle: (request) => incrementCounters(counters, request),
-    },
-    {
-      method: 'GET',
-      ...collectionRoute,
-      operation: 'listCounters',
-      ...COUNTER_ROUTE_DOCS.listCounters,
-      query: pageQuery('counters'),
-      responseSchemas: { 200: COUNTER_PAGE_SCHEMA },
-      handle: (request) => listCounters(counters, request),
-    },
-  ]
-}
-
-function itemRoutes(counters: CounterRouter): readonly HttpRoute[] {
-  const itemRoute = {
-    path: '/v1/counters/:namespace/:name',
-    parameters: COUNTER_PARAMETERS,
-    ...COUNTER_ROUTE_DEFAULTS,
-  }
-  return [
-    {
-      method: 'GET',
-      ...itemRoute,
-      operation: 'getCounter',
-      ...COUNTER_ROUTE_DOCS.getCounter,
-      query: GET_COUNTER_QUERY,
-      responseSchemas: { 200: COUNTER_DETAILS_SCHEMA },
-      handle: (request) => getCounter(counters, request),
-    },
-    {
-      method: 'DELETE',
-      ...itemRoute,
-      requires: DELETE_PERMISSION,
-      operation: 'deleteCounter',
-      ...COUNTER_ROUTE_DOCS.deleteCounter,
-      responseSchemas: { 200: PREVIOUS_COUNTER_SCHEMA },
-      handle: (request) => resetOrDelete(counters, request, 'delete'),
-    },
-    {
-      method: 'POST',
-      ...itemRoute,
-      path: `${itemRoute.path}/reset`,
-      requires: DELETE_PERMISSION,
-      operation: 'resetCounter',
-      ...COUNTER_ROUTE_DOCS.resetCounter,
-      responseSchemas: { 200: PREVIOUS_COUNTER_SCHEMA },
-      handle: (request) => resetOrDelete(counters, request, 'reset'),
-    },
-    {
-      method: 'GET',
-      ...itemRoute,
-      path: `${itemRoute.path}/watch`,
-      longPolls: true,
-      operation: 'watchCounter',
-      ...COUNTER_ROUTE_DOCS.watchCounter,
-      responseSchemas: { 200: COUNTER_STREAM_SCHEMA },
-      handle: (request) => validateCounterPath(request) ?? watchCounter(counters, request),
-    },
-  ]
-}
-
-const NAMESPACE_RESOURCE = { type: 'counter', nameParameter: 'namespace' } as const
-export const COUNTER_WRITE_PERMISSION = { operation: 'write', ...NAMESPACE_RESOURCE } as const
-const DELETE_PERMISSION = { operation: 'delete', ...NAMESPACE_RESOURCE } as const
-
-/**
- * The defaults for counter HTTP routes. ACLs apply per namespace, and most routes need the `read` permission.
- */
-export const COUNTER_ROUTE_DEFAULTS = {
-  group: 'Counters',
-  requires: { operation: 'read', ...NAMESPACE_RESOURCE },
-  isSelfValidating: true,
-} as const
+const listNamespaces = defineListRoute('/v1/counters', {
+  plural: 'namespaces',
+  resourceType: 'counter',
+  schema: NAMESPACE_PAGE_SCHEMA,
+  async read(counters: CounterRouter, page, request) {
+    const found = await counters.namespaces({ ...page, limit: page.limit + 1 }, request)
+    return trimPage(found, page.limit, ({ name }) => name)
+  },
+  nameOf: ({ name }) => name,
+  toJson: ({ name, count, settings }) => ({ name, counters: count, ...(settings && { settings }) }),
+  unavailable: countersUnavailableProblem,
+})
 
 /** Returns the error message for a counter operation that was not applied. */
 export function changeErrorMessage(result: CounterChangeError): string {
@@ -133,21 +79,25 @@ export function changeErrorMessage(result: CounterChangeError): string {
     : 'the counter does not exist'
 }
 
-async function incrementCounters(counters: CounterRouter, request: HttpRequest): Promise<HttpResponse> {
-  const pathError = validateCounterPath(request)
-  if (pathError !== null) return pathError
-  const increments = parseIncrements(request.body)
-  if (typeof increments === 'string') return counterProblem('bad-request', increments)
-  const changes = increments.map(({ name, by }) => ({ kind: 'add', name, by }) as const)
-  const changeResults = await counters.change(request.parameters['namespace']!, changes, request)
-  if (isRejected(changeResults)) return countersUnavailableProblem(changeResults, retryAdvice(request))
-  const results = increments.map(({ name, get }, index) =>
-    incrementResultBody(name, get, changeResults[index]!),
-  )
-  if (Array.isArray(request.body)) return jsonResponse(200, { results })
-  const [{ error, ...result }] = results as [(typeof results)[0]]
-  return error === undefined ? jsonResponse(200, result) : counterProblem('not-counted', error)
-}
+const addToCounters = defineRoute('POST', '/v1/counters/:namespace', {
+  ...namespaceAccess('write'),
+  body: INCREMENT_REQUEST_SCHEMA,
+  responseSchemas: { 200: INCREMENT_RESPONSE_SCHEMA },
+  async handle(request, counters: CounterRouter) {
+    const { namespace } = validNames(request.parameters)
+    const increments = parseIncrements(request.body)
+    if (typeof increments === 'string') return counterProblem('bad-request', increments)
+    const changes = increments.map(({ name, by }) => ({ kind: 'add', name, by }) as const)
+    const changeResults = await counters.change(namespace, changes, request)
+    if (isRejected(changeResults)) return countersUnavailableProblem(changeResults, retryAdvice(request))
+    const results = increments.map(({ name, get }, index) =>
+      incrementResultBody(name, get, changeResults[index]!),
+    )
+    if (Array.isArray(request.body)) return jsonResponse(200, { results })
+    const { error, ...result } = results[0]!
+    return error === undefined ? jsonResponse(200, result) : counterProblem('not-counted', error)
+  },
+})
 
 /**
  * Returns the retry hint for a failed increment request. Some partitions may already have applied their share
@@ -159,123 +109,121 @@ export function retryAdvice({ idempotency }: HttpRequest): string {
     : 'retry with the same Idempotency-Key'
 }
 
-function incrementResultBody(
-  name: string,
-  get: boolean,
-  result: CounterChangeResult,
-): { name: string; value?: string; error?: string } {
+function incrementResultBody(name: string, get: boolean, result: CounterChangeResult) {
   if ('error' in result) return { name, error: changeErrorMessage(result) }
   return get ? { name, value: String(result.value) } : { name }
 }
 
-async function listCounters(counters: CounterRouter, request: HttpRequest): Promise<HttpResponse> {
-  const pathError = validateCounterPath(request)
-  if (pathError !== null) return pathError
-  const { prefix, cursor, limit } = request.query
-  const pageSize = Number(limit)
-  // Fetch one extra entry to detect whether there is a next page.
-  const page = await counters.page(request.parameters['namespace']!, prefix!, cursor!, pageSize + 1, request)
-  if (isRejected(page)) return countersUnavailableProblem(page)
-  const entries = page.slice(0, pageSize)
-  return jsonResponse(200, {
-    counters: entries.map(([name, value]) => ({ name, value: String(value) })),
-    next: page.length > pageSize ? entries.at(-1)![0] : null,
-  })
-}
+const listCounters = defineRoute('GET', '/v1/counters/:namespace', {
+  ...namespaceAccess('read'),
+  query: pageQuery('counters'),
+  responseSchemas: { 200: COUNTER_PAGE_SCHEMA },
+  async handle(request, counters: CounterRouter) {
+    const { namespace } = validNames(request.parameters)
+    const { prefix, cursor, limit } = request.query
+    const found = await counters.page(namespace, prefix, cursor, limit + 1, request)
+    const { items, next } = unwrap(trimPage(found, limit, ([name]) => name))
+    return jsonResponse(200, { counters: items.map(([name, value]) => ({ name, value: `${value}` })), next })
+  },
+})
 
-async function getCounter(counters: CounterRouter, request: HttpRequest): Promise<HttpResponse> {
-  const pathError = validateCounterPath(request)
-  if (pathError !== null) return pathError
-  const { namespace, name } = request.parameters as { namespace: string; name: string }
-  const { mode, window: duration } = request.query
-  const windowS = parseWindowSeconds(duration)
-  if (windowS !== null && typeof windowS === 'object') return windowS
-  const catchUpError = mode === 'exact' ? await awaitCatchUp(counters, namespace, name) : null
-  if (catchUpError !== null) return catchUpError
-  const found = await readCounter(counters, namespace, name, windowS)
-  if ('status' in found) return found
-  const { value, offsets, window } = found
-  if (value === null) return counterNotFound(namespace, name)
-  return jsonResponse(200, {
-    name,
-    value: String(value),
-    ...(window === null ? {} : { window: { value: String(window.sum), since_ms: window.sinceS * 1_000 } }),
-    ...(await counters.progressFields(namespace, offsets)),
-  })
-}
+const getCounter = defineRoute('GET', '/v1/counters/:namespace/:name', {
+  ...counterAccess('read'),
+  query: GET_COUNTER_QUERY,
+  responseSchemas: { 200: COUNTER_DETAILS_SCHEMA },
+  async handle({ parameters, query }, counters: CounterRouter) {
+    const { namespace, name } = validNames(parameters)
+    const windowS = parseWindowSeconds(query.window)
+    const { value, offsets, window } = await readCounter(counters, parameters, { mode: query.mode, windowS })
+    if (value === null) return counterNotFound(namespace, name)
+    return jsonResponse(200, {
+      name,
+      value: String(value),
+      ...(window && { window: { value: String(window.sum), since_ms: window.sinceS * 1_000 } }),
+      ...(await counters.progressFields(namespace, offsets)),
+    })
+  },
+})
 
-/**
- * Parses the `window` query parameter into seconds. Returns null if it is absent, or a 400 response if it is
- * not a duration.
- */
-export function parseWindowSeconds(duration: string | undefined): number | null | HttpResponse {
+/** Parses the optional `window` query parameter into seconds. Ends the request with 400 if it is invalid. */
+export function parseWindowSeconds(duration: string | undefined): number | null {
   if (duration === undefined) return null
   const ms = parseLimitDurationMs(duration)
-  return ms === null
-    ? counterProblem(
-        'bad-request',
-        'the counter window must be a duration such as 10s, 5m, 1h or 30d, up to 366d',
-      )
-    : Math.ceil(ms / 1_000)
+  if (ms !== null) return Math.ceil(ms / 1_000)
+  const detail = 'the counter window must be a duration such as 10s, 5m, 1h or 30d, up to 366d'
+  return failWith(counterProblem('bad-request', detail))
+}
+
+/** How to read a counter. `exact` first waits until all records in its source topic have been counted. */
+interface ReadOptions extends Partial<Pick<CounterQuery, 'sketch' | 'sinceS' | 'windowS'>> {
+  readonly mode: 'latest' | 'exact'
 }
 
 /**
- * Reads a counter and its sum over an optional time window, and starts tracking windows if necessary. Returns
- * an HTTP error response on failure.
+ * Reads a counter with an optional sketch and time window, and starts tracking windows if necessary. Ends the
+ * HTTP request on failure.
  */
 export async function readCounter(
   counters: CounterRouter,
-  namespace: string,
-  name: string,
-  windowS: number | null,
-  options: Parameters<CounterRouter['value']>[3] = {},
-): Promise<CounterValue | HttpResponse> {
-  let found = await counters.value(namespace, name, windowS, options)
-  if (windowS !== null && !isRejected(found) && found.value !== null && found.window === null) {
-    const tracking = await counters.trackWindows(namespace, name)
-    if (isRejected(tracking)) return countersUnavailableProblem(tracking)
-    if (tracking.limit !== undefined)
-      return counterProblem(
-        'not-counted',
-        `cannot track time windows for this counter: ${tracking.limit}: delete unused counters`,
-      )
-    found = await counters.value(namespace, name, windowS, options)
+  names: { readonly namespace: string; readonly name: string },
+  { mode, windowS = null, ...options }: ReadOptions,
+): Promise<CounterValue> {
+  const { namespace, name } = validNames(names)
+  if (mode === 'exact' && !unwrap(await counters.catchUp(namespace, name))) {
+    const detail = `timed out waiting for the counters to catch up with topic ${namespace}, which feeds them; try again, or omit mode=exact to read a possibly stale value`
+    failWith(counterProblem('not-ready', detail))
   }
-  return isRejected(found) ? countersUnavailableProblem(found) : found
+  const found = unwrap(await counters.value(namespace, name, windowS, options))
+  if (windowS === null || found.value === null || found.window !== null) return found
+  const { limit } = unwrap(await counters.trackWindows(namespace, name))
+  if (limit === undefined) return unwrap(await counters.value(namespace, name, windowS, options))
+  const detail = `cannot track time windows for this counter: ${limit}: delete unused counters`
+  return failWith(counterProblem('not-counted', detail))
 }
 
 /** Resets or deletes a counter, and responds with its previous value. */
-async function resetOrDelete(
-  counters: CounterRouter,
-  request: HttpRequest,
-  kind: 'reset' | 'delete',
-): Promise<HttpResponse> {
-  const pathError = validateCounterPath(request)
-  if (pathError !== null) return pathError
-  const { namespace, name } = request.parameters as { namespace: string; name: string }
-  const changeResults = await counters.change(namespace, [{ kind, name }], request)
-  if (isRejected(changeResults)) return countersUnavailableProblem(changeResults)
-  const [result] = changeResults
-  return 'value' in result!
-    ? jsonResponse(200, { name, value: String(result.value) })
-    : counterNotFound(namespace, name)
+function resetOrDelete(method: HttpRoute['method'], path: string, kind: 'reset' | 'delete') {
+  return defineRoute(method, path, {
+    ...counterAccess('delete'),
+    responseSchemas: { 200: PREVIOUS_COUNTER_SCHEMA },
+    async handle(request, counters: CounterRouter) {
+      const { namespace, name } = validNames(request.parameters)
+      const result = unwrap(await counters.change(namespace, [{ kind, name }], request))[0]!
+      if (!('value' in result)) return counterNotFound(namespace, name)
+      return jsonResponse(200, { name, value: String(result.value) })
+    },
+  })
 }
 
+/** Streams a counter as server-sent events: the current value, then at most one update per second. */
+const watchCounter = defineRoute('GET', '/v1/counters/:namespace/:name/watch', {
+  ...counterAccess('read'),
+  responseSchemas: { 200: COUNTER_STREAM_SCHEMA },
+  longPolls: true,
+  async handle({ parameters, aborted }, counters: CounterRouter) {
+    const { namespace, name } = validNames(parameters)
+    const { value } = unwrap(await counters.value(namespace, name))
+    if (value === null) return counterNotFound(namespace, name)
+    return eventStreamResponse(valueEvents(counters, namespace, name, value, aborted))
+  },
+})
+
 /**
- * Waits until the counter reflects all records currently in its source topic. Returns null on success, or a
- * 503 response on timeout or failure.
+ * Yields an event whenever the counter's value has changed. Ends if the counter is deleted or its state
+ * machine becomes unavailable; the client then reconnects.
  */
-export async function awaitCatchUp(
+async function* valueEvents(
   counters: CounterRouter,
   namespace: string,
   name: string,
-): Promise<HttpResponse | null> {
-  const isCaughtUp = await counters.catchUp(namespace, name)
-  if (isRejected(isCaughtUp)) return countersUnavailableProblem(isCaughtUp)
-  return isCaughtUp
-    ? null
-    : counterProblem(
-        'not-ready',
-        `timed out waiting for the counters to catch up with topic ${namespace}, which feeds them; try again, or omit mode=exact to read a possibly stale value`,
-      )
+  initial: Int64,
+  aborted: AbortSignal,
+): AsyncGenerator<ServerSentEvent | null> {
+  let lastSent: Int64 | null = null
+  let value: Int64 | null | Rejected = initial
+  for (let id = 0; !aborted.aborted && value !== null && !isRejected(value); id++) {
+    yield value === lastSent ? null : { id: `${id}`, data: { name, value: String(value) } }
+    lastSent = value
+    value = await counters.pollValue(namespace, name)
+  }
 }

@@ -1,142 +1,128 @@
 import { DURATION_PATTERN } from '../../../base/rate/limit-definition.ts'
-import type { JsonSchema } from '../../api/http-route.ts'
-import { exactObject, NEXT_PAGE_SCHEMA, object, ownershipProperties } from '../../api/json-schemas.ts'
+import {
+  arrayOf,
+  boolean,
+  enumOf,
+  eventStream,
+  exactObject,
+  integer,
+  NEXT_PAGE_SCHEMA,
+  nonNegativeInteger,
+  object,
+  ownershipProperties,
+  string,
+} from '../../api/json-schemas.ts'
 import { COUNTER_NAME } from '../counter-increment.ts'
 import { COUNTER_NAMESPACE_PATTERN } from '../counter-name.ts'
+import { NAMESPACE_SETTINGS_SCHEMA } from '../state/settings/namespace-settings.ts'
 
 /*
  * These JSON schemas serve the API documentation and client generators. The route handlers validate requests
  * themselves, with their own error messages.
  */
 
-export const COUNTER_NAME_SCHEMA: JsonSchema = {
+export const COUNTER_NAME_SCHEMA = {
   type: 'string',
   // Drop the surrogate range: UTF-8 cannot carry lone surrogates, and regular expressions in other languages
   // do not support them.
   pattern: COUNTER_NAME.source.replace('\\uD800-\\uDFFF', ''),
   description: 'The counter name.',
-}
-export const COUNTER_VALUE_SCHEMA: JsonSchema = {
-  type: 'string',
-  pattern: '^-?\\d{1,19}$',
-  description:
-    'A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53.',
-}
+} as const
+const COUNTER_VALUE_SCHEMA = string(
+  'A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53.',
+  { pattern: '^-?\\d{1,19}$' },
+)
 
-export const NAMESPACE_PARAMETER: Readonly<Record<string, JsonSchema>> = {
-  namespace: {
-    type: 'string',
-    pattern: COUNTER_NAMESPACE_PATTERN.source,
-    description:
-      'The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores.',
-  },
-}
+export const NAMESPACE_PARAMETER = {
+  namespace: string(
+    'The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores.',
+    { pattern: COUNTER_NAMESPACE_PATTERN.source },
+  ),
+} as const
 
-export const COUNTER_PARAMETERS: Readonly<Record<string, JsonSchema>> = {
+export const COUNTER_PARAMETERS = {
   ...NAMESPACE_PARAMETER,
   name: COUNTER_NAME_SCHEMA,
-}
+} as const
 
 export const INCREMENTS_PER_REQUEST_MAX = 1_000
 
-const INCREMENT_SCHEMA: JsonSchema = {
-  ...exactObject(
-    {
-      name: COUNTER_NAME_SCHEMA,
-      by: {
-        type: 'integer',
-        description:
-          'The amount to add to the counter, which can be negative. Send a number of more than 15 digits as a string. Default: 1.',
-        'x-also': { type: 'string', pattern: '^[+-]?\\d{1,19}$' },
-      },
-      get: { type: 'boolean', description: "If true, the response includes the counter's new value." },
-    },
-    ['name'],
-  ),
-  title: 'Increment',
+const INCREMENT_SCHEMA = exactObject('Increment', {
   description: 'An increment of one counter. The counter is created if it does not exist.',
-}
+  properties: {
+    name: COUNTER_NAME_SCHEMA,
+    by: integer(
+      'The amount to add to the counter, which can be negative. Send a number of more than 15 digits as a string. Default: 1.',
+      { 'x-also': { type: 'string', pattern: '^[+-]?\\d{1,19}$' } },
+    ),
+    get: boolean("If true, the response includes the counter's new value."),
+  },
+  required: ['name'],
+})
 
 /** The request body for incrementing counters: one increment or a batch. */
-export const INCREMENT_REQUEST_SCHEMA: JsonSchema = {
+export const INCREMENT_REQUEST_SCHEMA = {
   title: 'Increments',
   anyOf: [
     INCREMENT_SCHEMA,
-    {
-      type: 'array',
+    arrayOf(INCREMENT_SCHEMA, 'A batch of up to 1,000 counter increments.', {
       minItems: 1,
       maxItems: INCREMENTS_PER_REQUEST_MAX,
-      items: INCREMENT_SCHEMA,
-      description: 'A batch of up to 1,000 counter increments.',
-    },
+    }),
   ],
   description: 'One counter increment or an array of increments.',
-}
+} as const
 
-const INCREMENT_RESULT_SCHEMA: JsonSchema = {
-  ...object(
-    {
-      name: COUNTER_NAME_SCHEMA,
-      value: {
-        ...COUNTER_VALUE_SCHEMA,
-        description: "The counter's new value. Present only if the increment had `get: true`.",
-      },
-      error: {
-        type: 'string',
-        description: 'Why the counter increment was not applied. Used only in batch responses.',
-      },
-    },
-    ['name'],
-  ),
-  title: 'IncrementResult',
+const INCREMENT_RESULT_SCHEMA = object('IncrementResult', {
   description: 'The result of one counter increment.',
-}
+  properties: {
+    name: COUNTER_NAME_SCHEMA,
+    value: {
+      ...COUNTER_VALUE_SCHEMA,
+      description: "The counter's new value. Present only if the increment had `get: true`.",
+    },
+    error: string('Why the counter increment was not applied. Used only in batch responses.'),
+  },
+  required: ['name'],
+})
 
 /** The response body for incrementing counters: one result or a batch. */
-export const INCREMENT_RESPONSE_SCHEMA: JsonSchema = {
+export const INCREMENT_RESPONSE_SCHEMA = {
   title: 'IncrementResponse',
   anyOf: [
     INCREMENT_RESULT_SCHEMA,
-    {
-      title: 'BatchIncrementResponse',
-      ...object({ results: { type: 'array', items: INCREMENT_RESULT_SCHEMA } }, ['results']),
+    object('BatchIncrementResponse', {
       description: 'The results of a batch of counter increments, in request order.',
-    },
+      properties: { results: { type: 'array', items: INCREMENT_RESULT_SCHEMA } },
+    }),
   ],
   description:
     'The counter increment was applied, or the batch was processed. In a batch, check each result for `error`.',
-}
+} as const
 
-const COUNTER_SCHEMA: JsonSchema = {
-  ...object({ name: COUNTER_NAME_SCHEMA, value: COUNTER_VALUE_SCHEMA }, ['name', 'value']),
-  title: 'Counter',
+export const COUNTER_SCHEMA = object('Counter', {
   description: 'A counter and its value.',
-}
+  properties: { name: COUNTER_NAME_SCHEMA, value: COUNTER_VALUE_SCHEMA },
+})
 
 /** The query parameters for reading a counter. */
-export const GET_COUNTER_QUERY: Readonly<Record<string, JsonSchema>> = {
-  mode: {
-    type: 'string',
-    enum: ['latest', 'exact'],
-    default: 'latest',
-    description:
-      'For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait.',
-  },
-  window: {
-    type: 'string',
+export const GET_COUNTER_QUERY = {
+  mode: enumOf(
+    ['latest', 'exact'],
+    'For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait.',
+    { default: 'latest' },
+  ),
+  window: string('Also return the amount added to the counter in this recent time window, such as `5m`.', {
     pattern: DURATION_PATTERN.source,
-    description: 'Also return the amount added to the counter in this recent time window, such as `5m`.',
-  },
-}
+  }),
+} as const
 
 /** The response fields that report how far a counter's source topic has been counted. */
-export const SOURCE_PROGRESS_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
-  as_of_offset: {
-    type: 'array',
-    items: { type: 'integer', minimum: 0 },
-    description:
-      'For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted.',
-  },
+export const SOURCE_PROGRESS_PROPERTIES = {
+  as_of_offset: arrayOf(
+    { type: 'integer', minimum: 0 },
+    'For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted.',
+  ),
   lag_ms: {
     type: ['integer', 'null'],
     minimum: 0,
@@ -144,64 +130,66 @@ export const SOURCE_PROGRESS_PROPERTIES: Readonly<Record<string, JsonSchema>> = 
       'For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown.',
   },
   ...ownershipProperties('the counting of the topic'),
-}
+} as const
 
 /**
  * The response body for reading a counter: its value, an optional time-window sum, and the progress in its
  * source topic.
  */
-export const COUNTER_DETAILS_SCHEMA: JsonSchema = {
-  ...object(
-    {
-      name: COUNTER_NAME_SCHEMA,
-      value: COUNTER_VALUE_SCHEMA,
-      window: {
-        title: 'WindowSum',
-        ...object(
-          {
-            value: {
-              ...COUNTER_VALUE_SCHEMA,
-              description: 'The amount added to the counter since the start of the time window (`since_ms`).',
-            },
-            since_ms: {
-              type: 'integer',
-              description: "The start of the counter's time window, in milliseconds since the Unix epoch.",
-            },
-          },
-          ['value', 'since_ms'],
-        ),
-        description: 'The amount added to the counter in the requested time window.',
-      },
-      ...SOURCE_PROGRESS_PROPERTIES,
-    },
-    ['name', 'value'],
-  ),
-  title: 'CounterDetails',
+export const COUNTER_DETAILS_SCHEMA = object('CounterDetails', {
   description: 'The current value of the counter.',
-}
+  properties: {
+    name: COUNTER_NAME_SCHEMA,
+    value: COUNTER_VALUE_SCHEMA,
+    window: object('WindowSum', {
+      description: 'The amount added to the counter in the requested time window.',
+      properties: {
+        value: {
+          ...COUNTER_VALUE_SCHEMA,
+          description: 'The amount added to the counter since the start of the time window (`since_ms`).',
+        },
+        since_ms: integer("The start of the counter's time window, in milliseconds since the Unix epoch."),
+      },
+    }),
+    ...SOURCE_PROGRESS_PROPERTIES,
+  },
+  required: ['name', 'value'],
+})
 
 /** The response body for resetting or deleting a counter, which holds the previous value. */
-export const PREVIOUS_COUNTER_SCHEMA: JsonSchema = {
+export const PREVIOUS_COUNTER_SCHEMA = {
   ...COUNTER_SCHEMA,
   description: 'The value of the counter just before it was reset or deleted.',
-}
+} as const
 
-export const COUNTER_PAGE_SCHEMA: JsonSchema = {
-  title: 'CounterPage',
-  ...object(
-    {
-      counters: { type: 'array', items: COUNTER_SCHEMA, description: 'The counters, sorted by name.' },
-      next: NEXT_PAGE_SCHEMA,
-    },
-    ['counters', 'next'],
-  ),
+export const COUNTER_PAGE_SCHEMA = object('CounterPage', {
   description: 'A page of counters.',
-}
+  properties: {
+    counters: arrayOf(COUNTER_SCHEMA, 'The counters, sorted by name.'),
+    next: NEXT_PAGE_SCHEMA,
+  },
+})
 
 /** The response for watching a counter: its values as server-sent events. */
-export const COUNTER_STREAM_SCHEMA: JsonSchema = {
-  type: 'string',
-  contentMediaType: 'text/event-stream',
-  description:
-    "Server-sent events: the counter's current value, then the new value after each second in which it changed.",
-}
+export const COUNTER_STREAM_SCHEMA = eventStream(
+  "Server-sent events: the counter's current value, then the new value after each second in which it changed.",
+)
+
+export const NAMESPACE_PAGE_SCHEMA = object('NamespacePage', {
+  description: 'A page of counter namespaces, including those that have settings but no counters.',
+  properties: {
+    namespaces: {
+      type: 'array',
+      items: object('CounterNamespace', {
+        properties: {
+          name: NAMESPACE_PARAMETER.namespace,
+          counters: nonNegativeInteger('The number of counters in the namespace.'),
+          settings: NAMESPACE_SETTINGS_SCHEMA,
+        },
+        required: ['name', 'counters'],
+      }),
+      description: 'The counter namespaces, sorted by name.',
+    },
+    next: NEXT_PAGE_SCHEMA,
+  },
+})

@@ -1,23 +1,79 @@
-import { type FieldValidators, integerField, validateFields } from '../../../base/rate/limit-definition.ts'
+import { type FieldValidators, integerField, parseFields } from '../../../base/rate/limit-definition.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import { type HttpRequest, type HttpResponse, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import { bindRoutes, defineRoute } from '../../api/define-route.ts'
+import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import { exactObject, type JsonOf, nonNegativeInteger, object, string } from '../../api/json-schemas.ts'
 import { COUNTER_NAMESPACE_PATTERN, counterMachineKey } from '../counter-name.ts'
-import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'
+import type { CounterReply } from '../state/counter-command.ts'
 import { addAmounts, type Contribution } from '../state/multi-cluster/contributions.ts'
-import { CounterRouter } from './counter-router.ts'
-import { COUNTER_ROUTE_DEFAULTS, COUNTER_WRITE_PERMISSION, changeErrorMessage } from './counter-routes.ts'
-import { COUNTER_PARAMETERS } from './counter-schemas.ts'
-import { CONTRIBUTIONS_SCHEMA, MERGE_REQUEST_SCHEMA, MERGE_RESPONSE_SCHEMA } from './multi-cluster-schemas.ts'
+import { type CounterPort, CounterRouter } from './counter-router.ts'
+import { changeErrorMessage, counterAccess } from './counter-routes.ts'
+import { COUNTER_NAME_SCHEMA, COUNTER_SCHEMA } from './counter-schemas.ts'
 import {
   counterNotFound,
   counterProblem,
   countersUnavailableProblem,
-  validateCounterPath,
+  unwrap,
+  validNames,
 } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
-type Port = RoutePort<CounterCommand, CounterReply, CounterQuery>
+const AMOUNT_SCHEMA = { type: 'string', pattern: '^\\d{1,40}$' } as const
+
+const CONTRIBUTION_PROPERTIES = {
+  epoch: nonNegativeInteger(
+    "Increases when the counter is reset. In a merge, a cluster's contribution with a higher epoch replaces its earlier one.",
+  ),
+  up: {
+    ...AMOUNT_SCHEMA,
+    description: 'The sum of all positive increments that one cluster made to the counter.',
+  },
+  down: {
+    ...AMOUNT_SCHEMA,
+    description:
+      'The sum of all negative increments that one cluster made to the counter, as an absolute value.',
+  },
+} as const
+const CONTRIBUTION_SCHEMA = object('CounterPart', {
+  description: "One cluster's contribution to a counter that several clusters increment.",
+  properties: CONTRIBUTION_PROPERTIES,
+  required: ['epoch', 'up', 'down'],
+})
+
+/** The response body that lists each cluster's contribution to a counter. */
+const CONTRIBUTIONS_SCHEMA = object('CounterParts', {
+  description: "Each cluster's contribution to a counter that several clusters increment.",
+  properties: {
+    name: COUNTER_NAME_SCHEMA,
+    own: CONTRIBUTION_SCHEMA,
+    imported: {
+      type: 'object',
+      additionalProperties: CONTRIBUTION_SCHEMA,
+      description:
+        'The contributions to this counter that were merged from other clusters, by cluster name (`origin`).',
+    },
+  },
+})
+
+/** The request body for merging another cluster's contribution into a counter. */
+const MERGE_REQUEST_SCHEMA = exactObject('ImportedPart', {
+  description:
+    "Another cluster's contribution to the counter (`own` in its response to `getCounterParts`), with that cluster's name.",
+  properties: {
+    origin: string(
+      'Your name for the cluster whose counter contribution you are merging. Use the same name in every merge.',
+      { pattern: COUNTER_NAMESPACE_PATTERN.source },
+    ),
+    ...CONTRIBUTION_PROPERTIES,
+  },
+  required: ['origin', 'epoch', 'up', 'down'],
+})
+
+/** The response body with a counter's value after another cluster's contribution was merged. */
+const MERGE_RESPONSE_SCHEMA = {
+  ...COUNTER_SCHEMA,
+  description: "The counter after another cluster's contribution was merged into it.",
+}
 
 const AMOUNT_FIELD = {
   isValid: (value: unknown) => typeof value === 'string' && /^\d{1,40}$/.test(value),
@@ -37,78 +93,55 @@ const FIELDS: FieldValidators<'origin' | keyof Contribution> = {
  * Returns the HTTP routes that export and merge each cluster's contribution to a shared counter; see
  * docs/guides/counters.md.
  */
-export function multiClusterRoutes(port: Port): readonly HttpRoute[] {
-  const counters = new CounterRouter(port)
-  const route = {
-    path: '/v1/counters/:namespace/:name/parts',
-    parameters: COUNTER_PARAMETERS,
-    ...COUNTER_ROUTE_DEFAULTS,
-  }
-  return [
-    {
-      method: 'GET',
-      ...route,
-      operation: 'getCounterParts',
-      ...COUNTER_ROUTE_DOCS.getCounterParts,
-      responseSchemas: { 200: CONTRIBUTIONS_SCHEMA },
-      handle: (request) => validateCounterPath(request) ?? getContributions(port, request),
-    },
-    {
-      method: 'POST',
-      ...route,
-      requires: COUNTER_WRITE_PERMISSION,
-      operation: 'mergeCounterPart',
-      ...COUNTER_ROUTE_DOCS.mergeCounterPart,
-      body: MERGE_REQUEST_SCHEMA,
-      responseSchemas: { 200: MERGE_RESPONSE_SCHEMA },
-      handle: (request) => validateCounterPath(request) ?? merge(counters, request),
-    },
-  ]
+export function multiClusterRoutes(port: CounterPort): readonly HttpRoute[] {
+  return bindRoutes('Counters', COUNTER_ROUTE_DOCS, port, { getCounterParts, mergeCounterPart })
 }
 
-async function getContributions(port: Port, { parameters }: HttpRequest): Promise<HttpResponse> {
-  const { namespace, name } = parameters as { namespace: string; name: string }
-  if (await port.isUnused()) return counterNotFound(namespace, name)
-  const reply = await port.submit(
-    counterMachineKey(namespace, name),
-    { kind: 'parts', namespace, name },
-    null,
-  )
-  if (isRejected(reply)) return countersUnavailableProblem(reply)
-  const { parts, limit } = reply as Extract<CounterReply, { parts: unknown }>
-  if (limit !== undefined) return counterProblem('not-counted', `${limit}: delete unused counters`)
-  if (parts === null) return counterNotFound(namespace, name)
-  const imported = parts.imported.map(([origin, part]) => [origin, contributionBody(part)])
-  return jsonResponse(200, {
-    name,
-    own: contributionBody(parts.own!),
-    imported: Object.fromEntries(imported),
-  })
-}
+const getCounterParts = defineRoute('GET', '/v1/counters/:namespace/:name/parts', {
+  ...counterAccess('read'),
+  responseSchemas: { 200: CONTRIBUTIONS_SCHEMA },
+  async handle({ parameters }, port: CounterPort) {
+    const { namespace, name } = validNames(parameters)
+    if (await port.isUnused()) return counterNotFound(namespace, name)
+    const key = counterMachineKey(namespace, name)
+    const reply = unwrap(await port.submit(key, { kind: 'parts', namespace, name }, null))
+    const { parts, limit } = reply as Extract<CounterReply, { parts: unknown }>
+    if (limit !== undefined) return counterProblem('not-counted', `${limit}: delete unused counters`)
+    if (parts === null) return counterNotFound(namespace, name)
+    const imported = parts.imported.map(([origin, part]) => [origin, contributionBody(part)] as const)
+    const own = contributionBody(parts.own!)
+    return jsonResponse(200, { name, own, imported: Object.fromEntries(imported) })
+  },
+})
 
-function contributionBody({ epoch, up, down }: Contribution): object {
+function contributionBody({ epoch, up, down }: Contribution) {
   return { epoch, up: String(up), down: String(down) }
 }
 
-async function merge(counters: CounterRouter, request: HttpRequest): Promise<HttpResponse> {
-  const { namespace, name } = request.parameters as { namespace: string; name: string }
-  const error = validateFields(request.body, FIELDS)
-  if (error !== null) return counterProblem('bad-request', error)
-  const { origin, epoch, up, down } = request.body as { readonly origin: string } & Contribution
-  const missing = Object.keys(FIELDS).find((field) => !Object.hasOwn(request.body as object, field))
-  if (missing !== undefined)
-    return counterProblem(
-      'bad-request',
-      `${missing} is required: merging another cluster's contribution to a counter needs the fields origin, epoch, up and down`,
-    )
-  const part = { epoch, up: addAmounts(up, 0), down: addAmounts(down, 0) }
-  const results = await counters.change(namespace, [{ kind: 'merge', name, origin, part }], request)
-  if (isRejected(results))
-    return countersUnavailableProblem(
-      results,
-      'send the request again (repeating a merge does not count twice)',
-    )
-  const [result] = results
-  if ('error' in result!) return counterProblem('not-counted', changeErrorMessage(result))
-  return jsonResponse(200, { name, value: String(result!.value) })
-}
+const mergeCounterPart = defineRoute('POST', '/v1/counters/:namespace/:name/parts', {
+  ...counterAccess('write'),
+  body: MERGE_REQUEST_SCHEMA,
+  responseSchemas: { 200: MERGE_RESPONSE_SCHEMA },
+  async handle(request, port: CounterPort) {
+    const { namespace, name } = validNames(request.parameters)
+    const input = parseFields<JsonOf<typeof MERGE_REQUEST_SCHEMA>>(request.body, FIELDS)
+    if (typeof input === 'string') return counterProblem('bad-request', input)
+    const missing = MERGE_REQUEST_SCHEMA.required.find((field) => input[field] === undefined)
+    if (missing !== undefined)
+      return counterProblem(
+        'bad-request',
+        `${missing} is required: merging another cluster's contribution to a counter needs the fields origin, epoch, up and down`,
+      )
+    const part = { epoch: input.epoch!, up: addAmounts(input.up!, 0), down: addAmounts(input.down!, 0) }
+    const change = { kind: 'merge', name, origin: input.origin!, part } as const
+    const results = await new CounterRouter(port).change(namespace, [change], request)
+    if (isRejected(results))
+      return countersUnavailableProblem(
+        results,
+        'send the request again (repeating a merge does not count twice)',
+      )
+    const [result] = results
+    if ('error' in result!) return counterProblem('not-counted', changeErrorMessage(result))
+    return jsonResponse(200, { name, value: String(result!.value) })
+  },
+})

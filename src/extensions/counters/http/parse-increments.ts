@@ -1,5 +1,5 @@
 import { type Int64, parseInt64 } from '../../../base/int64.ts'
-import { type FieldValidators, validateFields } from '../../../base/rate/limit-definition.ts'
+import { type FieldValidators, parseFields } from '../../../base/rate/limit-definition.ts'
 import { COUNTER_NAME } from '../counter-increment.ts'
 import { INVALID_COUNTER_NAME_MESSAGE } from '../counter-name.ts'
 import { INCREMENTS_PER_REQUEST_MAX } from './counter-schemas.ts'
@@ -33,7 +33,7 @@ export function parseIncrements(body: unknown): readonly IncrementRequest[] | st
   if (body.length === 0 || body.length > INCREMENTS_PER_REQUEST_MAX)
     return `a batch must contain 1 to ${INCREMENTS_PER_REQUEST_MAX} counter increments; got ${body.length}`
   const increments: IncrementRequest[] = []
-  for (const item of body as unknown[]) {
+  for (const item of body) {
     const increment = parseIncrement(item)
     if (typeof increment === 'string') return `counter increment at index ${increments.length}: ${increment}`
     increments.push(increment)
@@ -42,9 +42,9 @@ export function parseIncrements(body: unknown): readonly IncrementRequest[] | st
 }
 
 function parseIncrement(body: unknown): IncrementRequest | string {
-  const error = validateFields(body, FIELDS)
-  if (error !== null) return error
-  const { name, by = 1, get = false } = body as { name?: string; by?: unknown; get?: boolean }
+  const input = parseFields<IncrementRequest>(body, FIELDS)
+  if (typeof input === 'string') return input
+  const { name, by = 1, get = false } = input
   if (name === undefined) return 'name is required: the name of the counter to increment'
   if (!COUNTER_NAME.test(name)) return INVALID_COUNTER_NAME_MESSAGE
   return { name, by: parseAmount(by)!, get }

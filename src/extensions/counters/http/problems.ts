@@ -1,14 +1,13 @@
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
+import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
-import { defineProblems } from '../../api/http-problem.ts'
-import type { HttpRequest, HttpResponse } from '../../api/http-route.ts'
+import { defineProblems, failWith, type ProblemResponse } from '../../api/http-problem.ts'
 import { validateCounterName } from '../counter-name.ts'
 
 const REJECTIONS = rejectionMessages('counters', 'the counter service is overloaded')
 
 /** Creates an RFC 9457 error response for the counter API. */
 export const counterProblem = defineProblems({
-  'bad-request': { status: 400, title: 'Invalid request' },
   'not-found': { status: 404, title: 'Counter or namespace settings not found' },
   'not-counted': { status: 409, title: 'Counter could not be updated' },
   'too-many-namespaces': { status: 409, title: 'Too many counter namespaces with settings' },
@@ -16,16 +15,21 @@ export const counterProblem = defineProblems({
 })
 
 /** Returns the 503 response for a request that the counter service could not process. */
-export function countersUnavailableProblem({ rejected }: Rejected, advice = 'try again'): HttpResponse {
+export function countersUnavailableProblem({ rejected }: Rejected, advice = 'try again'): ProblemResponse {
   return counterProblem('not-ready', `${REJECTIONS[rejected]}; ${advice}`)
 }
 
-/** Returns a 400 response if the namespace or counter name in the request path is invalid, otherwise null. */
-export function validateCounterPath({ parameters: { namespace, name } }: HttpRequest): HttpResponse | null {
-  const error = validateCounterName(namespace!, name)
-  return error === null ? null : counterProblem('bad-request', error)
+/** Returns a reply of the counter service, or ends the HTTP request with 503 if it is unavailable. */
+export const unwrap = replyUnwrapper(countersUnavailableProblem)
+
+/** Returns a namespace and an optional counter name, or ends the HTTP request with 400 if one is invalid. */
+export function validNames<Names extends { namespace: string; name?: string | undefined }>(
+  names: Names,
+): Names {
+  const error = validateCounterName(names.namespace, names.name)
+  return error === null ? names : failWith(counterProblem('bad-request', error))
 }
 
-export function counterNotFound(namespace: string, name: string): HttpResponse {
+export function counterNotFound(namespace: string, name: string): ProblemResponse {
   return counterProblem('not-found', `counter ${name} does not exist in namespace ${namespace}`)
 }

@@ -1,18 +1,28 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import type { HttpRequest, HttpResponse, HttpRoute } from '../../api/http-route.ts'
+import { bindRoutes, defineRoute, type RequestOf } from '../../api/define-route.ts'
+import { failWith } from '../../api/http-problem.ts'
+import type { HttpRequest, HttpRoute } from '../../api/http-route.ts'
+import { eventStream, string } from '../../api/json-schemas.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../api/server-sent-events.ts'
-import { COUNTER_MACHINE_KEYS, counterMachineKey, validateCounterName } from '../counter-name.ts'
-import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'
+import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
+import type { CounterReply } from '../state/counter-command.ts'
 import { type RecountInput, type RecountResult, recount } from '../worker/recount.ts'
-import { CounterRouter } from './counter-router.ts'
-import { NAMESPACE_PARAMETER } from './counter-schemas.ts'
-import { counterNotFound, counterProblem, countersUnavailableProblem } from './problems.ts'
-import { RECOUNT_QUERY, RECOUNT_STREAM_SCHEMA } from './recount-schemas.ts'
+import { type CounterPort, CounterRouter } from './counter-router.ts'
+import { namespaceAccess } from './counter-routes.ts'
+import type { NAMESPACE_PARAMETER } from './counter-schemas.ts'
+import { counterNotFound, counterProblem, unwrap, validNames } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
-type Port = RoutePort<CounterCommand, CounterReply, CounterQuery>
+/** The query parameters that select which counters a recount verifies. */
+const RECOUNT_QUERY = {
+  name: string('Verify only this counter.'),
+  prefix: string('Verify only counters whose name starts with this prefix.'),
+} as const
+
+/** The response of a counter recount: the verification results as server-sent events. */
+const RECOUNT_STREAM_SCHEMA = eventStream(
+  'Server-sent events: one for each counter whose stored value differs from its recomputed value or could not be verified, then one with the totals.',
+)
 
 /** The maximum number of counters that one recount verifies. */
 const RECOUNT_COUNTERS_MAX = 100_000
@@ -27,25 +37,15 @@ const PAGE_SIZE_MAX = 1_000
  * Returns the HTTP route that verifies the counters of a namespace by recomputing them; see
  * docs/guides/counters.md.
  */
-export function recountRoute(port: Port): HttpRoute {
+export function recountRoute(port: CounterPort): HttpRoute {
   const running = new Map<string, HttpRequest>()
-  return {
-    method: 'GET',
-    path: '/v1/counter-namespaces/:namespace/recount',
-    requires: { operation: 'read', type: 'counter', nameParameter: 'namespace' },
-    longPolls: true,
-    isSelfValidating: true,
-    group: 'Counters',
-    operation: 'recountCounters',
-    ...COUNTER_ROUTE_DOCS.recountCounters,
-    parameters: NAMESPACE_PARAMETER,
+  const recountCounters = defineRoute('GET', '/v1/counter-namespaces/:namespace/recount', {
+    ...namespaceAccess('read'),
     query: RECOUNT_QUERY,
     responseSchemas: { 200: RECOUNT_STREAM_SCHEMA },
+    longPolls: true,
     async handle(request) {
-      const { namespace } = request.parameters as { namespace: string }
-      const { name, prefix = '' } = request.query
-      const error = validateCounterName(namespace, name)
-      if (error !== null) return counterProblem('bad-request', error)
+      validNames({ ...request.parameters, name: request.query.name })
       const user = request.principal.name
       if (running.has(user) || running.size === CONCURRENT_RECOUNTS_MAX)
         return counterProblem(
@@ -57,64 +57,47 @@ export function recountRoute(port: Port): HttpRoute {
         if (running.get(user) === request) running.delete(user)
       }
       request.aborted.addEventListener('abort', releaseSlot)
-      const selected = await selectCounters(port, namespace, name, prefix, request).catch(
-        (error: unknown) => {
-          releaseSlot()
-          throw error
-        },
-      )
-      if (!('status' in selected))
-        return eventStreamResponse(recountEvents(port, request, selected, releaseSlot))
-      releaseSlot()
-      return selected
+      try {
+        const snapshots = await selectCounters(port, request)
+        return eventStreamResponse(recountEvents(port, request, snapshots, releaseSlot))
+      } catch (error) {
+        releaseSlot()
+        throw error
+      }
     },
-  }
+  })
+  return bindRoutes('Counters', COUNTER_ROUTE_DOCS, undefined, { recountCounters })[0]!
 }
 
-/** Returns snapshots of the counters selected by `name` or `prefix`, or an HTTP error response. */
-async function selectCounters(
-  port: Port,
-  namespace: string,
-  name: string | undefined,
-  prefix: string,
-  request: HttpRequest,
-): Promise<readonly RecountInput[] | HttpResponse> {
-  const names =
-    name === undefined ? await listNames(new CounterRouter(port), namespace, prefix, request) : [name]
-  if ('rejected' in names) return countersUnavailableProblem(names)
-  if (names.length > RECOUNT_COUNTERS_MAX)
-    return counterProblem(
-      'bad-request',
-      `a recount (verification of counter values) covers at most ${RECOUNT_COUNTERS_MAX} counters; select fewer with a prefix`,
-    )
+type RecountRequest = RequestOf<typeof NAMESPACE_PARAMETER, typeof RECOUNT_QUERY>
+
+/** Returns snapshots of the counters selected by `name` or `prefix`. Ends the HTTP request on failure. */
+async function selectCounters(port: CounterPort, request: RecountRequest): Promise<readonly RecountInput[]> {
+  const { namespace } = request.parameters
+  const { name } = request.query
+  const names = name === undefined ? await listNames(new CounterRouter(port), request) : [name]
+  if (names.length > RECOUNT_COUNTERS_MAX) {
+    const detail = `a recount (verification of counter values) covers at most ${RECOUNT_COUNTERS_MAX} counters; select fewer with a prefix`
+    failWith(counterProblem('bad-request', detail))
+  }
   const snapshots = (await port.isUnused()) ? [] : await fetchSnapshots(port, namespace, names)
-  if ('rejected' in snapshots) return countersUnavailableProblem(snapshots)
-  if (name !== undefined && snapshots.length === 0) return counterNotFound(namespace, name)
-  return snapshots
+  return name !== undefined && snapshots.length === 0 ? failWith(counterNotFound(namespace, name)) : snapshots
 }
 
 /** Lists the counter names with a prefix. Stops at most one page beyond `RECOUNT_COUNTERS_MAX`. */
-async function listNames(
-  counters: CounterRouter,
-  namespace: string,
-  prefix: string,
-  request: HttpRequest,
-): Promise<readonly string[] | Rejected> {
+async function listNames(counters: CounterRouter, request: RecountRequest): Promise<readonly string[]> {
+  const { namespace } = request.parameters
+  const { prefix = '' } = request.query
   const names: string[] = []
   for (let isLast = false; !isLast && names.length <= RECOUNT_COUNTERS_MAX; ) {
-    const page = await counters.page(namespace, prefix, names.at(-1) ?? '', PAGE_SIZE_MAX, request)
-    if (isRejected(page)) return page
+    const page = unwrap(await counters.page(namespace, prefix, names.at(-1) ?? '', PAGE_SIZE_MAX, request))
     for (const [name] of page) names.push(name)
     isLast = page.length < PAGE_SIZE_MAX
   }
   return names
 }
 
-async function fetchSnapshots(
-  port: Port,
-  namespace: string,
-  names: readonly string[],
-): Promise<readonly RecountInput[] | Rejected> {
+async function fetchSnapshots(port: CounterPort, namespace: string, names: readonly string[]) {
   const snapshots: RecountInput[] = []
   for (let index = 0; index < names.length; index += PAGE_SIZE_MAX) {
     const page = names.slice(index, index + PAGE_SIZE_MAX)
@@ -122,8 +105,7 @@ async function fetchSnapshots(
       const ownedNames = page.filter((name) => counterMachineKey(namespace, name) === key)
       if (ownedNames.length === 0) continue
       const reply = await port.submit(key, { kind: 'snapshot-counters', namespace, names: ownedNames }, null)
-      if (isRejected(reply)) return reply
-      const { snapshots: fetched, until } = reply as Extract<CounterReply, { snapshots: unknown }>
+      const { snapshots: fetched, until } = unwrap(reply) as Extract<CounterReply, { snapshots: unknown }>
       for (const snapshot of fetched) snapshots.push({ ...snapshot, until })
     }
   }
@@ -135,8 +117,8 @@ async function fetchSnapshots(
  * then a final event with the totals.
  */
 async function* recountEvents(
-  port: Port,
-  { parameters, query, aborted }: HttpRequest,
+  port: CounterPort,
+  { parameters, query, aborted }: RecountRequest,
   snapshots: readonly RecountInput[],
   releaseSlot: () => void,
 ): AsyncGenerator<ServerSentEvent | null> {
@@ -144,7 +126,7 @@ async function* recountEvents(
   let id = 0
   try {
     const { sourceTopics: topics, environment } = port
-    const source = topics?.find(parameters['namespace']!) ?? null
+    const source = topics?.find(parameters.namespace) ?? null
     const timeSlice = new TimeSlice(environment!)
     for await (const result of snapshots.length === 0 ? [] : recount(snapshots, source, topics, timeSlice)) {
       if (aborted.aborted) return
@@ -154,7 +136,7 @@ async function* recountEvents(
       }
       const outcome = outcomeOf(result)
       counts[outcome]++
-      if (outcome !== 'equal' || query['name'] !== undefined)
+      if (outcome !== 'equal' || query.name !== undefined)
         yield { id: `${id++}`, data: resultBody(result, outcome) }
     }
   } finally {
@@ -163,19 +145,12 @@ async function* recountEvents(
   yield { id: `${id}`, data: counts }
 }
 
-function outcomeOf({
-  unverifiedReason,
-  value,
-  recounted,
-}: RecountResult): 'equal' | 'different' | 'unverified' {
+function outcomeOf({ unverifiedReason, value, recounted }: RecountResult) {
   if (unverifiedReason !== null) return 'unverified'
   return value === recounted ? 'equal' : 'different'
 }
 
-function resultBody(
-  { name, value, recounted, sinceS, unverifiedReason }: RecountResult,
-  outcome: string,
-): object {
+function resultBody({ name, value, recounted, sinceS, unverifiedReason }: RecountResult, outcome: string) {
   return {
     name,
     outcome,

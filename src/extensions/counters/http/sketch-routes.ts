@@ -1,31 +1,24 @@
 import { QuantileSketch } from '../../../base/sketch/quantile-sketch.ts'
 import { TopKSketch } from '../../../base/sketch/top-k-sketch.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import { type HttpRequest, type HttpResponse, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
-import { validateCounterName } from '../counter-name.ts'
+import { bindRoutes, defineRoute, type RequestOf } from '../../api/define-route.ts'
+import { failWith } from '../../api/http-problem.ts'
+import { type HttpRoute, type JsonSchema, jsonResponse } from '../../api/http-route.ts'
 import type { CounterChangeResult } from '../state/counter-change-batch.ts'
-import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from '../state/counter-command.ts'
+import type { CounterValue } from '../state/counter-command.ts'
 import type { SketchKind } from '../state/sketches/sketch-kind.ts'
 import { SketchMerger } from '../worker/sketch-merger.ts'
-import { CounterRouter } from './counter-router.ts'
+import { type CounterPort, CounterRouter } from './counter-router.ts'
 import {
-  awaitCatchUp,
-  COUNTER_ROUTE_DEFAULTS,
-  COUNTER_WRITE_PERMISSION,
   changeErrorMessage,
+  counterAccess,
   parseWindowSeconds,
   readCounter,
   retryAdvice,
 } from './counter-routes.ts'
-import { COUNTER_PARAMETERS } from './counter-schemas.ts'
+import type { COUNTER_PARAMETERS } from './counter-schemas.ts'
 import { parseDistinctElements, parseQuantileValues, parseTopItems } from './parse-sketch-updates.ts'
-import {
-  counterNotFound,
-  counterProblem,
-  countersUnavailableProblem,
-  validateCounterPath,
-} from './problems.ts'
+import { counterNotFound, counterProblem, countersUnavailableProblem, validNames } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 import {
   ADD_ELEMENTS_REQUEST_SCHEMA,
@@ -41,8 +34,6 @@ import {
   UNIQUES_SCHEMA,
 } from './sketch-schemas.ts'
 
-type Port = RoutePort<CounterCommand, CounterReply, CounterQuery>
-
 const QUANTILES_MAX = 20
 /**
  * The maximum number of additional counters in one distinct-count request. Each costs a query to its state
@@ -53,135 +44,97 @@ const UNION_COUNTERS_MAX = 100
 const QUANTILE_PATTERN = /^(?:0?\.\d+|0|1(?:\.0*)?)$/
 
 /**
- * The time window of a distinct-count query: its duration in seconds (null for no window), and its earliest
- * allowed start in Unix seconds.
- */
-interface WindowQuery {
-  readonly windowS: number | null
-  readonly sinceS: number
-}
-
-/**
  * Returns the HTTP routes for the distinct-count, top-k and quantile sketches of counters; see
  * docs/guides/counters.md.
  */
-export function sketchRoutes(port: Port): readonly HttpRoute[] {
-  const counters = new CounterRouter(port)
-  const merger = new SketchMerger(port)
-  const readRoute = (suffix: string) => ({
-    path: `/v1/counters/:namespace/:name/${suffix}`,
-    parameters: COUNTER_PARAMETERS,
-    ...COUNTER_ROUTE_DEFAULTS,
+export function sketchRoutes(port: CounterPort): readonly HttpRoute[] {
+  return bindRoutes('Counters', COUNTER_ROUTE_DOCS, new CounterRouter(port), {
+    addElements,
+    countUniques: countUniques(new SketchMerger(port)),
+    addItems: updateRoute('top', ADD_ITEMS_REQUEST_SCHEMA, parseTopItems),
+    getTopItems,
+    addValues: updateRoute('quantiles', ADD_VALUES_REQUEST_SCHEMA, parseQuantileValues),
+    getQuantiles,
   })
-  const writeRoute = (suffix: string) => ({ ...readRoute(suffix), requires: COUNTER_WRITE_PERMISSION })
-  return [
-    {
-      method: 'POST',
-      ...writeRoute('uniques'),
-      operation: 'addElements',
-      ...COUNTER_ROUTE_DOCS.addElements,
-      body: ADD_ELEMENTS_REQUEST_SCHEMA,
-      responseSchemas: { 200: ADD_ELEMENTS_RESPONSE_SCHEMA },
-      handle: (request) =>
-        updateSketch(counters, request, parseDistinctElements(request.body), (results) => ({
-          changed: results.some((result) => 'value' in result && result.value === 1),
-        })),
-    },
-    {
-      method: 'GET',
-      ...readRoute('uniques'),
-      operation: 'countUniques',
-      ...COUNTER_ROUTE_DOCS.countUniques,
-      query: UNIQUES_QUERY,
-      responseSchemas: { 200: UNIQUES_SCHEMA },
-      handle: (request) => countUniques(counters, merger, request),
-    },
-    {
-      method: 'POST',
-      ...writeRoute('top'),
-      operation: 'addItems',
-      ...COUNTER_ROUTE_DOCS.addItems,
-      body: ADD_ITEMS_REQUEST_SCHEMA,
-      responseSchemas: { 200: SKETCH_UPDATE_RESPONSE_SCHEMA },
-      handle: (request) => updateSketch(counters, request, parseTopItems(request.body)),
-    },
-    {
-      method: 'GET',
-      ...readRoute('top'),
-      operation: 'getTopItems',
-      ...COUNTER_ROUTE_DOCS.getTopItems,
-      query: TOP_QUERY,
-      responseSchemas: { 200: TOP_ITEMS_SCHEMA },
-      handle: (request) => getTopItems(counters, request),
-    },
-    {
-      method: 'POST',
-      ...writeRoute('quantiles'),
-      operation: 'addValues',
-      ...COUNTER_ROUTE_DOCS.addValues,
-      body: ADD_VALUES_REQUEST_SCHEMA,
-      responseSchemas: { 200: SKETCH_UPDATE_RESPONSE_SCHEMA },
-      handle: (request) => updateSketch(counters, request, parseQuantileValues(request.body)),
-    },
-    {
-      method: 'GET',
-      ...readRoute('quantiles'),
-      operation: 'getQuantiles',
-      ...COUNTER_ROUTE_DOCS.getQuantiles,
-      query: QUANTILES_QUERY,
-      responseSchemas: { 200: QUANTILES_SCHEMA },
-      handle: (request) => getQuantiles(counters, request),
-    },
-  ]
 }
 
-/**
- * Submits updates to a counter's sketch, or responds with 400 if `updates` is a parse error. `extraFields`
- * adds fields to the success response.
- */
+const addElements = defineRoute('POST', '/v1/counters/:namespace/:name/uniques', {
+  ...counterAccess('write'),
+  body: ADD_ELEMENTS_REQUEST_SCHEMA,
+  responseSchemas: { 200: ADD_ELEMENTS_RESPONSE_SCHEMA },
+  async handle(request, counters: CounterRouter) {
+    const results = await updateSketch(counters, request, parseDistinctElements)
+    const changed = results.some((result) => 'value' in result && result.value === 1)
+    return jsonResponse(200, { name: request.parameters.name, changed })
+  },
+})
+
+function updateRoute(sketch: SketchKind, body: JsonSchema, parse: typeof parseTopItems) {
+  return defineRoute('POST', `/v1/counters/:namespace/:name/${sketch}`, {
+    ...counterAccess('write'),
+    body,
+    responseSchemas: { 200: SKETCH_UPDATE_RESPONSE_SCHEMA },
+    async handle(request, counters: CounterRouter) {
+      await updateSketch(counters, request, parse)
+      return jsonResponse(200, { name: request.parameters.name })
+    },
+  })
+}
+
+/** Applies the updates in a request body to a counter's sketch. Ends the HTTP request on failure. */
 async function updateSketch(
   counters: CounterRouter,
-  request: HttpRequest,
-  updates: ReturnType<typeof parseDistinctElements>,
-  extraFields: (results: readonly CounterChangeResult[]) => object = () => ({}),
-): Promise<HttpResponse> {
-  const error = validateCounterPath(request)
-  if (error !== null) return error
-  if (typeof updates === 'string') return counterProblem('bad-request', updates)
-  const { namespace, name } = request.parameters as { namespace: string; name: string }
+  request: RequestOf<typeof COUNTER_PARAMETERS>,
+  parse: typeof parseTopItems,
+): Promise<readonly CounterChangeResult[]> {
+  const { namespace, name } = validNames(request.parameters)
+  const updates = parse(request.body)
+  if (typeof updates === 'string') failWith(counterProblem('bad-request', updates))
   const changes = updates.map((update) => ({ kind: 'sketch-update', name, ...update }) as const)
   const results = await counters.change(namespace, changes, request)
-  if (isRejected(results)) return countersUnavailableProblem(results, retryAdvice(request))
+  if (isRejected(results)) failWith(countersUnavailableProblem(results, retryAdvice(request)))
   const failure = results.find((result) => 'error' in result)
-  if (failure !== undefined) return counterProblem('not-counted', changeErrorMessage(failure))
-  return jsonResponse(200, { name, ...extraFields(results) })
+  if (failure !== undefined) failWith(counterProblem('not-counted', changeErrorMessage(failure)))
+  return results
 }
 
-async function getTopItems(counters: CounterRouter, request: HttpRequest): Promise<HttpResponse> {
-  const { namespace, name } = request.parameters as { namespace: string; name: string }
-  const found = await readSketch(counters, request, name, 'top')
-  if ('status' in found) return found
-  if (found.value === null) return counterNotFound(namespace, name)
-  const top = TopKSketch.decode(found.encoded!).top(Number(request.query['k']))
-  return jsonResponse(200, { name, top, ...(await counters.progressFields(namespace, found.offsets)) })
-}
+const getTopItems = defineRoute('GET', '/v1/counters/:namespace/:name/top', {
+  ...counterAccess('read'),
+  query: TOP_QUERY,
+  responseSchemas: { 200: TOP_ITEMS_SCHEMA },
+  async handle({ parameters, query }, counters: CounterRouter) {
+    const { namespace, name } = parameters
+    const found = await readCounter(counters, parameters, { mode: query.mode, sketch: 'top', sinceS: 0 })
+    if (found.value === null) return counterNotFound(namespace, name)
+    const top = TopKSketch.decode(found.encoded!).top(query.k)
+    return jsonResponse(200, { name, top, ...(await counters.progressFields(namespace, found.offsets)) })
+  },
+})
 
-async function getQuantiles(counters: CounterRouter, request: HttpRequest): Promise<HttpResponse> {
-  const { namespace, name } = request.parameters as { namespace: string; name: string }
-  const fractions = parseQuantiles(request.query['q']!)
-  if (fractions === null)
-    return counterProblem(
-      'bad-request',
-      `q must be a comma-separated list of 1 to ${QUANTILES_MAX} quantiles from 0 to 1`,
-    )
-  const found = await readSketch(counters, request, name, 'quantiles')
-  if ('status' in found) return found
-  if (found.value === null) return counterNotFound(namespace, name)
-  const sketch = QuantileSketch.decode(found.encoded!)
-  const quantiles = fractions.map((q) => ({ q, value: roundEstimate(sketch.quantile(q)) }))
-  const progress = await counters.progressFields(namespace, found.offsets)
-  return jsonResponse(200, { name, count: sketch.count, quantiles, ...progress })
-}
+const getQuantiles = defineRoute('GET', '/v1/counters/:namespace/:name/quantiles', {
+  ...counterAccess('read'),
+  query: QUANTILES_QUERY,
+  responseSchemas: { 200: QUANTILES_SCHEMA },
+  async handle({ parameters, query }, counters: CounterRouter) {
+    const { namespace, name } = parameters
+    const fractions = parseQuantiles(query.q)
+    if (fractions === null)
+      return counterProblem(
+        'bad-request',
+        `q must be a comma-separated list of 1 to ${QUANTILES_MAX} quantiles from 0 to 1`,
+      )
+    const found = await readCounter(counters, parameters, {
+      mode: query.mode,
+      sketch: 'quantiles',
+      sinceS: 0,
+    })
+    if (found.value === null) return counterNotFound(namespace, name)
+    const sketch = QuantileSketch.decode(found.encoded!)
+    const quantiles = fractions.map((q) => ({ q, value: roundEstimate(sketch.quantile(q)) }))
+    const progress = await counters.progressFields(namespace, found.offsets)
+    return jsonResponse(200, { name, count: sketch.count, quantiles, ...progress })
+  },
+})
 
 /** Rounds an estimate to six significant digits, because further digits are noise. */
 function roundEstimate(value: number | null): number | null {
@@ -198,71 +151,50 @@ function parseQuantiles(list: string): readonly number[] | null {
     : null
 }
 
-async function countUniques(
-  counters: CounterRouter,
-  merger: SketchMerger,
-  request: HttpRequest,
-): Promise<HttpResponse> {
-  const { namespace, name } = request.parameters as { namespace: string; name: string }
-  const others = parseNames(request.query['names'])
-  if (others === null)
-    return counterProblem(
-      'bad-request',
-      `names must be a comma-separated list of up to ${UNION_COUNTERS_MAX} URL-encoded counter names`,
-    )
-  const windowS = parseWindowSeconds(request.query['window'])
-  if (windowS !== null && typeof windowS === 'object') return windowS
-  const names = [name, ...others]
-  let found = await readUniques(counters, request, names, { windowS, sinceS: 0 })
-  if ('status' in found) return found
-  const windowStarts = found.flatMap(({ distinctWindow }) => distinctWindow?.sinceS ?? [])
-  const sinceS = Math.max(...windowStarts)
-  // Read again with a common window start. The starts differ if one counter has less data, or if the clock
-  // advanced between reads.
-  if (windowStarts.some((startS) => startS < sinceS))
-    found = await readUniques(counters, request, names, { windowS, sinceS })
-  if ('status' in found) return found
-  if (found.every(({ value }) => value === null)) return counterNotFound(namespace, name)
-  const offsets = found.flatMap((result) => (result.offsets === null ? [] : [result.offsets]))
-  // The counters may belong to different state machines, so report the progress of the slowest.
-  const lowestOffsets =
-    offsets[0]?.map((_, partition) => Math.min(...offsets.map((counted) => counted[partition]!))) ?? null
-  const estimateUnion = async (sketches: readonly Buffer[]) =>
-    Math.round((await merger.union(sketches)).estimate())
-  return jsonResponse(200, {
-    name,
-    uniques: await estimateUnion(found.flatMap(({ encoded }) => encoded ?? [])),
-    ...(windowS === null
-      ? {}
-      : {
-          window: {
-            uniques: await estimateUnion(
-              found.flatMap(({ distinctWindow }) => distinctWindow?.encoded ?? []),
-            ),
-            since_ms: sinceS * 1_000,
-          },
-        }),
-    ...(await counters.progressFields(namespace, lowestOffsets)),
+function countUniques(merger: SketchMerger) {
+  return defineRoute('GET', '/v1/counters/:namespace/:name/uniques', {
+    ...counterAccess('read'),
+    query: UNIQUES_QUERY,
+    responseSchemas: { 200: UNIQUES_SCHEMA },
+    async handle({ parameters: { namespace, name }, query }, counters: CounterRouter) {
+      const others = parseNames(query.names)
+      if (others === null)
+        return counterProblem(
+          'bad-request',
+          `names must be a comma-separated list of up to ${UNION_COUNTERS_MAX} URL-encoded counter names`,
+        )
+      const windowS = parseWindowSeconds(query.window)
+      const readAll = async (sinceS: number) => {
+        const options = { mode: query.mode, sketch: 'uniques', windowS, sinceS } as const
+        const values: CounterValue[] = []
+        for (const counter of [name, ...others])
+          values.push(await readCounter(counters, { namespace, name: counter }, options))
+        return values
+      }
+      let found = await readAll(0)
+      const windowStarts = found.flatMap(({ distinctWindow }) => distinctWindow?.sinceS ?? [])
+      const sinceS = Math.max(...windowStarts)
+      // Read again with a common window start. The starts differ if one counter has less data, or if the clock
+      // advanced between reads.
+      if (windowStarts.some((startS) => startS < sinceS)) found = await readAll(sinceS)
+      if (found.every(({ value }) => value === null)) return counterNotFound(namespace, name)
+      const offsets = found.flatMap((result) => (result.offsets === null ? [] : [result.offsets]))
+      // The counters may belong to different state machines, so report the progress of the slowest.
+      const lowestOffsets =
+        offsets[0]?.map((_, partition) => Math.min(...offsets.map((counted) => counted[partition]!))) ?? null
+      const estimateUnion = async (sketches: readonly Buffer[]) =>
+        Math.round((await merger.union(sketches)).estimate())
+      const windowSketches = found.flatMap(({ distinctWindow }) => distinctWindow?.encoded ?? [])
+      return jsonResponse(200, {
+        name,
+        uniques: await estimateUnion(found.flatMap(({ encoded }) => encoded ?? [])),
+        ...(windowS === null
+          ? {}
+          : { window: { uniques: await estimateUnion(windowSketches), since_ms: sinceS * 1_000 } }),
+        ...(await counters.progressFields(namespace, lowestOffsets)),
+      })
+    },
   })
-}
-
-/**
- * Reads the named counters with their distinct-count sketches. Returns an HTTP error response if any read
- * fails.
- */
-async function readUniques(
-  counters: CounterRouter,
-  request: HttpRequest,
-  names: readonly string[],
-  window: WindowQuery,
-): Promise<readonly CounterValue[] | HttpResponse> {
-  const values: CounterValue[] = []
-  for (const name of names) {
-    const found = await readSketch(counters, request, name, 'uniques', window)
-    if ('status' in found) return found
-    values.push(found)
-  }
-  return values
 }
 
 /**
@@ -276,20 +208,4 @@ function parseNames(list: string | undefined): readonly string[] | null {
   } catch {
     return null
   }
-}
-
-/** Reads a counter with one of its sketches. Returns an HTTP error response on failure. */
-async function readSketch(
-  counters: CounterRouter,
-  { parameters, query }: HttpRequest,
-  name: string,
-  sketch: SketchKind,
-  { windowS, sinceS }: WindowQuery = { windowS: null, sinceS: 0 },
-): Promise<CounterValue | HttpResponse> {
-  const namespace = parameters['namespace']!
-  const error = validateCounterName(namespace, name)
-  if (error !== null) return counterProblem('bad-request', error)
-  const catchUpError = query['mode'] === 'exact' ? await awaitCatchUp(counters, namespace, name) : null
-  if (catchUpError !== null) return catchUpError
-  return readCounter(counters, namespace, name, windowS, { sketch, sinceS })
 }

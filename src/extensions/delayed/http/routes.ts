@@ -3,127 +3,154 @@ import { isRejected, type Rejected } from '../../../state-machine/pending-reques
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
-import { type HttpRequest, type HttpResponse, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import { bindRoutes, defineRoute } from '../../api/define-route.ts'
+import { defineProblems, failWith, type ProblemResponse } from '../../api/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import {
+  CURSOR_SCHEMA,
+  integer,
+  NEXT_PAGE_SCHEMA,
+  nonNegativeInteger,
+  object,
+  ownershipProperties,
+  string,
+} from '../../api/json-schemas.ts'
 import { DELAYED_COPIES_TOPIC } from '../state/copied-record.ts'
 import type { DelayedCommand, DelayedReply, PendingRecordsQuery } from '../state/delayed-machine.ts'
 import { delayQueueKey } from '../state/pending-records-digest.ts'
-import { delayedProblem } from './problems.ts'
 import { DELAYED_ROUTE_DOCS } from './route-docs.ts'
-import {
-  CANCELLED_RECORD_SCHEMA,
-  DELAY_TOPIC_PARAMETER,
-  DELAYED_LIST_QUERY,
-  DELAYED_PAGE_SCHEMA,
-  DELAYED_RECORD_PARAMETERS,
-} from './schemas.ts'
+
+/** Schema of the path parameter that names a delay topic. */
+const DELAY_TOPIC_PARAMETER = {
+  topic: string(
+    'The name of a delay topic, which holds records until they are due and then delivers them to the topic in its `delayed.target` config.',
+  ),
+} as const
+
+const SCHEDULE_ID = string(
+  'The ID of a delayed record: its `schedule-id` header. If it has none, its partition and offset, such as `0-17`.',
+)
+
+const DELAYED_RECORD_PARAMETERS = {
+  ...DELAY_TOPIC_PARAMETER,
+  schedule_id: SCHEDULE_ID,
+} as const
+
+/** Pagination parameters for listing pending delayed records. */
+const DELAYED_LIST_QUERY = {
+  cursor: { ...CURSOR_SCHEMA, pattern: '^(\\d{1,9}-\\d{1,15})?$' },
+  limit: integer('The maximum number of delayed records per page. Use 0 to get only their total count.', {
+    minimum: 0,
+    maximum: 1_000,
+    default: 100,
+  }),
+} as const
+
+/** Response schema for one page of pending delayed records. */
+const DELAYED_PAGE_SCHEMA = object('DelayedPage', {
+  description: 'A page of pending delayed records.',
+  properties: {
+    waiting: nonNegativeInteger(
+      'The total number of delayed records in the topic that are waiting for their delivery time.',
+    ),
+    records: {
+      type: 'array',
+      items: object('DelayedRecord', {
+        description: 'A delayed record that has not been delivered yet.',
+        properties: {
+          schedule_id: SCHEDULE_ID,
+          partition: { type: 'integer', minimum: 0 },
+          offset: { type: 'integer', minimum: 0 },
+          scheduled_for: string('When the delayed record is due for delivery.'),
+        },
+      }),
+      description: 'The pending delayed records, sorted by partition and offset.',
+    },
+    next: NEXT_PAGE_SCHEMA,
+    ...ownershipProperties('delivery'),
+  },
+  required: ['waiting', 'records', 'next'],
+})
+
+/** Response schema for cancelling a delayed record. */
+const CANCELLED_RECORD_SCHEMA = object('CancelledRecord', {
+  description: 'The delayed record was cancelled and will not be delivered.',
+  properties: { schedule_id: SCHEDULE_ID },
+})
+
+/** Builds an RFC 9457 error response for the delayed records API. */
+const delayedProblem = defineProblems({
+  'not-found': { status: 404, title: 'Delay topic or delayed record not found' },
+  'not-ready': { status: 503, title: 'Delayed records are temporarily unavailable' },
+})
 
 type DelayedPort = RoutePort<DelayedCommand, DelayedReply, PendingRecordsQuery>
 type PartitionPage = Extract<DelayedReply, { readonly count: number }>
 
 /** Returns the HTTP routes that list and cancel delayed records. See docs/guides/delayed-records.md. */
 export function delayedRoutes(port: DelayedPort): readonly HttpRoute[] {
-  return [
-    {
-      method: 'GET',
-      path: '/v1/delayed/:topic',
-      requires: { operation: 'read', type: 'topic', nameParameter: 'topic' },
-      group: 'Delayed',
-      operation: 'listDelayed',
-      ...DELAYED_ROUTE_DOCS.listDelayed,
-      parameters: DELAY_TOPIC_PARAMETER,
-      query: DELAYED_LIST_QUERY,
-      responseSchemas: { 200: DELAYED_PAGE_SCHEMA },
-      handle: (request) =>
-        withDelayTopic(port, request, (delayTopic) => listPending(port, delayTopic, request)),
-    },
-    {
-      method: 'DELETE',
-      path: '/v1/delayed/:topic/:schedule_id',
-      requires: { operation: 'write', type: 'topic', nameParameter: 'topic' },
-      group: 'Delayed',
-      operation: 'cancelDelayed',
-      ...DELAYED_ROUTE_DOCS.cancelDelayed,
-      parameters: DELAYED_RECORD_PARAMETERS,
-      responseSchemas: { 200: CANCELLED_RECORD_SCHEMA },
-      handle: (request) =>
-        withDelayTopic(port, request, (delayTopic) => cancelRecord(port, delayTopic, request)),
-    },
-  ]
+  return bindRoutes('Delayed', DELAYED_ROUTE_DOCS, port, { listDelayed, cancelDelayed })
 }
 
-/**
- * Calls `handle` with the delay topic named in the path. Responds with 404 if it is not a delay topic, and
- * with 503 if the service is unavailable.
- */
-async function withDelayTopic(
-  port: DelayedPort,
-  { parameters: { topic } }: HttpRequest,
-  handle: (delayTopic: SourceTopic) => Promise<HttpResponse | Rejected>,
-): Promise<HttpResponse> {
-  const delayTopic = topic === DELAYED_COPIES_TOPIC ? null : (port.sourceTopics?.find(topic!, true) ?? null)
-  if (delayTopic === null) return notADelayTopic(topic!)
-  const response = await handle(delayTopic)
-  return isRejected(response)
-    ? delayedProblem(
-        'not-ready',
-        `the pending delayed records of delay topic ${topic} are unavailable because a partition has no leader: try again`,
-      )
-    : response
+/** Returns a delay topic, or ends the HTTP request with 404 if `topic` is not one. */
+function findDelayTopic(port: DelayedPort, topic: string): SourceTopic {
+  const found = topic === DELAYED_COPIES_TOPIC ? null : port.sourceTopics?.find(topic, true)
+  return found ?? failWith(notADelayTopic(topic))
 }
 
-function notADelayTopic(topic: string): HttpResponse {
+function unavailable(topic: string): ProblemResponse {
+  return delayedProblem(
+    'not-ready',
+    `the pending delayed records of delay topic ${topic} are unavailable because a partition has no leader: try again`,
+  )
+}
+
+function notADelayTopic(topic: string): ProblemResponse {
   return delayedProblem(
     'not-found',
     `${topic} is not a delay topic (one that holds records for later delivery): it does not exist, or its delayed.target config is not set`,
   )
 }
 
-async function listPending(
-  port: DelayedPort,
-  delayTopic: SourceTopic,
-  { query, parameters: { topic } }: HttpRequest,
-): Promise<HttpResponse | Rejected> {
-  const { cursor, limit } = query
-  const [fromPartition, fromOffset] = cursor === '' ? [0, 0] : cursor!.split('-').map(Number)
-  const countMax = Number(limit)
-  const partitions = Array.from({ length: delayTopic.partitionCount }, (_, partition) => partition)
-  const totals = await Promise.all(
-    partitions.map((partition) => queryPartition(port, { ...delayTopic, partition }, 0, 0)),
-  )
-  const rejected = totals.find(isRejected)
-  if (rejected !== undefined) return rejected
-  const waiting = (totals as PartitionPage[]).reduce((sum, { count }) => sum + count, 0)
-  // A topic whose delayed.target was removed is listed until its last pending record is dead-lettered.
-  if (waiting === 0 && port.sourceTopics!.find(topic!) === null) return notADelayTopic(topic!)
-  const records: object[] = []
-  let next: string | null = null
-  for (let partition = fromPartition!; partition < partitions.length && next === null; partition++) {
-    if (countMax === 0 || (totals[partition] as PartitionPage).count === 0) continue
-    const from = partition === fromPartition ? fromOffset! : 0
-    // Fetch one extra record to detect a next page.
-    const page = await queryPartition(port, { ...delayTopic, partition }, from, countMax - records.length + 1)
-    if (isRejected(page)) return page
-    for (const { name, offset, dueMs } of page.records) {
-      const scheduledFor = new Date(dueMs).toISOString()
-      if (records.length === countMax) next = `${partition}-${offset}`
-      else records.push({ schedule_id: name, partition, offset, scheduled_for: scheduledFor })
+const listDelayed = defineRoute('GET', '/v1/delayed/:topic', {
+  requires: { operation: 'read', type: 'topic', nameParameter: 'topic' },
+  parameters: DELAY_TOPIC_PARAMETER,
+  query: DELAYED_LIST_QUERY,
+  responseSchemas: { 200: DELAYED_PAGE_SCHEMA },
+  async handle({ parameters: { topic }, query: { cursor, limit } }, port: DelayedPort) {
+    const { topicId, partitionCount, owner, denial } = findDelayTopic(port, topic)
+    const [fromPartition, fromOffset] = cursor === '' ? [0, 0] : cursor.split('-').map(Number)
+    const read = async (partition: number, from: number, countMax: number) => {
+      const page = await queryPartition(port, { topicId, partition }, from, countMax)
+      return isRejected(page) ? failWith(unavailable(topic)) : page
     }
-  }
-  return jsonResponse(200, {
-    waiting,
-    records,
-    next,
-    ...ownershipFields(delayTopic.owner, delayTopic.denial),
-  })
-}
+    const totals = await Promise.all(Array.from({ length: partitionCount }, (_, index) => read(index, 0, 0)))
+    const waiting = totals.reduce((sum, { count }) => sum + count, 0)
+    // A topic whose delayed.target was removed is listed until its last pending record is dead-lettered.
+    if (waiting === 0 && port.sourceTopics!.find(topic) === null) return notADelayTopic(topic)
+    const records = []
+    let next: string | null = null
+    for (let partition = fromPartition!; partition < partitionCount && next === null; partition++) {
+      if (limit === 0 || totals[partition]!.count === 0) continue
+      const from = partition === fromPartition ? fromOffset! : 0
+      // Fetch one extra record to detect a next page.
+      const page = await read(partition, from, limit - records.length + 1)
+      for (const { name, offset, dueMs } of page.records) {
+        const scheduledFor = new Date(dueMs).toISOString()
+        if (records.length === limit) next = `${partition}-${offset}`
+        else records.push({ schedule_id: name, partition, offset, scheduled_for: scheduledFor })
+      }
+    }
+    return jsonResponse(200, { waiting, records, next, ...ownershipFields(owner, denial) })
+  },
+})
 
 async function queryPartition(
   port: DelayedPort,
-  { topicId, partition }: PartitionId,
+  queue: PartitionId,
   fromOffset: number,
   countMax: number,
 ): Promise<PartitionPage | Rejected> {
-  const queue = { topicId, partition }
   // Get the log start offset to exclude deleted records, even if the state machine has not processed the
   // deletion yet.
   const end = await port.sourceTopics!.endOf(queue, Number.MAX_SAFE_INTEGER)
@@ -133,26 +160,25 @@ async function queryPartition(
   return (await port.query(delayQueueKey(queue), query)) as PartitionPage | Rejected
 }
 
-async function cancelRecord(
-  port: DelayedPort,
-  { topicId, partitionCount }: SourceTopic,
-  request: HttpRequest,
-): Promise<HttpResponse | Rejected> {
-  const { topic, schedule_id: name } = request.parameters as { topic: string; schedule_id: string }
-  const partitions = Array.from({ length: partitionCount }, (_, partition) => partition)
-  const replies = await Promise.all(
-    partitions.map((partition) => {
-      const queue = { topicId, partition }
-      return port.submit(delayQueueKey(queue), { queue, name }, request)
-    }),
-  )
-  if (replies.some((reply) => 'isCancelled' in reply && reply.isCancelled))
-    return jsonResponse(200, { schedule_id: name })
-  return (
-    replies.find(isRejected) ??
-    delayedProblem(
+const cancelDelayed = defineRoute('DELETE', '/v1/delayed/:topic/:schedule_id', {
+  requires: { operation: 'write', type: 'topic', nameParameter: 'topic' },
+  parameters: DELAYED_RECORD_PARAMETERS,
+  responseSchemas: { 200: CANCELLED_RECORD_SCHEMA },
+  async handle(request, port: DelayedPort) {
+    const { topic, schedule_id: name } = request.parameters
+    const { topicId, partitionCount } = findDelayTopic(port, topic)
+    const replies = await Promise.all(
+      Array.from({ length: partitionCount }, (_, partition) => {
+        const queue = { topicId, partition }
+        return port.submit(delayQueueKey(queue), { queue, name }, request)
+      }),
+    )
+    if (replies.some((reply) => 'isCancelled' in reply && reply.isCancelled))
+      return jsonResponse(200, { schedule_id: name })
+    if (replies.some(isRejected)) return unavailable(topic)
+    return delayedProblem(
       'not-found',
       `delay topic ${topic} has no pending record with schedule ID ${name}: the delayed record may already have been delivered or cancelled`,
     )
-  )
-}
+  },
+})

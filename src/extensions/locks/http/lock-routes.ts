@@ -1,12 +1,14 @@
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import { readAuthorizedPage, trimPage } from '../../../state-machine/service/authorized-page.ts'
-import { type HttpRequest, type HttpResponse, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
-import { pageQuery } from '../../api/json-schemas.ts'
+import { trimPage } from '../../../state-machine/service/authorized-page.ts'
+import { defineListRoute, replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
+import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
+import { bindRoutes, defineRoute, resourceAccess } from '../../api/define-route.ts'
+import { defineProblems, type ProblemResponse } from '../../api/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import { eventStreamResponse, type ServerSentEvent } from '../../api/server-sent-events.ts'
 import type { LockRouter } from '../lock-router.ts'
-import type { LockReply, LockState } from '../state/lock-command.ts'
+import { type ActiveGrant, holdersKey, type LockReply, type LockState } from '../state/lock-command.ts'
 import { LOCK_POLL_TIMEOUT_MS } from '../state/lock-machine.ts'
-import { lockResponseBody } from './lock-response-body.ts'
-import { lockProblem, locksUnavailableProblem } from './problems.ts'
 import { LOCK_ROUTE_DOCS } from './route-docs.ts'
 import {
   ACQUIRE_REQUEST_SCHEMA,
@@ -19,168 +21,114 @@ import {
   LOCK_STREAM_SCHEMA,
   TOKEN_QUERY,
 } from './schemas.ts'
-import { watchLock } from './watch-lock.ts'
 
-/** The JSON body of a request to acquire a lock; see `ACQUIRE_REQUEST_SCHEMA`. */
-interface AcquireBody {
-  readonly owner: string
-  readonly data: string
-  readonly ttl_ms: number
-  readonly delay_ms: number
-  readonly limit: number
-  readonly wait_ms: number
+const REJECTIONS = rejectionMessages('locks', 'the lock service is overloaded with requests')
+
+/** Creates an RFC 9457 error response for the lock API. */
+const lockProblem = defineProblems({
+  'lock-held': { status: 409, title: 'The lock is held by another client' },
+  'lock-lost': { status: 409, title: 'The fencing token does not hold the lock' },
+  'too-many-locks': { status: 503, title: 'Too many locks or waiting requests' },
+  'not-ready': { status: 503, title: 'The lock service is temporarily unavailable' },
+})
+
+/** Returns the 503 response for a request that the lock service could not process. */
+function locksUnavailableProblem({ rejected }: Rejected): ProblemResponse {
+  return lockProblem('not-ready', `${REJECTIONS[rejected]}: try again`)
 }
 
-const ROUTE_DEFAULTS = { group: 'Locks' } as const
-const WRITE_PERMISSION = { operation: 'write', type: 'lock', nameParameter: 'name' } as const
-const DESCRIBE_PERMISSION = { operation: 'describe', type: 'lock', nameParameter: 'name' } as const
+const unwrap = replyUnwrapper(locksUnavailableProblem)
+const lockAccess = resourceAccess('lock', 'name', { parameters: LOCK_PARAMETERS })
 
 /** Returns the HTTP routes of the distributed lock service; see docs/guides/locks.md. */
 export function lockRoutes(locks: LockRouter): readonly HttpRoute[] {
-  const itemRoute = {
-    path: '/v1/locks/:name',
-    parameters: LOCK_PARAMETERS,
-    requires: WRITE_PERMISSION,
-    ...ROUTE_DEFAULTS,
-  } as const
-  return [
-    {
-      method: 'GET',
-      path: '/v1/locks',
-      ...ROUTE_DEFAULTS,
-      requires: 'authentication',
-      operation: 'listLocks',
-      ...LOCK_ROUTE_DOCS.listLocks,
-      query: pageQuery('locks'),
-      responseSchemas: { 200: LOCK_PAGE_SCHEMA },
-      handle: (request) => list(locks, request),
-    },
-    {
-      method: 'PUT',
-      ...itemRoute,
-      longPolls: (body) => (body as AcquireBody).wait_ms > 0,
-      operation: 'acquireLock',
-      ...LOCK_ROUTE_DOCS.acquireLock,
-      body: ACQUIRE_REQUEST_SCHEMA,
-      responseSchemas: { 200: LOCK_GRANT_SCHEMA },
-      handle: (request) => acquire(locks, request),
-    },
-    {
-      method: 'GET',
-      ...itemRoute,
-      requires: DESCRIBE_PERMISSION,
-      operation: 'getLock',
-      ...LOCK_ROUTE_DOCS.getLock,
-      responseSchemas: { 200: LOCK_SCHEMA },
-      handle: (request) => get(locks, request),
-    },
-    {
-      method: 'DELETE',
-      ...itemRoute,
-      operation: 'releaseLock',
-      ...LOCK_ROUTE_DOCS.releaseLock,
-      query: TOKEN_QUERY,
-      responseSchemas: { 200: LOCK_RELEASED_SCHEMA },
-      handle: (request) => release(locks, request),
-    },
-    {
-      method: 'POST',
-      ...itemRoute,
-      path: `${itemRoute.path}/renew`,
-      operation: 'renewLock',
-      ...LOCK_ROUTE_DOCS.renewLock,
-      body: LOCK_RENEWAL_SCHEMA,
-      responseSchemas: { 200: LOCK_GRANT_SCHEMA },
-      handle: (request) => renew(locks, request),
-    },
-    {
-      method: 'GET',
-      ...itemRoute,
-      path: `${itemRoute.path}/watch`,
-      longPolls: true,
-      requires: DESCRIBE_PERMISSION,
-      operation: 'watchLock',
-      ...LOCK_ROUTE_DOCS.watchLock,
-      responseSchemas: { 200: LOCK_STREAM_SCHEMA },
-      handle: (request) => watchLock(locks, request),
-    },
-  ]
+  const routes = { listLocks, acquireLock, getLock, releaseLock, renewLock, watchLock }
+  return bindRoutes('Locks', LOCK_ROUTE_DOCS, locks, routes)
 }
 
-async function get(locks: LockRouter, { parameters }: HttpRequest): Promise<HttpResponse> {
-  const lock = await locks.get(parameters['name']!)
-  return isRejected(lock) ? locksUnavailableProblem(lock) : jsonResponse(200, lockResponseBody(lock))
-}
+const listLocks = defineListRoute('/v1/locks', {
+  plural: 'locks',
+  resourceType: 'lock',
+  schema: LOCK_PAGE_SCHEMA,
+  read: async (locks: LockRouter, page, request) =>
+    trimPage(await locks.list({ ...page, limit: page.limit + 1 }, request), page.limit, nameOf),
+  nameOf,
+  toJson: lockResponseBody,
+  unavailable: locksUnavailableProblem,
+})
 
-async function acquire(locks: LockRouter, request: HttpRequest): Promise<HttpResponse> {
-  const name = request.parameters['name']!
-  const {
-    owner,
-    data,
-    limit,
-    ttl_ms: ttlMs,
-    delay_ms: delayMs,
-    wait_ms: waitMs,
-  } = request.body as AcquireBody
-  if (request.idempotency !== undefined && waitMs > LOCK_POLL_TIMEOUT_MS)
-    return lockProblem(
-      'bad-request',
-      `wait_ms (how long to wait for the lock) must be at most ${LOCK_POLL_TIMEOUT_MS} if the request has an Idempotency-Key header`,
-    )
-  return toHttpResponse(
-    name,
-    await locks.acquire({ name, owner, data, limit, ttlMs, delayMs }, waitMs, request),
-  )
-}
+const acquireLock = defineRoute('PUT', '/v1/locks/:name', {
+  ...lockAccess('write'),
+  body: ACQUIRE_REQUEST_SCHEMA,
+  responseSchemas: { 200: LOCK_GRANT_SCHEMA },
+  longPolls: (body) => body.wait_ms > 0,
+  async handle(request, locks: LockRouter) {
+    const { name } = request.parameters
+    const { owner, data, limit, ttl_ms: ttlMs, delay_ms: delayMs, wait_ms: waitMs } = request.body
+    if (request.idempotency !== undefined && waitMs > LOCK_POLL_TIMEOUT_MS)
+      return lockProblem(
+        'bad-request',
+        `wait_ms (how long to wait for the lock) must be at most ${LOCK_POLL_TIMEOUT_MS} if the request has an Idempotency-Key header`,
+      )
+    const reply = await locks.acquire({ name, owner, data, limit, ttlMs, delayMs }, waitMs, request)
+    return grantResponse(name, unwrap(reply))
+  },
+})
 
-async function renew(locks: LockRouter, request: HttpRequest): Promise<HttpResponse> {
-  const name = request.parameters['name']!
-  const { token } = request.body as { readonly token: number }
-  return toHttpResponse(name, await locks.submit({ kind: 'renew', name, token }, request))
-}
+const getLock = defineRoute('GET', '/v1/locks/:name', {
+  ...lockAccess('describe'),
+  responseSchemas: { 200: LOCK_SCHEMA },
+  handle: async ({ parameters }, locks: LockRouter) =>
+    jsonResponse(200, lockResponseBody(unwrap(await locks.get(parameters.name)))),
+})
 
-async function release(locks: LockRouter, request: HttpRequest): Promise<HttpResponse> {
-  const name = request.parameters['name']!
-  if (request.query['token'] === undefined)
-    return lockProblem(
-      'bad-request',
-      'missing query parameter token: pass the fencing token that you received when you acquired the lock',
-    )
-  const token = Number(request.query['token'])
-  const reply = await locks.submit({ kind: 'release', name, token }, request)
-  const isDone = !isRejected(reply) && reply.kind === 'released'
-  return isDone ? jsonResponse(200, { name, token }) : toHttpResponse(name, reply)
-}
+const releaseLock = defineRoute('DELETE', '/v1/locks/:name', {
+  ...lockAccess('write'),
+  query: TOKEN_QUERY,
+  responseSchemas: { 200: LOCK_RELEASED_SCHEMA },
+  async handle(request, locks: LockRouter) {
+    const { name } = request.parameters
+    const { token } = request.query
+    if (token === undefined)
+      return lockProblem(
+        'bad-request',
+        'missing query parameter token: pass the fencing token that you received when you acquired the lock',
+      )
+    const reply = unwrap(await locks.submit({ kind: 'release', name, token }, request))
+    return reply.kind === 'released' ? jsonResponse(200, { name, token }) : problemForReply(name, reply)
+  },
+})
+
+const renewLock = defineRoute('POST', '/v1/locks/:name/renew', {
+  ...lockAccess('write'),
+  body: LOCK_RENEWAL_SCHEMA,
+  responseSchemas: { 200: LOCK_GRANT_SCHEMA },
+  async handle(request, locks: LockRouter) {
+    const { name } = request.parameters
+    const reply = await locks.submit({ kind: 'renew', name, token: request.body.token }, request)
+    return grantResponse(name, unwrap(reply))
+  },
+})
+
+const watchLock = defineRoute('GET', '/v1/locks/:name/watch', {
+  ...lockAccess('describe'),
+  responseSchemas: { 200: LOCK_STREAM_SCHEMA },
+  longPolls: true,
+  handle: async ({ parameters, aborted }, locks: LockRouter) =>
+    eventStreamResponse(holderEvents(locks, unwrap(await locks.get(parameters.name)), aborted)),
+})
 
 function nameOf({ name }: LockState): string {
   return name
 }
 
-async function list(locks: LockRouter, request: HttpRequest): Promise<HttpResponse> {
-  const { query, isVisible } = request
-  const { prefix, cursor } = query as { readonly prefix: string; readonly cursor: string }
-  const found = await readAuthorizedPage(
-    { prefix, after: cursor, limit: Number(query['limit']) },
-    {
-      read: async (requested) =>
-        trimPage(
-          await locks.list({ ...requested, limit: requested.limit + 1 }, request),
-          requested.limit,
-          nameOf,
-        ),
-      nameOf,
-      isAllowed: (name) => isVisible('describe', 'lock', name),
-    },
-  )
-  if (isRejected(found)) return locksUnavailableProblem(found)
-  return jsonResponse(200, { locks: found.items.map(lockResponseBody), next: found.next })
+function grantResponse(name: string, reply: LockReply) {
+  if (reply.kind !== 'held') return problemForReply(name, reply)
+  return jsonResponse(200, { name, token: reply.grant.token, expires_in_ms: reply.grant.expiresInMs })
 }
 
-function toHttpResponse(name: string, reply: LockReply | Rejected): HttpResponse {
-  if (isRejected(reply)) return locksUnavailableProblem(reply)
+function problemForReply(name: string, reply: LockReply): ProblemResponse {
   switch (reply.kind) {
-    case 'held':
-      return jsonResponse(200, { name, token: reply.grant.token, expires_in_ms: reply.grant.expiresInMs })
     case 'busy': {
       const { holders, waiting } = lockResponseBody(reply.lock)
       return lockProblem('lock-held', `lock ${name} is already held; set wait_ms to wait for it`, {
@@ -198,4 +146,32 @@ function toHttpResponse(name: string, reply: LockReply | Rejected): HttpResponse
     default:
       return lockProblem('not-ready', `the wait for lock ${name} was interrupted: try again`)
   }
+}
+
+/**
+ * Yields an event whenever the lock's holders change. Ends if the lock's state machine becomes unavailable;
+ * the client then reconnects.
+ */
+async function* holderEvents(
+  locks: LockRouter,
+  initial: LockState,
+  aborted: AbortSignal,
+): AsyncGenerator<ServerSentEvent | null> {
+  let lastSent: string | null = null
+  let lock: LockState | Rejected = initial
+  while (!aborted.aborted && !isRejected(lock)) {
+    const key = holdersKey(lock.holders)
+    yield key === lastSent ? null : { id: key, data: lockResponseBody(lock) }
+    lastSent = key
+    lock = await locks.waitForChange(initial.name, key)
+  }
+}
+
+/** Converts a lock's state to its JSON form in HTTP responses. */
+function lockResponseBody({ name, holders, waiting }: LockState) {
+  return { name, holders: holders.map(holderBody), waiting }
+}
+
+function holderBody({ token, owner, data, limit, ttlMs, delayMs, expiresInMs }: ActiveGrant) {
+  return { token, owner, data, limit, ttl_ms: ttlMs, delay_ms: delayMs, expires_in_ms: expiresInMs }
 }

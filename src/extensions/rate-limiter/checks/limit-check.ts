@@ -3,6 +3,7 @@ import {
   enumField,
   type FieldValidators,
   integerField,
+  parseFields,
   parseLimitDurationMs,
   validateFields,
 } from '../../../base/rate/limit-definition.ts'
@@ -111,9 +112,8 @@ const CHECK_FIELDS: FieldValidators<keyof CheckBody> = {
  * Parses the JSON body of a rate limit check. Returns an error message for the client if the body is invalid.
  */
 export function parseLimitCheck(body: unknown): LimitCheck | string {
-  const error = validateFields(body, CHECK_FIELDS)
-  if (error !== null) return error
-  const input = body as CheckBody
+  const input = parseFields<CheckBody>(body, CHECK_FIELDS)
+  if (typeof input === 'string') return input
   const target = parseTarget(input)
   if (typeof target === 'string') return target
   const action = parseAction(input)

@@ -1,20 +1,16 @@
-import { createProblemResponse } from '../../api/http-problem.ts'
-import { type HttpRoute, type JsonSchema, jsonResponse, OPENAPI_SCHEMA } from '../../api/http-route.ts'
+import { defineRoute } from '../../api/define-route.ts'
+import { type HttpRoute, jsonResponse, OPENAPI_SCHEMA } from '../../api/http-route.ts'
+import { arrayOf, boolean, documentedAs, type JsonOf, object, string } from '../../api/json-schemas.ts'
+import { limiterProblem } from '../http/problems.ts'
 import { LIMITER_ROUTE_DOCS } from '../http/route-docs.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
 import { RlsHandler } from './rls-handler.ts'
-import {
-  overallCode,
-  parseRlsUnit,
-  type RlsDescriptor,
-  type RlsEntry,
-  type RlsStatus,
-} from './rls-messages.ts'
+import { overallCode, parseRlsUnit, type RlsDescriptor, type RlsStatus } from './rls-messages.ts'
 
 /** Returns the schema of an unsigned integer in proto3 JSON, which may be a number or a string. */
-function protoIntegerSchema(description: string): JsonSchema {
+function protoIntegerSchema(description: string) {
   const number = { type: 'integer', minimum: 0, description }
-  return { ...number, type: ['integer', 'string'], pattern: '^\\d{1,10}$', [OPENAPI_SCHEMA]: number }
+  return { ...number, type: ['integer', 'string'], pattern: '^\\d{1,10}$', [OPENAPI_SCHEMA]: number } as const
 }
 
 const HITS = protoIntegerSchema(
@@ -23,53 +19,23 @@ const HITS = protoIntegerSchema(
 const DESCRIPTOR_HITS = protoIntegerSchema(
   'The rate limit cost for this Envoy descriptor only. It is charged even if it exceeds the remaining quota. 0 reads the quota without using it.',
 )
-const IS_NEGATIVE: JsonSchema = {
-  type: 'boolean',
-  description: 'If true, the cost (`hitsAddend`) is refunded to the rate limit instead of charged.',
-}
-const TEXT: JsonSchema = { type: 'string' }
-
-/** Envoy's RateLimitRequest in its JSON form. */
-interface RequestBody {
-  readonly domain?: string
-  readonly descriptors?: readonly DescriptorBody[]
-  readonly hitsAddend?: number | string
-  readonly hits_addend?: number | string
-}
-
-interface DescriptorBody {
-  readonly entries?: readonly Partial<RlsEntry>[]
-  readonly limit?: {
-    readonly requestsPerUnit?: number | string
-    readonly requests_per_unit?: number | string
-    readonly unit?: number | string
-  }
-  readonly hitsAddend?: number | string
-  readonly hits_addend?: number | string
-  readonly isNegativeHits?: boolean
-  readonly is_negative_hits?: boolean
-}
+const IS_NEGATIVE = boolean(
+  'If true, the cost (`hitsAddend`) is refunded to the rate limit instead of charged.',
+)
+const TEXT = { type: 'string' } as const
 
 /**
  * Returns an object schema that documents `members` and also accepts `aliases`, the same fields under their
  * snake_case proto3 names.
  */
-function messageSchema(
-  title: string,
-  members: Readonly<Record<string, JsonSchema>>,
-  aliases: Readonly<Record<string, JsonSchema>>,
-): JsonSchema {
+function messageSchema<const Members, const Aliases>(title: string, members: Members, aliases: Aliases) {
   const type = 'object'
-  return {
-    type,
-    properties: { ...members, ...aliases },
-    [OPENAPI_SCHEMA]: { title, type, properties: members },
-  }
+  return documentedAs({ type, properties: { ...members, ...aliases } }, { title, type, properties: members })
 }
 
-const ENTRY: JsonSchema = { title: 'DescriptorEntry', type: 'object', properties: { key: TEXT, value: TEXT } }
+const ENTRY = { title: 'DescriptorEntry', type: 'object', properties: { key: TEXT, value: TEXT } } as const
 const REQUESTS = protoIntegerSchema('The requests that the override allows per unit.')
-const UNIT: JsonSchema = { type: 'string', description: 'SECOND, MINUTE, HOUR, DAY, MONTH or YEAR.' }
+const UNIT = string('SECOND, MINUTE, HOUR, DAY, MONTH or YEAR.')
 const OVERRIDE = messageSchema(
   'RateLimitOverride',
   { requestsPerUnit: REQUESTS, unit: { type: ['string', 'integer'], [OPENAPI_SCHEMA]: UNIT } },
@@ -85,63 +51,54 @@ const DESCRIPTOR = messageSchema(
   },
   { hits_addend: DESCRIPTOR_HITS, is_negative_hits: IS_NEGATIVE },
 )
-const REQUEST: JsonSchema = {
+const REQUEST = {
   ...messageSchema(
     'RateLimitRequest',
     {
-      domain: { type: 'string', description: 'The domain (namespace) of the rate limits.' },
-      descriptors: {
-        type: 'array',
-        description:
-          'The Envoy descriptors (lists of request attributes) to check. Each is checked against the imported limits and against every rate limit whose `match` field it satisfies.',
-        items: DESCRIPTOR,
-      },
+      domain: string('The domain (namespace) of the rate limits.'),
+      descriptors: arrayOf(
+        DESCRIPTOR,
+        'The Envoy descriptors (lists of request attributes) to check. Each is checked against the imported limits and against every rate limit whose `match` field it satisfies.',
+      ),
       hitsAddend: HITS,
     },
     { hits_addend: HITS },
   ),
   additionalProperties: false,
-}
+} as const
 
-const CODE: JsonSchema = { type: 'string', enum: ['OK', 'OVER_LIMIT'] }
+const CODE = { type: 'string', enum: ['OK', 'OVER_LIMIT'] } as const
 
-const RESPONSE: JsonSchema = {
-  title: 'RateLimitResponse',
-  type: 'object',
+const RESPONSE = object('RateLimitResponse', {
   description: "Envoy's RateLimitResponse message as JSON.",
-  required: ['overallCode', 'statuses'],
   properties: {
     overallCode: CODE,
     statuses: {
       type: 'array',
       description: 'One rate limit status per Envoy descriptor, in request order.',
-      items: {
-        title: 'DescriptorStatus',
-        type: 'object',
-        required: ['code'],
+      items: object('DescriptorStatus', {
         properties: {
           code: CODE,
-          currentLimit: {
-            title: 'CurrentLimit',
-            type: 'object',
-            required: ['requestsPerUnit', 'name'],
+          currentLimit: object('CurrentLimit', {
             properties: {
               requestsPerUnit: { type: 'integer' },
               unit: { type: 'string', enum: ['SECOND', 'MINUTE', 'HOUR', 'DAY', 'WEEK', 'MONTH', 'YEAR'] },
               name: TEXT,
               unitMultiplier: { type: 'integer' },
             },
-          },
+            required: ['requestsPerUnit', 'name'],
+          }),
           limitRemaining: { type: 'integer' },
           durationUntilReset: {
             ...TEXT,
             description: 'The time until more rate limit quota is available, in seconds, such as `0.1s`.',
           },
         },
-      },
+        required: ['code'],
+      }),
     },
   },
-}
+})
 
 /**
  * Returns the JSON equivalent of Envoy's ShouldRateLimit call, served at `/json` as in envoyproxy/ratelimit.
@@ -149,38 +106,33 @@ const RESPONSE: JsonSchema = {
  */
 export function rlsJsonRoute(limits: LimitChecker): HttpRoute {
   const handler = new RlsHandler(limits)
-  return {
-    method: 'POST',
-    path: '/json',
+  return defineRoute('POST', '/json', {
     requires: 'authentication',
-    extraPermissions: ({ body }) => [
-      { operation: 'write', type: 'limit', name: (body as RequestBody).domain ?? '' },
-    ],
+    extraPermissions: ({ body }) => [{ operation: 'write', type: 'limit', name: body.domain ?? '' }],
     group: 'Limits',
     operation: 'shouldRateLimit',
     ...LIMITER_ROUTE_DOCS.shouldRateLimit,
     body: REQUEST,
     responseSchemas: { 200: RESPONSE, 429: RESPONSE },
     async handle(request) {
-      const { domain = '', descriptors = [], hitsAddend, hits_addend = 0 } = request.body as RequestBody
+      const { domain = '', descriptors = [], hitsAddend, hits_addend = 0 } = request.body
       const rlsRequest = {
         domain,
         descriptors: descriptors.map(parseDescriptor),
         hitsAddend: Number(hitsAddend ?? hits_addend),
       }
       const statuses = await handler.shouldRateLimit(rlsRequest, request)
-      if (typeof statuses === 'string')
-        return createProblemResponse({ name: 'bad-request', status: 400, title: 'Invalid request' }, statuses)
+      if (typeof statuses === 'string') return limiterProblem('bad-request', statuses)
       const code = overallCode(statuses)
       return jsonResponse(code === 'OK' ? 200 : 429, {
         overallCode: code,
         statuses: statuses.map(statusBody),
       })
     },
-  }
+  })
 }
 
-function parseDescriptor(body: DescriptorBody): RlsDescriptor {
+function parseDescriptor(body: JsonOf<typeof DESCRIPTOR>): RlsDescriptor {
   const { entries = [], hitsAddend = body.hits_addend, isNegativeHits = body.is_negative_hits } = body
   const { requestsPerUnit = body.limit?.requests_per_unit ?? 0, unit } = body.limit ?? {}
   return {
@@ -191,7 +143,7 @@ function parseDescriptor(body: DescriptorBody): RlsDescriptor {
   }
 }
 
-function statusBody({ code, limit }: RlsStatus): object {
+function statusBody({ code, limit }: RlsStatus) {
   if (limit === null) return { code }
   const { name, requestsPerUnit, window, remaining, resetMs } = limit
   return {

@@ -1,12 +1,12 @@
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { type HttpRequest, type HttpResponse, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
-import { type LimitCheck, parseLimitCheck } from '../checks/limit-check.ts'
+import { bindRoutes, defineRoute } from '../../api/define-route.ts'
+import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import type { CheckResult } from '../checks/evaluate-check.ts'
+import { formatLeases, type LimitAction, type LimitCheck, parseLimitCheck } from '../checks/limit-check.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
-import { isLimitName, LIMIT_NAME_REQUIREMENT } from '../rules/limit-rule.ts'
-import { checkResultBody, singleCheckResponse } from './check-response.ts'
 import { gubernatorResponse, parseGubernatorRequest } from './gubernator.ts'
-import { limiterProblem, limiterUnavailableMessage } from './problems.ts'
-import type { RateLimitHeaderStyle } from './rate-limit-headers.ts'
+import { limiterProblem, limiterUnavailableMessage, validDomain } from './problems.ts'
+import { type RateLimitHeaderStyle, rateLimitHeaders } from './rate-limit-headers.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
 import {
   CHECK_REQUEST_SCHEMA,
@@ -31,53 +31,34 @@ interface CheckRequest {
  * `{"requests":[…]}`.
  */
 export function limitCheckRoute(limits: LimitChecker): HttpRoute {
-  const handle = async (request: HttpRequest): Promise<HttpResponse> => {
-    const { domain = 'default' } = request.query
-    if (!isLimitName(domain))
-      return limiterProblem('bad-request', `the rate limit domain must ${LIMIT_NAME_REQUIREMENT}`)
+  return bindRoutes('Limits', LIMITER_ROUTE_DOCS, limits, { checkLimits })[0]!
+}
+
+const checkLimits = defineRoute('POST', '/v1/limit-checks', {
+  requires: { operation: 'write', type: 'limit', nameParameter: 'domain' },
+  query: LIMIT_CHECK_QUERY,
+  body: CHECK_REQUEST_SCHEMA,
+  responseSchemas: { 200: CHECK_RESPONSE_SCHEMA, 429: LIMIT_EXCEEDED_SCHEMA },
+  isSelfValidating: true,
+  async handle(request, limits: LimitChecker) {
+    const domain = validDomain(request)
     const parsed = parseCheckRequest(request.body)
     if (typeof parsed === 'string') return limiterProblem('bad-request', parsed)
     const { checks, format, errors } = parsed
     const reply = await limits.check(domain, checks, request)
     if (isRejected(reply)) {
-      return fallbackResponse(
-        parsed,
-        limiterUnavailableMessage(reply),
-        checks.map((check) => limits.allowsOnError(domain, check)),
-      )
+      const allowed = checks.map((check) => limits.allowsOnError(domain, check))
+      return fallbackResponse(parsed, limiterUnavailableMessage(reply), allowed)
     }
     const { results, nowMs } = reply
-    switch (format) {
-      case 'single':
-        return singleCheckResponse(
-          results[0]!,
-          checks[0]!.action.kind,
-          request.query['headers'] as RateLimitHeaderStyle,
-          nowMs,
-        )
-      case 'list':
-        return jsonResponse(200, { results: results.map(checkResultBody) })
-      case 'gubernator':
-        return gubernatorBatchResponse(
-          results.map((result) => gubernatorResponse(result, nowMs)),
-          errors,
-        )
-    }
-  }
-  return {
-    method: 'POST',
-    path: '/v1/limit-checks',
-    requires: { operation: 'write', type: 'limit', nameParameter: 'domain' },
-    group: 'Limits',
-    operation: 'checkLimits',
-    ...LIMITER_ROUTE_DOCS.checkLimits,
-    query: LIMIT_CHECK_QUERY,
-    body: CHECK_REQUEST_SCHEMA,
-    responseSchemas: { 200: CHECK_RESPONSE_SCHEMA, 429: LIMIT_EXCEEDED_SCHEMA },
-    isSelfValidating: true,
-    handle,
-  }
-}
+    if (format === 'single')
+      return singleCheckResponse(results[0]!, checks[0]!.action.kind, request.query.headers, nowMs)
+    if (format === 'gubernator') return gubernatorBatchResponse(results, errors, nowMs)
+    return jsonResponse(200, {
+      results: results.map((result) => ('error' in result ? result : checkResultBody(result))),
+    })
+  },
+})
 
 function parseCheckRequest(body: unknown): CheckRequest | string {
   const requests = typeof body === 'object' && body !== null && 'requests' in body ? body.requests : undefined
@@ -97,7 +78,12 @@ function parseCheckRequest(body: unknown): CheckRequest | string {
 }
 
 /** Builds a Gubernator batch response, inserting the errors of invalid items at their original indexes. */
-function gubernatorBatchResponse(responses: object[], errors: CheckRequest['errors']): HttpResponse {
+function gubernatorBatchResponse(
+  results: readonly CheckResult[],
+  errors: CheckRequest['errors'],
+  nowMs: number,
+) {
+  const responses = results.map((result) => gubernatorResponse(result, nowMs))
   for (const [index, error] of errors) responses.splice(index, 0, { error })
   return jsonResponse(200, { responses })
 }
@@ -106,18 +92,55 @@ function gubernatorBatchResponse(responses: object[], errors: CheckRequest['erro
  * Builds the response for when the rate limiter is unavailable. `allowed` follows each limit's `on_error`
  * setting, and is false for actions other than `check`.
  */
-function fallbackResponse(
-  { format, errors }: CheckRequest,
-  error: string,
-  allowed: readonly boolean[],
-): HttpResponse {
+function fallbackResponse({ format, errors }: CheckRequest, error: string, allowed: readonly boolean[]) {
   if (format === 'single' && !allowed[0]) return limiterProblem('not-ready', `${error}; try again`)
   const bodies = allowed.map((isAllowed) => ({ allowed: isAllowed, error }))
   if (format === 'single') return jsonResponse(200, bodies[0]!)
   if (format === 'list') return jsonResponse(200, { results: bodies })
-  const status = (isAllowed: boolean) => (isAllowed ? 'UNDER_LIMIT' : 'OVER_LIMIT')
-  return gubernatorBatchResponse(
-    allowed.map((isAllowed) => ({ status: status(isAllowed), error })),
-    errors,
-  )
+  return gubernatorBatchResponse(bodies, errors, 0)
+}
+
+/** Converts the result of a rate limit check to its JSON body. Infinite values become null. */
+function checkResultBody(result: Exclude<CheckResult, { error: string }>) {
+  const { allowed, rule, remaining, resetMs, retryAfterMs, rejectedBy, leases } = result
+  return {
+    allowed,
+    name: rule?.name ?? null,
+    limit: rule?.limit ?? null,
+    remaining: finiteOrNull(remaining),
+    reset_ms: resetMs,
+    retry_after_ms: finiteOrNull(retryAfterMs),
+    // JSON.stringify omits undefined fields.
+    rejected_by: rejectedBy.length === 0 ? undefined : rejectedBy,
+    lease: leases.length === 0 ? undefined : formatLeases(leases),
+  }
+}
+
+function finiteOrNull(value: number): number | null {
+  return Number.isFinite(value) ? value : null
+}
+
+/**
+ * Builds the HTTP response to a single check made at `nowMs`: 429 if a limit rejected it, 404 if the limit
+ * was not found, otherwise 200. Other actions, such as a refund, succeed regardless of the remaining quota.
+ * Includes rate limit headers that the caller can forward.
+ */
+function singleCheckResponse(
+  result: CheckResult,
+  action: LimitAction['kind'],
+  headerStyle: RateLimitHeaderStyle,
+  nowMs: number,
+) {
+  if ('error' in result) return limiterProblem('not-found', result.error)
+  const headers = result.rule === null ? {} : rateLimitHeaders(result, result.rule, headerStyle, nowMs)
+  const body = checkResultBody(result)
+  if (result.allowed || action !== 'check') return jsonResponse(200, body, headers)
+  const problemBody = {
+    type: 'https://iana.org/assignments/http-problem-types#quota-exceeded',
+    title: 'Rate limit exceeded',
+    status: 429,
+    'violated-policies': result.rejectedBy,
+    ...body,
+  }
+  return { ...jsonResponse(429, problemBody, headers), contentType: 'application/problem+json' }
 }

@@ -57,10 +57,12 @@ export function parseGubernatorRequest(body: unknown): LimitCheck | string {
  * Converts a check result to Gubernator's format. Numbers are integers; `limit` and `remaining` are 0 if no
  * limit applied.
  */
-export function gubernatorResponse(result: CheckResult, nowMs: number): object {
+export function gubernatorResponse(result: CheckResult, nowMs: number) {
   if ('error' in result) {
     const { allowed, error } = result
-    return allowed === undefined ? { error } : { status: allowed ? 'UNDER_LIMIT' : 'OVER_LIMIT', error }
+    return allowed === undefined
+      ? { error }
+      : ({ status: allowed ? 'UNDER_LIMIT' : 'OVER_LIMIT', error } as const)
   }
   const { allowed, rule, remaining, resetMs, retryAfterMs } = result
   return {
@@ -68,7 +70,7 @@ export function gubernatorResponse(result: CheckResult, nowMs: number): object {
     limit: String(rule?.limit ?? 0),
     remaining: String(rule === null ? 0 : remaining),
     reset_time: String(nowMs + (allowed || !Number.isFinite(retryAfterMs) ? resetMs : retryAfterMs)),
-  }
+  } as const
 }
 
 /**

@@ -1,6 +1,9 @@
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
+import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
-import { defineProblems } from '../../api/http-problem.ts'
+import { defineProblems, failWith } from '../../api/http-problem.ts'
+import type { HttpRequest } from '../../api/http-route.ts'
+import { isLimitName, LIMIT_NAME_REQUIREMENT } from '../rules/limit-rule.ts'
 
 const REJECTION_MESSAGES = rejectionMessages('rate limits', 'the rate limiter is overloaded')
 
@@ -11,8 +14,18 @@ export function limiterUnavailableMessage({ rejected }: Rejected): string {
 
 /** Builds an RFC 9457 error response for the rate limiter API. */
 export const limiterProblem = defineProblems({
-  'bad-request': { status: 400, title: 'Invalid request' },
   'not-found': { status: 404, title: 'Rate limit not found' },
   'not-ready': { status: 503, title: 'Rate limiter unavailable' },
   'too-many-limits': { status: 409, title: 'Too many rate limits' },
 })
+
+/** Returns the rate limiter's reply, or ends the HTTP request with 503 if the rate limiter is unavailable. */
+export const unwrap = replyUnwrapper((rejection) =>
+  limiterProblem('not-ready', `${limiterUnavailableMessage(rejection)}; try again`),
+)
+
+/** Returns the `domain` query parameter, or ends the HTTP request with 400 if it is invalid. */
+export function validDomain({ query: { domain = 'default' } }: HttpRequest): string {
+  if (isLimitName(domain)) return domain
+  failWith(limiterProblem('bad-request', `the rate limit domain must ${LIMIT_NAME_REQUIREMENT}`))
+}

@@ -8,8 +8,8 @@ import {
   KEYS_DEFAULT,
   LIMIT_FIELDS,
   type LimitDefinition,
+  parseFields,
   parseLimitDurationMs,
-  validateFields,
   validateLimitDefinition,
   windowMsOf,
 } from '../../../base/rate/limit-definition.ts'
@@ -145,9 +145,8 @@ export function parseLimitRule(name: string, body: unknown): LimitRule | string 
     return `the rate limit name "${RESERVED_NAME}" is reserved for GET /v1/limits/${RESERVED_NAME}; choose another name`
   const isImported = typeof body === 'object' && body !== null && 'envoy' in body
   const importedFields = name === ENVOY_COUNTERS_NAME ? COUNTERS_FIELDS : IMPORTED_RULE_FIELDS
-  const error = validateFields(body, isImported ? importedFields : RULE_FIELDS)
-  if (error !== null) return error
-  const input = body as Partial<LimitRule>
+  const input = parseFields<LimitRule>(body, isImported ? importedFields : RULE_FIELDS)
+  if (typeof input === 'string') return input
   if (input.name !== undefined && input.name !== name)
     return `the rate limit name in the request body must be omitted or equal the name in the path (${name})`
   if (input.replaces !== undefined && input.match === undefined)

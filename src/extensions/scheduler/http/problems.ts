@@ -1,7 +1,7 @@
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
+import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
-import { defineProblems } from '../../api/http-problem.ts'
-import type { HttpResponse } from '../../api/http-route.ts'
+import { defineProblems, type ProblemResponse } from '../../api/http-problem.ts'
 
 const REJECTION_MESSAGES = rejectionMessages(
   'schedules',
@@ -10,7 +10,6 @@ const REJECTION_MESSAGES = rejectionMessages(
 
 /** Builds an RFC 9457 error response for the scheduler API. */
 export const schedulerProblem = defineProblems({
-  'bad-request': { status: 400, title: 'Invalid request' },
   'not-found': { status: 404, title: 'Schedule not found' },
   'invalid-target': { status: 409, title: 'Cannot write to the target (topic or webhook) of the schedule' },
   'owner-denied': { status: 409, title: 'The schedule is paused because its owner lacks a permission' },
@@ -23,6 +22,9 @@ export const schedulerProblem = defineProblems({
 })
 
 /** Returns the 503 response for a request that the scheduler's state machine could not accept. */
-export function schedulerUnavailableProblem({ rejected }: Rejected): HttpResponse {
+export function schedulerUnavailableProblem({ rejected }: Rejected): ProblemResponse {
   return schedulerProblem('not-ready', `${REJECTION_MESSAGES[rejected]}: try again`)
 }
+
+/** Returns the scheduler's reply, or ends the HTTP request with 503 if the scheduler is unavailable. */
+export const unwrap = replyUnwrapper(schedulerUnavailableProblem)

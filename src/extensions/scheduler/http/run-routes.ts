@@ -1,22 +1,16 @@
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { isRejected } from '../../../state-machine/pending-requests.ts'
+import { bindRoutes, defineRoute } from '../../api/define-route.ts'
 import { permissionDeniedResponse } from '../../api/http-problem.ts'
-import { type HttpRequest, type HttpResponse, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
 import { nextRun } from '../cron/next-run.ts'
 import type { ParsedSchedule } from '../cron/parsed-schedule.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import { parseStoredSchedule } from '../definition.ts'
 import { runJson } from '../run-json.ts'
-import type { RunState } from '../state/runs/run-store.ts'
-import { schedulerProblem, schedulerUnavailableProblem } from './problems.ts'
+import { schedulerProblem, unwrap } from './problems.ts'
 import { SCHEDULER_ROUTE_DOCS } from './route-docs.ts'
-import {
-  problemForReply,
-  RUN_SCHEDULE_PERMISSION,
-  SCHEDULE_ROUTE,
-  scheduleIdParameter,
-} from './schedule-routes.ts'
+import { problemForReply, scheduleAccess, stateOf } from './schedule-routes.ts'
 import {
   BACKFILL_REQUEST_SCHEMA,
   BACKFILL_RESPONSE_SCHEMA,
@@ -29,62 +23,41 @@ const BACKFILL_RUNS_MAX = 10_000
 
 /** Returns the HTTP routes that list and backfill schedule runs. See docs/guides/scheduling.md. */
 export function runRoutes(schedules: SchedulerFacade): readonly HttpRoute[] {
-  return [
-    {
-      method: 'POST',
-      ...SCHEDULE_ROUTE,
-      path: `${SCHEDULE_ROUTE.path}/backfill`,
-      requires: RUN_SCHEDULE_PERMISSION,
-      operation: 'backfillSchedule',
-      ...SCHEDULER_ROUTE_DOCS.backfillSchedule,
-      body: BACKFILL_REQUEST_SCHEMA,
-      responseSchemas: { 200: BACKFILL_RESPONSE_SCHEMA },
-      handle: (request) => backfill(schedules, request),
-    },
-    {
-      method: 'GET',
-      path: '/v1/runs',
-      group: 'Schedules',
-      requires: 'authentication',
-      operation: 'listRuns',
-      ...SCHEDULER_ROUTE_DOCS.listRuns,
-      query: RUNS_QUERY,
-      responseSchemas: { 200: RUN_PAGE_SCHEMA },
-      handle: (request) => list(schedules, request),
-    },
-  ]
+  return bindRoutes('Schedules', SCHEDULER_ROUTE_DOCS, schedules, { backfillSchedule, listRuns })
 }
 
-async function backfill(schedules: SchedulerFacade, request: HttpRequest): Promise<HttpResponse> {
-  const id = scheduleIdParameter(request)
-  const { start, end } = request.body as { readonly start: string; readonly end: string }
-  const [startMs, endMs] = [parseRfc3339(start), parseRfc3339(end)]
-  if (startMs === null || endMs === null)
-    return schedulerProblem(
-      'bad-request',
-      `the schedule backfill start and end must ${TIMESTAMP_REQUIREMENT}`,
-    )
-  if (startMs >= endMs)
-    return schedulerProblem('bad-request', 'the schedule backfill start must be earlier than its end')
-  const lookup = await schedules.query({ kind: 'show', id }, request)
-  if (isRejected(lookup)) return schedulerUnavailableProblem(lookup)
-  if (lookup.kind !== 'schedule') return problemForReply(lookup, id)
-  const { environment } = schedules
-  const untilMs = Math.min(endMs, environment!.wallMs())
-  const parsed = parseStoredSchedule(lookup.state.schedule, new TimeZoneCache())
-  const firstMs = nextRun(parsed, startMs - 1)
-  const runs = await countRuns(parsed, firstMs, untilMs, new TimeSlice(environment!))
-  if (runs > BACKFILL_RUNS_MAX)
-    return schedulerProblem(
-      'bad-request',
-      `the backfill range contains more than ${BACKFILL_RUNS_MAX} runs of the schedule; use a shorter range`,
-    )
-  if (runs === 0) return jsonResponse(200, { runs })
-  const command = { kind: 'backfill', id, firstMs: firstMs!, endMs: untilMs } as const
-  const reply = await schedules.submit(command, request)
-  if (isRejected(reply)) return schedulerUnavailableProblem(reply)
-  return reply.kind === 'schedule' ? jsonResponse(200, { runs }) : problemForReply(reply, id)
-}
+const backfillSchedule = defineRoute('POST', '/v1/schedules/:id/backfill', {
+  ...scheduleAccess('write'),
+  body: BACKFILL_REQUEST_SCHEMA,
+  responseSchemas: { 200: BACKFILL_RESPONSE_SCHEMA },
+  async handle(request, schedules: SchedulerFacade) {
+    const { id } = request.parameters
+    const { start, end } = request.body
+    const [startMs, endMs] = [parseRfc3339(start), parseRfc3339(end)]
+    if (startMs === null || endMs === null)
+      return schedulerProblem(
+        'bad-request',
+        `the schedule backfill start and end must ${TIMESTAMP_REQUIREMENT}`,
+      )
+    if (startMs >= endMs)
+      return schedulerProblem('bad-request', 'the schedule backfill start must be earlier than its end')
+    const { schedule } = stateOf(await schedules.query({ kind: 'show', id }, request), id)
+    const { environment } = schedules
+    const untilMs = Math.min(endMs, environment!.wallMs())
+    const parsed = parseStoredSchedule(schedule, new TimeZoneCache())
+    const firstMs = nextRun(parsed, startMs - 1)
+    const runs = await countRuns(parsed, firstMs, untilMs, new TimeSlice(environment!))
+    if (runs > BACKFILL_RUNS_MAX)
+      return schedulerProblem(
+        'bad-request',
+        `the backfill range contains more than ${BACKFILL_RUNS_MAX} runs of the schedule; use a shorter range`,
+      )
+    if (runs === 0) return jsonResponse(200, { runs })
+    const command = { kind: 'backfill', id, firstMs: firstMs!, endMs: untilMs } as const
+    const reply = unwrap(await schedules.submit(command, request))
+    return reply.kind === 'schedule' ? jsonResponse(200, { runs }) : problemForReply(reply, id)
+  },
+})
 
 /**
  * Counts the scheduled times from `firstMs` up to but excluding `endMs`. Stops at `BACKFILL_RUNS_MAX` + 1.
@@ -103,28 +76,27 @@ async function countRuns(
   return count
 }
 
-async function list(schedules: SchedulerFacade, request: HttpRequest): Promise<HttpResponse> {
-  const { query, isAllowed, isVisible } = request
-  const { schedule, cursor } = query as { schedule: string; cursor: string }
-  const permission = { operation: 'describe', type: 'schedule', name: schedule } as const
-  if (schedule !== '' && !isAllowed(permission.operation, permission.type, schedule))
-    return permissionDeniedResponse(request, permission)
-  const runsQuery = {
-    kind: 'runs',
-    schedule: schedule === '' ? null : schedule,
-    state: (query['state'] ?? null) as RunState | null,
-    limit: Number(query['limit']),
-  } as const
-  for (let after = cursor; ; ) {
-    const reply = await schedules.query({ ...runsQuery, after }, request)
-    if (isRejected(reply)) return schedulerUnavailableProblem(reply)
-    if (reply.kind !== 'runs') return problemForReply(reply, schedule)
-    const { next } = reply
-    const runs = reply.runs.filter((run) => isVisible('describe', 'schedule', run.schedule))
-    const visibleNext =
-      next === null || isVisible('describe', 'schedule', next) ? next : runs.at(-1)?.schedule
-    // The cursor would reveal a schedule that the client may not describe, so fetch the next page here.
-    if (visibleNext === undefined) after = next!
-    else return jsonResponse(200, { runs: runs.map((run) => runJson(run)), next: visibleNext })
-  }
-}
+const listRuns = defineRoute('GET', '/v1/runs', {
+  requires: 'authentication',
+  query: RUNS_QUERY,
+  responseSchemas: { 200: RUN_PAGE_SCHEMA },
+  async handle(request, schedules: SchedulerFacade) {
+    const { query, isAllowed, isVisible } = request
+    const { schedule, cursor, state = null, limit } = query
+    const permission = { operation: 'describe', type: 'schedule', name: schedule } as const
+    if (schedule !== '' && !isAllowed(permission.operation, permission.type, schedule))
+      return permissionDeniedResponse(request, permission)
+    const runsQuery = { kind: 'runs', schedule: schedule === '' ? null : schedule, state, limit } as const
+    for (let after = cursor; ; ) {
+      const reply = unwrap(await schedules.query({ ...runsQuery, after }, request))
+      if (reply.kind !== 'runs') return problemForReply(reply, schedule)
+      const { next } = reply
+      const runs = reply.runs.filter((run) => isVisible('describe', 'schedule', run.schedule))
+      const visibleNext =
+        next === null || isVisible('describe', 'schedule', next) ? next : runs.at(-1)?.schedule
+      // The cursor would reveal a schedule that the client may not describe, so fetch the next page here.
+      if (visibleNext === undefined) after = next!
+      else return jsonResponse(200, { runs: runs.map((run) => runJson(run)), next: visibleNext })
+    }
+  },
+})

@@ -1,3 +1,5 @@
+import type { JsonOf } from '../../api/json-schemas.ts'
+import { FILTER_CONDITION_SCHEMA } from './filter-schemas.ts'
 import { parseJsonPath, valueAt } from './json-path.ts'
 import type { ParsedRecord } from './parsed-record.ts'
 
@@ -7,21 +9,9 @@ type JsonScalar = string | number | boolean | null
  * A condition on a record header or on a JSON path in the record value. All of its operators must match. A
  * path condition never matches a non-JSON value.
  */
-export interface FilterCondition {
-  readonly header?: string
-  readonly path?: string
-  readonly in?: readonly JsonScalar[]
-  /** The values to exclude. A missing header or field matches. */
-  readonly not_in?: readonly JsonScalar[]
-  readonly exists?: boolean
-  readonly prefix?: string
-  readonly at_least?: number
-  readonly at_most?: number
-}
+export type FilterCondition = JsonOf<typeof FILTER_CONDITION_SCHEMA>
 
-const CONDITION_FIELDS: ReadonlySet<string> = new Set([
-  ...['header', 'path', 'in', 'not_in', 'exists', 'prefix', 'at_least', 'at_most'],
-])
+const CONDITION_FIELDS: ReadonlySet<string> = new Set(Object.keys(FILTER_CONDITION_SCHEMA.properties))
 
 /** Tests a header string or JSON value. The argument is undefined if the header or field is missing. */
 type ValuePredicate = (value: unknown) => boolean

@@ -1,4 +1,6 @@
+import type { FieldsOf } from '../../api/json-schemas.ts'
 import { compileCondition, type FilterCondition, invalidJsonPathMessage } from './condition.ts'
+import type { RECORD_FILTER_FIELDS } from './filter-schemas.ts'
 import { type JsonPath, parseJsonPath } from './json-path.ts'
 import type { ParsedRecord } from './parsed-record.ts'
 import { extractRawJson } from './raw-json.ts'
@@ -7,17 +9,7 @@ import { extractRawJson } from './raw-json.ts'
  * Selects the records that a webhook receives and the fields that are sent. Default: all records, unchanged.
  * The schema is `RECORD_FILTER_FIELDS`.
  */
-export interface RecordFilterSettings {
-  /**
-   * Event types such as `invoice.paid`, or prefixes such as `invoice.*`. `*` also matches records without a
-   * type.
-   */
-  readonly event_types?: readonly string[]
-  /** Conditions that must all match. */
-  readonly filter?: readonly FilterCondition[]
-  /** Maps each field of the request body to the JSON path of its value in the record. */
-  readonly projection?: Readonly<Record<string, string>>
-}
+export type RecordFilterSettings = FieldsOf<typeof RECORD_FILTER_FIELDS>
 
 /** The maximum number of header values under which one webhook is indexed. */
 const INDEXED_VALUES_MAX = 100

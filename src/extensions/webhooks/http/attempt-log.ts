@@ -19,13 +19,13 @@ interface LoggedAttempt {
   readonly partition: number
   readonly offset: number
   readonly state: AttemptState
-  readonly at: string
 }
 
 /** An entry in a webhook's history: a delivery attempt or another event. */
-export type AttemptLogEntry =
+export type AttemptLogEntry = { readonly webhook: string; readonly at: string } & (
   | LoggedAttempt
-  | { readonly type: (typeof NON_ATTEMPT_EVENT_TYPES)[number]; readonly at: string }
+  | { readonly type: (typeof NON_ATTEMPT_EVENT_TYPES)[number] }
+)
 
 /** The bounds of a search in the webhook attempts topic. */
 interface SearchOptions {

@@ -1,8 +1,7 @@
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
-import { defineProblems } from '../../api/http-problem.ts'
-import type { HttpResponse } from '../../api/http-route.ts'
-import type { WebhookReply } from '../state/commands.ts'
+import { defineProblems, failWith, type ProblemResponse } from '../../api/http-problem.ts'
+import type { WebhookReply, WebhookState } from '../state/commands.ts'
 
 const REJECTION_MESSAGES = rejectionMessages(
   'webhooks',
@@ -27,11 +26,11 @@ export interface WebhookProblem {
   readonly detail: string
 }
 
-const problem = defineProblems(PROBLEM_TYPES)
+export const webhookProblem = defineProblems(PROBLEM_TYPES)
 
 /** Builds the RFC 9457 error response for a webhook API error. */
-export function webhookProblemResponse({ problemType, detail }: WebhookProblem): HttpResponse {
-  return problem(problemType, detail)
+export function webhookProblemResponse({ problemType, detail }: WebhookProblem): ProblemResponse {
+  return webhookProblem(problemType, detail)
 }
 
 export function webhookProblemStatus({ problemType }: WebhookProblem): number {
@@ -55,18 +54,6 @@ export function webhookOrProblem(reply: WebhookReply | Rejected): WebhookStateRe
   return !isRejected(reply) && reply.kind === 'webhook' ? reply : problemFromReply(reply)
 }
 
-/**
- * Returns the reply that contains a webhook, or an API error if the request failed or the webhook's owner is
- * missing a permission. Used by requests that send to the receiver.
- */
-export function authorizedWebhookOrProblem(
-  reply: WebhookReply | Rejected,
-): WebhookStateReply | WebhookProblem {
-  const result = webhookOrProblem(reply)
-  const denial = 'problemType' in result ? undefined : result.state.denial
-  return denial === undefined ? result : { problemType: 'owner-denied', detail: denial }
-}
-
 /** Converts a failure reply of the webhook state machine to an API error. */
 export function problemFromReply(reply: WebhookReply | Rejected): WebhookProblem {
   if (isRejected(reply)) return notReady(reply)
@@ -87,4 +74,14 @@ export function problemFromReply(reply: WebhookReply | Rejected): WebhookProblem
     default:
       return { problemType: 'not-found', detail: 'no webhook with this name exists' }
   }
+}
+
+/** Returns a result, or ends the HTTP request if the result is an error. */
+export function unwrap<Result extends object>(result: Result | WebhookProblem): Result {
+  return 'problemType' in result ? failWith(webhookProblemResponse(result)) : result
+}
+
+/** Returns the webhook in a state machine reply, or ends the HTTP request with the reply's error. */
+export function stateOf(reply: WebhookReply | Rejected): WebhookState {
+  return unwrap(webhookOrProblem(reply)).state
 }

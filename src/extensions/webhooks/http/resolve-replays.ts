@@ -2,21 +2,14 @@ import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { partitionKey } from '../../../state-machine/service/outbox.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { SourceTopics } from '../../../state-machine/service/source-topics.ts'
+import type { JsonOf } from '../../api/json-schemas.ts'
 import type { PartitionReplay, Webhook, WebhookState } from '../state/commands.ts'
 import type { AttemptLog } from './attempt-log.ts'
+import type { WEBHOOK_REPLAY_SCHEMA } from './delivery-schemas.ts'
 import { badRequest, notReady, type WebhookProblem } from './problems.ts'
 
 /** The body of a replay request, which selects the records to deliver to a webhook again. */
-export interface ReplayRequest {
-  readonly topic?: string
-  readonly partition?: number
-  readonly since?: string
-  readonly until?: string
-  readonly from_offset?: number
-  readonly until_offset?: number
-  readonly status?: 'failed'
-  readonly messages?: readonly string[]
-}
+export type ReplayRequest = JsonOf<typeof WEBHOOK_REPLAY_SCHEMA>
 
 /** A replay request with its timestamps parsed to Unix milliseconds. */
 interface ParsedReplayRequest extends Omit<ReplayRequest, 'since' | 'until'> {

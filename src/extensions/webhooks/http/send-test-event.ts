@@ -1,17 +1,13 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { HttpSender } from '../../../base/http-sender.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
+import type { Validated } from '../../api/json-schemas.ts'
 import { ParsedRecord } from '../filter/parsed-record.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
 import type { Webhook } from '../state/commands.ts'
 import { classifyResponse } from '../worker/retry-policy.ts'
 import { WebhookSigner } from '../worker/webhook-signer.ts'
-
-/** The body of a request to send a test event to a webhook. */
-export interface WebhookTestRequest {
-  readonly event_type: string
-  readonly body?: unknown
-}
+import type { WEBHOOK_TEST_REQUEST_SCHEMA } from './delivery-schemas.ts'
 
 /** The maximum timeout of a test event, during which the API client waits for the result. */
 const TIMEOUT_MS_MAX = 20_000
@@ -23,9 +19,9 @@ const ID_BYTES = 12
  */
 export async function sendTestEvent(
   webhook: Webhook,
-  { event_type: type, body }: WebhookTestRequest,
+  { event_type: type, body }: Validated<typeof WEBHOOK_TEST_REQUEST_SCHEMA>,
   { environment, sender }: { readonly environment: Environment; readonly sender: HttpSender },
-): Promise<object> {
+) {
   const atMs = environment.wallMs()
   const example = { type, timestamp: new Date(atMs).toISOString(), data: { test: true } }
   const id = `test_${environment.randomBytes(ID_BYTES).toString('hex')}`
@@ -49,7 +45,7 @@ export async function sendTestEvent(
   })
   const result =
     'error' in response
-      ? { state: 'failed', error: response.error }
+      ? { state: 'failed' as const, error: response.error }
       : {
           state: classifyResponse(response.status, response.headers['retry-after']),
           status: response.status,

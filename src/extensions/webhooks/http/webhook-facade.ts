@@ -1,5 +1,6 @@
 import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { ItemPage } from '../../../state-machine/service/authorized-page.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { HttpRequest } from '../../api/http-route.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../formats/webhook-calls.ts'
@@ -24,11 +25,6 @@ const LAG_PARTITIONS_MAX = 1_000
 
 type Port = RoutePort<WebhookCommand, WebhookReply, WebhookQuery>
 type ClientCommand = Exclude<WebhookCommand, { kind: 'progress' }>
-
-interface WebhookPage {
-  readonly items: readonly WebhookState[]
-  readonly next: string | null
-}
 
 /** The parts of a webhook's HTTP representation that the route handler supplies. */
 interface JsonOptions extends Pick<WebhookJsonExtras, 'secret' | 'lag'> {
@@ -84,18 +80,13 @@ export class WebhookFacade {
    * Returns one page of webhooks from all partitions, sorted by name. `next` is the last name if more follow,
    * and otherwise null.
    */
-  async list(page: PageRequest, request: HttpRequest): Promise<WebhookPage | Rejected> {
+  async list(page: PageRequest, request: HttpRequest): Promise<ItemPage<WebhookState> | Rejected> {
     if (await this.port.isUnused()) return { items: [], next: null }
-    const queries: Promise<WebhookReply | Rejected>[] = []
+    const query = { kind: 'list', page: { ...page, limit: page.limit + 1 } } as const
     // A single-digit key routes to the partition with that number.
-    for (let partition = 0; partition < WEBHOOK_PARTITION_COUNT; partition++)
-      queries.push(
-        this.port.query(
-          String(partition),
-          { kind: 'list', page: { ...page, limit: page.limit + 1 } },
-          request,
-        ),
-      )
+    const queries = Array.from({ length: WEBHOOK_PARTITION_COUNT }, (_, partition) =>
+      this.port.query(String(partition), query, request),
+    )
     const states: WebhookState[] = []
     /**
      * The last name in each truncated reply. The merged list is complete only up to the smallest of these.
@@ -118,7 +109,7 @@ export class WebhookFacade {
    * Returns a webhook's JSON representation. List items omit public keys, because deriving each takes up to a
    * millisecond.
    */
-  jsonOf(state: WebhookState, { isListItem = false, ...extras }: JsonOptions): object {
+  jsonOf(state: WebhookState, { isListItem = false, ...extras }: JsonOptions) {
     const { id, definition } = state.webhook
     const { cipher } = this
     const sourceTopics = this.port.sourceTopics

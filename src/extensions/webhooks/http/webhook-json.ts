@@ -1,6 +1,8 @@
 import { ownershipFields } from '../../../security/model/owner.ts'
+import type { JsonOf } from '../../api/json-schemas.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
+import type { WEBHOOK_SCHEMA } from './webhook-schemas.ts'
 
 /**
  * Responses show the last four characters of a signing secret only if it is at least this long, to avoid
@@ -31,7 +33,7 @@ export interface WebhookJsonExtras {
 export function webhookJson(
   { webhook, status, denial, isUndecryptable = false }: WebhookState,
   { missingTopics, secret, plaintexts, publicKeys, lag = null }: WebhookJsonExtras,
-): object {
+): JsonOf<typeof WEBHOOK_SCHEMA> {
   const { id, secrets, pause, failingSinceMs } = webhook
   const definition = mapCredentials(webhook.definition, () => REDACTED)
   const { key: _, ...tls } = definition.tls ?? {}

@@ -1,16 +1,33 @@
 import { assert } from '../../../base/assert.ts'
+import { exactObject, integer, type JsonOf, number } from '../../api/json-schemas.ts'
+
+const HOUR_MS = 3_600_000
+export const CIRCUIT_BREAKER_SCHEMA = exactObject('WebhookBreaker', {
+  description:
+    'The circuit breaker stops requests to a failing webhook receiver. While it is open, records wait without using up their retries.',
+  properties: {
+    failure_ratio: number(
+      'The fraction of recent webhook requests that must fail with a timeout, a connection error or status 408, 502, 503 or 504 to open the circuit breaker. Default: 0.5.',
+      { minimum: 0.01, maximum: 1 },
+    ),
+    window: integer(
+      'The number of recent webhook requests from which the circuit breaker calculates the failure ratio. Default: 20.',
+      { minimum: 1, maximum: 1_000 },
+    ),
+    min_requests: integer(
+      'The minimum number of webhook requests before the circuit breaker can open. It also opens when this many different records fail in a row, unless the receiver rejects them with a status such as 400 or 422. Capped at `window`, the number of recent requests it tracks. Default: 10.',
+      { minimum: 1, maximum: 1_000 },
+    ),
+    open_ms: integer(
+      "How long the webhook's circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds.",
+      { minimum: 100, maximum: HOUR_MS },
+    ),
+  },
+  required: [],
+})
 
 /** The settings of a webhook's circuit breaker. The schema is `CIRCUIT_BREAKER_SCHEMA`. */
-export interface CircuitBreakerSettings {
-  /** The fraction of recent requests that must fail to open the circuit breaker. Default: 0.5. */
-  readonly failure_ratio?: number
-  /** The number of recent requests from which the failure ratio is calculated. Default: 20. */
-  readonly window?: number
-  /** The minimum number of completed requests before the circuit breaker can open. Default: 10. */
-  readonly min_requests?: number
-  /** How long the circuit breaker stays open before a probe request. Default: 30 s. */
-  readonly open_ms?: number
-}
+export type CircuitBreakerSettings = JsonOf<typeof CIRCUIT_BREAKER_SCHEMA>
 
 type BreakerState = 'closed' | 'open' | 'half_open'
 /** A state change of a circuit breaker, returned so that the caller can log it. */

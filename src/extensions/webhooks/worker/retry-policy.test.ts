@@ -1,11 +1,11 @@
 import { Ajv } from 'ajv'
 import { describe, expect, it } from 'vitest'
-import { CIRCUIT_BREAKER_SCHEMA, WEBHOOK_RETRY_SCHEMA } from '../http/retry-schemas.ts'
-import { CircuitBreaker } from './circuit-breaker.ts'
+import { CIRCUIT_BREAKER_SCHEMA, CircuitBreaker } from './circuit-breaker.ts'
 import {
   type AttemptResult,
   classifyResponse,
   parseRetryAfterMs,
+  WEBHOOK_RETRY_SCHEMA,
   type WebhookRetrySettings,
   webhookRetryDelayMs,
 } from './retry-policy.ts'

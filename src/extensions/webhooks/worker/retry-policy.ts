@@ -1,4 +1,5 @@
 import type { OutboundResponse, SendErrorCode } from '../../../base/http-sender.ts'
+import { arrayOf, enumOf, exactObject, type JsonOf, number } from '../../api/json-schemas.ts'
 
 const SECOND_MS = 1_000
 const MINUTE_MS = 60_000
@@ -25,15 +26,30 @@ const PROFILES = {
 
 export const RETRY_PROFILES = Object.keys(PROFILES) as (keyof typeof PROFILES)[]
 
+const RETRY_DELAY_MS_MAX = 7 * 24 * HOUR_MS
+export const WEBHOOK_RETRY_SCHEMA = exactObject('WebhookRetry', {
+  description:
+    'The retry schedule for failed webhook deliveries. A `Retry-After` response header can lengthen a delay.',
+  properties: {
+    schedule_ms: arrayOf(
+      { type: 'integer', minimum: 0, maximum: RETRY_DELAY_MS_MAX },
+      'The delay before each retry of a webhook delivery, in milliseconds. The number of entries is the number of retries. Overrides the predefined schedule in `profile`.',
+      { maxItems: 100 },
+    ),
+    profile: enumOf(
+      RETRY_PROFILES,
+      'A predefined retry schedule for failed webhook deliveries. `standard` waits 1, 2, 4, 8 and 16 seconds, 1, 5 and 30 minutes, then 2, 5, 10 and 10 hours. `short` stops after the first five retries. `long` waits 5 seconds, 5 minutes, 30 minutes, then 2, 5, 10 and 10 hours. Default: `standard`.',
+    ),
+    jitter: number(
+      'The largest fraction by which each webhook retry delay is randomly shortened or lengthened. Use 0 for exact delays. Default: 0.2.',
+      { minimum: 0, maximum: 1 },
+    ),
+  },
+  required: [],
+})
+
 /** The retry schedule for failed webhook deliveries. The schema is `WEBHOOK_RETRY_SCHEMA`. */
-export interface WebhookRetrySettings {
-  /** The delay before each retry. Overrides `profile`. */
-  readonly schedule_ms?: readonly number[]
-  /** A predefined retry schedule. Default: `standard`. */
-  readonly profile?: keyof typeof PROFILES
-  /** The largest fraction by which each delay is randomly shortened or lengthened. Default: 0.2. */
-  readonly jitter?: number
-}
+export type WebhookRetrySettings = JsonOf<typeof WEBHOOK_RETRY_SCHEMA>
 
 /**
  * Returns the delay after `attempts` failed attempts, or null if no retries remain. `random` is in [0, 1).

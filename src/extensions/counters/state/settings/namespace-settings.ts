@@ -1,27 +1,37 @@
 import {
+  DURATION_PATTERN,
   type FieldValidators,
   LIMIT_FIELDS,
+  parseFields,
   parseLimitDurationMs,
-  validateFields,
 } from '../../../../base/rate/limit-definition.ts'
 import type { Owner } from '../../../../security/model/owner.ts'
 import type { Permission } from '../../../../security/model/permissions.ts'
 import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
+import { boolean, type JsonOf, ownershipProperties, string } from '../../../api/json-schemas.ts'
+
+export const NAMESPACE_SETTINGS_SCHEMA = {
+  type: 'object',
+  properties: {
+    windows: boolean(
+      'If true, totals for recent time windows, such as the last 5 minutes, are tracked for every counter in the namespace, starting with its first increment.',
+    ),
+    zone: string('The IANA time zone for day boundaries in the time windows of counters. Default: UTC.'),
+    ttl: string('Counters that have not changed for this duration, such as `30d`, are deleted.', {
+      pattern: DURATION_PATTERN.source,
+    }),
+    history_retention: string(
+      'The minimum time to keep the increment history of counters, such as `30d`. A recount uses this history to verify counter values.',
+      { pattern: DURATION_PATTERN.source },
+    ),
+    ...ownershipProperties('expiry'),
+  },
+  title: 'CounterSettings',
+  description: 'The settings of a counter namespace.',
+} as const
 
 /** The user-provided settings of a counter namespace; see docs/guides/counters.md. */
-export interface NamespaceSettings {
-  /** Whether time-window sums are tracked for every counter in the namespace. */
-  readonly windows?: boolean
-  /** The IANA time zone for day boundaries in time windows. Default: UTC. */
-  readonly zone?: string
-  /** A duration such as `30d`. A counter that has not changed for this long is deleted. */
-  readonly ttl?: string
-  /**
-   * The minimum time to retain the history of direct increments, such as `30d`. Recounts use the history to
-   * verify counters.
-   */
-  readonly history_retention?: string
-}
+export type NamespaceSettings = Omit<JsonOf<typeof NAMESPACE_SETTINGS_SCHEMA>, 'owner' | 'blocked_reason'>
 
 const SECOND_MS = 1_000
 
@@ -42,10 +52,9 @@ const FIELDS: FieldValidators<keyof NamespaceSettings | 'owner' | 'blocked_reaso
 
 /** Parses counter namespace settings from a request body. Returns an error message if the body is invalid. */
 export function parseNamespaceSettings(body: unknown): NamespaceSettings | string {
-  const error = validateFields(body, FIELDS)
-  if (error !== null) return error
-  const { owner: _, blocked_reason: _reason, ...fields } = body as Record<string, unknown>
-  const settings: NamespaceSettings = fields
+  const input = parseFields<JsonOf<typeof NAMESPACE_SETTINGS_SCHEMA>>(body, FIELDS)
+  if (typeof input === 'string') return input
+  const { owner: _, blocked_reason: _reason, ...settings } = input
   if (settings.zone !== undefined && settings.windows !== true)
     return 'the counter namespace setting "zone" requires "windows" to be enabled, because it sets the day boundaries of time windows'
   return settings

@@ -1,3 +1,4 @@
+import { definitionName, enumOf, exactObject, type JsonOf } from '../../../api/json-schemas.ts'
 import type { Run } from '../runs/run-store.ts'
 
 /**
@@ -7,21 +8,38 @@ import type { Run } from '../runs/run-store.ts'
 export const DEPENDENCY_OUTCOMES = ['success', 'failure', 'completion'] as const
 export type DependencyOutcome = (typeof DEPENDENCY_OUTCOMES)[number]
 
+const DEPENDENCY_LIST = {
+  type: 'array',
+  minItems: 1,
+  maxItems: 100,
+  items: exactObject('Dependency', {
+    description: 'A schedule that must run before this one, and its required outcome.',
+    properties: {
+      id: definitionName('schedule'),
+      on: enumOf(
+        DEPENDENCY_OUTCOMES,
+        "The outcome that the upstream schedule's run must have before this schedule runs; `completion` accepts success or failure. Default: `success`.",
+      ),
+    },
+    required: ['id'],
+  }),
+} as const
+
+export const DEPENDENCIES_SCHEMA = exactObject('Dependencies', {
+  description:
+    'Runs this schedule after `all` or `any` of the listed schedules have finished a run for the same scheduled time.',
+  properties: { all: DEPENDENCY_LIST, any: DEPENDENCY_LIST },
+  required: [],
+})
+
 /** A schedule that another one depends on. */
-interface Dependency {
-  readonly id: string
-  /** The outcome that the upstream run must have. Default: `success`. */
-  readonly on?: DependencyOutcome
-}
+type Dependency = JsonOf<typeof DEPENDENCY_LIST>[number]
 
 /**
  * The upstream schedules that trigger a schedule. It runs once `all` or `any` of them have run for the same
  * scheduled time. Exactly one field is set.
  */
-export interface ScheduleDependencies {
-  readonly all?: readonly Dependency[]
-  readonly any?: readonly Dependency[]
-}
+export type ScheduleDependencies = JsonOf<typeof DEPENDENCIES_SCHEMA>
 
 /**
  * Tracks which upstream schedules have finished for one scheduled time, while a dependent schedule waits for

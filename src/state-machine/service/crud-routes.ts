@@ -1,0 +1,165 @@
+import type { PageRequest } from '../../base/page-collector.ts'
+import { conditionalGetResponse, versionedResponse } from '../../extensions/api/conditional-requests.ts'
+import {
+  defineRoute,
+  type EnforcedSchema,
+  type NoParameters,
+  type RequestOf,
+  type UnboundRoute,
+} from '../../extensions/api/define-route.ts'
+import { failWith, type ProblemResponse } from '../../extensions/api/http-problem.ts'
+import {
+  type HttpRequest,
+  type HttpRoute,
+  type JsonSchema,
+  jsonResponse,
+  withNoStore,
+} from '../../extensions/api/http-route.ts'
+import { type JsonOf, pageQuery, type Validated } from '../../extensions/api/json-schemas.ts'
+import type { Operation, ResourceType } from '../../security/model/access-control.ts'
+import { isRejected, type Rejected } from '../pending-requests.ts'
+import { type ItemPage, readAuthorizedPage } from './authorized-page.ts'
+
+/** The JSON representation of a resource, and the version of its definition, which becomes the ETag. */
+interface Versioned<Json> {
+  readonly json: Json
+  readonly version: string | number
+}
+
+/** The operations on one resource. Each reports an error with `failWith`. */
+interface CrudHandlers<Request, Body, Json, SavedJson, Context> {
+  /** Set `isAlwaysSent` in the result to ignore If-None-Match. */
+  read(request: Request, context: Context): Promise<Versioned<Json> & { isAlwaysSent?: boolean }>
+  save(
+    request: Request & { body: Body },
+    context: Context,
+  ): Promise<Versioned<SavedJson> & { isNew: boolean }>
+  /** Resolves to the last state of the resource. */
+  remove(request: Request, context: Context): Promise<Json>
+  /** Whether the client controls how long saving this body takes. See `HttpRoute.longPolls`. */
+  isSlowToSave?(body: Body): boolean
+}
+
+interface CrudSchemas<Shared, Body, Schema, SavedSchema> {
+  /** The result of `resourceAccess`. */
+  readonly access: (operation: Operation) => Shared
+  readonly body: Body
+  readonly schema: Schema
+  /** The schema of the response to a PUT. Default: `schema`. */
+  readonly savedSchema?: SavedSchema
+  /** Allows HTTP caching. Leave it unset if responses include state that the ETag does not cover. */
+  readonly isCacheable?: boolean
+}
+
+/**
+ * Defines the GET, PUT and DELETE routes of a versioned resource, which require the `describe`, `alter` and
+ * `delete` permissions. `save` and `remove` must pass `parseVersionCondition(request)` to the state machine.
+ */
+export function defineCrudRoutes<
+  Context,
+  Path,
+  Body,
+  Schema,
+  SavedSchema = Schema,
+  Query = NoParameters,
+  IsSelfValidating = false,
+>(
+  path: string,
+  resource: CrudSchemas<
+    { parameters: Path; query?: Query; isSelfValidating?: IsSelfValidating },
+    Body,
+    Schema,
+    SavedSchema
+  > &
+    CrudHandlers<
+      NoInfer<RequestOf<Path, Query>>,
+      NoInfer<Validated<EnforcedSchema<Body, IsSelfValidating>>>,
+      NoInfer<JsonOf<Schema>>,
+      NoInfer<JsonOf<SavedSchema>>,
+      Context
+    >,
+) {
+  // The listener validates each request against the schemas before it calls a handler.
+  return crudRoutes<Context>(path, resource as never)
+}
+
+function crudRoutes<Context>(
+  path: string,
+  resource: CrudSchemas<Pick<HttpRoute, 'requires'>, JsonSchema, JsonSchema, JsonSchema> &
+    CrudHandlers<HttpRequest, unknown, unknown, unknown, Context>,
+): Record<'get' | 'put' | 'delete', UnboundRoute<Context>> {
+  const { access, body, schema, savedSchema = schema, isSlowToSave } = resource
+  const route = (method: HttpRoute['method'], operation: Operation) =>
+    ({ method, path, ...access(operation), isVersioned: true, responseSchemas: { 200: schema } }) as const
+  return {
+    get: {
+      ...route('GET', 'describe'),
+      async handle(request, context) {
+        const { json, version, isAlwaysSent } = await resource.read(request, context)
+        const response = isAlwaysSent
+          ? versionedResponse(200, json, version)
+          : conditionalGetResponse(request, json, version)
+        return resource.isCacheable ? response : withNoStore(response)
+      },
+    },
+    put: {
+      ...route('PUT', 'alter'),
+      body,
+      responseSchemas: { 200: savedSchema, 201: savedSchema },
+      ...(isSlowToSave && { longPolls: isSlowToSave }),
+      async handle(request, context) {
+        const { json, version, isNew } = await resource.save(request, context)
+        return versionedResponse(isNew ? 201 : 200, json, version)
+      },
+    },
+    delete: {
+      ...route('DELETE', 'delete'),
+      handle: async (request, context) => jsonResponse(200, await resource.remove(request, context)),
+    },
+  }
+}
+
+interface ListDefinition<Plural extends string, Schema, Item, Context> {
+  /** The name of the response field that holds the items, such as `locks`. */
+  readonly plural: Plural
+  readonly resourceType: ResourceType
+  readonly schema: { readonly properties: Record<NoInfer<Plural>, unknown> } & Schema
+  read(context: Context, page: PageRequest, request: HttpRequest): Promise<ItemPage<Item> | Rejected>
+  nameOf(item: Item): string
+  toJson(item: Item, context: Context): NoInfer<ItemOf<JsonOf<Schema>, Plural>>
+  unavailable(rejection: Rejected): ProblemResponse
+}
+
+type ItemOf<Page, Key extends string> = Page extends Record<Key, readonly (infer Item)[]> ? Item : never
+
+/** Defines the route that lists resources by name, in pages. It omits those that the client may not describe. */
+export function defineListRoute<Plural extends string, Schema, Item, Context>(
+  path: string,
+  list: ListDefinition<Plural, Schema, Item, Context>,
+): UnboundRoute<Context> {
+  return defineRoute('GET', path, {
+    requires: 'authentication',
+    query: pageQuery(list.plural),
+    responseSchemas: { 200: list.schema as unknown },
+    async handle(request, context: Context) {
+      const { prefix, cursor: after, limit } = request.query
+      const requested = { prefix, after, limit }
+      const found = await readAuthorizedPage(requested, {
+        read: (page) => list.read(context, page, request),
+        nameOf: list.nameOf,
+        isAllowed: (name) => request.isVisible('describe', list.resourceType, name),
+      })
+      if (isRejected(found)) return list.unavailable(found)
+      const items = found.items.map((item): unknown => list.toJson(item, context))
+      return jsonResponse(200, { [list.plural]: items, next: found.next })
+    },
+  })
+}
+
+/**
+ * Returns a function that unwraps a state machine's reply. If the state machine rejected the request, the
+ * function ends the HTTP request with the `unavailable` response.
+ */
+export function replyUnwrapper(unavailable: (rejection: Rejected) => ProblemResponse) {
+  return <Reply>(reply: Reply | Rejected): Reply => (isRejected(reply) ? failWith(unavailable(reply)) : reply)
+}
