@@ -29,9 +29,10 @@ it('accepts unsigned tokens only if configured, and only on a loopback listener'
   expect(await validator.validate(new UnsecuredJWT({ user: 'alice', exp }).encode())).toMatchObject({
     isValid: false,
   })
-  expect(() => createValidator('0.0.0.0', 'SASL_PLAINTEXT', unsecuredSettings)).toThrow(
-    'unsigned OAUTHBEARER tokens can be forged',
-  )
+  for (const protocol of ['SASL_PLAINTEXT', 'SASL_SSL'])
+    expect(() => createValidator('0.0.0.0', protocol, unsecuredSettings)).toThrow(
+      'unsigned OAUTHBEARER tokens can be forged',
+    )
   expect(() => createValidator('127.0.0.1', 'SASL_PLAINTEXT', { [JAAS]: `${MODULE};` })).toThrow(
     'jwks.endpoint.url',
   )
@@ -51,3 +52,11 @@ it.each([
   if (isAccepted) parse()
   else expect(parse).toThrow('Value must be an https URL')
 })
+
+it.each(['127.999.1.1', '127.0.0.256', '127.08.0.1'])(
+  'does not treat the host name %s as loopback',
+  (host) => {
+    const settings = { [JAAS]: `${MODULE} unsecuredValidatorPrincipalClaimName="user";` }
+    expect(() => createValidator(host, 'SASL_PLAINTEXT', settings)).toThrow('can be forged')
+  },
+)

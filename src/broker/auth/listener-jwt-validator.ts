@@ -18,7 +18,7 @@ const VALIDATOR_PREFIX = 'unsecuredValidator'
 /**
  * Creates the validator for a listener's OAuth bearer tokens (JWTs).
  * @throws OptionsError if neither a JWKS URL nor unsigned tokens are configured, or if unsigned tokens would
- * be accepted over unencrypted remote connections
+ * be accepted from remote clients
  */
 export function createListenerJwtValidator(
   options: BrokerOptions,
@@ -62,7 +62,7 @@ function createUnsecuredValidator(
     throw new OptionsError([
       `${JWKS_URL_CONFIG} is required: listener ${listener} uses OAUTHBEARER and needs the identity provider's keys to verify tokens`,
     ])
-  if (!isEncrypted(options, listener) && !isLoopbackListener(options, listener))
+  if (!isLoopbackListener(options, listener))
     throw new OptionsError([
       `${JWKS_URL_CONFIG} is required: listener ${listener} accepts remote connections, and unsigned OAUTHBEARER tokens can be forged`,
     ])
@@ -81,10 +81,6 @@ function createUnsecuredValidator(
     clockSkewSeconds: Number(jaas.get(`${VALIDATOR_PREFIX}AllowableClockSkewMs`) ?? 0) / 1_000,
   }
   return new JwtValidator(null, rules, environment, logger)
-}
-
-function isEncrypted(options: BrokerOptions, listener: string): boolean {
-  return options.protocolOf(listener).endsWith('SSL')
 }
 
 function isLoopbackListener(options: BrokerOptions, listener: string): boolean {

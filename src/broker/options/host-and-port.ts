@@ -37,7 +37,8 @@ export function parseListenerAddress(text: string | null): HostAndPort | null {
 
 /** Returns whether `host` is a loopback address or `localhost`. */
 export function isLoopback(host: string): boolean {
-  return /^(?:127(?:\.\d+){1,3}|localhost|::1)$/i.test(host)
+  // A resolver treats a malformed address, such as 127.999.1.1, as a host name that can point anywhere.
+  return /^(?:127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){1,3}|localhost|::1)$/i.test(host)
 }
 
 /** Formats an address as HOST:PORT, with brackets around an IPv6 host. The inverse of `parseHostAndPort`. */

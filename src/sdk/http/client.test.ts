@@ -99,3 +99,10 @@ it.each([
   await createClient('https://broker.example', { login, fetch }).GET('/v1/limits')
   expect(received).toEqual([authorization])
 })
+
+it.each(['', '<html>'])('throws HttpProblemError for the invalid JSON error body %j', async (body) => {
+  const fetch = async () =>
+    new Response(body, { status: 502, headers: { 'content-type': 'application/json' } })
+  const request = createClient('https://broker.example', { fetch }).GET('/v1/limits')
+  await expect(request).rejects.toMatchObject({ name: 'HttpProblemError', status: 502, detail: body })
+})

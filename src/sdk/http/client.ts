@@ -59,6 +59,12 @@ async function authorizationHeader(login: HttpCredentials): Promise<string> {
 async function readProblem(response: Response): Promise<Problem> {
   const { status, statusText } = response
   const text = await response.clone().text()
-  const body = response.headers.get('content-type')?.includes('json') === true ? JSON.parse(text) : {}
-  return { type: 'about:blank', title: statusText, status, detail: text.slice(0, 200), ...body }
+  const isJson = response.headers.get('content-type')?.includes('json') === true
+  const body = isJson
+    ? await response
+        .clone()
+        .json()
+        .catch(() => ({}))
+    : {}
+  return { type: 'about:blank', title: statusText, status, detail: text.slice(0, 200), ...(body as object) }
 }

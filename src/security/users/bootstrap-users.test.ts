@@ -73,3 +73,10 @@ it('returns the reason if the metadata write is rejected', async () => {
   store.rejection = 'not now'
   expect(await ensureBootstrapUsers(users, accounts, store, '1')).toBe('not now')
 })
+
+it('rejects a user name that is not percent-encoded UTF-8', () => {
+  const key = Buffer.alloc(32).toString('base64')
+  const credential = `SCRAM-SHA-256:4096:${key}:${key}:${key}`
+  expect(parseBootstrapUsers(`%41=${credential}`)).toMatchObject([{ user: 'A' }])
+  for (const name of ['%ff', '%4']) expect(parseBootstrapUsers(`${name}=${credential}`)).toBeNull()
+})

@@ -29,8 +29,8 @@ export function parseBootstrapUsers(text: string): readonly UserChange[] | null 
     const [, name, mechanism, encodedKeys] = /^\s*([^=\s]+)=([^:]+):(.+?)\s*$/.exec(item) ?? []
     if (name === undefined || mechanism === undefined || !isScramMechanism(mechanism)) return null
     const keys = decodeScramKeys(mechanism, encodedKeys)
-    if (keys === null || !/^(?:[^%]|%[\da-f]{2})+$/i.test(name)) return null
-    const user = decodeURIComponent(name)
+    const user = decodeUserName(name)
+    if (keys === null || user === null) return null
     users.set(user, [...(users.get(user) ?? []), [mechanism, keys]])
   }
   return Array.from(users, ([user, keys]) => ({ user, keys }))
@@ -63,4 +63,12 @@ export async function ensureBootstrapUsers(
     { table: 'cluster-key', name: BOOTSTRAP_MARKER, fields: [[BOOTSTRAP_MARKER, 'yes']] },
   ])
   return error
+}
+
+function decodeUserName(name: string): string | null {
+  try {
+    return decodeURIComponent(name)
+  } catch {
+    return null
+  }
 }
