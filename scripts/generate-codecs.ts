@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { FAMILIES } from '../src/protocol/messages/families.ts'
 import type { Message } from '../src/protocol/schema.ts'
 import { readerSource } from './codecs/reader-source.ts'
-import type { Context, Struct } from './codecs/struct.ts'
 import {
+  type Context,
   collectStructs,
   defaultValueOf,
   hasRecords,
@@ -12,6 +12,7 @@ import {
   intersect,
   messageName,
   parseRange,
+  type Struct,
   structOf,
   typeName,
 } from './codecs/struct.ts'
@@ -128,7 +129,7 @@ function apisFile(files: ReadonlyMap<string, readonly Message[]>): string {
         `read${name}Response`,
         `write${name}Response`,
       ]
-      names.push(...codecs)
+      names.push(...codecs, `default${name}Request`, `default${name}Response`)
       const [readRequest, writeRequest, readResponse, writeResponse] = codecs
       rows.push({
         key: key!,
@@ -143,6 +144,8 @@ function apisFile(files: ReadonlyMap<string, readonly Message[]>): string {
           `  writeRequest: ${writeRequest},`,
           `  readResponse: ${readResponse},`,
           `  writeResponse: ${writeResponse},`,
+          `  defaultRequest: default${name}Request,`,
+          `  defaultResponse: default${name}Response,`,
           '},',
         ],
       })

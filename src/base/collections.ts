@@ -26,3 +26,21 @@ export function isSameList<Element>(a: readonly Element[], b: readonly Element[]
 export function isSameSet<Element>(a: readonly Element[], b: readonly Element[]): boolean {
   return a.length === b.length && a.every((element) => b.includes(element))
 }
+
+/** Groups items by key, in order of first appearance. Node.js 20 has no `Map.groupBy`. */
+export function groupBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
+  const groups = new Map<Key, Item[]>()
+  for (const item of items) getOrCreate(groups, keyOf(item), () => []).push(item)
+  return groups
+}
+
+/** Returns the keys that occur more than once. */
+export function findDuplicates<Key>(keys: Iterable<Key>): Set<Key> {
+  const seen = new Set<Key>()
+  const duplicates = new Set<Key>()
+  for (const key of keys) {
+    if (seen.has(key)) duplicates.add(key)
+    seen.add(key)
+  }
+  return duplicates
+}

@@ -1,8 +1,7 @@
 import { assert } from '../base/assert.ts'
 import { APIS } from './generated/apis.ts'
 import { MalformedError, Reader } from './reader.ts'
-import type { EncodedFrame } from './writer.ts'
-import { Writer } from './writer.ts'
+import { type EncodedFrame, Writer } from './writer.ts'
 
 /** The name of any API that Kafka 4.3 serves on its broker listener. */
 export type ApiName = keyof typeof APIS
@@ -33,6 +32,9 @@ export interface Api<Name extends ApiName = ApiName> {
   readonly writeRequest: (writer: Writer, version: number, request: OutgoingRequestOf<Name>) => void
   readonly readResponse: (reader: Reader, version: number) => IncomingResponseOf<Name>
   readonly writeResponse: (writer: Writer, version: number, response: ResponseOf<Name>) => void
+  /** Returns a new request in which every field has its schema default. */
+  readonly defaultRequest: () => OutgoingRequestOf<Name>
+  readonly defaultResponse: () => ResponseOf<Name>
 }
 
 /** All Kafka APIs by name. For example, `API_TABLE.Fetch.key` is 1. */

@@ -339,3 +339,22 @@ export function errorMessage(code: number): string {
 export function isRetriable(code: number): boolean {
   return RETRIABLE.has(code)
 }
+
+/** The error fields of a Kafka response, or of one result in it. */
+export interface ApiError {
+  readonly errorCode: number
+  readonly errorMessage: string | null
+}
+
+export function apiError(name: ErrorName, errorMessage: string | null = null): ApiError {
+  return { errorCode: ERROR_CODES[name], errorMessage }
+}
+
+/** Returns the response fields for an error code, with Kafka's standard message. */
+export function standardError(errorCode: number): ApiError {
+  return { errorCode, errorMessage: errorMessage(errorCode) }
+}
+
+export function invalidRequest(message: string): ApiError {
+  return apiError('INVALID_REQUEST', message)
+}

@@ -25,7 +25,7 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { RecentRejections } from '../partition/recent-rejections.ts'
 import { TransactionAdmissions } from '../partition/transaction-admissions.ts'
 import { TransactionMarkerWriter } from '../startup/transaction-marker-writer.ts'
-import { controllerErrorCode as adminCode } from './admin/controller-error-code.ts'
+import { controllerResult } from './admin/controller-outcome.ts'
 import { initProducerIdHandler } from './data/init-producer-id.ts'
 import { produceHandler } from './data/produce/produce.ts'
 import { groupHandlers } from './groups/handlers.ts'
@@ -406,7 +406,7 @@ describe('transient failures', () => {
         const code = await sendRequest(fixture)
         expect([title, rejected, errorName(code)]).toEqual([title, rejected, CONTROLLER_CODES[index]])
         expect(isRetriable(code)).toBe(true)
-        expect(adminCode(rejected)).toBe(code)
+        expect(controllerResult({ rejected: rejected }).errorCode).toBe(code)
       }
   })
 })

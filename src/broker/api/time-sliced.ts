@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { TimeSlice } from '../../base/time-slice.ts'
 
 /**
@@ -25,18 +26,14 @@ export async function mapTimeSliced<Item, Result>(
  * Resolves to the distinct partition indexes of each topic in a request, in order of first appearance. Yields
  * to the event loop whenever the time slice expires.
  */
-export async function dedupeTopicPartitions<Topic>(
+export async function dedupeTopicPartitions(
   timeSlice: TimeSlice,
-  topics: readonly Topic[],
-  nameOf: (topic: Topic) => string,
-  partitionsOf: (topic: Topic) => readonly number[],
+  topics: readonly { readonly name: string; readonly partitionIndexes: readonly number[] }[],
 ): Promise<Map<string, Set<number>>> {
   const indexesByTopic = new Map<string, Set<number>>()
-  for (const topic of topics) {
-    const name = nameOf(topic)
-    const indexes = indexesByTopic.get(name) ?? new Set()
-    indexesByTopic.set(name, indexes)
-    for (const index of partitionsOf(topic)) indexes.add(index)
+  for (const { name, partitionIndexes } of topics) {
+    const indexes = getOrCreate(indexesByTopic, name, () => new Set())
+    for (const index of partitionIndexes) indexes.add(index)
     if (timeSlice.isExpired) await timeSlice.next()
   }
   return indexesByTopic

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -19,13 +20,14 @@ import type {
   CommitReply,
   DeletedTopics,
   DeleteGroupsReply,
+  DescribedGroup,
   DescribeGroupsReply,
   FetchOffsetsCommand,
   FetchOffsetsReply,
   GroupCommand,
   GroupEvent,
   GroupReply,
-  GroupRequests,
+  GroupReplyTo,
   ListGroupsReply,
   TransactionalCommitCommand,
 } from './groups/group-types.ts'
@@ -103,14 +105,13 @@ export class GroupCoordinator {
    * Submits a command to the state machine of its group. If `connection` closes while the request is pending,
    * the state machine is notified so that it can expire the member.
    */
-  submit<Kind extends keyof GroupRequests>(
-    command: GroupRequests[Kind]['command'],
+  submit<Kind extends GroupCommand['kind']>(
+    command: GroupCommand & { readonly kind: Kind; readonly groupId: string },
     connection: Pick<Caller<GroupCommand>, 'onClose'> | null = null,
-  ): Promise<GroupRequests[Kind]['reply'] | Rejected> {
-    const caller = connection === null ? null : createCaller(connection, command.groupId, memberIdOf(command))
-    return this.host.submit(command.groupId, command, caller) as Promise<
-      GroupRequests[Kind]['reply'] | Rejected
-    >
+  ): Promise<GroupReplyTo<Kind> | Rejected> {
+    const memberId = 'memberId' in command ? command.memberId : ''
+    const caller = connection && createCaller(connection, command.groupId, memberId)
+    return this.host.submit(command.groupId, command, caller) as Promise<GroupReplyTo<Kind> | Rejected>
   }
 
   /**
@@ -119,7 +120,7 @@ export class GroupCoordinator {
    * barrier has confirmed the IDs. The barrier runs while the commit is replicated.
    */
   async commitByName(command: CommitCommand | TransactionalCommitCommand): Promise<CommitReply | Rejected> {
-    const committed = this.submit<'commit' | 'transactional-commit'>(command)
+    const committed = this.submit(command)
     const isCurrent = this.host.isLeaderFor(command.groupId) && this.#passBarrier()
     const reply = await committed
     if ('rejected' in reply || reply.error !== 'NONE') return reply
@@ -151,17 +152,13 @@ export class GroupCoordinator {
   async fetchOffsets(command: FetchOffsetsCommand): Promise<FetchOffsetsReply | Rejected> {
     const { idOf } = this.#topics
     const usedIds = new Map<string, Uuid | null>()
-    const topicIdOf = (topic: string): Uuid | null => {
-      const id = idOf(topic)
-      usedIds.set(topic, id)
-      return id
-    }
+    const topicIdOf = (topic: string) => getOrCreate(usedIds, topic, () => idOf(topic))
     // The state machine decides synchronously, so `usedIds` is complete after this call.
-    const fetched = this.submit<'fetch-offsets'>({ ...command, topicIdOf })
+    const fetched = this.submit({ ...command, topicIdOf })
     if (usedIds.size === 0) return fetched
     if (!(await this.#passBarrier())) return { rejected: 'loading' }
     if ([...usedIds].every(([topic, id]) => idOf(topic) === id)) return fetched
-    return this.submit<'fetch-offsets'>({ ...command, topicIdOf: idOf })
+    return this.submit({ ...command, topicIdOf: idOf })
   }
 
   /**
@@ -171,22 +168,15 @@ export class GroupCoordinator {
   async listGroups(): Promise<ListGroupsReply | Rejected> {
     const replies = await this.host.submitToAll({ kind: 'list-groups' })
     if ('rejected' in replies) return replies
-    const groups: ListGroupsReply['groups'][number][] = []
-    for (const reply of replies)
-      if (reply.kind === 'list-groups') for (const group of reply.groups) groups.push(group)
+    const groups = replies.flatMap((reply) => (reply.kind === 'list-groups' ? reply.groups : []))
     return { kind: 'list-groups', groups }
   }
 
   /**
    * Returns a description of each group by group ID, or a rejection if the group's partition cannot respond.
    */
-  describeGroups(
-    groupIds: readonly string[],
-  ): Promise<ReadonlyMap<string, DescribeGroupsReply['groups'][number] | Rejected>> {
-    return this.#forEachGroup(groupIds, DESCRIBE_BATCH_SIZE, async (partition, ids) => {
-      const reply = await this.host.submitToPartition(partition, { kind: 'describe-groups', groupIds: ids })
-      return 'rejected' in reply || reply.kind !== 'describe-groups' ? (reply as Rejected) : reply.groups
-    })
+  describeGroups(groupIds: readonly string[]): Promise<ReadonlyMap<string, DescribedGroup | Rejected>> {
+    return this.#forEachGroup<DescribeGroupsReply>(groupIds, DESCRIBE_BATCH_SIZE, 'describe-groups')
   }
 
   /**
@@ -195,10 +185,7 @@ export class GroupCoordinator {
   deleteGroups(
     groupIds: readonly string[],
   ): Promise<ReadonlyMap<string, DeleteGroupsReply['groups'][number] | Rejected>> {
-    return this.#forEachGroup(groupIds, DELETE_BATCH_SIZE, async (partition, ids) => {
-      const reply = await this.host.submitToPartition(partition, { kind: 'delete-groups', groupIds: ids })
-      return 'rejected' in reply || reply.kind !== 'delete-groups' ? (reply as Rejected) : reply.groups
-    })
+    return this.#forEachGroup<DeleteGroupsReply>(groupIds, DELETE_BATCH_SIZE, 'delete-groups')
   }
 
   /**
@@ -252,28 +239,28 @@ export class GroupCoordinator {
     })
   }
 
-  async #forEachGroup<Result extends { readonly groupId: string }>(
+  async #forEachGroup<Reply extends DescribeGroupsReply | DeleteGroupsReply>(
     groupIds: readonly string[],
     batchSize: number,
-    submit: (partition: number | null, groupIds: readonly string[]) => Promise<readonly Result[] | Rejected>,
-  ): Promise<ReadonlyMap<string, Result | Rejected>> {
+    kind: Reply['kind'],
+  ) {
+    type Result = Reply['groups'][number]
     const timeSlice = new TimeSlice(this.#environment)
     // Null placeholders keep the results in request order.
     const results = new Map<string, Result | Rejected | null>()
     const idsByPartition = new Map<number | null, string[]>()
     const requests: Promise<void>[] = []
     const submitBatch = async (partition: number | null, ids: readonly string[]): Promise<void> => {
-      const reply = await submit(partition, ids)
+      const reply = await this.host.submitToPartition(partition, { kind, groupIds: ids })
       if ('rejected' in reply) for (const groupId of ids) results.set(groupId, reply)
-      else for (const result of reply) results.set(result.groupId, result)
+      else for (const result of (reply as Reply).groups) results.set(result.groupId, result)
     }
     for (const groupId of groupIds) {
       if (results.has(groupId)) continue
       results.set(groupId, null)
       const partition = this.host.partitionOf(groupId)
-      const ids = idsByPartition.get(partition) ?? []
-      if (ids.push(groupId) === 1) idsByPartition.set(partition, ids)
-      if (ids.length === batchSize) {
+      const ids = getOrCreate(idsByPartition, partition, () => [])
+      if (ids.push(groupId) === batchSize) {
         idsByPartition.delete(partition)
         requests.push(submitBatch(partition, ids))
       }
@@ -288,10 +275,6 @@ export class GroupCoordinator {
       assert(result !== null, 'every consumer group in a request must have a result')
     return results as ReadonlyMap<string, Result | Rejected>
   }
-}
-
-function memberIdOf(command: GroupRequests[keyof GroupRequests]['command']): string {
-  return 'memberId' in command ? command.memberId : ''
 }
 
 /**

@@ -12,19 +12,18 @@ import { transactionCodec } from './transactions/transaction-codec.ts'
 import type { TransactionConfig } from './transactions/transaction-config.ts'
 import { TransactionMachine } from './transactions/transaction-machine.ts'
 import { type MarkerTargets, TransactionMarkerSender } from './transactions/transaction-marker-sender.ts'
-import type {
-  CompletionEffect,
-  EndCommand,
-  EndReply,
-  InitCommand,
-  InitReply,
-  ListCommand,
-  ListedTransaction,
-  TransactionCommand,
-  TransactionEvent,
-  TransactionRecord,
-  TransactionReply,
-  TransactionRequests,
+import {
+  type CompletionEffect,
+  type EndCommand,
+  type InitCommand,
+  type ListCommand,
+  type ListedTransaction,
+  TRANSACTION_VERSION_2,
+  type TransactionCommand,
+  type TransactionEvent,
+  type TransactionRecord,
+  type TransactionReply,
+  type TransactionReplyTo,
 } from './transactions/transaction-types.ts'
 import type {
   TransactionAdmissionRequest,
@@ -50,13 +49,8 @@ interface TransactionCoordinatorOptions {
   readonly nextProducerId: () => Promise<number | null>
 }
 
-/**
- * The transaction version in which a write implicitly adds its partition and every transaction bumps the
- * epoch (KIP-890).
- */
-const TRANSACTION_VERSION_2 = 2
-
-const REJECTION_ERRORS: { readonly [Reason in Rejection]: ErrorName } = {
+/** The retriable error for each reason why a coordinator did not process a command, or lost its reply. */
+export const COORDINATOR_ERRORS: { readonly [Reason in Rejection]: ErrorName } = {
   loading: 'COORDINATOR_LOAD_IN_PROGRESS',
   'not-leader': 'NOT_COORDINATOR',
   unavailable: 'COORDINATOR_NOT_AVAILABLE',
@@ -81,7 +75,7 @@ export class TransactionCoordinator implements TransactionVerifier {
   readonly memory: ByteAccount
 
   constructor(options: TransactionCoordinatorOptions) {
-    const { topic, config, environment, logger, batchBytesMax, targets, topics } = options
+    const { topic, config, environment, logger, batchBytesMax, topics } = options
     this.#options = options
     this.memory = new ByteAccount(config.memoryBytesMax)
     this.host = new MachineHost({
@@ -94,14 +88,7 @@ export class TransactionCoordinator implements TransactionVerifier {
       createMachine: (coordinatorEpoch, { submit }) => {
         const machine = new TransactionMachine(config, this.memory, topics.hasId)
         const onMarkersWritten = (effect: CompletionEffect) => reportMarkersWritten(effect, submit)
-        const markerSender = new TransactionMarkerSender({
-          targets,
-          topics,
-          environment,
-          logger,
-          coordinatorEpoch,
-          onMarkersWritten,
-        })
+        const markerSender = new TransactionMarkerSender({ ...options, coordinatorEpoch, onMarkersWritten })
         const close = (): void => {
           markerSender.close()
           machine.close()
@@ -121,35 +108,39 @@ export class TransactionCoordinator implements TransactionVerifier {
     for (const machine of this.host.machines()) yield* machine.records.values()
   }
 
-  /** Submits a command to the state machine that owns the command's transactional ID. */
-  async submit<Kind extends keyof TransactionRequests>(
-    command: TransactionRequests[Kind]['command'],
-  ): Promise<TransactionRequests[Kind]['reply'] | Rejected> {
-    const reply = await this.host.submit(command.transactionalId, command)
-    return reply as TransactionRequests[Kind]['reply'] | Rejected
+  /**
+   * Submits a command to the state machine that owns its transactional ID. Allocates a producer ID if the
+   * transactional ID is new or its epochs are exhausted.
+   */
+  async submit<Kind extends TransactionCommand['kind']>(
+    command: TransactionCommand & { readonly kind: Kind; readonly transactionalId: string },
+  ): Promise<TransactionReplyTo<Kind> | Rejected> {
+    const { transactionalId } = command
+    let reply = await this.host.submit(transactionalId, command)
+    if (needsProducerId(reply)) {
+      const freshProducerId = await this.#options.nextProducerId()
+      if (freshProducerId === null) return { rejected: 'unavailable' }
+      reply = await this.host.submit(transactionalId, {
+        ...(command as InitCommand | EndCommand),
+        freshProducerId,
+      })
+    }
+    return needsProducerId(reply)
+      ? { rejected: 'unavailable' }
+      : (reply as TransactionReplyTo<Kind> | Rejected)
   }
 
   /**
    * Handles InitProducerId. Allocates a producer ID if the transactional ID is new or its epochs are
    * exhausted.
    */
-  async init(command: Omit<InitCommand, 'freshProducerId'>): Promise<InitReply | Rejected> {
-    const reply = await this.submit<'init'>({ ...command, freshProducerId: null })
-    if ('rejected' in reply || reply.kind === 'init') return reply
-    const freshProducerId = await this.#options.nextProducerId()
-    if (freshProducerId === null) return { rejected: 'unavailable' }
-    const retryReply = await this.submit<'init'>({ ...command, freshProducerId })
-    return 'rejected' in retryReply || retryReply.kind === 'init' ? retryReply : { rejected: 'unavailable' }
+  init(command: Omit<InitCommand, 'freshProducerId'>) {
+    return this.submit({ ...command, freshProducerId: null })
   }
 
   /** Handles EndTxn. Allocates a new producer ID if the epochs of the current one are exhausted. */
-  async end(command: Omit<EndCommand, 'freshProducerId'>): Promise<EndReply | Rejected> {
-    const reply = await this.submit<'end'>({ ...command, freshProducerId: null })
-    if ('rejected' in reply || reply.kind === 'end') return reply
-    const freshProducerId = await this.#options.nextProducerId()
-    if (freshProducerId === null) return { rejected: 'unavailable' }
-    const retryReply = await this.submit<'end'>({ ...command, freshProducerId })
-    return 'rejected' in retryReply || retryReply.kind === 'end' ? retryReply : { rejected: 'unavailable' }
+  end(command: Omit<EndCommand, 'freshProducerId'>) {
+    return this.submit({ ...command, freshProducerId: null })
   }
 
   async admit(write: TransactionAdmissionRequest): Promise<TransactionAdmissionResult> {
@@ -157,16 +148,16 @@ export class TransactionCoordinator implements TransactionVerifier {
     if (transactionalId === '') return { error: 'INVALID_REQUEST', missing: [] }
     const command = { transactionalId, producerId, producerEpoch, partitions, topicIds }
     if (write.addsPartitions) {
-      const reply = await this.submit<'add-partitions'>({
+      const reply = await this.submit({
         kind: 'add-partitions',
         clientVersion: TRANSACTION_VERSION_2,
         ...command,
       })
-      return { error: 'rejected' in reply ? REJECTION_ERRORS[reply.rejected] : reply.error, missing: [] }
+      return { error: 'rejected' in reply ? COORDINATOR_ERRORS[reply.rejected] : reply.error, missing: [] }
     }
     if (!this.#options.isVerificationEnabled()) return { error: 'NONE', missing: [] }
-    const reply = await this.submit<'verify-partitions'>({ kind: 'verify-partitions', ...command })
-    return 'rejected' in reply ? { error: REJECTION_ERRORS[reply.rejected], missing: [] } : reply
+    const reply = await this.submit({ kind: 'verify-partitions', ...command })
+    return 'rejected' in reply ? { error: COORDINATOR_ERRORS[reply.rejected], missing: [] } : reply
   }
 
   /**
@@ -176,10 +167,7 @@ export class TransactionCoordinator implements TransactionVerifier {
   async list(filter: Omit<ListCommand, 'kind'>): Promise<readonly ListedTransaction[] | Rejected> {
     const replies = await this.host.submitToAll({ kind: 'list', ...filter })
     if ('rejected' in replies) return replies
-    const transactions: ListedTransaction[] = []
-    for (const reply of replies)
-      if (reply.kind === 'list') for (const transaction of reply.transactions) transactions.push(transaction)
-    return transactions
+    return replies.flatMap((reply) => (reply.kind === 'list' ? reply.transactions : []))
   }
 }
 
@@ -193,4 +181,8 @@ async function reportMarkersWritten(
 ): Promise<boolean> {
   const reply = await submit({ kind: 'markers-written', transactionalId, producerId, producerEpoch })
   return !('rejected' in reply) || reply.rejected === 'not-leader'
+}
+
+function needsProducerId(reply: TransactionReply | Rejected): boolean {
+  return 'kind' in reply && reply.kind === 'needs-producer-id'
 }

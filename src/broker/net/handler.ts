@@ -37,6 +37,9 @@ export type Handler<A extends ApiName> = (
   context: RequestContext,
 ) => HandlerResult<A> | Promise<HandlerResult<A>>
 
+/** The handlers of any subset of the Kafka APIs. Use it with `satisfies`, which keeps the subset. */
+export type Handlers = Partial<HandlersFor<ApiName>>
+
 /** A table with a handler for every served API. */
 export type HandlersFor<Served extends ApiName> = { readonly [A in Served]: Handler<A> }
 

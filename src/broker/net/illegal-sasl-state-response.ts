@@ -7,13 +7,13 @@ import {
   readRequestHeader,
 } from '../../protocol/api.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import * as messages from '../../protocol/generated/index.ts'
+import {
+  defaultMetadataResponse,
+  defaultMetadataResponseTopic,
+  readMetadataRequest,
+} from '../../protocol/generated/index.ts'
 import { MalformedError, Reader } from '../../protocol/reader.ts'
 import { type EncodedFrame, UnwritableError } from '../../protocol/writer.ts'
-
-/** The factories for each API's empty response. */
-const DEFAULT_RESPONSES: { readonly [Name in ApiName as `default${Name}Response`]: () => ResponseOf<Name> } =
-  messages
 
 /** The maximum number of topics decoded from an unauthenticated client's Metadata request. */
 const TOPICS_MAX = 100
@@ -37,8 +37,8 @@ export function illegalSaslStateResponse(frame: Buffer): EncodedFrame | null {
   }
 }
 
-function errorResponse({ name }: Api): ResponseOf<ApiName> {
-  const response = DEFAULT_RESPONSES[`default${name}Response`]()
+function errorResponse(api: Api): ResponseOf<ApiName> {
+  const response = api.defaultResponse()
   return 'errorCode' in response ? { ...response, errorCode: ERROR_CODES.ILLEGAL_SASL_STATE } : response
 }
 
@@ -48,12 +48,12 @@ function errorResponse({ name }: Api): ResponseOf<ApiName> {
  */
 function metadataErrorResponse(reader: Reader, version: number): ResponseOf<'Metadata'> {
   reader.elementsLeft = TOPICS_MAX
-  const { topics } = messages.readMetadataRequest(reader, version)
+  const { topics } = readMetadataRequest(reader, version)
   const errorCode = ERROR_CODES.ILLEGAL_SASL_STATE
   return {
-    ...messages.defaultMetadataResponse(),
+    ...defaultMetadataResponse(),
     topics: (topics ?? []).map(({ name, topicId }) => ({
-      ...messages.defaultMetadataResponseTopic(),
+      ...defaultMetadataResponseTopic(),
       name,
       topicId,
       errorCode,

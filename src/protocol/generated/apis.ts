@@ -1,6 +1,12 @@
 // From ../messages. Written by scripts/generate-codecs.ts: change the source and run `npm run generate`.
 
 import {
+  defaultCreateAclsRequest,
+  defaultCreateAclsResponse,
+  defaultDeleteAclsRequest,
+  defaultDeleteAclsResponse,
+  defaultDescribeAclsRequest,
+  defaultDescribeAclsResponse,
   readCreateAclsRequest,
   readCreateAclsResponse,
   readDeleteAclsRequest,
@@ -15,6 +21,16 @@ import {
   writeDescribeAclsResponse,
 } from './acls.ts'
 import {
+  defaultAddRaftVoterRequest,
+  defaultAddRaftVoterResponse,
+  defaultDescribeQuorumRequest,
+  defaultDescribeQuorumResponse,
+  defaultRemoveRaftVoterRequest,
+  defaultRemoveRaftVoterResponse,
+  defaultUnregisterBrokerRequest,
+  defaultUnregisterBrokerResponse,
+  defaultUpdateFeaturesRequest,
+  defaultUpdateFeaturesResponse,
   readAddRaftVoterRequest,
   readAddRaftVoterResponse,
   readDescribeQuorumRequest,
@@ -37,6 +53,14 @@ import {
   writeUpdateFeaturesResponse,
 } from './cluster.ts'
 import {
+  defaultAlterConfigsRequest,
+  defaultAlterConfigsResponse,
+  defaultDescribeConfigsRequest,
+  defaultDescribeConfigsResponse,
+  defaultIncrementalAlterConfigsRequest,
+  defaultIncrementalAlterConfigsResponse,
+  defaultListConfigResourcesRequest,
+  defaultListConfigResourcesResponse,
   readAlterConfigsRequest,
   readAlterConfigsResponse,
   readDescribeConfigsRequest,
@@ -55,6 +79,12 @@ import {
   writeListConfigResourcesResponse,
 } from './configs.ts'
 import {
+  defaultApiVersionsRequest,
+  defaultApiVersionsResponse,
+  defaultSaslAuthenticateRequest,
+  defaultSaslAuthenticateResponse,
+  defaultSaslHandshakeRequest,
+  defaultSaslHandshakeResponse,
   readApiVersionsRequest,
   readApiVersionsResponse,
   readSaslAuthenticateRequest,
@@ -69,6 +99,10 @@ import {
   writeSaslHandshakeResponse,
 } from './connection.ts'
 import {
+  defaultConsumerGroupDescribeRequest,
+  defaultConsumerGroupDescribeResponse,
+  defaultConsumerGroupHeartbeatRequest,
+  defaultConsumerGroupHeartbeatResponse,
   readConsumerGroupDescribeRequest,
   readConsumerGroupDescribeResponse,
   readConsumerGroupHeartbeatRequest,
@@ -79,6 +113,18 @@ import {
   writeConsumerGroupHeartbeatResponse,
 } from './consumer-groups.ts'
 import {
+  defaultAlterUserScramCredentialsRequest,
+  defaultAlterUserScramCredentialsResponse,
+  defaultCreateDelegationTokenRequest,
+  defaultCreateDelegationTokenResponse,
+  defaultDescribeDelegationTokenRequest,
+  defaultDescribeDelegationTokenResponse,
+  defaultDescribeUserScramCredentialsRequest,
+  defaultDescribeUserScramCredentialsResponse,
+  defaultExpireDelegationTokenRequest,
+  defaultExpireDelegationTokenResponse,
+  defaultRenewDelegationTokenRequest,
+  defaultRenewDelegationTokenResponse,
   readAlterUserScramCredentialsRequest,
   readAlterUserScramCredentialsResponse,
   readCreateDelegationTokenRequest,
@@ -105,6 +151,22 @@ import {
   writeRenewDelegationTokenResponse,
 } from './credentials.ts'
 import {
+  defaultDeleteGroupsRequest,
+  defaultDeleteGroupsResponse,
+  defaultDescribeGroupsRequest,
+  defaultDescribeGroupsResponse,
+  defaultFindCoordinatorRequest,
+  defaultFindCoordinatorResponse,
+  defaultHeartbeatRequest,
+  defaultHeartbeatResponse,
+  defaultJoinGroupRequest,
+  defaultJoinGroupResponse,
+  defaultLeaveGroupRequest,
+  defaultLeaveGroupResponse,
+  defaultListGroupsRequest,
+  defaultListGroupsResponse,
+  defaultSyncGroupRequest,
+  defaultSyncGroupResponse,
   readDeleteGroupsRequest,
   readDeleteGroupsResponse,
   readDescribeGroupsRequest,
@@ -139,6 +201,10 @@ import {
   writeSyncGroupResponse,
 } from './groups.ts'
 import {
+  defaultAlterReplicaLogDirsRequest,
+  defaultAlterReplicaLogDirsResponse,
+  defaultDescribeLogDirsRequest,
+  defaultDescribeLogDirsResponse,
   readAlterReplicaLogDirsRequest,
   readAlterReplicaLogDirsResponse,
   readDescribeLogDirsRequest,
@@ -149,6 +215,12 @@ import {
   writeDescribeLogDirsResponse,
 } from './log-dirs.ts'
 import {
+  defaultDescribeClusterRequest,
+  defaultDescribeClusterResponse,
+  defaultDescribeTopicPartitionsRequest,
+  defaultDescribeTopicPartitionsResponse,
+  defaultMetadataRequest,
+  defaultMetadataResponse,
   readDescribeClusterRequest,
   readDescribeClusterResponse,
   readDescribeTopicPartitionsRequest,
@@ -163,6 +235,12 @@ import {
   writeMetadataResponse,
 } from './metadata.ts'
 import {
+  defaultOffsetCommitRequest,
+  defaultOffsetCommitResponse,
+  defaultOffsetDeleteRequest,
+  defaultOffsetDeleteResponse,
+  defaultOffsetFetchRequest,
+  defaultOffsetFetchResponse,
   readOffsetCommitRequest,
   readOffsetCommitResponse,
   readOffsetDeleteRequest,
@@ -177,6 +255,16 @@ import {
   writeOffsetFetchResponse,
 } from './offsets.ts'
 import {
+  defaultDeleteRecordsRequest,
+  defaultDeleteRecordsResponse,
+  defaultFetchRequest,
+  defaultFetchResponse,
+  defaultListOffsetsRequest,
+  defaultListOffsetsResponse,
+  defaultOffsetForLeaderEpochRequest,
+  defaultOffsetForLeaderEpochResponse,
+  defaultProduceRequest,
+  defaultProduceResponse,
   readDeleteRecordsRequest,
   readDeleteRecordsResponse,
   readFetchRequest,
@@ -199,6 +287,10 @@ import {
   writeProduceResponse,
 } from './produce-fetch.ts'
 import {
+  defaultAlterClientQuotasRequest,
+  defaultAlterClientQuotasResponse,
+  defaultDescribeClientQuotasRequest,
+  defaultDescribeClientQuotasResponse,
   readAlterClientQuotasRequest,
   readAlterClientQuotasResponse,
   readDescribeClientQuotasRequest,
@@ -209,6 +301,20 @@ import {
   writeDescribeClientQuotasResponse,
 } from './quotas.ts'
 import {
+  defaultAlterShareGroupOffsetsRequest,
+  defaultAlterShareGroupOffsetsResponse,
+  defaultDeleteShareGroupOffsetsRequest,
+  defaultDeleteShareGroupOffsetsResponse,
+  defaultDescribeShareGroupOffsetsRequest,
+  defaultDescribeShareGroupOffsetsResponse,
+  defaultShareAcknowledgeRequest,
+  defaultShareAcknowledgeResponse,
+  defaultShareFetchRequest,
+  defaultShareFetchResponse,
+  defaultShareGroupDescribeRequest,
+  defaultShareGroupDescribeResponse,
+  defaultShareGroupHeartbeatRequest,
+  defaultShareGroupHeartbeatResponse,
   readAlterShareGroupOffsetsRequest,
   readAlterShareGroupOffsetsResponse,
   readDeleteShareGroupOffsetsRequest,
@@ -239,6 +345,16 @@ import {
   writeShareGroupHeartbeatResponse,
 } from './share-groups.ts'
 import {
+  defaultDeleteShareGroupStateRequest,
+  defaultDeleteShareGroupStateResponse,
+  defaultInitializeShareGroupStateRequest,
+  defaultInitializeShareGroupStateResponse,
+  defaultReadShareGroupStateRequest,
+  defaultReadShareGroupStateResponse,
+  defaultReadShareGroupStateSummaryRequest,
+  defaultReadShareGroupStateSummaryResponse,
+  defaultWriteShareGroupStateRequest,
+  defaultWriteShareGroupStateResponse,
   readDeleteShareGroupStateRequest,
   readDeleteShareGroupStateResponse,
   readInitializeShareGroupStateRequest,
@@ -261,6 +377,10 @@ import {
   writeWriteShareGroupStateResponse,
 } from './share-state.ts'
 import {
+  defaultStreamsGroupDescribeRequest,
+  defaultStreamsGroupDescribeResponse,
+  defaultStreamsGroupHeartbeatRequest,
+  defaultStreamsGroupHeartbeatResponse,
   readStreamsGroupDescribeRequest,
   readStreamsGroupDescribeResponse,
   readStreamsGroupHeartbeatRequest,
@@ -271,6 +391,10 @@ import {
   writeStreamsGroupHeartbeatResponse,
 } from './streams-groups.ts'
 import {
+  defaultGetTelemetrySubscriptionsRequest,
+  defaultGetTelemetrySubscriptionsResponse,
+  defaultPushTelemetryRequest,
+  defaultPushTelemetryResponse,
   readGetTelemetrySubscriptionsRequest,
   readGetTelemetrySubscriptionsResponse,
   readPushTelemetryRequest,
@@ -281,6 +405,18 @@ import {
   writePushTelemetryResponse,
 } from './telemetry.ts'
 import {
+  defaultAlterPartitionReassignmentsRequest,
+  defaultAlterPartitionReassignmentsResponse,
+  defaultCreatePartitionsRequest,
+  defaultCreatePartitionsResponse,
+  defaultCreateTopicsRequest,
+  defaultCreateTopicsResponse,
+  defaultDeleteTopicsRequest,
+  defaultDeleteTopicsResponse,
+  defaultElectLeadersRequest,
+  defaultElectLeadersResponse,
+  defaultListPartitionReassignmentsRequest,
+  defaultListPartitionReassignmentsResponse,
   readAlterPartitionReassignmentsRequest,
   readAlterPartitionReassignmentsResponse,
   readCreatePartitionsRequest,
@@ -307,6 +443,24 @@ import {
   writeListPartitionReassignmentsResponse,
 } from './topics.ts'
 import {
+  defaultAddOffsetsToTxnRequest,
+  defaultAddOffsetsToTxnResponse,
+  defaultAddPartitionsToTxnRequest,
+  defaultAddPartitionsToTxnResponse,
+  defaultDescribeProducersRequest,
+  defaultDescribeProducersResponse,
+  defaultDescribeTransactionsRequest,
+  defaultDescribeTransactionsResponse,
+  defaultEndTxnRequest,
+  defaultEndTxnResponse,
+  defaultInitProducerIdRequest,
+  defaultInitProducerIdResponse,
+  defaultListTransactionsRequest,
+  defaultListTransactionsResponse,
+  defaultTxnOffsetCommitRequest,
+  defaultTxnOffsetCommitResponse,
+  defaultWriteTxnMarkersRequest,
+  defaultWriteTxnMarkersResponse,
   readAddOffsetsToTxnRequest,
   readAddOffsetsToTxnResponse,
   readAddPartitionsToTxnRequest,
@@ -356,6 +510,8 @@ export const APIS = {
     writeRequest: writeProduceRequest,
     readResponse: readProduceResponse,
     writeResponse: writeProduceResponse,
+    defaultRequest: defaultProduceRequest,
+    defaultResponse: defaultProduceResponse,
   },
   Fetch: {
     name: 'Fetch',
@@ -367,6 +523,8 @@ export const APIS = {
     writeRequest: writeFetchRequest,
     readResponse: readFetchResponse,
     writeResponse: writeFetchResponse,
+    defaultRequest: defaultFetchRequest,
+    defaultResponse: defaultFetchResponse,
   },
   ListOffsets: {
     name: 'ListOffsets',
@@ -378,6 +536,8 @@ export const APIS = {
     writeRequest: writeListOffsetsRequest,
     readResponse: readListOffsetsResponse,
     writeResponse: writeListOffsetsResponse,
+    defaultRequest: defaultListOffsetsRequest,
+    defaultResponse: defaultListOffsetsResponse,
   },
   Metadata: {
     name: 'Metadata',
@@ -389,6 +549,8 @@ export const APIS = {
     writeRequest: writeMetadataRequest,
     readResponse: readMetadataResponse,
     writeResponse: writeMetadataResponse,
+    defaultRequest: defaultMetadataRequest,
+    defaultResponse: defaultMetadataResponse,
   },
   OffsetCommit: {
     name: 'OffsetCommit',
@@ -400,6 +562,8 @@ export const APIS = {
     writeRequest: writeOffsetCommitRequest,
     readResponse: readOffsetCommitResponse,
     writeResponse: writeOffsetCommitResponse,
+    defaultRequest: defaultOffsetCommitRequest,
+    defaultResponse: defaultOffsetCommitResponse,
   },
   OffsetFetch: {
     name: 'OffsetFetch',
@@ -411,6 +575,8 @@ export const APIS = {
     writeRequest: writeOffsetFetchRequest,
     readResponse: readOffsetFetchResponse,
     writeResponse: writeOffsetFetchResponse,
+    defaultRequest: defaultOffsetFetchRequest,
+    defaultResponse: defaultOffsetFetchResponse,
   },
   FindCoordinator: {
     name: 'FindCoordinator',
@@ -422,6 +588,8 @@ export const APIS = {
     writeRequest: writeFindCoordinatorRequest,
     readResponse: readFindCoordinatorResponse,
     writeResponse: writeFindCoordinatorResponse,
+    defaultRequest: defaultFindCoordinatorRequest,
+    defaultResponse: defaultFindCoordinatorResponse,
   },
   JoinGroup: {
     name: 'JoinGroup',
@@ -433,6 +601,8 @@ export const APIS = {
     writeRequest: writeJoinGroupRequest,
     readResponse: readJoinGroupResponse,
     writeResponse: writeJoinGroupResponse,
+    defaultRequest: defaultJoinGroupRequest,
+    defaultResponse: defaultJoinGroupResponse,
   },
   Heartbeat: {
     name: 'Heartbeat',
@@ -444,6 +614,8 @@ export const APIS = {
     writeRequest: writeHeartbeatRequest,
     readResponse: readHeartbeatResponse,
     writeResponse: writeHeartbeatResponse,
+    defaultRequest: defaultHeartbeatRequest,
+    defaultResponse: defaultHeartbeatResponse,
   },
   LeaveGroup: {
     name: 'LeaveGroup',
@@ -455,6 +627,8 @@ export const APIS = {
     writeRequest: writeLeaveGroupRequest,
     readResponse: readLeaveGroupResponse,
     writeResponse: writeLeaveGroupResponse,
+    defaultRequest: defaultLeaveGroupRequest,
+    defaultResponse: defaultLeaveGroupResponse,
   },
   SyncGroup: {
     name: 'SyncGroup',
@@ -466,6 +640,8 @@ export const APIS = {
     writeRequest: writeSyncGroupRequest,
     readResponse: readSyncGroupResponse,
     writeResponse: writeSyncGroupResponse,
+    defaultRequest: defaultSyncGroupRequest,
+    defaultResponse: defaultSyncGroupResponse,
   },
   DescribeGroups: {
     name: 'DescribeGroups',
@@ -477,6 +653,8 @@ export const APIS = {
     writeRequest: writeDescribeGroupsRequest,
     readResponse: readDescribeGroupsResponse,
     writeResponse: writeDescribeGroupsResponse,
+    defaultRequest: defaultDescribeGroupsRequest,
+    defaultResponse: defaultDescribeGroupsResponse,
   },
   ListGroups: {
     name: 'ListGroups',
@@ -488,6 +666,8 @@ export const APIS = {
     writeRequest: writeListGroupsRequest,
     readResponse: readListGroupsResponse,
     writeResponse: writeListGroupsResponse,
+    defaultRequest: defaultListGroupsRequest,
+    defaultResponse: defaultListGroupsResponse,
   },
   SaslHandshake: {
     name: 'SaslHandshake',
@@ -499,6 +679,8 @@ export const APIS = {
     writeRequest: writeSaslHandshakeRequest,
     readResponse: readSaslHandshakeResponse,
     writeResponse: writeSaslHandshakeResponse,
+    defaultRequest: defaultSaslHandshakeRequest,
+    defaultResponse: defaultSaslHandshakeResponse,
   },
   ApiVersions: {
     name: 'ApiVersions',
@@ -510,6 +692,8 @@ export const APIS = {
     writeRequest: writeApiVersionsRequest,
     readResponse: readApiVersionsResponse,
     writeResponse: writeApiVersionsResponse,
+    defaultRequest: defaultApiVersionsRequest,
+    defaultResponse: defaultApiVersionsResponse,
   },
   CreateTopics: {
     name: 'CreateTopics',
@@ -521,6 +705,8 @@ export const APIS = {
     writeRequest: writeCreateTopicsRequest,
     readResponse: readCreateTopicsResponse,
     writeResponse: writeCreateTopicsResponse,
+    defaultRequest: defaultCreateTopicsRequest,
+    defaultResponse: defaultCreateTopicsResponse,
   },
   DeleteTopics: {
     name: 'DeleteTopics',
@@ -532,6 +718,8 @@ export const APIS = {
     writeRequest: writeDeleteTopicsRequest,
     readResponse: readDeleteTopicsResponse,
     writeResponse: writeDeleteTopicsResponse,
+    defaultRequest: defaultDeleteTopicsRequest,
+    defaultResponse: defaultDeleteTopicsResponse,
   },
   DeleteRecords: {
     name: 'DeleteRecords',
@@ -543,6 +731,8 @@ export const APIS = {
     writeRequest: writeDeleteRecordsRequest,
     readResponse: readDeleteRecordsResponse,
     writeResponse: writeDeleteRecordsResponse,
+    defaultRequest: defaultDeleteRecordsRequest,
+    defaultResponse: defaultDeleteRecordsResponse,
   },
   InitProducerId: {
     name: 'InitProducerId',
@@ -554,6 +744,8 @@ export const APIS = {
     writeRequest: writeInitProducerIdRequest,
     readResponse: readInitProducerIdResponse,
     writeResponse: writeInitProducerIdResponse,
+    defaultRequest: defaultInitProducerIdRequest,
+    defaultResponse: defaultInitProducerIdResponse,
   },
   OffsetForLeaderEpoch: {
     name: 'OffsetForLeaderEpoch',
@@ -565,6 +757,8 @@ export const APIS = {
     writeRequest: writeOffsetForLeaderEpochRequest,
     readResponse: readOffsetForLeaderEpochResponse,
     writeResponse: writeOffsetForLeaderEpochResponse,
+    defaultRequest: defaultOffsetForLeaderEpochRequest,
+    defaultResponse: defaultOffsetForLeaderEpochResponse,
   },
   AddPartitionsToTxn: {
     name: 'AddPartitionsToTxn',
@@ -576,6 +770,8 @@ export const APIS = {
     writeRequest: writeAddPartitionsToTxnRequest,
     readResponse: readAddPartitionsToTxnResponse,
     writeResponse: writeAddPartitionsToTxnResponse,
+    defaultRequest: defaultAddPartitionsToTxnRequest,
+    defaultResponse: defaultAddPartitionsToTxnResponse,
   },
   AddOffsetsToTxn: {
     name: 'AddOffsetsToTxn',
@@ -587,6 +783,8 @@ export const APIS = {
     writeRequest: writeAddOffsetsToTxnRequest,
     readResponse: readAddOffsetsToTxnResponse,
     writeResponse: writeAddOffsetsToTxnResponse,
+    defaultRequest: defaultAddOffsetsToTxnRequest,
+    defaultResponse: defaultAddOffsetsToTxnResponse,
   },
   EndTxn: {
     name: 'EndTxn',
@@ -598,6 +796,8 @@ export const APIS = {
     writeRequest: writeEndTxnRequest,
     readResponse: readEndTxnResponse,
     writeResponse: writeEndTxnResponse,
+    defaultRequest: defaultEndTxnRequest,
+    defaultResponse: defaultEndTxnResponse,
   },
   WriteTxnMarkers: {
     name: 'WriteTxnMarkers',
@@ -609,6 +809,8 @@ export const APIS = {
     writeRequest: writeWriteTxnMarkersRequest,
     readResponse: readWriteTxnMarkersResponse,
     writeResponse: writeWriteTxnMarkersResponse,
+    defaultRequest: defaultWriteTxnMarkersRequest,
+    defaultResponse: defaultWriteTxnMarkersResponse,
   },
   TxnOffsetCommit: {
     name: 'TxnOffsetCommit',
@@ -620,6 +822,8 @@ export const APIS = {
     writeRequest: writeTxnOffsetCommitRequest,
     readResponse: readTxnOffsetCommitResponse,
     writeResponse: writeTxnOffsetCommitResponse,
+    defaultRequest: defaultTxnOffsetCommitRequest,
+    defaultResponse: defaultTxnOffsetCommitResponse,
   },
   DescribeAcls: {
     name: 'DescribeAcls',
@@ -631,6 +835,8 @@ export const APIS = {
     writeRequest: writeDescribeAclsRequest,
     readResponse: readDescribeAclsResponse,
     writeResponse: writeDescribeAclsResponse,
+    defaultRequest: defaultDescribeAclsRequest,
+    defaultResponse: defaultDescribeAclsResponse,
   },
   CreateAcls: {
     name: 'CreateAcls',
@@ -642,6 +848,8 @@ export const APIS = {
     writeRequest: writeCreateAclsRequest,
     readResponse: readCreateAclsResponse,
     writeResponse: writeCreateAclsResponse,
+    defaultRequest: defaultCreateAclsRequest,
+    defaultResponse: defaultCreateAclsResponse,
   },
   DeleteAcls: {
     name: 'DeleteAcls',
@@ -653,6 +861,8 @@ export const APIS = {
     writeRequest: writeDeleteAclsRequest,
     readResponse: readDeleteAclsResponse,
     writeResponse: writeDeleteAclsResponse,
+    defaultRequest: defaultDeleteAclsRequest,
+    defaultResponse: defaultDeleteAclsResponse,
   },
   DescribeConfigs: {
     name: 'DescribeConfigs',
@@ -664,6 +874,8 @@ export const APIS = {
     writeRequest: writeDescribeConfigsRequest,
     readResponse: readDescribeConfigsResponse,
     writeResponse: writeDescribeConfigsResponse,
+    defaultRequest: defaultDescribeConfigsRequest,
+    defaultResponse: defaultDescribeConfigsResponse,
   },
   AlterConfigs: {
     name: 'AlterConfigs',
@@ -675,6 +887,8 @@ export const APIS = {
     writeRequest: writeAlterConfigsRequest,
     readResponse: readAlterConfigsResponse,
     writeResponse: writeAlterConfigsResponse,
+    defaultRequest: defaultAlterConfigsRequest,
+    defaultResponse: defaultAlterConfigsResponse,
   },
   AlterReplicaLogDirs: {
     name: 'AlterReplicaLogDirs',
@@ -686,6 +900,8 @@ export const APIS = {
     writeRequest: writeAlterReplicaLogDirsRequest,
     readResponse: readAlterReplicaLogDirsResponse,
     writeResponse: writeAlterReplicaLogDirsResponse,
+    defaultRequest: defaultAlterReplicaLogDirsRequest,
+    defaultResponse: defaultAlterReplicaLogDirsResponse,
   },
   DescribeLogDirs: {
     name: 'DescribeLogDirs',
@@ -697,6 +913,8 @@ export const APIS = {
     writeRequest: writeDescribeLogDirsRequest,
     readResponse: readDescribeLogDirsResponse,
     writeResponse: writeDescribeLogDirsResponse,
+    defaultRequest: defaultDescribeLogDirsRequest,
+    defaultResponse: defaultDescribeLogDirsResponse,
   },
   SaslAuthenticate: {
     name: 'SaslAuthenticate',
@@ -708,6 +926,8 @@ export const APIS = {
     writeRequest: writeSaslAuthenticateRequest,
     readResponse: readSaslAuthenticateResponse,
     writeResponse: writeSaslAuthenticateResponse,
+    defaultRequest: defaultSaslAuthenticateRequest,
+    defaultResponse: defaultSaslAuthenticateResponse,
   },
   CreatePartitions: {
     name: 'CreatePartitions',
@@ -719,6 +939,8 @@ export const APIS = {
     writeRequest: writeCreatePartitionsRequest,
     readResponse: readCreatePartitionsResponse,
     writeResponse: writeCreatePartitionsResponse,
+    defaultRequest: defaultCreatePartitionsRequest,
+    defaultResponse: defaultCreatePartitionsResponse,
   },
   CreateDelegationToken: {
     name: 'CreateDelegationToken',
@@ -730,6 +952,8 @@ export const APIS = {
     writeRequest: writeCreateDelegationTokenRequest,
     readResponse: readCreateDelegationTokenResponse,
     writeResponse: writeCreateDelegationTokenResponse,
+    defaultRequest: defaultCreateDelegationTokenRequest,
+    defaultResponse: defaultCreateDelegationTokenResponse,
   },
   RenewDelegationToken: {
     name: 'RenewDelegationToken',
@@ -741,6 +965,8 @@ export const APIS = {
     writeRequest: writeRenewDelegationTokenRequest,
     readResponse: readRenewDelegationTokenResponse,
     writeResponse: writeRenewDelegationTokenResponse,
+    defaultRequest: defaultRenewDelegationTokenRequest,
+    defaultResponse: defaultRenewDelegationTokenResponse,
   },
   ExpireDelegationToken: {
     name: 'ExpireDelegationToken',
@@ -752,6 +978,8 @@ export const APIS = {
     writeRequest: writeExpireDelegationTokenRequest,
     readResponse: readExpireDelegationTokenResponse,
     writeResponse: writeExpireDelegationTokenResponse,
+    defaultRequest: defaultExpireDelegationTokenRequest,
+    defaultResponse: defaultExpireDelegationTokenResponse,
   },
   DescribeDelegationToken: {
     name: 'DescribeDelegationToken',
@@ -763,6 +991,8 @@ export const APIS = {
     writeRequest: writeDescribeDelegationTokenRequest,
     readResponse: readDescribeDelegationTokenResponse,
     writeResponse: writeDescribeDelegationTokenResponse,
+    defaultRequest: defaultDescribeDelegationTokenRequest,
+    defaultResponse: defaultDescribeDelegationTokenResponse,
   },
   DeleteGroups: {
     name: 'DeleteGroups',
@@ -774,6 +1004,8 @@ export const APIS = {
     writeRequest: writeDeleteGroupsRequest,
     readResponse: readDeleteGroupsResponse,
     writeResponse: writeDeleteGroupsResponse,
+    defaultRequest: defaultDeleteGroupsRequest,
+    defaultResponse: defaultDeleteGroupsResponse,
   },
   ElectLeaders: {
     name: 'ElectLeaders',
@@ -785,6 +1017,8 @@ export const APIS = {
     writeRequest: writeElectLeadersRequest,
     readResponse: readElectLeadersResponse,
     writeResponse: writeElectLeadersResponse,
+    defaultRequest: defaultElectLeadersRequest,
+    defaultResponse: defaultElectLeadersResponse,
   },
   IncrementalAlterConfigs: {
     name: 'IncrementalAlterConfigs',
@@ -796,6 +1030,8 @@ export const APIS = {
     writeRequest: writeIncrementalAlterConfigsRequest,
     readResponse: readIncrementalAlterConfigsResponse,
     writeResponse: writeIncrementalAlterConfigsResponse,
+    defaultRequest: defaultIncrementalAlterConfigsRequest,
+    defaultResponse: defaultIncrementalAlterConfigsResponse,
   },
   AlterPartitionReassignments: {
     name: 'AlterPartitionReassignments',
@@ -807,6 +1043,8 @@ export const APIS = {
     writeRequest: writeAlterPartitionReassignmentsRequest,
     readResponse: readAlterPartitionReassignmentsResponse,
     writeResponse: writeAlterPartitionReassignmentsResponse,
+    defaultRequest: defaultAlterPartitionReassignmentsRequest,
+    defaultResponse: defaultAlterPartitionReassignmentsResponse,
   },
   ListPartitionReassignments: {
     name: 'ListPartitionReassignments',
@@ -818,6 +1056,8 @@ export const APIS = {
     writeRequest: writeListPartitionReassignmentsRequest,
     readResponse: readListPartitionReassignmentsResponse,
     writeResponse: writeListPartitionReassignmentsResponse,
+    defaultRequest: defaultListPartitionReassignmentsRequest,
+    defaultResponse: defaultListPartitionReassignmentsResponse,
   },
   OffsetDelete: {
     name: 'OffsetDelete',
@@ -829,6 +1069,8 @@ export const APIS = {
     writeRequest: writeOffsetDeleteRequest,
     readResponse: readOffsetDeleteResponse,
     writeResponse: writeOffsetDeleteResponse,
+    defaultRequest: defaultOffsetDeleteRequest,
+    defaultResponse: defaultOffsetDeleteResponse,
   },
   DescribeClientQuotas: {
     name: 'DescribeClientQuotas',
@@ -840,6 +1082,8 @@ export const APIS = {
     writeRequest: writeDescribeClientQuotasRequest,
     readResponse: readDescribeClientQuotasResponse,
     writeResponse: writeDescribeClientQuotasResponse,
+    defaultRequest: defaultDescribeClientQuotasRequest,
+    defaultResponse: defaultDescribeClientQuotasResponse,
   },
   AlterClientQuotas: {
     name: 'AlterClientQuotas',
@@ -851,6 +1095,8 @@ export const APIS = {
     writeRequest: writeAlterClientQuotasRequest,
     readResponse: readAlterClientQuotasResponse,
     writeResponse: writeAlterClientQuotasResponse,
+    defaultRequest: defaultAlterClientQuotasRequest,
+    defaultResponse: defaultAlterClientQuotasResponse,
   },
   DescribeUserScramCredentials: {
     name: 'DescribeUserScramCredentials',
@@ -862,6 +1108,8 @@ export const APIS = {
     writeRequest: writeDescribeUserScramCredentialsRequest,
     readResponse: readDescribeUserScramCredentialsResponse,
     writeResponse: writeDescribeUserScramCredentialsResponse,
+    defaultRequest: defaultDescribeUserScramCredentialsRequest,
+    defaultResponse: defaultDescribeUserScramCredentialsResponse,
   },
   AlterUserScramCredentials: {
     name: 'AlterUserScramCredentials',
@@ -873,6 +1121,8 @@ export const APIS = {
     writeRequest: writeAlterUserScramCredentialsRequest,
     readResponse: readAlterUserScramCredentialsResponse,
     writeResponse: writeAlterUserScramCredentialsResponse,
+    defaultRequest: defaultAlterUserScramCredentialsRequest,
+    defaultResponse: defaultAlterUserScramCredentialsResponse,
   },
   DescribeQuorum: {
     name: 'DescribeQuorum',
@@ -884,6 +1134,8 @@ export const APIS = {
     writeRequest: writeDescribeQuorumRequest,
     readResponse: readDescribeQuorumResponse,
     writeResponse: writeDescribeQuorumResponse,
+    defaultRequest: defaultDescribeQuorumRequest,
+    defaultResponse: defaultDescribeQuorumResponse,
   },
   UpdateFeatures: {
     name: 'UpdateFeatures',
@@ -895,6 +1147,8 @@ export const APIS = {
     writeRequest: writeUpdateFeaturesRequest,
     readResponse: readUpdateFeaturesResponse,
     writeResponse: writeUpdateFeaturesResponse,
+    defaultRequest: defaultUpdateFeaturesRequest,
+    defaultResponse: defaultUpdateFeaturesResponse,
   },
   DescribeCluster: {
     name: 'DescribeCluster',
@@ -906,6 +1160,8 @@ export const APIS = {
     writeRequest: writeDescribeClusterRequest,
     readResponse: readDescribeClusterResponse,
     writeResponse: writeDescribeClusterResponse,
+    defaultRequest: defaultDescribeClusterRequest,
+    defaultResponse: defaultDescribeClusterResponse,
   },
   DescribeProducers: {
     name: 'DescribeProducers',
@@ -917,6 +1173,8 @@ export const APIS = {
     writeRequest: writeDescribeProducersRequest,
     readResponse: readDescribeProducersResponse,
     writeResponse: writeDescribeProducersResponse,
+    defaultRequest: defaultDescribeProducersRequest,
+    defaultResponse: defaultDescribeProducersResponse,
   },
   UnregisterBroker: {
     name: 'UnregisterBroker',
@@ -928,6 +1186,8 @@ export const APIS = {
     writeRequest: writeUnregisterBrokerRequest,
     readResponse: readUnregisterBrokerResponse,
     writeResponse: writeUnregisterBrokerResponse,
+    defaultRequest: defaultUnregisterBrokerRequest,
+    defaultResponse: defaultUnregisterBrokerResponse,
   },
   DescribeTransactions: {
     name: 'DescribeTransactions',
@@ -939,6 +1199,8 @@ export const APIS = {
     writeRequest: writeDescribeTransactionsRequest,
     readResponse: readDescribeTransactionsResponse,
     writeResponse: writeDescribeTransactionsResponse,
+    defaultRequest: defaultDescribeTransactionsRequest,
+    defaultResponse: defaultDescribeTransactionsResponse,
   },
   ListTransactions: {
     name: 'ListTransactions',
@@ -950,6 +1212,8 @@ export const APIS = {
     writeRequest: writeListTransactionsRequest,
     readResponse: readListTransactionsResponse,
     writeResponse: writeListTransactionsResponse,
+    defaultRequest: defaultListTransactionsRequest,
+    defaultResponse: defaultListTransactionsResponse,
   },
   ConsumerGroupHeartbeat: {
     name: 'ConsumerGroupHeartbeat',
@@ -961,6 +1225,8 @@ export const APIS = {
     writeRequest: writeConsumerGroupHeartbeatRequest,
     readResponse: readConsumerGroupHeartbeatResponse,
     writeResponse: writeConsumerGroupHeartbeatResponse,
+    defaultRequest: defaultConsumerGroupHeartbeatRequest,
+    defaultResponse: defaultConsumerGroupHeartbeatResponse,
   },
   ConsumerGroupDescribe: {
     name: 'ConsumerGroupDescribe',
@@ -972,6 +1238,8 @@ export const APIS = {
     writeRequest: writeConsumerGroupDescribeRequest,
     readResponse: readConsumerGroupDescribeResponse,
     writeResponse: writeConsumerGroupDescribeResponse,
+    defaultRequest: defaultConsumerGroupDescribeRequest,
+    defaultResponse: defaultConsumerGroupDescribeResponse,
   },
   GetTelemetrySubscriptions: {
     name: 'GetTelemetrySubscriptions',
@@ -983,6 +1251,8 @@ export const APIS = {
     writeRequest: writeGetTelemetrySubscriptionsRequest,
     readResponse: readGetTelemetrySubscriptionsResponse,
     writeResponse: writeGetTelemetrySubscriptionsResponse,
+    defaultRequest: defaultGetTelemetrySubscriptionsRequest,
+    defaultResponse: defaultGetTelemetrySubscriptionsResponse,
   },
   PushTelemetry: {
     name: 'PushTelemetry',
@@ -994,6 +1264,8 @@ export const APIS = {
     writeRequest: writePushTelemetryRequest,
     readResponse: readPushTelemetryResponse,
     writeResponse: writePushTelemetryResponse,
+    defaultRequest: defaultPushTelemetryRequest,
+    defaultResponse: defaultPushTelemetryResponse,
   },
   ListConfigResources: {
     name: 'ListConfigResources',
@@ -1005,6 +1277,8 @@ export const APIS = {
     writeRequest: writeListConfigResourcesRequest,
     readResponse: readListConfigResourcesResponse,
     writeResponse: writeListConfigResourcesResponse,
+    defaultRequest: defaultListConfigResourcesRequest,
+    defaultResponse: defaultListConfigResourcesResponse,
   },
   DescribeTopicPartitions: {
     name: 'DescribeTopicPartitions',
@@ -1016,6 +1290,8 @@ export const APIS = {
     writeRequest: writeDescribeTopicPartitionsRequest,
     readResponse: readDescribeTopicPartitionsResponse,
     writeResponse: writeDescribeTopicPartitionsResponse,
+    defaultRequest: defaultDescribeTopicPartitionsRequest,
+    defaultResponse: defaultDescribeTopicPartitionsResponse,
   },
   ShareGroupHeartbeat: {
     name: 'ShareGroupHeartbeat',
@@ -1027,6 +1303,8 @@ export const APIS = {
     writeRequest: writeShareGroupHeartbeatRequest,
     readResponse: readShareGroupHeartbeatResponse,
     writeResponse: writeShareGroupHeartbeatResponse,
+    defaultRequest: defaultShareGroupHeartbeatRequest,
+    defaultResponse: defaultShareGroupHeartbeatResponse,
   },
   ShareGroupDescribe: {
     name: 'ShareGroupDescribe',
@@ -1038,6 +1316,8 @@ export const APIS = {
     writeRequest: writeShareGroupDescribeRequest,
     readResponse: readShareGroupDescribeResponse,
     writeResponse: writeShareGroupDescribeResponse,
+    defaultRequest: defaultShareGroupDescribeRequest,
+    defaultResponse: defaultShareGroupDescribeResponse,
   },
   ShareFetch: {
     name: 'ShareFetch',
@@ -1049,6 +1329,8 @@ export const APIS = {
     writeRequest: writeShareFetchRequest,
     readResponse: readShareFetchResponse,
     writeResponse: writeShareFetchResponse,
+    defaultRequest: defaultShareFetchRequest,
+    defaultResponse: defaultShareFetchResponse,
   },
   ShareAcknowledge: {
     name: 'ShareAcknowledge',
@@ -1060,6 +1342,8 @@ export const APIS = {
     writeRequest: writeShareAcknowledgeRequest,
     readResponse: readShareAcknowledgeResponse,
     writeResponse: writeShareAcknowledgeResponse,
+    defaultRequest: defaultShareAcknowledgeRequest,
+    defaultResponse: defaultShareAcknowledgeResponse,
   },
   AddRaftVoter: {
     name: 'AddRaftVoter',
@@ -1071,6 +1355,8 @@ export const APIS = {
     writeRequest: writeAddRaftVoterRequest,
     readResponse: readAddRaftVoterResponse,
     writeResponse: writeAddRaftVoterResponse,
+    defaultRequest: defaultAddRaftVoterRequest,
+    defaultResponse: defaultAddRaftVoterResponse,
   },
   RemoveRaftVoter: {
     name: 'RemoveRaftVoter',
@@ -1082,6 +1368,8 @@ export const APIS = {
     writeRequest: writeRemoveRaftVoterRequest,
     readResponse: readRemoveRaftVoterResponse,
     writeResponse: writeRemoveRaftVoterResponse,
+    defaultRequest: defaultRemoveRaftVoterRequest,
+    defaultResponse: defaultRemoveRaftVoterResponse,
   },
   InitializeShareGroupState: {
     name: 'InitializeShareGroupState',
@@ -1093,6 +1381,8 @@ export const APIS = {
     writeRequest: writeInitializeShareGroupStateRequest,
     readResponse: readInitializeShareGroupStateResponse,
     writeResponse: writeInitializeShareGroupStateResponse,
+    defaultRequest: defaultInitializeShareGroupStateRequest,
+    defaultResponse: defaultInitializeShareGroupStateResponse,
   },
   ReadShareGroupState: {
     name: 'ReadShareGroupState',
@@ -1104,6 +1394,8 @@ export const APIS = {
     writeRequest: writeReadShareGroupStateRequest,
     readResponse: readReadShareGroupStateResponse,
     writeResponse: writeReadShareGroupStateResponse,
+    defaultRequest: defaultReadShareGroupStateRequest,
+    defaultResponse: defaultReadShareGroupStateResponse,
   },
   WriteShareGroupState: {
     name: 'WriteShareGroupState',
@@ -1115,6 +1407,8 @@ export const APIS = {
     writeRequest: writeWriteShareGroupStateRequest,
     readResponse: readWriteShareGroupStateResponse,
     writeResponse: writeWriteShareGroupStateResponse,
+    defaultRequest: defaultWriteShareGroupStateRequest,
+    defaultResponse: defaultWriteShareGroupStateResponse,
   },
   DeleteShareGroupState: {
     name: 'DeleteShareGroupState',
@@ -1126,6 +1420,8 @@ export const APIS = {
     writeRequest: writeDeleteShareGroupStateRequest,
     readResponse: readDeleteShareGroupStateResponse,
     writeResponse: writeDeleteShareGroupStateResponse,
+    defaultRequest: defaultDeleteShareGroupStateRequest,
+    defaultResponse: defaultDeleteShareGroupStateResponse,
   },
   ReadShareGroupStateSummary: {
     name: 'ReadShareGroupStateSummary',
@@ -1137,6 +1433,8 @@ export const APIS = {
     writeRequest: writeReadShareGroupStateSummaryRequest,
     readResponse: readReadShareGroupStateSummaryResponse,
     writeResponse: writeReadShareGroupStateSummaryResponse,
+    defaultRequest: defaultReadShareGroupStateSummaryRequest,
+    defaultResponse: defaultReadShareGroupStateSummaryResponse,
   },
   StreamsGroupHeartbeat: {
     name: 'StreamsGroupHeartbeat',
@@ -1148,6 +1446,8 @@ export const APIS = {
     writeRequest: writeStreamsGroupHeartbeatRequest,
     readResponse: readStreamsGroupHeartbeatResponse,
     writeResponse: writeStreamsGroupHeartbeatResponse,
+    defaultRequest: defaultStreamsGroupHeartbeatRequest,
+    defaultResponse: defaultStreamsGroupHeartbeatResponse,
   },
   StreamsGroupDescribe: {
     name: 'StreamsGroupDescribe',
@@ -1159,6 +1459,8 @@ export const APIS = {
     writeRequest: writeStreamsGroupDescribeRequest,
     readResponse: readStreamsGroupDescribeResponse,
     writeResponse: writeStreamsGroupDescribeResponse,
+    defaultRequest: defaultStreamsGroupDescribeRequest,
+    defaultResponse: defaultStreamsGroupDescribeResponse,
   },
   DescribeShareGroupOffsets: {
     name: 'DescribeShareGroupOffsets',
@@ -1170,6 +1472,8 @@ export const APIS = {
     writeRequest: writeDescribeShareGroupOffsetsRequest,
     readResponse: readDescribeShareGroupOffsetsResponse,
     writeResponse: writeDescribeShareGroupOffsetsResponse,
+    defaultRequest: defaultDescribeShareGroupOffsetsRequest,
+    defaultResponse: defaultDescribeShareGroupOffsetsResponse,
   },
   AlterShareGroupOffsets: {
     name: 'AlterShareGroupOffsets',
@@ -1181,6 +1485,8 @@ export const APIS = {
     writeRequest: writeAlterShareGroupOffsetsRequest,
     readResponse: readAlterShareGroupOffsetsResponse,
     writeResponse: writeAlterShareGroupOffsetsResponse,
+    defaultRequest: defaultAlterShareGroupOffsetsRequest,
+    defaultResponse: defaultAlterShareGroupOffsetsResponse,
   },
   DeleteShareGroupOffsets: {
     name: 'DeleteShareGroupOffsets',
@@ -1192,5 +1498,7 @@ export const APIS = {
     writeRequest: writeDeleteShareGroupOffsetsRequest,
     readResponse: readDeleteShareGroupOffsetsResponse,
     writeResponse: writeDeleteShareGroupOffsetsResponse,
+    defaultRequest: defaultDeleteShareGroupOffsetsRequest,
+    defaultResponse: defaultDeleteShareGroupOffsetsResponse,
   },
 } as const

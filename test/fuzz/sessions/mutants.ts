@@ -81,8 +81,8 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'single resources are not authorized',
     GUARDS,
-    '=> authorizer.allows(context.connection',
-    '=> true || authorizer.allows(context.connection',
+    'if (authorizer.allows(context.connection',
+    'if (true || authorizer.allows(context.connection',
   ),
   mutant(
     'a lookup by ID reveals a hidden topic',

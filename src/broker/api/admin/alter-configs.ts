@@ -1,14 +1,15 @@
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { chunksOf, findDuplicates } from '../../../base/collections.ts'
+import { type ApiError, apiError, invalidRequest } from '../../../protocol/error-codes.ts'
 import type { AlterConfigsResponseResponse } from '../../../protocol/generated/index.ts'
+import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ConfigAlteration, ConfigOperation, ItemOutcome } from '../../metadata/metadata-command.ts'
 import type { ConfigResource } from '../../metadata/metadata-event.ts'
 import type { Handler, RequestContext } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
-import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
+import { controllerResult, TIMED_OUT } from './controller-outcome.ts'
 import { CONFIG_RESOURCE } from './describe-configs.ts'
 import type { AdminPorts } from './ports.ts'
 import { CONFIG_CHANGES_PER_RESOURCE_MAX, REQUESTED_RESOURCES_MAX } from './request-limits.ts'
-import { findDuplicates } from './topic-mutations.ts'
 
 /** The config operations, indexed by their Kafka protocol code. */
 const OPERATIONS: readonly ConfigOperation[] = ['set', 'delete', 'append', 'subtract']
@@ -71,43 +72,46 @@ async function alterResources(
   context: RequestContext,
 ): Promise<AlterConfigsResponseResponse[]> {
   if (requested.length > REQUESTED_RESOURCES_MAX) {
-    const errorMessage = `A request can alter the configs of at most ${REQUESTED_RESOURCES_MAX} resources`
-    return requested.map(({ resourceType, resourceName }) => ({
-      errorCode: ERROR_CODES.POLICY_VIOLATION,
-      errorMessage,
-      resourceType,
-      resourceName,
-    }))
+    const message = `A request can alter the configs of at most ${REQUESTED_RESOURCES_MAX} resources`
+    return requested.map((resource) => resultOf(resource, apiError('POLICY_VIOLATION', message)))
   }
   const duplicates = findDuplicates(requested.map(keyOf))
-  const outcomes: (ItemOutcome | null)[] = requested.map((resource) =>
+  const outcomes: (ApiError | null)[] = requested.map((resource) =>
     duplicates.has(keyOf(resource))
       ? invalidRequest('The resource appears more than once in the request to alter configs')
       : validateResource(ports, resource),
   )
   for (const [position, resource] of requested.entries())
     outcomes[position] ??= await validateCertificateChanges(ports, resource)
-  const validPositions = outcomes.flatMap((outcome, position) => (outcome === null ? [position] : []))
-  for (let from = 0; from < validPositions.length; from += ALTERATIONS_PER_COMMAND) {
-    const positions = validPositions.slice(from, from + ALTERATIONS_PER_COMMAND)
+  const results = await submitValidAlterations(outcomes, async (positions) => {
     const owner = ports.ownerOf?.(context.connection)
     const alterations = positions.map((position) => alterationOf(requested[position]!, owner))
-    const isPrepared = validateOnly || (await ports.prepareAlterations(alterations))
-    const outcome = isPrepared
-      ? await ports.metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
-      : TIMED_OUT
+    if (!validateOnly && !(await ports.prepareAlterations(alterations))) return TIMED_OUT
+    return ports.metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
+  })
+  return requested.map((resource, position) => resultOf(resource, results[position]!))
+}
+
+/**
+ * Submits, in chunks, the config or quota changes whose entry in `errors` is null. `submit` receives their
+ * positions. Resolves to the results of all entries.
+ */
+export async function submitValidAlterations(
+  errors: readonly (ApiError | null)[],
+  submit: (positions: number[]) => Promise<{ readonly alterations: readonly ItemOutcome[] } | Rejected>,
+): Promise<ApiError[]> {
+  const results = [...errors]
+  const validPositions = errors.flatMap((error, position) => (error === null ? [position] : []))
+  for (const positions of chunksOf(validPositions, ALTERATIONS_PER_COMMAND)) {
+    const outcome = await submit(positions)
     for (const [index, position] of positions.entries())
-      outcomes[position] =
-        'rejected' in outcome
-          ? { errorCode: controllerErrorCode(outcome.rejected), message: null }
-          : outcome.alterations[index]!
+      results[position] = controllerResult('rejected' in outcome ? outcome : outcome.alterations[index]!)
   }
-  return requested.map(({ resourceType, resourceName }, position) => ({
-    errorCode: outcomes[position]!.errorCode,
-    errorMessage: outcomes[position]!.message,
-    resourceType,
-    resourceName,
-  }))
+  return results as ApiError[]
+}
+
+function resultOf({ resourceType, resourceName }: RequestedResource, error: ApiError) {
+  return { ...error, resourceType, resourceName }
 }
 
 function keyOf({ resourceType, resourceName }: RequestedResource): string {
@@ -118,7 +122,7 @@ function keyOf({ resourceType, resourceName }: RequestedResource): string {
  * Returns the outcome for a resource that can be decided locally, or null if its changes must go to the
  * controller.
  */
-function validateResource(ports: AdminPorts, resource: RequestedResource): ItemOutcome | null {
+function validateResource(ports: AdminPorts, resource: RequestedResource): ApiError | null {
   const { resourceType, changes, replace } = resource
   if (resourceType === CONFIG_RESOURCE.logger && !replace) return loggerChangeOutcome(ports, resource)
   if (!RESOURCE_BY_TYPE.has(resourceType))
@@ -136,7 +140,7 @@ function validateResource(ports: AdminPorts, resource: RequestedResource): ItemO
 async function validateCertificateChanges(
   { metadata, validateCertificates }: AdminPorts,
   { resourceType, resourceName, changes, replace }: RequestedResource,
-): Promise<ItemOutcome | null> {
+): Promise<ApiError | null> {
   const { nodeId, dynamicConfigs } = metadata.image
   if (resourceType !== CONFIG_RESOURCE.broker || resourceName !== String(nodeId)) return null
   const configs = new Map(replace ? [] : dynamicConfigs.broker)
@@ -158,7 +162,7 @@ async function validateCertificateChanges(
 function loggerChangeOutcome(
   { metadata, logLevels }: AdminPorts,
   { resourceName, changes }: RequestedResource,
-): ItemOutcome {
+): ApiError {
   if (resourceName !== String(metadata.image.nodeId))
     return invalidRequest(
       `The request is for broker ${truncateForMessage(resourceName)}, but was sent to broker ${metadata.image.nodeId}`,
@@ -168,12 +172,9 @@ function loggerChangeOutcome(
   const currentLevels = logLevels()
   const unknown = changes.find(({ name }) => !currentLevels.has(name))
   if (unknown !== undefined)
-    return {
-      errorCode: ERROR_CODES.INVALID_CONFIG,
-      message: `Logger ${truncateForMessage(unknown.name)} does not exist`,
-    }
+    return apiError('INVALID_CONFIG', `Logger ${truncateForMessage(unknown.name)} does not exist`)
   return changes.length === 0
-    ? { errorCode: ERROR_CODES.NONE, message: null }
+    ? apiError('NONE')
     : invalidRequest('Log levels can only be set at broker startup')
 }
 
@@ -181,8 +182,4 @@ function alterationOf(requested: RequestedResource, owner: string | undefined): 
   const { resourceType, resourceName: name, changes, replace } = requested
   const alteration = { resource: RESOURCE_BY_TYPE.get(resourceType)!, name, replace, changes: changes ?? [] }
   return owner === undefined ? alteration : { ...alteration, owner }
-}
-
-function invalidRequest(message: string): ItemOutcome {
-  return { errorCode: ERROR_CODES.INVALID_REQUEST, message }
 }

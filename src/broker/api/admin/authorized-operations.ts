@@ -1,43 +1,23 @@
+import type { Operation } from '../../../security/model/access-control.ts'
+import { ACL_OPERATION_CODES } from '../security/acl-codes.ts'
+
 /** The value of an authorized-operations bit field if the client did not request that field (C5). */
 export const AUTHORIZED_OPERATIONS_OMITTED = -2147483648
 
-/** Kafka's ACL operation codes, which are the bit positions in an authorized-operations field. */
-const OPERATION = {
-  read: 3,
-  write: 4,
-  create: 5,
-  delete: 6,
-  alter: 7,
-  describe: 8,
-  clusterAction: 9,
-  describeConfigs: 10,
-  alterConfigs: 11,
-  idempotentWrite: 12,
-} as const
-
-function operationBits(...operations: readonly (keyof typeof OPERATION)[]): number {
-  return operations.reduce((sum, operation) => sum | (1 << OPERATION[operation]), 0)
+/** Returns an authorized-operations field, whose bit positions are Kafka's ACL operation codes. */
+function operationBits(...operations: readonly Operation[]): number {
+  return operations.reduce((sum, operation) => sum | (1 << ACL_OPERATION_CODES.codeOf(operation)), 0)
 }
 
+const COMMON_OPERATIONS = operationBits('describe', 'describe-configs', 'alter-configs')
+
 /** The authorized-operations bit field with every ACL operation that applies to a topic. */
-export const TOPIC_OPERATIONS = operationBits(
-  'read',
-  'write',
-  'create',
-  'delete',
-  'alter',
-  'describe',
-  'describeConfigs',
-  'alterConfigs',
-)
+export const TOPIC_OPERATIONS =
+  COMMON_OPERATIONS | operationBits('read', 'write', 'create', 'delete', 'alter')
 
 /** The authorized-operations bit field with every ACL operation that applies to the cluster. */
-export const CLUSTER_OPERATIONS = operationBits(
-  'create',
-  'alter',
-  'describe',
-  'clusterAction',
-  'describeConfigs',
-  'alterConfigs',
-  'idempotentWrite',
-)
+export const CLUSTER_OPERATIONS =
+  COMMON_OPERATIONS | operationBits('create', 'alter', 'cluster-action', 'idempotent-write')
+
+/** The authorized-operations bit field with every ACL operation that applies to a group. */
+export const GROUP_OPERATIONS = COMMON_OPERATIONS | operationBits('read', 'delete')

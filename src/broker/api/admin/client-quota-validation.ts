@@ -1,4 +1,4 @@
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError, invalidRequest } from '../../../protocol/error-codes.ts'
 import type {
   AlterClientQuotasRequestEntry,
   AlterClientQuotasRequestEntryOp,
@@ -7,14 +7,7 @@ import type {
 import { isQuotaEntityType, type QuotaEntity, type QuotaEntityType } from '../../net/quotas/quota-entity.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 
-/**
- * The error for an invalid quota change or filter. Messages use Kafka's wording, which its tools and their
- * users know.
- */
-export interface QuotaRequestError {
-  readonly errorCode: number
-  readonly errorMessage: string
-}
+// Error messages use Kafka's wording, which its tools and their users know.
 
 /** The Java numeric type of a quota value, with the maximum of that type. */
 interface NumberType {
@@ -45,69 +38,56 @@ export const QUOTA_MATCH_TYPE = { exact: 0, default: 1, any: 2 } as const
 /** Returns the error in a DescribeClientQuotas filter, or null if the filter is valid. */
 export function validateQuotaFilter(
   components: readonly DescribeClientQuotasRequestComponent[],
-): QuotaRequestError | null {
+): ApiError | null {
   const kinds = new Set<string>()
   for (const { entityType, matchType, match } of components) {
-    if (entityType === '') return invalidQuotaRequest('Invalid empty entity type.')
+    if (entityType === '') return invalidRequest('Invalid empty entity type.')
     if (kinds.has(entityType))
-      return invalidQuotaRequest(
+      return invalidRequest(
         `Entity type ${truncateForMessage(entityType)} cannot appear more than once in the filter.`,
       )
-    if (!isQuotaEntityType(entityType)) {
-      const errorMessage = `Unsupported entity type ${truncateForMessage(entityType)}`
-      return { errorCode: ERROR_CODES.UNSUPPORTED_VERSION, errorMessage }
-    }
+    if (!isQuotaEntityType(entityType))
+      return apiError('UNSUPPORTED_VERSION', `Unsupported entity type ${truncateForMessage(entityType)}`)
     kinds.add(entityType)
     const error = validateMatch(matchType, match)
-    if (error !== null) return invalidQuotaRequest(error)
+    if (error !== null) return invalidRequest(error)
   }
   return kinds.has('ip') && kinds.size > 1
-    ? invalidQuotaRequest(
+    ? invalidRequest(
         'Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.',
       )
     : null
 }
 
 function validateMatch(matchType: number, match: string | null): string | null {
-  switch (matchType) {
-    case QUOTA_MATCH_TYPE.exact:
-      return match === null ? 'Request specified MATCH_TYPE_EXACT, but set match string to null.' : null
-    case QUOTA_MATCH_TYPE.default:
-      return match === null
-        ? null
-        : 'Request specified MATCH_TYPE_DEFAULT, but also specified a match string.'
-    case QUOTA_MATCH_TYPE.any:
-      return match === null
-        ? null
-        : 'Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.'
-    default:
-      return `Unknown match type ${matchType}`
-  }
+  const name = ['EXACT', 'DEFAULT', 'SPECIFIED'][matchType]
+  if (name === undefined) return `Unknown match type ${matchType}`
+  if (matchType === QUOTA_MATCH_TYPE.exact)
+    return match === null ? 'Request specified MATCH_TYPE_EXACT, but set match string to null.' : null
+  return match === null ? null : `Request specified MATCH_TYPE_${name}, but also specified a match string.`
 }
 
 /**
  * Returns the entity (user, client ID or IP address) of an AlterClientQuotas entry, or an error if it is
  * invalid. If an entity type is repeated, the last name wins.
  */
-export function parseRequestedQuotaEntity({
-  entity,
-}: AlterClientQuotasRequestEntry): QuotaEntity | QuotaRequestError {
+export function parseRequestedQuotaEntity({ entity }: AlterClientQuotasRequestEntry): QuotaEntity | ApiError {
   const namesByKind = new Map<QuotaEntityType, string | null>()
   for (const { entityType, entityName } of entity) {
     if (!isQuotaEntityType(entityType))
-      return invalidQuotaRequest(`Unhandled client quota entity type: ${truncateForMessage(entityType)}`)
-    if (entityName === '') return invalidQuotaRequest(`Empty ${entityType} not supported`)
+      return invalidRequest(`Unhandled client quota entity type: ${truncateForMessage(entityType)}`)
+    if (entityName === '') return invalidRequest(`Empty ${entityType} not supported`)
     namesByKind.set(entityType, entityName)
   }
-  if (namesByKind.size === 0) return invalidQuotaRequest('Invalid empty client quota entity')
+  if (namesByKind.size === 0) return invalidRequest('Invalid empty client quota entity')
   if (namesByKind.has('ip') && namesByKind.size > 1)
-    return invalidQuotaRequest(
+    return invalidRequest(
       'Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId',
     )
   let length = 0
   for (const name of namesByKind.values()) length += JSON.stringify(name).length
   return length > ENTITY_LENGTH_MAX / 2
-    ? invalidQuotaRequest('The user name or client id of the quota entity is too long')
+    ? invalidRequest('The user name or client id of the quota entity is too long')
     : namesByKind
 }
 
@@ -118,11 +98,11 @@ export function parseRequestedQuotaEntity({
 export function validateQuotaOps(
   entity: QuotaEntity,
   ops: readonly AlterClientQuotasRequestEntryOp[],
-): QuotaRequestError | null {
+): ApiError | null {
   const quotas = entity.has('ip') ? IP_QUOTA_TYPES : CLIENT_QUOTA_TYPES
   for (const { key, value, remove } of ops) {
     const error = remove ? null : validateValue(key, value, quotas.get(key))
-    if (error !== null) return invalidQuotaRequest(error)
+    if (error !== null) return invalidRequest(error)
   }
   return null
 }
@@ -139,13 +119,9 @@ function validateValue(key: string, value: number, kind: NumberType | undefined)
 }
 
 /** Returns the error for an entity that appears twice in a request, or that has the same quota key twice. */
-export function duplicateEntityError(entity: QuotaEntity): QuotaRequestError {
+export function duplicateEntityError(entity: QuotaEntity): ApiError {
   // The order in which Kafka's Java code prints the entity types.
   const kinds = (['ip', 'client-id', 'user'] as const).filter((kind) => entity.has(kind))
   const parts = kinds.map((kind) => `${kind}=${truncateForMessage(entity.get(kind) ?? 'null')}`)
-  return invalidQuotaRequest(`Ignoring duplicate entity ClientQuotaEntity(entries={${parts.join(', ')}})`)
-}
-
-export function invalidQuotaRequest(errorMessage: string): QuotaRequestError {
-  return { errorCode: ERROR_CODES.INVALID_REQUEST, errorMessage }
+  return invalidRequest(`Ignoring duplicate entity ClientQuotaEntity(entries={${parts.join(', ')}})`)
 }

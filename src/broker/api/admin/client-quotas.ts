@@ -1,12 +1,13 @@
+import { findDuplicates } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError, ERROR_CODES, invalidRequest } from '../../../protocol/error-codes.ts'
 import type {
   AlterClientQuotasRequestEntry,
   DescribeClientQuotasRequestComponent,
   DescribeClientQuotasResponseEntry,
 } from '../../../protocol/generated/index.ts'
 import type { ConfigAlteration } from '../../metadata/metadata-command.ts'
-import type { Handler, HandlersFor } from '../../net/handler.ts'
+import type { Handler } from '../../net/handler.ts'
 import { isIpAddress, type ResolveHost } from '../../net/host-connection-limits.ts'
 import {
   decodeQuotaEntity,
@@ -16,28 +17,20 @@ import {
 } from '../../net/quotas/quota-entity.ts'
 import { mapTimeSliced } from '../time-sliced.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
+import { submitValidAlterations } from './alter-configs.ts'
 import {
   duplicateEntityError,
-  invalidQuotaRequest,
   parseRequestedQuotaEntity,
   QUOTA_MATCH_TYPE,
-  type QuotaRequestError,
   validateQuotaFilter,
   validateQuotaOps,
 } from './client-quota-validation.ts'
-import { controllerErrorCode } from './controller-error-code.ts'
 import type { AdminPorts } from './ports.ts'
-import { findDuplicates } from './topic-mutations.ts'
-
-/** The Kafka APIs that manage client quotas (KIP-546). */
-export type ClientQuotaApi = 'DescribeClientQuotas' | 'AlterClientQuotas'
 
 /** The maximum number of quota changes in one request. */
 const CHANGES_MAX = 10_000
 /** The maximum number of `ip` entities in one request that are host names and so need a DNS lookup. */
 const HOST_NAMES_MAX = 100
-/** The maximum number of quota entities altered by one metadata command. */
-const ENTITIES_PER_COMMAND = 500
 
 /**
  * An AlterClientQuotas entry after validation: its entity, the entity serialized as `text`, and its error if
@@ -45,19 +38,15 @@ const ENTITIES_PER_COMMAND = 500
  */
 interface ValidatedEntry {
   readonly text: string
-  readonly error: QuotaRequestError | null
+  readonly error: ApiError | null
   readonly entity: QuotaEntity
 }
 
-/**
- * Creates the client quota handlers. Quotas are stored in the cluster metadata, so they apply on every
- * broker.
- */
-export function clientQuotaHandlers(ports: AdminPorts): HandlersFor<ClientQuotaApi> {
-  return { DescribeClientQuotas: describeHandler(ports), AlterClientQuotas: alterHandler(ports) }
-}
-
-function describeHandler({ metadata, environment }: AdminPorts): Handler<'DescribeClientQuotas'> {
+/** Handles DescribeClientQuotas (KIP-546). Quotas are stored in the cluster metadata. */
+export function describeQuotasHandler({
+  metadata,
+  environment,
+}: AdminPorts): Handler<'DescribeClientQuotas'> {
   return async ({ components, strict }) => {
     const error = validateQuotaFilter(components)
     if (error !== null) return { throttleTimeMs: 0, ...error, entries: null }
@@ -98,37 +87,32 @@ function matchesFilter(
 /**
  * Handles AlterClientQuotas. The changes to each entity are atomic. An entity that appears twice is rejected.
  */
-function alterHandler(ports: AdminPorts): Handler<'AlterClientQuotas'> {
+export function alterQuotasHandler(ports: AdminPorts): Handler<'AlterClientQuotas'> {
   return async ({ entries, validateOnly }) => {
     const results = await alterQuotas(ports, entries, validateOnly)
     return {
       throttleTimeMs: 0,
-      entries: entries.map(({ entity }, position) => ({
-        ...(results[position] ?? { errorCode: ERROR_CODES.NONE, errorMessage: null }),
-        entity,
-      })),
+      entries: entries.map(({ entity }, position) => ({ ...results[position]!, entity })),
     }
   }
 }
-
-type EntryResult = { readonly errorCode: number; readonly errorMessage: string | null } | null
 
 async function alterQuotas(
   { metadata, resolveHost, environment }: AdminPorts,
   entries: readonly AlterClientQuotasRequestEntry[],
   validateOnly: boolean,
-): Promise<readonly EntryResult[]> {
+): Promise<readonly ApiError[]> {
   const changeCount = entries.reduce((sum, { ops }) => sum + ops.length, 0)
   if (Math.max(changeCount, entries.length) > CHANGES_MAX) {
     const errorMessage = `A request can change at most ${CHANGES_MAX} quotas`
-    return entries.map(() => ({ errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage }))
+    return entries.map(() => apiError('POLICY_VIOLATION', errorMessage))
   }
   const timeSlice = new TimeSlice(environment)
   const validated = await mapTimeSliced(timeSlice, entries.entries(), ([position, entry]) =>
     validateEntry(entry, position),
   )
   const duplicates = findDuplicates(validated.map(({ text }) => text))
-  const results: EntryResult[] = await mapTimeSliced(timeSlice, validated, ({ text, error, entity }) =>
+  const results = await mapTimeSliced(timeSlice, validated, ({ text, error, entity }) =>
     error === null && duplicates.has(text) ? duplicateEntityError(entity) : error,
   )
   let hostNameCount = 0
@@ -138,27 +122,17 @@ async function alterQuotas(
     if (!isIpAddress(host)) hostNameCount++
     results[position] =
       hostNameCount > HOST_NAMES_MAX
-        ? invalidQuotaRequest(
+        ? invalidRequest(
             `A request to change quotas can contain at most ${HOST_NAMES_MAX} host names; use IP addresses instead`,
           )
         : await validateHost(host, resolveHost)
   }
-  const validPositions = results.flatMap((error, position) => (error === null ? [position] : []))
-  for (let from = 0; from < validPositions.length; from += ENTITIES_PER_COMMAND) {
-    const positions = validPositions.slice(from, from + ENTITIES_PER_COMMAND)
+  return submitValidAlterations(results, (positions) => {
     const alterations = positions.map((position) =>
       alterationOf(validated[position]!.text, entries[position]!),
     )
-    const outcome = await metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
-    for (const [index, position] of positions.entries()) {
-      const { errorCode, message } =
-        'rejected' in outcome
-          ? { errorCode: controllerErrorCode(outcome.rejected), message: null }
-          : outcome.alterations[index]!
-      results[position] = { errorCode, errorMessage: message }
-    }
-  }
-  return results
+    return metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
+  })
 }
 
 function validateEntry(entry: AlterClientQuotasRequestEntry, position: number): ValidatedEntry {
@@ -171,12 +145,12 @@ function validateEntry(entry: AlterClientQuotasRequestEntry, position: number): 
 }
 
 /** Resolves to an error if `host` is neither an IP address nor a resolvable host name, or else to null. */
-async function validateHost(host: string, resolveHost: ResolveHost): Promise<QuotaRequestError | null> {
+async function validateHost(host: string, resolveHost: ResolveHost): Promise<ApiError | null> {
   try {
     await resolveHost(host)
     return null
   } catch {
-    return invalidQuotaRequest(`${truncateForMessage(host)} is not a valid IP or resolvable host.`)
+    return invalidRequest(`${truncateForMessage(host)} is not a valid IP or resolvable host.`)
   }
 }
 

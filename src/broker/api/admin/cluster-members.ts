@@ -1,7 +1,7 @@
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { apiError, type ErrorName } from '../../../protocol/error-codes.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
-import { controllerErrorCode } from './controller-error-code.ts'
+import { controllerResult } from './controller-outcome.ts'
 import type { AdminPorts } from './ports.ts'
 
 /** The Kafka APIs that unregister brokers and add or remove metadata quorum voters (KIP-500, KIP-853). */
@@ -17,31 +17,23 @@ export function clusterMemberHandlers({ metadata }: AdminPorts): HandlersFor<Clu
   const rejectVoterChange = ({ clusterId }: { readonly clusterId: string | null }) => {
     if (clusterId !== null && clusterId !== image.clusterId)
       return responseOf(
-        ERROR_CODES.INCONSISTENT_CLUSTER_ID,
+        'INCONSISTENT_CLUSTER_ID',
         `The request is for cluster ${truncateForMessage(clusterId)}, but this is cluster ${image.clusterId}`,
       )
-    return responseOf(
-      ERROR_CODES.UNSUPPORTED_VERSION,
-      'Metadata quorum voters cannot be added or removed manually',
-    )
+    return responseOf('UNSUPPORTED_VERSION', 'Metadata quorum voters cannot be added or removed manually')
   }
   return {
     async UnregisterBroker({ brokerId }) {
       if (brokerId === image.nodeId)
-        return responseOf(
-          ERROR_CODES.INVALID_REQUEST,
-          `Cannot unregister broker ${brokerId} while it is running`,
-        )
+        return responseOf('INVALID_REQUEST', `Cannot unregister broker ${brokerId} while it is running`)
       const outcome = await metadata.submit({ kind: 'unregister-broker', brokerId })
-      return 'rejected' in outcome
-        ? responseOf(controllerErrorCode(outcome.rejected), null)
-        : responseOf(outcome.errorCode, outcome.message)
+      return { throttleTimeMs: 0, ...controllerResult(outcome) }
     },
     AddRaftVoter: rejectVoterChange,
     RemoveRaftVoter: rejectVoterChange,
   }
 }
 
-function responseOf(errorCode: number, errorMessage: string | null) {
-  return { throttleTimeMs: 0, errorCode, errorMessage }
+function responseOf(error: ErrorName, message: string) {
+  return { throttleTimeMs: 0, ...apiError(error, message) }
 }

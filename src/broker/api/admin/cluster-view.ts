@@ -1,6 +1,10 @@
+import { ZERO_UUID } from '../../../base/uuid.ts'
+import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { hasLostVoter, isInCurrentDirectory } from '../../metadata/broker-image.ts'
+import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { type PartitionImage, reassignmentOf } from '../../metadata/partition-image.ts'
+import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { ConnectionInfo } from '../../net/handler.ts'
 import type { AdminPorts } from './ports.ts'
 
@@ -62,11 +66,7 @@ export function replicaStatesOf(
   { metadata, partitions }: Pick<AdminPorts, 'metadata' | 'partitions'>,
   topic: TopicImage,
   partition: PartitionImage,
-): {
-  readonly replicaNodes: number[]
-  readonly isrNodes: number[]
-  readonly offlineReplicas: number[]
-} {
+): Record<'replicaNodes' | 'isrNodes' | 'offlineReplicas', number[]> {
   const { nodeId, brokers } = metadata.image
   const replicaNodes = replicaBrokerIdsOf(partition)
   const offlineReplicas = replicaNodes.filter((node, position) => {
@@ -106,4 +106,12 @@ export function partitionLeaderOf(
     remoteLeader !== undefined && !remoteLeader.isFenced && remoteLeader.endpoints.length > 0
   const hasLeader = isReachable && isr.length > 0 && !hasLostVoter(remoteLeader, voters)
   return { leaderId: hasLeader ? leader : -1, leaderEpoch, hasLeader }
+}
+
+/** Returns the Metadata or DescribeTopicPartitions entry for a topic name that does not exist. */
+export function unknownTopicResult(name: string, topicAuthorizedOperations: number) {
+  const isValid = validateTopicName(name) === null
+  const errorCode = isValid ? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION : ERROR_CODES.INVALID_TOPIC_EXCEPTION
+  const isInternal = isInternalTopic(name)
+  return { errorCode, name, topicId: ZERO_UUID, isInternal, partitions: [], topicAuthorizedOperations }
 }

@@ -1,4 +1,8 @@
 import { canonicalText, type OptionDefinition, type OptionType } from '../../../base/options.ts'
+import {
+  type DescribeConfigsResponseResultConfig,
+  defaultDescribeConfigsResponseResultConfig,
+} from '../../../protocol/generated/index.ts'
 import { HEALTH_CONFIG, type HealthReport } from '../../model/health-report.ts'
 import { brokerOptions, isBrokerOption } from '../../options/broker-option-table.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
@@ -6,10 +10,8 @@ import { clientMetricsOptions } from '../../options/client-metrics-options.ts'
 import { groupOptions } from '../../options/group-options.ts'
 import { brokerOptionDefinitionOf, parseListenerOptionName } from '../../options/listener-options.ts'
 import {
-  type ConfigSource,
   type ConfigSynonym,
   type DynamicBrokerConfigs,
-  type ResolvedOption,
   resolveBrokerOption,
   resolveTopicOption,
   type TopicOptionName,
@@ -18,9 +20,10 @@ import { topicOptions } from '../../options/topic-options.ts'
 
 /** Kafka's protocol codes for the source of a config value. */
 const CONFIG_SOURCE = {
-  topic: 1,
-  dynamicBroker: 2,
-  dynamicCluster: 3,
+  /** A config that is set on a topic. */
+  override: 1,
+  'dynamic-broker': 2,
+  'dynamic-cluster': 3,
   static: 4,
   default: 5,
   logger: 6,
@@ -42,28 +45,7 @@ const CONFIG_TYPE: { readonly [Type in OptionType]: number } = {
 }
 
 /** One config as returned by DescribeConfigs and CreateTopics. The value of a password is always null. */
-export interface ConfigEntry {
-  readonly name: string
-  readonly value: string | null
-  readonly readOnly: boolean
-  readonly source: number
-  readonly sensitive: boolean
-  readonly type: number
-  readonly doc: string
-  readonly synonyms: {
-    readonly name: string
-    readonly value: string | null
-    readonly source: number
-  }[]
-}
-
-const SOURCE_CODES: { readonly [Source in ConfigSource]: number } = {
-  override: CONFIG_SOURCE.topic,
-  'dynamic-broker': CONFIG_SOURCE.dynamicBroker,
-  'dynamic-cluster': CONFIG_SOURCE.dynamicCluster,
-  static: CONFIG_SOURCE.static,
-  default: CONFIG_SOURCE.default,
-}
+export type ConfigEntry = DescribeConfigsResponseResultConfig
 
 /**
  * Builds the config entries of topics. Entries inherited from the broker are computed once and shared by all
@@ -92,7 +74,7 @@ export class TopicConfigEntries {
 
   #createEntry(name: TopicOptionName, overrides: ReadonlyMap<string, string>): ConfigEntry {
     const resolved = resolveTopicOption(name, overrides, this.#options, this.#dynamic)
-    return createEntry(name, topicOptions[name], resolved, false)
+    return createEntry(name, topicOptions[name], resolved)
   }
 }
 
@@ -117,21 +99,18 @@ export function brokerConfigEntries(
   replicationFactor: number,
 ): ConfigEntry[] {
   const entries = Object.entries<OptionDefinition>(brokerOptions).flatMap(([name, definition]) => {
-    let resolved = resolveBrokerOption(name, options, dynamic)
+    let resolved: SourcedValue = resolveBrokerOption(name, options, dynamic)
     if (resolved.source === 'default') {
       if (DESCRIBED_ONLY_IF_SET.has(name)) return []
       if (name === 'default.replication.factor')
-        resolved = resolveDefault(name, { ...definition, default: String(replicationFactor) })
+        resolved = valueFrom(name, String(replicationFactor), 'default')
     }
     return [createEntry(name, definition, resolved, definition.dynamic !== true)]
   })
   for (const [name, value] of dynamic.broker) {
     const definition = parseListenerOptionName(name) && brokerOptionDefinitionOf(name)
-    const source = 'dynamic-broker'
     if (definition !== null)
-      entries.push(
-        createEntry(name, definition, { value, source, synonyms: [{ name, value, source }] }, false),
-      )
+      entries.push(createEntry(name, definition, valueFrom(name, value, 'dynamic-broker')))
   }
   return entries
 }
@@ -141,8 +120,7 @@ export function clusterConfigEntries(configs: ReadonlyMap<string, string>): Conf
   return [...configs].flatMap(([name, value]) => {
     const definition: OptionDefinition | undefined = brokerOptions[name as keyof typeof brokerOptions]
     if (definition === undefined) return []
-    const source = 'dynamic-cluster'
-    return [createEntry(name, definition, { value, source, synonyms: [{ name, value, source }] }, false)]
+    return [createEntry(name, definition, valueFrom(name, value, 'dynamic-cluster'))]
   })
 }
 
@@ -158,22 +136,10 @@ export function groupConfigEntries(
     const brokerName = `group.${name}`
     const broker = isBrokerOption(brokerName)
       ? resolveBrokerOption(brokerName, options, dynamic)
-      : resolveDefault(name, definition)
+      : valueFrom(name, definition.default, 'default')
     const override = overrides.get(name)
-    if (override === undefined) return createEntry(name, definition, broker, false)
-    const overrideSynonym: ConfigSynonym = { name, value: override, source: 'override' }
-    const overridden = createEntry(
-      name,
-      definition,
-      { ...overrideSynonym, synonyms: [overrideSynonym, ...broker.synonyms] },
-      false,
-    )
-    const [first, ...rest] = overridden.synonyms
-    return {
-      ...overridden,
-      source: CONFIG_SOURCE.group,
-      synonyms: [{ ...first!, source: CONFIG_SOURCE.group }, ...rest],
-    }
+    if (override === undefined) return createEntry(name, definition, broker)
+    return createEntry(name, definition, valueFrom(name, override, 'group', broker.synonyms))
   })
 }
 
@@ -184,11 +150,12 @@ export function groupConfigEntries(
 export function clientMetricsConfigEntries(configs: ReadonlyMap<string, string>): ConfigEntry[] {
   return Object.entries<OptionDefinition>(clientMetricsOptions).map(([name, definition]) => {
     const value = configs.get(name)
-    const source = CONFIG_SOURCE.clientMetrics
     if (value === undefined)
-      return { ...createEntry(name, definition, resolveDefault(name, definition), false), synonyms: [] }
-    const overridden = createEntry(name, definition, { value, source: 'override', synonyms: [] }, false)
-    return { ...overridden, source, synonyms: [{ name, value: overridden.value, source }] }
+      return {
+        ...createEntry(name, definition, valueFrom(name, definition.default, 'default')),
+        synonyms: [],
+      }
+    return createEntry(name, definition, valueFrom(name, value, 'clientMetrics'))
   })
 }
 
@@ -197,33 +164,27 @@ export function clientMetricsConfigEntries(configs: ReadonlyMap<string, string>)
  * documentation.
  */
 export function loggerEntries(levels: ReadonlyMap<string, string>): ConfigEntry[] {
-  return [...levels].map(([name, value]) => ({
-    name,
-    value,
-    readOnly: true,
-    source: CONFIG_SOURCE.logger,
-    sensitive: false,
-    type: 0,
-    doc: '',
-    synonyms: [],
-  }))
+  return [...levels].map(([name, value]) => readOnlyEntry(name, value, CONFIG_SOURCE.logger, 0))
 }
 
 function documentationOf({ doc, ignoredReason }: OptionDefinition): string {
   return ignoredReason === undefined ? doc : `${doc} Accepted without effect: ${ignoredReason}.`
 }
 
-function resolveDefault(name: string, definition: OptionDefinition): ResolvedOption {
-  const value = definition.default
-  const source = 'default'
-  return { value, source, synonyms: [{ name, value, source }] }
+type Source = keyof typeof CONFIG_SOURCE
+type Synonym = Omit<ConfigSynonym, 'source'> & { readonly source: Source }
+type SourcedValue = Omit<Synonym, 'name'> & { readonly synonyms: readonly Synonym[] }
+
+/** Returns a config value from one source, which takes precedence over the values in `inherited`. */
+function valueFrom(name: string, value: string | null, source: Source, inherited: readonly Synonym[] = []) {
+  return { value, source, synonyms: [{ name, value, source }, ...inherited] }
 }
 
 function createEntry(
   name: string,
   definition: OptionDefinition,
-  resolved: ResolvedOption,
-  readOnly: boolean,
+  resolved: SourcedValue,
+  readOnly = false,
 ): ConfigEntry {
   const sensitive = definition.type === 'password'
   const displayValue = (text: string | null) =>
@@ -232,21 +193,30 @@ function createEntry(
     name,
     value: displayValue(resolved.value),
     readOnly,
-    source: SOURCE_CODES[resolved.source],
-    sensitive,
-    type: CONFIG_TYPE[definition.type],
-    doc: documentationOf(definition),
+    configSource: CONFIG_SOURCE[resolved.source],
+    isSensitive: sensitive,
+    configType: CONFIG_TYPE[definition.type],
+    documentation: documentationOf(definition),
     synonyms: resolved.synonyms.map((synonym) => ({
       name: synonym.name,
       value: displayValue(synonym.value),
-      source: SOURCE_CODES[synonym.source],
+      source: CONFIG_SOURCE[synonym.source],
     })),
   }
 }
 
 /** Returns a broker's health report as a read-only config entry with a JSON value. */
 export function healthEntry(report: HealthReport): ConfigEntry {
-  const value = JSON.stringify(report)
-  const [source, type] = [CONFIG_SOURCE.default, CONFIG_TYPE.string]
-  return { name: HEALTH_CONFIG, value, readOnly: true, source, sensitive: false, type, doc: '', synonyms: [] }
+  return readOnlyEntry(HEALTH_CONFIG, JSON.stringify(report), CONFIG_SOURCE.default, CONFIG_TYPE.string)
+}
+
+function readOnlyEntry(name: string, value: string, configSource: number, configType: number): ConfigEntry {
+  return {
+    ...defaultDescribeConfigsResponseResultConfig(),
+    name,
+    value,
+    readOnly: true,
+    configSource,
+    configType,
+  }
 }

@@ -1,31 +1,21 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { withTimeout } from '../../../base/timing.ts'
-import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
+import { ZERO_UUID } from '../../../base/uuid.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import {
-  type DeleteTopicsResponseResponse,
-  defaultDeleteTopicsResponse,
+import { type ApiError, apiError, invalidRequest } from '../../../protocol/error-codes.ts'
+import type {
+  DeleteTopicsRequestTopic,
+  DeleteTopicsResponseResponse,
 } from '../../../protocol/generated/index.ts'
 import type { TopicReference } from '../../metadata/metadata-command.ts'
 import type { Handler } from '../../net/handler.ts'
-import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
 import type { AdminPorts } from './ports.ts'
-import { applyMutationQuota } from './topic-mutations.ts'
-
-interface RequestedTopic {
-  readonly name: string | null
-  readonly topicId: Uuid
-}
+import { applyMutationQuota, QUOTA_EXCEEDED, submitTopicChunks } from './topic-mutations.ts'
 
 const TOPIC_IDS_SINCE = 6
 const DISABLED_CODE_SINCE = 3
 /** The first DeleteTopics version that returns THROTTLING_QUOTA_EXCEEDED. */
 const QUOTA_ERROR_SINCE = 5
-/**
- * The number of topics per metadata command. Other requests are served between chunks and during disk writes.
- */
-const TOPICS_PER_CHUNK = 100
 
 /**
  * Handles DeleteTopics.
@@ -42,122 +32,76 @@ const TOPICS_PER_CHUNK = 100
 export function deleteTopicsHandler(ports: AdminPorts): Handler<'DeleteTopics'> {
   return async (request, context) => {
     const { apiVersion } = context
-    const response = defaultDeleteTopicsResponse()
+    const { timeoutMs } = request
     const topics = topicsOf(request, apiVersion)
-    const requestError = validateRequest(ports, request.timeoutMs, apiVersion)
-    if (requestError !== null) {
-      for (const topic of topics)
-        response.responses.push(topicResult(topic, requestError.errorCode, requestError.message))
-      return response
-    }
-    const { rejections, deletable } = await validateTopics(ports, topics)
-    for (const rejection of rejections) response.responses.push(rejection)
+    const requestError = validateRequest(ports, timeoutMs, apiVersion)
+    if (requestError !== null)
+      return { throttleTimeMs: 0, responses: topics.map((topic) => ({ ...topic, ...requestError })) }
+    const { rejections: responses, deletable } = await validateTopics(ports, topics)
     const credit = ports.quotas.mutationQuotaFor(context, apiVersion >= QUOTA_ERROR_SINCE)
     const { topics: topicsByName, topicsById } = ports.metadata.image
     const { granted, denied, throttleTimeMs } = applyMutationQuota(credit, deletable, ({ name, topicId }) => {
       const topic = name === null ? topicsById.get(topicId) : topicsByName.get(name)
       return topic?.partitions.length ?? 0
     })
-    for (const topic of denied)
-      response.responses.push(topicResult(topic, ERROR_CODES.THROTTLING_QUOTA_EXCEEDED, null))
-    const deadlineMs = ports.environment.monotonicMs() + request.timeoutMs
-    const timeSlice = new TimeSlice(ports.environment)
-    for (let from = 0; from < granted.length; from += TOPICS_PER_CHUNK) {
-      if (from > 0 && timeSlice.isExpired) await timeSlice.next()
-      const chunk = granted.slice(from, from + TOPICS_PER_CHUNK)
-      for (const deleted of await deleteChunk(ports, chunk, deadlineMs)) response.responses.push(deleted)
-    }
-    return { ...response, throttleTimeMs }
+    for (const topic of denied) responses.push({ ...topic, ...QUOTA_EXCEEDED })
+    const chunks = submitTopicChunks(ports, granted, { timeoutMs, waitsForLeaders: false }, (chunk) =>
+      ports.metadata.submit({ kind: 'delete-topics', topics: chunk.map(referenceTo) }),
+    )
+    for await (const chunk of chunks)
+      for (const { requested, topic, error } of chunk)
+        responses.push({
+          ...(topic === null ? requested : { name: topic.name, topicId: topic.id }),
+          ...error,
+        })
+    return { throttleTimeMs, responses }
   }
 }
 
-async function deleteChunk(
-  ports: AdminPorts,
-  topics: readonly RequestedTopic[],
-  deadlineMs: number,
-): Promise<readonly DeleteTopicsResponseResponse[]> {
-  const { environment, metadata } = ports
-  const remainingMs = Math.max(1, deadlineMs - environment.monotonicMs())
-  const deletion = metadata.submit({ kind: 'delete-topics', topics: topics.map(referenceTo) })
-  const outcome = await withTimeout(environment, remainingMs, deletion, TIMED_OUT)
-  if ('rejected' in outcome) {
-    const errorCode = controllerErrorCode(outcome.rejected)
-    return topics.map((topic) => topicResult(topic, errorCode, null))
-  }
-  return outcome.topics.map(({ errorCode, message, topic }, position) => {
-    const identity = topic === null ? topics[position]! : { name: topic.name, topicId: topic.id }
-    return topicResult(identity, errorCode, message)
-  })
-}
-
-function topicsOf(request: RequestOf<'DeleteTopics'>, apiVersion: number): readonly RequestedTopic[] {
+function topicsOf(
+  request: RequestOf<'DeleteTopics'>,
+  apiVersion: number,
+): readonly DeleteTopicsRequestTopic[] {
   if (apiVersion >= TOPIC_IDS_SINCE) return request.topics
   return request.topicNames.map((name) => ({ name, topicId: ZERO_UUID }))
 }
 
-function validateRequest(
-  { options }: AdminPorts,
-  timeoutMs: number,
-  apiVersion: number,
-): { readonly errorCode: number; readonly message: string | null } | null {
-  if (!options.get('delete.topic.enable'))
-    return {
-      errorCode:
-        apiVersion < DISABLED_CODE_SINCE ? ERROR_CODES.INVALID_REQUEST : ERROR_CODES.TOPIC_DELETION_DISABLED,
-      message: 'Topics cannot be deleted: delete.topic.enable is false',
-    }
-  return timeoutMs <= 0 ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, message: null } : null
+function validateRequest({ options }: AdminPorts, timeoutMs: number, apiVersion: number): ApiError | null {
+  if (options.get('delete.topic.enable')) return timeoutMs <= 0 ? apiError('REQUEST_TIMED_OUT') : null
+  const error = apiVersion < DISABLED_CODE_SINCE ? 'INVALID_REQUEST' : 'TOPIC_DELETION_DISABLED'
+  return apiError(error, 'Topics cannot be deleted: delete.topic.enable is false')
 }
 
 /** Splits the requested topics into those to delete, and error results for malformed or duplicate entries. */
 async function validateTopics(
   { metadata, environment }: AdminPorts,
-  topics: readonly RequestedTopic[],
-): Promise<{ readonly rejections: DeleteTopicsResponseResponse[]; readonly deletable: RequestedTopic[] }> {
+  topics: readonly DeleteTopicsRequestTopic[],
+) {
   const timeSlice = new TimeSlice(environment)
   const rejections: DeleteTopicsResponseResponse[] = []
-  const groups = new Map<string, RequestedTopic[]>()
+  const reject = (topic: DeleteTopicsRequestTopic, message: string) =>
+    rejections.push({ ...topic, ...invalidRequest(message) })
+  const groups = new Map<string, DeleteTopicsRequestTopic[]>()
   for (const topic of topics) {
     const { name, topicId } = topic
-    if (name !== null && topicId !== ZERO_UUID)
-      rejections.push(
-        topicResult(topic, ERROR_CODES.INVALID_REQUEST, 'Specify a topic by name or by id, not both'),
-      )
-    else if (name === null && topicId === ZERO_UUID)
-      rejections.push(topicResult(topic, ERROR_CODES.INVALID_REQUEST, 'Specify a topic name or a topic id'))
+    if (name !== null && topicId !== ZERO_UUID) reject(topic, 'Specify a topic by name or by id, not both')
+    else if (name === null && topicId === ZERO_UUID) reject(topic, 'Specify a topic name or a topic id')
     else {
       const id = name === null ? topicId : metadata.image.topics.get(name)?.id
       const key = id === undefined ? `name ${name}` : `id ${id}`
-      const group = groups.get(key)
-      if (group === undefined) groups.set(key, [topic])
-      else group.push(topic)
+      getOrCreate(groups, key, () => []).push(topic)
     }
     if (timeSlice.isExpired) await timeSlice.next()
   }
-  const deletable: RequestedTopic[] = []
+  const deletable: DeleteTopicsRequestTopic[] = []
   for (const group of groups.values()) {
     if (group.length === 1) deletable.push(group[0]!)
-    else
-      rejections.push(
-        topicResult(
-          group[0]!,
-          ERROR_CODES.INVALID_REQUEST,
-          'The topic appears more than once in the request',
-        ),
-      )
+    else reject(group[0]!, 'The topic appears more than once in the request')
     if (timeSlice.isExpired) await timeSlice.next()
   }
   return { rejections, deletable }
 }
 
-function referenceTo({ name, topicId }: RequestedTopic): TopicReference {
+function referenceTo({ name, topicId }: DeleteTopicsRequestTopic): TopicReference {
   return name === null ? { id: topicId } : { name }
-}
-
-function topicResult(
-  { name, topicId }: RequestedTopic,
-  errorCode: number,
-  errorMessage: string | null,
-): DeleteTopicsResponseResponse {
-  return { name, topicId, errorCode, errorMessage }
 }

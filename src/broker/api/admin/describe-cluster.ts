@@ -1,8 +1,5 @@
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import {
-  defaultDescribeClusterResponse,
-  defaultDescribeClusterResponseBroker,
-} from '../../../protocol/generated/index.ts'
+import { apiError, type ErrorName } from '../../../protocol/error-codes.ts'
+import { defaultDescribeClusterResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { AUTHORIZED_OPERATIONS_OMITTED, CLUSTER_OPERATIONS } from './authorized-operations.ts'
 import { brokersOnListener, reachableBrokers } from './cluster-view.ts'
@@ -21,19 +18,17 @@ const ENDPOINT_TYPE = { broker: 1, controller: 2 } as const
 export function describeClusterHandler(ports: AdminPorts): Handler<'DescribeCluster'> {
   return (request, context) => {
     const response = defaultDescribeClusterResponse()
+    const reject = (error: ErrorName, message: string) => ({ ...response, ...apiError(error, message) })
     if (request.endpointType === ENDPOINT_TYPE.controller)
-      return {
-        ...response,
-        errorCode: ERROR_CODES.MISMATCHED_ENDPOINT_TYPE,
-        errorMessage:
-          'The DescribeCluster request is for a controller endpoint, but was sent to a broker endpoint',
-      }
+      return reject(
+        'MISMATCHED_ENDPOINT_TYPE',
+        'The DescribeCluster request is for a controller endpoint, but was sent to a broker endpoint',
+      )
     if (request.endpointType !== ENDPOINT_TYPE.broker)
-      return {
-        ...response,
-        errorCode: ERROR_CODES.UNSUPPORTED_ENDPOINT_TYPE,
-        errorMessage: `Unsupported endpoint type ${request.endpointType} in DescribeCluster: use 1 (brokers)`,
-      }
+      return reject(
+        'UNSUPPORTED_ENDPOINT_TYPE',
+        `Unsupported endpoint type ${request.endpointType} in DescribeCluster: use 1 (brokers)`,
+      )
     const { brokers: images, nodeId: localNodeId } = ports.metadata.image
     const brokersOf = request.includeFencedBrokers ? brokersOnListener : reachableBrokers
     return {
@@ -41,7 +36,6 @@ export function describeClusterHandler(ports: AdminPorts): Handler<'DescribeClus
       clusterId: ports.metadata.image.clusterId,
       controllerId: ports.metadata.image.nodeId,
       brokers: brokersOf(ports, context.connection).map(({ nodeId, host, port, rack }) => ({
-        ...defaultDescribeClusterResponseBroker(),
         brokerId: nodeId,
         host,
         port,

@@ -1,5 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError, ERROR_CODES, invalidRequest } from '../../../protocol/error-codes.ts'
 import {
   type DescribeConfigsRequestResource,
   type DescribeConfigsResponseResult,
@@ -25,9 +25,7 @@ import type { AdminPorts } from './ports.ts'
 /** Kafka's protocol codes for the types of config resource. */
 export const CONFIG_RESOURCE = { topic: 2, broker: 4, logger: 8, clientMetrics: 16, group: 32 } as const
 
-type ResourceDescription =
-  | { readonly entries: readonly ConfigEntry[] }
-  | { readonly errorCode: number; readonly message: string }
+type ResourceDescription = { readonly entries: readonly ConfigEntry[] } | ApiError
 
 interface RequestedResource {
   readonly resource: DescribeConfigsRequestResource
@@ -41,10 +39,10 @@ interface RequestedResource {
  */
 export const CONFIG_ENTRIES_MAX = 400_000
 
-const RESPONSE_TOO_LARGE: ResourceDescription = {
-  errorCode: ERROR_CODES.POLICY_VIOLATION,
-  message: `A response is limited to about ${CONFIG_ENTRIES_MAX} configs: request fewer resources at a time`,
-}
+const RESPONSE_TOO_LARGE: ResourceDescription = apiError(
+  'POLICY_VIOLATION',
+  `A response is limited to about ${CONFIG_ENTRIES_MAX} configs: request fewer resources at a time`,
+)
 
 /**
  * Handles DescribeConfigs for topics, brokers, groups, client metrics subscriptions and loggers. Each config
@@ -60,30 +58,21 @@ export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConf
       const description: ResourceDescription =
         remainingEntries > 0 ? describeResource(ports, resource, topicEntries) : RESPONSE_TOO_LARGE
       const { resourceType, resourceName } = resource
-      if ('errorCode' in description) {
-        const { errorCode, message } = description
-        return { errorCode, errorMessage: message, resourceType, resourceName, configs: [] }
-      }
-      const entries =
-        configNames === null
-          ? description.entries
-          : description.entries.filter(({ name }) => configNames.has(name))
+      if ('errorCode' in description) return { ...description, resourceType, resourceName, configs: [] }
+      const entries = description.entries.filter(({ name }) => configNames?.has(name) ?? true)
       remainingEntries -= entries.length
-      return {
-        errorCode: ERROR_CODES.NONE,
-        errorMessage: '',
-        resourceType,
-        resourceName,
-        configs: entries.map((entry) =>
-          toResponseConfig(entry, request.includeSynonyms, request.includeDocumentation),
-        ),
-      }
+      const configs = entries.map((entry) => ({
+        ...entry,
+        synonyms: request.includeSynonyms ? entry.synonyms : [],
+        documentation: request.includeDocumentation ? entry.documentation : null,
+      }))
+      return { ...apiError('NONE', ''), resourceType, resourceName, configs }
     }
     const results: DescribeConfigsResponseResult[] = []
     for (const requested of await dedupeResources(request.resources, timeSlice)) {
       const result = resultOf(requested)
       if (result.errorCode === ERROR_CODES.NONE && isHealthRequested(requested))
-        result.configs.push(toResponseConfig(healthEntry(await ports.checkHealth()), false, false))
+        result.configs.push({ ...healthEntry(await ports.checkHealth()), documentation: null })
       results.push(result)
       if (timeSlice.isExpired) await timeSlice.next()
     }
@@ -91,13 +80,9 @@ export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConf
   }
 }
 
-function isHealthRequested({
-  resource: { resourceType, resourceName },
-  configNames,
-}: RequestedResource): boolean {
-  return (
-    resourceType === CONFIG_RESOURCE.broker && resourceName !== '' && configNames?.has(HEALTH_CONFIG) === true
-  )
+function isHealthRequested({ resource, configNames }: RequestedResource): boolean {
+  const isOneBroker = resource.resourceType === CONFIG_RESOURCE.broker && resource.resourceName !== ''
+  return isOneBroker && configNames?.has(HEALTH_CONFIG) === true
 }
 
 async function dedupeResources(
@@ -128,10 +113,10 @@ function describeResource(
   switch (resourceType) {
     case CONFIG_RESOURCE.topic: {
       const error = validateTopicName(resourceName)
-      if (error !== null) return { errorCode: ERROR_CODES.INVALID_TOPIC_EXCEPTION, message: error }
+      if (error !== null) return apiError('INVALID_TOPIC_EXCEPTION', error)
       const topic = image.topics.get(resourceName)
       return topic === undefined
-        ? { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, message: '' }
+        ? apiError('UNKNOWN_TOPIC_OR_PARTITION', '')
         : { entries: topicEntries.withOverrides(effectiveOverrides(topic.name, topic.configs, options)) }
     }
     case CONFIG_RESOURCE.broker:
@@ -166,25 +151,4 @@ function validateBrokerId(name: string, nodeId: number): ResourceDescription | n
   return Number(name) === nodeId
     ? null
     : invalidRequest(`The request is for broker ${name}, but was sent to broker ${nodeId}`)
-}
-
-function invalidRequest(message: string): ResourceDescription {
-  return { errorCode: ERROR_CODES.INVALID_REQUEST, message }
-}
-
-function toResponseConfig(
-  entry: ConfigEntry,
-  withSynonyms: boolean,
-  withDocumentation: boolean,
-): DescribeConfigsResponseResult['configs'][number] {
-  return {
-    name: entry.name,
-    value: entry.value,
-    readOnly: entry.readOnly,
-    configSource: entry.source,
-    isSensitive: entry.sensitive,
-    synonyms: withSynonyms ? entry.synonyms : [],
-    configType: entry.type,
-    documentation: withDocumentation ? entry.doc : null,
-  }
 }

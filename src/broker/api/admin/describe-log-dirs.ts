@@ -18,16 +18,16 @@ export function describeLogDirsHandler(ports: AdminPorts): Handler<'DescribeLogD
   return async (request) => {
     const { logDirectory, metadata } = ports
     const timeSlice = new TimeSlice(ports.environment)
-    const topics =
-      request.topics === null
-        ? await mapTimeSliced(timeSlice, [...metadata.image.topics.values()], ({ name, partitions }) =>
-            describeTopic(ports, name, Array.from(partitions.keys())),
-          )
-        : await mapTimeSliced(
-            timeSlice,
-            await requestedPartitions(request.topics, timeSlice),
-            ([name, indexes]) => describeTopic(ports, name, [...indexes]),
-          )
+    const requested =
+      request.topics?.map(({ topic, partitions }) => ({ name: topic, partitionIndexes: partitions })) ??
+      Array.from(metadata.image.topics, ([name, topic]) => ({
+        name,
+        partitionIndexes: [...topic.partitions.keys()],
+      }))
+    const indexesByTopic = await dedupeTopicPartitions(timeSlice, requested)
+    const topics = await mapTimeSliced(timeSlice, indexesByTopic, ([name, indexes]) =>
+      describeTopic(ports, name, [...indexes]),
+    )
     const space = await logDirectory.space()
     const result: DescribeLogDirsResponseResult = {
       errorCode: logDirectory.hasFailed() ? ERROR_CODES.KAFKA_STORAGE_ERROR : ERROR_CODES.NONE,
@@ -39,18 +39,6 @@ export function describeLogDirsHandler(ports: AdminPorts): Handler<'DescribeLogD
     }
     return { throttleTimeMs: 0, errorCode: ERROR_CODES.NONE, results: [result] }
   }
-}
-
-function requestedPartitions(
-  topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
-  timeSlice: TimeSlice,
-): Promise<Map<string, Set<number>>> {
-  return dedupeTopicPartitions(
-    timeSlice,
-    topics,
-    ({ topic }) => topic,
-    ({ partitions }) => partitions,
-  )
 }
 
 /** Returns the log sizes of the requested partitions of one topic, omitting those without a local replica. */

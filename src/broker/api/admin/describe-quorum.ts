@@ -1,6 +1,6 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
-import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
+import { apiError, ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import {
   type DescribeQuorumResponseTopic,
   type DescribeQuorumResponseTopicPartition,
@@ -33,11 +33,7 @@ export function describeQuorumHandler(ports: AdminPorts): Handler<'DescribeQuoru
   return async ({ topics }, { apiVersion, connection }) => {
     const limitError = partitionLimitError(topics)
     if (limitError !== null)
-      return {
-        ...defaultDescribeQuorumResponse(),
-        errorCode: ERROR_CODES.POLICY_VIOLATION,
-        errorMessage: limitError,
-      }
+      return { ...defaultDescribeQuorumResponse(), ...apiError('POLICY_VIOLATION', limitError) }
     const [topic] = topics
     const isSingleMetadataPartition =
       topics.length === 1 && topic?.topicName === KAFKA_METADATA_TOPIC && topic.partitions.length === 1
@@ -97,11 +93,5 @@ function quorumResult(quorum: QuorumState, apiVersion: number): DescribeQuorumRe
 }
 
 function errorResult(partitionIndex: number, errorCode: number): DescribeQuorumResponseTopicPartition {
-  const message = errorMessage(errorCode)
-  return {
-    ...defaultDescribeQuorumResponseTopicPartition(),
-    partitionIndex,
-    errorCode,
-    errorMessage: message,
-  }
+  return { ...defaultDescribeQuorumResponseTopicPartition(), partitionIndex, ...standardError(errorCode) }
 }

@@ -4,18 +4,15 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type DescribeTopicPartitionsRequest,
   type DescribeTopicPartitionsResponseTopic,
-  type DescribeTopicPartitionsResponseTopicPartition,
   defaultDescribeTopicPartitionsResponse,
   defaultDescribeTopicPartitionsResponseTopic,
 } from '../../../protocol/generated/index.ts'
-import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { PartitionImage } from '../../metadata/partition-image.ts'
-import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { Handler } from '../../net/handler.ts'
 import { sortedNamesFrom } from '../time-sliced.ts'
 import { TOPIC_OPERATIONS } from './authorized-operations.ts'
-import { partitionLeaderOf, replicaStatesOf } from './cluster-view.ts'
+import { partitionLeaderOf, replicaStatesOf, unknownTopicResult } from './cluster-view.ts'
 import type { AdminPorts } from './ports.ts'
 
 type DescribeTopicPartitionsResponse = ResponseOf<'DescribeTopicPartitions'>
@@ -54,7 +51,7 @@ export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'Desc
       }
       const topic = topicImages.get(name)
       if (topic === undefined) {
-        topics.push(unknownTopicResult(name))
+        topics.push(unknownTopicResult(name, TOPIC_OPERATIONS))
         remaining--
         continue
       }
@@ -81,19 +78,6 @@ function invalidCursorResponse(request: DescribeTopicPartitionsRequest): Describ
   }
 }
 
-function unknownTopicResult(name: string): DescribeTopicPartitionsResponseTopic {
-  return {
-    ...defaultDescribeTopicPartitionsResponseTopic(),
-    errorCode:
-      validateTopicName(name) === null
-        ? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
-        : ERROR_CODES.INVALID_TOPIC_EXCEPTION,
-    name,
-    isInternal: isInternalTopic(name),
-    topicAuthorizedOperations: TOPIC_OPERATIONS,
-  }
-}
-
 function describeTopic(
   ports: AdminPorts,
   topic: TopicImage,
@@ -104,7 +88,7 @@ function describeTopic(
     name: topic.name,
     topicId: topic.id,
     isInternal: topic.internal,
-    partitions: partitions.map((partition): DescribeTopicPartitionsResponseTopicPartition => {
+    partitions: partitions.map((partition) => {
       const { leaderId, leaderEpoch } = partitionLeaderOf(ports, topic, partition)
       return {
         errorCode: ERROR_CODES.NONE,

@@ -1,11 +1,13 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
-import type {
-  ElectLeadersRequestTopicPartition,
-  ElectLeadersResponseReplicaElectionResult,
-  ElectLeadersResponseReplicaElectionResultPartitionResult,
-} from '../../../protocol/generated/index.ts'
+import {
+  type ApiError,
+  apiError,
+  ERROR_CODES,
+  invalidRequest,
+  standardError,
+} from '../../../protocol/error-codes.ts'
+import type { ElectLeadersResponseReplicaElectionResult } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { mapTimeSliced } from '../time-sliced.ts'
 import { partitionLeaderOf } from './cluster-view.ts'
@@ -23,9 +25,7 @@ interface PendingElection {
   readonly result: PartitionResult
 }
 
-type PartitionResult = {
-  -readonly [Field in keyof ElectLeadersResponseReplicaElectionResultPartitionResult]: ElectLeadersResponseReplicaElectionResultPartitionResult[Field]
-}
+type PartitionResult = ApiError & { readonly partitionId: number }
 
 /**
  * Handles ElectLeaders: moves leadership to the preferred replicas (KIP-183). Responds when every election
@@ -72,22 +72,13 @@ export function electLeadersHandler(ports: AdminPorts): Handler<'ElectLeaders'> 
  * Returns the error for all partitions if the election type is unknown or the timeout is not positive, or
  * else null.
  */
-function validateRequest(
-  electionType: number,
-  timeoutMs: number,
-): Omit<PartitionResult, 'partitionId'> | null {
+function validateRequest(electionType: number, timeoutMs: number): ApiError | null {
   if (electionType !== ELECTION_TYPE.preferred && electionType !== ELECTION_TYPE.unclean)
-    return {
-      errorCode: ERROR_CODES.INVALID_REQUEST,
-      errorMessage: `Unknown election type ${electionType}: use 0 (preferred leader) or 1 (unclean)`,
-    }
-  return timeoutMs <= 0 ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: null } : null
+    return invalidRequest(`Unknown election type ${electionType}: use 0 (preferred leader) or 1 (unclean)`)
+  return timeoutMs <= 0 ? apiError('REQUEST_TIMED_OUT') : null
 }
 
-function listAllPartitions(
-  { metadata }: AdminPorts,
-  timeSlice: TimeSlice,
-): Promise<readonly ElectLeadersRequestTopicPartition[]> {
+function listAllPartitions({ metadata }: AdminPorts, timeSlice: TimeSlice) {
   return mapTimeSliced(timeSlice, [...metadata.image.topics.values()], ({ name, partitions }) => ({
     topic: name,
     partitions: partitions.map(({ index }) => index),
@@ -142,9 +133,5 @@ async function runElections(
 }
 
 function resultOf(partitionId: number, errorCode: number): PartitionResult {
-  return {
-    partitionId,
-    errorCode,
-    errorMessage: errorCode === ERROR_CODES.NONE ? null : errorMessage(errorCode),
-  }
+  return { partitionId, ...(errorCode === ERROR_CODES.NONE ? apiError('NONE') : standardError(errorCode)) }
 }

@@ -1,9 +1,9 @@
-import type { HandlersFor } from '../../net/handler.ts'
+import type { Handlers } from '../../net/handler.ts'
 import { alterConfigsHandler, incrementalAlterConfigsHandler } from './alter-configs.ts'
 import { alterReplicaLogDirsHandler } from './alter-replica-log-dirs.ts'
 import { apiVersionsHandler } from './api-versions.ts'
-import { type ClientQuotaApi, clientQuotaHandlers } from './client-quotas.ts'
-import { type ClusterMemberApi, clusterMemberHandlers } from './cluster-members.ts'
+import { alterQuotasHandler, describeQuotasHandler } from './client-quotas.ts'
+import { clusterMemberHandlers } from './cluster-members.ts'
 import { createPartitionsHandler } from './create-partitions.ts'
 import { createTopicsHandler } from './create-topics.ts'
 import { deleteTopicsHandler } from './delete-topics.ts'
@@ -23,30 +23,10 @@ import type { AdminPorts } from './ports.ts'
 import { updateFeaturesHandler } from './update-features.ts'
 
 /** The Kafka APIs for discovery and for administering topics, configs, quotas and the cluster. */
-export type AdminApi =
-  | 'ApiVersions'
-  | 'Metadata'
-  | 'DescribeCluster'
-  | 'DescribeTopicPartitions'
-  | 'CreateTopics'
-  | 'DeleteTopics'
-  | 'CreatePartitions'
-  | 'DescribeConfigs'
-  | 'AlterConfigs'
-  | 'IncrementalAlterConfigs'
-  | 'ListConfigResources'
-  | 'DescribeLogDirs'
-  | 'ElectLeaders'
-  | 'AlterPartitionReassignments'
-  | 'ListPartitionReassignments'
-  | 'DescribeQuorum'
-  | 'UpdateFeatures'
-  | 'AlterReplicaLogDirs'
-  | ClientQuotaApi
-  | ClusterMemberApi
+export type AdminApi = keyof ReturnType<typeof createAdminHandlers>
 
 /** Creates the handlers of the admin APIs. They share no state other than `ports`. */
-export function createAdminHandlers(ports: AdminPorts): HandlersFor<AdminApi> {
+export function createAdminHandlers(ports: AdminPorts) {
   return {
     ApiVersions: apiVersionsHandler(ports),
     Metadata: metadataHandler(ports),
@@ -66,7 +46,8 @@ export function createAdminHandlers(ports: AdminPorts): HandlersFor<AdminApi> {
     DescribeQuorum: describeQuorumHandler(ports),
     UpdateFeatures: updateFeaturesHandler(ports),
     AlterReplicaLogDirs: alterReplicaLogDirsHandler(ports),
-    ...clientQuotaHandlers(ports),
+    DescribeClientQuotas: describeQuotasHandler(ports),
+    AlterClientQuotas: alterQuotasHandler(ports),
     ...clusterMemberHandlers(ports),
-  }
+  } satisfies Handlers
 }

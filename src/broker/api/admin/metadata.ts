@@ -1,16 +1,16 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
+import { ZERO_UUID } from '../../../base/uuid.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultMetadataResponse,
   defaultMetadataResponseTopic,
+  type MetadataRequestTopic,
   type MetadataResponseTopic,
-  type MetadataResponseTopicPartition,
 } from '../../../protocol/generated/index.ts'
-import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
-import { validateTopicName } from '../../metadata/topic-name.ts'
+import type { PartitionImage } from '../../metadata/partition-image.ts'
 import type { ConnectionInfo, Handler, RequestContext } from '../../net/handler.ts'
 import { mapTimeSliced } from '../time-sliced.ts'
 import {
@@ -18,7 +18,7 @@ import {
   CLUSTER_OPERATIONS,
   TOPIC_OPERATIONS,
 } from './authorized-operations.ts'
-import { partitionLeaderOf, type ReachableBroker, reachableBrokers, replicaStatesOf } from './cluster-view.ts'
+import { partitionLeaderOf, reachableBrokers, replicaStatesOf, unknownTopicResult } from './cluster-view.ts'
 import type { AdminPorts } from './ports.ts'
 import { AUTO_CREATED_TOPICS_MAX, TopicAutoCreator } from './topic-auto-creator.ts'
 
@@ -101,12 +101,45 @@ async function buildResponse(
   const timeSlice = new TimeSlice(ports.environment)
   const { image } = ports.metadata
   const brokers = reachableBrokers(ports, context.connection)
-  const describer = new TopicDescriber(
-    ports,
-    brokers,
-    context.apiVersion,
-    request.includeTopicAuthorizedOperations,
-  )
+  const reachableIds = new Set(brokers.map(({ nodeId }) => nodeId))
+  const operations = request.includeTopicAuthorizedOperations
+    ? TOPIC_OPERATIONS
+    : AUTHORIZED_OPERATIONS_OMITTED
+  const describePartition = (topic: TopicImage, partition: PartitionImage) => {
+    const { leaderId, leaderEpoch, hasLeader } = partitionLeaderOf(ports, topic, partition)
+    const isReachable = hasLeader && reachableIds.has(leaderId)
+    const isListenerError = hasLeader && context.apiVersion >= LISTENER_NOT_FOUND_SINCE
+    const unreachableCode = isListenerError
+      ? ERROR_CODES.LISTENER_NOT_FOUND
+      : ERROR_CODES.LEADER_NOT_AVAILABLE
+    return {
+      errorCode: isReachable ? ERROR_CODES.NONE : unreachableCode,
+      partitionIndex: partition.index,
+      leaderId: isReachable ? leaderId : -1,
+      leaderEpoch,
+      ...replicaStatesOf(ports, topic, partition),
+    }
+  }
+  const describe = (topic: TopicImage): MetadataResponseTopic => ({
+    errorCode: ERROR_CODES.NONE,
+    name: topic.name,
+    topicId: topic.id,
+    isInternal: topic.internal,
+    partitions: topic.partitions.map((partition) => describePartition(topic, partition)),
+    topicAuthorizedOperations: operations,
+  })
+  const lookUp = ({ name, topicId }: MetadataRequestTopic): MetadataResponseTopic => {
+    const topic = topicId === ZERO_UUID ? image.topics.get(name!) : image.topicsById.get(topicId)
+    if (topic !== undefined) return describe(topic)
+    if (topicId === ZERO_UUID) return unknownTopicResult(name!, operations)
+    return { ...defaultMetadataResponseTopic(), errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID, name: null, topicId }
+  }
+  const requested = new Map<string, MetadataResponseTopic>()
+  for (const topic of request.topics ?? []) {
+    const key = topic.topicId === ZERO_UUID ? `name ${topic.name}` : `id ${topic.topicId}`
+    getOrCreate(requested, key, () => lookUp(topic))
+    if (timeSlice.isExpired) await timeSlice.next()
+  }
   const isAllTopics =
     request.topics === null || (context.apiVersion < NULL_MEANS_ALL_SINCE && request.topics.length === 0)
   return {
@@ -115,108 +148,10 @@ async function buildResponse(
     clusterId: image.clusterId,
     controllerId: image.nodeId,
     topics: isAllTopics
-      ? await mapTimeSliced(timeSlice, [...image.topics.values()], (topic) => describer.describe(topic))
-      : await describeRequestedTopics(request, describer, timeSlice),
+      ? await mapTimeSliced(timeSlice, [...image.topics.values()], describe)
+      : [...requested.values()],
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
       ? CLUSTER_OPERATIONS
       : AUTHORIZED_OPERATIONS_OMITTED,
-  }
-}
-
-async function describeRequestedTopics(
-  request: MetadataRequest,
-  describer: TopicDescriber,
-  timeSlice: TimeSlice,
-): Promise<MetadataResponseTopic[]> {
-  const entries = new Map<string, MetadataResponseTopic>()
-  for (const { name, topicId } of request.topics ?? []) {
-    const key = topicId === ZERO_UUID ? `name ${name}` : `id ${topicId}`
-    if (entries.has(key)) continue
-    entries.set(
-      key,
-      topicId === ZERO_UUID ? describer.describeByName(name!) : describer.describeById(topicId),
-    )
-    if (timeSlice.isExpired) await timeSlice.next()
-  }
-  return [...entries.values()]
-}
-
-/** Builds the topic entries of one Metadata response. */
-class TopicDescriber {
-  readonly #ports: AdminPorts
-  readonly #reachableBrokerIds: ReadonlySet<number>
-  readonly #operations: number
-  readonly #unreachableCode: number
-
-  constructor(
-    ports: AdminPorts,
-    brokers: readonly ReachableBroker[],
-    apiVersion: number,
-    withOperations: boolean,
-  ) {
-    this.#ports = ports
-    this.#reachableBrokerIds = new Set(brokers.map(({ nodeId }) => nodeId))
-    this.#operations = withOperations ? TOPIC_OPERATIONS : AUTHORIZED_OPERATIONS_OMITTED
-    this.#unreachableCode =
-      apiVersion < LISTENER_NOT_FOUND_SINCE
-        ? ERROR_CODES.LEADER_NOT_AVAILABLE
-        : ERROR_CODES.LISTENER_NOT_FOUND
-  }
-
-  describeByName(name: string): MetadataResponseTopic {
-    const topic = this.#ports.metadata.image.topics.get(name)
-    if (topic !== undefined) return this.describe(topic)
-    const errorCode =
-      validateTopicName(name) === null
-        ? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
-        : ERROR_CODES.INVALID_TOPIC_EXCEPTION
-    return {
-      ...defaultMetadataResponseTopic(),
-      errorCode,
-      name,
-      isInternal: isInternalTopic(name),
-      topicAuthorizedOperations: this.#operations,
-    }
-  }
-
-  describeById(topicId: Uuid): MetadataResponseTopic {
-    const topic = this.#ports.metadata.image.topicsById.get(topicId)
-    if (topic !== undefined) return this.describe(topic)
-    return {
-      ...defaultMetadataResponseTopic(),
-      errorCode: ERROR_CODES.UNKNOWN_TOPIC_ID,
-      name: null,
-      topicId,
-    }
-  }
-
-  describe(topic: TopicImage): MetadataResponseTopic {
-    return {
-      errorCode: ERROR_CODES.NONE,
-      name: topic.name,
-      topicId: topic.id,
-      isInternal: topic.internal,
-      partitions: topic.partitions.map((partition) => this.#describePartition(topic, partition)),
-      topicAuthorizedOperations: this.#operations,
-    }
-  }
-
-  #describePartition(
-    topic: TopicImage,
-    partition: TopicImage['partitions'][number],
-  ): MetadataResponseTopicPartition {
-    const { leaderId, leaderEpoch, hasLeader } = partitionLeaderOf(this.#ports, topic, partition)
-    const isReachable = hasLeader && this.#reachableBrokerIds.has(leaderId)
-    return {
-      errorCode: isReachable
-        ? ERROR_CODES.NONE
-        : hasLeader
-          ? this.#unreachableCode
-          : ERROR_CODES.LEADER_NOT_AVAILABLE,
-      partitionIndex: partition.index,
-      leaderId: isReachable ? leaderId : -1,
-      leaderEpoch,
-      ...replicaStatesOf(this.#ports, topic, partition),
-    }
   }
 }

@@ -1,10 +1,8 @@
-import { isSameList } from '../../../base/collections.ts'
+import { chunksOf, isSameList } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { withTimeout } from '../../../base/timing.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError } from '../../../protocol/error-codes.ts'
 import type {
   AlterPartitionReassignmentsResponseResponse,
-  AlterPartitionReassignmentsResponseResponsePartition,
   ListPartitionReassignmentsResponseTopic,
 } from '../../../protocol/generated/index.ts'
 import { nodeOfReplica } from '../../../raft/model/replica-id.ts'
@@ -14,11 +12,10 @@ import { reassignmentOf } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
 import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced.ts'
 import { replicaBrokerIdsOf } from './cluster-view.ts'
-import { controllerErrorCode, TIMED_OUT } from './controller-error-code.ts'
+import { controllerResult, outcomeBy } from './controller-outcome.ts'
 import type { AdminPorts } from './ports.ts'
 import { partitionLimitError } from './request-limits.ts'
 
-type PartitionResult = readonly [errorCode: number, message: string | null]
 type ChangeReplicasCommand = CommandOf<'change-replicas'>
 
 /** The number of reassignments that are submitted together. Other requests are served between chunks. */
@@ -41,76 +38,33 @@ export function alterPartitionReassignmentsHandler(
 ): Handler<'AlterPartitionReassignments'> {
   return async ({ topics, allowReplicationFactorChange, timeoutMs }) => {
     const limitError = partitionLimitError(topics)
-    const timeSlice = new TimeSlice(ports.environment)
-    const deadlineMs = ports.environment.monotonicMs() + timeoutMs
-    const catchUpError = limitError === null ? await catchUpMetadata(ports, timeoutMs) : null
     const responses: AlterPartitionReassignmentsResponseResponse[] = []
-    for (const { name, partitions } of limitError === null ? topics : []) {
-      const partitionResponses: AlterPartitionReassignmentsResponseResponsePartition[] = []
-      for (let from = 0; from < partitions.length; from += PARTITIONS_PER_CHUNK) {
-        const chunk = partitions.slice(from, from + PARTITIONS_PER_CHUNK)
-        const planned = await mapTimeSliced(
-          timeSlice,
-          chunk,
-          ({ partitionIndex, replicas }) =>
-            catchUpError ??
-            planReassignment(
-              ports.metadata.image,
-              name,
-              partitionIndex,
-              replicas,
-              allowReplicationFactorChange,
-            ),
+    const response = { throttleTimeMs: 0, allowReplicationFactorChange, responses }
+    if (limitError !== null) return { ...response, ...apiError('POLICY_VIOLATION', limitError) }
+    const { environment, metadata } = ports
+    const timeSlice = new TimeSlice(environment)
+    const deadlineMs = environment.monotonicMs() + timeoutMs
+    const submit = async (command: ChangeReplicasCommand) =>
+      controllerResult(await outcomeBy(environment, deadlineMs, metadata.submit(command)))
+    // Changes and cancellations are planned from the local metadata, so it must include all earlier ones.
+    const catchUp = await outcomeBy(environment, deadlineMs, metadata.submit(NO_OP_COMMAND))
+    for (const { name, partitions } of topics) {
+      const results = []
+      for (const chunk of chunksOf(partitions, PARTITIONS_PER_CHUNK)) {
+        const plans = await mapTimeSliced(timeSlice, chunk, ({ partitionIndex, replicas }) =>
+          'rejected' in catchUp
+            ? controllerResult(catchUp)
+            : planReassignment(metadata.image, name, partitionIndex, replicas, allowReplicationFactorChange),
         )
-        const results = await Promise.all(
-          planned.map((plan) => ('kind' in plan ? submitChange(ports, plan, deadlineMs) : plan)),
+        const errors = await Promise.all(plans.map((plan) => ('kind' in plan ? submit(plan) : plan)))
+        results.push(
+          ...chunk.map(({ partitionIndex }, position) => ({ partitionIndex, ...errors[position]! })),
         )
-        for (const [position, [errorCode, errorMessage]] of results.entries())
-          partitionResponses.push({
-            partitionIndex: chunk[position]!.partitionIndex,
-            errorCode,
-            errorMessage,
-          })
       }
-      responses.push({ name, partitions: partitionResponses })
+      responses.push({ name, partitions: results })
     }
-    return {
-      throttleTimeMs: 0,
-      allowReplicationFactorChange,
-      errorCode: limitError === null ? ERROR_CODES.NONE : ERROR_CODES.POLICY_VIOLATION,
-      errorMessage: limitError,
-      responses,
-    }
+    return { ...response, ...apiError('NONE') }
   }
-}
-
-/**
- * Waits until the local metadata includes all earlier reassignments, because changes and cancellations are
- * planned from it. Resolves to null on success, or else to the error.
- */
-async function catchUpMetadata(
-  { metadata, environment }: AdminPorts,
-  timeoutMs: number,
-): Promise<PartitionResult | null> {
-  const outcome = await withTimeout(
-    environment,
-    Math.max(1, timeoutMs),
-    metadata.submit(NO_OP_COMMAND),
-    TIMED_OUT,
-  )
-  return 'rejected' in outcome ? [controllerErrorCode(outcome.rejected), null] : null
-}
-
-async function submitChange(
-  { metadata, environment }: AdminPorts,
-  command: ChangeReplicasCommand,
-  deadlineMs: number,
-): Promise<PartitionResult> {
-  const remainingMs = Math.max(1, deadlineMs - environment.monotonicMs())
-  const outcome = await withTimeout(environment, remainingMs, metadata.submit(command), TIMED_OUT)
-  return 'rejected' in outcome
-    ? [controllerErrorCode(outcome.rejected), null]
-    : [outcome.errorCode, outcome.message]
 }
 
 /**
@@ -123,11 +77,11 @@ function planReassignment(
   index: number,
   replicas: readonly number[] | null,
   canChangeFactor: boolean,
-): ChangeReplicasCommand | PartitionResult {
+): ChangeReplicasCommand | ApiError {
   const topic = image.topics.get(name)
-  if (topic === undefined) return [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The topic does not exist']
+  if (topic === undefined) return apiError('UNKNOWN_TOPIC_OR_PARTITION', 'The topic does not exist')
   const partition = topic.partitions[index]
-  if (partition === undefined) return [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, 'The partition does not exist']
+  if (partition === undefined) return apiError('UNKNOWN_TOPIC_OR_PARTITION', 'The partition does not exist')
   const changeTo = (target: readonly number[]): ChangeReplicasCommand => ({
     kind: 'change-replicas',
     topicId: topic.id,
@@ -136,23 +90,20 @@ function planReassignment(
   })
   if (replicas === null)
     return reassignmentOf(partition) === null
-      ? [ERROR_CODES.NO_REASSIGNMENT_IN_PROGRESS, null]
+      ? apiError('NO_REASSIGNMENT_IN_PROGRESS')
       : { ...changeTo(partition.voters.map(nodeOfReplica)), isCancellation: true }
-  const invalidAssignment = (message: string): PartitionResult => [
-    ERROR_CODES.INVALID_REPLICA_ASSIGNMENT,
-    message,
-  ]
+  const invalidAssignment = (message: string): ApiError => apiError('INVALID_REPLICA_ASSIGNMENT', message)
   if (replicas.length === 0) return invalidAssignment('A partition needs at least one replica')
   const unknownBroker = replicas.find((broker) => !image.brokers.has(broker))
   if (unknownBroker !== undefined) return invalidAssignment(`Broker ${unknownBroker} is not registered`)
   if (new Set(replicas).size < replicas.length)
     return invalidAssignment('The replica list contains the same broker more than once')
   if (!canChangeFactor && replicas.length !== partition.replicas.length)
-    return [
-      ERROR_CODES.INVALID_REPLICATION_FACTOR,
+    return apiError(
+      'INVALID_REPLICATION_FACTOR',
       `The reassignment would change the replication factor from ${partition.replicas.length} to ${replicas.length}, which the request does not allow`,
-    ]
-  return isSameList(replicas, partition.replicas) ? [ERROR_CODES.NONE, null] : changeTo(replicas)
+    )
+  return isSameList(replicas, partition.replicas) ? apiError('NONE') : changeTo(replicas)
 }
 
 /**
@@ -163,25 +114,12 @@ export function listPartitionReassignmentsHandler(ports: AdminPorts): Handler<'L
   return async (request) => {
     const timeSlice = new TimeSlice(ports.environment)
     const { topics: images } = ports.metadata.image
-    const requested =
-      request.topics === null
-        ? null
-        : await dedupeTopicPartitions(
-            timeSlice,
-            request.topics,
-            ({ name }) => name,
-            ({ partitionIndexes }) => partitionIndexes,
-          )
+    const requested = request.topics && (await dedupeTopicPartitions(timeSlice, request.topics))
     const reassignments = await mapTimeSliced(timeSlice, requested?.keys() ?? [...images.keys()], (name) => {
       const topic = images.get(name)
       return topic === undefined ? [] : ongoingReassignments(topic, requested?.get(name) ?? null)
     })
-    return {
-      throttleTimeMs: 0,
-      errorCode: ERROR_CODES.NONE,
-      errorMessage: null,
-      topics: reassignments.flat(),
-    }
+    return { throttleTimeMs: 0, ...apiError('NONE'), topics: reassignments.flat() }
   }
 }
 

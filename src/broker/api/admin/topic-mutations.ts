@@ -1,20 +1,53 @@
-import { withTimeout } from '../../../base/timing.ts'
+import { chunksOf } from '../../../base/collections.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError, type ErrorName, invalidRequest } from '../../../protocol/error-codes.ts'
+import type { Rejected } from '../../../state-machine/pending-requests.ts'
+import type { TopicOutcome } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
-import type { MetadataNode } from '../../metadata/metadata-node.ts'
 import type { ControllerMutationQuota } from '../../net/quotas/controller-mutation-quota.ts'
+import { controllerResult, outcomeBy } from './controller-outcome.ts'
 import type { AdminPorts } from './ports.ts'
 
-/** Returns the keys that occur more than once. */
-export function findDuplicates<Key>(keys: Iterable<Key>): Set<Key> {
-  const seen = new Set<Key>()
-  const duplicates = new Set<Key>()
-  for (const key of keys) {
-    if (seen.has(key)) duplicates.add(key)
-    seen.add(key)
+/** The number of topics per metadata command. Other requests are served between chunks. */
+const TOPICS_PER_CHUNK = 100
+/** The maximum number of partitions that one request may create, as in Kafka's controller. */
+export const PARTITIONS_PER_REQUEST_MAX = 10_000
+
+export const DUPLICATE_TOPIC = invalidRequest('The topic name appears more than once in the request')
+export const QUOTA_EXCEEDED = apiError('THROTTLING_QUOTA_EXCEEDED')
+
+/** Returns the error for a request that would create `partitionCount` partitions, or null if it is valid. */
+export function validatePartitionCreation(timeoutMs: number, partitionCount: number): ApiError | null {
+  if (timeoutMs <= 0) return apiError('REQUEST_TIMED_OUT')
+  if (partitionCount <= PARTITIONS_PER_REQUEST_MAX) return null
+  return apiError('POLICY_VIOLATION', `A request can create at most ${PARTITIONS_PER_REQUEST_MAX} partitions`)
+}
+
+/**
+ * Submits changes to topics in chunks that share one timeout, and yields the results of each chunk. With
+ * `waitsForLeaders`, a topic succeeds only when its new partitions are ready.
+ */
+export async function* submitTopicChunks<Topic>(
+  ports: AdminPorts,
+  topics: readonly Topic[],
+  { timeoutMs, waitsForLeaders }: { readonly timeoutMs: number; readonly waitsForLeaders: boolean },
+  submit: (chunk: readonly Topic[]) => Promise<{ readonly topics: readonly TopicOutcome[] } | Rejected>,
+): AsyncGenerator<{ requested: Topic; topic: TopicImage | null; error: ApiError }[]> {
+  const { environment } = ports
+  const deadlineMs = environment.monotonicMs() + timeoutMs
+  const timeSlice = new TimeSlice(environment)
+  for (const chunk of chunksOf(topics, TOPICS_PER_CHUNK)) {
+    if (timeSlice.isExpired) await timeSlice.next()
+    const outcome = await outcomeBy(environment, deadlineMs, submit(chunk))
+    const results = chunk.map(async (requested, position) => {
+      if ('rejected' in outcome) return { requested, topic: null, error: controllerResult(outcome) }
+      const { topic, ...item } = outcome.topics[position]!
+      if (topic === null || !waitsForLeaders) return { requested, topic, error: controllerResult(item) }
+      return { requested, topic, error: apiError(await waitForTopicReady(ports, topic.id, deadlineMs)) }
+    })
+    yield await Promise.all(results)
   }
-  return duplicates
 }
 
 /**
@@ -25,11 +58,7 @@ export function applyMutationQuota<Topic>(
   credit: ControllerMutationQuota | null,
   topics: readonly Topic[],
   partitionCountOf: (topic: Topic) => number,
-): {
-  readonly granted: readonly Topic[]
-  readonly denied: readonly Topic[]
-  readonly throttleTimeMs: number
-} {
+) {
   if (credit === null) return { granted: topics, denied: [], throttleTimeMs: 0 }
   const granted: Topic[] = []
   const denied: Topic[] = []
@@ -41,42 +70,23 @@ export function applyMutationQuota<Topic>(
   return { granted, denied, throttleTimeMs: credit.applyThrottle() }
 }
 
-/**
- * Waits until a topic's new partitions are open and have leaders. Resolves to a Kafka error code: NONE,
- * REQUEST_TIMED_OUT, or KAFKA_STORAGE_ERROR if the partitions could not be opened.
- */
-export async function waitForTopicReady(
+/** Waits until a topic's new partitions are open and have leaders, or the topic is deleted. */
+async function waitForTopicReady(
   { metadata, partitions, environment }: AdminPorts,
-  topic: TopicImage,
-  timeoutMs: number,
-): Promise<number> {
-  const leaders = watchForLeaders(metadata, topic.id)
-  const ready = partitions.whenOpen(topic.id).then(async (isReady) => {
-    if (isReady) await leaders.elected
-    return isReady
-  })
-  const isReady = await withTimeout(environment, timeoutMs, ready, null)
-  leaders.unsubscribe()
-  if (isReady === null) return ERROR_CODES.REQUEST_TIMED_OUT
-  return isReady ? ERROR_CODES.NONE : ERROR_CODES.KAFKA_STORAGE_ERROR
-}
-
-/**
- * Watches the cluster metadata until `unsubscribe` is called. `elected` resolves once every partition of the
- * topic has a leader, or the topic is deleted.
- */
-function watchForLeaders(
-  metadata: MetadataNode,
   topicId: Uuid,
-): { readonly elected: Promise<void>; readonly unsubscribe: () => void } {
+  deadlineMs: number,
+): Promise<ErrorName> {
   const hasLeaders = (): boolean =>
     metadata.image.topicsById.get(topicId)?.partitions.every(({ leader }) => leader !== -1) ?? true
-  if (hasLeaders()) return { elected: Promise.resolve(), unsubscribe: () => {} }
   let unsubscribe = (): void => {}
-  const elected = new Promise<void>((resolve) => {
+  const elected = new Promise<ErrorName>((resolve) => {
+    if (hasLeaders()) return resolve('NONE')
     unsubscribe = metadata.subscribe(({ kind }) => {
-      if ((kind === 'partitions-reported' || kind === 'topic-deleted') && hasLeaders()) resolve()
+      if ((kind === 'partitions-reported' || kind === 'topic-deleted') && hasLeaders()) resolve('NONE')
     })
   })
-  return { elected, unsubscribe }
+  const ready = partitions.whenOpen(topicId).then((isOpen) => (isOpen ? elected : 'KAFKA_STORAGE_ERROR'))
+  const outcome = await outcomeBy(environment, deadlineMs, ready)
+  unsubscribe()
+  return typeof outcome === 'string' ? outcome : 'REQUEST_TIMED_OUT'
 }

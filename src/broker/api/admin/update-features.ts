@@ -1,7 +1,7 @@
 import type { RequestOf } from '../../../protocol/api.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError, ERROR_CODES, type ErrorName } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
-import { controllerErrorCode } from './controller-error-code.ts'
+import { controllerResult } from './controller-outcome.ts'
 import { advertisedFeaturesOf } from './features.ts'
 import type { AdminPorts } from './ports.ts'
 import { REQUESTED_RESOURCES_MAX } from './request-limits.ts'
@@ -24,17 +24,10 @@ type FeatureUpdate = RequestOf<'UpdateFeatures'>['featureUpdates'][number]
  */
 export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts): Handler<'UpdateFeatures'> {
   return async ({ featureUpdates, validateOnly }, { apiVersion }) => {
-    const responseOf = (errorCode: number, errorMessage: string | null) => ({
-      throttleTimeMs: 0,
-      errorCode,
-      errorMessage,
-      results: [],
-    })
+    const responseOf = (error: ApiError) => ({ throttleTimeMs: 0, ...error, results: [] })
+    const reject = (error: ErrorName, message: string) => responseOf(apiError(error, message))
     if (featureUpdates.length > REQUESTED_RESOURCES_MAX)
-      return responseOf(
-        ERROR_CODES.POLICY_VIOLATION,
-        `A request can update at most ${REQUESTED_RESOURCES_MAX} features`,
-      )
+      return reject('POLICY_VIOLATION', `A request can update at most ${REQUESTED_RESOURCES_MAX} features`)
     const { supportedFeatures } = advertisedFeaturesOf(
       advertisedApis(),
       Number.POSITIVE_INFINITY,
@@ -44,22 +37,21 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
       const isKnown = supportedFeatures.some(({ name }) => name === update.feature)
       const error = isKnown ? validateUpgradeType(upgradeTypeOf(update, apiVersion)) : 'unknown feature'
       if (error !== null)
-        return responseOf(
-          ERROR_CODES.INVALID_UPDATE_VERSION,
+        return reject(
+          'INVALID_UPDATE_VERSION',
           `No feature was updated: ${update.feature} cannot be set to ${update.maxVersionLevel}: ${error}`,
         )
     }
     const levels = featureUpdates.map(({ feature, maxVersionLevel }) => [feature, maxVersionLevel] as const)
     const outcome = await metadata.submit({ kind: 'finalize-features', levels, validateOnly })
-    if ('rejected' in outcome) return responseOf(controllerErrorCode(outcome.rejected), null)
-    if (outcome.errorCode !== ERROR_CODES.NONE) return responseOf(outcome.errorCode, outcome.message)
+    const result = controllerResult(outcome)
+    if (result.errorCode !== ERROR_CODES.NONE) return responseOf(result)
+    const success = apiError('NONE')
     const reportedUpdates = apiVersion < SINGLE_RESULT_SINCE ? featureUpdates : []
-    const results = reportedUpdates.map(({ feature }) => ({
-      feature,
-      errorCode: ERROR_CODES.NONE,
-      errorMessage: null,
-    }))
-    return { ...responseOf(ERROR_CODES.NONE, null), results }
+    return {
+      ...responseOf(success),
+      results: reportedUpdates.map(({ feature }) => ({ feature, ...success })),
+    }
   }
 }
 

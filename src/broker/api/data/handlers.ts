@@ -1,5 +1,5 @@
 import type { TransactionCoordinator } from '../../coordinator/transaction-coordinator.ts'
-import type { HandlersFor } from '../../net/handler.ts'
+import type { Handlers } from '../../net/handler.ts'
 import type { BatchWorkerPool } from '../../partition/batch-worker-pool.ts'
 import { deleteRecordsHandler } from './delete-records.ts'
 import { type FetchOptions, fetchHandler } from './fetch.ts'
@@ -8,15 +8,6 @@ import { listOffsetsHandler } from './list-offsets.ts'
 import { offsetForLeaderEpochHandler } from './offset-for-leader-epoch.ts'
 import { produceHandler } from './produce/produce.ts'
 
-/** The Kafka APIs that write, read and delete records. */
-type DataApi =
-  | 'Produce'
-  | 'Fetch'
-  | 'ListOffsets'
-  | 'OffsetForLeaderEpoch'
-  | 'InitProducerId'
-  | 'DeleteRecords'
-
 /** Creates the data plane handlers: Produce, Fetch, offset lookups, InitProducerId and DeleteRecords. */
 export function dataHandlers(
   options: FetchOptions & {
@@ -24,20 +15,14 @@ export function dataHandlers(
     readonly transactions: TransactionCoordinator
     readonly batchThreads: BatchWorkerPool
   },
-): HandlersFor<DataApi> {
-  const { registry, environment } = options
+) {
+  const { registry, environment, transactions, batchThreads, brokersFor, producerIds } = options
   return {
-    Produce: produceHandler(
-      registry,
-      options.transactions,
-      options.batchThreads,
-      environment,
-      options.brokersFor,
-    ),
+    Produce: produceHandler(registry, transactions, batchThreads, environment, brokersFor),
     Fetch: fetchHandler(options),
     ListOffsets: listOffsetsHandler(registry, environment),
     OffsetForLeaderEpoch: offsetForLeaderEpochHandler(registry),
-    InitProducerId: initProducerIdHandler(options.producerIds, options.transactions),
+    InitProducerId: initProducerIdHandler(producerIds, transactions),
     DeleteRecords: deleteRecordsHandler(registry, environment),
-  }
+  } satisfies Handlers
 }

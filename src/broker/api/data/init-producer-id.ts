@@ -2,6 +2,7 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { TransactionCoordinator } from '../../coordinator/transaction-coordinator.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
+import { transactionErrorCode } from '../transactions/error-codes.ts'
 
 /** Allocates producer IDs. An ID is never reused, even across broker restarts. */
 export interface ProducerIdSource {
@@ -42,16 +43,7 @@ export function initProducerIdHandler(
       expected: producerId < 0 ? null : { producerId, producerEpoch },
     })
     if ('rejected' in reply) return { ...NO_PRODUCER, errorCode: coordinatorErrorCode(reply.rejected) }
-    const { error } = reply
-    const errorCode =
-      error === 'PRODUCER_FENCED' && apiVersion < FENCED_SINCE
-        ? ERROR_CODES.INVALID_PRODUCER_EPOCH
-        : ERROR_CODES[error]
-    return {
-      throttleTimeMs: 0,
-      errorCode,
-      producerId: reply.producerId,
-      producerEpoch: reply.producerEpoch,
-    }
+    const errorCode = transactionErrorCode(reply.error, apiVersion, FENCED_SINCE)
+    return { throttleTimeMs: 0, errorCode, producerId: reply.producerId, producerEpoch: reply.producerEpoch }
   }
 }

@@ -1,15 +1,8 @@
 import type { ConnectionInfo } from '../../net/handler.ts'
-
-/** A broker's address in a Produce or Fetch response. */
-interface NodeEndpoint {
-  readonly nodeId: number
-  readonly host: string
-  readonly port: number
-  readonly rack: string | null
-}
+import type { ReachableBroker } from '../admin/cluster-view.ts'
 
 /** Returns the unfenced brokers with their addresses on the connection's listener. */
-export type BrokerEndpointLookup = (connection: ConnectionInfo) => readonly NodeEndpoint[]
+export type BrokerEndpointLookup = (connection: ConnectionInfo) => readonly ReachableBroker[]
 
 /**
  * Returns the addresses of the leaders in a response, so that the client can switch to them without a
@@ -19,7 +12,7 @@ export function leaderEndpoints(
   leaders: readonly { readonly leaderId: number }[],
   brokersFor: BrokerEndpointLookup,
   connection: ConnectionInfo,
-): readonly NodeEndpoint[] {
+): readonly ReachableBroker[] {
   if (leaders.length === 0) return []
   const leaderIds = new Set(leaders.map(({ leaderId }) => leaderId))
   return brokersFor(connection).filter(({ nodeId }) => leaderIds.has(nodeId))

@@ -1,3 +1,4 @@
+import { findDuplicates } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import type { Mutable } from '../../../base/mutable.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
@@ -81,25 +82,17 @@ export function listOffsetsHandler(
     const topics: ResponseOf<'ListOffsets'>['topics'] = []
     for (const topic of request.topics) {
       const partitions: PartitionResult[] = []
-      const duplicates = duplicateIndexes(topic.partitions)
+      const duplicates = findDuplicates(topic.partitions.map(({ partitionIndex }) => partitionIndex))
       for (const requested of topic.partitions) {
-        const result = {
-          partitionIndex: requested.partitionIndex,
-          errorCode: 0,
-          timestamp: -1,
-          offset: -1,
-          leaderEpoch: -1,
-        }
+        const { partitionIndex, timestamp } = requested
+        const result = { partitionIndex, errorCode: 0, timestamp: -1, offset: -1, leaderEpoch: -1 }
         partitions.push(result)
-        const partition = registry.get(topic.name, requested.partitionIndex)
-        if (duplicates.has(requested.partitionIndex)) result.errorCode = ERROR_CODES.INVALID_REQUEST
-        else if (
-          requested.timestamp < 0 &&
-          !(apiVersion >= (TIMESTAMP_SUPPORTED_SINCE[requested.timestamp] ?? Infinity))
-        )
+        const partition = registry.get(topic.name, partitionIndex)
+        if (duplicates.has(partitionIndex)) result.errorCode = ERROR_CODES.INVALID_REQUEST
+        else if (timestamp < 0 && apiVersion < (TIMESTAMP_SUPPORTED_SINCE[timestamp] ?? Infinity))
           result.errorCode = ERROR_CODES.UNSUPPORTED_VERSION
         else if (partition === undefined)
-          result.errorCode = registry.missingPartitionError(topic.name, requested.partitionIndex)
+          result.errorCode = registry.missingPartitionError(topic.name, partitionIndex)
         else if (deposed.has(partition)) result.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
         else if (isEarliest(requested.timestamp) && startOffsetErrors.has(partition))
           result.errorCode = startOffsetErrors.get(partition)!
@@ -201,14 +194,4 @@ async function resolveOffset(
   result.offset = found.offset
   result.timestamp = found.timestamp
   result.leaderEpoch = found.leaderEpoch
-}
-
-function duplicateIndexes(partitions: readonly RequestedPartition[]): Set<number> {
-  const seen = new Set<number>()
-  const duplicates = new Set<number>()
-  for (const { partitionIndex } of partitions) {
-    if (seen.has(partitionIndex)) duplicates.add(partitionIndex)
-    seen.add(partitionIndex)
-  }
-  return duplicates
 }

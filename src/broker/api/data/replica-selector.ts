@@ -7,15 +7,6 @@ import type { Partition } from '../../partition/partition.ts'
 /** The replica ID with which tools such as Kafka's ReplicaVerificationTool read from any replica. */
 export const DEBUGGING_REPLICA_ID = -2
 
-/** Chooses the replica that a consumer reads a partition from (KIP-392). */
-export interface ReplicaSelector {
-  /**
-   * Returns the ID of the broker from which a consumer in `rack` should fetch at `offset`, or null to stay on
-   * this broker, the leader.
-   */
-  select(partition: Partition, offset: number, rack: string): number | null
-}
-
 /**
  * Creates the selector configured by replica.selector.class, or returns null if consumers read from leaders.
  */
@@ -23,16 +14,14 @@ export function createReplicaSelector(
   options: BrokerOptions,
   metadata: MetadataNode,
 ): ReplicaSelector | null {
-  return options.get('replica.selector.class') === RACK_AWARE_SELECTOR
-    ? new RackAwareReplicaSelector(metadata)
-    : null
+  return options.get('replica.selector.class') === RACK_AWARE_SELECTOR ? new ReplicaSelector(metadata) : null
 }
 
 /**
  * Selects the most caught-up replica in the consumer's rack, unless the leader is in that rack. Mirrors
- * Kafka's class of the same name.
+ * Kafka's RackAwareReplicaSelector (KIP-392).
  */
-class RackAwareReplicaSelector implements ReplicaSelector {
+export class ReplicaSelector {
   readonly #metadata: MetadataNode
 
   constructor(metadata: MetadataNode) {
@@ -40,6 +29,7 @@ class RackAwareReplicaSelector implements ReplicaSelector {
   }
 
   /**
+   * Returns the ID of the broker from which a consumer in `rack` should fetch, or null to stay on the leader.
    * Considers only in-sync replicas that have reached `offset`, because a lagging replica would send the
    * consumer back to the leader.
    */

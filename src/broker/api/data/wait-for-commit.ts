@@ -38,17 +38,13 @@ export async function waitForCommit(
   )
   if (uncommitted.length === 0) return NO_ERRORS
   const errors = new Map<Partition, number>()
-  await new Promise<void>((resolve) => {
-    let pendingCount = uncommitted.length
-    for (const partition of uncommitted)
-      partition.replica.whenReached('committed', commitTargetOffset(partition), timeoutMs, {
-        onComplete(errorCode) {
-          if (errorCode !== 0) errors.set(partition, errorCode)
-          pendingCount--
-          if (pendingCount === 0) resolve()
-        },
-      })
+  const commits = uncommitted.map(async (partition) => {
+    const errorCode = await new Promise<number>((onComplete) =>
+      partition.replica.whenReached('committed', commitTargetOffset(partition), timeoutMs, { onComplete }),
+    )
+    if (errorCode !== 0) errors.set(partition, errorCode)
   })
+  await Promise.all(commits)
   return errors
 }
 

@@ -1,5 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { apiError, ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultDeleteGroupsResponse,
   defaultDescribeGroupsResponse,
@@ -7,20 +7,14 @@ import {
   defaultListGroupsResponse,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
+import { GROUP_OPERATIONS } from '../admin/authorized-operations.ts'
 import { mapTimeSliced } from '../time-sliced.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts } from './ports.ts'
 
-type Ports = Pick<GroupApiPorts, 'coordinator' | 'environment'>
-
 const DESCRIBE_NOT_FOUND_SINCE = 6
 const ECHOED_ID_LENGTH_MAX = 255
 const GROUP_TYPE = 'classic'
-/**
- * The bit field of the ACL operations that apply to a group: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and
- * ALTER_CONFIGS.
- */
-const GROUP_OPERATIONS = (1 << 3) | (1 << 6) | (1 << 8) | (1 << 10) | (1 << 11)
 
 /**
  * Handles DescribeGroups. Returns one result per distinct group, in request order.
@@ -29,7 +23,10 @@ const GROUP_OPERATIONS = (1 << 3) | (1 << 6) | (1 << 8) | (1 << 10) | (1 << 11)
  * - 6: an unknown group yields GROUP_ID_NOT_FOUND. Earlier versions report the state Dead without an error
  *   (C16).
  */
-export function describeGroupsHandler({ coordinator, environment }: Ports): Handler<'DescribeGroups'> {
+export function describeGroupsHandler({
+  coordinator,
+  environment,
+}: GroupApiPorts): Handler<'DescribeGroups'> {
   return async (request, { apiVersion }) => {
     const descriptions = await coordinator.describeGroups(request.groups)
     const timeSlice = new TimeSlice(environment)
@@ -37,15 +34,8 @@ export function describeGroupsHandler({ coordinator, environment }: Ports): Hand
       const group = { ...defaultDescribeGroupsResponseGroup(), groupId }
       if ('rejected' in description)
         return { ...group, errorCode: coordinatorErrorCode(description.rejected) }
-      if (description.state === 'Dead' && apiVersion >= DESCRIBE_NOT_FOUND_SINCE) {
-        const errorMessage = notFoundMessage(groupId)
-        return {
-          ...group,
-          groupState: description.state,
-          errorCode: ERROR_CODES.GROUP_ID_NOT_FOUND,
-          errorMessage,
-        }
-      }
+      if (description.state === 'Dead' && apiVersion >= DESCRIBE_NOT_FOUND_SINCE)
+        return { ...group, groupState: 'Dead', ...apiError('GROUP_ID_NOT_FOUND', notFoundMessage(groupId)) }
       return {
         ...group,
         groupState: description.state,
@@ -78,7 +68,7 @@ function notFoundMessage(groupId: string): string {
  * Handles ListGroups. State and type filters are case-insensitive, and an unknown filter value matches no
  * group.
  */
-export function listGroupsHandler({ coordinator, environment }: Ports): Handler<'ListGroups'> {
+export function listGroupsHandler({ coordinator, environment }: GroupApiPorts): Handler<'ListGroups'> {
   return async (request) => {
     const response = defaultListGroupsResponse()
     const reply = await coordinator.listGroups()
@@ -102,7 +92,7 @@ function filterOf(names: readonly string[]): ReadonlySet<string> | null {
 }
 
 /** Handles DeleteGroups. Returns one result per distinct group, in request order. */
-export function deleteGroupsHandler({ coordinator, environment }: Ports): Handler<'DeleteGroups'> {
+export function deleteGroupsHandler({ coordinator, environment }: GroupApiPorts): Handler<'DeleteGroups'> {
   return async (request) => {
     const deleted = await coordinator.deleteGroups(request.groupsNames)
     const timeSlice = new TimeSlice(environment)

@@ -1,4 +1,4 @@
-import type { HandlersFor } from '../../net/handler.ts'
+import type { Handlers } from '../../net/handler.ts'
 import { findCoordinatorHandler } from './find-coordinator.ts'
 import { deleteGroupsHandler, describeGroupsHandler, listGroupsHandler } from './group-admin.ts'
 import { heartbeatHandler, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from './membership.ts'
@@ -6,25 +6,13 @@ import { offsetCommitHandler } from './offset-commit.ts'
 import { offsetDeleteHandler } from './offset-delete.ts'
 import { offsetFetchHandler } from './offset-fetch.ts'
 import type { GroupApiPorts } from './ports.ts'
-import { type UnsupportedGroupApi, unsupportedGroupHandlers } from './unsupported-group-types.ts'
+import { unsupportedGroupHandlers } from './unsupported-group-types.ts'
 
 /** The Kafka APIs for consumer groups and committed offsets. */
-export type GroupApiName =
-  | 'FindCoordinator'
-  | 'JoinGroup'
-  | 'SyncGroup'
-  | 'Heartbeat'
-  | 'LeaveGroup'
-  | 'OffsetCommit'
-  | 'OffsetFetch'
-  | 'OffsetDelete'
-  | 'ListGroups'
-  | 'DescribeGroups'
-  | 'DeleteGroups'
-  | UnsupportedGroupApi
+export type GroupApiName = keyof ReturnType<typeof groupHandlers>
 
 /** Creates the handlers of the consumer group and offset APIs. */
-export function groupHandlers(ports: GroupApiPorts): HandlersFor<GroupApiName> {
+export function groupHandlers(ports: GroupApiPorts) {
   return {
     FindCoordinator: findCoordinatorHandler(ports),
     JoinGroup: joinGroupHandler(ports),
@@ -38,5 +26,5 @@ export function groupHandlers(ports: GroupApiPorts): HandlersFor<GroupApiName> {
     DescribeGroups: describeGroupsHandler(ports),
     DeleteGroups: deleteGroupsHandler(ports),
     ...unsupportedGroupHandlers,
-  }
+  } satisfies Handlers
 }

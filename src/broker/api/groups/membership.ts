@@ -6,7 +6,6 @@ import {
   defaultHeartbeatResponse,
   defaultJoinGroupResponse,
   defaultLeaveGroupResponse,
-  defaultLeaveGroupResponseMember,
   defaultSyncGroupResponse,
 } from '../../../protocol/generated/index.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
@@ -27,9 +26,6 @@ const LEAVE_LIST_SINCE = 3
  * accounted to the member instead.
  */
 const WAITING_REQUEST_BYTES = 1024
-
-type Ports = Pick<GroupApiPorts, 'coordinator'>
-type WaitingPorts = Pick<GroupApiPorts, 'coordinator' | 'environment'>
 
 /**
  * Replaces the result of a wait with a retriable error if the client's SASL session has expired or was
@@ -57,14 +53,14 @@ function rejectIfSessionEnded<Reply>(
  * - 7: a missing protocol name is null instead of empty.
  * - 9: a rejoining group leader can be instructed to skip the assignment (F11).
  */
-export function joinGroupHandler({ coordinator, environment }: WaitingPorts): Handler<'JoinGroup'> {
+export function joinGroupHandler({ coordinator, environment }: GroupApiPorts): Handler<'JoinGroup'> {
   return (request, context) => {
     const { apiVersion, connection } = context
     const { memberId } = request
     if (!context.tryPark(WAITING_REQUEST_BYTES))
       return joinResponse({ rejected: 'overloaded' }, memberId, apiVersion)
     return coordinator
-      .submit<'join'>(joinCommand(request, context), connection)
+      .submit(joinCommand(request, context), connection)
       .then((reply) =>
         joinResponse(rejectIfSessionEnded(reply, connection, environment), memberId, apiVersion),
       )
@@ -128,7 +124,7 @@ function joinResponse(
  * Versions:
  * - 5: the member must send its protocol type and name.
  */
-export function syncGroupHandler({ coordinator, environment }: WaitingPorts): Handler<'SyncGroup'> {
+export function syncGroupHandler({ coordinator, environment }: GroupApiPorts): Handler<'SyncGroup'> {
   return (request, context) => {
     const { apiVersion, connection } = context
     if (
@@ -138,7 +134,7 @@ export function syncGroupHandler({ coordinator, environment }: WaitingPorts): Ha
       return { ...defaultSyncGroupResponse(), errorCode: ERROR_CODES.INCONSISTENT_GROUP_PROTOCOL }
     if (!context.tryPark(WAITING_REQUEST_BYTES)) return syncResponse({ rejected: 'overloaded' })
     return coordinator
-      .submit<'sync'>(syncCommand(request), connection)
+      .submit(syncCommand(request), connection)
       .then((reply) => syncResponse(rejectIfSessionEnded(reply, connection, environment)))
   }
 }
@@ -175,10 +171,10 @@ function syncResponse(reply: SyncReply | Rejected): ResponseOf<'SyncGroup'> {
  * Handles Heartbeat. Returns success while the coordinator is loading, because the member's generation may
  * still be current.
  */
-export function heartbeatHandler({ coordinator }: Ports): Handler<'Heartbeat'> {
+export function heartbeatHandler({ coordinator }: GroupApiPorts): Handler<'Heartbeat'> {
   return async (request) => {
     const response = defaultHeartbeatResponse()
-    const reply = await coordinator.submit<'heartbeat'>({
+    const reply = await coordinator.submit({
       kind: 'heartbeat',
       groupId: request.groupId,
       generation: request.generationId,
@@ -197,14 +193,14 @@ export function heartbeatHandler({ coordinator }: Ports): Handler<'Heartbeat'> {
  * Versions:
  * - 3: a request can remove several members, by member ID or instance ID, each with its own result (F11).
  */
-export function leaveGroupHandler({ coordinator }: Ports): Handler<'LeaveGroup'> {
+export function leaveGroupHandler({ coordinator }: GroupApiPorts): Handler<'LeaveGroup'> {
   return async (request, { apiVersion }) => {
     const response = defaultLeaveGroupResponse()
     const isList = apiVersion >= LEAVE_LIST_SINCE
     const members = isList
       ? request.members.map(({ memberId, groupInstanceId }) => ({ memberId, instanceId: groupInstanceId }))
       : [{ memberId: request.memberId, instanceId: null }]
-    const reply = await coordinator.submit<'leave'>({ kind: 'leave', groupId: request.groupId, members })
+    const reply = await coordinator.submit({ kind: 'leave', groupId: request.groupId, members })
     if ('rejected' in reply) return { ...response, errorCode: coordinatorErrorCode(reply.rejected) }
     if (!isList) {
       const error = reply.error === 'NONE' ? reply.members[0]!.error : reply.error
@@ -214,7 +210,6 @@ export function leaveGroupHandler({ coordinator }: Ports): Handler<'LeaveGroup'>
       ...response,
       errorCode: ERROR_CODES[reply.error],
       members: reply.members.map(({ memberId, instanceId, error }) => ({
-        ...defaultLeaveGroupResponseMember(),
         memberId,
         groupInstanceId: instanceId,
         errorCode: ERROR_CODES[error],

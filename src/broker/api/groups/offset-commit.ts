@@ -1,10 +1,7 @@
-import type { Uuid } from '../../../base/uuid.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
+import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import {
-  defaultOffsetCommitResponse,
-  type OffsetCommitRequestTopic,
-} from '../../../protocol/generated/index.ts'
+import type { OffsetCommitRequestTopic } from '../../../protocol/generated/index.ts'
 import type { CommitCommand, OffsetToCommit } from '../../coordinator/groups/group-types.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
@@ -23,20 +20,6 @@ interface PartitionResult {
 }
 
 /**
- * The response entries of an OffsetCommit request, and the offsets of the partitions that exist. `results[i]`
- * is the entry for `offsets[i]`.
- */
-interface CommitPlan {
-  readonly topics: readonly {
-    readonly name: string
-    readonly topicId: Uuid
-    readonly partitions: readonly PartitionResult[]
-  }[]
-  readonly offsets: readonly OffsetToCommit[]
-  readonly results: readonly PartitionResult[]
-}
-
-/**
  * Handles OffsetCommit. Responds once the offsets are durable (F8). Unknown partitions get an error without
  * failing the others.
  *
@@ -44,14 +27,10 @@ interface CommitPlan {
  * - 9: an unknown group yields GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.
  * - 10: uses topic IDs instead of names.
  */
-export function offsetCommitHandler({
-  coordinator,
-  topics,
-}: Pick<GroupApiPorts, 'coordinator' | 'topics'>): Handler<'OffsetCommit'> {
+export function offsetCommitHandler({ coordinator, topics }: GroupApiPorts): Handler<'OffsetCommit'> {
   return async (request, { apiVersion }) => {
     const usesTopicIds = apiVersion >= TOPIC_IDS_SINCE
-    const plan = planCommit(request.topics, usesTopicIds, topics)
-    if (plan.offsets.length > 0) {
+    return commitExistingPartitions(request.topics, usesTopicIds, topics, async (offsets) => {
       const command: CommitCommand = {
         kind: 'commit',
         groupId: request.groupId,
@@ -59,23 +38,12 @@ export function offsetCommitHandler({
         memberId: request.memberId,
         instanceId: request.groupInstanceId,
         retentionMs: request.retentionTimeMs,
-        offsets: plan.offsets,
+        offsets,
       }
-      const reply = await (usesTopicIds
-        ? coordinator.submit<'commit'>(command)
-        : coordinator.commitByName(command))
-      plan.results.forEach((result, index) => {
-        result.errorCode =
-          'rejected' in reply
-            ? coordinatorErrorCode(reply.rejected)
-            : errorCodeOf(reply.errors[index]!, apiVersion)
-      })
-    }
-    const topicResults = plan.topics.map(({ partitions, ...topic }) => ({
-      ...topic,
-      partitions: [...partitions],
-    }))
-    return { ...defaultOffsetCommitResponse(), topics: topicResults }
+      const reply = await (usesTopicIds ? coordinator.submit(command) : coordinator.commitByName(command))
+      if ('rejected' in reply) return coordinatorErrorCode(reply.rejected)
+      return reply.errors.map((error) => errorCodeOf(error, apiVersion))
+    })
   }
 }
 
@@ -84,11 +52,16 @@ function errorCodeOf(error: keyof typeof ERROR_CODES, apiVersion: number): numbe
   return needsLegacyCode ? ERROR_CODES.ILLEGAL_GENERATION : ERROR_CODES[error]
 }
 
-function planCommit(
+/**
+ * Passes the offsets of existing partitions to `commit`, and resolves to the OffsetCommit or TxnOffsetCommit
+ * response. `commit` resolves to one error code for all offsets, or to one per offset.
+ */
+export async function commitExistingPartitions(
   requested: readonly OffsetCommitRequestTopic[],
   usesTopicIds: boolean,
   topics: TopicResolver,
-): CommitPlan {
+  commit: (offsets: readonly OffsetToCommit[]) => Promise<number | readonly number[]>,
+): Promise<ResponseOf<'OffsetCommit'>> {
   const offsets: OffsetToCommit[] = []
   const results: PartitionResult[] = []
   const planned = requested.map((topic) => {
@@ -115,5 +88,8 @@ function planCommit(
     })
     return { name: topic.name, topicId: topic.topicId, partitions }
   })
-  return { topics: planned, offsets, results }
+  const errors = offsets.length === 0 ? [] : await commit(offsets)
+  for (const [index, result] of results.entries())
+    result.errorCode = typeof errors === 'number' ? errors : errors[index]!
+  return { throttleTimeMs: 0, topics: planned }
 }

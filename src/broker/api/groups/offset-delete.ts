@@ -5,15 +5,12 @@ import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts } from './ports.ts'
 
 /** Handles OffsetDelete. Returns a result for every requested partition, in request order. */
-export function offsetDeleteHandler({
-  coordinator,
-  topics,
-}: Pick<GroupApiPorts, 'coordinator' | 'topics'>): Handler<'OffsetDelete'> {
+export function offsetDeleteHandler({ coordinator, topics }: GroupApiPorts): Handler<'OffsetDelete'> {
   return async (request) => {
     const response = defaultOffsetDeleteResponse()
     const exists = (topic: string, partition: number) =>
       partition >= 0 && partition < topics.partitionCountOf(topic)
-    const reply = await coordinator.submit<'delete-offsets'>({
+    const reply = await coordinator.submit({
       kind: 'delete-offsets',
       groupId: request.groupId,
       topics: request.topics.map(({ name, partitions }) => ({

@@ -1,9 +1,9 @@
+import { groupBy } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
+import { ZERO_UUID } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultOffsetFetchResponse,
-  defaultOffsetFetchResponseGroup,
   type OffsetFetchRequestGroup,
   type OffsetFetchResponseGroup,
   type OffsetFetchResponseGroupTopic,
@@ -18,9 +18,6 @@ const GROUP_ERROR_SINCE = 2
 const GROUP_LIST_SINCE = 8
 const TOPIC_IDS_SINCE = 10
 
-type Ports = Pick<GroupApiPorts, 'coordinator' | 'topics' | 'environment'>
-type RequestedTopic = NonNullable<OffsetFetchRequestGroup['topics']>[number]
-
 /**
  * Handles OffsetFetch: returns a group's committed offsets.
  *
@@ -32,7 +29,7 @@ type RequestedTopic = NonNullable<OffsetFetchRequestGroup['topics']>[number]
  * - 8: a request can contain several groups (KIP-709).
  * - 10: uses topic IDs instead of names.
  */
-export function offsetFetchHandler(ports: Ports): Handler<'OffsetFetch'> {
+export function offsetFetchHandler(ports: GroupApiPorts): Handler<'OffsetFetch'> {
   return async (request, { apiVersion }) => {
     const response = defaultOffsetFetchResponse()
     if (apiVersion >= GROUP_LIST_SINCE) {
@@ -52,19 +49,19 @@ export function offsetFetchHandler(ports: Ports): Handler<'OffsetFetch'> {
       ...response,
       topics: (topics ?? []).map(({ name, partitionIndexes }) => ({
         name,
-        partitions: partitionIndexes.map((partition) => noOffsetResult(partition, group.errorCode)),
+        partitions: noOffsets(partitionIndexes, group.errorCode),
       })),
     }
   }
 }
 
 async function fetchGroup(
-  { coordinator, topics }: Ports,
+  { coordinator, topics }: GroupApiPorts,
   requested: OffsetFetchRequestGroup,
   requireStable: boolean,
   usesTopicIds: boolean,
 ): Promise<OffsetFetchResponseGroup> {
-  const group = { ...defaultOffsetFetchResponseGroup(), groupId: requested.groupId }
+  const group = { groupId: requested.groupId, topics: [], errorCode: ERROR_CODES.NONE }
   const { known, unknown } = resolveTopics(requested.topics, usesTopicIds, topics)
   const reply = await coordinator.fetchOffsets({
     kind: 'fetch-offsets',
@@ -84,30 +81,10 @@ async function fetchGroup(
 
 /** Merges request entries for the same group. If any entry requests all topics, so does the merged entry. */
 function dedupeGroups(groups: readonly OffsetFetchRequestGroup[]): Iterable<OffsetFetchRequestGroup> {
-  const merged = new Map<string, OffsetFetchRequestGroup & { readonly topics: RequestedTopic[] | null }>()
-  for (const group of groups) {
-    const existing = merged.get(group.groupId)
-    if (existing === undefined)
-      merged.set(group.groupId, { ...group, topics: group.topics === null ? null : [...group.topics] })
-    else if (group.topics === null) merged.set(group.groupId, { ...existing, topics: null })
-    else if (existing.topics !== null) for (const topic of group.topics) existing.topics.push(topic)
-  }
-  return merged.values()
-}
-
-/** Merges request entries for the same topic and removes duplicate partitions. */
-function dedupeTopics(topics: readonly RequestedTopic[]): Iterable<RequestedTopic> {
-  const merged = new Map<string, RequestedTopic & { readonly indexes: Set<number> }>()
-  for (const topic of topics) {
-    const key = `${topic.topicId}${topic.name}`
-    const existing = merged.get(key)
-    if (existing === undefined) merged.set(key, { ...topic, indexes: new Set(topic.partitionIndexes) })
-    else for (const index of topic.partitionIndexes) existing.indexes.add(index)
-  }
-  return Array.from(merged.values(), ({ indexes, ...topic }) => ({
-    ...topic,
-    partitionIndexes: [...indexes],
-  }))
+  return Array.from(groupBy(groups, ({ groupId }) => groupId).values(), (entries) => {
+    const isAllTopics = entries.some(({ topics }) => topics === null)
+    return { ...entries[0]!, topics: isAllTopics ? null : entries.flatMap(({ topics }) => topics!) }
+  })
 }
 
 /**
@@ -122,27 +99,24 @@ function resolveTopics(
   const unknown: OffsetFetchResponseGroupTopic[] = []
   if (requested === null) return { known: null, unknown }
   const known: TopicPartitions[] = []
-  for (const { name, topicId, partitionIndexes } of dedupeTopics(requested)) {
+  for (const entries of groupBy(requested, ({ topicId, name }) => `${topicId}${name}`).values()) {
+    const { name, topicId } = entries[0]!
+    const partitionIndexes = [...new Set(entries.flatMap((entry) => entry.partitionIndexes))]
     const topic = usesTopicIds ? topics.nameOf(topicId) : name
     if (topic !== null) known.push({ topic, partitions: partitionIndexes })
-    else unknown.push(unknownTopicResult(topicId, partitionIndexes))
+    else
+      unknown.push({
+        name: '',
+        topicId,
+        partitions: noOffsets(partitionIndexes, ERROR_CODES.UNKNOWN_TOPIC_ID),
+      })
   }
   return { known, unknown }
 }
 
-function unknownTopicResult(topicId: Uuid, partitions: readonly number[]): OffsetFetchResponseGroupTopic {
-  const results = partitions.map((partition) => noOffsetResult(partition, ERROR_CODES.UNKNOWN_TOPIC_ID))
-  return { name: '', topicId, partitions: results }
-}
-
-function noOffsetResult(partition: number, errorCode: number) {
-  return {
-    partitionIndex: partition,
-    committedOffset: -1,
-    committedLeaderEpoch: -1,
-    metadata: '',
-    errorCode,
-  }
+function noOffsets(partitionIndexes: readonly number[], errorCode: number) {
+  const result = { committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode }
+  return partitionIndexes.map((partitionIndex) => ({ partitionIndex, ...result }))
 }
 
 function offsetResult({ partition, offset, leaderEpoch, metadata, error }: FetchedOffset) {

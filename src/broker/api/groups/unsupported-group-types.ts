@@ -1,5 +1,5 @@
 import { ZERO_UUID } from '../../../base/uuid.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError, ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type DescribeShareGroupOffsetsRequestGroup,
   type DescribeShareGroupOffsetsResponseGroup,
@@ -12,25 +12,14 @@ import {
   defaultStreamsGroupDescribeResponseGroup,
   defaultStreamsGroupHeartbeatResponse,
 } from '../../../protocol/generated/index.ts'
-import type { HandlersFor } from '../../net/handler.ts'
+import type { Handlers } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 
 /**
  * The Kafka APIs for the group types that are not supported: KIP-848 consumer groups, share groups and
  * streams groups.
  */
-export type UnsupportedGroupApi =
-  | 'ConsumerGroupDescribe'
-  | 'ShareGroupDescribe'
-  | 'StreamsGroupDescribe'
-  | 'DescribeShareGroupOffsets'
-  | 'AlterShareGroupOffsets'
-  | 'DeleteShareGroupOffsets'
-  | 'ConsumerGroupHeartbeat'
-  | 'ShareGroupHeartbeat'
-  | 'ShareFetch'
-  | 'ShareAcknowledge'
-  | 'StreamsGroupHeartbeat'
+export type UnsupportedGroupApi = keyof typeof unsupportedGroupHandlers
 
 type GroupType = 'consumer' | 'share' | 'streams'
 
@@ -41,14 +30,13 @@ type GroupType = 'consumer' | 'share' | 'streams'
  * Clients report this error or fall back to the classic protocol. If the API were not advertised at all, some
  * would wait forever.
  */
-const UNSUPPORTED: {
-  readonly [K in GroupType]: { readonly errorCode: number; readonly errorMessage: string }
-} = {
-  consumer: unsupportedError(
+const UNSUPPORTED: Record<GroupType, ApiError> = {
+  consumer: apiError(
+    'UNSUPPORTED_VERSION',
     'The KIP-848 consumer group protocol is not supported: use group.protocol=classic',
   ),
-  share: unsupportedError('Share groups are not supported'),
-  streams: unsupportedError('Streams groups are not supported: use group.protocol=classic'),
+  share: apiError('UNSUPPORTED_VERSION', 'Share groups are not supported'),
+  streams: apiError('UNSUPPORTED_VERSION', 'Streams groups are not supported: use group.protocol=classic'),
 }
 
 /**
@@ -56,63 +44,24 @@ const UNSUPPORTED: {
  * lookups fail as Kafka 4.3's do for a group of another type. After ConsumerGroupDescribe fails, clients fall
  * back to DescribeGroups.
  */
-export const unsupportedGroupHandlers: HandlersFor<UnsupportedGroupApi> = {
-  ConsumerGroupDescribe: ({ groupIds }) => ({
-    throttleTimeMs: 0,
-    groups: groupIds.map((groupId) => ({
-      ...defaultConsumerGroupDescribeResponseGroup(),
-      ...groupNotFoundError('consumer', groupId),
-      groupId,
-    })),
-  }),
-  ShareGroupDescribe: ({ groupIds }) => ({
-    throttleTimeMs: 0,
-    groups: groupIds.map((groupId) => ({
-      ...defaultShareGroupDescribeResponseGroup(),
-      ...groupNotFoundError('share', groupId),
-      groupId,
-    })),
-  }),
-  StreamsGroupDescribe: ({ groupIds }) => ({
-    throttleTimeMs: 0,
-    groups: groupIds.map((groupId) => ({
-      ...defaultStreamsGroupDescribeResponseGroup(),
-      ...groupNotFoundError('streams', groupId),
-      groupId,
-    })),
-  }),
+export const unsupportedGroupHandlers = {
+  ConsumerGroupDescribe: describeNotFound('consumer', defaultConsumerGroupDescribeResponseGroup),
+  ShareGroupDescribe: describeNotFound('share', defaultShareGroupDescribeResponseGroup),
+  StreamsGroupDescribe: describeNotFound('streams', defaultStreamsGroupDescribeResponseGroup),
   DescribeShareGroupOffsets: ({ groups }) => ({ throttleTimeMs: 0, groups: groups.map(emptyShareOffsets) }),
-  AlterShareGroupOffsets: ({ groupId }) => ({
-    throttleTimeMs: 0,
-    ...groupNotFoundError('share', groupId),
-    responses: [],
-  }),
-  DeleteShareGroupOffsets: ({ groupId }) => ({
-    throttleTimeMs: 0,
-    ...groupNotFoundError('share', groupId),
-    responses: [],
-  }),
+  AlterShareGroupOffsets: shareGroupNotFound,
+  DeleteShareGroupOffsets: shareGroupNotFound,
   ConsumerGroupHeartbeat: () => ({ ...defaultConsumerGroupHeartbeatResponse(), ...UNSUPPORTED.consumer }),
   ShareGroupHeartbeat: () => ({ ...defaultShareGroupHeartbeatResponse(), ...UNSUPPORTED.share }),
   ShareFetch: () => ({ ...defaultShareFetchResponse(), ...UNSUPPORTED.share }),
   ShareAcknowledge: () => ({ ...defaultShareAcknowledgeResponse(), ...UNSUPPORTED.share }),
   StreamsGroupHeartbeat: () => ({ ...defaultStreamsGroupHeartbeatResponse(), ...UNSUPPORTED.streams }),
-}
+} satisfies Handlers
 
-function unsupportedError(errorMessage: string): { errorCode: number; errorMessage: string } {
-  return { errorCode: ERROR_CODES.UNSUPPORTED_VERSION, errorMessage }
-}
-
-function groupNotFoundError(
-  groupType: GroupType,
-  groupId: string,
-): { errorCode: number; errorMessage: string } {
+function groupNotFoundError(groupType: GroupType, groupId: string): ApiError {
   return groupId === ''
-    ? { errorCode: ERROR_CODES.INVALID_GROUP_ID, errorMessage: 'The group id must not be empty' }
-    : {
-        errorCode: ERROR_CODES.GROUP_ID_NOT_FOUND,
-        errorMessage: `The ${groupType} group ${truncateForMessage(groupId)} does not exist`,
-      }
+    ? apiError('INVALID_GROUP_ID', 'The group id must not be empty')
+    : apiError('GROUP_ID_NOT_FOUND', `The ${groupType} group ${truncateForMessage(groupId)} does not exist`)
 }
 
 /**
@@ -141,4 +90,15 @@ function emptyShareOffsets({
     errorCode: ERROR_CODES.NONE,
     errorMessage: null,
   }
+}
+
+function describeNotFound<Group>(type: GroupType, emptyGroup: () => Group) {
+  return ({ groupIds }: { readonly groupIds: readonly string[] }) => ({
+    throttleTimeMs: 0,
+    groups: groupIds.map((groupId) => ({ ...emptyGroup(), ...groupNotFoundError(type, groupId), groupId })),
+  })
+}
+
+function shareGroupNotFound({ groupId }: { readonly groupId: string }) {
+  return { throttleTimeMs: 0, ...groupNotFoundError('share', groupId), responses: [] }
 }

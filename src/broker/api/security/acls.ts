@@ -1,22 +1,27 @@
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError, invalidRequest } from '../../../protocol/error-codes.ts'
 import type {
+  CreateAclsRequestCreation,
   DeleteAclsRequestFilter,
   DeleteAclsResponseFilterResult,
+  DescribeAclsRequest,
   DescribeAclsResponseResource,
 } from '../../../protocol/generated/index.ts'
-import type { AclBinding } from '../../../security/acl/acl-binding.ts'
-import type { AclStore } from '../../../security/acl/acl-store.ts'
+import { type AclBinding, validateAcl } from '../../../security/acl/acl-binding.ts'
+import type { AclBindingFilter, AclStore } from '../../../security/acl/acl-store.ts'
+import { KAFKA_RESOURCE_TYPES } from '../../../security/model/access-control.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 import { mapTimeSliced } from '../time-sliced.ts'
 import {
+  ACL_CODE_ANY,
+  ACL_CODE_UNKNOWN,
+  ACL_FILTER_PATTERN_CODES,
   ACL_OPERATION_CODES,
   ACL_PATTERN_CODES,
   ACL_PERMISSION_CODES,
   ACL_RESOURCE_CODES,
 } from './acl-codes.ts'
-import { type AclOutcome, invalidAclRequest, parseAclCreation, parseAclFilter } from './acl-requests.ts'
 
 /** The Kafka APIs that manage ACLs. */
 export type AclApi = 'DescribeAcls' | 'CreateAcls' | 'DeleteAcls'
@@ -30,13 +35,10 @@ export interface AclPorts {
 /** The maximum number of ACLs that one request may create or delete. */
 const CHANGES_MAX = 10_000
 
-const SUCCESS: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: '' }
+const SUCCESS = apiError('NONE', '')
 /** In DeleteAcls, unlike the other two APIs, Kafka reports success with a null message. */
-const DELETE_SUCCESS: AclOutcome = { errorCode: ERROR_CODES.NONE, errorMessage: null }
-const DISABLED: AclOutcome = {
-  errorCode: ERROR_CODES.SECURITY_DISABLED,
-  errorMessage: 'No authorizer is configured on this broker',
-}
+const DELETE_SUCCESS = apiError('NONE')
+const DISABLED = apiError('SECURITY_DISABLED', 'No authorizer is configured on this broker')
 
 /**
  * Creates the ACL handlers. They neither list nor accept ACLs for resource types that Kafka does not have.
@@ -78,12 +80,12 @@ const DISABLED_HANDLERS: HandlersFor<AclApi> = {
 /** Creates the requested ACLs that do not exist yet. Resolves to one outcome per entry. */
 async function createAcls(
   acls: AclStore,
-  requested: readonly (AclBinding | AclOutcome)[],
-): Promise<AclOutcome[]> {
+  requested: readonly (AclBinding | ApiError)[],
+): Promise<ApiError[]> {
   const missing = requested.filter((entry) => !('errorCode' in entry || acls.has(entry))) as AclBinding[]
   if (missing.length > CHANGES_MAX) {
     const errorMessage = `A request can create at most ${CHANGES_MAX} ACLs`
-    return requested.map(() => ({ errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage }))
+    return requested.map(() => apiError('POLICY_VIOLATION', errorMessage))
   }
   const rejections = await acls.change(missing, true)
   const outcomes = new Map(missing.map((acl, index) => [acl, failureOf(rejections[index]) ?? SUCCESS]))
@@ -100,11 +102,11 @@ async function deleteAcls(
   timeSlice: TimeSlice,
 ): Promise<DeleteAclsResponseFilterResult[]> {
   let remaining = CHANGES_MAX
-  const found: (readonly AclBinding[] | AclOutcome)[] = []
+  const found: (readonly AclBinding[] | ApiError)[] = []
   for (const entry of filters) {
     const filter = parseAclFilter(entry)
     const matches = 'errorCode' in filter ? filter : await acls.find(filter, remaining)
-    found.push(matches ?? invalidAclRequest(`A request can delete at most ${CHANGES_MAX} ACLs`))
+    found.push(matches ?? invalidRequest(`A request can delete at most ${CHANGES_MAX} ACLs`))
     if (matches !== null && !('errorCode' in matches)) remaining -= matches.length
     if (timeSlice.isExpired) await timeSlice.next()
   }
@@ -128,8 +130,8 @@ async function deleteAcls(
  * Returns the retriable error for an ACL change that was rejected with this message, or null if the change
  * succeeded.
  */
-function failureOf(rejection: string | null | undefined): AclOutcome | null {
-  return rejection ? { errorCode: ERROR_CODES.REQUEST_TIMED_OUT, errorMessage: rejection } : null
+function failureOf(rejection: string | null | undefined): ApiError | null {
+  return rejection ? apiError('REQUEST_TIMED_OUT', rejection) : null
 }
 
 /** Groups ACLs by resource pattern for a DescribeAcls response. */
@@ -161,5 +163,55 @@ function entryOf({ principal, host, operation, permission }: AclBinding) {
     host,
     operation: ACL_OPERATION_CODES.codeOf(operation),
     permissionType: ACL_PERMISSION_CODES.codeOf(permission),
+  }
+}
+
+/**
+ * Converts a CreateAcls entry to an ACL, or returns an INVALID_REQUEST error. As in Kafka, any host and any
+ * principal of the form TYPE:NAME are accepted.
+ */
+function parseAclCreation(creation: CreateAclsRequestCreation): AclBinding | ApiError {
+  const { resourceName: name, principal, host } = creation
+  const type = ACL_RESOURCE_CODES.valueOf(creation.resourceType)
+  const pattern = ACL_PATTERN_CODES.valueOf(creation.resourcePatternType)
+  const operation = ACL_OPERATION_CODES.valueOf(creation.operation)
+  const permission = ACL_PERMISSION_CODES.valueOf(creation.permissionType)
+  if (type === null) return invalidRequest(`Invalid ACL resource type ${creation.resourceType}`)
+  if (pattern === null) return invalidRequest(`Invalid ACL pattern type ${creation.resourcePatternType}`)
+  if (operation === null) return invalidRequest(`Invalid ACL operation ${creation.operation}`)
+  if (permission === null) return invalidRequest(`Invalid ACL permission type ${creation.permissionType}`)
+  const acl: AclBinding = { type, pattern, name, principal, host, operation, permission }
+  const error = validateAcl(acl)
+  return error === null ? acl : invalidRequest(error)
+}
+
+/**
+ * Converts a request's ACL filter, or returns an error if a field is UNKNOWN. A filter with an out-of-range
+ * code matches no ACL.
+ */
+function parseAclFilter(request: DescribeAclsRequest): AclBindingFilter | ApiError {
+  const { resourceTypeFilter, patternTypeFilter, operation, permissionType } = request
+  const codes = [resourceTypeFilter, patternTypeFilter, operation, permissionType]
+  if (codes.includes(ACL_CODE_UNKNOWN))
+    return invalidRequest(
+      'An ACL filter must not have an UNKNOWN resource type, pattern type, operation or permission type',
+    )
+  const type = ACL_RESOURCE_CODES.valueOf(resourceTypeFilter)
+  const pattern = ACL_FILTER_PATTERN_CODES.valueOf(patternTypeFilter)
+  const operationName = ACL_OPERATION_CODES.valueOf(operation)
+  const permission = ACL_PERMISSION_CODES.valueOf(permissionType)
+  const hasOnlyKnownCodes =
+    pattern !== null &&
+    (operationName !== null || operation === ACL_CODE_ANY) &&
+    (permission !== null || permissionType === ACL_CODE_ANY)
+  const types = resourceTypeFilter === ACL_CODE_ANY ? KAFKA_RESOURCE_TYPES : type === null ? [] : [type]
+  return {
+    types: hasOnlyKnownCodes ? types : [],
+    pattern: pattern ?? 'any',
+    name: request.resourceNameFilter,
+    principal: request.principalFilter,
+    host: request.hostFilter,
+    operation: operationName,
+    permission,
   }
 }

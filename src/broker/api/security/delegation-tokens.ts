@@ -4,7 +4,6 @@ import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type CreateDelegationTokenRequest,
-  type DescribeDelegationTokenResponseToken,
   defaultCreateDelegationTokenResponse,
 } from '../../../protocol/generated/index.ts'
 import { ANONYMOUS, type Authorizer } from '../../../security/model/access-control.ts'
@@ -63,14 +62,10 @@ function createHandler(ports: DelegationTokenPorts): Handler<'CreateDelegationTo
     const requester = connection.principal.name
     const owner = request.ownerPrincipalName || requester
     const created = await createToken(ports, request, connection, owner)
-    const hasRequester = apiVersion >= REQUESTER_SINCE
-    const users = {
-      principalType: USER_PRINCIPAL_TYPE,
-      principalName: owner,
-      tokenRequesterPrincipalType: hasRequester ? USER_PRINCIPAL_TYPE : '',
-      tokenRequesterPrincipalName: hasRequester ? requester : '',
+    const response = {
+      ...defaultCreateDelegationTokenResponse(),
+      ...principalsOf(owner, requester, apiVersion),
     }
-    const response = { ...defaultCreateDelegationTokenResponse(), ...users }
     if (typeof created === 'number')
       return {
         ...response,
@@ -124,16 +119,12 @@ async function changeExpiry(
   connection: ConnectionInfo,
   change: (tokens: DelegationTokens, user: string) => Promise<number | TokenRejection>,
 ): Promise<ResponseOf<'RenewDelegationToken'>> {
+  const failure = (errorCode: number) => ({ errorCode, expiryTimestampMs: NO_TIMESTAMP, throttleTimeMs: 0 })
   const tokenStore = tokenStoreOrError(ports.tokens, connection)
-  if (typeof tokenStore === 'number')
-    return { errorCode: tokenStore, expiryTimestampMs: NO_TIMESTAMP, throttleTimeMs: 0 }
+  if (typeof tokenStore === 'number') return failure(tokenStore)
   const outcome = await change(tokenStore, connection.principal.name)
-  const isRejected = typeof outcome === 'string'
-  return {
-    errorCode: isRejected ? ERROR_CODE_BY_REJECTION[outcome] : ERROR_CODES.NONE,
-    expiryTimestampMs: isRejected ? NO_TIMESTAMP : outcome,
-    throttleTimeMs: 0,
-  }
+  if (typeof outcome === 'string') return failure(ERROR_CODE_BY_REJECTION[outcome])
+  return { errorCode: ERROR_CODES.NONE, expiryTimestampMs: outcome, throttleTimeMs: 0 }
 }
 
 /**
@@ -180,22 +171,24 @@ async function createToken(
   return typeof created === 'string' ? ERROR_CODE_BY_REJECTION[created] : created
 }
 
-function describeToken(
-  token: DelegationToken,
-  hmac: Buffer,
-  apiVersion: number,
-): DescribeDelegationTokenResponseToken {
-  const hasRequester = apiVersion >= REQUESTER_SINCE
+function describeToken(token: DelegationToken, hmac: Buffer, apiVersion: number) {
   return {
-    principalType: USER_PRINCIPAL_TYPE,
-    principalName: token.owner,
-    tokenRequesterPrincipalType: hasRequester ? USER_PRINCIPAL_TYPE : '',
-    tokenRequesterPrincipalName: hasRequester ? token.requester : '',
+    ...principalsOf(token.owner, token.requester, apiVersion),
     issueTimestamp: token.issuedMs,
     expiryTimestamp: token.expiresMs,
     maxTimestamp: token.maxTimestampMs,
     tokenId: token.id,
     hmac,
     renewers: token.renewers.map((principalName) => ({ principalType: USER_PRINCIPAL_TYPE, principalName })),
+  }
+}
+
+function principalsOf(owner: string, requester: string, apiVersion: number) {
+  const hasRequester = apiVersion >= REQUESTER_SINCE
+  return {
+    principalType: USER_PRINCIPAL_TYPE,
+    principalName: owner,
+    tokenRequesterPrincipalType: hasRequester ? USER_PRINCIPAL_TYPE : '',
+    tokenRequesterPrincipalName: hasRequester ? requester : '',
   }
 }

@@ -1,3 +1,4 @@
+import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 import { type AclApi, type AclPorts, aclHandlers } from './acls.ts'
 import {
@@ -5,7 +6,6 @@ import {
   type DelegationTokenPorts,
   delegationTokenHandlers,
 } from './delegation-tokens.ts'
-import { type SaslApi, saslHandlers } from './sasl.ts'
 import { type ScramUserApi, type ScramUserPorts, scramUserHandlers } from './scram-users.ts'
 
 /** The Kafka APIs for ACLs, delegation tokens, SASL and SCRAM credentials. */
@@ -22,4 +22,23 @@ export function securityHandlers(ports: SecurityPorts): HandlersFor<SecurityApi>
     ...saslHandlers,
     ...scramUserHandlers(ports),
   }
+}
+
+/** The Kafka APIs for SASL authentication. */
+type SaslApi = 'SaslHandshake' | 'SaslAuthenticate'
+
+const errorCode = ERROR_CODES.ILLEGAL_SASL_STATE
+
+/**
+ * The SASL handlers for listeners without SASL. They return ILLEGAL_SASL_STATE, and the client may continue
+ * without authenticating.
+ */
+const saslHandlers: HandlersFor<SaslApi> = {
+  SaslHandshake: () => ({ errorCode, mechanisms: [] }),
+  SaslAuthenticate: () => ({
+    errorCode,
+    errorMessage: 'SASL authentication is not enabled on this listener',
+    authBytes: Buffer.alloc(0),
+    sessionLifetimeMs: 0,
+  }),
 }

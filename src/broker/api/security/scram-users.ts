@@ -1,6 +1,6 @@
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type ApiError, apiError, ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type {
   AlterUserScramCredentialsRequestDeletion,
   AlterUserScramCredentialsRequestUpsertion,
@@ -9,9 +9,9 @@ import {
   deriveScramKeys,
   SCRAM_ITERATIONS_MIN,
   SCRAM_MECHANISMS,
-  type ScramKeys,
   type ScramMechanism,
 } from '../../../protocol/scram/keys.ts'
+import type { UserAccounts, UserChange } from '../../../security/users/user-accounts.ts'
 import type { Handler, HandlersFor } from '../../net/handler.ts'
 import { mapTimeSliced } from '../time-sliced.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
@@ -19,33 +19,12 @@ import { truncateForMessage } from '../truncate-for-message.ts'
 /** The Kafka APIs that manage SCRAM credentials (KIP-554). */
 export type ScramUserApi = 'DescribeUserScramCredentials' | 'AlterUserScramCredentials'
 
-/** A user's new SCRAM keys, by mechanism. Null keys delete the credential. */
-interface CredentialChange {
-  readonly user: string
-  readonly keys: readonly (readonly [ScramMechanism, ScramKeys | null])[]
-}
-
-/** The cluster's SCRAM credential store, as needed by the SCRAM handlers. */
-interface ScramAccounts {
-  names(): Iterable<string>
-  /** Returns the user's SCRAM keys, or null if the user has none for this mechanism. */
-  keysOf(user: string, mechanism: ScramMechanism): ScramKeys | null
-  /**
-   * Applies each change independently. Resolves to one entry per change: null on success, or else an error
-   * message.
-   */
-  change(changes: readonly CredentialChange[]): Promise<readonly (string | null)[]>
-}
+type ScramAccounts = Pick<UserAccounts, 'names' | 'keysOf' | 'change'>
 
 /** The dependencies of the SCRAM credential handlers. */
 export interface ScramUserPorts {
   readonly accounts: ScramAccounts
   readonly environment: Environment
-}
-
-interface CredentialError {
-  readonly errorCode: number
-  readonly errorMessage: string
 }
 
 /** The maximum SCRAM iteration count, as in Kafka 4.3. */
@@ -68,23 +47,19 @@ function describeHandler({ accounts, environment }: ScramUserPorts): Handler<'De
     for (const { name } of users ?? []) counts.set(name, (counts.get(name) ?? 0) + 1)
     if (counts.size === 0) for (const name of accounts.names()) counts.set(name, 1)
     const results = await mapTimeSliced(new TimeSlice(environment), counts, ([user, count]) => {
-      const credentialInfos = count > 1 ? [] : credentialsOf(accounts, user)
-      const error =
-        count > 1
-          ? duplicateUserError(user)
-          : credentialInfos.length === 0
-            ? credentialNotFoundError(user)
-            : null
-      return { user, errorCode: ERROR_CODES.NONE, errorMessage: null, ...error, credentialInfos }
+      if (count > 1) {
+        const message = `User ${truncateForMessage(user)} appears more than once in the request`
+        return { user, ...apiError('DUPLICATE_RESOURCE', message), credentialInfos: [] }
+      }
+      const credentialInfos = credentialsOf(accounts, user)
+      const error = credentialInfos.length === 0 ? credentialNotFoundError(user) : apiError('NONE')
+      return { user, ...error, credentialInfos }
     })
     return { throttleTimeMs: 0, errorCode: ERROR_CODES.NONE, errorMessage: null, results }
   }
 }
 
-function credentialsOf(
-  accounts: ScramAccounts,
-  user: string,
-): { readonly mechanism: number; readonly iterations: number }[] {
+function credentialsOf(accounts: ScramAccounts, user: string) {
   return SCRAM_MECHANISMS.flatMap((name, index) => {
     const keys = accounts.keysOf(user, name)
     return keys === null ? [] : [{ mechanism: index + 1, iterations: keys.iterations }]
@@ -93,11 +68,14 @@ function credentialsOf(
 
 function alterHandler({ accounts, environment }: ScramUserPorts): Handler<'AlterUserScramCredentials'> {
   return async ({ deletions, upsertions }) => {
-    const changesByUser = new Map<string, CredentialError | CredentialChange>()
-    const addChange = (name: string, change: () => CredentialError | CredentialChange): void => {
+    const changesByUser = new Map<string, ApiError | UserChange>()
+    const addChange = (name: string, change: () => ApiError | UserChange): void => {
       const existing = changesByUser.get(name)
       if (existing === undefined) changesByUser.set(name, change())
-      else if (!('errorCode' in existing)) changesByUser.set(name, duplicateChangeError(name))
+      else if (!('errorCode' in existing)) {
+        const message = `The SCRAM credentials of user ${truncateForMessage(name)} cannot be altered twice in one request`
+        changesByUser.set(name, apiError('DUPLICATE_RESOURCE', message))
+      }
     }
     const timeSlice = new TimeSlice(environment)
     await mapTimeSliced(timeSlice, deletions, (deletion) =>
@@ -110,12 +88,11 @@ function alterHandler({ accounts, environment }: ScramUserPorts): Handler<'Alter
     const rejections = changes.length === 0 ? [] : await accounts.change(changes)
     for (const [index, { user }] of changes.entries()) {
       const errorMessage = rejections[index] ?? null
-      if (errorMessage !== null)
-        changesByUser.set(user, { errorCode: ERROR_CODES.POLICY_VIOLATION, errorMessage })
+      if (errorMessage !== null) changesByUser.set(user, apiError('POLICY_VIOLATION', errorMessage))
     }
     const results = Array.from(changesByUser, ([user, change]) => ({
       user,
-      ...('errorCode' in change ? change : { errorCode: ERROR_CODES.NONE, errorMessage: null }),
+      ...('errorCode' in change ? change : apiError('NONE')),
     }))
     return { throttleTimeMs: 0, results }
   }
@@ -124,7 +101,7 @@ function alterHandler({ accounts, environment }: ScramUserPorts): Handler<'Alter
 function deletionOf(
   accounts: ScramAccounts,
   { name, mechanism }: AlterUserScramCredentialsRequestDeletion,
-): CredentialError | CredentialChange {
+): ApiError | UserChange {
   const parsedMechanism = mechanismOf(name, mechanism)
   if (typeof parsedMechanism !== 'string') return parsedMechanism
   return accounts.keysOf(name, parsedMechanism) === null
@@ -132,50 +109,32 @@ function deletionOf(
     : { user: name, keys: [[parsedMechanism, null]] }
 }
 
-function upsertionOf(
-  upsertion: AlterUserScramCredentialsRequestUpsertion,
-): CredentialError | CredentialChange {
+function upsertionOf(upsertion: AlterUserScramCredentialsRequestUpsertion): ApiError | UserChange {
   const { name, iterations, salt, saltedPassword } = upsertion
   const parsedMechanism = mechanismOf(name, upsertion.mechanism)
   if (typeof parsedMechanism !== 'string') return parsedMechanism
   if (iterations < SCRAM_ITERATIONS_MIN)
-    return unacceptableCredentialError(`SCRAM credentials need at least ${SCRAM_ITERATIONS_MIN} iterations`)
+    return apiError(
+      'UNACCEPTABLE_CREDENTIAL',
+      `SCRAM credentials need at least ${SCRAM_ITERATIONS_MIN} iterations`,
+    )
   if (iterations > ITERATIONS_MAX)
-    return unacceptableCredentialError(`SCRAM credentials can have at most ${ITERATIONS_MAX} iterations`)
-  if (saltedPassword.length === 0) return unacceptableCredentialError('The salted password must not be empty')
+    return apiError(
+      'UNACCEPTABLE_CREDENTIAL',
+      `SCRAM credentials can have at most ${ITERATIONS_MAX} iterations`,
+    )
+  if (saltedPassword.length === 0)
+    return apiError('UNACCEPTABLE_CREDENTIAL', 'The salted password must not be empty')
   const keys = deriveScramKeys(parsedMechanism, saltedPassword, Buffer.from(salt), iterations)
   return { user: name, keys: [[parsedMechanism, keys]] }
 }
 
-function mechanismOf(name: string, mechanism: number): ScramMechanism | CredentialError {
-  if (name === '') return unacceptableCredentialError('The user name must not be empty')
+function mechanismOf(name: string, mechanism: number): ScramMechanism | ApiError {
+  if (name === '') return apiError('UNACCEPTABLE_CREDENTIAL', 'The user name must not be empty')
   const errorMessage = `Unknown SCRAM mechanism ${mechanism}`
-  return (
-    SCRAM_MECHANISMS[mechanism - 1] ?? { errorCode: ERROR_CODES.UNSUPPORTED_SASL_MECHANISM, errorMessage }
-  )
+  return SCRAM_MECHANISMS[mechanism - 1] ?? apiError('UNSUPPORTED_SASL_MECHANISM', errorMessage)
 }
 
-function duplicateUserError(user: string): CredentialError {
-  return {
-    errorCode: ERROR_CODES.DUPLICATE_RESOURCE,
-    errorMessage: `User ${truncateForMessage(user)} appears more than once in the request`,
-  }
-}
-
-function duplicateChangeError(user: string): CredentialError {
-  return {
-    errorCode: ERROR_CODES.DUPLICATE_RESOURCE,
-    errorMessage: `The SCRAM credentials of user ${truncateForMessage(user)} cannot be altered twice in one request`,
-  }
-}
-
-function credentialNotFoundError(user: string): CredentialError {
-  return {
-    errorCode: ERROR_CODES.RESOURCE_NOT_FOUND,
-    errorMessage: `No such SCRAM credential for user ${truncateForMessage(user)}`,
-  }
-}
-
-function unacceptableCredentialError(errorMessage: string): CredentialError {
-  return { errorCode: ERROR_CODES.UNACCEPTABLE_CREDENTIAL, errorMessage }
+function credentialNotFoundError(user: string): ApiError {
+  return apiError('RESOURCE_NOT_FOUND', `No such SCRAM credential for user ${truncateForMessage(user)}`)
 }

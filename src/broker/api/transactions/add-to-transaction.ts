@@ -5,6 +5,7 @@ import {
   defaultAddPartitionsToTxnResponse,
 } from '../../../protocol/generated/index.ts'
 import { PartitionSet } from '../../coordinator/transactions/partition-set.ts'
+import { TRANSACTION_VERSION_2 } from '../../coordinator/transactions/transaction-types.ts'
 import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
@@ -13,11 +14,6 @@ import { transactionErrorCode } from './error-codes.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
 const BATCH_SINCE = 4
-/**
- * The transaction version in which a produced batch implicitly adds its partition, and each transaction has
- * its own producer epoch (KIP-890).
- */
-const TRANSACTION_VERSION_2 = 2
 
 type RequestedTransaction = AddPartitionsToTxnRequestTransaction
 type Topics = RequestedTransaction['topics']
@@ -85,7 +81,7 @@ async function addPartitions(
   )
     return (topic, partition) =>
       exists(topic, partition) ? ERROR_CODES.OPERATION_NOT_ATTEMPTED : ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
-  const reply = await ports.transactions.submit<'add-partitions'>({
+  const reply = await ports.transactions.submit({
     kind: 'add-partitions',
     transactionalId,
     producerId,
@@ -104,7 +100,7 @@ async function verifyPartitions(
 ): Promise<PartitionErrorLookup> {
   const { transactionalId, producerId, producerEpoch } = transaction
   if (transactionalId === '') return () => ERROR_CODES.INVALID_REQUEST
-  const reply = await ports.transactions.submit<'verify-partitions'>({
+  const reply = await ports.transactions.submit({
     kind: 'verify-partitions',
     transactionalId,
     producerId,
@@ -130,7 +126,7 @@ export function addOffsetsToTxnHandler(ports: TransactionApiPorts): Handler<'Add
     await ports.groups.host.ensureTopic()
     const partition = ports.groups.host.partitionOf(groupId)
     if (partition === null) return responseOf(ERROR_CODES.COORDINATOR_NOT_AVAILABLE)
-    const reply = await ports.transactions.submit<'add-partitions'>({
+    const reply = await ports.transactions.submit({
       kind: 'add-partitions',
       transactionalId,
       producerId,

@@ -1,5 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
+import { apiError, ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import {
   type DescribeProducersResponseTopic,
   type DescribeProducersResponseTopicPartition,
@@ -19,7 +19,10 @@ import type { TransactionApiPorts } from './ports.ts'
 const PRODUCERS_MAX = 100_000
 
 const ITEMS_PER_CLOCK_CHECK = 64
-const TOO_MANY_PRODUCERS_MESSAGE = `A response is limited to about ${PRODUCERS_MAX} producers: request fewer partitions at a time`
+const TOO_MANY_PRODUCERS = apiError(
+  'POLICY_VIOLATION',
+  `A response is limited to about ${PRODUCERS_MAX} producers: request fewer partitions at a time`,
+)
 
 type PartitionResult = DescribeProducersResponseTopicPartition
 
@@ -31,12 +34,7 @@ type PartitionResult = DescribeProducersResponseTopicPartition
 export function describeProducersHandler(ports: TransactionApiPorts): Handler<'DescribeProducers'> {
   return async (request) => {
     const timeSlice = new TimeSlice(ports.environment)
-    const indexesByTopic = await dedupeTopicPartitions(
-      timeSlice,
-      request.topics,
-      ({ name }) => name,
-      ({ partitionIndexes }) => partitionIndexes,
-    )
+    const indexesByTopic = await dedupeTopicPartitions(timeSlice, request.topics)
     const requested: (Partition | undefined)[] = []
     for (const [name, indexes] of indexesByTopic) {
       for (const index of indexes) requested.push(ports.partitions.get(name, index))
@@ -51,7 +49,7 @@ export function describeProducersHandler(ports: TransactionApiPorts): Handler<'D
         const result =
           remainingProducers > 0
             ? await describePartition(ports, name, index, deposed, timeSlice)
-            : policyViolationResult(index, TOO_MANY_PRODUCERS_MESSAGE)
+            : { partitionIndex: index, activeProducers: [], ...TOO_MANY_PRODUCERS }
         remainingProducers -= result.activeProducers.length
         partitions.push(result)
         if (timeSlice.isExpired) await timeSlice.next()
@@ -74,12 +72,8 @@ async function describePartition(
   const result = { ...defaultDescribeProducersResponseTopicPartition(), partitionIndex }
   const partition = partitions.get(topic, partitionIndex)
   const errorCode = partition?.replica.checkReader(NO_EPOCH) ?? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
-  if (partition === undefined || errorCode !== 0)
-    return { ...result, errorCode, errorMessage: errorMessage(errorCode) }
-  if (deposed.has(partition)) {
-    const notLeader = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
-    return { ...result, errorCode: notLeader, errorMessage: errorMessage(notLeader) }
-  }
+  if (partition === undefined || errorCode !== 0) return { ...result, ...standardError(errorCode) }
+  if (deposed.has(partition)) return { ...result, ...standardError(ERROR_CODES.NOT_LEADER_OR_FOLLOWER) }
   return { ...result, activeProducers: await producersOf(partition, timeSlice) }
 }
 
@@ -104,14 +98,4 @@ async function producersOf(
     if (producers.length % ITEMS_PER_CLOCK_CHECK === 0 && timeSlice.isExpired) await timeSlice.next()
   }
   return producers
-}
-
-function policyViolationResult(partitionIndex: number, message: string): PartitionResult {
-  const errorCode = ERROR_CODES.POLICY_VIOLATION
-  return {
-    ...defaultDescribeProducersResponseTopicPartition(),
-    partitionIndex,
-    errorCode,
-    errorMessage: message,
-  }
 }

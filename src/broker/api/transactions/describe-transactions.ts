@@ -29,7 +29,7 @@ async function describeTransaction(
 ): Promise<DescribeTransactionsResponseTransactionState> {
   const state = { ...defaultDescribeTransactionsResponseTransactionState(), transactionalId }
   if (transactionalId === '') return { ...state, errorCode: ERROR_CODES.INVALID_REQUEST }
-  const reply = await transactions.submit<'describe'>({ kind: 'describe', transactionalId })
+  const reply = await transactions.submit({ kind: 'describe', transactionalId })
   if ('rejected' in reply) return { ...state, errorCode: coordinatorErrorCode(reply.rejected) }
   const { record } = reply
   if (record === null) return { ...state, errorCode: ERROR_CODES[reply.error] }

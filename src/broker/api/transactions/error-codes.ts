@@ -5,11 +5,12 @@ import { ERROR_CODES, type ErrorName } from '../../../protocol/error-codes.ts'
  */
 const FENCED_SINCE = 2
 
-/**
- * Returns the code for `error` that clients of this version of AddPartitionsToTxn, AddOffsetsToTxn or EndTxn
- * understand (G4).
- */
-export function transactionErrorCode(error: ErrorName, apiVersion: number): number {
-  if (error === 'PRODUCER_FENCED' && apiVersion < FENCED_SINCE) return ERROR_CODES.INVALID_PRODUCER_EPOCH
+/** Returns the code for `error` that clients of this API version understand (G4). */
+export function transactionErrorCode(
+  error: ErrorName,
+  apiVersion: number,
+  fencedSince = FENCED_SINCE,
+): number {
+  if (error === 'PRODUCER_FENCED' && apiVersion < fencedSince) return ERROR_CODES.INVALID_PRODUCER_EPOCH
   return ERROR_CODES[error]
 }

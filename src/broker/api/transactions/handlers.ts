@@ -1,4 +1,4 @@
-import type { HandlersFor } from '../../net/handler.ts'
+import type { Handlers } from '../../net/handler.ts'
 import { addOffsetsToTxnHandler, addPartitionsToTxnHandler } from './add-to-transaction.ts'
 import { describeProducersHandler } from './describe-producers.ts'
 import { describeTransactionsHandler } from './describe-transactions.ts'
@@ -8,22 +8,11 @@ import type { TransactionApiPorts } from './ports.ts'
 import { txnOffsetCommitHandler } from './transactional-offset-commit.ts'
 import { writeTxnMarkersHandler } from './write-markers.ts'
 
-/** The Kafka APIs for running and inspecting transactions. */
-type TransactionApiName =
-  | 'AddPartitionsToTxn'
-  | 'AddOffsetsToTxn'
-  | 'EndTxn'
-  | 'WriteTxnMarkers'
-  | 'TxnOffsetCommit'
-  | 'DescribeProducers'
-  | 'DescribeTransactions'
-  | 'ListTransactions'
-
 /**
  * Creates the transaction handlers. InitProducerId is in `dataHandlers`, because non-transactional producers
  * use it too.
  */
-export function transactionHandlers(ports: TransactionApiPorts): HandlersFor<TransactionApiName> {
+export function transactionHandlers(ports: TransactionApiPorts) {
   return {
     AddPartitionsToTxn: addPartitionsToTxnHandler(ports),
     AddOffsetsToTxn: addOffsetsToTxnHandler(ports),
@@ -33,5 +22,5 @@ export function transactionHandlers(ports: TransactionApiPorts): HandlersFor<Tra
     DescribeProducers: describeProducersHandler(ports),
     DescribeTransactions: describeTransactionsHandler(ports),
     ListTransactions: listTransactionsHandler(ports),
-  }
+  } satisfies Handlers
 }

@@ -6,15 +6,11 @@ import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
+import { commitExistingPartitions } from '../groups/offset-commit.ts'
 import type { TransactionApiPorts } from './ports.ts'
 
 const ABORTABLE_SINCE = 4
 const IMPLICIT_ADD_SINCE = 5
-
-interface PartitionResult {
-  readonly partitionIndex: number
-  errorCode: number
-}
 
 /**
  * Handles TxnOffsetCommit: stores offsets that take effect when the transaction commits (G10).
@@ -26,34 +22,10 @@ interface PartitionResult {
  */
 export function txnOffsetCommitHandler(ports: TransactionApiPorts): Handler<'TxnOffsetCommit'> {
   return async (request, { apiVersion }) => {
-    const offsets: OffsetToCommit[] = []
-    const results: PartitionResult[] = []
-    const topics = request.topics.map(({ name, partitions }) => ({
-      name,
-      partitions: partitions.map((partition) => {
-        const { partitionIndex } = partition
-        const exists = partitionIndex >= 0 && partitionIndex < ports.topics.partitionCountOf(name)
-        const result: PartitionResult = { partitionIndex, errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION }
-        if (!exists) return result
-        results.push(result)
-        offsets.push({
-          topic: name,
-          topicId: ports.topics.idOf(name) ?? ZERO_UUID,
-          partition: partitionIndex,
-          offset: partition.committedOffset,
-          leaderEpoch: partition.committedLeaderEpoch,
-          metadata: partition.committedMetadata ?? '',
-        })
-        return result
-      }),
-    }))
-    if (offsets.length > 0) {
-      const errors = await commitOffsets(ports, request, offsets, apiVersion)
-      results.forEach((result, index) => {
-        result.errorCode = typeof errors === 'number' ? errors : errors[index]!
-      })
-    }
-    return { throttleTimeMs: 0, topics }
+    const topics = request.topics.map((topic) => ({ ...topic, topicId: ZERO_UUID }))
+    return commitExistingPartitions(topics, false, ports.topics, (offsets) =>
+      commitOffsets(ports, request, offsets, apiVersion),
+    )
   }
 }
 

@@ -37,12 +37,7 @@ async function startMarkerWrites(
   const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = requested
   const isCommit = requested.transactionResult
   const marker = { producerId, producerEpoch, coordinatorEpoch, isCommit, transactionVersion }
-  const indexesByTopic = await dedupeTopicPartitions(
-    timeSlice,
-    requested.topics,
-    ({ name }) => name,
-    ({ partitionIndexes }) => partitionIndexes,
-  )
+  const indexesByTopic = await dedupeTopicPartitions(timeSlice, requested.topics)
   const topics = []
   for (const [name, indexes] of indexesByTopic) {
     const partitions: { partitionIndex: number; errorCode: number }[] = []

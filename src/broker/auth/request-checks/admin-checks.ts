@@ -1,35 +1,18 @@
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import {
-  defaultAddRaftVoterResponse,
-  defaultAlterClientQuotasResponse,
-  defaultAlterConfigsResponse,
-  defaultAlterPartitionReassignmentsResponse,
-  defaultAlterReplicaLogDirsResponse,
-  defaultDescribeClientQuotasResponse,
-  defaultDescribeConfigsResponse,
-  defaultDescribeLogDirsResponse,
-  defaultDescribeQuorumResponse,
-  defaultElectLeadersResponse,
-  defaultIncrementalAlterConfigsResponse,
-  defaultListConfigResourcesResponse,
-  defaultListPartitionReassignmentsResponse,
-  defaultRemoveRaftVoterResponse,
-  defaultUnregisterBrokerResponse,
-  defaultUpdateFeaturesResponse,
-} from '../../../protocol/generated/index.ts'
+import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { isProtectedTopic } from '../../../security/protected-topics.ts'
 import { THROTTLE_CONFIG_NAMES } from '../../options/topic-config.ts'
 import {
+  CLUSTER,
   chainChecks,
+  GROUP,
   passThrough,
   type RequestChecks,
   type RequiredPermission,
   requireClusterPermission,
   requireForEach,
-  topLevelError,
+  TOPIC,
 } from './request-check.ts'
-import { errorCodeAndMessage } from './security-checks.ts'
 import { checkServiceConfigsOnAlter } from './service-config-checks.ts'
 
 const TOPIC_RESOURCE = 2
@@ -50,15 +33,10 @@ interface ConfigResource {
  * authorized on the topic or group, and all others on the cluster.
  */
 function configPermission(operation: 'describe-configs' | 'alter-configs') {
-  const topicPermission: RequiredPermission = { operation, type: 'topic' }
-  const groupPermission: RequiredPermission = { operation, type: 'group' }
-  const clusterPermission: RequiredPermission = { operation, type: 'cluster' }
-  return ({ resourceType }: ConfigResource): RequiredPermission =>
-    resourceType === TOPIC_RESOURCE
-      ? topicPermission
-      : resourceType === GROUP_RESOURCE
-        ? groupPermission
-        : clusterPermission
+  return ({ resourceType }: ConfigResource): RequiredPermission => {
+    if (resourceType === TOPIC_RESOURCE) return TOPIC[operation]
+    return resourceType === GROUP_RESOURCE ? GROUP[operation] : CLUSTER[operation]
+  }
 }
 
 function aclResourceName({ resourceType, resourceName }: ConfigResource): string {
@@ -86,7 +64,7 @@ function resourceToAuthorize(
 const alterPermission = configPermission('alter-configs')
 
 function deniedResource({ resourceType, resourceName }: ConfigResource, errorCode: number) {
-  return { ...errorCodeAndMessage(errorCode), resourceType, resourceName }
+  return { ...standardError(errorCode), resourceType, resourceName }
 }
 
 /** The authorization checks for the cluster administration APIs. */
@@ -97,16 +75,9 @@ export const ADMIN_CHECKS = {
     configPermission('describe-configs'),
     aclResourceName,
     (resource, errorCode) => ({ ...deniedResource(resource, errorCode), configs: [] }),
-    defaultDescribeConfigsResponse,
   ),
   AlterConfigs: chainChecks(
-    requireForEach(
-      ['resources', 'responses'],
-      alterPermission,
-      aclResourceName,
-      deniedResource,
-      defaultAlterConfigsResponse,
-    ),
+    requireForEach(['resources', 'responses'], alterPermission, aclResourceName, deniedResource),
     checkServiceConfigsOnAlter<'AlterConfigs'>(),
   ),
   IncrementalAlterConfigs: chainChecks(
@@ -115,17 +86,12 @@ export const ADMIN_CHECKS = {
       (resource) => alterPermission(resourceToAuthorize(resource)),
       (resource) => aclResourceName(resourceToAuthorize(resource)),
       deniedResource,
-      defaultIncrementalAlterConfigsResponse,
     ),
     checkServiceConfigsOnAlter<'IncrementalAlterConfigs'>(),
   ),
-  ListConfigResources: requireClusterPermission(
-    'describe-configs',
-    topLevelError(defaultListConfigResourcesResponse),
-  ),
-  DescribeLogDirs: requireClusterPermission('describe', topLevelError(defaultDescribeLogDirsResponse)),
+  ListConfigResources: requireClusterPermission('describe-configs'),
+  DescribeLogDirs: requireClusterPermission('describe'),
   AlterReplicaLogDirs: requireClusterPermission('alter', (errorCode, { dirs }) => ({
-    ...defaultAlterReplicaLogDirsResponse(),
     results: dirs.flatMap(({ topics }) =>
       topics.map(({ name, partitions }) => ({
         topicName: name,
@@ -134,40 +100,30 @@ export const ADMIN_CHECKS = {
     ),
   })),
   ElectLeaders: requireClusterPermission('alter', (errorCode, { topicPartitions }, apiVersion) => ({
-    ...defaultElectLeadersResponse(),
     errorCode: apiVersion >= ELECTION_ERROR_SINCE ? errorCode : ERROR_CODES.NONE,
     replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) => ({
       topic,
-      partitionResult: partitions.map((partitionId) => ({ ...errorCodeAndMessage(errorCode), partitionId })),
+      partitionResult: partitions.map((partitionId) => ({ ...standardError(errorCode), partitionId })),
     })),
   })),
   AlterPartitionReassignments: requireClusterPermission('alter', (errorCode, { topics }) => ({
-    ...defaultAlterPartitionReassignmentsResponse(),
-    ...errorCodeAndMessage(errorCode),
+    ...standardError(errorCode),
     responses: topics.map(({ name, partitions }) => ({
       name,
-      partitions: partitions.map(({ partitionIndex }) => ({
-        ...errorCodeAndMessage(errorCode),
-        partitionIndex,
-      })),
+      partitions: partitions.map(({ partitionIndex }) => ({ ...standardError(errorCode), partitionIndex })),
     })),
   })),
-  ListPartitionReassignments: requireClusterPermission(
-    'describe',
-    topLevelError(defaultListPartitionReassignmentsResponse),
-  ),
-  DescribeQuorum: requireClusterPermission('describe', topLevelError(defaultDescribeQuorumResponse)),
-  UpdateFeatures: requireClusterPermission('alter', topLevelError(defaultUpdateFeaturesResponse)),
-  UnregisterBroker: requireClusterPermission('alter', topLevelError(defaultUnregisterBrokerResponse)),
-  AddRaftVoter: requireClusterPermission('alter', topLevelError(defaultAddRaftVoterResponse)),
-  RemoveRaftVoter: requireClusterPermission('alter', topLevelError(defaultRemoveRaftVoterResponse)),
+  ListPartitionReassignments: requireClusterPermission('describe'),
+  DescribeQuorum: requireClusterPermission('describe'),
+  UpdateFeatures: requireClusterPermission('alter'),
+  UnregisterBroker: requireClusterPermission('alter'),
+  AddRaftVoter: requireClusterPermission('alter'),
+  RemoveRaftVoter: requireClusterPermission('alter'),
   DescribeClientQuotas: requireClusterPermission('describe-configs', (errorCode) => ({
-    ...defaultDescribeClientQuotasResponse(),
-    ...errorCodeAndMessage(errorCode),
+    ...standardError(errorCode),
     entries: null,
   })),
   AlterClientQuotas: requireClusterPermission('alter-configs', (errorCode, { entries }) => ({
-    ...defaultAlterClientQuotasResponse(),
-    entries: entries.map(({ entity }) => ({ ...errorCodeAndMessage(errorCode), entity })),
+    entries: entries.map(({ entity }) => ({ ...standardError(errorCode), entity })),
   })),
 } satisfies RequestChecks

@@ -1,9 +1,9 @@
-import type { ApiName } from '../../../protocol/api.ts'
-import type { Guard, GuardsFor } from '../../net/handler.ts'
+import { API_TABLE, type Api, type ApiName } from '../../../protocol/api.ts'
+import type { GuardsFor } from '../../net/handler.ts'
 import { ADMIN_CHECKS } from './admin-checks.ts'
 import { DATA_CHECKS } from './data-checks.ts'
 import { GROUP_CHECKS } from './group-checks.ts'
-import type { RequestCheckDependencies } from './request-check.ts'
+import type { RequestCheck, RequestCheckDependencies } from './request-check.ts'
 import { SECURITY_CHECKS } from './security-checks.ts'
 import { TOPIC_CHECKS } from './topic-checks.ts'
 import { TRANSACTION_CHECKS } from './transaction-checks.ts'
@@ -28,8 +28,9 @@ const CHECKS = {
 export function createRequestGuards(dependencies: RequestCheckDependencies): GuardsFor<keyof typeof CHECKS> {
   const guards: { [Name in ApiName]?: unknown } = {}
   for (const [name, check] of Object.entries(CHECKS))
-    guards[name as ApiName] = (check as (dependencies: RequestCheckDependencies) => Guard<never>)(
+    guards[name as ApiName] = (check as RequestCheck<ApiName>)(
       dependencies,
+      API_TABLE[name as ApiName] as Api,
     )
   return guards as GuardsFor<keyof typeof CHECKS>
 }

@@ -1,10 +1,7 @@
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
-  defaultDeleteRecordsResponse,
   defaultInitProducerIdResponse,
-  defaultListOffsetsResponse,
-  defaultOffsetForLeaderEpochResponse,
   defaultProduceResponse,
   defaultProduceResponseResponsePartitionResponse,
 } from '../../../protocol/generated/index.ts'
@@ -13,34 +10,22 @@ import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts
 import { CLOSE_CONNECTION } from '../../net/handler.ts'
 import {
   authorizationErrorCode,
+  CLUSTER,
   chainChecks,
+  hasPermission,
   mapResponse,
   passThrough,
   type RequestCheck,
   type RequestChecks,
-  type RequiredPermission,
   requireForEach,
   resolveTopicName,
-  topLevelError,
+  TOPIC,
+  TRANSACTIONAL_ID,
   unlessClusterPermission,
   withoutAudit,
 } from './request-check.ts'
 
-const WRITE: RequiredPermission = { operation: 'write', type: 'topic' }
-const DESCRIBE: RequiredPermission = { operation: 'describe', type: 'topic' }
-const DELETE: RequiredPermission = { operation: 'delete', type: 'topic' }
-const WRITE_TRANSACTIONAL_ID: RequiredPermission = { operation: 'write', type: 'transactional-id' }
-
 type ProducedTopic = RequestOf<'Produce'>['topicData'][number]
-
-/** Requires Write on each topic of a Produce request. Every partition of a denied topic gets an error. */
-const checkProduceTopics = requireForEach<'Produce', 'topicData', 'responses'>(
-  ['topicData', 'responses'],
-  WRITE,
-  resolveTopicName,
-  deniedProduceTopic,
-  defaultProduceResponse,
-)
 
 /**
  * Requires Write on the transactional ID if any batch is transactional. The batch headers decide this, not
@@ -51,7 +36,7 @@ const checkTransactionalBatches: RequestCheck<'Produce'> = (dependencies) => (re
   const errorCode =
     request.transactionalId === null
       ? ERROR_CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-      : authorizationErrorCode(dependencies, context, WRITE_TRANSACTIONAL_ID, request.transactionalId)
+      : authorizationErrorCode(dependencies, context, TRANSACTIONAL_ID.write, request.transactionalId)
   if (errorCode === ERROR_CODES.NONE) return handler(request, context)
   const responses = request.topicData.map((topic) => deniedProduceTopic(topic, errorCode))
   return { ...defaultProduceResponse(), responses }
@@ -89,33 +74,31 @@ function deniedProduceTopic({ name, topicId, partitionData }: ProducedTopic, err
  * needs IdempotentWrite on the cluster or Write on at least one topic (KIP-679).
  */
 const checkInitProducerId: RequestCheck<'InitProducerId'> = (dependencies) => (request, context, handler) => {
-  const { connection } = context
-  if (request.transactionalId !== null) {
-    const errorCode = authorizationErrorCode(
-      dependencies,
-      context,
-      WRITE_TRANSACTIONAL_ID,
-      request.transactionalId,
-    )
-    return errorCode === ERROR_CODES.NONE ? handler(request, context) : deniedInitProducerId(errorCode)
+  const { transactionalId } = request
+  const denied = (errorCode: number) => ({ ...defaultInitProducerIdResponse(), errorCode, producerEpoch: -1 })
+  if (transactionalId !== null) {
+    const errorCode = authorizationErrorCode(dependencies, context, TRANSACTIONAL_ID.write, transactionalId)
+    return errorCode === ERROR_CODES.NONE ? handler(request, context) : denied(errorCode)
   }
-  const { authorizer } = withoutAudit(dependencies)
-  return authorizer.allows(connection, 'idempotent-write', 'cluster', CLUSTER_RESOURCE_NAME) ||
-    authorizer.allowsAny(connection, 'write', 'topic')
-    ? handler(request, context)
-    : deniedInitProducerId(ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED)
+  const isAllowed =
+    hasPermission(dependencies, context, CLUSTER['idempotent-write'], CLUSTER_RESOURCE_NAME) ||
+    withoutAudit(dependencies).authorizer.allowsAny(context.connection, 'write', 'topic')
+  return isAllowed ? handler(request, context) : denied(ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED)
 }
-const deniedInitProducerId = topLevelError(() => ({ ...defaultInitProducerIdResponse(), producerEpoch: -1 }))
 
 /** The authorization checks for the APIs that produce, fetch and delete records. */
 export const DATA_CHECKS = {
-  Produce: chainChecks(closeIfDeniedWithoutAcks, checkTransactionalBatches, checkProduceTopics),
+  Produce: chainChecks(
+    closeIfDeniedWithoutAcks,
+    checkTransactionalBatches,
+    requireForEach(['topicData', 'responses'], TOPIC.write, resolveTopicName, deniedProduceTopic),
+  ),
   // The handler authorizes each partition on every read, because the partitions of a fetch session are not in
   // the request.
   Fetch: passThrough(),
   ListOffsets: requireForEach(
     ['topics', 'topics'],
-    DESCRIBE,
+    TOPIC.describe,
     resolveTopicName,
     ({ name, partitions }, errorCode) => ({
       name,
@@ -127,13 +110,12 @@ export const DATA_CHECKS = {
         leaderEpoch: -1,
       })),
     }),
-    defaultListOffsetsResponse,
   ),
   OffsetForLeaderEpoch: unlessClusterPermission(
     'cluster-action',
     requireForEach(
       ['topics', 'topics'],
-      DESCRIBE,
+      TOPIC.describe,
       ({ topic }) => topic,
       ({ topic, partitions }, errorCode) => ({
         topic,
@@ -144,18 +126,16 @@ export const DATA_CHECKS = {
           endOffset: -1,
         })),
       }),
-      defaultOffsetForLeaderEpochResponse,
     ),
   ),
   InitProducerId: checkInitProducerId,
   DeleteRecords: requireForEach(
     ['topics', 'topics'],
-    DELETE,
+    TOPIC.delete,
     resolveTopicName,
     ({ name, partitions }, errorCode) => ({
       name,
       partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode, lowWatermark: -1 })),
     }),
-    defaultDeleteRecordsResponse,
   ),
 } satisfies RequestChecks

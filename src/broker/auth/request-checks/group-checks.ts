@@ -1,37 +1,21 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { errorMessage } from '../../../protocol/error-codes.ts'
+import { standardError } from '../../../protocol/error-codes.ts'
 import {
-  defaultAlterShareGroupOffsetsResponse,
-  defaultConsumerGroupDescribeResponse,
   defaultConsumerGroupDescribeResponseGroup,
-  defaultConsumerGroupHeartbeatResponse,
-  defaultDeleteGroupsResponse,
-  defaultDeleteShareGroupOffsetsResponse,
-  defaultDescribeGroupsResponse,
   defaultDescribeGroupsResponseGroup,
-  defaultDescribeShareGroupOffsetsResponse,
-  defaultHeartbeatResponse,
-  defaultJoinGroupResponse,
-  defaultLeaveGroupResponse,
-  defaultOffsetCommitResponse,
-  defaultOffsetDeleteResponse,
-  defaultShareAcknowledgeResponse,
-  defaultShareFetchResponse,
-  defaultShareGroupDescribeResponse,
   defaultShareGroupDescribeResponseGroup,
-  defaultShareGroupHeartbeatResponse,
-  defaultStreamsGroupDescribeResponse,
   defaultStreamsGroupDescribeResponseGroup,
-  defaultStreamsGroupHeartbeatResponse,
-  defaultSyncGroupResponse,
 } from '../../../protocol/generated/index.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { mapTimeSliced } from '../../api/time-sliced.ts'
-import { filterAuthorizedOperations } from './authorized-operations.ts'
-import { checkFindCoordinator } from './find-coordinator.ts'
 import { checkOffsetFetch } from './offset-fetch.ts'
 import {
+  byVersion,
+  CLUSTER,
   chainChecks,
+  filterAuthorizedOperations,
   filterResponseList,
+  GROUP,
   mapResponse,
   type RequestCheck,
   type RequestChecks,
@@ -40,37 +24,51 @@ import {
   requirePermission,
   requirePermissionWithRecheck,
   resolveTopicName,
-  topLevelError,
+  TOPIC,
+  TRANSACTIONAL_ID,
   unlessClusterPermission,
 } from './request-check.ts'
 
-const READ: RequiredPermission = { operation: 'read', type: 'group' }
-const DESCRIBE: RequiredPermission = { operation: 'describe', type: 'group' }
-const DELETE: RequiredPermission = { operation: 'delete', type: 'group' }
-const READ_TOPIC: RequiredPermission = { operation: 'read', type: 'topic' }
+const COORDINATOR_KEYS_SINCE = 4
+const NO_COORDINATOR = { nodeId: -1, host: '', port: -1 }
 
-const groupOf = ({ groupId }: { readonly groupId: string | null }) => groupId ?? ''
+/** Authorizes FindCoordinator, which requires Describe on the group or transactional ID. */
+const checkFindCoordinator: RequestCheck<'FindCoordinator'> = (dependencies, api) => {
+  const permissionByKeyType = [GROUP.describe, TRANSACTIONAL_ID.describe, CLUSTER['cluster-action']]
+  const guards = permissionByKeyType.map((permission) => checkCoordinatorKeys(permission)(dependencies, api))
+  // The handler rejects an unknown key type.
+  return (request, context, handler) => (guards[request.keyType] ?? handler)(request, context, handler)
+}
+
+function checkCoordinatorKeys(permission: RequiredPermission): RequestCheck<'FindCoordinator'> {
+  const nameOf = (key: string) => (permission.type === 'cluster' ? CLUSTER_RESOURCE_NAME : key)
+  const denied = (errorCode: number) => ({ ...NO_COORDINATOR, ...standardError(errorCode) })
+  const deniedKey = (key: string, errorCode: number) => ({ ...denied(errorCode), key, errorMessage: '' })
+  return byVersion(
+    COORDINATOR_KEYS_SINCE,
+    requirePermission(permission, ({ key }) => nameOf(key), denied),
+    requireForEach(['coordinatorKeys', 'coordinators'], permission, nameOf, deniedKey),
+  )
+}
+
+export const groupOf = ({ groupId }: { readonly groupId: string | null }) => groupId ?? ''
 const identity = (name: string) => name
 
 interface RequestedPartitions {
   readonly partitions: readonly { readonly partitionIndex: number }[]
 }
 
-/** Returns a result with `errorCode` for each requested partition of a topic. */
-function partitionErrors({ partitions }: RequestedPartitions, errorCode: number) {
-  return partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode }))
+/** Returns a requested topic with `errorCode` for each of its partitions. */
+export function partitionErrors<Topic extends RequestedPartitions>(topic: Topic, errorCode: number) {
+  const { partitions, ...nameAndId } = topic
+  return { ...nameAndId, partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })) }
 }
 
 /**
  * Returns a function that builds the response entry for a denied group, with Kafka's standard error message.
  */
 function deniedGroup<Group extends object>(emptyGroup: () => Group) {
-  return (groupId: string, errorCode: number) => ({
-    ...emptyGroup(),
-    groupId,
-    errorCode,
-    errorMessage: errorMessage(errorCode),
-  })
+  return (groupId: string, errorCode: number) => ({ ...emptyGroup(), groupId, ...standardError(errorCode) })
 }
 
 /**
@@ -80,21 +78,12 @@ const filterGroupOperations: RequestCheck<'DescribeGroups'> =
   (dependencies) => (request, context, handler) => {
     const outcome = handler(request, context)
     if (!request.includeAuthorizedOperations) return outcome
-    const { authorizer, environment } = dependencies
     return mapResponse<'DescribeGroups'>(outcome, async (response) => ({
       ...response,
-      groups: await mapTimeSliced(new TimeSlice(environment), response.groups, (group) => {
+      groups: await mapTimeSliced(new TimeSlice(dependencies.environment), response.groups, (group) => {
         const { groupId, authorizedOperations: bits } = group
-        return {
-          ...group,
-          authorizedOperations: filterAuthorizedOperations(
-            authorizer,
-            context.connection,
-            'group',
-            groupId,
-            bits,
-          ),
-        }
+        const authorizedOperations = filterAuthorizedOperations(dependencies, context, 'group', groupId, bits)
+        return { ...group, authorizedOperations }
       }),
     }))
   }
@@ -105,103 +94,65 @@ const filterGroupOperations: RequestCheck<'DescribeGroups'> =
  */
 export const GROUP_CHECKS = {
   FindCoordinator: checkFindCoordinator,
-  JoinGroup: requirePermissionWithRecheck(READ, groupOf, topLevelError(defaultJoinGroupResponse)),
-  SyncGroup: requirePermissionWithRecheck(READ, groupOf, topLevelError(defaultSyncGroupResponse)),
-  Heartbeat: requirePermission(READ, groupOf, topLevelError(defaultHeartbeatResponse)),
-  LeaveGroup: requirePermission(READ, groupOf, topLevelError(defaultLeaveGroupResponse)),
+  JoinGroup: requirePermissionWithRecheck(GROUP.read, groupOf),
+  SyncGroup: requirePermissionWithRecheck(GROUP.read, groupOf),
+  Heartbeat: requirePermission(GROUP.read, groupOf),
+  LeaveGroup: requirePermission(GROUP.read, groupOf),
   OffsetCommit: chainChecks(
-    requirePermission(READ, groupOf, (errorCode, { topics }) => ({
-      ...defaultOffsetCommitResponse(),
-      topics: topics.map((topic) => ({ ...topic, partitions: partitionErrors(topic, errorCode) })),
+    requirePermission(GROUP.read, groupOf, (errorCode, { topics }) => ({
+      topics: topics.map((topic) => partitionErrors(topic, errorCode)),
     })),
-    requireForEach(
-      ['topics', 'topics'],
-      READ_TOPIC,
-      resolveTopicName,
-      (topic, errorCode) => ({ ...topic, partitions: partitionErrors(topic, errorCode) }),
-      defaultOffsetCommitResponse,
-    ),
+    requireForEach(['topics', 'topics'], TOPIC.read, resolveTopicName, partitionErrors),
   ),
   OffsetFetch: checkOffsetFetch,
   OffsetDelete: chainChecks(
-    requirePermission(DELETE, groupOf, topLevelError(defaultOffsetDeleteResponse)),
-    requireForEach(
-      ['topics', 'topics'],
-      READ_TOPIC,
-      resolveTopicName,
-      (topic, errorCode) => ({ name: topic.name, partitions: partitionErrors(topic, errorCode) }),
-      defaultOffsetDeleteResponse,
-    ),
+    requirePermission(GROUP.delete, groupOf),
+    requireForEach(['topics', 'topics'], TOPIC.read, resolveTopicName, partitionErrors),
   ),
-  ListGroups: unlessClusterPermission('describe', filterResponseList('groups', DESCRIBE, groupOf)),
+  ListGroups: unlessClusterPermission('describe', filterResponseList('groups', GROUP.describe, groupOf)),
   DescribeGroups: chainChecks(
     filterGroupOperations,
-    requireForEach(
-      ['groups', 'groups'],
-      DESCRIBE,
-      identity,
-      (groupId, errorCode) => ({ ...defaultDescribeGroupsResponseGroup(), groupId, errorCode }),
-      defaultDescribeGroupsResponse,
-    ),
+    requireForEach(['groups', 'groups'], GROUP.describe, identity, (groupId, errorCode) => ({
+      ...defaultDescribeGroupsResponseGroup(),
+      groupId,
+      errorCode,
+    })),
   ),
-  DeleteGroups: requireForEach(
-    ['groupsNames', 'results'],
-    DELETE,
-    identity,
-    (groupId, errorCode) => ({ groupId, errorCode }),
-    defaultDeleteGroupsResponse,
-  ),
+  DeleteGroups: requireForEach(['groupsNames', 'results'], GROUP.delete, identity, (groupId, errorCode) => ({
+    groupId,
+    errorCode,
+  })),
   // The following group types are not implemented and their responses reveal no topics, so only the group
   // permission is checked.
-  ConsumerGroupHeartbeat: requirePermission(
-    READ,
-    groupOf,
-    topLevelError(defaultConsumerGroupHeartbeatResponse),
-  ),
-  ShareGroupHeartbeat: requirePermission(READ, groupOf, topLevelError(defaultShareGroupHeartbeatResponse)),
-  StreamsGroupHeartbeat: requirePermission(
-    READ,
-    groupOf,
-    topLevelError(defaultStreamsGroupHeartbeatResponse),
-  ),
-  ShareFetch: requirePermission(READ, groupOf, topLevelError(defaultShareFetchResponse)),
-  ShareAcknowledge: requirePermission(READ, groupOf, topLevelError(defaultShareAcknowledgeResponse)),
+  ConsumerGroupHeartbeat: requirePermission(GROUP.read, groupOf),
+  ShareGroupHeartbeat: requirePermission(GROUP.read, groupOf),
+  StreamsGroupHeartbeat: requirePermission(GROUP.read, groupOf),
+  ShareFetch: requirePermission(GROUP.read, groupOf),
+  ShareAcknowledge: requirePermission(GROUP.read, groupOf),
   ConsumerGroupDescribe: requireForEach(
     ['groupIds', 'groups'],
-    DESCRIBE,
+    GROUP.describe,
     identity,
     deniedGroup(defaultConsumerGroupDescribeResponseGroup),
-    defaultConsumerGroupDescribeResponse,
   ),
   ShareGroupDescribe: requireForEach(
     ['groupIds', 'groups'],
-    DESCRIBE,
+    GROUP.describe,
     identity,
     deniedGroup(defaultShareGroupDescribeResponseGroup),
-    defaultShareGroupDescribeResponse,
   ),
   StreamsGroupDescribe: requireForEach(
     ['groupIds', 'groups'],
-    DESCRIBE,
+    GROUP.describe,
     identity,
     deniedGroup(defaultStreamsGroupDescribeResponseGroup),
-    defaultStreamsGroupDescribeResponse,
   ),
   DescribeShareGroupOffsets: requireForEach(
     ['groups', 'groups'],
-    DESCRIBE,
+    GROUP.describe,
     groupOf,
-    ({ groupId }, errorCode) => ({ groupId, topics: [], errorCode, errorMessage: errorMessage(errorCode) }),
-    defaultDescribeShareGroupOffsetsResponse,
+    ({ groupId }, errorCode) => ({ groupId, topics: [], ...standardError(errorCode) }),
   ),
-  AlterShareGroupOffsets: requirePermission(
-    READ,
-    groupOf,
-    topLevelError(defaultAlterShareGroupOffsetsResponse),
-  ),
-  DeleteShareGroupOffsets: requirePermission(
-    DELETE,
-    groupOf,
-    topLevelError(defaultDeleteShareGroupOffsetsResponse),
-  ),
+  AlterShareGroupOffsets: requirePermission(GROUP.read, groupOf),
+  DeleteShareGroupOffsets: requirePermission(GROUP.delete, groupOf),
 } satisfies RequestChecks

@@ -5,23 +5,19 @@ import { defaultOffsetFetchResponse } from '../../../protocol/generated/index.ts
 import type { Guard, RequestContext } from '../../net/handler.ts'
 import {
   authorizationErrorCode,
+  byVersion,
+  GROUP,
   mapResponse,
-  type RequestCheck,
   type RequestCheckDependencies,
-  type RequiredPermission,
   resolveTopicName,
+  TOPIC,
   withoutAudit,
 } from './request-check.ts'
 
 const GROUP_ERROR_SINCE = 2
 const GROUP_LIST_SINCE = 8
-const DESCRIBE_GROUP: RequiredPermission = { operation: 'describe', type: 'group' }
-const DESCRIBE_TOPIC: RequiredPermission = { operation: 'describe', type: 'topic' }
 
-type Request = RequestOf<'OffsetFetch'>
-type Response = ResponseOf<'OffsetFetch'>
-type RequestGroup = Request['groups'][number]
-type ResponseGroup = Response['groups'][number]
+type ResponseGroup = ResponseOf<'OffsetFetch'>['groups'][number]
 type ResponseTopic = ResponseGroup['topics'][number]
 type NamedTopic = Pick<ResponseTopic, 'name'> & Partial<Pick<ResponseTopic, 'topicId'>>
 
@@ -29,21 +25,16 @@ type NamedTopic = Pick<ResponseTopic, 'name'> & Partial<Pick<ResponseTopic, 'top
  * Authorizes OffsetFetch, which requires Describe on each group and topic. If the client requests all topics
  * of a group, unauthorized topics are omitted.
  */
-export const checkOffsetFetch: RequestCheck<'OffsetFetch'> = (dependencies) => {
-  const singleGroupGuard = createSingleGroupGuard(dependencies)
-  const multiGroupGuard = createMultiGroupGuard(dependencies)
-  return (request, context, handler) =>
-    (context.apiVersion < GROUP_LIST_SINCE ? singleGroupGuard : multiGroupGuard)(request, context, handler)
-}
+export const checkOffsetFetch = byVersion(GROUP_LIST_SINCE, createSingleGroupGuard, createMultiGroupGuard)
 
 function createMultiGroupGuard(dependencies: RequestCheckDependencies): Guard<'OffsetFetch'> {
   return (request, context, handler) => {
     const deniedGroups = new Map<string, ResponseGroup>()
     const deniedTopics = new Map<string, ResponseTopic[]>()
-    const groups: RequestGroup[] = []
+    const groups: RequestOf<'OffsetFetch'>['groups'] = []
     for (const group of request.groups) {
       const { groupId } = group
-      const errorCode = authorizationErrorCode(dependencies, context, DESCRIBE_GROUP, groupId)
+      const errorCode = authorizationErrorCode(dependencies, context, GROUP.describe, groupId)
       if (errorCode !== ERROR_CODES.NONE) {
         deniedGroups.set(groupId, { groupId, topics: [], errorCode })
         continue
@@ -67,7 +58,7 @@ function createMultiGroupGuard(dependencies: RequestCheckDependencies): Guard<'O
 
 function createSingleGroupGuard(dependencies: RequestCheckDependencies): Guard<'OffsetFetch'> {
   return (request, context, handler) => {
-    const errorCode = authorizationErrorCode(dependencies, context, DESCRIBE_GROUP, request.groupId)
+    const errorCode = authorizationErrorCode(dependencies, context, GROUP.describe, request.groupId)
     if (errorCode !== ERROR_CODES.NONE) {
       const hasTopLevelError = context.apiVersion >= GROUP_ERROR_SINCE
       const topics = hasTopLevelError
@@ -121,7 +112,7 @@ function topicErrorCode(
   const name = resolveTopicName(topic, dependencies)
   return name === null
     ? ERROR_CODES.NONE
-    : authorizationErrorCode(dependencies, context, DESCRIBE_TOPIC, name)
+    : authorizationErrorCode(dependencies, context, TOPIC.describe, name)
 }
 
 function deniedTopic(

@@ -1,10 +1,15 @@
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
-import type { ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
-import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
-import type { Authorizer, KAFKA_RESOURCE_TYPES, Operation } from '../../../security/model/access-control.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
+import type { Api, ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
+import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
+import {
+  type Authorizer,
+  CLUSTER_RESOURCE_NAME,
+  type KAFKA_RESOURCE_TYPES,
+  OPERATIONS,
+  type Operation,
+} from '../../../security/model/access-control.ts'
 import {
   CLOSE_CONNECTION,
   type Guard,
@@ -29,7 +34,10 @@ export interface RequestCheckDependencies {
 }
 
 /** The authorization rule of one Kafka API: a factory for the guard that wraps the API's handler. */
-export type RequestCheck<A extends ApiName> = (dependencies: RequestCheckDependencies) => Guard<A>
+export type RequestCheck<A extends ApiName> = (
+  dependencies: RequestCheckDependencies,
+  api: Api<A>,
+) => Guard<A>
 
 /** The authorization checks for a subset of the Kafka APIs, by API name. */
 export type RequestChecks = { readonly [A in ApiName]?: RequestCheck<A> }
@@ -38,6 +46,17 @@ export type RequestChecks = { readonly [A in ApiName]?: RequestCheck<A> }
 export interface RequiredPermission {
   readonly operation: Operation
   readonly type: (typeof KAFKA_RESOURCE_TYPES)[number]
+}
+
+/** The permissions on a topic, by operation, such as `TOPIC.read`. */
+export const TOPIC = permissionsOn('topic')
+export const GROUP = permissionsOn('group')
+export const CLUSTER = permissionsOn('cluster')
+export const TRANSACTIONAL_ID = permissionsOn('transactional-id')
+
+function permissionsOn(type: RequiredPermission['type']) {
+  const entries = OPERATIONS.map((operation) => [operation, { operation, type }])
+  return Object.fromEntries(entries) as Readonly<Record<Operation, RequiredPermission>>
 }
 
 /** The Kafka error code for a denied operation, by resource type. */
@@ -71,6 +90,23 @@ export function authorizationErrorCode(
   return authorizer.allows(connection, operation, type, name) ? ERROR_CODES.NONE : DENIAL_ERROR_CODES[type]
 }
 
+/** Returns whether the client has the permission, without auditing the check. */
+export function hasPermission(
+  { authorizer }: RequestCheckDependencies,
+  { connection }: RequestContext,
+  { operation, type }: RequiredPermission,
+  name: string,
+): boolean {
+  return (authorizer.unaudited ?? authorizer).allows(connection, operation, type, name)
+}
+
+/** Returns the fields in which the response to a denied request differs from the API's default response. */
+type DeniedFields<A extends ApiName> = (
+  errorCode: number,
+  request: RequestOf<A>,
+  apiVersion: number,
+) => Partial<ResponseOf<A>>
+type RequestItem<A extends ApiName, Field extends keyof RequestOf<A>> = ElementOf<RequestOf<A>[Field]>
 type Outcome<A extends ApiName> = HandlerResult<A> | Promise<HandlerResult<A>>
 type ElementOf<List> = NonNullable<List> extends readonly (infer Element)[] ? Element : never
 type AnyList = readonly unknown[]
@@ -83,17 +119,10 @@ export function passThrough<A extends ApiName>(): RequestCheck<A> {
   return () => (request, context, handler) => handler(request, context)
 }
 
-/**
- * Returns a function that builds a response with a top-level error code, plus Kafka's standard message if the
- * response has an `errorMessage` field.
- */
-export function topLevelError<Response extends { readonly errorCode: number }>(
-  emptyResponse: () => Response,
-): (errorCode: number) => Response {
-  return (errorCode) => {
-    const response = { ...emptyResponse(), errorCode }
-    return 'errorMessage' in response ? { ...response, errorMessage: errorMessage(errorCode) } : response
-  }
+/** Returns a response with a top-level error code, plus Kafka's standard message if it has that field. */
+function topLevelError<A extends ApiName>(api: Api<A>, errorCode: number): ResponseOf<A> {
+  const response = api.defaultResponse()
+  return { ...response, ...('errorMessage' in response ? standardError(errorCode) : { errorCode }) }
 }
 
 /**
@@ -110,19 +139,22 @@ export function resolveTopicName(
 }
 
 /**
- * Returns a check that requires a permission on the one resource that `nameOf` selects. If the client is
- * denied, `deniedResponse` builds the entire response.
+ * Returns a check that requires a permission on the one resource that `nameOf` selects. Without
+ * `deniedFields`, a denied client gets a top-level error, so the API's response must have `errorCode`.
  */
 export function requirePermission<A extends ApiName>(
-  permission: RequiredPermission,
+  { operation, type }: RequiredPermission,
   nameOf: (request: RequestOf<A>) => string,
-  deniedResponse: (errorCode: number, request: RequestOf<A>, apiVersion: number) => ResponseOf<A>,
+  deniedFields?: DeniedFields<A>,
 ): RequestCheck<A> {
-  return ({ authorizer }) =>
-    (request, context, handler) =>
-      authorizer.allows(context.connection, permission.operation, permission.type, nameOf(request))
-        ? handler(request, context)
-        : deniedResponse(DENIAL_ERROR_CODES[permission.type], request, context.apiVersion)
+  const errorCode = DENIAL_ERROR_CODES[type]
+  return ({ authorizer }, api) =>
+    (request, context, handler) => {
+      if (authorizer.allows(context.connection, operation, type, nameOf(request)))
+        return handler(request, context)
+      if (deniedFields === undefined) return topLevelError(api, errorCode)
+      return { ...api.defaultResponse(), ...deniedFields(errorCode, request, context.apiVersion) }
+    }
 }
 
 /**
@@ -132,16 +164,15 @@ export function requirePermission<A extends ApiName>(
 export function requirePermissionWithRecheck<A extends ApiName>(
   permission: RequiredPermission,
   nameOf: (request: RequestOf<A>) => string,
-  deniedResponse: (errorCode: number) => ResponseOf<A>,
 ): RequestCheck<A> {
-  return (dependencies) => (request, context, handler) => {
+  return (dependencies, api) => (request, context, handler) => {
     const name = nameOf(request)
     const errorCode = authorizationErrorCode(dependencies, context, permission, name)
-    if (errorCode !== ERROR_CODES.NONE) return deniedResponse(errorCode)
+    if (errorCode !== ERROR_CODES.NONE) return topLevelError(api, errorCode)
     // The callback must not refer to the request, which would stay in memory during the wait.
     return mapResponse<A>(handler(request, context), (response) => {
       const recheckErrorCode = authorizationErrorCode(withoutAudit(dependencies), context, permission, name)
-      return recheckErrorCode === ERROR_CODES.NONE ? response : deniedResponse(recheckErrorCode)
+      return recheckErrorCode === ERROR_CODES.NONE ? response : topLevelError(api, recheckErrorCode)
     })
   }
 }
@@ -149,9 +180,9 @@ export function requirePermissionWithRecheck<A extends ApiName>(
 /** Returns a check that requires permission for `operation` on the cluster resource. */
 export function requireClusterPermission<A extends ApiName>(
   operation: Operation,
-  deniedResponse: (errorCode: number, request: RequestOf<A>, apiVersion: number) => ResponseOf<A>,
+  deniedFields?: DeniedFields<A>,
 ): RequestCheck<A> {
-  return requirePermission({ operation, type: 'cluster' }, () => CLUSTER_RESOURCE_NAME, deniedResponse)
+  return requirePermission(CLUSTER[operation], () => CLUSTER_RESOURCE_NAME, deniedFields)
 }
 
 /** Returns a check that skips `check` if the client may perform `operation` on the cluster resource. */
@@ -159,13 +190,26 @@ export function unlessClusterPermission<A extends ApiName>(
   operation: Operation,
   check: RequestCheck<A>,
 ): RequestCheck<A> {
-  return (dependencies) => {
-    const guard = check(dependencies)
-    const { authorizer } = withoutAudit(dependencies)
+  return (dependencies, api) => {
+    const guard = check(dependencies, api)
     return (request, context, handler) =>
-      authorizer.allows(context.connection, operation, 'cluster', CLUSTER_RESOURCE_NAME)
+      hasPermission(dependencies, context, CLUSTER[operation], CLUSTER_RESOURCE_NAME)
         ? handler(request, context)
         : guard(request, context, handler)
+  }
+}
+
+/** Returns a check that applies `current` from API version `since`, and `legacy` to earlier versions. */
+export function byVersion<A extends ApiName>(
+  since: number,
+  legacy: RequestCheck<A>,
+  current: RequestCheck<A>,
+): RequestCheck<A> {
+  return (dependencies, api) => {
+    const legacyGuard = legacy(dependencies, api)
+    const currentGuard = current(dependencies, api)
+    return (request, context, handler) =>
+      (context.apiVersion < since ? legacyGuard : currentGuard)(request, context, handler)
   }
 }
 
@@ -174,9 +218,9 @@ export function unlessClusterPermission<A extends ApiName>(
  * allowed.
  */
 export function chainChecks<A extends ApiName>(...checks: readonly RequestCheck<A>[]): RequestCheck<A> {
-  return (dependencies) =>
+  return (dependencies, api) =>
     checks
-      .map((check) => check(dependencies))
+      .map((check) => check(dependencies, api))
       .reduceRight((nextGuard, guard) => (request, context, handler) => {
         const next: Handler<A> = (allowed) => nextGuard(allowed, context, handler)
         return guard(request, context, next)
@@ -194,25 +238,21 @@ export function requireForEach<
   ResponseField extends keyof ResponseOf<A>,
 >(
   [requestField, responseField]: readonly [RequestField, ResponseField],
-  permission: RequiredPermission | ((item: ElementOf<RequestOf<A>[RequestField]>) => RequiredPermission),
+  permission: RequiredPermission | ((item: RequestItem<A, RequestField>) => RequiredPermission),
   /**
    * Returns the item's resource name, or null if the resource does not exist. The handler then reports that
    * error.
    */
-  nameOf: (
-    item: ElementOf<RequestOf<A>[RequestField]>,
-    dependencies: RequestCheckDependencies,
-  ) => string | null,
+  nameOf: (item: RequestItem<A, RequestField>, dependencies: RequestCheckDependencies) => string | null,
   deniedResult: (
-    item: ElementOf<RequestOf<A>[RequestField]>,
+    item: RequestItem<A, RequestField>,
     errorCode: number,
     dependencies: RequestCheckDependencies,
   ) => ElementOf<ResponseOf<A>[ResponseField]>,
-  emptyResponse: () => ResponseOf<A>,
 ): RequestCheck<A> {
-  type Item = ElementOf<RequestOf<A>[RequestField]>
+  type Item = RequestItem<A, RequestField>
   const permissionFor = typeof permission === 'function' ? permission : () => permission
-  return (dependencies) => {
+  return (dependencies, api) => {
     const isAllowed = (item: Item, { connection }: RequestContext): boolean => {
       const name = nameOf(item, dependencies)
       const { operation, type } = permissionFor(item)
@@ -227,7 +267,9 @@ export function requireForEach<
         .filter((item) => !allowedSet.has(item))
         .map((item) => deniedResult(item, DENIAL_ERROR_CODES[permissionFor(item).type], dependencies))
       const allowedResponse =
-        allowed.length === 0 ? emptyResponse() : handler({ ...request, [requestField]: allowed }, context)
+        allowed.length === 0
+          ? api.defaultResponse()
+          : handler({ ...request, [requestField]: allowed }, context)
       return appendDenials(allowedResponse, responseField, denials)
     }
   }
@@ -250,17 +292,12 @@ function filterAllowed<Item>(items: readonly Item[], isAllowed: (item: Item) => 
 export function filterResponseList<A extends ApiName, ResponseField extends keyof ResponseOf<A>>(
   responseField: ResponseField,
   permission: RequiredPermission,
-  nameOf: (
-    item: ElementOf<ResponseOf<A>[ResponseField]>,
-    dependencies: RequestCheckDependencies,
-  ) => string | null,
+  nameOf: (item: ElementOf<ResponseOf<A>[ResponseField]>) => string | null,
 ): RequestCheck<A> {
   return (dependencies) => (request, context, handler) =>
     mapResponse<A>(handler(request, context), async (response) => {
       const items = response[responseField] as readonly ElementOf<ResponseOf<A>[ResponseField]>[]
-      const authorized = await filterAuthorized(dependencies, context, permission, items, (item) =>
-        nameOf(item, dependencies),
-      )
+      const authorized = await filterAuthorized(dependencies, context, permission, items, nameOf)
       return { ...response, [responseField]: authorized }
     })
 }
@@ -317,4 +354,29 @@ function appendDenials<A extends ApiName>(
 
 function isResponse<A extends ApiName>(result: HandlerResult<A>): result is ResponseOf<A> {
   return result !== NO_RESPONSE && result !== CLOSE_CONNECTION
+}
+
+/** Kafka's sentinel for an authorized-operations field that was not requested or is not available. */
+const AUTHORIZED_OPERATIONS_OMITTED = -2147483648
+/** Kafka's ACL operation code for the first entry of `OPERATIONS`. The other codes are consecutive. */
+const FIRST_OPERATION_CODE = 3
+
+/**
+ * Reduces a Kafka authorized-operations bit field to the operations that the caller may perform on the
+ * resource. These checks are not audited.
+ */
+export function filterAuthorizedOperations(
+  dependencies: RequestCheckDependencies,
+  context: RequestContext,
+  type: RequiredPermission['type'],
+  name: string,
+  bits: number,
+): number {
+  if (bits === AUTHORIZED_OPERATIONS_OMITTED) return bits
+  let allowed = 0
+  for (const [index, operation] of OPERATIONS.entries()) {
+    const bit = 1 << (FIRST_OPERATION_CODE + index)
+    if ((bits & bit) !== 0 && hasPermission(dependencies, context, { operation, type }, name)) allowed |= bit
+  }
+  return allowed
 }

@@ -1,25 +1,23 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
-import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
+import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import {
   type CreateTopicsResponseTopic,
-  defaultCreatePartitionsResponse,
-  defaultCreateTopicsResponse,
   defaultCreateTopicsResponseTopic,
-  defaultDeleteTopicsResponse,
 } from '../../../protocol/generated/index.ts'
 import { mapTimeSliced } from '../../api/time-sliced.ts'
 import {
-  authorizationErrorCode,
   chainChecks,
+  hasPermission,
   mapResponse,
   type RequestCheck,
   type RequestCheckDependencies,
   type RequestChecks,
   type RequiredPermission,
   requireForEach,
+  resolveTopicName,
+  TOPIC,
   unlessClusterPermission,
-  withoutAudit,
 } from './request-check.ts'
 import { checkServiceConfigsOnCreate } from './service-config-checks.ts'
 import {
@@ -27,12 +25,6 @@ import {
   checkDescribeTopicPartitions,
   checkMetadataRequest,
 } from './topic-visibility.ts'
-
-const CREATE: RequiredPermission = { operation: 'create', type: 'topic' }
-const ALTER: RequiredPermission = { operation: 'alter', type: 'topic' }
-const DELETE: RequiredPermission = { operation: 'delete', type: 'topic' }
-const DESCRIBE: RequiredPermission = { operation: 'describe', type: 'topic' }
-const DESCRIBE_CONFIGS: RequiredPermission = { operation: 'describe-configs', type: 'topic' }
 
 /**
  * Removes a topic's configs from the CreateTopics response if the client may create the topic but has no
@@ -42,13 +34,8 @@ const redactCreatedConfigs: RequestCheck<'CreateTopics'> = (dependencies) => (re
   mapResponse<'CreateTopics'>(handler(request, context), async (response) => {
     const redact = (topic: CreateTopicsResponseTopic): CreateTopicsResponseTopic => {
       if (topic.errorCode !== ERROR_CODES.NONE) return topic
-      const topicConfigErrorCode = authorizationErrorCode(
-        withoutAudit(dependencies),
-        context,
-        DESCRIBE_CONFIGS,
-        topic.name,
-      )
-      if (topicConfigErrorCode === ERROR_CODES.NONE) return topic
+      if (hasPermission(dependencies, context, TOPIC['describe-configs'], topic.name)) return topic
+      const topicConfigErrorCode = ERROR_CODES.TOPIC_AUTHORIZATION_FAILED
       return { ...topic, topicConfigErrorCode, numPartitions: -1, replicationFactor: -1, configs: [] }
     }
     return {
@@ -66,32 +53,19 @@ export const TOPIC_CHECKS = {
     redactCreatedConfigs,
     unlessClusterPermission(
       'create',
-      requireForEach(
-        ['topics', 'topics'],
-        CREATE,
-        ({ name }) => name,
-        ({ name }, errorCode) => ({
-          ...defaultCreateTopicsResponseTopic(),
-          name,
-          errorCode,
-          errorMessage: errorMessage(errorCode),
-          configs: [],
-        }),
-        defaultCreateTopicsResponse,
-      ),
+      requireForEach(['topics', 'topics'], TOPIC.create, resolveTopicName, deniedCreation),
     ),
     checkServiceConfigsOnCreate,
   ),
   DeleteTopics: unlessClusterPermission(
     'delete',
-    chainChecks(checkDeleteTopics(DESCRIBE), checkDeleteTopics(DELETE)),
+    chainChecks(checkDeleteTopics(TOPIC.describe), checkDeleteTopics(TOPIC.delete)),
   ),
   CreatePartitions: requireForEach(
     ['topics', 'results'],
-    ALTER,
-    ({ name }) => name,
-    ({ name }, errorCode) => ({ name, errorCode, errorMessage: errorMessage(errorCode) }),
-    defaultCreatePartitionsResponse,
+    TOPIC.alter,
+    resolveTopicName,
+    ({ name }, errorCode) => ({ name, ...standardError(errorCode) }),
   ),
 } satisfies RequestChecks
 
@@ -100,7 +74,7 @@ export const TOPIC_CHECKS = {
  * ID is revealed only to a client that may describe the topic.
  */
 function checkDeleteTopics(permission: RequiredPermission): RequestCheck<'DeleteTopics'> {
-  const canDescribe = permission === DELETE
+  const canDescribe = permission === TOPIC.delete
   /**
    * Returns the topic name to authorize, or null to skip the check. A client that may describe a topic may
    * also learn that it does not exist.
@@ -108,13 +82,11 @@ function checkDeleteTopics(permission: RequiredPermission): RequestCheck<'Delete
   const nameToAuthorize = (name: string | null, { topics }: RequestCheckDependencies): string | null =>
     name === null || (canDescribe && topics.idOf(name) === null) ? null : name
   return chainChecks(
-    requireForEach(
-      ['topicNames', 'responses'],
-      permission,
-      nameToAuthorize,
-      (name, errorCode) => ({ name, topicId: ZERO_UUID, errorCode, errorMessage: errorMessage(errorCode) }),
-      defaultDeleteTopicsResponse,
-    ),
+    requireForEach(['topicNames', 'responses'], permission, nameToAuthorize, (name, errorCode) => ({
+      name,
+      topicId: ZERO_UUID,
+      ...standardError(errorCode),
+    })),
     requireForEach(
       ['topics', 'responses'],
       permission,
@@ -123,10 +95,12 @@ function checkDeleteTopics(permission: RequiredPermission): RequestCheck<'Delete
       ({ name, topicId }, errorCode, { topics }) => ({
         name: canDescribe ? (name ?? topics.nameOf(topicId)) : name,
         topicId,
-        errorCode,
-        errorMessage: errorMessage(errorCode),
+        ...standardError(errorCode),
       }),
-      defaultDeleteTopicsResponse,
     ),
   )
+}
+
+function deniedCreation({ name }: { readonly name: string }, errorCode: number): CreateTopicsResponseTopic {
+  return { ...defaultCreateTopicsResponseTopic(), ...standardError(errorCode), name, configs: [] }
 }

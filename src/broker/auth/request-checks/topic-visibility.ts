@@ -10,21 +10,19 @@ import {
 import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { mapTimeSliced } from '../../api/time-sliced.ts'
 import type { RequestContext } from '../../net/handler.ts'
-import { filterAuthorizedOperations } from './authorized-operations.ts'
 import {
   authorizationErrorCode,
+  CLUSTER,
   chainChecks,
   filterAuthorized,
+  filterAuthorizedOperations,
+  hasPermission,
   mapResponse,
   type RequestCheck,
   type RequestCheckDependencies,
-  type RequiredPermission,
   requireForEach,
-  withoutAudit,
+  TOPIC,
 } from './request-check.ts'
-
-const DESCRIBE: RequiredPermission = { operation: 'describe', type: 'topic' }
-const CREATE: RequiredPermission = { operation: 'create', type: 'topic' }
 
 const NULL_MEANS_ALL_SINCE = 1
 
@@ -37,19 +35,13 @@ type RequestedTopic = NonNullable<RequestOf<'Metadata'>['topics']>[number]
  * A denied topic gets the same error whether or not it exists, and is omitted if the client requests all
  * topics. Every client can see the brokers.
  */
-export const checkMetadataRequest: RequestCheck<'Metadata'> = (dependencies) => {
-  const guard = chainChecks<'Metadata'>(filterMetadataOperations, checkRequestedTopics)(dependencies)
+export const checkMetadataRequest: RequestCheck<'Metadata'> = (dependencies, api) => {
+  const guard = chainChecks<'Metadata'>(filterMetadataOperations, checkRequestedTopics)(dependencies, api)
   return async (request, context, handler) => {
     const isAllTopics =
       request.topics === null || (request.topics.length === 0 && context.apiVersion < NULL_MEANS_ALL_SINCE)
     if (!isAllTopics) return guard(request, context, handler)
-    const names = await filterAuthorized(
-      dependencies,
-      context,
-      DESCRIBE,
-      dependencies.topics.names(),
-      (name) => name,
-    )
+    const names = await visibleTopicNames(dependencies, context)
     const topics = names.map((name) => ({ name, topicId: ZERO_UUID }))
     const outcome = guard({ ...request, topics, allowAutoTopicCreation: false }, context, handler)
     // In version 0, the handler treats an empty list as a request for all topics.
@@ -87,16 +79,11 @@ function topicErrorCode(
   if (name === null) return ERROR_CODES.NONE
   const isAutoCreated =
     allowAutoTopicCreation && dependencies.isAutoCreateEnabled() && dependencies.topics.idOf(name) === null
-  const errorCode = authorizationErrorCode(dependencies, context, DESCRIBE, name)
+  const errorCode = authorizationErrorCode(dependencies, context, TOPIC.describe, name)
   if (errorCode !== ERROR_CODES.NONE || !isAutoCreated) return errorCode
-  return withoutAudit(dependencies).authorizer.allows(
-    context.connection,
-    'create',
-    'cluster',
-    CLUSTER_RESOURCE_NAME,
-  )
+  return hasPermission(dependencies, context, CLUSTER.create, CLUSTER_RESOURCE_NAME)
     ? ERROR_CODES.NONE
-    : authorizationErrorCode(dependencies, context, CREATE, name)
+    : authorizationErrorCode(dependencies, context, TOPIC.create, name)
 }
 
 /**
@@ -107,52 +94,36 @@ const filterMetadataOperations: RequestCheck<'Metadata'> = (dependencies) => (re
   const outcome = handler(request, context)
   if (!request.includeTopicAuthorizedOperations && !request.includeClusterAuthorizedOperations) return outcome
   return mapResponse<'Metadata'>(outcome, async (response) => ({
-    ...response,
+    ...filterClusterOperations(dependencies, context, response),
     topics: await filterTopicOperations(dependencies, context, response.topics),
-    clusterAuthorizedOperations: filterClusterOperations(
-      dependencies,
-      context,
-      response.clusterAuthorizedOperations,
-    ),
   }))
 }
 
 function filterTopicOperations<
   Topic extends { readonly name: string | null; readonly topicAuthorizedOperations: number },
 >(
-  { authorizer, environment }: RequestCheckDependencies,
-  { connection }: RequestContext,
+  dependencies: RequestCheckDependencies,
+  context: RequestContext,
   topics: readonly Topic[],
 ): Promise<Topic[]> {
-  return mapTimeSliced(new TimeSlice(environment), topics, (topic) => {
+  return mapTimeSliced(new TimeSlice(dependencies.environment), topics, (topic) => {
     const { name, topicAuthorizedOperations: bits } = topic
-    return {
-      ...topic,
-      topicAuthorizedOperations: filterAuthorizedOperations(
-        authorizer,
-        connection,
-        'topic',
-        name ?? '',
-        bits,
-      ),
-    }
+    const allowed = filterAuthorizedOperations(dependencies, context, 'topic', name ?? '', bits)
+    return { ...topic, topicAuthorizedOperations: allowed }
   })
 }
 
-/**
- * Returns the bit field of cluster operations that the client may perform, or 0 if the client may not
- * describe the cluster.
- */
-function filterClusterOperations(
+/** Limits a response's cluster operations to those that the client may perform: none without Describe. */
+function filterClusterOperations<Response extends { readonly clusterAuthorizedOperations: number }>(
   dependencies: RequestCheckDependencies,
-  { connection }: RequestContext,
-  bits: number,
-): number {
-  const { authorizer } = withoutAudit(dependencies)
-  const allowed = filterAuthorizedOperations(authorizer, connection, 'cluster', CLUSTER_RESOURCE_NAME, bits)
-  return allowed < 0 || authorizer.allows(connection, 'describe', 'cluster', CLUSTER_RESOURCE_NAME)
-    ? allowed
-    : 0
+  context: RequestContext,
+  response: Response,
+): Response {
+  const bits = response.clusterAuthorizedOperations
+  const allowed = filterAuthorizedOperations(dependencies, context, 'cluster', CLUSTER_RESOURCE_NAME, bits)
+  const isVisible =
+    allowed < 0 || hasPermission(dependencies, context, CLUSTER.describe, CLUSTER_RESOURCE_NAME)
+  return { ...response, clusterAuthorizedOperations: isVisible ? allowed : 0 }
 }
 
 /**
@@ -161,29 +132,23 @@ function filterClusterOperations(
  */
 export const checkDescribeCluster: RequestCheck<'DescribeCluster'> =
   (dependencies) => (request, context, handler) =>
-    mapResponse<'DescribeCluster'>(handler(request, context), (response) => ({
-      ...response,
-      clusterAuthorizedOperations: filterClusterOperations(
-        dependencies,
-        context,
-        response.clusterAuthorizedOperations,
-      ),
-    }))
+    mapResponse<'DescribeCluster'>(handler(request, context), (response) =>
+      filterClusterOperations(dependencies, context, response),
+    )
 
 const checkDescribedTopics = requireForEach<'DescribeTopicPartitions', 'topics', 'topics'>(
   ['topics', 'topics'],
-  DESCRIBE,
+  TOPIC.describe,
   ({ name }) => name,
   ({ name }, errorCode) => ({ ...defaultDescribeTopicPartitionsResponseTopic(), name, errorCode }),
-  defaultDescribeTopicPartitionsResponse,
 )
 
 /**
  * Authorizes DescribeTopicPartitions, which requires Describe on each topic. Topics are filtered before
  * pagination, so that a cursor never reveals an unauthorized topic.
  */
-export const checkDescribeTopicPartitions: RequestCheck<'DescribeTopicPartitions'> = (dependencies) => {
-  const guard = checkDescribedTopics(dependencies)
+export const checkDescribeTopicPartitions: RequestCheck<'DescribeTopicPartitions'> = (dependencies, api) => {
+  const guard = checkDescribedTopics(dependencies, api)
   return async (request, context, handler) => {
     const pageRequest =
       request.topics.length > 0
@@ -217,18 +182,17 @@ async function expandToVisibleTopics(
   context: RequestContext,
 ): Promise<RequestOf<'DescribeTopicPartitions'>> {
   const { cursor } = request
-  const from = cursor?.topicName ?? ''
-  const visibleNames = await filterAuthorized(
-    dependencies,
-    context,
-    DESCRIBE,
-    dependencies.topics.names(),
-    (name) => (name < from ? null : name),
-  )
+  const visibleNames = await visibleTopicNames(dependencies, context, cursor?.topicName)
   const isCursorVisible = cursor === null || visibleNames.includes(cursor.topicName)
   return {
     ...request,
     topics: visibleNames.map((name) => ({ name })),
     cursor: isCursorVisible ? cursor : null,
   }
+}
+
+/** Resolves to the names of the topics that the client may describe, without those that sort before `from`. */
+function visibleTopicNames(dependencies: RequestCheckDependencies, context: RequestContext, from = '') {
+  const names = dependencies.topics.names()
+  return filterAuthorized(dependencies, context, TOPIC.describe, names, (name) => (name < from ? null : name))
 }

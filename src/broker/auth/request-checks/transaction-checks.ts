@@ -1,42 +1,32 @@
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
-import { ERROR_CODES, errorMessage } from '../../../protocol/error-codes.ts'
+import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import {
-  defaultAddOffsetsToTxnResponse,
   defaultAddPartitionsToTxnResponse,
-  defaultDescribeProducersResponse,
-  defaultDescribeTransactionsResponse,
   defaultDescribeTransactionsResponseTransactionState,
-  defaultEndTxnResponse,
-  defaultTxnOffsetCommitResponse,
 } from '../../../protocol/generated/index.ts'
+import { groupOf, partitionErrors } from './group-checks.ts'
 import {
   authorizationErrorCode,
+  byVersion,
   chainChecks,
   filterResponseList,
+  GROUP,
+  hasPermission,
   mapResponse,
   type RequestCheck,
   type RequestChecks,
-  type RequiredPermission,
   requireClusterPermission,
   requireForEach,
   requirePermission,
   resolveTopicName,
-  topLevelError,
+  TOPIC,
+  TRANSACTIONAL_ID,
   unlessClusterPermission,
-  withoutAudit,
 } from './request-check.ts'
-
-const WRITE: RequiredPermission = { operation: 'write', type: 'transactional-id' }
-const DESCRIBE: RequiredPermission = { operation: 'describe', type: 'transactional-id' }
-const READ_GROUP: RequiredPermission = { operation: 'read', type: 'group' }
-const READ_TOPIC: RequiredPermission = { operation: 'read', type: 'topic' }
-const WRITE_TOPIC: RequiredPermission = { operation: 'write', type: 'topic' }
-const DESCRIBE_TOPIC: RequiredPermission = { operation: 'describe', type: 'topic' }
 
 const BATCH_SINCE = 4
 
 const transactionalIdOf = ({ transactionalId }: { readonly transactionalId: string }) => transactionalId
-const groupOf = ({ groupId }: { readonly groupId: string }) => groupId
 
 type TopicResult = ResponseOf<'AddPartitionsToTxn'>['resultsByTopicV3AndBelow'][number]
 
@@ -46,7 +36,7 @@ type TopicResult = ResponseOf<'AddPartitionsToTxn'>['resultsByTopicV3AndBelow'][
  */
 const checkClientAddPartitions: RequestCheck<'AddPartitionsToTxn'> =
   (dependencies) => (request, context, handler) => {
-    const topics = request.v3AndBelowTopics
+    const { v3AndBelowTopics: topics, v3AndBelowTransactionalId: transactionalId } = request
     const deniedResponse = (errorOf: (topic: string) => number): ResponseOf<'AddPartitionsToTxn'> => ({
       ...defaultAddPartitionsToTxnResponse(),
       resultsByTopicV3AndBelow: topics.map(({ name, partitions }): TopicResult => {
@@ -58,28 +48,14 @@ const checkClientAddPartitions: RequestCheck<'AddPartitionsToTxn'> =
         return { name, resultsByPartition }
       }),
     })
-    const idError = authorizationErrorCode(dependencies, context, WRITE, request.v3AndBelowTransactionalId)
+    const idError = authorizationErrorCode(dependencies, context, TRANSACTIONAL_ID.write, transactionalId)
     if (idError !== ERROR_CODES.NONE) return deniedResponse(() => idError)
     const errors = new Map(
-      topics.map(({ name }) => [name, authorizationErrorCode(dependencies, context, WRITE_TOPIC, name)]),
+      topics.map(({ name }) => [name, authorizationErrorCode(dependencies, context, TOPIC.write, name)]),
     )
     if ([...errors.values()].every((error) => error === ERROR_CODES.NONE)) return handler(request, context)
     return deniedResponse((topic) => errors.get(topic) || ERROR_CODES.OPERATION_NOT_ATTEMPTED)
   }
-
-/**
- * Authorizes AddPartitionsToTxn. The batched form (version 4 and later) requires ClusterAction: it is meant
- * for brokers, which authorize their own clients.
- */
-const checkAddPartitionsToTxn: RequestCheck<'AddPartitionsToTxn'> = (dependencies) => {
-  const clientGuard = checkClientAddPartitions(dependencies)
-  const brokerGuard = requireClusterPermission<'AddPartitionsToTxn'>(
-    'cluster-action',
-    topLevelError(defaultAddPartitionsToTxnResponse),
-  )(dependencies)
-  return (request, context, handler) =>
-    (context.apiVersion < BATCH_SINCE ? clientGuard : brokerGuard)(request, context, handler)
-}
 
 /** Removes the topics that the client may not describe from a DescribeTransactions response. */
 const filterTransactionTopics: RequestCheck<'DescribeTransactions'> =
@@ -88,49 +64,33 @@ const filterTransactionTopics: RequestCheck<'DescribeTransactions'> =
       ...response,
       transactionStates: response.transactionStates.map((state) => ({
         ...state,
-        topics: state.topics.filter(
-          ({ topic }) =>
-            authorizationErrorCode(withoutAudit(dependencies), context, DESCRIBE_TOPIC, topic) ===
-            ERROR_CODES.NONE,
+        topics: state.topics.filter(({ topic }) =>
+          hasPermission(dependencies, context, TOPIC.describe, topic),
         ),
       })),
     }))
 
-function deniedCommit(
-  errorCode: number,
-  { topics }: Pick<RequestOf<'TxnOffsetCommit'>, 'topics'>,
-): ResponseOf<'TxnOffsetCommit'> {
-  return {
-    ...defaultTxnOffsetCommitResponse(),
-    topics: topics.map((topic) => deniedOffsets(topic, errorCode)),
-  }
-}
-
-function deniedOffsets(
-  { name, partitions }: RequestOf<'TxnOffsetCommit'>['topics'][number],
-  errorCode: number,
-) {
-  return { name, partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })) }
+function deniedCommit(errorCode: number, { topics }: RequestOf<'TxnOffsetCommit'>) {
+  return { topics: topics.map((topic) => partitionErrors(topic, errorCode)) }
 }
 
 /** The authorization checks for the transaction APIs. */
 export const TRANSACTION_CHECKS = {
-  AddPartitionsToTxn: checkAddPartitionsToTxn,
-  AddOffsetsToTxn: chainChecks(
-    requirePermission(WRITE, transactionalIdOf, topLevelError(defaultAddOffsetsToTxnResponse)),
-    requirePermission(READ_GROUP, groupOf, topLevelError(defaultAddOffsetsToTxnResponse)),
+  // The batched form is meant for brokers, which authorize their own clients.
+  AddPartitionsToTxn: byVersion(
+    BATCH_SINCE,
+    checkClientAddPartitions,
+    requireClusterPermission('cluster-action'),
   ),
-  EndTxn: requirePermission(WRITE, transactionalIdOf, topLevelError(defaultEndTxnResponse)),
+  AddOffsetsToTxn: chainChecks(
+    requirePermission(TRANSACTIONAL_ID.write, transactionalIdOf),
+    requirePermission(GROUP.read, groupOf),
+  ),
+  EndTxn: requirePermission(TRANSACTIONAL_ID.write, transactionalIdOf),
   TxnOffsetCommit: chainChecks(
-    requirePermission(WRITE, transactionalIdOf, deniedCommit),
-    requirePermission(READ_GROUP, groupOf, deniedCommit),
-    requireForEach(
-      ['topics', 'topics'],
-      READ_TOPIC,
-      resolveTopicName,
-      deniedOffsets,
-      defaultTxnOffsetCommitResponse,
-    ),
+    requirePermission(TRANSACTIONAL_ID.write, transactionalIdOf, deniedCommit),
+    requirePermission(GROUP.read, groupOf, deniedCommit),
+    requireForEach(['topics', 'topics'], TOPIC.read, resolveTopicName, partitionErrors),
   ),
   WriteTxnMarkers: unlessClusterPermission(
     'alter',
@@ -146,32 +106,29 @@ export const TRANSACTION_CHECKS = {
   ),
   DescribeProducers: requireForEach(
     ['topics', 'topics'],
-    READ_TOPIC,
+    TOPIC.read,
     resolveTopicName,
     ({ name, partitionIndexes }, errorCode) => ({
       name,
       partitions: partitionIndexes.map((partitionIndex) => ({
         partitionIndex,
-        errorCode,
-        errorMessage: errorMessage(errorCode),
+        ...standardError(errorCode),
         activeProducers: [],
       })),
     }),
-    defaultDescribeProducersResponse,
   ),
   DescribeTransactions: chainChecks(
     filterTransactionTopics,
     requireForEach(
       ['transactionalIds', 'transactionStates'],
-      DESCRIBE,
+      TRANSACTIONAL_ID.describe,
       (id) => id,
       (transactionalId, errorCode) => ({
         ...defaultDescribeTransactionsResponseTransactionState(),
         transactionalId,
         errorCode,
       }),
-      defaultDescribeTransactionsResponse,
     ),
   ),
-  ListTransactions: filterResponseList('transactionStates', DESCRIBE, transactionalIdOf),
+  ListTransactions: filterResponseList('transactionStates', TRANSACTIONAL_ID.describe, transactionalIdOf),
 } satisfies RequestChecks

@@ -1,8 +1,8 @@
 import { unreachable } from '../../../base/assert.ts'
+import { getOrCreate } from '../../../base/collections.ts'
 import type { HostedDecision, HostedMachine } from '../../../state-machine/machine-runtime.ts'
 import type { Decision, DecisionContext } from '../../../state-machine/state-machine.ts'
 import { replacesOtherTopic } from './deleted-topics.ts'
-import { describeGroup, toGroupListing } from './describe-group.ts'
 import { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
 import { GroupDecisionBuilder } from './group-decision-builder.ts'
@@ -11,17 +11,21 @@ import type {
   CommitCommand,
   DeleteGroupsCommand,
   DeleteGroupsReply,
+  DescribedGroup,
   GroupCommand,
   GroupEvent,
   GroupReply,
+  GroupTimerCommand,
   HeartbeatCommand,
   JoinCommand,
   LeaveCommand,
+  ListGroupsReply,
   MemberDisconnectedCommand,
   SyncCommand,
   TransactionalCommitCommand,
 } from './group-types.ts'
 import { joinGroup, validateJoin } from './join-group.ts'
+import { NO_BYTES, protocolMetadata } from './member.ts'
 import {
   expireSessions,
   expireSyncs,
@@ -31,6 +35,7 @@ import {
   syncGroup,
 } from './membership.ts'
 import {
+  commitFailure,
   commitGroupOffsets,
   commitTransactionalOffsets,
   deleteAllOffsets,
@@ -96,8 +101,8 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     requestId: number,
     context: DecisionContext,
   ): HostedDecision<GroupCommand, GroupEvent, GroupReply> {
-    const decision = new GroupDecisionBuilder()
-    const reply = this.#decide(command, requestId, context, decision)
+    const decision = new GroupDecisionBuilder(this.#config, context)
+    const reply = this.#decide(command, requestId, decision)
     if (reply !== null) decision.reply(requestId, reply)
     return decision.build()
   }
@@ -123,9 +128,7 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     if (event.kind !== 'offset' || event.committed === null) return
     const stored = { ...event.committed, sequence: this.#sequence++ }
     this.#getOrCreateGroup(event.groupId).offsets.putPending(producerId, event.topic, event.partition, stored)
-    const groupIds = this.#groupIdsByProducer.get(producerId)
-    if (groupIds === undefined) this.#groupIdsByProducer.set(producerId, new Set([event.groupId]))
-    else groupIds.add(event.groupId)
+    getOrCreate(this.#groupIdsByProducer, producerId, () => new Set()).add(event.groupId)
   }
 
   /** Applies a transaction marker: commits or discards the producer's pending offsets. */
@@ -140,14 +143,12 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
   }
 
   resume(context: DecisionContext): Decision<GroupCommand, GroupEvent, GroupReply> {
-    const decision = new GroupDecisionBuilder()
+    const decision = new GroupDecisionBuilder(this.#config, context)
     for (const group of this.#groups.values()) {
       this.#removeIfDead(group)
       group.load(context.monotonicMs)
-      for (const member of group.members.values())
-        scheduleSessionCheck(group, member.deadlineMs, context, decision)
-      if (group.members.size > this.#config.membersMax)
-        rebalance(group, false, this.#config, context, decision)
+      for (const member of group.members.values()) scheduleSessionCheck(group, member.deadlineMs, decision)
+      if (group.members.size > this.#config.membersMax) rebalance(group, false, decision)
     }
     this.#setRetentionTimer(decision)
     return decision.build()
@@ -183,24 +184,19 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
    * Dispatches a command. Returns its reply, or null if the command has none or replies through `decision`,
    * possibly later.
    */
-  #decide(
-    command: GroupCommand,
-    requestId: number,
-    context: DecisionContext,
-    decision: GroupDecisionBuilder,
-  ): GroupReply | null {
+  #decide(command: GroupCommand, requestId: number, decision: GroupDecisionBuilder): GroupReply | null {
     switch (command.kind) {
       case 'join':
-        return this.#join(command, requestId, context, decision)
+        return this.#join(command, requestId, decision)
       case 'sync':
-        return this.#sync(command, requestId, context, decision)
+        return this.#sync(command, requestId, decision)
       case 'heartbeat':
-        return this.#heartbeat(command, context, decision)
+        return this.#heartbeat(command, decision)
       case 'leave':
-        return this.#leave(command, context, decision)
+        return this.#leave(command, decision)
       case 'commit':
       case 'transactional-commit':
-        return this.#commit(command, context, decision)
+        return this.#commit(command, decision)
       case 'fetch-offsets':
         return fetchOffsets(this.#groups.get(command.groupId), command)
       case 'delete-offsets':
@@ -218,105 +214,69 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
           deleteOffsetsOfTopics(group, command, decision, DELETIONS_PER_COMMAND_MAX)
         return { kind: 'topics-deleted', isDone: decision.events.length < DELETIONS_PER_COMMAND_MAX }
       case 'disconnected':
-        this.#handleDisconnect(command, context, decision)
-        return null
       case 'sessions-due':
       case 'join-due':
       case 'sync-due':
-        this.#handleTimer(command.kind, command.groupId, context, decision)
+        this.#checkMembers(command, decision)
         return null
       case 'retention-due':
-        this.#runRetentionStep(context, decision)
+        this.#runRetentionStep(decision)
         return null
       default:
         return unreachable(command)
     }
   }
 
-  #join(
-    command: JoinCommand,
-    requestId: number,
-    context: DecisionContext,
-    decision: GroupDecisionBuilder,
-  ): GroupReply | null {
+  #join(command: JoinCommand, requestId: number, decision: GroupDecisionBuilder): GroupReply | null {
     const errorReply = validateJoin(command, this.#config)
     if (errorReply !== null) return errorReply
     const isNew = command.memberId === ''
     const group = isNew ? this.#getOrCreateGroup(command.groupId) : this.#groups.get(command.groupId)
     if (group === undefined) return joinFailure('UNKNOWN_MEMBER_ID', command.memberId)
-    joinGroup(group, command, requestId, this.#config, context, decision)
+    joinGroup(group, command, requestId, decision)
     this.#removeIfDeadAndUnchanged(group, decision)
     return null
   }
 
-  #sync(
-    command: SyncCommand,
-    requestId: number,
-    context: DecisionContext,
-    decision: GroupDecisionBuilder,
-  ): GroupReply | null {
+  #sync(command: SyncCommand, requestId: number, decision: GroupDecisionBuilder): GroupReply | null {
     if (command.groupId === '') return syncFailure('INVALID_GROUP_ID')
     const group = this.#groups.get(command.groupId)
     if (group === undefined) return syncFailure('UNKNOWN_MEMBER_ID')
-    syncGroup(group, command, requestId, this.#config, context, decision)
+    syncGroup(group, command, requestId, decision)
     return null
   }
 
-  #heartbeat(
-    command: HeartbeatCommand,
-    context: DecisionContext,
-    decision: GroupDecisionBuilder,
-  ): GroupReply {
+  #heartbeat(command: HeartbeatCommand, decision: GroupDecisionBuilder): GroupReply {
     const group = this.#groups.get(command.groupId)
     const noGroupError = command.groupId === '' ? 'INVALID_GROUP_ID' : 'UNKNOWN_MEMBER_ID'
     return {
       kind: 'heartbeat',
-      error: group === undefined ? noGroupError : handleMemberHeartbeat(group, command, context, decision),
+      error: group === undefined ? noGroupError : handleMemberHeartbeat(group, command, decision),
     }
   }
 
-  #handleDisconnect(
-    command: MemberDisconnectedCommand,
-    context: DecisionContext,
-    decision: GroupDecisionBuilder,
-  ): void {
-    const group = this.#groups.get(command.groupId)
-    if (group === undefined) return
-    handleMemberDisconnect(group, command, this.#config, context, decision)
-    this.#removeIfDeadAndUnchanged(group, decision)
-  }
-
-  #leave(command: LeaveCommand, context: DecisionContext, decision: GroupDecisionBuilder): GroupReply {
+  #leave(command: LeaveCommand, decision: GroupDecisionBuilder): GroupReply {
     if (command.groupId === '') return { kind: 'leave', error: 'INVALID_GROUP_ID', members: [] }
     const group = this.#groups.get(command.groupId)
     if (group === undefined) {
       const members = command.members.map((member) => ({ ...member, error: 'UNKNOWN_MEMBER_ID' as const }))
       return { kind: 'leave', error: 'NONE', members }
     }
-    const reply = leaveGroup(group, command, this.#config, context, decision)
+    const reply = leaveGroup(group, command, decision)
     this.#removeIfDeadAndUnchanged(group, decision)
     return reply
   }
 
-  #commit(
-    command: CommitCommand | TransactionalCommitCommand,
-    context: DecisionContext,
-    decision: GroupDecisionBuilder,
-  ): GroupReply {
+  #commit(command: CommitCommand | TransactionalCommitCommand, decision: GroupDecisionBuilder): GroupReply {
     let group = this.#groups.get(command.groupId)
-    if (group === undefined && command.generation >= 0) {
-      const errors = command.offsets.map(() => 'GROUP_ID_NOT_FOUND' as const)
-      return { kind: 'commit', error: 'GROUP_ID_NOT_FOUND', errors }
-    }
+    if (group === undefined && command.generation >= 0) return commitFailure(command, 'GROUP_ID_NOT_FOUND')
     group ??= this.#getOrCreateGroup(command.groupId)
-    if (this.mayHoldNewerTopics && command.offsets.some((offset) => replacesOtherTopic(group, offset))) {
-      const error = 'COORDINATOR_LOAD_IN_PROGRESS'
-      return { kind: 'commit', error, errors: command.offsets.map(() => error) }
-    }
+    if (this.mayHoldNewerTopics && command.offsets.some((offset) => replacesOtherTopic(group, offset)))
+      return commitFailure(command, 'COORDINATOR_LOAD_IN_PROGRESS')
     const reply =
       command.kind === 'commit'
-        ? commitGroupOffsets(group, command, this.#config, context, decision)
-        : commitTransactionalOffsets(group, command, this.#config, context, decision)
+        ? commitGroupOffsets(group, command, decision)
+        : commitTransactionalOffsets(group, command, decision)
     this.#removeIfDeadAndUnchanged(group, decision)
     return reply
   }
@@ -333,17 +293,18 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     return { kind: 'delete-groups', groups }
   }
 
-  #handleTimer(
-    kind: 'sessions-due' | 'join-due' | 'sync-due',
-    groupId: string,
-    context: DecisionContext,
+  /** Handles the commands that have no reply: a member's disconnect, and the timers of a group. */
+  #checkMembers(
+    command: MemberDisconnectedCommand | GroupTimerCommand,
     decision: GroupDecisionBuilder,
   ): void {
+    const { kind, groupId } = command
     const group = this.#groups.get(groupId)
     if (group === undefined) return
-    if (kind === 'sessions-due') expireSessions(group, this.#config, context, decision)
-    else if (kind === 'join-due') tryCompleteJoin(group, this.#config, context, decision)
-    else expireSyncs(group, this.#config, context, decision)
+    if (kind === 'disconnected') handleMemberDisconnect(group, command, decision)
+    else if (kind === 'sessions-due') expireSessions(group, decision)
+    else if (kind === 'join-due') tryCompleteJoin(group, decision)
+    else expireSyncs(group, decision)
     this.#removeIfDeadAndUnchanged(group, decision)
   }
 
@@ -351,13 +312,13 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
    * Expires offsets in the next few groups, then schedules the next step so that other requests can run in
    * between.
    */
-  #runRetentionStep(context: DecisionContext, decision: GroupDecisionBuilder): void {
+  #runRetentionStep(decision: GroupDecisionBuilder): void {
     if (this.#retentionQueue.length === 0) this.#retentionQueue = [...this.#groups.keys()].reverse()
     let count = 0
     while (this.#retentionQueue.length > 0 && count < EXPIRY_CHECKS_PER_COMMAND_MAX) {
       const group = this.#groups.get(this.#retentionQueue.at(-1)!)
       if (group !== undefined) {
-        count += 1 + expireOffsets(group, this.#config, context, decision, DELETIONS_PER_COMMAND_MAX)
+        count += 1 + expireOffsets(group, decision, DELETIONS_PER_COMMAND_MAX)
         this.#removeIfDead(group)
       }
       // Keep the group in the queue, because it may have more expired offsets.
@@ -375,12 +336,7 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
   }
 
   #getOrCreateGroup(groupId: string): Group {
-    let group = this.#groups.get(groupId)
-    if (group === undefined) {
-      group = new Group(groupId, this.#memory)
-      this.#groups.set(groupId, group)
-    }
-    return group
+    return getOrCreate(this.#groups, groupId, () => new Group(groupId, this.#memory))
   }
 
   /**
@@ -395,4 +351,32 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     if (!group.isDead || !this.#groups.delete(group.id)) return
     group.releaseMemory()
   }
+}
+
+/**
+ * Returns the DescribeGroups entry of a group. As in Kafka, member metadata is included only while the group
+ * is stable.
+ */
+function describeGroup(groupId: string, group: Group | undefined): DescribedGroup {
+  if (group === undefined) return { groupId, state: 'Dead', protocolType: '', protocol: '', members: [] }
+  const isStable = group.state === 'Stable'
+  return {
+    groupId,
+    state: group.state,
+    protocolType: group.protocolType ?? '',
+    protocol: isStable ? (group.protocol ?? '') : '',
+    members: [...group.members.values()].map((member) => ({
+      memberId: member.id,
+      instanceId: member.instanceId,
+      clientId: member.clientId,
+      clientHost: member.clientHost,
+      metadata: isStable ? protocolMetadata(member, group.protocol) : NO_BYTES,
+      assignment: member.assignment,
+    })),
+  }
+}
+
+/** Returns the ListGroups entry of a group. */
+function toGroupListing(group: Group): ListGroupsReply['groups'][number] {
+  return { groupId: group.id, protocolType: group.protocolType ?? '', state: group.state }
 }

@@ -1,4 +1,5 @@
 import type { ByteAccount } from '../../../base/byte-account.ts'
+import { getOrCreate } from '../../../base/collections.ts'
 import { offsetBytes, PENDING_OFFSET_BYTES, topicBytes } from './group-memory.ts'
 import type { CommittedOffset } from './group-types.ts'
 
@@ -42,15 +43,15 @@ export class GroupOffsetStore {
   }
 
   put(topic: string, partition: number, stored: StoredOffset): void {
-    putInto(this.#committed, topic, partition, stored, this.memory)
+    this.#putInto(this.#committed, topic, partition, stored)
   }
 
   /** Deletes the committed offset of a partition and its pending transactional offsets. */
   delete(topic: string, partition: number): void {
-    deleteFrom(this.#committed, topic, partition, this.memory)
+    this.#deleteFrom(this.#committed, topic, partition)
     for (const producerId of [...(this.#producersByPartition.get(topic)?.get(partition) ?? [])]) {
       const offsets = this.#pendingByProducer.get(producerId)!
-      deleteFrom(offsets, topic, partition, this.memory)
+      this.#deleteFrom(offsets, topic, partition)
       if (offsets.size === 0) this.#pendingByProducer.delete(producerId)
       this.#unindexProducer(producerId, topic, partition)
     }
@@ -65,19 +66,10 @@ export class GroupOffsetStore {
   }
 
   putPending(producerId: number, topic: string, partition: number, stored: StoredOffset): void {
-    let offsets = this.#pendingByProducer.get(producerId)
-    if (offsets === undefined) {
-      offsets = new Map()
-      this.#pendingByProducer.set(producerId, offsets)
-    }
-    putInto(offsets, topic, partition, stored, this.memory)
-    let partitions = this.#producersByPartition.get(topic)
-    if (partitions === undefined) {
-      partitions = new Map()
-      this.#producersByPartition.set(topic, partitions)
-    }
-    const producers = partitions.get(partition) ?? new Set()
-    partitions.set(partition, producers)
+    const offsets = getOrCreate(this.#pendingByProducer, producerId, () => new Map())
+    this.#putInto(offsets, topic, partition, stored)
+    const partitions = getOrCreate(this.#producersByPartition, topic, () => new Map())
+    const producers = getOrCreate(partitions, partition, () => new Set())
     if (!producers.has(producerId)) this.memory.add(PENDING_OFFSET_BYTES)
     producers.add(producerId)
   }
@@ -152,38 +144,23 @@ export class GroupOffsetStore {
     for (const partition of this.#producersByPartition.get(topic)?.keys() ?? [])
       if (!committed?.has(partition)) yield { topic, partition }
   }
-}
 
-function putInto(
-  offsets: OffsetsByPartition,
-  topic: string,
-  partition: number,
-  stored: StoredOffset,
-  memory: ByteAccount,
-): void {
-  let partitions = offsets.get(topic)
-  if (partitions === undefined) {
-    partitions = new Map()
-    offsets.set(topic, partitions)
-    memory.add(topicBytes(topic))
+  #putInto(offsets: OffsetsByPartition, topic: string, partition: number, stored: StoredOffset): void {
+    if (!offsets.has(topic)) this.memory.add(topicBytes(topic))
+    const partitions = getOrCreate(offsets, topic, () => new Map())
+    const existing = partitions.get(partition)
+    this.memory.add(offsetBytes(stored) - (existing === undefined ? 0 : offsetBytes(existing)))
+    partitions.set(partition, stored)
   }
-  const existing = partitions.get(partition)
-  memory.add(offsetBytes(stored) - (existing === undefined ? 0 : offsetBytes(existing)))
-  partitions.set(partition, stored)
-}
 
-function deleteFrom(
-  offsets: OffsetsByPartition,
-  topic: string,
-  partition: number,
-  memory: ByteAccount,
-): void {
-  const partitions = offsets.get(topic)
-  const existing = partitions?.get(partition)
-  if (partitions === undefined || existing === undefined) return
-  memory.add(-offsetBytes(existing))
-  partitions.delete(partition)
-  if (partitions.size > 0) return
-  memory.add(-topicBytes(topic))
-  offsets.delete(topic)
+  #deleteFrom(offsets: OffsetsByPartition, topic: string, partition: number): void {
+    const partitions = offsets.get(topic)
+    const existing = partitions?.get(partition)
+    if (partitions === undefined || existing === undefined) return
+    this.memory.add(-offsetBytes(existing))
+    partitions.delete(partition)
+    if (partitions.size > 0) return
+    this.memory.add(-topicBytes(topic))
+    offsets.delete(topic)
+  }
 }

@@ -18,10 +18,23 @@ export interface GroupProtocol {
   readonly metadata: Buffer
 }
 
-/** A group member as persisted in `__consumer_offsets`. */
-export interface MemberRecord {
+/** The IDs by which requests and responses refer to a group member. */
+export interface MemberIdentity {
+  /** Empty if an administrator removes a static member by its instance ID. */
   readonly memberId: string
+  /** The `group.instance.id` of a static member (KIP-345), or null for a dynamic member. */
   readonly instanceId: string | null
+}
+
+/** A request that a member sends within one generation of its group. */
+interface MemberCommand extends MemberIdentity {
+  readonly groupId: string
+  /** The member's generation, or -1 in an offset commit of a client that is not a group member. */
+  readonly generation: number
+}
+
+/** A group member as persisted in `__consumer_offsets`. */
+export interface MemberRecord extends MemberIdentity {
   readonly clientId: string
   readonly clientHost: string
   readonly rebalanceTimeoutMs: number
@@ -105,12 +118,8 @@ export interface JoinCommand {
  * A SyncGroup request. The reply carries the member's assignment, and is delayed until the group leader has
  * sent the assignments.
  */
-export interface SyncCommand {
+export interface SyncCommand extends MemberCommand {
   readonly kind: 'sync'
-  readonly groupId: string
-  readonly generation: number
-  readonly memberId: string
-  readonly instanceId: string | null
   /** Null if the client does not send a protocol type. */
   readonly protocolType: string | null
   readonly protocol: string | null
@@ -121,26 +130,15 @@ export interface SyncCommand {
 /**
  * A Heartbeat request, which extends the member's session and checks that its generation is still current.
  */
-export interface HeartbeatCommand {
+export interface HeartbeatCommand extends MemberCommand {
   readonly kind: 'heartbeat'
-  readonly groupId: string
-  readonly generation: number
-  readonly memberId: string
-  readonly instanceId: string | null
-}
-
-/** A member listed in a LeaveGroup request. */
-export interface LeavingMember {
-  /** Empty if an administrator removes a static member by its instance ID. */
-  readonly memberId: string
-  readonly instanceId: string | null
 }
 
 /** A LeaveGroup request, sent by a member or by an administrator. */
 export interface LeaveCommand {
   readonly kind: 'leave'
   readonly groupId: string
-  readonly members: readonly LeavingMember[]
+  readonly members: readonly MemberIdentity[]
 }
 
 /** The offset to commit for one partition. */
@@ -154,13 +152,8 @@ export interface OffsetToCommit {
 }
 
 /** A non-transactional OffsetCommit request. */
-export interface CommitCommand {
+export interface CommitCommand extends MemberCommand {
   readonly kind: 'commit'
-  readonly groupId: string
-  /** The member's generation, or -1 if the client is not a group member. */
-  readonly generation: number
-  readonly memberId: string
-  readonly instanceId: string | null
   /** How long to keep the offsets, or -1 to use the broker's retention. */
   readonly retentionMs: number
   readonly offsets: readonly OffsetToCommit[]
@@ -170,14 +163,10 @@ export interface CommitCommand {
  * A TxnOffsetCommit request. The offsets become visible when the transaction's commit marker is written
  * (KIP-98, KIP-447).
  */
-export interface TransactionalCommitCommand {
+export interface TransactionalCommitCommand extends MemberCommand {
   readonly kind: 'transactional-commit'
-  readonly groupId: string
   readonly producerId: number
   readonly producerEpoch: number
-  readonly generation: number
-  readonly memberId: string
-  readonly instanceId: string | null
   readonly offsets: readonly OffsetToCommit[]
 }
 
@@ -255,12 +244,11 @@ export interface MemberDisconnectedCommand {
   readonly requestId: number
 }
 
-/** The commands that the group state machine schedules for itself with timers. */
-type GroupTimerCommand =
-  | { readonly kind: 'sessions-due'; readonly groupId: string }
-  | { readonly kind: 'join-due'; readonly groupId: string }
-  | { readonly kind: 'sync-due'; readonly groupId: string }
-  | { readonly kind: 'retention-due' }
+/** The commands that the group state machine schedules for one group with timers. */
+export interface GroupTimerCommand {
+  readonly kind: 'sessions-due' | 'join-due' | 'sync-due'
+  readonly groupId: string
+}
 
 /** Any command of the group state machine. */
 export type GroupCommand =
@@ -278,11 +266,10 @@ export type GroupCommand =
   | TopicsDeletedCommand
   | MemberDisconnectedCommand
   | GroupTimerCommand
+  | { readonly kind: 'retention-due' }
 
 /** An entry of the member list that the group leader receives in its JoinGroup response. */
-export interface JoinReplyMember {
-  readonly memberId: string
-  readonly instanceId: string | null
+export interface JoinReplyMember extends MemberIdentity {
   readonly metadata: Buffer
 }
 
@@ -319,7 +306,7 @@ interface HeartbeatReply {
 export interface LeaveReply {
   readonly kind: 'leave'
   readonly error: ErrorName
-  readonly members: readonly (LeavingMember & { readonly error: ErrorName })[]
+  readonly members: readonly (MemberIdentity & { readonly error: ErrorName })[]
 }
 
 /** The reply to a commit. */
@@ -370,14 +357,7 @@ export interface DeleteGroupsReply {
 }
 
 /** A member in a DescribeGroups response. */
-interface DescribedMember {
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
-  readonly metadata: Buffer
-  readonly assignment: Buffer
-}
+type DescribedMember = JoinReplyMember & Pick<MemberRecord, 'clientId' | 'clientHost' | 'assignment'>
 
 /** A group in a DescribeGroups response. An unknown group has the state 'Dead'. */
 export interface DescribedGroup {
@@ -397,11 +377,7 @@ export interface DescribeGroupsReply {
 /** The reply to ListGroups: all groups of one `__consumer_offsets` partition, in no particular order. */
 export interface ListGroupsReply {
   readonly kind: 'list-groups'
-  readonly groups: readonly {
-    readonly groupId: string
-    readonly protocolType: string
-    readonly state: GroupState
-  }[]
+  readonly groups: readonly Pick<DescribedGroup, 'groupId' | 'protocolType' | 'state'>[]
 }
 
 interface TopicsDeletedReply {
@@ -424,17 +400,8 @@ export type GroupReply =
   | ListGroupsReply
   | TopicsDeletedReply
 
-/** Maps each kind of single-group request to its command and reply types. */
-export interface GroupRequests {
-  readonly join: { readonly command: JoinCommand; readonly reply: JoinReply }
-  readonly sync: { readonly command: SyncCommand; readonly reply: SyncReply }
-  readonly heartbeat: { readonly command: HeartbeatCommand; readonly reply: HeartbeatReply }
-  readonly leave: { readonly command: LeaveCommand; readonly reply: LeaveReply }
-  readonly commit: { readonly command: CommitCommand; readonly reply: CommitReply }
-  readonly 'transactional-commit': {
-    readonly command: TransactionalCommitCommand
-    readonly reply: CommitReply
-  }
-  readonly 'fetch-offsets': { readonly command: FetchOffsetsCommand; readonly reply: FetchOffsetsReply }
-  readonly 'delete-offsets': { readonly command: DeleteOffsetsCommand; readonly reply: DeleteOffsetsReply }
-}
+/** The reply to a group command of this kind. */
+export type GroupReplyTo<Kind> = Extract<
+  GroupReply,
+  { kind: Kind extends 'transactional-commit' ? 'commit' : Kind }
+>

@@ -36,11 +36,9 @@ export function joinGroup(
   group: Group,
   command: JoinCommand,
   requestId: number,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): void {
-  if (!canAcceptMember(group, command.memberId, config)) {
+  if (!canAcceptMember(group, command.memberId, decision.config)) {
     const member = group.members.get(command.memberId)
     if (member !== undefined) {
       failPendingRequests(group, member, 'GROUP_MAX_SIZE_REACHED', '', decision)
@@ -48,11 +46,11 @@ export function joinGroup(
     }
     group.pendingMembers.delete(command.memberId)
     decision.reply(requestId, joinFailure('GROUP_MAX_SIZE_REACHED', ''))
-    tryCompleteJoin(group, config, context, decision)
+    tryCompleteJoin(group, decision)
   } else if (!group.supportsProtocols(command.protocolType, command.protocols)) {
     decision.reply(requestId, joinFailure('INCONSISTENT_GROUP_PROTOCOL', command.memberId))
-  } else if (command.memberId === '') joinNewMember(group, command, requestId, config, context, decision)
-  else joinExistingMember(group, command, requestId, config, context, decision)
+  } else if (command.memberId === '') joinNewMember(group, command, requestId, decision)
+  else joinExistingMember(group, command, requestId, decision)
 }
 
 /**
@@ -77,20 +75,17 @@ function joinNewMember(
   group: Group,
   command: JoinCommand,
   requestId: number,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): void {
-  const memberId = newMemberId(command.instanceId ?? command.clientId, context)
+  const memberId = newMemberId(command.instanceId ?? command.clientId, decision.context)
   if (command.instanceId !== null) {
     const previous = group.members.get(group.staticMembers.get(command.instanceId) ?? '')
-    if (previous !== undefined)
-      replaceStaticMember(group, previous, memberId, command, requestId, config, context, decision)
-    else addMember(group, memberId, command, requestId, config, context, decision)
+    if (previous !== undefined) replaceStaticMember(group, previous, memberId, command, requestId, decision)
+    else addMember(group, memberId, command, requestId, decision)
   } else if (!command.isMemberIdRequired) {
-    addMember(group, memberId, command, requestId, config, context, decision)
+    addMember(group, memberId, command, requestId, decision)
   } else {
-    const isFull = group.pendingMembers.size >= config.pendingMembersMax
+    const isFull = group.pendingMembers.size >= decision.config.pendingMembersMax
     const error = isFull
       ? 'GROUP_MAX_SIZE_REACHED'
       : checkGroupMemory(group.memberMemory, pendingMemberBytes(memberId), 'GROUP_MAX_SIZE_REACHED')
@@ -98,9 +93,9 @@ function joinNewMember(
       decision.reply(requestId, joinFailure(error, ''))
       return
     }
-    const deadlineMs = context.monotonicMs + command.sessionTimeoutMs
+    const deadlineMs = decision.context.monotonicMs + command.sessionTimeoutMs
     group.pendingMembers.add(memberId, deadlineMs)
-    scheduleSessionCheck(group, deadlineMs, context, decision)
+    scheduleSessionCheck(group, deadlineMs, decision)
     decision.reply(requestId, joinFailure('MEMBER_ID_REQUIRED', memberId))
   }
 }
@@ -121,13 +116,11 @@ function joinExistingMember(
   group: Group,
   command: JoinCommand,
   requestId: number,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): void {
   const { memberId } = command
   if (group.pendingMembers.has(memberId)) {
-    if (command.instanceId === null) addMember(group, memberId, command, requestId, config, context, decision)
+    if (command.instanceId === null) addMember(group, memberId, command, requestId, decision)
     else decision.reply(requestId, joinFailure('UNKNOWN_MEMBER_ID', memberId))
     return
   }
@@ -145,14 +138,14 @@ function joinExistingMember(
   }
   const isUnchanged = areProtocolsEqual(member.protocols, protocols)
   if (group.state === 'CompletingRebalance' && isUnchanged) {
-    extendSession(group, member, context, decision)
+    extendSession(group, member, decision)
     decision.reply(requestId, joinReply(group, member, group.leader === memberId))
   } else if (group.state === 'Stable' && isUnchanged && group.leader !== memberId) {
-    extendSession(group, member, context, decision)
+    extendSession(group, member, decision)
     decision.reply(requestId, joinReply(group, member, false))
   } else {
     rejoin(group, member, command, requestId, decision)
-    rebalance(group, false, config, context, decision)
+    rebalance(group, false, decision)
   }
 }
 
@@ -169,8 +162,6 @@ function addMember(
   memberId: string,
   command: JoinCommand,
   requestId: number,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): void {
   const member: Member = {
@@ -197,8 +188,9 @@ function addMember(
   }
   group.add(member, command.protocolType)
   group.setPendingJoin(member, requestId)
-  setSessionDeadline(group, member, context.monotonicMs + config.newMemberJoinTimeoutMs, context, decision)
-  rebalance(group, true, config, context, decision)
+  const deadlineMs = decision.context.monotonicMs + decision.config.newMemberJoinTimeoutMs
+  setSessionDeadline(group, member, deadlineMs, decision)
+  rebalance(group, true, decision)
 }
 
 /**
@@ -230,8 +222,6 @@ function replaceStaticMember(
   memberId: string,
   command: JoinCommand,
   requestId: number,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): void {
   const memoryError = checkProtocolsMemory(group, previous, distinctProtocols(command.protocols))
@@ -254,11 +244,11 @@ function replaceStaticMember(
     isDisconnected: false,
   }
   group.replace(previous, member)
-  extendSession(group, member, context, decision)
-  const fitsInRecord = group.recordBytes <= config.groupRecordBytesMax
+  extendSession(group, member, decision)
+  const fitsInRecord = group.recordBytes <= decision.config.groupRecordBytesMax
   if (group.state !== 'Stable' || group.selectProtocol() !== group.protocol || !fitsInRecord) {
     group.setPendingJoin(member, requestId)
-    rebalance(group, false, config, context, decision)
+    rebalance(group, false, decision)
     return
   }
   group.refreshSubscription()

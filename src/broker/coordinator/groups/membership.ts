@@ -1,14 +1,12 @@
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { DecisionContext } from '../../../state-machine/state-machine.ts'
 import type { Group } from './group.ts'
-import type { GroupConfig } from './group-config.ts'
 import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 import type {
   HeartbeatCommand,
   LeaveCommand,
   LeaveReply,
-  LeavingMember,
   MemberDisconnectedCommand,
+  MemberIdentity,
   SyncCommand,
 } from './group-types.ts'
 import { effectiveDeadlineMs, type Member, NO_BYTES } from './member.ts'
@@ -33,8 +31,6 @@ export function syncGroup(
   group: Group,
   command: SyncCommand,
   requestId: number,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): void {
   const error = validateSync(group, command)
@@ -45,14 +41,14 @@ export function syncGroup(
   const member = group.members.get(command.memberId)!
   member.isSyncExpected = false
   if (group.state === 'Stable') {
-    extendSession(group, member, context, decision)
+    extendSession(group, member, decision)
     decision.reply(requestId, syncReply(group, member))
   } else {
     if (member.syncRequestId !== null)
       decision.reply(member.syncRequestId, syncFailure('REBALANCE_IN_PROGRESS'))
     member.syncRequestId = requestId
     member.isDisconnected = false
-    if (group.leader === member.id) storeAssignments(group, command, config, context, decision)
+    if (group.leader === member.id) storeAssignments(group, command, decision)
   }
   if (!isAnySyncExpected(group)) decision.clearTimer(`sync/${group.id}`)
 }
@@ -74,33 +70,22 @@ function isMismatch(requested: string | null, actual: string | null): boolean {
  * Persists the group leader's assignments. If they exceed the record size limit or the memory limit,
  * SyncGroup fails for all members, as in Kafka.
  */
-function storeAssignments(
-  group: Group,
-  command: SyncCommand,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
+function storeAssignments(group: Group, command: SyncCommand, decision: GroupDecisionBuilder): void {
   for (const member of group.members.values()) group.assign(member, NO_BYTES)
   for (const { memberId, assignment } of command.assignments) {
     const member = group.members.get(memberId)
     if (member !== undefined) group.assign(member, assignment)
   }
-  const isTooLarge = group.recordBytes > config.groupRecordBytesMax
+  const isTooLarge = group.recordBytes > decision.config.groupRecordBytesMax
   if (isTooLarge || !group.hasMemoryForRecord) {
     for (const member of group.members.values()) group.assign(member, NO_BYTES)
-    replyToPendingSyncs(
-      group,
-      isTooLarge ? 'UNKNOWN_SERVER_ERROR' : 'COORDINATOR_NOT_AVAILABLE',
-      context,
-      decision,
-    )
-    rebalance(group, false, config, context, decision)
+    replyToPendingSyncs(group, isTooLarge ? 'UNKNOWN_SERVER_ERROR' : 'COORDINATOR_NOT_AVAILABLE', decision)
+    rebalance(group, false, decision)
     return
   }
   decision.write({ kind: 'group', groupId: group.id, record: group.toRecord() })
-  setGroupState(group, 'Stable', context)
-  replyToPendingSyncs(group, 'NONE', context, decision)
+  setGroupState(group, 'Stable', decision.context)
+  replyToPendingSyncs(group, 'NONE', decision)
 }
 
 function isAnySyncExpected(group: Group): boolean {
@@ -112,37 +97,30 @@ function isAnySyncExpected(group: Group): boolean {
 export function handleMemberHeartbeat(
   group: Group,
   command: HeartbeatCommand,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): ErrorName {
   const error = group.validateMember(command.memberId, command.instanceId)
   if (error !== 'NONE') return error
   if (command.generation !== group.generation) return 'ILLEGAL_GENERATION'
-  extendSession(group, group.members.get(command.memberId)!, context, decision)
+  extendSession(group, group.members.get(command.memberId)!, decision)
   return group.state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
 }
 
 /** Handles LeaveGroup, sent by a member or by an administrator. */
-export function leaveGroup(
-  group: Group,
-  command: LeaveCommand,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): LeaveReply {
+export function leaveGroup(group: Group, command: LeaveCommand, decision: GroupDecisionBuilder): LeaveReply {
   const previousSize = group.members.size
   const members = command.members.map((leaving) => ({
     memberId: leaving.memberId,
     instanceId: leaving.instanceId,
     error: removeLeavingMember(group, leaving, decision),
   }))
-  onMembersRemoved(group, previousSize, config, context, decision)
+  onMembersRemoved(group, previousSize, decision)
   return { kind: 'leave', error: 'NONE', members }
 }
 
 function removeLeavingMember(
   group: Group,
-  leaving: LeavingMember,
+  leaving: MemberIdentity,
   decision: GroupDecisionBuilder,
 ): ErrorName {
   if (group.pendingMembers.delete(leaving.memberId)) return 'NONE'
@@ -150,7 +128,7 @@ function removeLeavingMember(
   if (isAdminRemoval && leaving.instanceId === null) return 'UNKNOWN_MEMBER_ID'
   const memberId = isAdminRemoval ? (group.staticMembers.get(leaving.instanceId!) ?? '') : leaving.memberId
   const error = group.validateMember(memberId, leaving.instanceId)
-  if (error === 'NONE') evictMember(group, group.members.get(memberId)!, 'UNKNOWN_MEMBER_ID', decision)
+  if (error === 'NONE') evictMember(group, group.members.get(memberId)!, decision)
   return error
 }
 
@@ -158,16 +136,10 @@ function removeLeavingMember(
  * Starts a rebalance if the current generation has lost members. During a join phase, checks whether the
  * phase can now end.
  */
-function onMembersRemoved(
-  group: Group,
-  previousSize: number,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
+function onMembersRemoved(group: Group, previousSize: number, decision: GroupDecisionBuilder): void {
   const isInGeneration = group.state === 'Stable' || group.state === 'CompletingRebalance'
-  if (!isInGeneration) tryCompleteJoin(group, config, context, decision)
-  else if (group.members.size < previousSize) rebalance(group, false, config, context, decision)
+  if (!isInGeneration) tryCompleteJoin(group, decision)
+  else if (group.members.size < previousSize) rebalance(group, false, decision)
 }
 
 /**
@@ -178,22 +150,20 @@ function onMembersRemoved(
 export function handleMemberDisconnect(
   group: Group,
   command: MemberDisconnectedCommand,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): void {
   const member = findWaitingMember(group, command)
   if (member === undefined) return
   if (member.isAwaitingMemberId) {
     const previousSize = group.members.size
-    evictMember(group, member, 'UNKNOWN_MEMBER_ID', decision)
-    onMembersRemoved(group, previousSize, config, context, decision)
+    evictMember(group, member, decision)
+    onMembersRemoved(group, previousSize, decision)
     return
   }
-  const sessionEndMs = context.monotonicMs + member.sessionTimeoutMs
+  const sessionEndMs = decision.context.monotonicMs + member.sessionTimeoutMs
   const deadlineMs = member.isNew ? Math.min(member.deadlineMs, sessionEndMs) : sessionEndMs
   member.isDisconnected = true
-  setSessionDeadline(group, member, deadlineMs, context, decision)
+  setSessionDeadline(group, member, deadlineMs, decision)
 }
 
 /**
@@ -213,34 +183,23 @@ function findWaitingMember(
 }
 
 /** Removes the members whose sessions have expired, and schedules the next check. */
-export function expireSessions(
-  group: Group,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
+export function expireSessions(group: Group, decision: GroupDecisionBuilder): void {
   group.sessionTimerDueMs = Number.POSITIVE_INFINITY
   const previousSize = group.members.size
-  group.pendingMembers.expire(context.monotonicMs)
+  group.pendingMembers.expire(decision.context.monotonicMs)
   for (const member of [...group.members.values()])
-    if (effectiveDeadlineMs(member) <= context.monotonicMs)
-      evictMember(group, member, 'UNKNOWN_MEMBER_ID', decision)
-  onMembersRemoved(group, previousSize, config, context, decision)
+    if (effectiveDeadlineMs(member) <= decision.context.monotonicMs) evictMember(group, member, decision)
+  onMembersRemoved(group, previousSize, decision)
   let nextMs = group.pendingMembers.earliestDeadlineMs
   for (const member of group.members.values()) nextMs = Math.min(nextMs, effectiveDeadlineMs(member))
-  scheduleSessionCheck(group, nextMs, context, decision)
+  scheduleSessionCheck(group, nextMs, decision)
 }
 
 /** Removes the members that did not send SyncGroup within the rebalance timeout, and starts a rebalance. */
-export function expireSyncs(
-  group: Group,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
+export function expireSyncs(group: Group, decision: GroupDecisionBuilder): void {
   if (group.state !== 'CompletingRebalance' && group.state !== 'Stable') return
   const unsyncedMembers = [...group.members.values()].filter((member) => member.isSyncExpected)
   if (unsyncedMembers.length === 0) return
-  for (const member of unsyncedMembers) evictMember(group, member, 'UNKNOWN_MEMBER_ID', decision)
-  rebalance(group, false, config, context, decision)
+  for (const member of unsyncedMembers) evictMember(group, member, decision)
+  rebalance(group, false, decision)
 }

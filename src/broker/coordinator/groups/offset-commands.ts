@@ -1,5 +1,5 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { DecisionContext } from '../../../state-machine/state-machine.ts'
 import { belongsToCurrentTopic, belongsToDeletedTopic } from './deleted-topics.ts'
 import type { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
@@ -15,6 +15,7 @@ import type {
   FetchOffsetsCommand,
   FetchOffsetsReply,
   OffsetToCommit,
+  TopicPartitions,
   TopicsDeletedCommand,
   TransactionalCommitCommand,
 } from './group-types.ts'
@@ -24,16 +25,14 @@ import { extendSession } from './rebalance.ts'
 export function commitGroupOffsets(
   group: Group,
   command: CommitCommand,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): CommitReply {
   const error = validateCommit(group, command)
-  if (error !== 'NONE') return { kind: 'commit', error, errors: command.offsets.map(() => error) }
+  if (error !== 'NONE') return commitFailure(command, error)
   const member = group.members.get(command.memberId)
-  if (member !== undefined) extendSession(group, member, context, decision)
-  const expireTimestampMs = command.retentionMs < 0 ? -1 : context.wallMs + command.retentionMs
-  return writeOffsets(group, command.offsets, expireTimestampMs, config, context, decision)
+  if (member !== undefined) extendSession(group, member, decision)
+  const expireTimestampMs = command.retentionMs < 0 ? -1 : decision.context.wallMs + command.retentionMs
+  return writeOffsets(group, command.offsets, expireTimestampMs, decision)
 }
 
 /**
@@ -57,8 +56,6 @@ function validateCommit(group: Group, command: CommitCommand): ErrorName {
 export function commitTransactionalOffsets(
   group: Group,
   command: TransactionalCommitCommand,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): CommitReply {
   const { generation, memberId, instanceId } = command
@@ -68,9 +65,9 @@ export function commitTransactionalOffsets(
     error = group.validateMember(memberId, instanceId)
     if (error === 'NONE' && generation !== group.generation) error = 'ILLEGAL_GENERATION'
   }
-  if (error !== 'NONE') return { kind: 'commit', error, errors: command.offsets.map(() => error) }
+  if (error !== 'NONE') return commitFailure(command, error)
   decision.producer = { id: command.producerId, epoch: command.producerEpoch }
-  return writeOffsets(group, command.offsets, -1, config, context, decision)
+  return writeOffsets(group, command.offsets, -1, decision)
 }
 
 /**
@@ -82,41 +79,29 @@ function writeOffsets(
   group: Group,
   offsets: readonly OffsetToCommit[],
   expireTimestampMs: number,
-  config: GroupConfig,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): CommitReply {
   const hasExpiry = expireTimestampMs !== -1
   const isInTransaction = decision.producer !== null
   let growthBytes = 0
-  const errors = offsets.map((entry): ErrorName => {
-    if (entry.metadata.length > config.offsetMetadataLengthMax) return 'OFFSET_METADATA_TOO_LARGE'
-    const addedBytes = group.offsets.growthBytes(
-      entry.topic,
-      entry.partition,
-      entry.metadata,
-      isInTransaction,
-    )
+  const errors = offsets.map(({ topic, topicId, partition, offset, leaderEpoch, metadata }): ErrorName => {
+    if (metadata.length > decision.config.offsetMetadataLengthMax) return 'OFFSET_METADATA_TOO_LARGE'
+    const addedBytes = group.offsets.growthBytes(topic, partition, metadata, isInTransaction)
     if (addedBytes > 0) {
       const { memory } = group.offsets
       const error = checkGroupMemory(memory, growthBytes + addedBytes, 'INVALID_COMMIT_OFFSET_SIZE')
       if (error !== 'NONE') return error
       growthBytes += addedBytes
     }
-    decision.write({
-      kind: 'offset',
-      groupId: group.id,
-      topic: entry.topic,
-      partition: entry.partition,
-      committed: {
-        offset: entry.offset,
-        leaderEpoch: hasExpiry ? -1 : entry.leaderEpoch,
-        metadata: entry.metadata,
-        commitTimestampMs: context.wallMs,
-        expireTimestampMs,
-        topicId: entry.topicId,
-      },
-    })
+    const committed = {
+      offset,
+      leaderEpoch: hasExpiry ? -1 : leaderEpoch,
+      metadata,
+      commitTimestampMs: decision.context.wallMs,
+      expireTimestampMs,
+      topicId,
+    }
+    decision.write({ kind: 'offset', groupId: group.id, topic, partition, committed })
     return 'NONE'
   })
   return { kind: 'commit', error: 'NONE', errors }
@@ -134,17 +119,12 @@ export function fetchOffsets(group: Group | undefined, command: FetchOffsetsComm
   }
 }
 
-function committedPartitions(
-  group: Group | undefined,
-  command: FetchOffsetsCommand,
-): readonly { readonly topic: string; readonly partitions: readonly number[] }[] {
+function committedPartitions(group: Group | undefined, command: FetchOffsetsCommand): TopicPartitions[] {
   const byTopic = new Map<string, number[]>()
   for (const { topic, partition } of group?.offsets.partitions() ?? []) {
     const isUnstable = command.requireStable && group!.offsets.isPending(topic, partition)
     if (!isUnstable && visibleOffset(group, topic, partition, command) === undefined) continue
-    const partitions = byTopic.get(topic)
-    if (partitions === undefined) byTopic.set(topic, [partition])
-    else partitions.push(partition)
+    getOrCreate(byTopic, topic, () => []).push(partition)
   }
   return [...byTopic].map(([topic, partitions]) => ({ topic, partitions }))
 }
@@ -240,22 +220,16 @@ export function deleteOffsetsOfTopics(
  * An explicit expiry time in the commit takes precedence. Stops when the decision has `eventsMax` events.
  * Returns the number of offsets checked.
  */
-export function expireOffsets(
-  group: Group,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-  eventsMax: number,
-): number {
+export function expireOffsets(group: Group, decision: GroupDecisionBuilder, eventsMax: number): number {
   const { offsets } = group
   let checkedCount = 0
   let isFullyExpired = !offsets.hasPending
-  const nowMs = context.expiryMs?.() ?? context.wallMs
+  const nowMs = decision.context.expiryMs?.() ?? decision.context.wallMs
   for (const [topic, partitions] of offsets.committed)
     for (const [partition, stored] of partitions) {
       if (decision.events.length >= eventsMax) return checkedCount
       checkedCount++
-      if (isExpired(group, topic, stored, config, nowMs) && !offsets.isPending(topic, partition))
+      if (isExpired(group, topic, stored, decision.config, nowMs) && !offsets.isPending(topic, partition))
         decision.write({ kind: 'offset', groupId: group.id, topic, partition, committed: null })
       else isFullyExpired = false
     }
@@ -280,4 +254,9 @@ function isExpired(
   }
   if (committed.expireTimestampMs !== -1) return nowMs >= committed.expireTimestampMs
   return nowMs - sinceMs >= config.offsetsRetentionMs
+}
+
+/** Returns the reply that rejects all offsets of a commit. */
+export function commitFailure({ offsets }: Pick<CommitCommand, 'offsets'>, error: ErrorName): CommitReply {
+  return { kind: 'commit', error, errors: offsets.map(() => error) }
 }

@@ -2,7 +2,6 @@ import { assert } from '../../../base/assert.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { DecisionContext } from '../../../state-machine/state-machine.ts'
 import type { Group } from './group.ts'
-import type { GroupConfig } from './group-config.ts'
 import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 import type { JoinReply, JoinReplyMember, SyncReply } from './group-types.ts'
 import {
@@ -32,81 +31,60 @@ const NO_MEMBERS: readonly JoinReplyMember[] = []
 /**
  * Starts a rebalance unless the group is already preparing one, then completes the join phase if possible.
  */
-export function rebalance(
-  group: Group,
-  isNewMemberJoin: boolean,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
-  if (group.state === 'PreparingRebalance') {
-    if (isNewMemberJoin)
-      group.joinPhase = withNewMember(
-        group.joinPhase!,
-        config.initialRebalanceDelayMs,
-        group.churn,
-        context.monotonicMs,
-      )
-  } else prepareRebalance(group, isNewMemberJoin, config, context, decision)
-  tryCompleteJoin(group, config, context, decision)
+export function rebalance(group: Group, isNewMemberJoin: boolean, decision: GroupDecisionBuilder): void {
+  const delayMs = decision.config.initialRebalanceDelayMs
+  if (group.state !== 'PreparingRebalance') prepareRebalance(group, isNewMemberJoin, decision)
+  else if (isNewMemberJoin)
+    group.joinPhase = withNewMember(group.joinPhase!, delayMs, group.churn, decision.context.monotonicMs)
+  tryCompleteJoin(group, decision)
 }
 
-function prepareRebalance(
-  group: Group,
-  isNewMemberJoin: boolean,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
-  if (group.state === 'CompletingRebalance')
-    replyToPendingSyncs(group, 'REBALANCE_IN_PROGRESS', context, decision)
+function prepareRebalance(group: Group, isNewMemberJoin: boolean, decision: GroupDecisionBuilder): void {
+  if (group.state === 'CompletingRebalance') replyToPendingSyncs(group, 'REBALANCE_IN_PROGRESS', decision)
   for (const member of group.members.values()) member.isSyncExpected = false
   decision.clearTimer(`sync/${group.id}`)
   const isInitial = group.state === 'Empty'
-  group.churn = churnAtRebalanceStart(group.churn, isNewMemberJoin, context.monotonicMs)
+  group.churn = churnAtRebalanceStart(group.churn, isNewMemberJoin, decision.context.monotonicMs)
   group.joinPhase = createJoinPhase(
     isInitial,
     isNewMemberJoin,
-    config.initialRebalanceDelayMs,
+    decision.config.initialRebalanceDelayMs,
     group.rebalanceTimeoutMs,
     group.churn,
-    context.monotonicMs,
+    decision.context.monotonicMs,
   )
-  setGroupState(group, 'PreparingRebalance', context)
+  setGroupState(group, 'PreparingRebalance', decision.context)
 }
 
 /** Completes the join phase of a rebalance if it is due. Otherwise sets a timer to check again. */
-export function tryCompleteJoin(
-  group: Group,
-  config: GroupConfig,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
+export function tryCompleteJoin(group: Group, decision: GroupDecisionBuilder): void {
   if (group.state !== 'PreparingRebalance') return
+  const nowMs = decision.context.monotonicMs
   const phase = group.joinPhase
   assert(phase !== null, 'a group in PreparingRebalance must have a join phase')
-  if (isJoinPhaseComplete(phase, group.hasAllMembersJoined, context.monotonicMs)) {
-    const extended = extendJoinPhase(phase, config.initialRebalanceDelayMs, context.monotonicMs)
+  if (isJoinPhaseComplete(phase, group.hasAllMembersJoined, nowMs)) {
+    const extended = extendJoinPhase(phase, decision.config.initialRebalanceDelayMs, nowMs)
     if (extended === null) {
-      completeJoin(group, context, decision)
+      completeJoin(group, decision)
       return
     }
     group.joinPhase = extended
   }
   const dueMs = joinPhaseDueMs(group.joinPhase!, group.hasAllMembersJoined)
-  decision.setTimer(`join/${group.id}`, dueMs - context.monotonicMs, { kind: 'join-due', groupId: group.id })
+  decision.setTimer(`join/${group.id}`, dueMs - nowMs, { kind: 'join-due', groupId: group.id })
 }
 
 /**
  * Starts the next generation with the members that have joined. Absent static members stay until their
  * sessions expire.
  */
-function completeJoin(group: Group, context: DecisionContext, decision: GroupDecisionBuilder): void {
+function completeJoin(group: Group, decision: GroupDecisionBuilder): void {
   for (const member of [...group.members.values()])
     if (member.joinRequestId === null && member.instanceId === null) group.remove(member)
   if (group.members.size > 0 && group.joinedCount === 0) {
-    const deadlineMs = context.monotonicMs + group.rebalanceTimeoutMs
-    group.joinPhase = { ...group.joinPhase!, isInitial: false, holdUntilMs: context.monotonicMs, deadlineMs }
+    const nowMs = decision.context.monotonicMs
+    const deadlineMs = nowMs + group.rebalanceTimeoutMs
+    group.joinPhase = { ...group.joinPhase!, isInitial: false, holdUntilMs: nowMs, deadlineMs }
     decision.setTimer(`join/${group.id}`, group.rebalanceTimeoutMs, { kind: 'join-due', groupId: group.id })
     return
   }
@@ -114,15 +92,15 @@ function completeJoin(group: Group, context: DecisionContext, decision: GroupDec
   decision.clearTimer(`join/${group.id}`)
   group.generation = group.generation === GENERATION_MAX ? 1 : group.generation + 1
   if (group.members.size === 0) {
-    becomeEmpty(group, context, decision)
+    becomeEmpty(group, decision)
     return
   }
   if (group.members.get(group.leader ?? '')?.joinRequestId == null) group.leader = firstJoinedMember(group).id
   group.protocol = group.selectProtocol()
   group.refreshSubscription()
-  group.churn = { ...group.churn, generationStartMs: context.monotonicMs }
-  setGroupState(group, 'CompletingRebalance', context)
-  replyToPendingJoins(group, context, decision)
+  group.churn = { ...group.churn, generationStartMs: decision.context.monotonicMs }
+  setGroupState(group, 'CompletingRebalance', decision.context)
+  replyToPendingJoins(group, decision)
   decision.setTimer(`sync/${group.id}`, group.rebalanceTimeoutMs, { kind: 'sync-due', groupId: group.id })
 }
 
@@ -133,16 +111,16 @@ function firstJoinedMember(group: Group): Member {
   assert(false, 'at least one group member must have joined when a rebalance completes')
 }
 
-function becomeEmpty(group: Group, context: DecisionContext, decision: GroupDecisionBuilder): void {
+function becomeEmpty(group: Group, decision: GroupDecisionBuilder): void {
   group.protocol = null
   group.leader = null
   group.churn = NO_CHURN
   group.refreshSubscription()
-  setGroupState(group, 'Empty', context)
+  setGroupState(group, 'Empty', decision.context)
   decision.write({ kind: 'group', groupId: group.id, record: group.toRecord() })
 }
 
-function replyToPendingJoins(group: Group, context: DecisionContext, decision: GroupDecisionBuilder): void {
+function replyToPendingJoins(group: Group, decision: GroupDecisionBuilder): void {
   for (const member of group.members.values()) {
     const requestId = group.takePendingJoin(member)
     if (requestId === null) continue
@@ -150,7 +128,7 @@ function replyToPendingJoins(group: Group, context: DecisionContext, decision: G
     member.isAwaitingMemberId = false
     member.isSyncExpected = true
     decision.reply(requestId, joinReply(group, member, group.leader === member.id))
-    extendSession(group, member, context, decision)
+    extendSession(group, member, decision)
   }
 }
 
@@ -212,28 +190,18 @@ export function syncReply(group: Group, member: Member): SyncReply {
  * Completes every pending SyncGroup request: with the member's assignment if `error` is NONE, otherwise with
  * the error.
  */
-export function replyToPendingSyncs(
-  group: Group,
-  error: ErrorName,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
+export function replyToPendingSyncs(group: Group, error: ErrorName, decision: GroupDecisionBuilder): void {
   for (const member of group.members.values()) {
     if (member.syncRequestId === null) continue
     decision.reply(member.syncRequestId, error === 'NONE' ? syncReply(group, member) : syncFailure(error))
     member.syncRequestId = null
-    extendSession(group, member, context, decision)
+    extendSession(group, member, decision)
   }
 }
 
 /** Fails the member's pending requests and removes the member from the group. */
-export function evictMember(
-  group: Group,
-  member: Member,
-  error: ErrorName,
-  decision: GroupDecisionBuilder,
-): void {
-  failPendingRequests(group, member, error, error === 'UNKNOWN_MEMBER_ID' ? '' : member.id, decision)
+export function evictMember(group: Group, member: Member, decision: GroupDecisionBuilder): void {
+  failPendingRequests(group, member, 'UNKNOWN_MEMBER_ID', '', decision)
   group.remove(member)
 }
 
@@ -254,13 +222,8 @@ export function failPendingRequests(
 }
 
 /** Restarts the member's session timeout. */
-export function extendSession(
-  group: Group,
-  member: Member,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
-  setSessionDeadline(group, member, context.monotonicMs + member.sessionTimeoutMs, context, decision)
+export function extendSession(group: Group, member: Member, decision: GroupDecisionBuilder): void {
+  setSessionDeadline(group, member, decision.context.monotonicMs + member.sessionTimeoutMs, decision)
 }
 
 /**
@@ -271,23 +234,17 @@ export function setSessionDeadline(
   group: Group,
   member: Member,
   deadlineMs: number,
-  context: DecisionContext,
   decision: GroupDecisionBuilder,
 ): void {
   member.deadlineMs = deadlineMs
-  scheduleSessionCheck(group, effectiveDeadlineMs(member), context, decision)
+  scheduleSessionCheck(group, effectiveDeadlineMs(member), decision)
 }
 
 /** Ensures that the group is checked for expired sessions no later than `deadlineMs` (monotonic). */
-export function scheduleSessionCheck(
-  group: Group,
-  deadlineMs: number,
-  context: DecisionContext,
-  decision: GroupDecisionBuilder,
-): void {
+export function scheduleSessionCheck(group: Group, deadlineMs: number, decision: GroupDecisionBuilder): void {
   if (deadlineMs >= group.sessionTimerDueMs) return
   group.sessionTimerDueMs = deadlineMs
-  decision.setTimer(`sessions/${group.id}`, deadlineMs - context.monotonicMs, {
+  decision.setTimer(`sessions/${group.id}`, deadlineMs - decision.context.monotonicMs, {
     kind: 'sessions-due',
     groupId: group.id,
   })

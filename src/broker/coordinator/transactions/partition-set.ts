@@ -1,4 +1,5 @@
-import type { TopicPartitions } from './transaction-types.ts'
+import { getOrCreate } from '../../../base/collections.ts'
+import type { TopicPartitions } from '../groups/group-types.ts'
 
 /** A set of topic partitions with constant-time lookup, for requests that list many partitions. */
 export class PartitionSet {
@@ -13,9 +14,7 @@ export class PartitionSet {
   }
 
   add(topic: string, partition: number): void {
-    const partitions = this.#topics.get(topic)
-    if (partitions === undefined) this.#topics.set(topic, new Set([partition]))
-    else partitions.add(partition)
+    getOrCreate(this.#topics, topic, () => new Set()).add(partition)
   }
 
   /** Returns the partitions grouped by topic, in insertion order. */
@@ -32,15 +31,8 @@ export function addPartitions(
   existing: readonly TopicPartitions[],
   added: readonly TopicPartitions[],
 ): readonly TopicPartitions[] {
-  const merged = new PartitionSet(existing)
-  let isChanged = false
-  for (const { topic, partitions } of added)
-    for (const partition of partitions) {
-      if (merged.has(topic, partition)) continue
-      merged.add(topic, partition)
-      isChanged = true
-    }
-  return isChanged ? merged.list() : existing
+  const missing = missingPartitions(existing, added)
+  return missing.length === 0 ? existing : new PartitionSet([...existing, ...missing]).list()
 }
 
 /** Returns the partitions of `requested` that are not in `existing`. */

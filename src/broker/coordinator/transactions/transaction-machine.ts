@@ -1,5 +1,6 @@
 import { unreachable } from '../../../base/assert.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
+import { getOrCreate } from '../../../base/collections.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { HostedDecision, HostedMachine } from '../../../state-machine/machine-runtime.ts'
@@ -137,10 +138,7 @@ export class TransactionMachine
   }
 
   apply({ transactionalId, record }: TransactionEvent): void {
-    this.#memory.add(
-      transactionBytes(transactionalId, record ?? undefined) -
-        transactionBytes(transactionalId, this.#records.get(transactionalId)),
-    )
+    this.#memory.add(this.#growthBytes(transactionalId, record ?? undefined))
     if (record === null) {
       this.#records.delete(transactionalId)
       this.#ongoingStartMs.delete(transactionalId)
@@ -182,10 +180,7 @@ export class TransactionMachine
     return this.#idsNeedingBarrier.has(transactionalId)
   }
 
-  #checkTopics({
-    transactionalId,
-    topicIds = [],
-  }: Pick<AddPartitionsCommand, 'transactionalId' | 'topicIds'>): void {
+  #checkTopics(transactionalId: string, topicIds: readonly Uuid[] = []): void {
     if (this.#records.has(transactionalId) && !topicIds.every(this.#isKnownTopic))
       this.#idsNeedingBarrier.add(transactionalId)
   }
@@ -204,12 +199,12 @@ export class TransactionMachine
       case 'init':
         return this.#init(command, requestId, context, decision)
       case 'add-partitions':
-        this.#checkTopics(command)
+        this.#checkTopics(command.transactionalId, command.topicIds)
         return this.#addPartitions(command, requestId, context, decision)
       case 'end':
         return this.#end(command, context, decision)
       case 'verify-partitions':
-        this.#checkTopics(command)
+        this.#checkTopics(command.transactionalId, command.topicIds)
         return verifyInTransaction(this.#recordOf(command.transactionalId, decision), command)
       case 'markers-written':
         this.#complete(command, context, decision)
@@ -345,10 +340,11 @@ export class TransactionMachine
    * transactions can always end.
    */
   #hasMemoryFor(transactionalId: string, record: TransactionRecord): boolean {
-    const existing = this.#records.get(transactionalId)
-    const growthBytes =
-      transactionBytes(transactionalId, record) - transactionBytes(transactionalId, existing)
-    return this.#memory.fits(growthBytes)
+    return this.#memory.fits(this.#growthBytes(transactionalId, record))
+  }
+
+  #growthBytes(id: string, record: TransactionRecord | undefined): number {
+    return transactionBytes(id, record) - transactionBytes(id, this.#records.get(id))
   }
 
   #recordOf(transactionalId: string, decision: TransactionDecisionBuilder): TransactionRecord | undefined {
@@ -407,9 +403,7 @@ export class TransactionMachine
 
   #wait(command: WaitingCommand, requestId: number, decision: TransactionDecisionBuilder): null {
     const { transactionalId } = command
-    const waiters = this.#waiters.get(transactionalId)
-    if (waiters === undefined) this.#waiters.set(transactionalId, [{ requestId, command }])
-    else waiters.push({ requestId, command })
+    getOrCreate(this.#waiters, transactionalId, () => []).push({ requestId, command })
     decision.timers.push({
       key: waitTimerKey(requestId),
       delayMs: this.#config.completionWaitMs,

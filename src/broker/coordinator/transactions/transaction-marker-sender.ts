@@ -43,35 +43,27 @@ const FINAL_RESULTS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'TRANSACTION_COORDINATOR_FENCED',
 ])
 
+interface MarkerSenderOptions {
+  targets: MarkerTargets
+  topics: KnownTopics
+  environment: Environment
+  logger: Logger
+  coordinatorEpoch: number
+  /** Called when all markers of a transaction are committed. Retried until it resolves to true. */
+  onMarkersWritten: (effect: CompletionEffect) => Promise<boolean>
+}
+
 /**
  * Writes the markers of prepared transactions to all their partitions, retries until they are committed, and
  * then notifies the coordinator. An instance lasts for one coordinator epoch. Nothing is persisted: after a
  * crash, the state machine requests the markers again.
  */
 export class TransactionMarkerSender {
-  readonly #targets: MarkerTargets
-  readonly #topics: KnownTopics
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #coordinatorEpoch: number
-  readonly #onMarkersWritten: (effect: CompletionEffect) => Promise<boolean>
+  readonly #options: MarkerSenderOptions
   #isClosed = false
 
-  constructor(options: {
-    targets: MarkerTargets
-    topics: KnownTopics
-    environment: Environment
-    logger: Logger
-    coordinatorEpoch: number
-    /** Called when all markers of a transaction are committed. Retried until it resolves to true. */
-    onMarkersWritten: (effect: CompletionEffect) => Promise<boolean>
-  }) {
-    this.#targets = options.targets
-    this.#topics = options.topics
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#coordinatorEpoch = options.coordinatorEpoch
-    this.#onMarkersWritten = options.onMarkersWritten
+  constructor(options: MarkerSenderOptions) {
+    this.#options = options
   }
 
   /**
@@ -83,24 +75,24 @@ export class TransactionMarkerSender {
     const marker: TransactionMarker = {
       producerId: effect.producerId,
       producerEpoch: effect.producerEpoch,
-      coordinatorEpoch: this.#coordinatorEpoch,
+      coordinatorEpoch: this.#options.coordinatorEpoch,
       isCommit: effect.isCommit,
       transactionVersion: effect.clientVersion,
     }
     // The markers do not wait for the barrier, so that consumers make progress even without a controller.
     const barrier = needsBarrier ? this.#passBarrier() : null
-    const writes: Promise<boolean>[] = []
+    const writes: Promise<void>[] = []
     for (const { topic, partitions } of effect.partitions)
       for (const partition of partitions) writes.push(this.#write(topic, partition, marker, barrier))
     void Promise.all(writes).then(() => this.#reportWritten(effect))
   }
 
   async #passBarrier(): Promise<void> {
-    while (!this.#isClosed && !(await this.#topics.passBarrier())) await this.#backOff()
+    while (!this.#isClosed && !(await this.#options.topics.passBarrier())) await this.#backOff()
   }
 
   async #reportWritten(effect: CompletionEffect): Promise<void> {
-    while (!this.#isClosed && !(await this.#onMarkersWritten(effect))) await this.#backOff()
+    while (!this.#isClosed && !(await this.#options.onMarkersWritten(effect))) await this.#backOff()
   }
 
   /** Stops writing markers. Called when this broker stops being the coordinator or shuts down. */
@@ -117,23 +109,23 @@ export class TransactionMarkerSender {
     partition: number,
     marker: TransactionMarker,
     barrier: Promise<void> | null,
-  ): Promise<boolean> {
+  ): Promise<void> {
     for (;;) {
-      const topicId = this.#topics.idOf(topic)
-      const error = await this.#targets.write(topic, partition, marker)
+      const topicId = this.#options.topics.idOf(topic)
+      const error = await this.#options.targets.write(topic, partition, marker)
       if (barrier !== null && FINAL_RESULTS.has(error)) await barrier
-      if (this.#isClosed) return false
-      if (FINAL_RESULTS.has(error) && (barrier === null || this.#topics.idOf(topic) === topicId)) {
+      if (this.#isClosed) return
+      if (FINAL_RESULTS.has(error) && (barrier === null || this.#options.topics.idOf(topic) === topicId)) {
         if (error !== 'NONE')
-          this.#logger.warn('failed to write a transaction marker', { topic, partition, error })
-        return true
+          this.#options.logger.warn('failed to write a transaction marker', { topic, partition, error })
+        return
       }
       await this.#backOff()
-      if (this.#isClosed) return false
+      if (this.#isClosed) return
     }
   }
 
   #backOff(): Promise<void> {
-    return sleep(this.#environment, RETRY_MS)
+    return sleep(this.#options.environment, RETRY_MS)
   }
 }

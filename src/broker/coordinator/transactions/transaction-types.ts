@@ -1,5 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { TopicPartitions } from '../groups/group-types.ts'
 
 /**
  * The commands, events, replies and effects of the transaction state machine (KIP-98, KIP-360, KIP-890),
@@ -24,16 +25,22 @@ export const TRANSACTION_STATES = [
 /** The state of a transaction, as reported by DescribeTransactions. */
 export type TransactionState = (typeof TRANSACTION_STATES)[number]
 
-export interface TopicPartitions {
-  readonly topic: string
-  readonly partitions: readonly number[]
-}
-
 /** A producer ID and its epoch. Both are -1 if there is no producer. */
 export interface ProducerIdAndEpoch {
   readonly producerId: number
   readonly producerEpoch: number
 }
+
+/** A transactional ID with the ID and epoch of its producer. */
+export interface TransactionalProducerId extends ProducerIdAndEpoch {
+  readonly transactionalId: string
+}
+
+/**
+ * The transaction version in which a write implicitly adds its partition, and the end of every transaction
+ * bumps the producer epoch (KIP-890).
+ */
+export const TRANSACTION_VERSION_2 = 2
 
 /** The state of a transactional ID, as persisted in `__transaction_state`. */
 export interface TransactionRecord extends ProducerIdAndEpoch {
@@ -71,8 +78,7 @@ export interface TransactionEvent {
  * An instruction to write the markers of a prepared transaction, and then to submit a 'markers-written'
  * command.
  */
-export interface CompletionEffect extends ProducerIdAndEpoch {
-  readonly transactionalId: string
+export interface CompletionEffect extends TransactionalProducerId {
   readonly isCommit: boolean
   readonly partitions: readonly TopicPartitions[]
   readonly clientVersion: number
@@ -98,9 +104,8 @@ export interface InitCommand {
  * Adds partitions to a transaction: for AddPartitionsToTxn, AddOffsetsToTxn, or the first write to a
  * partition in transaction version 2.
  */
-export interface AddPartitionsCommand extends ProducerIdAndEpoch {
+export interface AddPartitionsCommand extends TransactionalProducerId {
   readonly kind: 'add-partitions'
-  readonly transactionalId: string
   readonly partitions: readonly TopicPartitions[]
   /** The topic IDs of the partitions, as known to the partition leader. Absent in a client's request. */
   readonly topicIds?: readonly Uuid[]
@@ -108,27 +113,21 @@ export interface AddPartitionsCommand extends ProducerIdAndEpoch {
 }
 
 /** Checks whether partitions are part of the producer's open transaction. */
-interface VerifyPartitionsCommand extends ProducerIdAndEpoch {
+interface VerifyPartitionsCommand extends Omit<AddPartitionsCommand, 'kind' | 'clientVersion'> {
   readonly kind: 'verify-partitions'
-  readonly transactionalId: string
-  readonly partitions: readonly TopicPartitions[]
-  /** The topic IDs of the partitions, as known to the partition leader. Absent in a client's request. */
-  readonly topicIds?: readonly Uuid[]
 }
 
 /** An EndTxn request, which commits or aborts the transaction. */
-export interface EndCommand extends ProducerIdAndEpoch {
+export interface EndCommand extends TransactionalProducerId {
   readonly kind: 'end'
-  readonly transactionalId: string
   readonly isCommit: boolean
   readonly clientVersion: number
   readonly freshProducerId: number | null
 }
 
 /** Reports that all markers of a prepared transaction are written, so that the transaction can complete. */
-export interface MarkersWrittenCommand extends ProducerIdAndEpoch {
+export interface MarkersWrittenCommand extends TransactionalProducerId {
   readonly kind: 'markers-written'
-  readonly transactionalId: string
 }
 
 interface DescribeCommand {
@@ -223,18 +222,5 @@ export type TransactionReply =
   | ListReply
   | MarkersWrittenReply
 
-/** Maps each kind of request for a single transactional ID to its command and reply types. */
-export interface TransactionRequests {
-  readonly init: { readonly command: InitCommand; readonly reply: InitReply | NeedsProducerIdReply }
-  readonly end: { readonly command: EndCommand; readonly reply: EndReply | NeedsProducerIdReply }
-  readonly 'add-partitions': { readonly command: AddPartitionsCommand; readonly reply: AddPartitionsReply }
-  readonly 'verify-partitions': {
-    readonly command: VerifyPartitionsCommand
-    readonly reply: VerifyPartitionsReply
-  }
-  readonly 'markers-written': {
-    readonly command: MarkersWrittenCommand
-    readonly reply: MarkersWrittenReply
-  }
-  readonly describe: { readonly command: DescribeCommand; readonly reply: DescribeReply }
-}
+/** The final reply to a transaction command of this kind. */
+export type TransactionReplyTo<Kind> = Extract<TransactionReply, { kind: Kind }>

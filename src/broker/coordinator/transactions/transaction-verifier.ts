@@ -1,6 +1,7 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { ProducerIdAndEpoch, TopicPartitions } from './transaction-types.ts'
+import type { TopicPartitions } from '../groups/group-types.ts'
+import type { ProducerIdAndEpoch } from './transaction-types.ts'
 
 /**
  * A request to the transaction coordinator to verify a producer's first transactional write to some

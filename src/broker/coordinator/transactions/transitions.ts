@@ -1,20 +1,19 @@
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { DecisionContext } from '../../../state-machine/state-machine.ts'
 import { addPartitions, missingPartitions } from './partition-set.ts'
-import type {
-  AddPartitionsCommand,
-  EndCommand,
-  InitCommand,
-  ProducerIdAndEpoch,
-  TransactionRecord,
-  VerifyPartitionsReply,
+import {
+  type AddPartitionsCommand,
+  type EndCommand,
+  type InitCommand,
+  type NeedsProducerIdReply,
+  type ProducerIdAndEpoch,
+  TRANSACTION_VERSION_2,
+  type TransactionRecord,
+  type VerifyPartitionsReply,
 } from './transaction-types.ts'
 
 /** The highest producer epoch that a client receives. The next value is reserved for transaction markers. */
 export const PRODUCER_EPOCH_MAX = 32_766
-
-/** The first transaction version in which the end of every transaction bumps the producer epoch (KIP-890). */
-const EPOCH_PER_TRANSACTION_SINCE = 2
 
 /** A transition that only replies to the request, without changing state. */
 interface ReplyOnly {
@@ -39,12 +38,12 @@ interface Wait {
   readonly kind: 'wait'
 }
 
-interface NeedsProducerId {
-  readonly kind: 'needs-producer-id'
-}
-
-const NEEDS_PRODUCER_ID: NeedsProducerId = { kind: 'needs-producer-id' }
+const NEEDS_PRODUCER_ID: NeedsProducerIdReply = { kind: 'needs-producer-id' }
 const WAIT: Wait = { kind: 'wait' }
+
+function write(record: TransactionRecord): Write {
+  return { kind: 'write', record }
+}
 
 function replyOnly(error: ErrorName): ReplyOnly {
   return { kind: 'reply', error }
@@ -66,7 +65,7 @@ export function initProducer(
   lastChange: EpochChange | null,
   command: InitCommand,
   context: DecisionContext,
-): ReplyOnly | Write | AbortFirst | Wait | NeedsProducerId {
+): ReplyOnly | Write | AbortFirst | Wait | NeedsProducerIdReply {
   if (record === undefined) return withNewProducerId(null, command, context)
   const { expected } = command
   if (isPrepared(record)) return WAIT
@@ -95,25 +94,22 @@ function withNewProducerId(
   record: TransactionRecord | null,
   command: InitCommand,
   context: DecisionContext,
-): Write | NeedsProducerId {
+): Write | NeedsProducerIdReply {
   const { freshProducerId } = command
   if (freshProducerId === null) return NEEDS_PRODUCER_ID
   const previousProducerId = record?.producerId ?? freshProducerId
-  return {
-    kind: 'write',
-    record: {
-      producerId: freshProducerId,
-      producerEpoch: 0,
-      previousProducerId,
-      nextProducerId: -1,
-      timeoutMs: command.timeoutMs,
-      state: 'Empty',
-      partitions: [],
-      updatedMs: context.wallMs,
-      startedMs: -1,
-      clientVersion: record?.clientVersion ?? 0,
-    },
-  }
+  return write({
+    producerId: freshProducerId,
+    producerEpoch: 0,
+    previousProducerId,
+    nextProducerId: -1,
+    timeoutMs: command.timeoutMs,
+    state: 'Empty',
+    partitions: [],
+    updatedMs: context.wallMs,
+    startedMs: -1,
+    clientVersion: record?.clientVersion ?? 0,
+  })
 }
 
 function reinitialize(
@@ -122,19 +118,19 @@ function reinitialize(
   command: InitCommand,
   context: DecisionContext,
 ): Write {
-  return {
-    kind: 'write',
-    record: {
-      ...record,
-      previousProducerId: record.producerId,
-      timeoutMs: command.timeoutMs,
-      state: 'Empty',
-      partitions: [],
-      updatedMs: context.wallMs,
-      startedMs: -1,
-      ...change,
-    },
-  }
+  return write({
+    ...updated(record, context),
+    timeoutMs: command.timeoutMs,
+    state: 'Empty',
+    partitions: [],
+    startedMs: -1,
+    ...change,
+  })
+}
+
+/** Returns the next version of a record, with the update time and the producer ID before the update. */
+function updated(record: TransactionRecord, { wallMs }: Pick<DecisionContext, 'wallMs'>): TransactionRecord {
+  return { ...record, previousProducerId: record.producerId, updatedMs: wallMs }
 }
 
 /**
@@ -145,12 +141,10 @@ export function fenceAndAbort(
   context: Pick<DecisionContext, 'wallMs'>,
 ): TransactionRecord {
   return {
-    ...record,
-    previousProducerId: record.producerId,
+    ...updated(record, context),
     producerEpoch: record.producerEpoch + 1,
     state: 'PrepareAbort',
-    updatedMs: context.wallMs,
-    clientVersion: EPOCH_PER_TRANSACTION_SINCE,
+    clientVersion: TRANSACTION_VERSION_2,
   }
 }
 
@@ -169,18 +163,13 @@ export function addToTransaction(
   const { state, partitions } = record!
   const merged = addPartitions(state === 'Ongoing' ? partitions : [], command.partitions)
   if (state === 'Ongoing' && merged === partitions) return replyOnly('NONE')
-  return {
-    kind: 'write',
-    record: {
-      ...record!,
-      previousProducerId: record!.producerId,
-      state: 'Ongoing',
-      partitions: merged,
-      updatedMs: context.wallMs,
-      startedMs: state === 'Ongoing' ? record!.startedMs : context.wallMs,
-      clientVersion: command.clientVersion,
-    },
-  }
+  return write({
+    ...updated(record!, context),
+    state: 'Ongoing',
+    partitions: merged,
+    startedMs: state === 'Ongoing' ? record!.startedMs : context.wallMs,
+    clientVersion: command.clientVersion,
+  })
 }
 
 /** Checks that the partitions are part of the producer's open transaction. */
@@ -209,8 +198,8 @@ export function endTransaction(
   record: TransactionRecord | undefined,
   command: EndCommand,
   context: DecisionContext,
-): ReplyOnly | Write | NeedsProducerId {
-  return command.clientVersion >= EPOCH_PER_TRANSACTION_SINCE
+): ReplyOnly | Write | NeedsProducerIdReply {
+  return command.clientVersion >= TRANSACTION_VERSION_2
     ? endWithNewEpoch(record, command, context)
     : endWithSameEpoch(record, command, context)
 }
@@ -238,7 +227,7 @@ function endWithNewEpoch(
   record: TransactionRecord | undefined,
   command: EndCommand,
   context: DecisionContext,
-): ReplyOnly | Write | NeedsProducerId {
+): ReplyOnly | Write | NeedsProducerIdReply {
   if (record === undefined) return replyOnly('INVALID_PRODUCER_ID_MAPPING')
   if (isPrepared(record)) return replyOnly('CONCURRENT_TRANSACTIONS')
   const { state, producerId, producerEpoch } = record
@@ -267,12 +256,11 @@ function handleEndRetry(
   record: TransactionRecord,
   { isCommit, freshProducerId }: EndCommand,
   context: DecisionContext,
-): ReplyOnly | Write | NeedsProducerId {
+): ReplyOnly | Write | NeedsProducerIdReply {
   if (record.state !== (isCommit ? 'CompleteCommit' : 'CompleteAbort')) return replyOnly('INVALID_TXN_STATE')
   if (record.producerEpoch <= PRODUCER_EPOCH_MAX) return replyOnly('NONE')
   if (freshProducerId === null) return NEEDS_PRODUCER_ID
-  const rotated = { producerId: freshProducerId, producerEpoch: 0, previousProducerId: record.producerId }
-  return { kind: 'write', record: { ...record, ...rotated, updatedMs: context.wallMs } }
+  return write({ ...updated(record, context), producerId: freshProducerId, producerEpoch: 0 })
 }
 
 function prepareEnd(
@@ -281,30 +269,23 @@ function prepareEnd(
   producerEpoch: number,
   context: DecisionContext,
 ): Write {
-  return {
-    kind: 'write',
-    record: {
-      ...record,
-      previousProducerId: record.producerId,
-      nextProducerId: producerEpoch > PRODUCER_EPOCH_MAX ? command.freshProducerId! : -1,
-      producerEpoch,
-      state: command.isCommit ? 'PrepareCommit' : 'PrepareAbort',
-      updatedMs: context.wallMs,
-      clientVersion: command.clientVersion,
-    },
-  }
+  return write({
+    ...updated(record, context),
+    nextProducerId: producerEpoch > PRODUCER_EPOCH_MAX ? command.freshProducerId! : -1,
+    producerEpoch,
+    state: command.isCommit ? 'PrepareCommit' : 'PrepareAbort',
+    clientVersion: command.clientVersion,
+  })
 }
 
 /** Returns the CompleteCommit or CompleteAbort record for a transaction whose markers are all written. */
 export function toCompletedRecord(record: TransactionRecord, context: DecisionContext): TransactionRecord {
   return {
-    ...record,
+    ...updated(record, context),
     ...producerAfterCompletion(record),
-    previousProducerId: record.producerId,
     nextProducerId: -1,
     state: record.state === 'PrepareCommit' ? 'CompleteCommit' : 'CompleteAbort',
     partitions: [],
-    updatedMs: context.wallMs,
   }
 }
 

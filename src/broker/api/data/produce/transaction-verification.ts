@@ -5,12 +5,10 @@ import {
   batchProducerId,
 } from '../../../../protocol/record-batch.ts'
 import { PartitionSet } from '../../../coordinator/transactions/partition-set.ts'
-import type { TopicPartitions } from '../../../coordinator/transactions/transaction-types.ts'
 import {
   isCoordinatorUnavailable,
   type TransactionVerifier,
 } from '../../../coordinator/transactions/transaction-verifier.ts'
-import type { Partition } from '../../../partition/partition.ts'
 import { NO_EPOCH } from '../../../partition/replica.ts'
 import type { PartitionWrite, ProduceRejection } from './partition-write.ts'
 import type { ProducePlan } from './produce-plan.ts'
@@ -63,7 +61,9 @@ export async function verifyAndAppend(
     const { error, missing } = await gate.admit({
       transactionalId: transactionalId!,
       ...producer,
-      partitions: groupByTopic(partitions),
+      partitions: new PartitionSet(
+        Array.from(partitions, ({ topic, index }) => ({ topic, partitions: [index] })),
+      ).list(),
       topicIds: [...new Set(Array.from(partitions, ({ topicId }) => topicId))],
       addsPartitions,
     })
@@ -104,14 +104,4 @@ function rejectionOf(error: ErrorName, apiVersion: number): ProduceRejection | n
       message: `failed to verify with the transaction coordinator that the partition is in the transaction: ${error}`,
     }
   return { errorCode: ERROR_CODES[error], message: null }
-}
-
-function groupByTopic(partitions: Iterable<Partition>): readonly TopicPartitions[] {
-  const topics = new Map<string, number[]>()
-  for (const { topic, index } of partitions) {
-    const indexes = topics.get(topic)
-    if (indexes === undefined) topics.set(topic, [index])
-    else indexes.push(index)
-  }
-  return [...topics].map(([topic, indexes]) => ({ topic, partitions: indexes }))
 }
