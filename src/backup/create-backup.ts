@@ -1,7 +1,6 @@
 import type { Environment } from '../base/environment.ts'
 import { sleep } from '../base/timing.ts'
 import { isReservedTopic } from '../broker/metadata/internal-topics.ts'
-import { BackupThrottle } from './backup-throttle.ts'
 import {
   type ClusterSnapshot,
   type ClusterSource,
@@ -16,7 +15,7 @@ import {
   summarizeBehindPartitions,
 } from './repository/manifest.ts'
 import { comparePartitionRefs, type PackRef, PackWriter } from './repository/pack.ts'
-import { maintainPacks, partitionRefKey, removePartitionsFromPacks } from './repository/pack-maintenance.ts'
+import { PackRewriter, partitionRefKey } from './repository/pack-maintenance.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { StoreError, type StoreLock } from './store/object-store.ts'
 import { StoredPartitions } from './stored-partitions.ts'
@@ -84,7 +83,9 @@ export async function createBackup(options: BackupOptions): Promise<BackupManife
 
 class BackupRun {
   readonly #options: BackupOptions
-  readonly #throttle: BackupThrottle
+  readonly #randomBytes = (count: number): Buffer => this.#options.environment.randomBytes(count)
+  /** The monotonic time at which the rate limit allows the next read. */
+  #nextReadMs = 0
   #stored = new StoredPartitions(null)
   /**
    * Partitions that this run has read to their end offset. A retry need not reread them even if they are
@@ -102,7 +103,6 @@ class BackupRun {
 
   constructor(options: BackupOptions) {
     this.#options = options
-    this.#throttle = new BackupThrottle(options.environment, options.bytesPerSecond)
   }
 
   async run(): Promise<BackupManifest> {
@@ -115,11 +115,7 @@ class BackupRun {
     const snapshot = await this.#copyWithRetries(previous)
     const backup = await this.#buildManifest(snapshot, previous)
     await this.#checkPacksExist(backup.packs)
-    if (!lock.isHeld)
-      throw new StoreError(
-        'locked',
-        `lost the lock on backup repository ${repository.store.url}; another process is writing to it`,
-      )
+    if (!lock.isHeld) throw repository.lostLockError()
     await repository.commit(backup)
     return backup
   }
@@ -289,12 +285,8 @@ class BackupRun {
     read: readonly SnapshotPartition[],
   ): Promise<readonly SnapshotPartition[]> {
     if (read.length === 0) return []
-    const compactions = new Map(
-      (await this.#options.source.compactions()).map((compaction) => [
-        partitionRefKey(compaction),
-        compaction,
-      ]),
-    )
+    const progress = await this.#options.source.compactions()
+    const compactions = new Map(progress.map((compaction) => [partitionRefKey(compaction), compaction]))
     return read.filter((partition) => {
       const compaction = compactions.get(partitionRefKey(partition))
       return compaction?.leaderEpoch !== partition.leaderEpoch || compaction.compactedTo > partition.endOffset
@@ -317,14 +309,8 @@ class BackupRun {
     let offset = from
     let writer: PackWriter | null = null
     const recordProgress = (): void => {
-      const order = packOrderMin ?? this.#nextOrder
-      this.#stored.set(partition, {
-        startOffset,
-        endOffset: offset,
-        leaderEpoch,
-        packOrderMin: order,
-        lastEpoch,
-      })
+      packOrderMin ??= this.#nextOrder
+      this.#stored.set(partition, { startOffset, endOffset: offset, leaderEpoch, packOrderMin, lastEpoch })
     }
     try {
       for await (const { bytes, to, lastEpoch: epoch, release } of chunks) {
@@ -342,7 +328,7 @@ class BackupRun {
         this.#reportProgress(to - offset, bytes.length)
         offset = to
         lastEpoch = epoch
-        await this.#throttle.consume(bytes.length)
+        await this.#throttle(bytes.length)
       }
     } catch (error) {
       if (!(error instanceof PartitionReadError)) throw error
@@ -358,6 +344,15 @@ class BackupRun {
     return null
   }
 
+  /** Accounts for `byteLength` copied bytes, and resolves when the rate limit allows more. */
+  async #throttle(byteLength: number): Promise<void> {
+    const { environment, bytesPerSecond } = this.#options
+    if (bytesPerSecond === null) return
+    const nowMs = environment.monotonicMs()
+    this.#nextReadMs = Math.max(this.#nextReadMs, nowMs) + (byteLength * 1000) / bytesPerSecond
+    await sleep(environment, this.#nextReadMs - nowMs)
+  }
+
   #reportProgress(count: number, byteLength: number): void {
     this.#doneOffsetCount += count
     this.#newBytes += byteLength
@@ -370,9 +365,7 @@ class BackupRun {
   }
 
   #openPack(): PackWriter {
-    const { repository, environment } = this.#options
-    const random = (count: number): Buffer => environment.randomBytes(count)
-    this.#writer ??= new PackWriter(repository.store, random, this.#nextOrder++)
+    this.#writer ??= new PackWriter(this.#options.repository.store, this.#randomBytes, this.#nextOrder++)
     return this.#writer
   }
 
@@ -383,8 +376,8 @@ class BackupRun {
   }
 
   /**
-   * The backup of a cut, for which the packs of the last one are put in order: only now is it sure that there
-   * will be one.
+   * Builds the manifest for a fully copied snapshot. The previous backup's packs are merged only now, so that a
+   * run that fails earlier does not waste that work.
    */
   async #buildManifest(
     { clusterId, takenAtMs, partitions: copied, skippedPartitions }: ClusterSnapshot,
@@ -406,19 +399,9 @@ class BackupRun {
     ]
     const nowMs = environment.wallMs()
     const { packs: previousPacks = [], sweptAtMs = nowMs } = previous ?? {}
-    const random = (count: number): Buffer => environment.randomBytes(count)
-    const retained = await maintainPacks(
-      repository.store,
-      { packs: previousPacks, partitions, sweptAtMs },
-      nowMs,
-      random,
-    )
-    const added = await removePartitionsFromPacks(
-      repository.store,
-      this.#packs,
-      { excluded, partitions },
-      random,
-    )
+    const rewriter = new PackRewriter(repository.store, this.#randomBytes, partitions)
+    const retained = await rewriter.maintain(previousPacks, sweptAtMs, nowMs)
+    const added = await rewriter.removePartitions(this.#packs, excluded)
     const packs = [...retained.packs, ...added]
     return {
       ...{ sequence: (previous?.sequence ?? 0) + 1, clusterId, takenAtMs, sweptAtMs: retained.sweptAtMs },

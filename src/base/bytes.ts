@@ -111,3 +111,9 @@ export function unpooledCopy(bytes: Buffer): Buffer {
   bytes.copy(copy)
   return copy
 }
+
+/** Returns whether all bytes in `[start, end)` are zero. */
+export function isZero(bytes: Buffer, start: number, end: number): boolean {
+  // All bytes are zero if the first is zero and each byte equals the previous byte.
+  return start >= end || (bytes[start] === 0 && bytes.compare(bytes, start, end - 1, start + 1, end) === 0)
+}

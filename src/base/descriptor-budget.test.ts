@@ -27,42 +27,6 @@ it('grants unreserved descriptors first come, first served', () => {
   expect(budget.tryAcquire('log')).toBe(false)
 })
 
-it('serves the waiters of one kind in FIFO order, ahead of new requests', () => {
-  const budget = new DescriptorBudget(3, { log: 1, connection: 1, other: 1 })
-  budget.tryAcquire('log')
-  const granted: string[] = []
-  expect(budget.acquireOrWait('log', () => granted.push('first'))).not.toBeNull()
-  const withdraw = budget.acquireOrWait('log', () => granted.push('second'))
-  budget.acquireOrWait('log', () => granted.push('third'))
-  withdraw!()
-  withdraw!()
-  expect(budget.waitingCount('log')).toBe(2)
-  budget.release('log')
-  expect(granted).toEqual(['first'])
-  expect(budget.tryAcquire('log')).toBe(false)
-  budget.release('log')
-  expect(granted).toEqual(['first', 'third'])
-})
-
-it('grants a free descriptor without queueing', () => {
-  const budget = new DescriptorBudget(3, { log: 1, connection: 1, other: 1 })
-  expect(budget.acquireOrWait('log', () => {})).toBeNull()
-  expect(budget.used('log')).toBe(1)
-})
-
-it('passes a released unreserved descriptor to a waiter of another kind', () => {
-  const budget = new DescriptorBudget(4, { log: 1, connection: 1, other: 1 })
-  budget.tryAcquire('connection')
-  budget.tryAcquire('connection')
-  budget.tryAcquire('log')
-  let isGranted = false
-  budget.acquireOrWait('log', () => {
-    isGranted = true
-  })
-  budget.release('connection')
-  expect(isGranted).toBe(true)
-})
-
 it('is unlimited if the process has no descriptor limit', () => {
   const budget = DescriptorBudget.withDefaultShares(Number.POSITIVE_INFINITY)
   expect(budget.limit('connection')).toBe(Number.POSITIVE_INFINITY)

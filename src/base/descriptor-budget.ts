@@ -8,10 +8,6 @@ export type DescriptorKind = 'log' | 'connection' | 'other'
 
 type DescriptorShares = { readonly [Kind in DescriptorKind]: number }
 
-interface Waiter {
-  readonly onGranted: () => void
-}
-
 /**
  * Caps on the descriptors reserved for logs and for other uses. Under a high open file limit, the rest is
  * shared.
@@ -24,13 +20,12 @@ const OTHER_SHARE_MAX = 256
  * another. Each kind has a reserved share, and the remainder is first come, first served.
  *
  * Acquire a descriptor before opening a file or admitting a client, and release it after closing. If none is
- * available, close an idle descriptor and retry, wait with `acquireOrWait`, or reject the request.
+ * available, close an idle descriptor and retry, or reject the request.
  */
 export class DescriptorBudget {
   readonly capacity: number
   readonly shares: DescriptorShares
   readonly #used: { [Kind in DescriptorKind]: number } = { log: 0, connection: 0, other: 0 }
-  readonly #waiters: { readonly [Kind in DescriptorKind]: Waiter[] } = { log: [], connection: [], other: [] }
 
   /** The sum of `shares` must not exceed `capacity`. */
   constructor(capacity: number, shares: DescriptorShares) {
@@ -58,11 +53,6 @@ export class DescriptorBudget {
     return this.#used[kind]
   }
 
-  /** Returns the number of callers that are waiting for a descriptor of this kind. */
-  waitingCount(kind: DescriptorKind): number {
-    return this.#waiters[kind].length
-  }
-
   /** Returns how many more descriptors of this kind can be acquired now. */
   available(kind: DescriptorKind): number {
     const reserved = Math.max(0, this.shares[kind] - this.#used[kind])
@@ -77,39 +67,17 @@ export class DescriptorBudget {
     return this.#used[kind] + this.available(kind)
   }
 
-  /**
-   * Acquires a descriptor if one is available and no caller of this kind is waiting. Returns whether it
-   * succeeded.
-   */
+  /** Acquires a descriptor if one is available. Returns whether it succeeded. */
   tryAcquire(kind: DescriptorKind): boolean {
-    if (this.#waiters[kind].length > 0 || this.available(kind) < 1) return false
+    if (this.available(kind) < 1) return false
     this.#used[kind]++
     return true
   }
 
-  /**
-   * Acquires a descriptor and returns null if one is available. Otherwise queues the request (FIFO per kind),
-   * and calls `onGranted` once the descriptor is acquired. In that case it returns a cancel function, which
-   * has no effect after the grant.
-   */
-  acquireOrWait(kind: DescriptorKind, onGranted: () => void): (() => void) | null {
-    if (this.tryAcquire(kind)) return null
-    const queue = this.#waiters[kind]
-    const entry = { onGranted }
-    queue.push(entry)
-    return () => {
-      const index = queue.indexOf(entry)
-      if (index >= 0) queue.splice(index, 1)
-    }
-  }
-
-  /** Returns a closed descriptor to the budget and wakes waiting callers. */
+  /** Returns a closed descriptor to the budget. */
   release(kind: DescriptorKind): void {
     assert(this.#used[kind] > 0, 'a file descriptor must not be released twice')
     this.#used[kind]--
-    this.#grantWaiters(kind)
-    for (const other of Object.keys(this.#waiters) as DescriptorKind[])
-      if (other !== kind) this.#grantWaiters(other)
   }
 
   /** Returns the number of free descriptors outside the reserved shares. */
@@ -118,13 +86,5 @@ export class DescriptorBudget {
     for (const kind of Object.keys(this.#used) as DescriptorKind[])
       remaining -= Math.max(this.#used[kind], this.shares[kind])
     return remaining
-  }
-
-  #grantWaiters(kind: DescriptorKind): void {
-    const queue = this.#waiters[kind]
-    while (queue.length > 0 && this.available(kind) >= 1) {
-      this.#used[kind]++
-      queue.shift()!.onGranted()
-    }
   }
 }

@@ -71,14 +71,8 @@ function enableTlsDirectRead(socket: Socket, reader: DirectReader): Socket | nul
   if (typeof handle !== 'object' || handle === null || !('useUserBuffer' in handle)) return null
   if (typeof handle.useUserBuffer !== 'function') return null
   const first = reader.nextBuffer()
-  Object.assign(socket, {
-    [bufferSymbol]: first,
-    [callbackSymbol]: (count: number) => {
-      reader.onRead(count)
-      return true
-    },
-    [generatorSymbol]: () => reader.nextBuffer(),
-  })
+  const { buffer, callback } = onreadOption(reader)
+  Object.assign(socket, { [bufferSymbol]: first, [callbackSymbol]: callback, [generatorSymbol]: buffer })
   handle.useUserBuffer(first)
   return socket
 }

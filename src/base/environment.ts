@@ -57,26 +57,11 @@ export function latestWallMs(environment: Environment): number {
 /** The longest delay that `setTimeout` supports. A longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** Sets a timer beyond the 24.8-day limit of `setTimeout` by chaining shorter timers. */
-function setLongTimer(delayMs: number, callback: () => void): Timer {
-  let current: Timer
-  const schedule = (remainingMs: number): void => {
-    const isLast = remainingMs <= TIMER_MS_MAX
-    current = systemEnvironment.setTimer(
-      isLast ? remainingMs : TIMER_MS_MAX,
-      isLast ? callback : () => schedule(remainingMs - TIMER_MS_MAX),
-    )
-  }
-  schedule(delayMs)
-  return { cancel: () => current.cancel() }
-}
-
 /** The real clocks, timers and random source of the operating system. */
 export const systemEnvironment: Environment = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   setTimer(delayMs, callback) {
-    if (delayMs > TIMER_MS_MAX) return setLongTimer(delayMs, callback)
     if (delayMs <= 0) {
       const handle = setTimeout(callback, 0)
       return { cancel: () => clearTimeout(handle) }
@@ -84,13 +69,13 @@ export const systemEnvironment: Environment = {
     const dueMs = performance.now() + delayMs
     let handle: NodeJS.Timeout
     // Node.js measures delays from the start of the event loop iteration, so a timer can fire early.
-    // Reschedule it then.
+    // Reschedule it then, and also if the delay exceeds the limit of `setTimeout`.
     const fire = (): void => {
       if (performance.now() < dueMs) schedule()
       else callback()
     }
     const schedule = (): void => {
-      handle = setTimeout(fire, Math.ceil(dueMs - performance.now())).unref()
+      handle = setTimeout(fire, Math.min(TIMER_MS_MAX, Math.ceil(dueMs - performance.now()))).unref()
     }
     schedule()
     return { cancel: () => clearTimeout(handle) }
@@ -113,7 +98,6 @@ export function keepProcessAlive(): () => void {
 
 interface ManualTimer {
   readonly dueMs: number
-  readonly sequence: number
   readonly callback: () => void
 }
 
@@ -124,7 +108,6 @@ interface ManualTimer {
 export class ManualEnvironment implements Environment {
   #nowMs: number
   readonly #wallStartMs: number
-  #sequence = 0
   #seed: number
   readonly #timers = new Set<ManualTimer>()
   #deferred: (() => void)[] | null = null
@@ -144,7 +127,7 @@ export class ManualEnvironment implements Environment {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    const timer = { dueMs: this.#nowMs + Math.max(0, delayMs), sequence: this.#sequence++, callback }
+    const timer = { dueMs: this.#nowMs + Math.max(0, delayMs), callback }
     this.#timers.add(timer)
     return { cancel: () => this.#timers.delete(timer) }
   }
@@ -191,15 +174,9 @@ export class ManualEnvironment implements Environment {
     const endMs = this.#nowMs + byMs
     for (;;) {
       let next: ManualTimer | null = null
-      for (const timer of this.#timers) {
-        if (timer.dueMs > endMs) continue
-        if (
-          next === null ||
-          timer.dueMs < next.dueMs ||
-          (timer.dueMs === next.dueMs && timer.sequence < next.sequence)
-        )
-          next = timer
-      }
+      // The set is in insertion order, so the older of two simultaneous timers fires first.
+      for (const timer of this.#timers)
+        if (timer.dueMs <= endMs && (next === null || timer.dueMs < next.dueMs)) next = timer
       if (next === null) break
       this.#timers.delete(next)
       this.#nowMs = Math.max(this.#nowMs, next.dueMs)

@@ -1,15 +1,10 @@
+import type { DirectReader } from './direct-read.ts'
+
 /**
  * Receives the data of a `NetworkConnection`. Its methods are called from the event loop, never from within a
  * call to the connection.
  */
-export interface ConnectionReader {
-  /**
-   * Returns the non-empty buffer for the next read. Nothing else may use it until `onRead` or `onClose` is
-   * called.
-   */
-  nextBuffer(): Buffer
-  /** Called when `count` bytes were read into the start of the last buffer. */
-  onRead(count: number): void
+export interface ConnectionReader extends DirectReader {
   /**
    * Called last, when the peer has closed the connection or the connection has failed with `reason`. Not
    * called after `destroy`.

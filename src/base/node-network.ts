@@ -22,18 +22,11 @@ export const nodeNetwork: Network = {
     listenTcp(host, port, (accepted) =>
       onConnection(new SocketConnection((reader) => enableDirectRead(accepted, reader) ?? accepted)),
     ),
-  connect: (host, port, timeoutMs) =>
-    waitUntilConnected(
-      new SocketConnection((reader) =>
-        connect({ ...SOCKET_OPTIONS, host, port, onread: onreadOption(reader) }),
-      ),
-      'connect',
-      {
-        host,
-        port,
-        timeoutMs,
-      },
-    ),
+  connect(host, port, timeoutMs) {
+    const open = (reader: DirectReader) =>
+      connect({ ...SOCKET_OPTIONS, host, port, onread: onreadOption(reader) })
+    return waitUntilConnected(new SocketConnection(open), 'connect', `${host}:${port}`, timeoutMs)
+  },
 }
 
 /**
@@ -49,11 +42,12 @@ export function encryptedNetwork(encryption: MutualEncryption): Network {
       ),
     connect(host, port, timeoutMs) {
       const socket = encryption.dial({ ...SOCKET_OPTIONS, host, port })
-      return waitUntilConnected(new SocketConnection(() => socket), 'secureConnect', {
-        host,
-        port,
+      return waitUntilConnected(
+        new SocketConnection(() => socket),
+        'secureConnect',
+        `${host}:${port}`,
         timeoutMs,
-      })
+      )
     },
   }
 }
@@ -84,7 +78,8 @@ async function listenTcp(
 function waitUntilConnected(
   connection: SocketConnection,
   event: 'connect' | 'secureConnect',
-  { host, port, timeoutMs }: { readonly host: string; readonly port: number; readonly timeoutMs: number },
+  address: string,
+  timeoutMs: number,
 ): Promise<NetworkConnection> {
   return new Promise((resolve, reject) => {
     const { socket } = connection
@@ -93,7 +88,7 @@ function waitUntilConnected(
       reject(error)
     }
     const onTimeout = (): void =>
-      onError(Object.assign(new Error(`connection to ${host}:${port} timed out`), { code: 'ETIMEDOUT' }))
+      onError(Object.assign(new Error(`connection to ${address} timed out`), { code: 'ETIMEDOUT' }))
     socket.once('error', onError)
     socket.setTimeout(timeoutMs, onTimeout)
     socket.once(event, () => {

@@ -3,16 +3,7 @@
  * description. Parsing, responses to clients and the documentation all use the same definition.
  */
 
-export type OptionType =
-  | 'boolean'
-  | 'short'
-  | 'int'
-  | 'long'
-  | 'double'
-  | 'string'
-  | 'list'
-  | 'class'
-  | 'password'
+export type OptionType = keyof ParsedTypes
 
 /** The optional attributes of a config definition. */
 export interface OptionDetails {

@@ -8,4 +8,26 @@ export class SerialQueue {
     this.#tail = result.catch(() => {})
     return result
   }
+
+  /** Resolves when all tasks queued so far have succeeded or failed. */
+  settled(): Promise<unknown> {
+    return this.#tail
+  }
+}
+
+/**
+ * Returns a function that runs `task`, one run at a time. All calls made during a run share the next run and
+ * its result, so every caller waits for a run that started after its call. A run gets the arguments of its
+ * first caller.
+ */
+export function coalesce<Args extends unknown[]>(task: (...args: Args) => Promise<void>): typeof task {
+  const queue = new SerialQueue()
+  let next: Promise<void> | null = null
+  return (...args) => {
+    next ??= queue.run(() => {
+      next = null
+      return task(...args)
+    })
+    return next
+  }
 }

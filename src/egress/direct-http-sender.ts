@@ -1,5 +1,5 @@
 import type { DescriptorBudget } from '../base/descriptor-budget.ts'
-import type { Environment, Timer } from '../base/environment.ts'
+import type { Environment } from '../base/environment.ts'
 import type {
   HttpSender,
   OutboundRequest,
@@ -9,11 +9,11 @@ import type {
   TlsIdentity,
 } from '../base/http-sender.ts'
 import type { IpNetwork } from '../base/ip-network.ts'
-import { DeferredResponses } from './deferred-responses.ts'
+import { PeriodicTask } from '../base/timing.ts'
 import { type Destination, parseDestination } from './destination.ts'
 import { DnsCache, type DnsLookup } from './dns-cache.ts'
 import { type BrokerListeners, EgressPolicy } from './egress-policy.ts'
-import { HttpExchange } from './http-exchange.ts'
+import { DeferredResponses, HttpExchange } from './http-exchange.ts'
 import type { OriginPool } from './origin-pool.ts'
 
 interface DirectHttpSenderOptions {
@@ -57,8 +57,7 @@ export class DirectHttpSender implements HttpSender {
   readonly #pools = new Map<string, OriginPool>()
   /** Pools that accept no new requests and are finishing those in flight. */
   readonly #closing = new Set<OriginPool>()
-  #sweepTimer: Timer | null = null
-  #isClosed = false
+  readonly #sweepTask: PeriodicTask
 
   constructor({ environment, descriptors, allowed, listeners, started, lookup }: DirectHttpSenderOptions) {
     this.#environment = environment
@@ -67,6 +66,7 @@ export class DirectHttpSender implements HttpSender {
     this.#policy = new EgressPolicy(allowed, listeners)
     this.#started = started
     this.#dnsCache = new DnsCache(lookup, environment)
+    this.#sweepTask = new PeriodicTask(environment, IDLE_MS, () => this.#closeIdle())
   }
 
   send(
@@ -97,8 +97,7 @@ export class DirectHttpSender implements HttpSender {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true
-    this.#sweepTimer?.cancel()
+    this.#sweepTask.close()
     const pools = [...this.#pools.values(), ...this.#closing]
     this.#pools.clear()
     await Promise.all(pools.map((pool) => pool.destroy()))
@@ -136,7 +135,7 @@ export class DirectHttpSender implements HttpSender {
     // Load undici lazily, on the first request.
     const { OriginPool } = await import('./origin-pool.ts')
     if (exchange.isSettled) return
-    if (this.#isClosed) return exchange.fail('network_error')
+    if (this.#sweepTask.isClosed) return exchange.fail('network_error')
     const key = poolKey(destination, request.identity)
     const pool =
       this.#pools.get(key) ??
@@ -155,7 +154,7 @@ export class DirectHttpSender implements HttpSender {
   #addPool(key: string, pool: OriginPool): void {
     if (this.#pools.size >= POOLS_MAX) this.#closePool(this.#leastRecentlyUsedKey())
     this.#pools.set(key, pool)
-    this.#sweepTimer ??= this.#environment.setTimer(IDLE_MS, () => this.#closeIdle())
+    this.#sweepTask.start()
   }
 
   #dispatch(
@@ -184,8 +183,7 @@ export class DirectHttpSender implements HttpSender {
     const nowMs = this.#environment.monotonicMs()
     for (const [key, { createdMs, lastUsedMs }] of this.#pools)
       if (nowMs - lastUsedMs >= IDLE_MS || nowMs - createdMs >= POOL_AGE_MS_MAX) this.#closePool(key)
-    this.#sweepTimer =
-      this.#pools.size === 0 ? null : this.#environment.setTimer(IDLE_MS, () => this.#closeIdle())
+    if (this.#pools.size === 0) this.#sweepTask.stop()
   }
 
   /** Removes a pool, and closes its connections once its in-flight requests have finished. */

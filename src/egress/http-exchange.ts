@@ -1,8 +1,6 @@
 import type { Dispatcher } from 'undici'
 import type { Environment, Timer } from '../base/environment.ts'
 import type { OutboundRequest, OutboundResponse, PendingRequest, SendErrorCode } from '../base/http-sender.ts'
-import { classifySendError } from './classify-send-error.ts'
-import type { DeferredResponses } from './deferred-responses.ts'
 
 /** The lowest status of a final response. Lower statuses (1xx) are informational. */
 const FINAL_STATUS_MIN = 200
@@ -145,5 +143,55 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
     this.#timer.cancel()
     this.#pending?.delete(this)
     return settle
+  }
+}
+
+const SEND_ERRORS_BY_CODE: Readonly<Record<string, SendErrorCode>> = {
+  ECONNREFUSED: 'connection_refused',
+  ECONNRESET: 'connection_reset',
+  EPIPE: 'connection_reset',
+  UND_ERR_SOCKET: 'connection_reset',
+  ENETUNREACH: 'network_unreachable',
+  EHOSTUNREACH: 'network_unreachable',
+  ENETDOWN: 'network_unreachable',
+  EHOSTDOWN: 'network_unreachable',
+  EADDRNOTAVAIL: 'network_unreachable',
+  EMFILE: 'overloaded',
+  ENFILE: 'overloaded',
+  ETIMEDOUT: 'timeout',
+  UND_ERR_CONNECT_TIMEOUT: 'timeout',
+}
+
+/** Matches the error codes of OpenSSL and of certificate verification. */
+const TLS_ERROR_PATTERN =
+  /^(?:EPROTO$|ERR_(?:TLS|SSL|OSSL)_|UNABLE_TO_|INVALID_(?:CA|PURPOSE)$|PATH_LENGTH_|HOSTNAME_)|CERT|CRL/
+
+/** Maps an undici or socket error to a `SendErrorCode`. */
+function classifySendError(error: Error): SendErrorCode {
+  const { code = '' } = error as NodeJS.ErrnoException
+  return SEND_ERRORS_BY_CODE[code] ?? (TLS_ERROR_PATTERN.test(code) ? 'tls_error' : 'network_error')
+}
+
+/**
+ * Collects the responses of one event loop iteration and delivers them in the next. undici reuses their
+ * connections only then, so a caller that sent its next request immediately would open an extra connection.
+ */
+export class DeferredResponses {
+  readonly #environment: Environment
+  #batch: (() => void)[] = []
+
+  constructor(environment: Environment) {
+    this.#environment = environment
+  }
+
+  add(deliver: () => void): void {
+    if (this.#batch.push(deliver) > 1) return
+    this.#environment.defer(() => {
+      const callbacks = this.#batch
+      this.#batch = []
+      this.#environment.defer(() => {
+        for (const callback of callbacks) callback()
+      })
+    })
   }
 }

@@ -10,7 +10,7 @@ import {
   readRequestHeader,
   requestHeaderVersion,
   responseHeaderVersion,
-  servedApis,
+  ServedApis,
 } from './api.ts'
 import {
   defaultApiVersionsRequest,
@@ -23,8 +23,7 @@ import {
   defaultMetadataResponse,
 } from './generated/index.ts'
 import { MalformedError, Reader } from './reader.ts'
-import type { EncodedFrame } from './writer.ts'
-import { UnwritableError } from './writer.ts'
+import { type EncodedFrame, UnwritableError } from './writer.ts'
 
 /** Checks the size prefix of a frame and returns the bytes after it. */
 function frameBody(frame: EncodedFrame): Buffer {
@@ -58,7 +57,7 @@ describe('API_TABLE', () => {
   })
 
   test('A4: advertises Produce from v0 but accepts it only from v3', () => {
-    const served = servedApis(['ApiVersions', 'Produce', 'Metadata'])
+    const served = new ServedApis(['ApiVersions', 'Produce', 'Metadata'])
     expect(served.advertised).toEqual([
       { apiKey: 0, minVersion: 0, maxVersion: 13 },
       { apiKey: 3, minVersion: 0, maxVersion: 13 },
@@ -70,7 +69,7 @@ describe('API_TABLE', () => {
   })
 
   test('A8, A13: omits unsupported APIs', () => {
-    const served = servedApis(['ApiVersions'])
+    const served = new ServedApis(['ApiVersions'])
     expect(served.find(API_TABLE.Fetch.key, 12)).toBeUndefined()
     expect(served.has(API_TABLE.Fetch.key)).toBe(false)
     expect(served.find(18, 0)).toBe(API_TABLE.ApiVersions)

@@ -98,14 +98,6 @@ export class ServedApis {
   }
 }
 
-/**
- * Creates a table of served APIs, as in `servedApis(['ApiVersions', 'Metadata'])`. Other APIs are rejected
- * and not advertised.
- */
-export function servedApis(names: readonly ApiName[]): ServedApis {
-  return new ServedApis(names)
-}
-
 /** Returns the request header version: 2 (with tagged fields) for a flexible API version, otherwise 1. */
 export function requestHeaderVersion(api: Api, version: number): 1 | 2 {
   return version >= api.flexibleFrom ? 2 : 1

@@ -14,9 +14,9 @@ import { xxhash32 } from './compression-xxhash32.ts'
  *   magic 0x184D2204 · flags · block size · [content size uint64] · [dictionary id] · header checksum ·
  *   blocks: length uint32 (top bit: stored), bytes, [checksum] · 0 · [content checksum]
  *
- * The decoder supports independent blocks (written by Java), linked blocks (written by librdkafka), optional
- * checksums and content size, skippable frames and concatenated frames. It does not support dictionaries. The
- * encoder writes independent blocks of 64 KiB.
+ * The decoder supports independent and linked blocks, optional checksums and content size, skippable frames
+ * and concatenated frames. It does not support dictionaries. `decompressProducedLz4` accepts only a subset.
+ * The encoder writes independent blocks of 64 KiB.
  */
 
 const FRAME_MAGIC = 0x184d2204

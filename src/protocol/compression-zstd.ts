@@ -256,15 +256,11 @@ function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 /** The position of a zstd frame in the input, and the sizes derived from its headers. */
-interface ZstdFrame {
+interface ZstdFrame extends Omit<FrameHeader, 'end' | 'hasChecksum'> {
   readonly position: number
   readonly end: number
   /** Upper bound on the decompressed size. */
   readonly bytesBound: number
-  /** The declared decompressed size, or -1 if the header omits it. */
-  readonly contentBytes: number
-  readonly windowBytes: number
-  readonly isSingleSegment: boolean
 }
 
 /**
@@ -294,14 +290,8 @@ function parseFrames(data: Buffer, bytesMax: number): ZstdFrame[] {
     if (header.contentBytes > blocks.bytesBound)
       throw corruptDataError('zstd: the frame is smaller than its declared content size')
     const { contentBytes, windowBytes, isSingleSegment } = header
-    frames.push({
-      position,
-      end,
-      bytesBound: blocks.bytesBound,
-      contentBytes,
-      windowBytes,
-      isSingleSegment,
-    })
+    const { bytesBound } = blocks
+    frames.push({ position, end, bytesBound, contentBytes, windowBytes, isSingleSegment })
     position = end
   }
   if (frames.length === 0) throw corruptDataError('zstd: the data is not a zstd frame')

@@ -1,3 +1,4 @@
+import { promisify } from 'node:util'
 import { constants, gunzip, gunzipSync, gzip, gzipSync } from 'node:zlib'
 import { SerialQueue } from '../base/serial-queue.ts'
 import { corruptDataError, type DecompressionError, outputTooLargeError } from './compression-error.ts'
@@ -83,24 +84,25 @@ function outputBytesMax(data: Buffer, limits: DecompressionLimits): number {
 }
 
 /**
- * Decompresses the records section of a batch into a new buffer.
+ * Decompresses the records section of a batch into a new buffer, or possibly into `scratch` if that is given.
  * @throws DecompressionError
  */
 export function decompress(
   codec: CompressionCodec,
   data: Buffer,
   limits: DecompressionLimits = DECOMPRESSION_LIMITS,
+  scratch: DecompressionScratch | null = null,
 ): Buffer {
   const bytesMax = outputBytesMax(data, limits)
   switch (codec) {
     case 'gzip':
       return decompressGzip(data, bytesMax)
     case 'snappy':
-      return decompressSnappy(data, bytesMax)
+      return decompressSnappy(data, bytesMax, scratch)
     case 'lz4':
       return decompressLz4(data, bytesMax)
     case 'zstd':
-      return decompressZstd(data, bytesMax)
+      return decompressZstd(data, bytesMax, scratch)
   }
 }
 
@@ -116,17 +118,8 @@ export function decompressProduced(
   limits: DecompressionLimits,
   scratch: DecompressionScratch,
 ): Buffer {
-  const bytesMax = outputBytesMax(data, limits)
-  switch (codec) {
-    case 'gzip':
-      return decompressGzip(data, bytesMax)
-    case 'snappy':
-      return decompressSnappy(data, bytesMax, scratch)
-    case 'lz4':
-      return decompressProducedLz4(data, bytesMax, scratch)
-    case 'zstd':
-      return decompressZstd(data, bytesMax, scratch)
-  }
+  if (codec === 'lz4') return decompressProducedLz4(data, outputBytesMax(data, limits), scratch)
+  return decompress(codec, data, limits, scratch)
 }
 
 /**
@@ -199,26 +192,12 @@ const gzipQueue = new SerialQueue()
  */
 export function gunzipAsync(data: Buffer, limits: DecompressionLimits): Promise<Buffer> {
   const bytesMax = outputBytesMax(data, limits)
-  return gunzipQueue.run(
-    () =>
-      new Promise((resolve, reject) => {
-        gunzip(data, gunzipOptions(data, bytesMax), (error, uncompressed) => {
-          if (error === null) resolve(uncompressed)
-          else reject(gunzipError(error, bytesMax))
-        })
-      }),
-  )
+  return gunzipQueue
+    .run(() => promisify(gunzip)(data, gunzipOptions(data, bytesMax)))
+    .catch((error: unknown) => Promise.reject(gunzipError(error, bytesMax)))
 }
 
 /** Compresses with gzip on the thread pool. `data` must not change until the promise settles. */
 export function gzipAsync(data: Buffer): Promise<Buffer> {
-  return gzipQueue.run(
-    () =>
-      new Promise((resolve, reject) => {
-        gzip(data, (error, block) => {
-          if (error === null) resolve(block)
-          else reject(error)
-        })
-      }),
-  )
+  return gzipQueue.run(() => promisify(gzip)(data))
 }

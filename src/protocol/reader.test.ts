@@ -5,8 +5,6 @@ function reader(...bytes: number[]): Reader {
   return new Reader(Buffer.from(bytes))
 }
 
-const ONES = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]
-
 describe('Reader', () => {
   test('reads big-endian integers', () => {
     expect(reader(0x80).int8()).toBe(-128)
@@ -25,16 +23,6 @@ describe('Reader', () => {
     expect(() => reader(0xff, 0xff, 0xff, 0xff, 0x1f).unsignedVarint()).toThrow(MalformedError)
     expect(() => reader(0x80, 0x80, 0x80, 0x80, 0x80, 0x00).unsignedVarint()).toThrow(MalformedError)
     expect(() => reader(0x80).unsignedVarint()).toThrow(MalformedError)
-    expect(reader(0x03).varint()).toBe(-2)
-    expect(reader(0xff, 0xff, 0xff, 0xff, 0x0f).varint()).toBe(-(2 ** 31))
-  })
-
-  test('limits varlongs to 10 bytes', () => {
-    expect(reader(0x04).varlong()).toBe(2)
-    expect(reader(0x03).varlong()).toBe(-2)
-    expect(reader(0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x1f).varlong()).toBe(Number.MAX_SAFE_INTEGER)
-    expect(reader(...ONES, 0x01).varlong()).toBe(-(2 ** 63))
-    expect(() => reader(...ONES, 0xff, 0x01).varlong()).toThrow(MalformedError)
   })
 
   test('A7: reads compact lengths as length + 1, with 0 for null', () => {

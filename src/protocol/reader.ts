@@ -1,4 +1,4 @@
-import { readInt16, readInt32, readInt64, unzigzag32 } from '../base/bytes.ts'
+import { readInt16, readInt32, readInt64 } from '../base/bytes.ts'
 import type { Uuid } from '../base/uuid.ts'
 
 /** Thrown if received bytes violate the Kafka protocol. The connection cannot be used afterwards. */
@@ -83,25 +83,6 @@ export class Reader {
     const last = this.buffer[this.#advance(1)]!
     if (last > 0x0f) throw new MalformedError('varint is longer than 32 bits')
     return (value | (last << 28)) >>> 0
-  }
-
-  /** Reads a zigzag-encoded int32. */
-  varint(): number {
-    return unzigzag32(this.unsignedVarint())
-  }
-
-  /** Reads a zigzag-encoded int64 of at most 10 bytes. The result is exact within ±2^53. */
-  varlong(): number {
-    const isNegative = (this.buffer[this.position]! & 1) === 1
-    let value = 0
-    let scale = 1
-    for (let count = 0; count < 10; count++) {
-      const byte = this.buffer[this.#advance(1)]!
-      value += (byte & 0x7f) * scale
-      if (byte < 0x80) return isNegative ? -(value + 1) / 2 : value / 2
-      scale *= 128
-    }
-    throw new MalformedError('varint is longer than 64 bits')
   }
 
   string(flexible: boolean): string {

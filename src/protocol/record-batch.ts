@@ -14,7 +14,7 @@ import { crc32c } from './crc32c.ts'
 
 export const BATCH_HEADER_BYTES = 61
 /** Size of the base offset and length fields, which the batch length excludes. */
-const LOG_OVERHEAD_BYTES = 12
+export const LOG_OVERHEAD_BYTES = 12
 export const BATCH_MAGIC = 2
 /** Bytes up to and including the magic byte: the minimum needed to identify the format. */
 const BATCH_MAGIC_END = 17
@@ -313,6 +313,22 @@ interface BatchHeader {
   readonly producerEpoch: number
   readonly baseSequence: number
   readonly recordCount: number
+}
+
+/** Decodes the fields that `writeBatchHeader` writes, to derive the header of a rewritten batch. */
+export function readBatchHeader(batch: Buffer, position: number): BatchHeader {
+  return {
+    baseOffset: batchBaseOffset(batch, position),
+    leaderEpoch: batchLeaderEpoch(batch, position),
+    attributes: batchAttributes(batch, position),
+    lastOffsetDelta: batchLastOffsetDelta(batch, position),
+    baseTimestamp: batchBaseTimestamp(batch, position),
+    maxTimestamp: batchMaxTimestamp(batch, position),
+    producerId: batchProducerId(batch, position),
+    producerEpoch: batchProducerEpoch(batch, position),
+    baseSequence: batchBaseSequence(batch, position),
+    recordCount: batchRecordCount(batch, position),
+  }
 }
 
 /**

@@ -7,21 +7,12 @@ import {
 } from './compression.ts'
 import {
   BATCH_HEADER_BYTES,
-  batchAttributes,
-  batchBaseOffset,
-  batchBaseSequence,
-  batchBaseTimestamp,
   batchBytes,
   batchCompression,
-  batchLastOffsetDelta,
-  batchLeaderEpoch,
-  batchMaxTimestamp,
-  batchProducerEpoch,
-  batchProducerId,
-  batchRecordCount,
   COMPRESSION_MASK,
   type Compression,
   compressionCode,
+  readBatchHeader,
   writeBatchHeader,
 } from './record-batch.ts'
 
@@ -32,18 +23,9 @@ import {
 export function replaceBatchBody(batch: Buffer, position: number, body: Buffer, codec: Compression): Buffer {
   const result = Buffer.allocUnsafeSlow(BATCH_HEADER_BYTES + body.length)
   body.copy(result, BATCH_HEADER_BYTES)
-  writeBatchHeader(result, 0, result.length, {
-    baseOffset: batchBaseOffset(batch, position),
-    leaderEpoch: batchLeaderEpoch(batch, position),
-    attributes: (batchAttributes(batch, position) & ~COMPRESSION_MASK) | compressionCode(codec),
-    lastOffsetDelta: batchLastOffsetDelta(batch, position),
-    baseTimestamp: batchBaseTimestamp(batch, position),
-    maxTimestamp: batchMaxTimestamp(batch, position),
-    producerId: batchProducerId(batch, position),
-    producerEpoch: batchProducerEpoch(batch, position),
-    baseSequence: batchBaseSequence(batch, position),
-    recordCount: batchRecordCount(batch, position),
-  })
+  const header = readBatchHeader(batch, position)
+  const attributes = (header.attributes & ~COMPRESSION_MASK) | compressionCode(codec)
+  writeBatchHeader(result, 0, result.length, { ...header, attributes })
   return result
 }
 

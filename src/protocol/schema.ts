@@ -148,34 +148,29 @@ export function message<const Members extends Fields>(definition: Message<Member
   return definition
 }
 
+/** Declares the response to `request`, which has the same API name, key and versions. */
+export function responseTo<const Members extends Fields>(
+  request: Message,
+  fields: Members,
+): Message<Members> {
+  return { ...request, kind: 'response', fields }
+}
+
 export function bool(options: BooleanOptions = {}): ScalarField<boolean> {
   return { type: 'bool', ...options }
 }
 
-export function int8(options: NumberOptions = {}): ScalarField<number> {
-  return { type: 'int8', ...options }
+function numberField(type: ScalarType) {
+  return (options: NumberOptions = {}): ScalarField<number> => ({ type, ...options })
 }
 
-export function int16(options: NumberOptions = {}): ScalarField<number> {
-  return { type: 'int16', ...options }
-}
-
-export function uint16(options: NumberOptions = {}): ScalarField<number> {
-  return { type: 'uint16', ...options }
-}
-
-export function int32(options: NumberOptions = {}): ScalarField<number> {
-  return { type: 'int32', ...options }
-}
-
+export const int8 = numberField('int8')
+export const int16 = numberField('int16')
+export const uint16 = numberField('uint16')
+export const int32 = numberField('int32')
 /** Declares an int64 field, represented as a number that is exact within ±2^53 (see base/bytes.ts). */
-export function int64(options: NumberOptions = {}): ScalarField<number> {
-  return { type: 'int64', ...options }
-}
-
-export function float64(options: NumberOptions = {}): ScalarField<number> {
-  return { type: 'float64', ...options }
-}
+export const int64 = numberField('int64')
+export const float64 = numberField('float64')
 
 export function uuid(options: FieldOptions = {}): ScalarField<Uuid> {
   return { type: 'uuid', ...options }

@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.ts'
-import { unsignedVarintSize, writeInt16, writeInt32, writeInt64, zigzag32 } from '../base/bytes.ts'
+import { unsignedVarintSize, writeInt16, writeInt32, writeInt64 } from '../base/bytes.ts'
 import type { Uuid } from '../base/uuid.ts'
 import type { RecordsSource } from './schema.ts'
 
@@ -127,11 +127,6 @@ export class Writer {
   unsignedVarint(value: number): void {
     this.#reserve(5)
     this.#position = putUnsignedVarint(this.#buffer, this.#position, value)
-  }
-
-  /** Writes a zigzag-encoded int32. */
-  varint(value: number): void {
-    this.unsignedVarint(zigzag32(value))
   }
 
   /**

@@ -42,7 +42,7 @@ export class DirectoryTarget implements FuzzTarget {
     try {
       directory = await openDirectory(fileSystem, { config: CONFIG })
     } catch (error) {
-      if (error instanceof StorageError) return `${kind} rejected ${error.fault}`
+      if (error instanceof StorageError) return `${kind} rejected ${error.kind}`
       throw error
     }
     try {
@@ -76,7 +76,7 @@ async function readAll(log: Log): Promise<Buffer | string> {
     for (const [index] of baseOffsets(bytes).entries()) if (index > 100) break
     return bytes
   } catch (error) {
-    if (error instanceof StorageError) return error.fault
+    if (error instanceof StorageError) return error.kind
     if (error instanceof Error && error.message.endsWith('is out of range')) return 'out of range'
     throw error
   }

@@ -1,5 +1,5 @@
 import type { ObjectStore } from '../store/object-store.ts'
-import type { BackupManifest, ManifestPartition } from './manifest.ts'
+import type { ManifestPartition } from './manifest.ts'
 import {
   comparePartitionRefs,
   type Extent,
@@ -44,26 +44,6 @@ export class LiveExtents {
 }
 
 /**
- * Prepares the previous backup's pack files for the next backup: merges small packs and periodically drops
- * obsolete data. Returns the new pack list.
- */
-export async function maintainPacks(
-  store: ObjectStore,
-  { packs, partitions, sweptAtMs }: Pick<BackupManifest, 'packs' | 'partitions' | 'sweptAtMs'>,
-  nowMs: number,
-  randomBytes: (count: number) => Buffer,
-): Promise<{ readonly packs: readonly PackRef[]; readonly sweptAtMs: number }> {
-  const live = new LiveExtents(partitions)
-  let retained = packs
-  for (let count = countPacksToMerge(retained); count > 0; count = countPacksToMerge(retained)) {
-    const merged = await merge(store, retained.slice(-count), live, randomBytes)
-    retained = [...retained.slice(0, -count), ...merged]
-  }
-  if (nowMs >= sweptAtMs && nowMs < sweptAtMs + SWEEP_INTERVAL_MS) return { packs: retained, sweptAtMs }
-  return { packs: await sweep(store, retained, live, randomBytes), sweptAtMs: nowMs }
-}
-
-/**
  * Returns how many of the newest packs to merge, or 0. Packs of equal level are merged once their count or
  * total size reaches a threshold. Each byte is therefore copied only a few times, and the pack count grows
  * logarithmically with the number of backups.
@@ -81,87 +61,94 @@ function countPacksToMerge(packs: readonly PackRef[]): number {
   return 0
 }
 
-/** Drops packs without live data, and rewrites a limited number of packs that are less than half live. */
-async function sweep(
-  store: ObjectStore,
-  packs: readonly PackRef[],
-  live: LiveExtents,
-  randomBytes: (count: number) => Buffer,
-): Promise<readonly PackRef[]> {
-  const liveBytes = await mapConcurrently(packs, async (pack) => {
-    let byteLength = 0
-    for (const extent of await readExtents(store, pack))
-      if (live.ownerOf(pack, extent) !== null) byteLength += extent.byteLength
-    return byteLength
-  })
-  const retained: PackRef[] = []
-  let rewriteCount = 0
-  for (const [index, pack] of packs.entries()) {
-    const shouldRewrite = liveBytes[index]! < pack.byteLength / 2 && rewriteCount < REWRITES_PER_SWEEP_MAX
-    if (liveBytes[index] === 0) continue
-    if (shouldRewrite) rewriteCount++
-    retained.push(...(shouldRewrite ? await merge(store, [pack], live, randomBytes) : [pack]))
-  }
-  return retained
-}
+/** Merges and rewrites pack files, dropping the records that a new backup does not need. */
+export class PackRewriter {
+  readonly #store: ObjectStore
+  readonly #randomBytes: (count: number) => Buffer
+  readonly #live: LiveExtents
 
-/**
- * Rewrites packs to remove the records of the `excluded` partitions (keys from `partitionRefKey`), and
- * returns the new pack list. `partitions` must include every partition whose records are to be retained.
- */
-export async function removePartitionsFromPacks(
-  store: ObjectStore,
-  packs: readonly PackRef[],
-  {
-    excluded,
-    partitions,
-  }: { readonly excluded: ReadonlySet<string>; readonly partitions: BackupManifest['partitions'] },
-  randomBytes: (count: number) => Buffer,
-): Promise<readonly PackRef[]> {
-  if (excluded.size === 0) return packs
-  const live = new LiveExtents(partitions.filter((partition) => !excluded.has(partitionRefKey(partition))))
-  const retained: PackRef[] = []
-  for (const pack of packs) {
-    const extents = await readExtents(store, pack)
-    const isUnaffected = !extents.some((extent) => excluded.has(partitionRefKey(extent)))
-    retained.push(...(isUnaffected ? [pack] : await merge(store, [pack], live, randomBytes)))
+  /** `partitions` must include every partition whose records are to be retained. */
+  constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, partitions: ManifestPartition[]) {
+    this.#store = store
+    this.#randomBytes = randomBytes
+    this.#live = new LiveExtents(partitions)
   }
-  return retained
-}
 
-/**
- * Merges the live extents of consecutive packs into one new pack. Returns an empty list if no extent is live.
- */
-async function merge(
-  store: ObjectStore,
-  packs: readonly PackRef[],
-  live: LiveExtents,
-  randomBytes: (count: number) => Buffer,
-): Promise<readonly PackRef[]> {
-  const last = packs.at(-1)!
-  const sources = await mapConcurrently(packs, async (pack) => {
-    const extents = await readExtents(store, pack)
-    const reader = new PackReader(store, pack, MERGE_WINDOW_BYTES)
-    return extents
-      .filter((extent) => live.ownerOf(pack, extent) !== null)
-      .map((extent) => ({ extent, reader }))
-  })
-  // The sort is stable, so each partition's extents stay in pack order.
-  const inputs = sources.flat().sort((a, b) => comparePartitionRefs(a.extent, b.extent))
-  if (inputs.length === 0) return []
-  const writer = new PackWriter(store, randomBytes, last.order, last.level + 1)
-  try {
-    for (const [index, { extent, reader }] of inputs.entries()) {
-      const previous = inputs[index - 1]?.extent
-      const next = inputs[index + 1]?.extent
-      if (previous === undefined || comparePartitionRefs(previous, extent) !== 0)
-        writer.beginExtent(extent, extent.from)
-      for await (const bytes of reader.read(extent)) await writer.write(bytes)
-      if (next === undefined || comparePartitionRefs(next, extent) !== 0) writer.endExtent(extent.to)
+  /**
+   * Prepares the previous backup's pack files for the next backup: merges small packs and periodically drops
+   * obsolete data. Returns the new pack list.
+   */
+  async maintain(packs: readonly PackRef[], sweptAtMs: number, nowMs: number) {
+    let retained = packs
+    for (let count = countPacksToMerge(retained); count > 0; count = countPacksToMerge(retained)) {
+      const merged = await this.#merge(retained.slice(-count))
+      retained = [...retained.slice(0, -count), ...merged]
     }
-    return [await writer.finish()]
-  } catch (error) {
-    await writer.abort()
-    throw error
+    if (nowMs >= sweptAtMs && nowMs < sweptAtMs + SWEEP_INTERVAL_MS) return { packs: retained, sweptAtMs }
+    return { packs: await this.#sweep(retained), sweptAtMs: nowMs }
+  }
+
+  /** Drops packs without live data, and rewrites a limited number of packs that are less than half live. */
+  async #sweep(packs: readonly PackRef[]): Promise<readonly PackRef[]> {
+    const liveBytes = await mapConcurrently(packs, async (pack) => {
+      let byteLength = 0
+      for (const extent of await readExtents(this.#store, pack))
+        if (this.#live.ownerOf(pack, extent) !== null) byteLength += extent.byteLength
+      return byteLength
+    })
+    const retained: PackRef[] = []
+    let rewriteCount = 0
+    for (const [index, pack] of packs.entries()) {
+      const shouldRewrite = liveBytes[index]! < pack.byteLength / 2 && rewriteCount < REWRITES_PER_SWEEP_MAX
+      if (liveBytes[index] === 0) continue
+      if (shouldRewrite) rewriteCount++
+      retained.push(...(shouldRewrite ? await this.#merge([pack]) : [pack]))
+    }
+    return retained
+  }
+
+  /** Rewrites packs without the `excluded` partitions (keys from `partitionRefKey`). Returns the new list. */
+  async removePartitions(packs: PackRef[], excluded: ReadonlySet<string>): Promise<readonly PackRef[]> {
+    if (excluded.size === 0) return packs
+    const retained: PackRef[] = []
+    for (const pack of packs) {
+      const extents = await readExtents(this.#store, pack)
+      const isUnaffected = !extents.some((extent) => excluded.has(partitionRefKey(extent)))
+      retained.push(...(isUnaffected ? [pack] : await this.#merge([pack], excluded)))
+    }
+    return retained
+  }
+
+  /** Merges the live extents of consecutive packs into one new pack, or into none if no extent is live. */
+  async #merge(packs: readonly PackRef[], excluded?: ReadonlySet<string>): Promise<readonly PackRef[]> {
+    const store = this.#store
+    const last = packs.at(-1)!
+    const sources = await mapConcurrently(packs, async (pack) => {
+      const extents = await readExtents(store, pack)
+      const reader = new PackReader(store, pack, MERGE_WINDOW_BYTES)
+      return extents
+        .filter(
+          (extent) => this.#live.ownerOf(pack, extent) !== null && !excluded?.has(partitionRefKey(extent)),
+        )
+        .map((extent) => ({ extent, reader }))
+    })
+    // The sort is stable, so each partition's extents stay in pack order.
+    const inputs = sources.flat().sort((a, b) => comparePartitionRefs(a.extent, b.extent))
+    if (inputs.length === 0) return []
+    const writer = new PackWriter(store, this.#randomBytes, last.order, last.level + 1)
+    try {
+      for (const [index, { extent, reader }] of inputs.entries()) {
+        const previous = inputs[index - 1]?.extent
+        const next = inputs[index + 1]?.extent
+        if (previous === undefined || comparePartitionRefs(previous, extent) !== 0)
+          writer.beginExtent(extent, extent.from)
+        for await (const bytes of reader.read(extent)) await writer.write(bytes)
+        if (next === undefined || comparePartitionRefs(next, extent) !== 0) writer.endExtent(extent.to)
+      }
+      return [await writer.finish()]
+    } catch (error) {
+      await writer.abort()
+      throw error
+    }
   }
 }

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash, type Hash } from 'node:crypto'
 import { gzipSync } from 'node:zlib'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
 import { ByteChannel } from './byte-channel.ts'
@@ -83,12 +83,7 @@ export class PackWriter {
   readonly #order: number
   readonly #level: number
   #byteLength = 0
-  #openExtent: {
-    readonly ref: PartitionRef
-    from: number
-    position: number
-    hash: ReturnType<typeof createHash>
-  } | null = null
+  #openExtent: { ref: PartitionRef; from: number; position: number; hash: Hash } | null = null
 
   constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, order: number, level = 0) {
     this.#name = randomBytes(NAME_BYTES).toString('hex')

@@ -1,5 +1,10 @@
 import { BACKUP_KEY_BYTES, EncryptedStore } from '../store/encrypted-store.ts'
-import { type ObjectStore, type StoredObject, StoreError } from '../store/object-store.ts'
+import {
+  nullIfObjectMissing,
+  type ObjectStore,
+  type StoredObject,
+  StoreError,
+} from '../store/object-store.ts'
 import { listWrappedKeys, unwrapDataKey, wrapDataKey } from './data-key.ts'
 import {
   type BackupManifest,
@@ -116,7 +121,7 @@ export class Repository {
    */
   async listHeaders(onCorrupt?: OnCorrupt): Promise<ManifestHeader[]> {
     const headers = await mapConcurrently(await this.#listManifests(), async ({ key }) => {
-      const bytes = await this.#nullIfMissing(() => this.store.get(key, 0, MANIFEST_HEADER_BYTES_MAX))
+      const bytes = await this.store.get(key, 0, MANIFEST_HEADER_BYTES_MAX).catch(nullIfObjectMissing)
       return bytes === null
         ? null
         : nullIfCorrupt(async () => decodeManifestHeader(bytes, this.store.url, key).header, onCorrupt)
@@ -128,13 +133,8 @@ export class Repository {
     return (await this.store.list(MANIFESTS_PREFIX)).filter(({ key }) => isManifestKey(key))
   }
 
-  async #nullIfMissing<Result>(read: () => Promise<Result>): Promise<Result | null> {
-    try {
-      return await read()
-    } catch (error) {
-      if (error instanceof StoreError && error.kind === 'missing') return null
-      throw error
-    }
+  async #sizesByKey(prefix: string): Promise<ReadonlyMap<string, number>> {
+    return new Map((await this.store.list(prefix)).map(({ key, byteLength }) => [key, byteLength]))
   }
 
   #urlOf(key: string): string {
@@ -152,9 +152,7 @@ export class Repository {
    * @throws StoreError
    */
   async read(headers: readonly ManifestHeader[], onCorrupt?: OnCorrupt): Promise<BackupManifest[]> {
-    const lengths = new Map(
-      (await this.store.list(MANIFESTS_PREFIX)).map(({ key, byteLength }) => [key, byteLength]),
-    )
+    const lengths = await this.#sizesByKey(MANIFESTS_PREFIX)
     const backups = await mapConcurrently(headers, ({ sequence }) => {
       const key = manifestKey(sequence)
       const byteLength = lengths.get(key)
@@ -167,9 +165,7 @@ export class Repository {
 
   /** Returns an error message, by pack name, for each pack file that is missing or has the wrong size. */
   async findLostPacks(packs: readonly PackRef[]): Promise<ReadonlyMap<string, string>> {
-    const lengths = new Map(
-      (await this.store.list(PACKS_PREFIX)).map(({ key, byteLength }) => [key, byteLength]),
-    )
+    const lengths = await this.#sizesByKey(PACKS_PREFIX)
     const lost = new Map<string, string>()
     for (const { name, byteLength, indexLength } of packs) {
       const key = `${PACKS_PREFIX}${name}`
@@ -212,12 +208,9 @@ export class Repository {
    * deletes. Returns the total size of the deleted packs in bytes.
    */
   async delete(headers: readonly ManifestHeader[], isLockHeld: () => boolean): Promise<number> {
-    const checkLock = (): void => {
-      if (!isLockHeld())
-        throw new StoreError(
-          'locked',
-          `lost the lock on backup repository ${this.store.url}; another process is writing to it`,
-        )
+    const deleteObject = async (key: string): Promise<void> => {
+      if (!isLockHeld()) throw this.lostLockError()
+      await this.store.delete(key)
     }
     const deleted = new Set(headers.map(({ sequence }) => sequence))
     const retained = (await this.listHeaders()).filter(({ sequence }) => !deleted.has(sequence))
@@ -227,14 +220,14 @@ export class Repository {
     const unneeded = (await this.store.list(PACKS_PREFIX)).filter(
       ({ key }) => isPackKey(key) && !needed.has(key),
     )
-    await mapConcurrently(headers, async ({ sequence }) => {
-      checkLock()
-      await this.store.delete(manifestKey(sequence))
-    })
-    await mapConcurrently(unneeded, async ({ key }) => {
-      checkLock()
-      await this.store.delete(key)
-    })
+    await mapConcurrently(headers, ({ sequence }) => deleteObject(manifestKey(sequence)))
+    await mapConcurrently(unneeded, ({ key }) => deleteObject(key))
     return unneeded.reduce((sum, { byteLength }) => sum + byteLength, 0)
+  }
+
+  /** Returns the error for a writer that no longer holds the store's lock. */
+  lostLockError(): StoreError {
+    const message = `lost the lock on backup repository ${this.store.url}; another process is writing to it`
+    return new StoreError('locked', message)
   }
 }

@@ -13,7 +13,7 @@ export function failOnDiskFull(fileSystem: FileSystem): FileSystem {
 
 /** Returns whether a storage error, or any error in its cause chain, reports a full disk. */
 export function isCausedByDiskFull(error: unknown): boolean {
-  return error instanceof StorageError && (error.fault === 'no-space' || isCausedByDiskFull(error.cause))
+  return error instanceof StorageError && (error.kind === 'no-space' || isCausedByDiskFull(error.cause))
 }
 
 /**
@@ -32,7 +32,7 @@ function wrapDiskFullErrors<Port extends object>(
         try {
           return mapResult(name, await member.apply(target, args))
         } catch (error) {
-          if (!(error instanceof StorageError) || error.fault !== 'no-space') throw error
+          if (!(error instanceof StorageError) || error.kind !== 'no-space') throw error
           throw new StorageError('io', error.path, 'the disk is full', { cause: error })
         }
       }

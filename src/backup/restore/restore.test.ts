@@ -128,13 +128,13 @@ describe('restore', () => {
     const backups = await backUp(broker)
     const small = new MemoryFileSystem()
     small.capacityBytes = 39_000_000
-    await expect(backups.restore(undefined, small)).rejects.toMatchObject({ fault: 'no-space' })
+    await expect(backups.restore(undefined, small)).rejects.toMatchObject({ kind: 'no-space' })
     expect(await small.list('/data')).toEqual([])
     for (const capacityBytes of [1_000_000, 10_000_000, 39_000_000]) {
       const filled = new MemoryFileSystem()
       filled.capacityBytes = capacityBytes
       filled.freeBytes = async () => 1e9
-      await expect(backups.restore(undefined, filled)).rejects.toMatchObject({ fault: 'no-space' })
+      await expect(backups.restore(undefined, filled)).rejects.toMatchObject({ kind: 'no-space' })
     }
   })
 
@@ -155,7 +155,7 @@ describe('restore', () => {
       // The restore finished its writes before the disk became full.
       if (outcome === disk) continue
       expect(outcome).toMatchObject({
-        fault: 'no-space',
+        kind: 'no-space',
         message: expect.stringContaining('not enough disk space'),
       })
       disk.onOperation = null

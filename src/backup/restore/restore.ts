@@ -18,11 +18,10 @@ import { stampBatch } from '../../protocol/record-batch.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { createRestoreMarker, removeRestoreMarker } from '../../storage/directory/restore-marker.ts'
-import { partitionName } from '../../storage/files/file-names.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { forEachConcurrently } from '../../storage/files/for-each-concurrently.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import type { Log, LogHooks } from '../../storage/log/log.ts'
+import type { Log } from '../../storage/log/log.ts'
 import type { LogConfig } from '../../storage/log/log-config.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
 import type { BackupManifest, ManifestPartition } from '../repository/manifest.ts'
@@ -96,20 +95,15 @@ async function restoreDataDirectory(options: RestoreOptions): Promise<RestoreRes
     throw insufficientSpaceError(path, byteLength)
   }
   const configs = createLogConfigLookup(state)
-  const hooks = new Map<string, LogHooks>()
   const directory = await DataDirectory.open({
     ...{ path, fileSystem, environment, logger, nodeId },
     clusterId: null,
     isRestore: true,
     tailCache: new TailCache(TAIL_CACHE_BYTES),
-    configOf: (topic) => configs(topic),
-    hooksOf(topic, partition) {
-      const logHooks = createProducerHooks().hooks
-      hooks.set(partitionName(topic, partition), logHooks)
-      return logHooks
-    },
+    configOf: configs,
+    hooksOf: () => createProducerHooks().hooks,
   })
-  const restore = new RestoreRun(options, state, directory, hooks)
+  const restore = new RestoreRun(options, state, directory)
   try {
     const restored = await restore.run()
     await directory.close()
@@ -181,7 +175,6 @@ class RestoreRun {
   readonly #options: RestoreOptions
   readonly #state: MetadataState
   readonly #directory: DataDirectory
-  readonly #hooks: ReadonlyMap<string, LogHooks>
   readonly #self: ReplicaId
   readonly #logs = new Map<string, RestoredLog>()
   readonly #transactions = new Map<RestoredLog, OpenTransactions>()
@@ -191,16 +184,10 @@ class RestoreRun {
   #unflushedBytes = 0
   #pendingFlush: Promise<unknown> = Promise.resolve()
 
-  constructor(
-    options: RestoreOptions,
-    state: MetadataState,
-    directory: DataDirectory,
-    hooks: ReadonlyMap<string, LogHooks>,
-  ) {
+  constructor(options: RestoreOptions, state: MetadataState, directory: DataDirectory) {
     this.#options = options
     this.#state = state
     this.#directory = directory
-    this.#hooks = hooks
     this.#self = replicaIdOf(options.nodeId, directory.directoryId, FIRST_GENERATION)
   }
 
@@ -208,11 +195,7 @@ class RestoreRun {
     const { backup, environment } = this.#options
     const timeSlice = new TimeSlice(environment)
     const partitions = backup.partitions.filter((partition) => this.#existsInMetadata(partition))
-    await forEachConcurrently(
-      partitions,
-      timeSlice,
-      async (partition) => void (await this.#createLog(partition)),
-    )
+    await forEachConcurrently(partitions, timeSlice, (partition) => this.#createLog(partition))
     await this.#copyRecords(new LiveExtents(partitions))
     await forEachConcurrently([...this.#logs.values()], timeSlice, (restored) => restored.finish())
     for (const [{ log }, transactions] of this.#transactions)
@@ -242,12 +225,7 @@ class RestoreRun {
       ...{ topic, partition, replicaId: this.#self, voters: [this.#self] },
       topicId: uuidFromString(entry.topicId)!,
     })
-    const restored = new RestoredLog(
-      log,
-      this.#hooks.get(partitionName(topic, partition))!,
-      entry,
-      this.#self,
-    )
+    const restored = new RestoredLog(log, log.batches.snapshots.hooks, entry, this.#self)
     this.#logs.set(partitionRefKey(entry), restored)
     if (topic === TRANSACTION_TOPIC) this.#transactions.set(restored, new OpenTransactions())
     return restored

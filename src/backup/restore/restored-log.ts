@@ -111,7 +111,9 @@ export class RestoredLog {
     // Compaction removed the records at the end of the range.
     if (this.log.endOffset < endOffset) this.log.fillGapTo(endOffset)
     if (this.#partition.isBehind) this.#abortTransactionsAndSkipOffsets()
-    this.beginTerm(Math.max(leaderEpoch, this.log.marks.last().term) + TERMS_SKIPPED)
+    const term = Math.max(leaderEpoch, this.log.marks.last().term) + TERMS_SKIPPED
+    this.log.replica.setHardState({ term, votedFor: null })
+    this.log.replica.appendMark(this.#termMark(term, this.log.endOffset), false)
   }
 
   /**
@@ -128,12 +130,6 @@ export class RestoredLog {
     }
     const { endOffset } = this.log
     this.log.fillGapTo(endOffset + Math.min(OFFSETS_SKIPPED_MAX, Math.max(OFFSETS_SKIPPED_MIN, endOffset)))
-  }
-
-  /** Starts a Raft term with this replica as the only voter. */
-  beginTerm(term: number): void {
-    this.log.replica.setHardState({ term, votedFor: null })
-    this.log.replica.appendMark(this.#termMark(term, this.log.endOffset), false)
   }
 
   #corruptError(reason: string): StoreError {

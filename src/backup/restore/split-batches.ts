@@ -1,8 +1,5 @@
-import { batchBytes, validateBatchHeader } from '../../protocol/record-batch.ts'
+import { batchBytes, LOG_OVERHEAD_BYTES, validateBatchHeader } from '../../protocol/record-batch.ts'
 import { StoreError } from '../store/object-store.ts'
-
-/** Size of a batch's base offset and length fields. */
-const LOG_OVERHEAD_BYTES = 12
 
 /**
  * Splits a byte stream into record batches and validates each batch header. `name` identifies the partition

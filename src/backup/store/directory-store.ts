@@ -1,14 +1,16 @@
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import { parentDirectory } from '../../storage/files/file-names.ts'
+import { baseName, parentDirectory } from '../../storage/files/file-names.ts'
 import {
   type FileSystem,
   type OpenFile,
   replaceFileAtomically,
+  withFile,
   writeFully,
 } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import {
+  nullIfObjectMissing,
   type ObjectStore,
   type StoredObject,
   StoreError,
@@ -52,26 +54,17 @@ export class DirectoryStore implements ObjectStore {
         throw new StoreError('exists', `${path} already exists`)
       await this.#fileSystem.makeDirectory(directory)
       await this.#fileSystem.syncDirectory(parentDirectory(directory))
-      const name = path.slice(directory.length + 1)
-      await replaceFileAtomically(
-        this.#fileSystem,
-        directory,
-        name,
-        Buffer.isBuffer(content) ? content : (file) => writeAll(file, content),
-      )
+      const write = Buffer.isBuffer(content) ? content : (file: OpenFile) => writeAll(file, content)
+      await replaceFileAtomically(this.#fileSystem, directory, baseName(path), write)
     })
   }
 
   async get(key: string, position: number, byteLength: number): Promise<Buffer> {
     const path = this.#pathOf(key)
     return this.#translateErrors(path, async () => {
-      const file = await this.#fileSystem.open(path, 'read')
-      try {
-        const bytes = Buffer.allocUnsafeSlow(byteLength)
-        return bytes.subarray(0, await file.read(bytes, position))
-      } finally {
-        await file.close()
-      }
+      const bytes = Buffer.allocUnsafeSlow(byteLength)
+      const count = await withFile(this.#fileSystem, path, 'read', (file) => file.read(bytes, position))
+      return bytes.subarray(0, count)
     })
   }
 
@@ -90,19 +83,20 @@ export class DirectoryStore implements ObjectStore {
 
   async delete(key: string): Promise<void> {
     const path = this.#pathOf(key)
-    await this.#translateErrors(path, () => this.#fileSystem.unlink(path)).catch((error: unknown) => {
-      if (!(error instanceof StoreError && error.kind === 'missing')) throw error
-    })
+    await this.#translateErrors(path, () => this.#fileSystem.unlink(path)).catch(nullIfObjectMissing)
   }
 
-  async lock(holder: string, timeoutMs: number, onWait: (b: string) => void): Promise<StoreLock> {
+  async lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
     const path = this.#pathOf(LOCK_NAME)
     const deadlineMs = this.#environment.monotonicMs() + timeoutMs
     await this.#translateErrors(path, () => this.#fileSystem.makeDirectory(this.url))
     for (;;) {
       try {
         const lock = await this.#translateErrors(path, () => this.#fileSystem.lock(path, `${holder}\n`))
-        await this.#removeTempFiles()
+        await this.#removeTempFiles().catch((error: unknown) => {
+          lock.release()
+          throw error
+        })
         let isHeld = true
         return {
           get isHeld() {
@@ -140,7 +134,7 @@ export class DirectoryStore implements ObjectStore {
       return await work()
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      const { fault: kind } = error
+      const { kind } = error
       if (kind === 'corrupt') throw new StoreError('corrupt', error.message, { cause: error })
       const hasSameKind = kind === 'missing' || kind === 'exists' || kind === 'locked'
       throw new StoreError(hasSameKind ? kind : 'unavailable', sanitizeForTerminal(error.message || path), {

@@ -79,7 +79,7 @@ export class EncryptedStore implements ObjectStore {
     return this.#store.delete(name)
   }
 
-  lock(holder: string, timeoutMs: number, onWait: (b: string) => void): Promise<StoreLock> {
+  lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
     return this.#store.lock(holder, timeoutMs, onWait)
   }
 

@@ -60,6 +60,12 @@ export class StoreError extends Error {
   }
 }
 
+/** A `catch` handler that returns null if an object does not exist, and rethrows any other error. */
+export function nullIfObjectMissing(error: unknown): null {
+  if (error instanceof StoreError && error.kind === 'missing') return null
+  throw error
+}
+
 /** Replaces control characters, so that text from a repository cannot send escape sequences to a terminal. */
 export function sanitizeForTerminal(text: string): string {
   return text.replace(/\p{Cc}/gu, '?')

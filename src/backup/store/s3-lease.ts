@@ -1,5 +1,5 @@
-import type { Environment, Timer } from '../../base/environment.ts'
-import { sleep } from '../../base/timing.ts'
+import type { Environment } from '../../base/environment.ts'
+import { PeriodicTask, sleep } from '../../base/timing.ts'
 import { StoreError, type StoreLock } from './object-store.ts'
 
 /** The S3 object that backs a lease. Writes are conditional on the object's version (compare-and-swap). */
@@ -42,7 +42,7 @@ export class S3Lease implements StoreLock {
   #version: string
   #renewedAtMs: number
   #renewalCount = 0
-  #timer: Timer | null = null
+  readonly #renewalTask: PeriodicTask
   #renewal: Promise<void> = Promise.resolve()
   #isReleased = false
 
@@ -56,7 +56,10 @@ export class S3Lease implements StoreLock {
     this.#holder = acquired.holder
     this.#version = acquired.version
     this.#renewedAtMs = acquired.sinceMs
-    this.#scheduleRenewal()
+    this.#renewalTask = new PeriodicTask(environment, RENEW_INTERVAL_MS, () => {
+      this.#renewal = this.#renew()
+      return this.#renewal
+    }).start()
   }
 
   /** Acquires the lease, waiting up to `timeoutMs`. See `ObjectStore.lock`. */
@@ -73,9 +76,9 @@ export class S3Lease implements StoreLock {
     for (;;) {
       const sinceMs = environment.monotonicMs()
       const expiredVersion = sinceMs - seen.sinceMs >= TAKEOVER_AFTER_MS ? seen.version : null
-      const version = await nullOnConflict(() => object.write(holder, expiredVersion))
+      const version = await object.write(holder, expiredVersion).catch(nullOnConflict)
       if (version !== null) return new S3Lease(object, environment, { holder, version, sinceMs })
-      const current = await nullOnConflict(() => object.read())
+      const current = await object.read().catch(nullOnConflict)
       if (current === null) continue
       if (seen.version !== current.version)
         seen = { version: current.version, sinceMs: environment.monotonicMs() }
@@ -94,20 +97,13 @@ export class S3Lease implements StoreLock {
     return this.#environment.monotonicMs() - this.#renewedAtMs < LEASE_VALIDITY_MS
   }
 
-  #scheduleRenewal(): void {
-    this.#timer = this.#environment.setTimer(RENEW_INTERVAL_MS, () => {
-      this.#renewal = this.#renew()
-    })
-  }
-
   async #renew(): Promise<void> {
     const sinceMs = this.#environment.monotonicMs()
     this.#renewalCount++
     try {
       // The content must change with each renewal, because the version (ETag) may be a hash of the content.
-      const version = await nullOnConflict(() =>
-        this.#object.write(`${this.#holder}, renewed ${this.#renewalCount} times`, this.#version),
-      )
+      const text = `${this.#holder}, renewed ${this.#renewalCount} times`
+      const version = await this.#object.write(text, this.#version).catch(nullOnConflict)
       if (version === null) this.#renewedAtMs = Number.NEGATIVE_INFINITY
       else {
         this.#version = version
@@ -116,11 +112,11 @@ export class S3Lease implements StoreLock {
     } catch {
       // The renewal is retried while the lease is still valid.
     }
-    if (this.isHeld) this.#scheduleRenewal()
+    if (!this.isHeld) this.#renewalTask.close()
   }
 
   async release(): Promise<void> {
-    this.#timer?.cancel()
+    this.#renewalTask.close()
     const wasHeld = this.isHeld
     this.#isReleased = true
     if (!wasHeld) return
@@ -132,12 +128,8 @@ export class S3Lease implements StoreLock {
   }
 }
 
-/** Runs `work`, and returns null if another process has created, changed or deleted the lock object. */
-async function nullOnConflict<Result>(work: () => Promise<Result>): Promise<Result | null> {
-  try {
-    return await work()
-  } catch (error) {
-    if (error instanceof StoreError && (error.kind === 'exists' || error.kind === 'missing')) return null
-    throw error
-  }
+/** A `catch` handler that returns null if another process has created, changed or deleted the lock object. */
+function nullOnConflict(error: unknown): null {
+  if (error instanceof StoreError && (error.kind === 'exists' || error.kind === 'missing')) return null
+  throw error
 }

@@ -98,3 +98,13 @@ it('a directory store fsyncs a large object incrementally to avoid long disk sta
   await new DirectoryStore('/place', fileSystem, systemEnvironment).put('packs/a', pieces())
   expect(unsyncedMax).toBeLessThanOrEqual(17)
 })
+
+it('releases the lock of a directory if removing leftover files fails', async () => {
+  const fileSystem = new MemoryFileSystem()
+  fileSystem.poke('/repository/packs/a.tmp', 0, Buffer.from('x'))
+  const store = new DirectoryStore('/repository', fileSystem, systemEnvironment)
+  fileSystem.onOperation = ({ kind }) => (kind === 'unlink' ? 'io' : null)
+  await expect(store.lock('first', 0, () => {})).rejects.toThrow('injected failure')
+  fileSystem.onOperation = null
+  expect((await store.lock('second', 0, () => {})).isHeld).toBe(true)
+})

@@ -4,14 +4,16 @@ import type { Environment } from '../../base/environment.ts'
 import { Histogram } from '../../base/histogram.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields, type LogFields, type Logger, type LogLevel } from '../../base/logger.ts'
-import type { Api, ApiName, RequestHeader, ResponseOf } from '../../protocol/api.ts'
 import {
   API_NAMES,
   API_TABLE,
+  type Api,
+  type ApiName,
   encodeResponse,
+  type RequestHeader,
+  type ResponseOf,
   readRequestHeader,
-  type ServedApis,
-  servedApis,
+  ServedApis,
 } from '../../protocol/api.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { defaultApiVersionsResponse } from '../../protocol/generated/connection.ts'
@@ -111,7 +113,7 @@ export class RequestDispatcher {
     quotas: RequestQuotas,
   ) {
     for (const entry of entries) this.#entries[entry.api.key] = entry
-    this.served = servedApis(entries.map((entry) => entry.api.name))
+    this.served = new ServedApis(entries.map((entry) => entry.api.name))
     this.counters = entries.map((entry) => entry.counters)
     this.#environment = environment
     this.#log = log

@@ -344,8 +344,8 @@ export class Partition {
       const fields = { topic: this.topic, partition: this.index, error: error.message }
       this.#logger.error('failed to read a partition log', fields)
     }
-    if (error.fault === 'missing' || isCorruptOrUnreadable(error)) this.#onDamage(error.path)
-    return error.fault === 'corrupt' ? ERROR_CODES.CORRUPT_MESSAGE : ERROR_CODES.KAFKA_STORAGE_ERROR
+    if (error.kind === 'missing' || isCorruptOrUnreadable(error)) this.#onDamage(error.path)
+    return error.kind === 'corrupt' ? ERROR_CODES.CORRUPT_MESSAGE : ERROR_CODES.KAFKA_STORAGE_ERROR
   }
 
   /**

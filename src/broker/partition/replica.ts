@@ -224,7 +224,7 @@ export class Replica {
   #check(epoch: number, canServe: boolean): number {
     if (this.#isDeleted) return ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
     // A partition without its directory is offline. It must not look empty.
-    if (this.#log.damage?.fault === 'missing') return ERROR_CODES.KAFKA_STORAGE_ERROR
+    if (this.#log.damage?.kind === 'missing') return ERROR_CODES.KAFKA_STORAGE_ERROR
     if (epoch !== NO_EPOCH && epoch < this.leaderEpoch) return ERROR_CODES.FENCED_LEADER_EPOCH
     if (epoch > this.leaderEpoch) return ERROR_CODES.UNKNOWN_LEADER_EPOCH
     return canServe ? 0 : ERROR_CODES.NOT_LEADER_OR_FOLLOWER

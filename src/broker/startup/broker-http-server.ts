@@ -17,7 +17,7 @@ import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
 import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
-import { MeteredFileSystem } from '../../storage/files/metered-file-system.ts'
+import { type MeteredFileSystem, meteredFileSystem } from '../../storage/files/metered-file-system.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { DeferredEndpointAuth } from '../auth/deferred-endpoint-auth.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
@@ -76,7 +76,7 @@ export class BrokerHttpServer {
     this.#profiler = new Profiler(environment)
     this.#records = new LazyRecordHandlers(environment)
     this.#auth = new DeferredEndpointAuth(options, 'HTTP')
-    this.fileSystem = new MeteredFileSystem(fileSystem, environment)
+    this.fileSystem = meteredFileSystem(fileSystem, environment)
   }
 
   /**

@@ -153,10 +153,10 @@ export async function reconcileLogs(
   if (unknownLogs.length === 0) return clusterTopicIds
   // After an unsafe recovery, topics that were never deleted may be missing from the metadata.
   const recoveries = await readUnsafeRecoveries(fileSystem, directory.path)
-  const mayHaveMissedDeletions = !deletions.isComplete && recoveries.every(({ isTold }) => isTold)
+  const mayHaveMissedDeletions = !deletions.isComplete && recoveries.every(({ isReported }) => isReported)
   const importedLogs = new Set<Log | undefined>()
   for (const { topic, partition, outcome } of directory.recoveryReports)
-    if (outcome === 'adopted') importedLogs.add(directory.get(topic, partition))
+    if (outcome === 'imported') importedLogs.add(directory.get(topic, partition))
   const topicsToImport = new Map<string, DiscoveredTopic>()
   for (const log of unknownLogs) {
     const { topic: name, topicId: id, partition } = log

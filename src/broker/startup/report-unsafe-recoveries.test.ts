@@ -22,7 +22,7 @@ it('reports an unsafe recovery once to the broker log and the audit log', async 
     },
     ...{ nodeId: 1, sampleEvery: 0, environment, logger, counters: new AccessCounters() },
   })
-  const partitions = [{ topic: 'orders', partition: 0, endOffset: 17, without: [2, 3] }]
+  const partitions = [{ topic: 'orders', partition: 0, endOffset: 17, abandonedBrokers: [2, 3] }]
   await recordUnsafeRecovery(fileSystem, '/data', { atMs: 0, user: 'root', partitions })
   const settings = { options: BrokerOptions.from({}), fileSystem, environment, logger }
   await reportUnsafeRecoveries(settings, '/data', audit)

@@ -22,12 +22,16 @@ export async function reportUnsafeRecoveries(
   directory: string,
   audit: AuditLog | null,
 ): Promise<void> {
-  const unreported = (await readUnsafeRecoveries(fileSystem, directory)).filter(({ isTold }) => !isTold)
+  const unreported = (await readUnsafeRecoveries(fileSystem, directory)).filter(
+    ({ isReported }) => !isReported,
+  )
   if (unreported.length === 0) return
   for (const { atMs, user, partitions } of unreported) {
-    const names = partitions.map(({ topic, partition, endOffset, without }) => {
+    const names = partitions.map(({ topic, partition, endOffset, abandonedBrokers }) => {
       const outcome =
-        without.length === 0 ? 'restarted empty' : `dropped the replica on broker ${without.join(' and ')}`
+        abandonedBrokers.length === 0
+          ? 'restarted empty'
+          : `dropped the replica on broker ${abandonedBrokers.join(' and ')}`
       return `${topic}-${partition} up to offset ${endOffset}, ${outcome}`
     })
     const at = new Date(atMs).toISOString()

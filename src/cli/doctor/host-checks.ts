@@ -408,7 +408,7 @@ async function checkLockAndJournal(path: string, fileSystem: FileSystem): Promis
       check: 'journal',
       status: 'fail',
       message:
-        error.fault === 'unsupported-format'
+        error.kind === 'unsupported-format'
           ? error.message
           : `${error.message}: run 'millrace log check ${path}'`,
     })

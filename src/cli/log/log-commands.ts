@@ -237,7 +237,7 @@ async function applyUnsafeRecovery(
 ): Promise<void> {
   const { directory } = replicas[0]!
   const partitions = replicas.map(({ topic, partition, endOffset, group }) => {
-    return { topic, partition, endOffset, without: otherReplicaBrokers(group) }
+    return { topic, partition, endOffset, abandonedBrokers: otherReplicaBrokers(group) }
   })
   const user = io.variables['SUDO_USER'] ?? io.variables['USER'] ?? 'unknown'
   const epochs = await readLeaderEpochs(fileSystem, directory)
@@ -419,7 +419,7 @@ async function withDirectoryLock(
 /** Converts a StorageError to a CliError with a suitable exit code. Returns other errors unchanged. */
 function translateStorageError(error: unknown): unknown {
   if (!(error instanceof StorageError)) return error
-  switch (error.fault) {
+  switch (error.kind) {
     case 'missing':
       return new CliError(error.message, EXIT_NOT_FOUND)
     case 'mismatch':
@@ -430,7 +430,7 @@ function translateStorageError(error: unknown): unknown {
       )
     default:
       return new CliError(
-        error.fault === 'corrupt' && isJournalPath(error.path)
+        error.kind === 'corrupt' && isJournalPath(error.path)
           ? `${error.message} (${CORRUPT_JOURNAL_ADVICE})`
           : error.message,
       )

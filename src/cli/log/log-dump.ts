@@ -2,10 +2,15 @@ import { uuidToString } from '../../base/uuid.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { batchIsControl, batchNextOffset } from '../../protocol/record-batch.ts'
 import { DecompressionError, decodeRecords, MalformedRecordsError } from '../../protocol/records.ts'
-import { parentDirectory, parseFileOffset, parsePartitionName } from '../../storage/files/file-names.ts'
+import {
+  baseName,
+  parentDirectory,
+  parseFileOffset,
+  parsePartitionName,
+} from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists } from '../../storage/files/file-system.ts'
 import { type DumpedBatch, dumpBatches } from '../../storage/inspection/batch-dump.ts'
-import { baseName, resolveInspectionTarget } from '../../storage/inspection/inspection-target.ts'
+import { resolveInspectionTarget } from '../../storage/inspection/inspection-target.ts'
 import { decodeJournalFrame } from '../../storage/journal/journal-record.ts'
 import { decodeJournalSnapshot } from '../../storage/journal/journal-snapshot.ts'
 import { OffsetIndex, TimeIndex } from '../../storage/log/sparse-index.ts'

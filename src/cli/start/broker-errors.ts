@@ -51,7 +51,7 @@ export function translateBrokerError(error: unknown, options: BrokerOptions): un
 }
 
 function describeStorageError(error: StorageError, directory: string): string {
-  switch (error.fault) {
+  switch (error.kind) {
     case 'locked':
       return `the data directory ${directory} is ${describeLockHolder(error)}: stop that process, or choose another directory with --data`
     case 'no-space':

@@ -1,6 +1,6 @@
 /** Schemas of the ACL APIs (KIP-140, KIP-290). */
 
-import { array, int8, int16, int32, message, string } from '../schema.ts'
+import { array, int8, int16, int32, message, responseTo, string } from '../schema.ts'
 
 export const DescribeAclsRequest = message({
   kind: 'request',
@@ -19,28 +19,21 @@ export const DescribeAclsRequest = message({
   },
 })
 
-export const DescribeAclsResponse = message({
-  kind: 'response',
-  name: 'DescribeAcls',
-  key: 29,
-  versions: '1-3',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-    resources: array().of({
-      resourceType: int8(),
-      resourceName: string(),
-      patternType: int8({ default: 3 }),
-      acls: array().of({
-        principal: string(),
-        host: string(),
-        operation: int8(),
-        permissionType: int8(),
-      }),
+export const DescribeAclsResponse = responseTo(DescribeAclsRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
+  resources: array().of({
+    resourceType: int8(),
+    resourceName: string(),
+    patternType: int8({ default: 3 }),
+    acls: array().of({
+      principal: string(),
+      host: string(),
+      operation: int8(),
+      permissionType: int8(),
     }),
-  },
+  }),
 })
 
 export const CreateAclsRequest = message({
@@ -62,19 +55,12 @@ export const CreateAclsRequest = message({
   },
 })
 
-export const CreateAclsResponse = message({
-  kind: 'response',
-  name: 'CreateAcls',
-  key: 30,
-  versions: '1-3',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    results: array().of({
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-    }),
-  },
+export const CreateAclsResponse = responseTo(CreateAclsRequest, {
+  throttleTimeMs: int32(),
+  results: array().of({
+    errorCode: int16(),
+    errorMessage: string({ nullable: true }),
+  }),
 })
 
 export const DeleteAclsRequest = message({
@@ -96,28 +82,21 @@ export const DeleteAclsRequest = message({
   },
 })
 
-export const DeleteAclsResponse = message({
-  kind: 'response',
-  name: 'DeleteAcls',
-  key: 31,
-  versions: '1-3',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    filterResults: array().of({
+export const DeleteAclsResponse = responseTo(DeleteAclsRequest, {
+  throttleTimeMs: int32(),
+  filterResults: array().of({
+    errorCode: int16(),
+    errorMessage: string({ nullable: true }),
+    matchingAcls: array().of({
       errorCode: int16(),
       errorMessage: string({ nullable: true }),
-      matchingAcls: array().of({
-        errorCode: int16(),
-        errorMessage: string({ nullable: true }),
-        resourceType: int8(),
-        resourceName: string(),
-        patternType: int8({ default: 3 }),
-        principal: string(),
-        host: string(),
-        operation: int8(),
-        permissionType: int8(),
-      }),
+      resourceType: int8(),
+      resourceName: string(),
+      patternType: int8({ default: 3 }),
+      principal: string(),
+      host: string(),
+      operation: int8(),
+      permissionType: int8(),
     }),
-  },
+  }),
 })

@@ -1,6 +1,18 @@
 /** Schemas of the metadata quorum and feature versioning APIs (KIP-584, KIP-595, KIP-853). */
 
-import { array, bool, int8, int16, int32, int64, message, string, uint16, uuid } from '../schema.ts'
+import {
+  array,
+  bool,
+  int8,
+  int16,
+  int32,
+  int64,
+  message,
+  responseTo,
+  string,
+  uint16,
+  uuid,
+} from '../schema.ts'
 
 export const DescribeQuorumRequest = message({
   kind: 'request',
@@ -26,37 +38,30 @@ const replicaState = {
   lastCaughtUpTimestamp: int64({ versions: '1+', default: -1, ignorable: true }),
 }
 
-export const DescribeQuorumResponse = message({
-  kind: 'response',
-  name: 'DescribeQuorum',
-  key: 55,
-  versions: '0-2',
-  flexible: '0+',
-  fields: {
-    errorCode: int16(),
-    errorMessage: string({ versions: '2+', nullable: true, ignorable: true }),
-    topics: array().of({
-      topicName: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-        errorMessage: string({ versions: '2+', nullable: true, ignorable: true }),
-        leaderId: int32(),
-        leaderEpoch: int32(),
-        highWatermark: int64(),
-        currentVoters: array().of(replicaState),
-        observers: array().of(replicaState),
-      }),
+export const DescribeQuorumResponse = responseTo(DescribeQuorumRequest, {
+  errorCode: int16(),
+  errorMessage: string({ versions: '2+', nullable: true, ignorable: true }),
+  topics: array().of({
+    topicName: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: string({ versions: '2+', nullable: true, ignorable: true }),
+      leaderId: int32(),
+      leaderEpoch: int32(),
+      highWatermark: int64(),
+      currentVoters: array().of(replicaState),
+      observers: array().of(replicaState),
     }),
-    nodes: array({ versions: '2+' }).of({
-      nodeId: int32(),
-      listeners: array().of({
-        name: string(),
-        host: string(),
-        port: uint16(),
-      }),
+  }),
+  nodes: array({ versions: '2+' }).of({
+    nodeId: int32(),
+    listeners: array().of({
+      name: string(),
+      host: string(),
+      port: uint16(),
     }),
-  },
+  }),
 })
 
 export const UpdateFeaturesRequest = message({
@@ -77,22 +82,15 @@ export const UpdateFeaturesRequest = message({
   },
 })
 
-export const UpdateFeaturesResponse = message({
-  kind: 'response',
-  name: 'UpdateFeatures',
-  key: 57,
-  versions: '0-2',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
+export const UpdateFeaturesResponse = responseTo(UpdateFeaturesRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
+  results: array({ versions: '0-1', ignorable: true }).of({
+    feature: string(),
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
-    results: array({ versions: '0-1', ignorable: true }).of({
-      feature: string(),
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-    }),
-  },
+  }),
 })
 
 export const UnregisterBrokerRequest = message({
@@ -106,17 +104,10 @@ export const UnregisterBrokerRequest = message({
   },
 })
 
-export const UnregisterBrokerResponse = message({
-  kind: 'response',
-  name: 'UnregisterBroker',
-  key: 64,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-  },
+export const UnregisterBrokerResponse = responseTo(UnregisterBrokerRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
 })
 
 export const AddRaftVoterRequest = message({
@@ -139,17 +130,10 @@ export const AddRaftVoterRequest = message({
   },
 })
 
-export const AddRaftVoterResponse = message({
-  kind: 'response',
-  name: 'AddRaftVoter',
-  key: 80,
-  versions: '0-1',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-  },
+export const AddRaftVoterResponse = responseTo(AddRaftVoterRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
 })
 
 export const RemoveRaftVoterRequest = message({
@@ -165,15 +149,8 @@ export const RemoveRaftVoterRequest = message({
   },
 })
 
-export const RemoveRaftVoterResponse = message({
-  kind: 'response',
-  name: 'RemoveRaftVoter',
-  key: 81,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-  },
+export const RemoveRaftVoterResponse = responseTo(RemoveRaftVoterRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
 })

@@ -1,6 +1,6 @@
 /** Dynamic configuration (KIP-133, KIP-339, KIP-1142). */
 
-import { array, bool, int8, int16, int32, message, string } from '../schema.ts'
+import { array, bool, int8, int16, int32, message, responseTo, string } from '../schema.ts'
 
 export const DescribeConfigsRequest = message({
   kind: 'request',
@@ -19,35 +19,28 @@ export const DescribeConfigsRequest = message({
   },
 })
 
-export const DescribeConfigsResponse = message({
-  kind: 'response',
-  name: 'DescribeConfigs',
-  key: 32,
-  versions: '1-4',
-  flexible: '4+',
-  fields: {
-    throttleTimeMs: int32(),
-    results: array().of({
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-      resourceType: int8(),
-      resourceName: string(),
-      configs: array().of({
+export const DescribeConfigsResponse = responseTo(DescribeConfigsRequest, {
+  throttleTimeMs: int32(),
+  results: array().of({
+    errorCode: int16(),
+    errorMessage: string({ nullable: true }),
+    resourceType: int8(),
+    resourceName: string(),
+    configs: array().of({
+      name: string(),
+      value: string({ nullable: true }),
+      readOnly: bool(),
+      configSource: int8({ default: -1 }),
+      isSensitive: bool(),
+      synonyms: array().of({
         name: string(),
         value: string({ nullable: true }),
-        readOnly: bool(),
-        configSource: int8({ default: -1 }),
-        isSensitive: bool(),
-        synonyms: array().of({
-          name: string(),
-          value: string({ nullable: true }),
-          source: int8(),
-        }),
-        configType: int8({ versions: '3+', ignorable: true }),
-        documentation: string({ versions: '3+', nullable: true, ignorable: true }),
+        source: int8(),
       }),
+      configType: int8({ versions: '3+', ignorable: true }),
+      documentation: string({ versions: '3+', nullable: true, ignorable: true }),
     }),
-  },
+  }),
 })
 
 export const AlterConfigsRequest = message({
@@ -69,21 +62,14 @@ export const AlterConfigsRequest = message({
   },
 })
 
-export const AlterConfigsResponse = message({
-  kind: 'response',
-  name: 'AlterConfigs',
-  key: 33,
-  versions: '0-2',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    responses: array().of({
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-      resourceType: int8(),
-      resourceName: string(),
-    }),
-  },
+export const AlterConfigsResponse = responseTo(AlterConfigsRequest, {
+  throttleTimeMs: int32(),
+  responses: array().of({
+    errorCode: int16(),
+    errorMessage: string({ nullable: true }),
+    resourceType: int8(),
+    resourceName: string(),
+  }),
 })
 
 export const IncrementalAlterConfigsRequest = message({
@@ -106,21 +92,14 @@ export const IncrementalAlterConfigsRequest = message({
   },
 })
 
-export const IncrementalAlterConfigsResponse = message({
-  kind: 'response',
-  name: 'IncrementalAlterConfigs',
-  key: 44,
-  versions: '0-1',
-  flexible: '1+',
-  fields: {
-    throttleTimeMs: int32(),
-    responses: array().of({
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-      resourceType: int8(),
-      resourceName: string(),
-    }),
-  },
+export const IncrementalAlterConfigsResponse = responseTo(IncrementalAlterConfigsRequest, {
+  throttleTimeMs: int32(),
+  responses: array().of({
+    errorCode: int16(),
+    errorMessage: string({ nullable: true }),
+    resourceType: int8(),
+    resourceName: string(),
+  }),
 })
 
 export const ListConfigResourcesRequest = message({
@@ -134,18 +113,11 @@ export const ListConfigResourcesRequest = message({
   },
 })
 
-export const ListConfigResourcesResponse = message({
-  kind: 'response',
-  name: 'ListConfigResources',
-  key: 74,
-  versions: '0-1',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    configResources: array().of({
-      resourceName: string(),
-      resourceType: int8({ versions: '1+', default: 16, ignorable: true }),
-    }),
-  },
+export const ListConfigResourcesResponse = responseTo(ListConfigResourcesRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  configResources: array().of({
+    resourceName: string(),
+    resourceType: int8({ versions: '1+', default: 16, ignorable: true }),
+  }),
 })

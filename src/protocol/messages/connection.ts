@@ -3,7 +3,7 @@
  * KIP-584) and SASL (KIP-43, KIP-152).
  */
 
-import { array, bool, bytes, int16, int32, int64, message, string } from '../schema.ts'
+import { array, bool, bytes, int16, int32, int64, message, responseTo, string } from '../schema.ts'
 
 export const RequestHeader = message({
   kind: 'header',
@@ -40,33 +40,26 @@ export const ApiVersionsRequest = message({
   },
 })
 
-export const ApiVersionsResponse = message({
-  kind: 'response',
-  name: 'ApiVersions',
-  key: 18,
-  versions: '0-4',
-  flexible: '3+',
-  fields: {
-    errorCode: int16(),
-    apiKeys: array().of({
-      apiKey: int16(),
-      minVersion: int16(),
-      maxVersion: int16(),
-    }),
-    throttleTimeMs: int32({ versions: '1+', ignorable: true }),
-    supportedFeatures: array({ versions: '3+', tag: 0, ignorable: true }).of({
-      name: string(),
-      minVersion: int16(),
-      maxVersion: int16(),
-    }),
-    finalizedFeaturesEpoch: int64({ versions: '3+', tag: 1, default: -1, ignorable: true }),
-    finalizedFeatures: array({ versions: '3+', tag: 2, ignorable: true }).of({
-      name: string(),
-      maxVersionLevel: int16(),
-      minVersionLevel: int16(),
-    }),
-    zkMigrationReady: bool({ versions: '3+', tag: 3, ignorable: true }),
-  },
+export const ApiVersionsResponse = responseTo(ApiVersionsRequest, {
+  errorCode: int16(),
+  apiKeys: array().of({
+    apiKey: int16(),
+    minVersion: int16(),
+    maxVersion: int16(),
+  }),
+  throttleTimeMs: int32({ versions: '1+', ignorable: true }),
+  supportedFeatures: array({ versions: '3+', tag: 0, ignorable: true }).of({
+    name: string(),
+    minVersion: int16(),
+    maxVersion: int16(),
+  }),
+  finalizedFeaturesEpoch: int64({ versions: '3+', tag: 1, default: -1, ignorable: true }),
+  finalizedFeatures: array({ versions: '3+', tag: 2, ignorable: true }).of({
+    name: string(),
+    maxVersionLevel: int16(),
+    minVersionLevel: int16(),
+  }),
+  zkMigrationReady: bool({ versions: '3+', tag: 3, ignorable: true }),
 })
 
 export const SaslHandshakeRequest = message({
@@ -80,16 +73,9 @@ export const SaslHandshakeRequest = message({
   },
 })
 
-export const SaslHandshakeResponse = message({
-  kind: 'response',
-  name: 'SaslHandshake',
-  key: 17,
-  versions: '0-1',
-  flexible: 'none',
-  fields: {
-    errorCode: int16(),
-    mechanisms: array().of(string()),
-  },
+export const SaslHandshakeResponse = responseTo(SaslHandshakeRequest, {
+  errorCode: int16(),
+  mechanisms: array().of(string()),
 })
 
 export const SaslAuthenticateRequest = message({
@@ -103,16 +89,9 @@ export const SaslAuthenticateRequest = message({
   },
 })
 
-export const SaslAuthenticateResponse = message({
-  kind: 'response',
-  name: 'SaslAuthenticate',
-  key: 36,
-  versions: '0-2',
-  flexible: '2+',
-  fields: {
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-    authBytes: bytes(),
-    sessionLifetimeMs: int64({ versions: '1+', ignorable: true }),
-  },
+export const SaslAuthenticateResponse = responseTo(SaslAuthenticateRequest, {
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
+  authBytes: bytes(),
+  sessionLifetimeMs: int64({ versions: '1+', ignorable: true }),
 })

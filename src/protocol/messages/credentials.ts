@@ -1,6 +1,6 @@
 /** SCRAM credentials (KIP-554) and delegation tokens (KIP-48, KIP-373). */
 
-import { array, bytes, int8, int16, int32, int64, message, string } from '../schema.ts'
+import { array, bytes, int8, int16, int32, int64, message, responseTo, string } from '../schema.ts'
 
 export const DescribeUserScramCredentialsRequest = message({
   kind: 'request',
@@ -15,26 +15,19 @@ export const DescribeUserScramCredentialsRequest = message({
   },
 })
 
-export const DescribeUserScramCredentialsResponse = message({
-  kind: 'response',
-  name: 'DescribeUserScramCredentials',
-  key: 50,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
+export const DescribeUserScramCredentialsResponse = responseTo(DescribeUserScramCredentialsRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
+  results: array().of({
+    user: string(),
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
-    results: array().of({
-      user: string(),
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-      credentialInfos: array().of({
-        mechanism: int8(),
-        iterations: int32(),
-      }),
+    credentialInfos: array().of({
+      mechanism: int8(),
+      iterations: int32(),
     }),
-  },
+  }),
 })
 
 export const AlterUserScramCredentialsRequest = message({
@@ -58,20 +51,13 @@ export const AlterUserScramCredentialsRequest = message({
   },
 })
 
-export const AlterUserScramCredentialsResponse = message({
-  kind: 'response',
-  name: 'AlterUserScramCredentials',
-  key: 51,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    results: array().of({
-      user: string(),
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-    }),
-  },
+export const AlterUserScramCredentialsResponse = responseTo(AlterUserScramCredentialsRequest, {
+  throttleTimeMs: int32(),
+  results: array().of({
+    user: string(),
+    errorCode: int16(),
+    errorMessage: string({ nullable: true }),
+  }),
 })
 
 export const CreateDelegationTokenRequest = message({
@@ -91,25 +77,18 @@ export const CreateDelegationTokenRequest = message({
   },
 })
 
-export const CreateDelegationTokenResponse = message({
-  kind: 'response',
-  name: 'CreateDelegationToken',
-  key: 38,
-  versions: '1-3',
-  flexible: '2+',
-  fields: {
-    errorCode: int16(),
-    principalType: string(),
-    principalName: string(),
-    tokenRequesterPrincipalType: string({ versions: '3+' }),
-    tokenRequesterPrincipalName: string({ versions: '3+' }),
-    issueTimestampMs: int64(),
-    expiryTimestampMs: int64(),
-    maxTimestampMs: int64(),
-    tokenId: string(),
-    hmac: bytes(),
-    throttleTimeMs: int32(),
-  },
+export const CreateDelegationTokenResponse = responseTo(CreateDelegationTokenRequest, {
+  errorCode: int16(),
+  principalType: string(),
+  principalName: string(),
+  tokenRequesterPrincipalType: string({ versions: '3+' }),
+  tokenRequesterPrincipalName: string({ versions: '3+' }),
+  issueTimestampMs: int64(),
+  expiryTimestampMs: int64(),
+  maxTimestampMs: int64(),
+  tokenId: string(),
+  hmac: bytes(),
+  throttleTimeMs: int32(),
 })
 
 export const RenewDelegationTokenRequest = message({
@@ -124,17 +103,10 @@ export const RenewDelegationTokenRequest = message({
   },
 })
 
-export const RenewDelegationTokenResponse = message({
-  kind: 'response',
-  name: 'RenewDelegationToken',
-  key: 39,
-  versions: '1-2',
-  flexible: '2+',
-  fields: {
-    errorCode: int16(),
-    expiryTimestampMs: int64(),
-    throttleTimeMs: int32(),
-  },
+export const RenewDelegationTokenResponse = responseTo(RenewDelegationTokenRequest, {
+  errorCode: int16(),
+  expiryTimestampMs: int64(),
+  throttleTimeMs: int32(),
 })
 
 export const ExpireDelegationTokenRequest = message({
@@ -149,17 +121,10 @@ export const ExpireDelegationTokenRequest = message({
   },
 })
 
-export const ExpireDelegationTokenResponse = message({
-  kind: 'response',
-  name: 'ExpireDelegationToken',
-  key: 40,
-  versions: '1-2',
-  flexible: '2+',
-  fields: {
-    errorCode: int16(),
-    expiryTimestampMs: int64(),
-    throttleTimeMs: int32(),
-  },
+export const ExpireDelegationTokenResponse = responseTo(ExpireDelegationTokenRequest, {
+  errorCode: int16(),
+  expiryTimestampMs: int64(),
+  throttleTimeMs: int32(),
 })
 
 export const DescribeDelegationTokenRequest = message({
@@ -176,29 +141,22 @@ export const DescribeDelegationTokenRequest = message({
   },
 })
 
-export const DescribeDelegationTokenResponse = message({
-  kind: 'response',
-  name: 'DescribeDelegationToken',
-  key: 41,
-  versions: '1-3',
-  flexible: '2+',
-  fields: {
-    errorCode: int16(),
-    tokens: array().of({
+export const DescribeDelegationTokenResponse = responseTo(DescribeDelegationTokenRequest, {
+  errorCode: int16(),
+  tokens: array().of({
+    principalType: string(),
+    principalName: string(),
+    tokenRequesterPrincipalType: string({ versions: '3+' }),
+    tokenRequesterPrincipalName: string({ versions: '3+' }),
+    issueTimestamp: int64(),
+    expiryTimestamp: int64(),
+    maxTimestamp: int64(),
+    tokenId: string(),
+    hmac: bytes(),
+    renewers: array().of({
       principalType: string(),
       principalName: string(),
-      tokenRequesterPrincipalType: string({ versions: '3+' }),
-      tokenRequesterPrincipalName: string({ versions: '3+' }),
-      issueTimestamp: int64(),
-      expiryTimestamp: int64(),
-      maxTimestamp: int64(),
-      tokenId: string(),
-      hmac: bytes(),
-      renewers: array().of({
-        principalType: string(),
-        principalName: string(),
-      }),
     }),
-    throttleTimeMs: int32(),
-  },
+  }),
+  throttleTimeMs: int32(),
 })

@@ -2,7 +2,7 @@
  * Schemas of the membership and admin APIs of classic groups (KIP-345, KIP-394, KIP-559, KIP-699, KIP-800).
  */
 
-import { array, bool, bytes, int8, int16, int32, message, string } from '../schema.ts'
+import { array, bool, bytes, int8, int16, int32, message, responseTo, string } from '../schema.ts'
 
 export const FindCoordinatorRequest = message({
   kind: 'request',
@@ -17,28 +17,21 @@ export const FindCoordinatorRequest = message({
   },
 })
 
-export const FindCoordinatorResponse = message({
-  kind: 'response',
-  name: 'FindCoordinator',
-  key: 10,
-  versions: '0-6',
-  flexible: '3+',
-  fields: {
-    throttleTimeMs: int32({ versions: '1+', ignorable: true }),
-    errorCode: int16({ versions: '0-3' }),
-    errorMessage: string({ versions: '1-3', nullable: true, ignorable: true }),
-    nodeId: int32({ versions: '0-3' }),
-    host: string({ versions: '0-3' }),
-    port: int32({ versions: '0-3' }),
-    coordinators: array({ versions: '4+' }).of({
-      key: string(),
-      nodeId: int32(),
-      host: string(),
-      port: int32(),
-      errorCode: int16(),
-      errorMessage: string({ nullable: true, ignorable: true }),
-    }),
-  },
+export const FindCoordinatorResponse = responseTo(FindCoordinatorRequest, {
+  throttleTimeMs: int32({ versions: '1+', ignorable: true }),
+  errorCode: int16({ versions: '0-3' }),
+  errorMessage: string({ versions: '1-3', nullable: true, ignorable: true }),
+  nodeId: int32({ versions: '0-3' }),
+  host: string({ versions: '0-3' }),
+  port: int32({ versions: '0-3' }),
+  coordinators: array({ versions: '4+' }).of({
+    key: string(),
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    errorCode: int16(),
+    errorMessage: string({ nullable: true, ignorable: true }),
+  }),
 })
 
 export const JoinGroupRequest = message({
@@ -62,27 +55,20 @@ export const JoinGroupRequest = message({
   },
 })
 
-export const JoinGroupResponse = message({
-  kind: 'response',
-  name: 'JoinGroup',
-  key: 11,
-  versions: '0-9',
-  flexible: '6+',
-  fields: {
-    throttleTimeMs: int32({ versions: '2+', ignorable: true }),
-    errorCode: int16(),
-    generationId: int32({ default: -1 }),
-    protocolType: string({ versions: '7+', nullable: true, default: null, ignorable: true }),
-    protocolName: string({ nullable: '7+' }),
-    leader: string(),
-    skipAssignment: bool({ versions: '9+' }),
+export const JoinGroupResponse = responseTo(JoinGroupRequest, {
+  throttleTimeMs: int32({ versions: '2+', ignorable: true }),
+  errorCode: int16(),
+  generationId: int32({ default: -1 }),
+  protocolType: string({ versions: '7+', nullable: true, default: null, ignorable: true }),
+  protocolName: string({ nullable: '7+' }),
+  leader: string(),
+  skipAssignment: bool({ versions: '9+' }),
+  memberId: string(),
+  members: array().of({
     memberId: string(),
-    members: array().of({
-      memberId: string(),
-      groupInstanceId: string({ versions: '5+', nullable: true, default: null, ignorable: true }),
-      metadata: bytes(),
-    }),
-  },
+    groupInstanceId: string({ versions: '5+', nullable: true, default: null, ignorable: true }),
+    metadata: bytes(),
+  }),
 })
 
 export const SyncGroupRequest = message({
@@ -105,19 +91,12 @@ export const SyncGroupRequest = message({
   },
 })
 
-export const SyncGroupResponse = message({
-  kind: 'response',
-  name: 'SyncGroup',
-  key: 14,
-  versions: '0-5',
-  flexible: '4+',
-  fields: {
-    throttleTimeMs: int32({ versions: '1+', ignorable: true }),
-    errorCode: int16(),
-    protocolType: string({ versions: '5+', nullable: true, default: null, ignorable: true }),
-    protocolName: string({ versions: '5+', nullable: true, default: null, ignorable: true }),
-    assignment: bytes(),
-  },
+export const SyncGroupResponse = responseTo(SyncGroupRequest, {
+  throttleTimeMs: int32({ versions: '1+', ignorable: true }),
+  errorCode: int16(),
+  protocolType: string({ versions: '5+', nullable: true, default: null, ignorable: true }),
+  protocolName: string({ versions: '5+', nullable: true, default: null, ignorable: true }),
+  assignment: bytes(),
 })
 
 export const HeartbeatRequest = message({
@@ -134,16 +113,9 @@ export const HeartbeatRequest = message({
   },
 })
 
-export const HeartbeatResponse = message({
-  kind: 'response',
-  name: 'Heartbeat',
-  key: 12,
-  versions: '0-4',
-  flexible: '4+',
-  fields: {
-    throttleTimeMs: int32({ versions: '1+', ignorable: true }),
-    errorCode: int16(),
-  },
+export const HeartbeatResponse = responseTo(HeartbeatRequest, {
+  throttleTimeMs: int32({ versions: '1+', ignorable: true }),
+  errorCode: int16(),
 })
 
 export const LeaveGroupRequest = message({
@@ -163,21 +135,14 @@ export const LeaveGroupRequest = message({
   },
 })
 
-export const LeaveGroupResponse = message({
-  kind: 'response',
-  name: 'LeaveGroup',
-  key: 13,
-  versions: '0-5',
-  flexible: '4+',
-  fields: {
-    throttleTimeMs: int32({ versions: '1+', ignorable: true }),
+export const LeaveGroupResponse = responseTo(LeaveGroupRequest, {
+  throttleTimeMs: int32({ versions: '1+', ignorable: true }),
+  errorCode: int16(),
+  members: array({ versions: '3+' }).of({
+    memberId: string(),
+    groupInstanceId: string({ nullable: true }),
     errorCode: int16(),
-    members: array({ versions: '3+' }).of({
-      memberId: string(),
-      groupInstanceId: string({ nullable: true }),
-      errorCode: int16(),
-    }),
-  },
+  }),
 })
 
 export const DescribeGroupsRequest = message({
@@ -192,32 +157,25 @@ export const DescribeGroupsRequest = message({
   },
 })
 
-export const DescribeGroupsResponse = message({
-  kind: 'response',
-  name: 'DescribeGroups',
-  key: 15,
-  versions: '0-6',
-  flexible: '5+',
-  fields: {
-    throttleTimeMs: int32({ versions: '1+', ignorable: true }),
-    groups: array().of({
-      errorCode: int16(),
-      errorMessage: string({ versions: '6+', nullable: true, default: null }),
-      groupId: string(),
-      groupState: string(),
-      protocolType: string(),
-      protocolData: string(),
-      members: array().of({
-        memberId: string(),
-        groupInstanceId: string({ versions: '4+', nullable: true, default: null, ignorable: true }),
-        clientId: string(),
-        clientHost: string(),
-        memberMetadata: bytes(),
-        memberAssignment: bytes(),
-      }),
-      authorizedOperations: int32({ versions: '3+', default: -2147483648 }),
+export const DescribeGroupsResponse = responseTo(DescribeGroupsRequest, {
+  throttleTimeMs: int32({ versions: '1+', ignorable: true }),
+  groups: array().of({
+    errorCode: int16(),
+    errorMessage: string({ versions: '6+', nullable: true, default: null }),
+    groupId: string(),
+    groupState: string(),
+    protocolType: string(),
+    protocolData: string(),
+    members: array().of({
+      memberId: string(),
+      groupInstanceId: string({ versions: '4+', nullable: true, default: null, ignorable: true }),
+      clientId: string(),
+      clientHost: string(),
+      memberMetadata: bytes(),
+      memberAssignment: bytes(),
     }),
-  },
+    authorizedOperations: int32({ versions: '3+', default: -2147483648 }),
+  }),
 })
 
 export const ListGroupsRequest = message({
@@ -232,22 +190,15 @@ export const ListGroupsRequest = message({
   },
 })
 
-export const ListGroupsResponse = message({
-  kind: 'response',
-  name: 'ListGroups',
-  key: 16,
-  versions: '0-5',
-  flexible: '3+',
-  fields: {
-    throttleTimeMs: int32({ versions: '1+', ignorable: true }),
-    errorCode: int16(),
-    groups: array().of({
-      groupId: string(),
-      protocolType: string(),
-      groupState: string({ versions: '4+', ignorable: true }),
-      groupType: string({ versions: '5+', ignorable: true }),
-    }),
-  },
+export const ListGroupsResponse = responseTo(ListGroupsRequest, {
+  throttleTimeMs: int32({ versions: '1+', ignorable: true }),
+  errorCode: int16(),
+  groups: array().of({
+    groupId: string(),
+    protocolType: string(),
+    groupState: string({ versions: '4+', ignorable: true }),
+    groupType: string({ versions: '5+', ignorable: true }),
+  }),
 })
 
 export const DeleteGroupsRequest = message({
@@ -261,17 +212,10 @@ export const DeleteGroupsRequest = message({
   },
 })
 
-export const DeleteGroupsResponse = message({
-  kind: 'response',
-  name: 'DeleteGroups',
-  key: 42,
-  versions: '0-2',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    results: array().of({
-      groupId: string(),
-      errorCode: int16(),
-    }),
-  },
+export const DeleteGroupsResponse = responseTo(DeleteGroupsRequest, {
+  throttleTimeMs: int32(),
+  results: array().of({
+    groupId: string(),
+    errorCode: int16(),
+  }),
 })

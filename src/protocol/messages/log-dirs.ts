@@ -1,6 +1,6 @@
 /** Schemas of the log directory APIs (KIP-113, KIP-827). */
 
-import { array, bool, int16, int32, int64, message, string } from '../schema.ts'
+import { array, bool, int16, int32, int64, message, responseTo, string } from '../schema.ts'
 
 export const AlterReplicaLogDirsRequest = message({
   kind: 'request',
@@ -19,22 +19,15 @@ export const AlterReplicaLogDirsRequest = message({
   },
 })
 
-export const AlterReplicaLogDirsResponse = message({
-  kind: 'response',
-  name: 'AlterReplicaLogDirs',
-  key: 34,
-  versions: '1-2',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    results: array().of({
-      topicName: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-      }),
+export const AlterReplicaLogDirsResponse = responseTo(AlterReplicaLogDirsRequest, {
+  throttleTimeMs: int32(),
+  results: array().of({
+    topicName: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
     }),
-  },
+  }),
 })
 
 export const DescribeLogDirsRequest = message({
@@ -51,30 +44,23 @@ export const DescribeLogDirsRequest = message({
   },
 })
 
-export const DescribeLogDirsResponse = message({
-  kind: 'response',
-  name: 'DescribeLogDirs',
-  key: 35,
-  versions: '1-5',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16({ versions: '3+', ignorable: true }),
-    results: array().of({
-      errorCode: int16(),
-      logDir: string(),
-      topics: array().of({
-        name: string(),
-        partitions: array().of({
-          partitionIndex: int32(),
-          partitionSize: int64(),
-          offsetLag: int64(),
-          isFutureKey: bool(),
-        }),
+export const DescribeLogDirsResponse = responseTo(DescribeLogDirsRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16({ versions: '3+', ignorable: true }),
+  results: array().of({
+    errorCode: int16(),
+    logDir: string(),
+    topics: array().of({
+      name: string(),
+      partitions: array().of({
+        partitionIndex: int32(),
+        partitionSize: int64(),
+        offsetLag: int64(),
+        isFutureKey: bool(),
       }),
-      totalBytes: int64({ versions: '4+', default: -1, ignorable: true }),
-      usableBytes: int64({ versions: '4+', default: -1, ignorable: true }),
-      isCordoned: bool({ versions: '5+', ignorable: true }),
     }),
-  },
+    totalBytes: int64({ versions: '4+', default: -1, ignorable: true }),
+    usableBytes: int64({ versions: '4+', default: -1, ignorable: true }),
+    isCordoned: bool({ versions: '5+', ignorable: true }),
+  }),
 })

@@ -1,6 +1,6 @@
 /** Committed offsets of groups (KIP-447, KIP-496, KIP-709, KIP-848). */
 
-import { array, bool, int16, int32, int64, message, string, uuid } from '../schema.ts'
+import { array, bool, int16, int32, int64, message, responseTo, string, uuid } from '../schema.ts'
 
 export const OffsetCommitRequest = message({
   kind: 'request',
@@ -27,23 +27,16 @@ export const OffsetCommitRequest = message({
   },
 })
 
-export const OffsetCommitResponse = message({
-  kind: 'response',
-  name: 'OffsetCommit',
-  key: 8,
-  versions: '2-10',
-  flexible: '8+',
-  fields: {
-    throttleTimeMs: int32({ versions: '3+', ignorable: true }),
-    topics: array().of({
-      name: string({ versions: '2-9', ignorable: true }),
-      topicId: uuid({ versions: '10+', ignorable: true }),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-      }),
+export const OffsetCommitResponse = responseTo(OffsetCommitRequest, {
+  throttleTimeMs: int32({ versions: '3+', ignorable: true }),
+  topics: array().of({
+    name: string({ versions: '2-9', ignorable: true }),
+    topicId: uuid({ versions: '10+', ignorable: true }),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
     }),
-  },
+  }),
 })
 
 export const OffsetFetchRequest = message({
@@ -72,41 +65,34 @@ export const OffsetFetchRequest = message({
   },
 })
 
-export const OffsetFetchResponse = message({
-  kind: 'response',
-  name: 'OffsetFetch',
-  key: 9,
-  versions: '1-10',
-  flexible: '6+',
-  fields: {
-    throttleTimeMs: int32({ versions: '3+', ignorable: true }),
-    topics: array({ versions: '1-7' }).of({
-      name: string(),
+export const OffsetFetchResponse = responseTo(OffsetFetchRequest, {
+  throttleTimeMs: int32({ versions: '3+', ignorable: true }),
+  topics: array({ versions: '1-7' }).of({
+    name: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      committedOffset: int64(),
+      committedLeaderEpoch: int32({ versions: '5+', default: -1, ignorable: true }),
+      metadata: string({ nullable: true }),
+      errorCode: int16(),
+    }),
+  }),
+  errorCode: int16({ versions: '2-7', ignorable: true }),
+  groups: array({ versions: '8+' }).of({
+    groupId: string(),
+    topics: array().of({
+      name: string({ versions: '8-9', ignorable: true }),
+      topicId: uuid({ versions: '10+', ignorable: true }),
       partitions: array().of({
         partitionIndex: int32(),
         committedOffset: int64(),
-        committedLeaderEpoch: int32({ versions: '5+', default: -1, ignorable: true }),
+        committedLeaderEpoch: int32({ default: -1, ignorable: true }),
         metadata: string({ nullable: true }),
         errorCode: int16(),
       }),
     }),
-    errorCode: int16({ versions: '2-7', ignorable: true }),
-    groups: array({ versions: '8+' }).of({
-      groupId: string(),
-      topics: array().of({
-        name: string({ versions: '8-9', ignorable: true }),
-        topicId: uuid({ versions: '10+', ignorable: true }),
-        partitions: array().of({
-          partitionIndex: int32(),
-          committedOffset: int64(),
-          committedLeaderEpoch: int32({ default: -1, ignorable: true }),
-          metadata: string({ nullable: true }),
-          errorCode: int16(),
-        }),
-      }),
-      errorCode: int16(),
-    }),
-  },
+    errorCode: int16(),
+  }),
 })
 
 export const OffsetDeleteRequest = message({
@@ -126,21 +112,14 @@ export const OffsetDeleteRequest = message({
   },
 })
 
-export const OffsetDeleteResponse = message({
-  kind: 'response',
-  name: 'OffsetDelete',
-  key: 47,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    errorCode: int16(),
-    throttleTimeMs: int32(),
-    topics: array().of({
-      name: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-      }),
+export const OffsetDeleteResponse = responseTo(OffsetDeleteRequest, {
+  errorCode: int16(),
+  throttleTimeMs: int32(),
+  topics: array().of({
+    name: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
     }),
-  },
+  }),
 })

@@ -12,6 +12,7 @@ import {
   int64,
   message,
   records,
+  responseTo,
   string,
   struct,
   uuid,
@@ -38,41 +39,34 @@ export const ProduceRequest = message({
   },
 })
 
-export const ProduceResponse = message({
-  kind: 'response',
-  name: 'Produce',
-  key: 0,
-  versions: '3-13',
-  flexible: '9+',
-  fields: {
-    responses: array().of({
-      name: string({ versions: '3-12', ignorable: true }),
-      topicId: uuid({ versions: '13+', ignorable: true }),
-      partitionResponses: array().of({
-        index: int32(),
-        errorCode: int16(),
-        baseOffset: int64(),
-        logAppendTimeMs: int64({ default: -1 }),
-        logStartOffset: int64({ versions: '5+', default: -1, ignorable: true }),
-        recordErrors: array({ versions: '8+', ignorable: true }).of({
-          batchIndex: int32(),
-          batchIndexErrorMessage: string({ nullable: true, default: null }),
-        }),
-        errorMessage: string({ versions: '8+', nullable: true, default: null, ignorable: true }),
-        currentLeader: struct({ versions: '10+', tag: 0 }).of({
-          leaderId: int32({ default: -1 }),
-          leaderEpoch: int32({ default: -1 }),
-        }),
+export const ProduceResponse = responseTo(ProduceRequest, {
+  responses: array().of({
+    name: string({ versions: '3-12', ignorable: true }),
+    topicId: uuid({ versions: '13+', ignorable: true }),
+    partitionResponses: array().of({
+      index: int32(),
+      errorCode: int16(),
+      baseOffset: int64(),
+      logAppendTimeMs: int64({ default: -1 }),
+      logStartOffset: int64({ versions: '5+', default: -1, ignorable: true }),
+      recordErrors: array({ versions: '8+', ignorable: true }).of({
+        batchIndex: int32(),
+        batchIndexErrorMessage: string({ nullable: true, default: null }),
+      }),
+      errorMessage: string({ versions: '8+', nullable: true, default: null, ignorable: true }),
+      currentLeader: struct({ versions: '10+', tag: 0 }).of({
+        leaderId: int32({ default: -1 }),
+        leaderEpoch: int32({ default: -1 }),
       }),
     }),
-    throttleTimeMs: int32(),
-    nodeEndpoints: array({ versions: '10+', tag: 0 }).of({
-      nodeId: int32(),
-      host: string(),
-      port: int32(),
-      rack: string({ nullable: true, default: null }),
-    }),
-  },
+  }),
+  throttleTimeMs: int32(),
+  nodeEndpoints: array({ versions: '10+', tag: 0 }).of({
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    rack: string({ nullable: true, default: null }),
+  }),
 })
 
 export const FetchRequest = message({
@@ -117,52 +111,45 @@ export const FetchRequest = message({
   },
 })
 
-export const FetchResponse = message({
-  kind: 'response',
-  name: 'Fetch',
-  key: 1,
-  versions: '4-18',
-  flexible: '12+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16({ versions: '7+', ignorable: true }),
-    sessionId: int32({ versions: '7+' }),
-    responses: array().of({
-      topic: string({ versions: '4-12', ignorable: true }),
-      topicId: uuid({ versions: '13+', ignorable: true }),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-        highWatermark: int64(),
-        lastStableOffset: int64({ default: -1 }),
-        logStartOffset: int64({ versions: '5+', default: -1, ignorable: true }),
-        divergingEpoch: struct({ versions: '12+', tag: 0 }).of({
-          epoch: int32({ default: -1 }),
-          endOffset: int64({ default: -1 }),
-        }),
-        currentLeader: struct({ versions: '12+', tag: 1 }).of({
-          leaderId: int32({ default: -1 }),
-          leaderEpoch: int32({ default: -1 }),
-        }),
-        snapshotId: struct({ versions: '12+', tag: 2 }).of({
-          endOffset: int64({ default: -1 }),
-          epoch: int32({ default: -1 }),
-        }),
-        abortedTransactions: array({ nullable: true }).of({
-          producerId: int64(),
-          firstOffset: int64(),
-        }),
-        preferredReadReplica: int32({ versions: '11+', default: -1 }),
-        records: records({ nullable: true }),
+export const FetchResponse = responseTo(FetchRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16({ versions: '7+', ignorable: true }),
+  sessionId: int32({ versions: '7+' }),
+  responses: array().of({
+    topic: string({ versions: '4-12', ignorable: true }),
+    topicId: uuid({ versions: '13+', ignorable: true }),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      highWatermark: int64(),
+      lastStableOffset: int64({ default: -1 }),
+      logStartOffset: int64({ versions: '5+', default: -1, ignorable: true }),
+      divergingEpoch: struct({ versions: '12+', tag: 0 }).of({
+        epoch: int32({ default: -1 }),
+        endOffset: int64({ default: -1 }),
       }),
+      currentLeader: struct({ versions: '12+', tag: 1 }).of({
+        leaderId: int32({ default: -1 }),
+        leaderEpoch: int32({ default: -1 }),
+      }),
+      snapshotId: struct({ versions: '12+', tag: 2 }).of({
+        endOffset: int64({ default: -1 }),
+        epoch: int32({ default: -1 }),
+      }),
+      abortedTransactions: array({ nullable: true }).of({
+        producerId: int64(),
+        firstOffset: int64(),
+      }),
+      preferredReadReplica: int32({ versions: '11+', default: -1 }),
+      records: records({ nullable: true }),
     }),
-    nodeEndpoints: array({ versions: '16+', tag: 0 }).of({
-      nodeId: int32(),
-      host: string(),
-      port: int32(),
-      rack: string({ nullable: true, default: null }),
-    }),
-  },
+  }),
+  nodeEndpoints: array({ versions: '16+', tag: 0 }).of({
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    rack: string({ nullable: true, default: null }),
+  }),
 })
 
 export const ListOffsetsRequest = message({
@@ -186,25 +173,18 @@ export const ListOffsetsRequest = message({
   },
 })
 
-export const ListOffsetsResponse = message({
-  kind: 'response',
-  name: 'ListOffsets',
-  key: 2,
-  versions: '1-11',
-  flexible: '6+',
-  fields: {
-    throttleTimeMs: int32({ versions: '2+', ignorable: true }),
-    topics: array().of({
-      name: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-        timestamp: int64({ default: -1 }),
-        offset: int64({ default: -1 }),
-        leaderEpoch: int32({ versions: '4+', default: -1 }),
-      }),
+export const ListOffsetsResponse = responseTo(ListOffsetsRequest, {
+  throttleTimeMs: int32({ versions: '2+', ignorable: true }),
+  topics: array().of({
+    name: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      timestamp: int64({ default: -1 }),
+      offset: int64({ default: -1 }),
+      leaderEpoch: int32({ versions: '4+', default: -1 }),
     }),
-  },
+  }),
 })
 
 export const OffsetForLeaderEpochRequest = message({
@@ -226,24 +206,17 @@ export const OffsetForLeaderEpochRequest = message({
   },
 })
 
-export const OffsetForLeaderEpochResponse = message({
-  kind: 'response',
-  name: 'OffsetForLeaderEpoch',
-  key: 23,
-  versions: '2-4',
-  flexible: '4+',
-  fields: {
-    throttleTimeMs: int32(),
-    topics: array().of({
-      topic: string(),
-      partitions: array().of({
-        errorCode: int16(),
-        partition: int32(),
-        leaderEpoch: int32({ default: -1 }),
-        endOffset: int64({ default: -1 }),
-      }),
+export const OffsetForLeaderEpochResponse = responseTo(OffsetForLeaderEpochRequest, {
+  throttleTimeMs: int32(),
+  topics: array().of({
+    topic: string(),
+    partitions: array().of({
+      errorCode: int16(),
+      partition: int32(),
+      leaderEpoch: int32({ default: -1 }),
+      endOffset: int64({ default: -1 }),
     }),
-  },
+  }),
 })
 
 export const DeleteRecordsRequest = message({
@@ -264,21 +237,14 @@ export const DeleteRecordsRequest = message({
   },
 })
 
-export const DeleteRecordsResponse = message({
-  kind: 'response',
-  name: 'DeleteRecords',
-  key: 21,
-  versions: '0-2',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    topics: array().of({
-      name: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        lowWatermark: int64(),
-        errorCode: int16(),
-      }),
+export const DeleteRecordsResponse = responseTo(DeleteRecordsRequest, {
+  throttleTimeMs: int32(),
+  topics: array().of({
+    name: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      lowWatermark: int64(),
+      errorCode: int16(),
     }),
-  },
+  }),
 })

@@ -1,6 +1,6 @@
 /** Client quotas (KIP-546). */
 
-import { array, bool, float64, int8, int16, int32, message, string } from '../schema.ts'
+import { array, bool, float64, int8, int16, int32, message, responseTo, string } from '../schema.ts'
 
 export const DescribeClientQuotasRequest = message({
   kind: 'request',
@@ -18,27 +18,20 @@ export const DescribeClientQuotasRequest = message({
   },
 })
 
-export const DescribeClientQuotasResponse = message({
-  kind: 'response',
-  name: 'DescribeClientQuotas',
-  key: 48,
-  versions: '0-1',
-  flexible: '1+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-    entries: array({ nullable: true }).of({
-      entity: array().of({
-        entityType: string(),
-        entityName: string({ nullable: true }),
-      }),
-      values: array().of({
-        key: string(),
-        value: float64(),
-      }),
+export const DescribeClientQuotasResponse = responseTo(DescribeClientQuotasRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
+  entries: array({ nullable: true }).of({
+    entity: array().of({
+      entityType: string(),
+      entityName: string({ nullable: true }),
     }),
-  },
+    values: array().of({
+      key: string(),
+      value: float64(),
+    }),
+  }),
 })
 
 export const AlterClientQuotasRequest = message({
@@ -63,21 +56,14 @@ export const AlterClientQuotasRequest = message({
   },
 })
 
-export const AlterClientQuotasResponse = message({
-  kind: 'response',
-  name: 'AlterClientQuotas',
-  key: 49,
-  versions: '0-1',
-  flexible: '1+',
-  fields: {
-    throttleTimeMs: int32(),
-    entries: array().of({
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-      entity: array().of({
-        entityType: string(),
-        entityName: string({ nullable: true }),
-      }),
+export const AlterClientQuotasResponse = responseTo(AlterClientQuotasRequest, {
+  throttleTimeMs: int32(),
+  entries: array().of({
+    errorCode: int16(),
+    errorMessage: string({ nullable: true }),
+    entity: array().of({
+      entityType: string(),
+      entityName: string({ nullable: true }),
     }),
-  },
+  }),
 })

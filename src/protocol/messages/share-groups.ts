@@ -3,7 +3,20 @@
  * KIP-1222).
  */
 
-import { array, bool, int8, int16, int32, int64, message, records, string, struct, uuid } from '../schema.ts'
+import {
+  array,
+  bool,
+  int8,
+  int16,
+  int32,
+  int64,
+  message,
+  records,
+  responseTo,
+  string,
+  struct,
+  uuid,
+} from '../schema.ts'
 
 export const ShareGroupHeartbeatRequest = message({
   kind: 'request',
@@ -20,26 +33,19 @@ export const ShareGroupHeartbeatRequest = message({
   },
 })
 
-export const ShareGroupHeartbeatResponse = message({
-  kind: 'response',
-  name: 'ShareGroupHeartbeat',
-  key: 76,
-  versions: '1',
-  flexible: '1+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true, default: null }),
-    memberId: string({ nullable: true, default: null }),
-    memberEpoch: int32(),
-    heartbeatIntervalMs: int32(),
-    assignment: struct({ nullable: true, default: null }).of({
-      topicPartitions: array().of({
-        topicId: uuid(),
-        partitions: array().of(int32()),
-      }),
+export const ShareGroupHeartbeatResponse = responseTo(ShareGroupHeartbeatRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true, default: null }),
+  memberId: string({ nullable: true, default: null }),
+  memberEpoch: int32(),
+  heartbeatIntervalMs: int32(),
+  assignment: struct({ nullable: true, default: null }).of({
+    topicPartitions: array().of({
+      topicId: uuid(),
+      partitions: array().of(int32()),
     }),
-  },
+  }),
 })
 
 export const ShareGroupDescribeRequest = message({
@@ -54,40 +60,33 @@ export const ShareGroupDescribeRequest = message({
   },
 })
 
-export const ShareGroupDescribeResponse = message({
-  kind: 'response',
-  name: 'ShareGroupDescribe',
-  key: 77,
-  versions: '1',
-  flexible: '1+',
-  fields: {
-    throttleTimeMs: int32(),
-    groups: array().of({
-      errorCode: int16(),
-      errorMessage: string({ nullable: true, default: null }),
-      groupId: string(),
-      groupState: string(),
-      groupEpoch: int32(),
-      assignmentEpoch: int32(),
-      assignorName: string(),
-      members: array().of({
-        memberId: string(),
-        rackId: string({ nullable: true, default: null }),
-        memberEpoch: int32(),
-        clientId: string(),
-        clientHost: string(),
-        subscribedTopicNames: array().of(string()),
-        assignment: struct().of({
-          topicPartitions: array().of({
-            topicId: uuid(),
-            topicName: string(),
-            partitions: array().of(int32()),
-          }),
+export const ShareGroupDescribeResponse = responseTo(ShareGroupDescribeRequest, {
+  throttleTimeMs: int32(),
+  groups: array().of({
+    errorCode: int16(),
+    errorMessage: string({ nullable: true, default: null }),
+    groupId: string(),
+    groupState: string(),
+    groupEpoch: int32(),
+    assignmentEpoch: int32(),
+    assignorName: string(),
+    members: array().of({
+      memberId: string(),
+      rackId: string({ nullable: true, default: null }),
+      memberEpoch: int32(),
+      clientId: string(),
+      clientHost: string(),
+      subscribedTopicNames: array().of(string()),
+      assignment: struct().of({
+        topicPartitions: array().of({
+          topicId: uuid(),
+          topicName: string(),
+          partitions: array().of(int32()),
         }),
       }),
-      authorizedOperations: int32({ default: -2147483648 }),
     }),
-  },
+    authorizedOperations: int32({ default: -2147483648 }),
+  }),
 })
 
 export const ShareFetchRequest = message({
@@ -125,44 +124,37 @@ export const ShareFetchRequest = message({
   },
 })
 
-export const ShareFetchResponse = message({
-  kind: 'response',
-  name: 'ShareFetch',
-  key: 78,
-  versions: '1-2',
-  flexible: '1+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true, default: null }),
-    acquisitionLockTimeoutMs: int32(),
-    responses: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-        acknowledgeErrorCode: int16(),
-        acknowledgeErrorMessage: string({ nullable: true, default: null }),
-        currentLeader: struct().of({
-          leaderId: int32(),
-          leaderEpoch: int32(),
-        }),
-        records: records(),
-        acquiredRecords: array().of({
-          firstOffset: int64(),
-          lastOffset: int64(),
-          deliveryCount: int16(),
-        }),
+export const ShareFetchResponse = responseTo(ShareFetchRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true, default: null }),
+  acquisitionLockTimeoutMs: int32(),
+  responses: array().of({
+    topicId: uuid(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
+      acknowledgeErrorCode: int16(),
+      acknowledgeErrorMessage: string({ nullable: true, default: null }),
+      currentLeader: struct().of({
+        leaderId: int32(),
+        leaderEpoch: int32(),
+      }),
+      records: records(),
+      acquiredRecords: array().of({
+        firstOffset: int64(),
+        lastOffset: int64(),
+        deliveryCount: int16(),
       }),
     }),
-    nodeEndpoints: array().of({
-      nodeId: int32(),
-      host: string(),
-      port: int32(),
-      rack: string({ nullable: true, default: null }),
-    }),
-  },
+  }),
+  nodeEndpoints: array().of({
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    rack: string({ nullable: true, default: null }),
+  }),
 })
 
 export const ShareAcknowledgeRequest = message({
@@ -190,36 +182,29 @@ export const ShareAcknowledgeRequest = message({
   },
 })
 
-export const ShareAcknowledgeResponse = message({
-  kind: 'response',
-  name: 'ShareAcknowledge',
-  key: 79,
-  versions: '1-2',
-  flexible: '1+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true, default: null }),
-    acquisitionLockTimeoutMs: int32({ versions: '2+', ignorable: true }),
-    responses: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-        currentLeader: struct().of({
-          leaderId: int32(),
-          leaderEpoch: int32(),
-        }),
+export const ShareAcknowledgeResponse = responseTo(ShareAcknowledgeRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true, default: null }),
+  acquisitionLockTimeoutMs: int32({ versions: '2+', ignorable: true }),
+  responses: array().of({
+    topicId: uuid(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
+      currentLeader: struct().of({
+        leaderId: int32(),
+        leaderEpoch: int32(),
       }),
     }),
-    nodeEndpoints: array().of({
-      nodeId: int32(),
-      host: string(),
-      port: int32(),
-      rack: string({ nullable: true, default: null }),
-    }),
-  },
+  }),
+  nodeEndpoints: array().of({
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    rack: string({ nullable: true, default: null }),
+  }),
 })
 
 export const DescribeShareGroupOffsetsRequest = message({
@@ -239,32 +224,25 @@ export const DescribeShareGroupOffsetsRequest = message({
   },
 })
 
-export const DescribeShareGroupOffsetsResponse = message({
-  kind: 'response',
-  name: 'DescribeShareGroupOffsets',
-  key: 90,
-  versions: '0-1',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    groups: array().of({
-      groupId: string(),
-      topics: array().of({
-        topicName: string(),
-        topicId: uuid(),
-        partitions: array().of({
-          partitionIndex: int32(),
-          startOffset: int64(),
-          leaderEpoch: int32(),
-          lag: int64({ versions: '1+', default: -1, ignorable: true }),
-          errorCode: int16(),
-          errorMessage: string({ nullable: true, default: null }),
-        }),
+export const DescribeShareGroupOffsetsResponse = responseTo(DescribeShareGroupOffsetsRequest, {
+  throttleTimeMs: int32(),
+  groups: array().of({
+    groupId: string(),
+    topics: array().of({
+      topicName: string(),
+      topicId: uuid(),
+      partitions: array().of({
+        partitionIndex: int32(),
+        startOffset: int64(),
+        leaderEpoch: int32(),
+        lag: int64({ versions: '1+', default: -1, ignorable: true }),
+        errorCode: int16(),
+        errorMessage: string({ nullable: true, default: null }),
       }),
-      errorCode: int16(),
-      errorMessage: string({ nullable: true, default: null }),
     }),
-  },
+    errorCode: int16(),
+    errorMessage: string({ nullable: true, default: null }),
+  }),
 })
 
 export const AlterShareGroupOffsetsRequest = message({
@@ -285,26 +263,19 @@ export const AlterShareGroupOffsetsRequest = message({
   },
 })
 
-export const AlterShareGroupOffsetsResponse = message({
-  kind: 'response',
-  name: 'AlterShareGroupOffsets',
-  key: 91,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true, default: null }),
-    responses: array().of({
-      topicName: string(),
-      topicId: uuid(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-      }),
+export const AlterShareGroupOffsetsResponse = responseTo(AlterShareGroupOffsetsRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true, default: null }),
+  responses: array().of({
+    topicName: string(),
+    topicId: uuid(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
     }),
-  },
+  }),
 })
 
 export const DeleteShareGroupOffsetsRequest = message({
@@ -321,21 +292,14 @@ export const DeleteShareGroupOffsetsRequest = message({
   },
 })
 
-export const DeleteShareGroupOffsetsResponse = message({
-  kind: 'response',
-  name: 'DeleteShareGroupOffsets',
-  key: 92,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
+export const DeleteShareGroupOffsetsResponse = responseTo(DeleteShareGroupOffsetsRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true, default: null }),
+  responses: array().of({
+    topicName: string(),
+    topicId: uuid(),
     errorCode: int16(),
     errorMessage: string({ nullable: true, default: null }),
-    responses: array().of({
-      topicName: string(),
-      topicId: uuid(),
-      errorCode: int16(),
-      errorMessage: string({ nullable: true, default: null }),
-    }),
-  },
+  }),
 })

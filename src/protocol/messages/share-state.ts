@@ -1,6 +1,6 @@
 /** Schemas of the share coordinator APIs, which store the state of share partitions (KIP-932). */
 
-import { array, int8, int16, int32, int64, message, string, uuid } from '../schema.ts'
+import { array, int8, int16, int32, int64, message, responseTo, string, uuid } from '../schema.ts'
 
 export const InitializeShareGroupStateRequest = message({
   kind: 'request',
@@ -21,22 +21,15 @@ export const InitializeShareGroupStateRequest = message({
   },
 })
 
-export const InitializeShareGroupStateResponse = message({
-  kind: 'response',
-  name: 'InitializeShareGroupState',
-  key: 83,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    results: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partition: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-      }),
+export const InitializeShareGroupStateResponse = responseTo(InitializeShareGroupStateRequest, {
+  results: array().of({
+    topicId: uuid(),
+    partitions: array().of({
+      partition: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
     }),
-  },
+  }),
 })
 
 export const ReadShareGroupStateRequest = message({
@@ -57,30 +50,23 @@ export const ReadShareGroupStateRequest = message({
   },
 })
 
-export const ReadShareGroupStateResponse = message({
-  kind: 'response',
-  name: 'ReadShareGroupState',
-  key: 84,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    results: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partition: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-        stateEpoch: int32(),
-        startOffset: int64(),
-        stateBatches: array().of({
-          firstOffset: int64(),
-          lastOffset: int64(),
-          deliveryState: int8(),
-          deliveryCount: int16(),
-        }),
+export const ReadShareGroupStateResponse = responseTo(ReadShareGroupStateRequest, {
+  results: array().of({
+    topicId: uuid(),
+    partitions: array().of({
+      partition: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
+      stateEpoch: int32(),
+      startOffset: int64(),
+      stateBatches: array().of({
+        firstOffset: int64(),
+        lastOffset: int64(),
+        deliveryState: int8(),
+        deliveryCount: int16(),
       }),
     }),
-  },
+  }),
 })
 
 export const WriteShareGroupStateRequest = message({
@@ -110,22 +96,15 @@ export const WriteShareGroupStateRequest = message({
   },
 })
 
-export const WriteShareGroupStateResponse = message({
-  kind: 'response',
-  name: 'WriteShareGroupState',
-  key: 85,
-  versions: '0-1',
-  flexible: '0+',
-  fields: {
-    results: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partition: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-      }),
+export const WriteShareGroupStateResponse = responseTo(WriteShareGroupStateRequest, {
+  results: array().of({
+    topicId: uuid(),
+    partitions: array().of({
+      partition: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
     }),
-  },
+  }),
 })
 
 export const DeleteShareGroupStateRequest = message({
@@ -145,22 +124,15 @@ export const DeleteShareGroupStateRequest = message({
   },
 })
 
-export const DeleteShareGroupStateResponse = message({
-  kind: 'response',
-  name: 'DeleteShareGroupState',
-  key: 86,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    results: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partition: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-      }),
+export const DeleteShareGroupStateResponse = responseTo(DeleteShareGroupStateRequest, {
+  results: array().of({
+    topicId: uuid(),
+    partitions: array().of({
+      partition: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
     }),
-  },
+  }),
 })
 
 export const ReadShareGroupStateSummaryRequest = message({
@@ -181,24 +153,17 @@ export const ReadShareGroupStateSummaryRequest = message({
   },
 })
 
-export const ReadShareGroupStateSummaryResponse = message({
-  kind: 'response',
-  name: 'ReadShareGroupStateSummary',
-  key: 87,
-  versions: '0-1',
-  flexible: '0+',
-  fields: {
-    results: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partition: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-        stateEpoch: int32(),
-        leaderEpoch: int32(),
-        startOffset: int64(),
-        deliveryCompleteCount: int32({ versions: '1+', default: -1, ignorable: true }),
-      }),
+export const ReadShareGroupStateSummaryResponse = responseTo(ReadShareGroupStateSummaryRequest, {
+  results: array().of({
+    topicId: uuid(),
+    partitions: array().of({
+      partition: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
+      stateEpoch: int32(),
+      leaderEpoch: int32(),
+      startOffset: int64(),
+      deliveryCompleteCount: int32({ versions: '1+', default: -1, ignorable: true }),
     }),
-  },
+  }),
 })

@@ -1,6 +1,18 @@
 /** Schemas of the Kafka Streams group protocol (KIP-1071). */
 
-import { array, bool, int8, int16, int32, int64, message, string, struct, uint16 } from '../schema.ts'
+import {
+  array,
+  bool,
+  int8,
+  int16,
+  int32,
+  int64,
+  message,
+  responseTo,
+  string,
+  struct,
+  uint16,
+} from '../schema.ts'
 
 const keyValue = {
   key: string(),
@@ -80,38 +92,31 @@ const streamsGroupHeartbeatResponseTaskIds = {
   partitions: array().of(int32()),
 }
 
-export const StreamsGroupHeartbeatResponse = message({
-  kind: 'response',
-  name: 'StreamsGroupHeartbeat',
-  key: 88,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true, default: null }),
-    memberId: string(),
-    memberEpoch: int32(),
-    heartbeatIntervalMs: int32(),
-    acceptableRecoveryLag: int32(),
-    taskOffsetIntervalMs: int32(),
-    status: array({ nullable: true }).of({
-      statusCode: int8(),
-      statusDetail: string(),
+export const StreamsGroupHeartbeatResponse = responseTo(StreamsGroupHeartbeatRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true, default: null }),
+  memberId: string(),
+  memberEpoch: int32(),
+  heartbeatIntervalMs: int32(),
+  acceptableRecoveryLag: int32(),
+  taskOffsetIntervalMs: int32(),
+  status: array({ nullable: true }).of({
+    statusCode: int8(),
+    statusDetail: string(),
+  }),
+  activeTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
+  standbyTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
+  warmupTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
+  endpointInformationEpoch: int32(),
+  partitionsByUserEndpoint: array({ nullable: true, default: null }).of({
+    userEndpoint: struct().of({
+      host: string(),
+      port: uint16(),
     }),
-    activeTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
-    standbyTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
-    warmupTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
-    endpointInformationEpoch: int32(),
-    partitionsByUserEndpoint: array({ nullable: true, default: null }).of({
-      userEndpoint: struct().of({
-        host: string(),
-        port: uint16(),
-      }),
-      activePartitions: array().of(topicPartition),
-      standbyPartitions: array().of(topicPartition),
-    }),
-  },
+    activePartitions: array().of(topicPartition),
+    standbyPartitions: array().of(topicPartition),
+  }),
 })
 
 export const StreamsGroupDescribeRequest = message({
@@ -155,52 +160,45 @@ const streamsGroupDescribeResponseTopicInfo = {
   topicConfigs: array().of(streamsGroupDescribeResponseKeyValue),
 }
 
-export const StreamsGroupDescribeResponse = message({
-  kind: 'response',
-  name: 'StreamsGroupDescribe',
-  key: 89,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    groups: array().of({
-      errorCode: int16(),
-      errorMessage: string({ nullable: true, default: null }),
-      groupId: string(),
-      groupState: string(),
-      groupEpoch: int32(),
-      assignmentEpoch: int32(),
-      topology: struct({ nullable: true, default: null }).of({
-        epoch: int32(),
-        subtopologies: array({ nullable: true, default: null }).of({
-          subtopologyId: string(),
-          sourceTopics: array().of(string()),
-          repartitionSinkTopics: array().of(string()),
-          stateChangelogTopics: array().of(streamsGroupDescribeResponseTopicInfo),
-          repartitionSourceTopics: array().of(streamsGroupDescribeResponseTopicInfo),
-        }),
+export const StreamsGroupDescribeResponse = responseTo(StreamsGroupDescribeRequest, {
+  throttleTimeMs: int32(),
+  groups: array().of({
+    errorCode: int16(),
+    errorMessage: string({ nullable: true, default: null }),
+    groupId: string(),
+    groupState: string(),
+    groupEpoch: int32(),
+    assignmentEpoch: int32(),
+    topology: struct({ nullable: true, default: null }).of({
+      epoch: int32(),
+      subtopologies: array({ nullable: true, default: null }).of({
+        subtopologyId: string(),
+        sourceTopics: array().of(string()),
+        repartitionSinkTopics: array().of(string()),
+        stateChangelogTopics: array().of(streamsGroupDescribeResponseTopicInfo),
+        repartitionSourceTopics: array().of(streamsGroupDescribeResponseTopicInfo),
       }),
-      members: array().of({
-        memberId: string(),
-        memberEpoch: int32(),
-        instanceId: string({ nullable: true, default: null }),
-        rackId: string({ nullable: true, default: null }),
-        clientId: string(),
-        clientHost: string(),
-        topologyEpoch: int32(),
-        processId: string(),
-        userEndpoint: struct({ nullable: true, default: null }).of({
-          host: string(),
-          port: uint16(),
-        }),
-        clientTags: array().of(streamsGroupDescribeResponseKeyValue),
-        taskOffsets: array().of(streamsGroupDescribeResponseTaskOffset),
-        taskEndOffsets: array().of(streamsGroupDescribeResponseTaskOffset),
-        assignment: struct().of(assignment),
-        targetAssignment: struct().of(assignment),
-        isClassic: bool(),
-      }),
-      authorizedOperations: int32({ default: -2147483648 }),
     }),
-  },
+    members: array().of({
+      memberId: string(),
+      memberEpoch: int32(),
+      instanceId: string({ nullable: true, default: null }),
+      rackId: string({ nullable: true, default: null }),
+      clientId: string(),
+      clientHost: string(),
+      topologyEpoch: int32(),
+      processId: string(),
+      userEndpoint: struct({ nullable: true, default: null }).of({
+        host: string(),
+        port: uint16(),
+      }),
+      clientTags: array().of(streamsGroupDescribeResponseKeyValue),
+      taskOffsets: array().of(streamsGroupDescribeResponseTaskOffset),
+      taskEndOffsets: array().of(streamsGroupDescribeResponseTaskOffset),
+      assignment: struct().of(assignment),
+      targetAssignment: struct().of(assignment),
+      isClassic: bool(),
+    }),
+    authorizedOperations: int32({ default: -2147483648 }),
+  }),
 })

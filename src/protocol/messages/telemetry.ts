@@ -1,6 +1,6 @@
 /** Schemas of the client telemetry APIs (KIP-714). */
 
-import { array, bool, bytes, int8, int16, int32, message, string, uuid } from '../schema.ts'
+import { array, bool, bytes, int8, int16, int32, message, responseTo, string, uuid } from '../schema.ts'
 
 export const GetTelemetrySubscriptionsRequest = message({
   kind: 'request',
@@ -13,23 +13,16 @@ export const GetTelemetrySubscriptionsRequest = message({
   },
 })
 
-export const GetTelemetrySubscriptionsResponse = message({
-  kind: 'response',
-  name: 'GetTelemetrySubscriptions',
-  key: 71,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    clientInstanceId: uuid(),
-    subscriptionId: int32(),
-    acceptedCompressionTypes: array().of(int8()),
-    pushIntervalMs: int32(),
-    telemetryMaxBytes: int32(),
-    deltaTemporality: bool(),
-    requestedMetrics: array().of(string()),
-  },
+export const GetTelemetrySubscriptionsResponse = responseTo(GetTelemetrySubscriptionsRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  clientInstanceId: uuid(),
+  subscriptionId: int32(),
+  acceptedCompressionTypes: array().of(int8()),
+  pushIntervalMs: int32(),
+  telemetryMaxBytes: int32(),
+  deltaTemporality: bool(),
+  requestedMetrics: array().of(string()),
 })
 
 export const PushTelemetryRequest = message({
@@ -47,14 +40,7 @@ export const PushTelemetryRequest = message({
   },
 })
 
-export const PushTelemetryResponse = message({
-  kind: 'response',
-  name: 'PushTelemetry',
-  key: 72,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-  },
+export const PushTelemetryResponse = responseTo(PushTelemetryRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
 })

@@ -3,7 +3,7 @@
  * KIP-455, KIP-460).
  */
 
-import { array, bool, int8, int16, int32, message, string, uuid } from '../schema.ts'
+import { array, bool, int8, int16, int32, message, responseTo, string, uuid } from '../schema.ts'
 
 export const CreateTopicsRequest = message({
   kind: 'request',
@@ -30,31 +30,24 @@ export const CreateTopicsRequest = message({
   },
 })
 
-export const CreateTopicsResponse = message({
-  kind: 'response',
-  name: 'CreateTopics',
-  key: 19,
-  versions: '2-7',
-  flexible: '5+',
-  fields: {
-    throttleTimeMs: int32(),
-    topics: array().of({
+export const CreateTopicsResponse = responseTo(CreateTopicsRequest, {
+  throttleTimeMs: int32(),
+  topics: array().of({
+    name: string(),
+    topicId: uuid({ versions: '7+', ignorable: true }),
+    errorCode: int16(),
+    errorMessage: string({ nullable: true }),
+    topicConfigErrorCode: int16({ versions: '5+', tag: 0, ignorable: true }),
+    numPartitions: int32({ versions: '5+', default: -1, ignorable: true }),
+    replicationFactor: int16({ versions: '5+', default: -1, ignorable: true }),
+    configs: array({ versions: '5+', nullable: true, ignorable: true }).of({
       name: string(),
-      topicId: uuid({ versions: '7+', ignorable: true }),
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-      topicConfigErrorCode: int16({ versions: '5+', tag: 0, ignorable: true }),
-      numPartitions: int32({ versions: '5+', default: -1, ignorable: true }),
-      replicationFactor: int16({ versions: '5+', default: -1, ignorable: true }),
-      configs: array({ versions: '5+', nullable: true, ignorable: true }).of({
-        name: string(),
-        value: string({ nullable: true }),
-        readOnly: bool(),
-        configSource: int8({ default: -1, ignorable: true }),
-        isSensitive: bool(),
-      }),
+      value: string({ nullable: true }),
+      readOnly: bool(),
+      configSource: int8({ default: -1, ignorable: true }),
+      isSensitive: bool(),
     }),
-  },
+  }),
 })
 
 export const DeleteTopicsRequest = message({
@@ -73,21 +66,14 @@ export const DeleteTopicsRequest = message({
   },
 })
 
-export const DeleteTopicsResponse = message({
-  kind: 'response',
-  name: 'DeleteTopics',
-  key: 20,
-  versions: '1-6',
-  flexible: '4+',
-  fields: {
-    throttleTimeMs: int32(),
-    responses: array().of({
-      name: string({ nullable: '6+' }),
-      topicId: uuid({ versions: '6+', ignorable: true }),
-      errorCode: int16(),
-      errorMessage: string({ versions: '5+', nullable: true, default: null, ignorable: true }),
-    }),
-  },
+export const DeleteTopicsResponse = responseTo(DeleteTopicsRequest, {
+  throttleTimeMs: int32(),
+  responses: array().of({
+    name: string({ nullable: '6+' }),
+    topicId: uuid({ versions: '6+', ignorable: true }),
+    errorCode: int16(),
+    errorMessage: string({ versions: '5+', nullable: true, default: null, ignorable: true }),
+  }),
 })
 
 export const CreatePartitionsRequest = message({
@@ -109,20 +95,13 @@ export const CreatePartitionsRequest = message({
   },
 })
 
-export const CreatePartitionsResponse = message({
-  kind: 'response',
-  name: 'CreatePartitions',
-  key: 37,
-  versions: '0-3',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    results: array().of({
-      name: string(),
-      errorCode: int16(),
-      errorMessage: string({ nullable: true, default: null }),
-    }),
-  },
+export const CreatePartitionsResponse = responseTo(CreatePartitionsRequest, {
+  throttleTimeMs: int32(),
+  results: array().of({
+    name: string(),
+    errorCode: int16(),
+    errorMessage: string({ nullable: true, default: null }),
+  }),
 })
 
 export const ElectLeadersRequest = message({
@@ -141,24 +120,17 @@ export const ElectLeadersRequest = message({
   },
 })
 
-export const ElectLeadersResponse = message({
-  kind: 'response',
-  name: 'ElectLeaders',
-  key: 43,
-  versions: '0-2',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16({ versions: '1+' }),
-    replicaElectionResults: array().of({
-      topic: string(),
-      partitionResult: array().of({
-        partitionId: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true }),
-      }),
+export const ElectLeadersResponse = responseTo(ElectLeadersRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16({ versions: '1+' }),
+  replicaElectionResults: array().of({
+    topic: string(),
+    partitionResult: array().of({
+      partitionId: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true }),
     }),
-  },
+  }),
 })
 
 export const AlterPartitionReassignmentsRequest = message({
@@ -180,26 +152,19 @@ export const AlterPartitionReassignmentsRequest = message({
   },
 })
 
-export const AlterPartitionReassignmentsResponse = message({
-  kind: 'response',
-  name: 'AlterPartitionReassignments',
-  key: 45,
-  versions: '0-1',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    allowReplicationFactorChange: bool({ versions: '1+', default: true, ignorable: true }),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-    responses: array().of({
-      name: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true }),
-      }),
+export const AlterPartitionReassignmentsResponse = responseTo(AlterPartitionReassignmentsRequest, {
+  throttleTimeMs: int32(),
+  allowReplicationFactorChange: bool({ versions: '1+', default: true, ignorable: true }),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
+  responses: array().of({
+    name: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true }),
     }),
-  },
+  }),
 })
 
 export const ListPartitionReassignmentsRequest = message({
@@ -217,24 +182,17 @@ export const ListPartitionReassignmentsRequest = message({
   },
 })
 
-export const ListPartitionReassignmentsResponse = message({
-  kind: 'response',
-  name: 'ListPartitionReassignments',
-  key: 46,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-    topics: array().of({
-      name: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        replicas: array().of(int32()),
-        addingReplicas: array().of(int32()),
-        removingReplicas: array().of(int32()),
-      }),
+export const ListPartitionReassignmentsResponse = responseTo(ListPartitionReassignmentsRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: string({ nullable: true }),
+  topics: array().of({
+    name: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      replicas: array().of(int32()),
+      addingReplicas: array().of(int32()),
+      removingReplicas: array().of(int32()),
     }),
-  },
+  }),
 })

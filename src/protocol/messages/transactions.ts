@@ -1,6 +1,6 @@
 /** Idempotent and transactional producers (KIP-98, KIP-360, KIP-447, KIP-664, KIP-890). */
 
-import { array, bool, int8, int16, int32, int64, message, string } from '../schema.ts'
+import { array, bool, int8, int16, int32, int64, message, responseTo, string } from '../schema.ts'
 
 export const InitProducerIdRequest = message({
   kind: 'request',
@@ -16,18 +16,11 @@ export const InitProducerIdRequest = message({
   },
 })
 
-export const InitProducerIdResponse = message({
-  kind: 'response',
-  name: 'InitProducerId',
-  key: 22,
-  versions: '0-5',
-  flexible: '2+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    producerId: int64({ default: -1 }),
-    producerEpoch: int16(),
-  },
+export const InitProducerIdResponse = responseTo(InitProducerIdRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  producerId: int64({ default: -1 }),
+  producerEpoch: int16(),
 })
 
 const addPartitionsToTxnTopic = {
@@ -66,21 +59,14 @@ const addPartitionsToTxnTopicResult = {
   resultsByPartition: array().of(addPartitionsToTxnPartitionResult),
 }
 
-export const AddPartitionsToTxnResponse = message({
-  kind: 'response',
-  name: 'AddPartitionsToTxn',
-  key: 24,
-  versions: '0-5',
-  flexible: '3+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16({ versions: '4+', ignorable: true }),
-    resultsByTransaction: array({ versions: '4+' }).of({
-      transactionalId: string(),
-      topicResults: array().of(addPartitionsToTxnTopicResult),
-    }),
-    resultsByTopicV3AndBelow: array({ versions: '0-3' }).of(addPartitionsToTxnTopicResult),
-  },
+export const AddPartitionsToTxnResponse = responseTo(AddPartitionsToTxnRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16({ versions: '4+', ignorable: true }),
+  resultsByTransaction: array({ versions: '4+' }).of({
+    transactionalId: string(),
+    topicResults: array().of(addPartitionsToTxnTopicResult),
+  }),
+  resultsByTopicV3AndBelow: array({ versions: '0-3' }).of(addPartitionsToTxnTopicResult),
 })
 
 export const AddOffsetsToTxnRequest = message({
@@ -97,16 +83,9 @@ export const AddOffsetsToTxnRequest = message({
   },
 })
 
-export const AddOffsetsToTxnResponse = message({
-  kind: 'response',
-  name: 'AddOffsetsToTxn',
-  key: 25,
-  versions: '0-4',
-  flexible: '3+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-  },
+export const AddOffsetsToTxnResponse = responseTo(AddOffsetsToTxnRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
 })
 
 export const EndTxnRequest = message({
@@ -123,18 +102,11 @@ export const EndTxnRequest = message({
   },
 })
 
-export const EndTxnResponse = message({
-  kind: 'response',
-  name: 'EndTxn',
-  key: 26,
-  versions: '0-5',
-  flexible: '3+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    producerId: int64({ versions: '5+', default: -1, ignorable: true }),
-    producerEpoch: int16({ versions: '5+', default: -1, ignorable: true }),
-  },
+export const EndTxnResponse = responseTo(EndTxnRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  producerId: int64({ versions: '5+', default: -1, ignorable: true }),
+  producerEpoch: int16({ versions: '5+', default: -1, ignorable: true }),
 })
 
 export const WriteTxnMarkersRequest = message({
@@ -158,24 +130,17 @@ export const WriteTxnMarkersRequest = message({
   },
 })
 
-export const WriteTxnMarkersResponse = message({
-  kind: 'response',
-  name: 'WriteTxnMarkers',
-  key: 27,
-  versions: '1-2',
-  flexible: '1+',
-  fields: {
-    markers: array().of({
-      producerId: int64(),
-      topics: array().of({
-        name: string(),
-        partitions: array().of({
-          partitionIndex: int32(),
-          errorCode: int16(),
-        }),
+export const WriteTxnMarkersResponse = responseTo(WriteTxnMarkersRequest, {
+  markers: array().of({
+    producerId: int64(),
+    topics: array().of({
+      name: string(),
+      partitions: array().of({
+        partitionIndex: int32(),
+        errorCode: int16(),
       }),
     }),
-  },
+  }),
 })
 
 export const TxnOffsetCommitRequest = message({
@@ -204,22 +169,15 @@ export const TxnOffsetCommitRequest = message({
   },
 })
 
-export const TxnOffsetCommitResponse = message({
-  kind: 'response',
-  name: 'TxnOffsetCommit',
-  key: 28,
-  versions: '0-5',
-  flexible: '3+',
-  fields: {
-    throttleTimeMs: int32(),
-    topics: array().of({
-      name: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-      }),
+export const TxnOffsetCommitResponse = responseTo(TxnOffsetCommitRequest, {
+  throttleTimeMs: int32(),
+  topics: array().of({
+    name: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
     }),
-  },
+  }),
 })
 
 export const DescribeProducersRequest = message({
@@ -236,31 +194,24 @@ export const DescribeProducersRequest = message({
   },
 })
 
-export const DescribeProducersResponse = message({
-  kind: 'response',
-  name: 'DescribeProducers',
-  key: 61,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    topics: array().of({
-      name: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-        errorMessage: string({ nullable: true, default: null }),
-        activeProducers: array().of({
-          producerId: int64(),
-          producerEpoch: int32(),
-          lastSequence: int32({ default: -1 }),
-          lastTimestamp: int64({ default: -1 }),
-          coordinatorEpoch: int32(),
-          currentTxnStartOffset: int64({ default: -1 }),
-        }),
+export const DescribeProducersResponse = responseTo(DescribeProducersRequest, {
+  throttleTimeMs: int32(),
+  topics: array().of({
+    name: string(),
+    partitions: array().of({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: string({ nullable: true, default: null }),
+      activeProducers: array().of({
+        producerId: int64(),
+        producerEpoch: int32(),
+        lastSequence: int32({ default: -1 }),
+        lastTimestamp: int64({ default: -1 }),
+        coordinatorEpoch: int32(),
+        currentTxnStartOffset: int64({ default: -1 }),
       }),
     }),
-  },
+  }),
 })
 
 export const DescribeTransactionsRequest = message({
@@ -274,28 +225,21 @@ export const DescribeTransactionsRequest = message({
   },
 })
 
-export const DescribeTransactionsResponse = message({
-  kind: 'response',
-  name: 'DescribeTransactions',
-  key: 65,
-  versions: '0',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    transactionStates: array().of({
-      errorCode: int16(),
-      transactionalId: string(),
-      transactionState: string(),
-      transactionTimeoutMs: int32(),
-      transactionStartTimeMs: int64(),
-      producerId: int64(),
-      producerEpoch: int16(),
-      topics: array().of({
-        topic: string(),
-        partitions: array().of(int32()),
-      }),
+export const DescribeTransactionsResponse = responseTo(DescribeTransactionsRequest, {
+  throttleTimeMs: int32(),
+  transactionStates: array().of({
+    errorCode: int16(),
+    transactionalId: string(),
+    transactionState: string(),
+    transactionTimeoutMs: int32(),
+    transactionStartTimeMs: int64(),
+    producerId: int64(),
+    producerEpoch: int16(),
+    topics: array().of({
+      topic: string(),
+      partitions: array().of(int32()),
     }),
-  },
+  }),
 })
 
 export const ListTransactionsRequest = message({
@@ -312,20 +256,13 @@ export const ListTransactionsRequest = message({
   },
 })
 
-export const ListTransactionsResponse = message({
-  kind: 'response',
-  name: 'ListTransactions',
-  key: 66,
-  versions: '0-2',
-  flexible: '0+',
-  fields: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    unknownStateFilters: array().of(string()),
-    transactionStates: array().of({
-      transactionalId: string(),
-      producerId: int64(),
-      transactionState: string(),
-    }),
-  },
+export const ListTransactionsResponse = responseTo(ListTransactionsRequest, {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  unknownStateFilters: array().of(string()),
+  transactionStates: array().of({
+    transactionalId: string(),
+    producerId: int64(),
+    transactionState: string(),
+  }),
 })

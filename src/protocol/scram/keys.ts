@@ -1,4 +1,5 @@
 import { createHash, createHmac, pbkdf2, pbkdf2Sync, timingSafeEqual } from 'node:crypto'
+import { promisify } from 'node:util'
 
 /** The SCRAM mechanisms that Kafka supports (RFC 7677). */
 export const SCRAM_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
@@ -43,12 +44,7 @@ export function saltPassword(
   iterations: number,
 ): Promise<Buffer> {
   const { name, bytes } = HASHES[mechanism]
-  return new Promise((resolve, reject) => {
-    pbkdf2(password, salt, iterations, bytes, name, (error, salted) => {
-      if (error === null) resolve(salted)
-      else reject(error)
-    })
-  })
+  return promisify(pbkdf2)(password, salt, iterations, bytes, name)
 }
 
 /** Computes the SCRAM salted password with PBKDF2, blocking the calling thread. */

@@ -1,9 +1,6 @@
 import { ASYNC_GZIP_BYTES_MIN, type CompressionCodec, compress } from '../../protocol/compression.ts'
 import {
   BATCH_HEADER_BYTES,
-  batchAttributes,
-  batchBaseOffset,
-  batchBaseSequence,
   batchBaseTimestamp,
   batchBytes,
   batchCompression,
@@ -11,23 +8,22 @@ import {
   batchHasLogAppendTime,
   batchIsControl,
   batchLastOffset,
-  batchLastOffsetDelta,
-  batchLeaderEpoch,
-  batchMaxTimestamp,
-  batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
   COMPRESSION_MASK,
   DELETE_HORIZON_BIT,
   isBatchCrcValid,
   NO_TIMESTAMP,
+  readBatchHeader,
   writeBatchHeader,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor, varlongBytes, writeVarint, writeVarlong } from '../../protocol/records.ts'
+import { doubleCapacity } from '../log/sparse-index.ts'
 import type { CompactionTransactionTracker } from './compaction-transaction-tracker.ts'
 import type { OffsetMap } from './offset-map.ts'
 
 const OUTPUT_BYTES = 1048576
+const VARINT_BYTES_MAX = 10
 
 /** Result of `CompactionFilter.add`: the caller must gzip the retained records, then add the batch again. */
 export const NEEDS_COMPRESSION = -2
@@ -50,23 +46,27 @@ export function recordCost(cursor: RecordCursor): number {
  */
 type Selection = 'all' | 'some' | 'unfinished'
 
-interface CompactionFilterOptions {
+/** The rules that decide when compaction may remove tombstones, markers and empty batches. */
+export interface PurgeRules {
+  readonly nowMs: number
+  readonly deleteRetentionMs: number
+  /** Tombstones and markers from this offset on are kept, even past the delete horizon. Default: no limit. */
+  readonly purgeEndMax?: number
+  /**
+   * Returns whether this is its producer's last batch, whose header must be retained to rebuild the producer
+   * state.
+   */
+  isLastOfProducer(buffer: Buffer, position: number): boolean
+}
+
+interface CompactionFilterOptions extends PurgeRules {
   readonly offsetMap: OffsetMap
   /**
    * The exclusive end of the offset range that `offsetMap` covers. Records at or after this offset are always
    * retained.
    */
   readonly mapEndOffset: number
-  readonly nowMs: number
-  readonly deleteRetentionMs: number
-  /** Batches that end after this offset keep their tombstones and markers, even past the delete horizon. */
-  readonly purgeEndMax: number
   readonly transactions: CompactionTransactionTracker
-  /**
-   * Returns whether this is its producer's last batch, whose header must be retained to rebuild the producer
-   * state.
-   */
-  isLastOfProducer(buffer: Buffer, position: number): boolean
 }
 
 /**
@@ -164,7 +164,7 @@ export class CompactionFilter {
   }
 
   #canPurge(buffer: Buffer, position: number): boolean {
-    const { nowMs, purgeEndMax } = this.#options
+    const { nowMs, purgeEndMax = Number.POSITIVE_INFINITY } = this.#options
     return isPastHorizon(buffer, position, nowMs) && batchLastOffset(buffer, position) < purgeEndMax
   }
 
@@ -245,11 +245,12 @@ export class CompactionFilter {
 
   #writeEmptyBatch(buffer: Buffer, position: number): number {
     const at = this.#reserve(BATCH_HEADER_BYTES)
-    const attributes = batchAttributes(buffer, position) & ~(COMPRESSION_MASK | DELETE_HORIZON_BIT)
-    this.#writeHeader(buffer, position, at, BATCH_HEADER_BYTES, {
-      attributes,
+    const header = readBatchHeader(buffer, position)
+    this.outputBytes = at + BATCH_HEADER_BYTES
+    writeBatchHeader(this.output, at, this.outputBytes, {
+      ...header,
+      attributes: header.attributes & ~(COMPRESSION_MASK | DELETE_HORIZON_BIT),
       baseTimestamp: NO_TIMESTAMP,
-      maxTimestamp: batchMaxTimestamp(buffer, position),
       recordCount: 0,
     })
     return at
@@ -273,13 +274,13 @@ export class CompactionFilter {
       target = this.#reserve(bytes)
       block.copy(this.output, target + BATCH_HEADER_BYTES)
     }
-    const attributes = batchAttributes(buffer, position)
-    this.#writeHeader(buffer, position, target, bytes, {
-      attributes: horizonMs === null ? attributes : attributes | DELETE_HORIZON_BIT,
-      baseTimestamp: horizonMs ?? batchBaseTimestamp(buffer, position),
-      maxTimestamp: batchHasLogAppendTime(buffer, position)
-        ? batchMaxTimestamp(buffer, position)
-        : this.#maxTimestamp,
+    const header = readBatchHeader(buffer, position)
+    this.outputBytes = target + bytes
+    writeBatchHeader(this.output, target, this.outputBytes, {
+      ...header,
+      attributes: horizonMs === null ? header.attributes : header.attributes | DELETE_HORIZON_BIT,
+      baseTimestamp: horizonMs ?? header.baseTimestamp,
+      maxTimestamp: batchHasLogAppendTime(buffer, position) ? header.maxTimestamp : this.#maxTimestamp,
       recordCount: this.#retainedCount,
     })
     return target
@@ -325,25 +326,6 @@ export class CompactionFilter {
     return at
   }
 
-  #writeHeader(
-    buffer: Buffer,
-    position: number,
-    at: number,
-    bytes: number,
-    overrides: { attributes: number; baseTimestamp: number; maxTimestamp: number; recordCount: number },
-  ): void {
-    writeBatchHeader(this.output, at, at + bytes, {
-      baseOffset: batchBaseOffset(buffer, position),
-      leaderEpoch: batchLeaderEpoch(buffer, position),
-      lastOffsetDelta: batchLastOffsetDelta(buffer, position),
-      producerId: batchProducerId(buffer, position),
-      producerEpoch: batchProducerEpoch(buffer, position),
-      baseSequence: batchBaseSequence(buffer, position),
-      ...overrides,
-    })
-    this.outputBytes = at + bytes
-  }
-
   /** Grows `output` to fit `bytes` more bytes, and returns the position to write at. */
   #reserve(bytes: number): number {
     const needed = this.outputBytes + bytes
@@ -356,17 +338,10 @@ export class CompactionFilter {
   }
 }
 
-const VARINT_BYTES_MAX = 10
 const EMPTY_BATCH = Buffer.alloc(BATCH_HEADER_BYTES)
 EMPTY_BATCH.writeInt32BE(BATCH_HEADER_BYTES - 12, 8)
 
 /** Returns whether the batch has a delete horizon that has passed. */
 function isPastHorizon(buffer: Buffer, position: number, nowMs: number): boolean {
   return batchHasDeleteHorizon(buffer, position) && batchBaseTimestamp(buffer, position) <= nowMs
-}
-
-function doubleCapacity<T extends Int32Array | Float64Array>(column: T): T {
-  const copy = new (column.constructor as new (length: number) => T)(column.length * 2)
-  copy.set(column)
-  return copy
 }

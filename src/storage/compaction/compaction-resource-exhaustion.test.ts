@@ -51,7 +51,7 @@ describe('compaction under resource exhaustion', () => {
     const before = await readCommitted(log)
     fileSystem.onOperation = (operation) =>
       operation.kind === kind && operation.path.endsWith(suffix) ? fault : null
-    await expect(compact(log, producers)).rejects.toMatchObject({ fault })
+    await expect(compact(log, producers)).rejects.toMatchObject({ kind: fault })
     expect(directory.failure).toBeNull()
     expect(await readCommitted(log)).toEqual(before)
     fileSystem.onOperation = null
@@ -69,7 +69,7 @@ describe('compaction under resource exhaustion', () => {
       if (kind === 'rename') isRenamed = path.endsWith('.cleaned')
       return null
     }
-    await expect(compact(log, producers)).rejects.toMatchObject({ fault: 'no-descriptors' })
+    await expect(compact(log, producers)).rejects.toMatchObject({ kind: 'no-descriptors' })
     expect(directory.failure).toBeNull()
     expect((await fileSystem.list('/data/t-0')).filter((name) => /cleaned|swap/.test(name))).toEqual([])
     fileSystem.onOperation = null
@@ -126,7 +126,7 @@ describe('compaction under resource exhaustion', () => {
       isStopped: () => isStopped,
       persistCleanedEnd: () => directory.persistCleanedEnds(),
     })
-    const rejection = expect(compaction).rejects.toMatchObject({ fault: 'no-space' })
+    const rejection = expect(compaction).rejects.toMatchObject({ kind: 'no-space' })
     await diskFull
     await settled()
     isStopped = true
@@ -146,7 +146,7 @@ it('compaction creates no offset gaps until the log is durably marked as compact
   fileSystem.onOperation = ({ kind, path }) =>
     kind === 'write' && path.includes('cleaner-offset-checkpoint') ? 'no-space' : null
   await expect(compact(log, producers, { persistCleanedEnd: cleanedEndMoved })).rejects.toMatchObject({
-    fault: 'no-space',
+    kind: 'no-space',
   })
   // Free the disk space, then lose power during the next compaction.
   fileSystem.onOperation = null

@@ -1,5 +1,5 @@
 import { sleep } from '../../base/timing.ts'
-import { gzipAsync } from '../../protocol/compression.ts'
+import { DECOMPRESSION_LIMITS, gzipAsync } from '../../protocol/compression.ts'
 import {
   batchIsControl,
   batchLastOffset,
@@ -8,22 +8,21 @@ import {
   isBatchCrcValid,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor } from '../../protocol/records.ts'
+import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/records-body.ts'
 import { CLEANED_SUFFIX } from '../files/file-names.ts'
 import { type OpenFile, writeFully } from '../files/file-system.ts'
-import { asStorageError, isResourceExhaustion } from '../files/storage-error.ts'
-import { walkBatches, walkHeaders } from '../log/batch-walk.ts'
+import { readHeaderAt, walkBatches, walkHeaders } from '../log/batch-walk.ts'
 import type { Log } from '../log/log.ts'
 import type { LogContext } from '../log/log-context.ts'
 import type { LogSegments } from '../log/log-segments.ts'
-import { checkSegmentComplete } from '../log/missing-records.ts'
 import { OffsetOrderValidator } from '../log/offset-order-validator.ts'
-import { Segment } from '../log/segment.ts'
+import { checkSegmentComplete, RELATIVE_OFFSET_MAX, Segment } from '../log/segment.ts'
 import type { TransactionIndex } from '../log/transaction-index.ts'
-import { BatchDecompressor } from './batch-decompressor.ts'
 import {
   BATCH_UNFINISHED,
   CompactionFilter,
   NEEDS_COMPRESSION,
+  type PurgeRules,
   recordCost,
   SLICE_COST_MAX,
 } from './compaction-filter.ts'
@@ -33,7 +32,6 @@ import { SIP_KEY_BYTES } from './sip-hash.ts'
 
 /** How long compaction may run before it yields to the event loop. */
 const SLICE_MS = 4
-const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
 const INDEX_ENTRY_BYTES_MAX = 12
 
 /**
@@ -61,17 +59,12 @@ export interface CompactionCandidate {
   readonly isOverdue: boolean
 }
 
-export interface CompactionRunOptions {
+export interface CompactionRunOptions extends PurgeRules {
   readonly endOffset: number
-  readonly nowMs: number
-  readonly deleteRetentionMs: number
-  /** Tombstones and transaction markers from this offset on are kept. Default: no limit. */
-  readonly purgeEndMax?: number
   /** Memory limit of the key-to-offset map. Compaction takes several passes if the keys do not fit. */
   readonly offsetMapBytesMax: number
   /** I/O throttle for reads and writes combined. */
   readonly bytesPerSecondMax: number
-  isLastOfProducer(buffer: Buffer, position: number): boolean
   /** Polled between time slices. Return true to cancel the compaction. */
   isStopped(): boolean
   /**
@@ -172,14 +165,11 @@ export class LogCompactor {
   async #isOverdue(segment: Segment, { nowMs, lagMsMax }: CompactionLimits): Promise<boolean> {
     const cutoffMs = nowMs - lagMsMax
     if (cutoffMs <= 0) return false
-    if (segment.firstTimestamp < 0) {
-      const setFirst = (buffer: Buffer, at: number): boolean => {
-        segment.firstTimestamp = batchMaxTimestamp(buffer, at)
-        return false
-      }
-      await segment.file.use((file) =>
-        walkHeaders(file, segment.logPath, 0, segment.byteLength, setFirst, 64),
+    if (segment.firstTimestamp < 0 && segment.byteLength > 0) {
+      const header = await segment.file.use((file) =>
+        readHeaderAt(file, segment.logPath, 0, segment.byteLength),
       )
+      segment.firstTimestamp = batchMaxTimestamp(header, 0)
       this.#segments.cacheSealed(segment)
     }
     return segment.firstTimestamp >= 0 && segment.firstTimestamp < cutoffMs
@@ -213,24 +203,12 @@ export class LogCompactor {
   async #runPass(options: CompactionRunOptions): Promise<void> {
     if (this.#log.cleanedEnd === null) await this.#allowOffsetGaps(options)
     const { offsetMap, mapEndOffset } = await this.#buildOffsetMap(options)
-    this.#log.batches.compactionTargetOffset = Math.max(
-      this.#log.batches.compactionTargetOffset,
-      mapEndOffset,
-    )
-    const { startOffset } = this.#log
+    const { startOffset, batches } = this.#log
+    batches.compactionTargetOffset = Math.max(batches.compactionTargetOffset, mapEndOffset)
     const transactions = new CompactionTransactionTracker(
       this.#aborted.between(startOffset, options.endOffset),
     )
-    const { nowMs, deleteRetentionMs } = options
-    const filter = new CompactionFilter({
-      offsetMap,
-      mapEndOffset,
-      nowMs,
-      deleteRetentionMs,
-      purgeEndMax: options.purgeEndMax ?? Number.POSITIVE_INFINITY,
-      transactions,
-      isLastOfProducer: options.isLastOfProducer,
-    })
+    const filter = new CompactionFilter({ ...options, offsetMap, mapEndOffset, transactions })
     for (const group of this.#groupSegments(mapEndOffset)) await this.#compactGroup(options, filter, group)
     if (this.#wasTruncated(options)) throw new CompactionStoppedError()
     this.#log.cleanedEnd = mapEndOffset
@@ -345,36 +323,19 @@ export class LogCompactor {
     filter: CompactionFilter,
     group: readonly Segment[],
   ): Promise<void> {
-    const { fileSystem, openFiles } = this.#context
     const first = group[0]!
-    const cleaned = new Segment({
-      fileSystem,
-      openFiles,
-      directory: this.#log.path,
-      baseOffset: first.baseOffset,
-      createdMs: group[group.length - 1]!.createdMs,
-      jitterMs: 0,
-      isOnDisk: false,
-      summaries: this.#log.batches.summaries,
-    })
+    const last = group.at(-1)!
+    const cleaned = new Segment(this.#log.batches, first.baseOffset, { createdMs: last.createdMs })
     const path = `${first.logPath}${CLEANED_SUFFIX}`
     this.#throwIfStopped(options)
-    const file = await this.#guardWrite(() => cleaned.file.openTemporary(path), path)
+    const file = await this.#log.guardWrite(() => cleaned.file.openTemporary(path), path)
     let isSwapped = false
     try {
       filter.startSegment()
-      for (const segment of group) {
-        await this.#filterSegment(
-          options,
-          filter,
-          segment,
-          cleaned,
-          file,
-          segment === group[group.length - 1],
-        )
-      }
+      for (const segment of group)
+        await this.#filterSegment(options, filter, segment, cleaned, file, segment === last)
       if (!filter.isChanged && group.length === 1) return
-      await this.#guardWrite(() => file.sync(), path)
+      await this.#log.guardWrite(() => file.sync(), path)
       this.#throwIfStopped(options)
       const { batches } = this.#log
       if (filter.purgedEnd > 0) await this.#context.journal.durable(batches.raisePurgedEnd(filter.purgedEnd))
@@ -402,10 +363,7 @@ export class LogCompactor {
   }
 
   async #discard(cleaned: Segment, file: OpenFile, path: string): Promise<void> {
-    if (cleaned.isOnDisk) {
-      cleaned.file.isPinned = false
-      cleaned.file.closeFile()
-    } else await cleaned.file.closeTemporary(file)
+    await cleaned.file.closeTemporary(file)
     // If this fails, the next startup deletes the file.
     if (this.#log.appendRejection() === null) await this.#context.fileSystem.unlink(path).catch(() => {})
   }
@@ -428,7 +386,7 @@ export class LogCompactor {
       }
       const bytes = filter.output.subarray(0, filter.outputBytes)
       if (bytes.length === 0) return
-      await this.#guardWrite(() => writeFully(file, [bytes], written), segment.logPath)
+      await this.#log.guardWrite(() => writeFully(file, [bytes], written), segment.logPath)
       written += bytes.length
       this.#writtenBytes += bytes.length
       filter.clearOutput()
@@ -531,19 +489,35 @@ export class LogCompactor {
   #nowMs(): number {
     return this.#context.environment.monotonicMs()
   }
+}
+
+/**
+ * Decompresses the current batch of a compaction scan off the main thread, if doing so inline would block the
+ * event loop.
+ */
+class BatchDecompressor {
+  /** The decompressed current batch, or null if the caller should read the original bytes. */
+  decompressed: Buffer | null = null
+  #filePosition = -1
+  #pending: Promise<void> | null = null
 
   /**
-   * Runs a write and fails the data directory if it throws. ENOSPC and EMFILE are exempt, as is a log that
-   * was closed meanwhile, whose files may have been deleted.
+   * Returns true if the batch can be read now. Otherwise starts decompressing it: leave `buffer` unchanged,
+   * await `waitUntilReady`, and call again.
    */
-  async #guardWrite<T>(write: () => Promise<T>, path: string): Promise<T> {
-    try {
-      return await write()
-    } catch (error) {
-      const failure = asStorageError(error, path)
-      if (!isResourceExhaustion(failure) && this.#log.appendRejection() !== 'closed')
-        this.#context.health.fail(failure)
-      throw failure
-    }
+  prepare(buffer: Buffer, position: number, filePosition: number): boolean {
+    if (filePosition === this.#filePosition) return true
+    this.decompressed = null
+    this.#filePosition = filePosition
+    if (batchIsControl(buffer, position) || !needsAsyncDecompression(buffer, position)) return true
+    this.#pending = decompressBatchAsync(buffer, position, DECOMPRESSION_LIMITS).then((result) => {
+      this.decompressed = Buffer.isBuffer(result) ? result : null
+    })
+    return false
+  }
+
+  async waitUntilReady(): Promise<void> {
+    await this.#pending
+    this.#pending = null
   }
 }

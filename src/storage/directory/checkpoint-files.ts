@@ -196,13 +196,8 @@ function escapeProperty(text: string): string {
   return text.replace(/[\\=:#!]/g, '\\$&')
 }
 
-const WEEKDAYS = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat']
-const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
-
 /** Formats a timestamp as Java does, for example `Tue Nov 24 05:58:11 UTC 2026`. */
 function formatJavaDate(ms: number): string {
-  const date = new Date(ms)
-  const day = String(date.getUTCDate()).padStart(2, '0')
-  const time = date.toISOString().slice(11, 19)
-  return `${WEEKDAYS[date.getUTCDay()]} ${MONTHS[date.getUTCMonth()]} ${day} ${time} UTC ${date.getUTCFullYear()}`
+  const [weekday, day, month, year, time] = new Date(ms).toUTCString().split(/,? /)
+  return `${weekday} ${month} ${day} ${time} UTC ${year}`
 }

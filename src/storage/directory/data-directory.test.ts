@@ -43,9 +43,9 @@ describe('DataDirectory identity', () => {
   it('rejects a different node ID or cluster ID', async () => {
     const fileSystem = new MemoryFileSystem()
     await (await openDirectory(fileSystem, { clusterId: 'ours' })).close()
-    await expect(openDirectory(fileSystem, { nodeId: 2 })).rejects.toMatchObject({ fault: 'mismatch' })
+    await expect(openDirectory(fileSystem, { nodeId: 2 })).rejects.toMatchObject({ kind: 'mismatch' })
     await expect(openDirectory(fileSystem, { clusterId: 'theirs' })).rejects.toMatchObject({
-      fault: 'mismatch',
+      kind: 'mismatch',
     })
     await (await openDirectory(fileSystem, { clusterId: 'ours' })).close()
   })
@@ -62,7 +62,7 @@ describe('DataDirectory identity', () => {
     const message = expect.stringMatching(`node.id=3, directory.id=${directoryId}, and the cluster.id`)
     for (const nodeId of [1, 3])
       await expect(openDirectory(fileSystem, { nodeId })).rejects.toMatchObject({
-        fault: 'mismatch',
+        kind: 'mismatch',
         message,
       })
   })
@@ -71,7 +71,7 @@ describe('DataDirectory identity', () => {
     const fileSystem = new MemoryFileSystem()
     const directory = await openDirectory(fileSystem, { processId: 4711 })
     await expect(openDirectory(fileSystem)).rejects.toMatchObject({
-      fault: 'locked',
+      kind: 'locked',
       message: expect.stringMatching(/\/data.*4711/),
     })
     await directory.close()
@@ -81,7 +81,7 @@ describe('DataDirectory identity', () => {
   it('reports a malformed meta.properties as corrupt instead of reinitializing', async () => {
     const fileSystem = new MemoryFileSystem()
     fileSystem.poke('/data/meta.properties', 0, Buffer.from('gibberish'))
-    await expect(openDirectory(fileSystem)).rejects.toMatchObject({ fault: 'corrupt' })
+    await expect(openDirectory(fileSystem)).rejects.toMatchObject({ kind: 'corrupt' })
   })
 })
 
@@ -95,8 +95,8 @@ describe('DataDirectory partitions', () => {
       directory.createPartition(spec),
     ])
     expect(log.status).toBe('fulfilled')
-    expect(again).toMatchObject({ status: 'rejected', reason: { fault: 'exists' } })
-    await expect(directory.createPartition(spec)).rejects.toMatchObject({ fault: 'exists' })
+    expect(again).toMatchObject({ status: 'rejected', reason: { kind: 'exists' } })
+    await expect(directory.createPartition(spec)).rejects.toMatchObject({ kind: 'exists' })
     const next = await openDirectory(fileSystem.crash())
     expect([...next.logs.keys()]).toEqual(['a.b-c_1-3'])
     expect(next.get('a.b-c_1', 3)).toMatchObject({ topicId: TOPIC_ID, startOffset: 0, endOffset: 0 })
@@ -186,7 +186,7 @@ describe('DataDirectory partitions', () => {
     const next = fileSystem.kill()
     await next.removeDirectory('/data/t-0')
     const log = (await openDirectory(next)).get('t', 0)!
-    expect([log.appendRejection(), log.damage?.fault, await next.stat('/data/t-0')]).toEqual([
+    expect([log.appendRejection(), log.damage?.kind, await next.stat('/data/t-0')]).toEqual([
       'damaged',
       'missing',
       null,
@@ -208,8 +208,8 @@ describe('DataDirectory partitions', () => {
     await settled()
     const closed = directory.close()
     await settled()
-    await expect(directory.deletePartition(logs[1]!)).rejects.toMatchObject({ fault: 'io' })
-    await expect(create(3)).rejects.toMatchObject({ fault: 'io' })
+    await expect(directory.deletePartition(logs[1]!)).rejects.toMatchObject({ kind: 'io' })
+    await expect(create(3)).rejects.toMatchObject({ kind: 'io' })
     resume()
     await closed
     const [deleted, created] = await Promise.allSettled(changes)
@@ -238,7 +238,7 @@ describe('DataDirectory partitions', () => {
       if (kind === 'rename') renamed = true
       return renamed && kind === 'write' ? 'io' : null
     }
-    await expect(directory.deletePartition(log)).rejects.toMatchObject({ fault: 'io' })
+    await expect(directory.deletePartition(log)).rejects.toMatchObject({ kind: 'io' })
     const next = await openDirectory(fileSystem.crash())
     expect(next.logs.size).toBe(0)
   })
@@ -284,7 +284,7 @@ describe('DataDirectory on a real disk', () => {
     expect((await readAll(log, 3000)).equals(Buffer.concat(batches))).toBe(true)
     const first = await readFile(join(path, 't-0', '00000000000000000000.log'))
     expect(first.equals(Buffer.concat(batches).subarray(0, first.length))).toBe(true)
-    await expect(openDirectory(nodeFileSystem, { path, config })).rejects.toMatchObject({ fault: 'locked' })
+    await expect(openDirectory(nodeFileSystem, { path, config })).rejects.toMatchObject({ kind: 'locked' })
     await directory.close()
     directory = await openDirectory(nodeFileSystem, { path, config })
     expect(directory.recoveryReports[0]!.outcome).toBe('clean')

@@ -1,13 +1,14 @@
 import { assert } from '../../base/assert.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { coalesce } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { BLANK_MARK, type Mark } from '../../raft/model/marks.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { boundedFileSystem } from '../files/bounded-file-system.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
-import { DirectorySyncBatcher } from '../files/directory-sync-batcher.ts'
 import { type DiskSpaceLimits, DiskSpaceMonitor } from '../files/disk-space-monitor.ts'
 import { DiskStallMonitor, type MonitoredLog } from '../files/disk-stall-monitor.ts'
 import {
@@ -16,30 +17,29 @@ import {
   parsePartitionName,
   partitionName,
 } from '../files/file-names.ts'
-import type { FileLock, FileSystem } from '../files/file-system.ts'
+import { type FileLock, syncDirectoryStrict } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import { type FileDescriptorSlots, OpenFileCache, UNLIMITED_FILE_SLOTS } from '../files/open-file-cache.ts'
 import {
   asStorageError,
   ignoreResourceExhaustion,
-  isResourceExhaustion,
+  isStorageError,
   StorageError,
 } from '../files/storage-error.ts'
 import { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { createJournalStallAdapter } from '../journal/journal-stall-adapter.ts'
 import { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
-import type { LogContext, LogHooks } from '../log/log-context.ts'
+import type { LogContext } from '../log/log-context.ts'
 import { Segment } from '../log/segment.ts'
 import { SegmentIndexCache } from '../log/segment-index-cache.ts'
 import { SegmentSummaryStore } from '../log/segment-summary-store.ts'
 import type { TailCache } from '../log/tail-cache.ts'
 import type { RecoveryReport } from '../recovery/log-loader.ts'
 import { checkDirectoryFormat, ensureFormatFile } from './directory-format.ts'
-import { type DirectoryIdentity, loadOrCreateIdentity } from './directory-identity.ts'
+import { type DirectoryIdentity, type IdentityOptions, loadOrCreateIdentity } from './directory-identity.ts'
 import { KafkaCheckpointWriter } from './kafka-checkpoint-writer.ts'
-import { openLogs, reopenLog } from './open-logs.ts'
+import { type OpenLogsOptions, openLogs, reopenLog } from './open-logs.ts'
 import { createPartitionDirectory } from './partition-directories.ts'
 import { PartitionOperationTracker } from './partition-operation-tracker.ts'
 import { throwIfRestoreUnfinished } from './restore-marker.ts'
@@ -50,23 +50,13 @@ const INDEX_BYTES_MAX = 67108864
 /** The limit on open files other than segments, such as indexes and snapshots, across all logs. */
 const AUXILIARY_FILES_MAX = 32
 
-export interface DataDirectoryOptions {
-  readonly path: string
-  readonly fileSystem: FileSystem
-  readonly environment: Environment
+export interface DataDirectoryOptions extends IdentityOptions, OpenLogsOptions {
   readonly logger: Logger
-  readonly nodeId: number
-  /** The expected cluster ID. Null accepts the stored ID, or generates one for a new directory. */
-  readonly clusterId: string | null
-  /** The ID to assign to a new data directory. Default: a random UUID. */
-  readonly directoryId?: Uuid | undefined
   /** Set while restoring a backup. Without it, opening a partly restored directory fails. */
   readonly isRestore?: boolean
   /** Written to the lock file, so that another process can report who holds the lock. */
   readonly processId?: number
   readonly tailCache: TailCache
-  configOf(topic: string, partition: number): LogConfig
-  hooksOf(topic: string, partition: number, topicId: Uuid): LogHooks
   readonly checkpointMs?: number
   readonly diskSpaceLimits?: DiskSpaceLimits
   /** The file descriptor budget for segment files. Default: unlimited. */
@@ -97,6 +87,8 @@ export class DataDirectory {
   readonly clusterId: string
   readonly directoryId: Uuid
   readonly journal: Journal
+  /** The disk's failure, latency and free-space status. Callers must not modify it. */
+  readonly health: DirectoryHealth
   readonly recoveryReports: readonly RecoveryReport[]
   /** Called once, synchronously, on a fatal I/O error. No write is acknowledged afterwards. */
   onFailure: ((failure: StorageError) => void) | null = null
@@ -108,13 +100,12 @@ export class DataDirectory {
   readonly #stallMonitor: DiskStallMonitor
   readonly #spaceMonitor: DiskSpaceMonitor
   /** Fsyncs the data directory after a partition directory is created or renamed. */
-  readonly #directorySync: DirectorySyncBatcher
+  readonly #syncDirectory = coalesce(() => syncDirectoryStrict(this.#context.fileSystem, this.path))
   readonly #operations: PartitionOperationTracker
-  #timer: Timer | null = null
+  readonly #checkpointTask: PeriodicTask
   #checkpointing: Promise<void> | null = null
   readonly #creating = new Set<string>()
   readonly #reopening = new Map<string, Promise<unknown>>()
-  #isClosed = false
   #cleanedLsn = 0
   /** Timers for the delayed removal of deleted partitions' directories. */
   readonly #removalTimers = new Set<Timer>()
@@ -131,12 +122,12 @@ export class DataDirectory {
     this.clusterId = meta.clusterId
     this.directoryId = meta.directoryId
     this.journal = context.journal
+    this.health = context.health
     this.recoveryReports = opened.recoveryReports
     this.#options = options
     this.#context = context
     this.#lock = lock
     this.#logs = opened.logs
-    this.#directorySync = new DirectorySyncBatcher(context.fileSystem, options.path)
     this.#operations = new PartitionOperationTracker(context)
     this.#checkpointWriter = new KafkaCheckpointWriter(options.fileSystem, options.environment, options.path)
     for (const { topic, partition, outcome } of opened.recoveryReports) {
@@ -145,14 +136,14 @@ export class DataDirectory {
       else this.#checkpointWriter.markEpochsUnknown(log)
     }
     context.health.onFailure((failure) => {
-      this.#timer?.cancel()
+      this.#checkpointTask.close()
       options.logger.error('data directory failed', { path: failure.path, error: failure.message })
       this.onFailure?.(failure)
     })
-    this.#stallMonitor = new DiskStallMonitor({ ...context, journal: createJournalStallAdapter(context) })
-    this.#stallMonitor.start()
+    this.#stallMonitor = new DiskStallMonitor(context, context.busyLogs, createJournalStallAdapter(context))
     this.#spaceMonitor = new DiskSpaceMonitor(context, this.path, options.diskSpaceLimits)
-    this.#scheduleCheckpoint()
+    const { environment, checkpointMs = CHECKPOINT_INTERVAL_MS } = options
+    this.#checkpointTask = new PeriodicTask(environment, checkpointMs, () => this.checkpoint()).start()
   }
 
   /**
@@ -182,18 +173,22 @@ export class DataDirectory {
         else logger.error('out of file descriptors; rejecting writes (raise ulimit -n)', { path: log })
       }
       const journal = await Journal.open({ fileSystem, environment, health, directory: path })
-      const segmentCache = new SegmentIndexCache({ indexBytesMax: INDEX_BYTES_MAX })
-      const openFiles = new OpenFileCache(
-        options.fileSystem,
+      const context: LogContext = {
+        fileSystem,
         environment,
-        options.fileSlots ?? UNLIMITED_FILE_SLOTS,
-      )
-      const { tailCache } = options
-      const context = {
-        ...{ fileSystem, environment, logger, health, journal, tailCache, segmentCache, openFiles },
-        busyLogs: new Set<MonitoredLog>(),
+        logger,
+        health,
+        journal,
+        tailCache: options.tailCache,
+        segmentCache: new SegmentIndexCache(INDEX_BYTES_MAX),
+        openFiles: new OpenFileCache(
+          options.fileSystem,
+          environment,
+          options.fileSlots ?? UNLIMITED_FILE_SLOTS,
+        ),
+        busyLogs: new Set(),
       }
-      const opened = await fileSystem.whileAlone(() => openLogs(options, context))
+      const opened = await fileSystem.withBlockingIo(() => openLogs(options, context))
       if (health.failure !== null) throw health.failure
       return new DataDirectory(options, meta, context, lock, opened)
     } catch (error) {
@@ -210,11 +205,6 @@ export class DataDirectory {
   /** The fatal I/O error that failed the data directory, or null if there was none. */
   get failure(): StorageError | null {
     return this.#context.health.failure
-  }
-
-  /** The disk's failure, latency and free-space status. Callers must not modify it. */
-  get health(): DirectoryHealth {
-    return this.#context.health
   }
 
   /** The number of times that a log has waited more than 2 s for the disk. */
@@ -251,15 +241,13 @@ export class DataDirectory {
     try {
       const lsn = await this.#operations.run(async () => {
         await createPartitionDirectory(fileSystem, path, topicId)
-        await this.#directorySync.sync()
+        await this.#syncDirectory()
         const identity = { ref, topicId, topic, partition, replicaId: request.replicaId }
         return journal.append({ type: 'create', ...identity, term: 0, startOffset: 0, marks: [initialMark] })
       })
       await journal.durable(lsn)
     } catch (error) {
-      const failure = asStorageError(error, path)
-      if (!isResourceExhaustion(failure)) health.fail(failure)
-      throw failure
+      throw health.failUnlessExhausted(error, path)
     } finally {
       this.#creating.delete(name)
     }
@@ -270,28 +258,21 @@ export class DataDirectory {
   }
 
   #openNew(path: string, group: JournalGroup, request: CreatePartitionOptions): Log {
-    const { fileSystem, openFiles, environment } = this.#context
+    const context = this.#context
     const { topic, topicId, partition } = request
-    const createdMs = environment.wallMs()
     const config = request.config ?? this.#options.configOf(topic, partition)
     const summaries = new SegmentSummaryStore(this.journal, group)
-    const segment = new Segment({
-      summaries,
-      fileSystem,
-      openFiles,
-      directory: path,
-      baseOffset: 0,
-      createdMs,
-      jitterMs: 0,
-      isOnDisk: false,
+    const segment = new Segment({ context, path, summaries }, 0, {
+      createdMs: context.environment.wallMs(),
       preallocatedBytes: config.shouldPreallocate ? config.segmentBytesMax : 0,
     })
     const hooks = this.#options.hooksOf(topic, partition, topicId)
-    hooks.restore(null, 0, new TimeSlice(environment))
-    return new Log(this.#context, {
+    hooks.restore(null, 0, new TimeSlice(context.environment))
+    const segments = [segment]
+    return new Log(context, {
       path,
       group,
-      segments: [segment],
+      segments,
       summaries,
       config,
       hooks,
@@ -347,11 +328,11 @@ export class DataDirectory {
     const lsn = await this.#operations.run(async () => {
       await log.discard()
       journal.unregisterClaim(log.group.ref)
-      if (log.damage?.fault === 'missing')
+      if (log.damage?.kind === 'missing')
         await this.#operations.retryOnExhaustion(() => fileSystem.makeDirectory(log.path), target)
       // Rename first: startup would import a partition directory that the journal no longer lists.
       await this.#operations.retryOnExhaustion(() => fileSystem.rename(log.path, target), target)
-      await this.#operations.retryOnExhaustion(() => this.#directorySync.sync(), target)
+      await this.#operations.retryOnExhaustion(this.#syncDirectory, target)
       return journal.append({ type: 'delete', ref: log.group.ref })
     })
     await journal.durable(lsn)
@@ -361,10 +342,8 @@ export class DataDirectory {
     const removal = environment.setTimer(health.deleteDelayMs(log.config.fileDeleteDelayMs), () => {
       this.#removalTimers.delete(removal)
       // After ENOSPC or EMFILE, the next startup removes the directory.
-      const onError = (error: unknown): void => {
-        if (!isResourceExhaustion(error)) health.fail(asStorageError(error, target))
-      }
-      if (health.failure === null) fileSystem.removeDirectory(target).catch(onError)
+      if (health.failure === null)
+        fileSystem.removeDirectory(target).catch((error) => health.failUnlessExhausted(error, target))
     })
     this.#removalTimers.add(removal)
   }
@@ -377,9 +356,7 @@ export class DataDirectory {
     try {
       await this.#storeCleanedEnds()
     } catch (error) {
-      const failure = asStorageError(error, this.path)
-      if (!isResourceExhaustion(failure)) this.#context.health.fail(failure)
-      throw failure
+      throw this.health.failUnlessExhausted(error, this.path)
     }
   }
 
@@ -395,16 +372,6 @@ export class DataDirectory {
       if (cleanedEnd !== null && cleanedEnd !== group.cleanedEnd)
         this.#cleanedLsn = journal.append({ type: 'cleaned', ref: group.ref, endOffset: cleanedEnd })
     await journal.durableUnlessFull(this.#cleanedLsn)
-  }
-
-  #scheduleCheckpoint(): void {
-    if (this.#isClosed || this.failure !== null) return
-    this.#timer = this.#options.environment.setTimer(
-      this.#options.checkpointMs ?? CHECKPOINT_INTERVAL_MS,
-      () => {
-        void this.checkpoint().finally(() => this.#scheduleCheckpoint())
-      },
-    )
   }
 
   /**
@@ -430,9 +397,8 @@ export class DataDirectory {
       await this.#storeCleanedEnds()
       await this.journal.checkpoint()
     } catch (error) {
-      const failure = asStorageError(error, this.path)
       // `missing` is harmless: a log was deleted during the checkpoint.
-      if (failure.fault !== 'missing' && !isResourceExhaustion(failure)) health.fail(failure)
+      if (!isStorageError(error, 'missing')) health.failUnlessExhausted(error, this.path)
     }
   }
 
@@ -458,14 +424,13 @@ export class DataDirectory {
   async close(): Promise<void> {
     if (this.#operations.isClosing) return
     await this.#operations.close()
-    this.#timer?.cancel()
+    this.#checkpointTask.close()
     this.#stallMonitor.close()
     await this.#spaceMonitor.close()
     // The next startup removes these directories.
     for (const removal of this.#removalTimers) removal.cancel()
     this.#removalTimers.clear()
     await this.#checkpointing
-    this.#isClosed = true
     const { health } = this.#context
     const { onExhaustionChange } = health
     // Closing a log clears its disk-full state. Do not log that as space becoming available.
@@ -474,7 +439,7 @@ export class DataDirectory {
     }
     try {
       const timeSlice = new TimeSlice(this.#options.environment)
-      await this.#context.fileSystem.whileAlone(async () => {
+      await this.#context.fileSystem.withBlockingIo(async () => {
         await forEachConcurrently([...this.#logs.values()], timeSlice, (log) => log.close())
         if (health.failure === null)
           await this.#checkpointWriter.write(this.#logs.values()).catch(ignoreResourceExhaustion)
@@ -490,5 +455,22 @@ export class DataDirectory {
     } finally {
       this.#lock.release()
     }
+  }
+}
+
+/**
+ * Adapts the Raft journal to the log interface that disk stall detection monitors. Log sequence numbers serve
+ * as offsets.
+ */
+function createJournalStallAdapter({ journal, health }: LogContext): MonitoredLog {
+  return {
+    path: journal.path,
+    get endOffset() {
+      return journal.lastLsn
+    },
+    get durableEndOffset() {
+      return journal.durableLsn
+    },
+    appendRejection: () => (health.isFull ? 'full' : null),
   }
 }

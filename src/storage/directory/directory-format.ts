@@ -9,7 +9,7 @@ import {
 import { RecordCursor } from '../../protocol/record-cursor.ts'
 import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../files/file-system.ts'
-import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
+import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
 
 /** Holds one line: the format version and the CRC-32C of its digits. Version 1 had no such file. */
 const FORMAT_FILE_NAME = 'format-version'
@@ -91,10 +91,5 @@ async function inferVersion(fileSystem: FileSystem, path: string): Promise<numbe
 }
 
 async function readOrEmpty(fileSystem: FileSystem, path: string): Promise<Buffer> {
-  try {
-    return (await readFileIfExists(fileSystem, path)) ?? Buffer.alloc(0)
-  } catch (error) {
-    if (isCorruptOrUnreadable(error)) return Buffer.alloc(0)
-    throw error
-  }
+  return (await readFileIfExists(fileSystem, path).catch(nullIfDamaged)) ?? Buffer.alloc(0)
 }

@@ -2,11 +2,11 @@ import type { Environment } from '../../base/environment.ts'
 import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { hasOtherVoters } from '../../raft/model/marks.ts'
 import { directoryOfReplica, nodeOfReplica } from '../../raft/model/replica-id.ts'
-import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../files/file-system.ts'
-import { FormatError } from '../files/format-error.ts'
+import { type FileSystem, replaceFileAtomically } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { loadJournal } from '../journal/journal-loader.ts'
 import { formatMetaProperties, type MetaProperties, parseMetaProperties } from './checkpoint-files.ts'
+import { parseFileIfExists } from './kafka-file-reader.ts'
 
 const META_NAME = 'meta.properties'
 
@@ -17,11 +17,12 @@ export interface DirectoryIdentity {
 }
 
 /** The location of a data directory and the identity that it is expected to have. */
-interface IdentityOptions {
+export interface IdentityOptions {
   readonly path: string
   readonly fileSystem: FileSystem
   readonly environment: Environment
   readonly nodeId: number
+  /** The expected cluster ID. Null accepts the stored ID, or generates one for a new directory. */
   readonly clusterId: string | null
   /** The ID to assign to a new data directory. Default: a random UUID. */
   readonly directoryId?: Uuid | undefined
@@ -32,7 +33,7 @@ interface IdentityOptions {
  * @throws StorageError if the file is unreadable or malformed.
  */
 export function readMetaProperties(fileSystem: FileSystem, path: string): Promise<MetaProperties | null> {
-  return readMetaFile(fileSystem, `${path}/${META_NAME}`)
+  return parseFileIfExists(fileSystem, `${path}/${META_NAME}`, parseMetaProperties)
 }
 
 /**
@@ -41,23 +42,13 @@ export function readMetaProperties(fileSystem: FileSystem, path: string): Promis
  */
 export async function loadOrCreateIdentity(options: IdentityOptions): Promise<DirectoryIdentity> {
   const { fileSystem, environment, path, nodeId } = options
-  const metaPath = `${path}/${META_NAME}`
-  const stored = await readMetaFile(fileSystem, metaPath)
+  const stored = await readMetaProperties(fileSystem, path)
   if (stored !== null) {
-    if (stored.nodeId !== nodeId) {
-      throw new StorageError(
-        'mismatch',
-        metaPath,
-        `the data directory belongs to node ${stored.nodeId}, but this broker is node ${nodeId}`,
-      )
-    }
-    if (options.clusterId !== null && stored.clusterId !== options.clusterId) {
-      throw new StorageError(
-        'mismatch',
-        metaPath,
-        `the data directory belongs to cluster ${stored.clusterId}, not ${options.clusterId}`,
-      )
-    }
+    const mismatch = (owner: string) =>
+      new StorageError('mismatch', `${path}/${META_NAME}`, `the data directory belongs to ${owner}`)
+    if (stored.nodeId !== nodeId) throw mismatch(`node ${stored.nodeId}, but this broker is node ${nodeId}`)
+    if (options.clusterId !== null && stored.clusterId !== options.clusterId)
+      throw mismatch(`cluster ${stored.clusterId}, not ${options.clusterId}`)
     const directoryId = stored.directoryId === null ? null : uuidFromString(stored.directoryId)
     if (directoryId !== null) return { clusterId: stored.clusterId, directoryId }
   }
@@ -79,13 +70,8 @@ export async function loadOrCreateIdentity(options: IdentityOptions): Promise<Di
  * @throws StorageError `mismatch` if the replicas belong to another broker or directory, or if they are
  * replicated and no cluster ID was given. The journal does not store the cluster ID.
  */
-async function recoverDirectoryId({
-  path,
-  fileSystem,
-  nodeId,
-  clusterId,
-  directoryId,
-}: IdentityOptions): Promise<Uuid | null> {
+async function recoverDirectoryId(options: IdentityOptions): Promise<Uuid | null> {
+  const { path, fileSystem, nodeId, clusterId, directoryId } = options
   const { groups } = await loadJournal(fileSystem, path)
   let id: Uuid | null = null
   for (const { replicaId, marks } of groups.values()) {
@@ -105,15 +91,4 @@ async function recoverDirectoryId({
     id = recoveredId
   }
   return id
-}
-
-async function readMetaFile(fileSystem: FileSystem, path: string): Promise<MetaProperties | null> {
-  const bytes = await readFileIfExists(fileSystem, path)
-  if (bytes === null) return null
-  try {
-    return parseMetaProperties(bytes.toString('utf8'))
-  } catch (error) {
-    if (error instanceof FormatError) throw new StorageError('corrupt', path, error.message, { cause: error })
-    throw error
-  }
 }

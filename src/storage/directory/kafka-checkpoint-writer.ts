@@ -1,27 +1,24 @@
 import type { Environment } from '../../base/environment.ts'
+import { coalesce } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { partitionName } from '../files/file-names.ts'
 import {
-  type FileContent,
   type FileSystem,
   type OpenFile,
-  openIfExists,
-  readFileIfExists,
   replaceFileAtomically,
+  withFile,
   writeFileAndSync,
   writeFully,
 } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
-import { FormatError } from '../files/format-error.ts'
-import { isCorruptOrUnreadable } from '../files/storage-error.ts'
+import { isCorruptOrUnreadable, nullIfDamaged, nullIfMissing } from '../files/storage-error.ts'
 import type { Log } from '../log/log.ts'
 import {
   formatLeaderEpochCheckpoint,
   formatOffsetCheckpoint,
   formatOffsetCheckpointHeader,
   formatOffsetCheckpointLine,
-  parseOffsetCheckpoint,
 } from './checkpoint-files.ts'
+import { parseFileIfExists, parseOffsetsByPartition } from './kafka-file-reader.ts'
 
 const CLEANER_CHECKPOINT_NAME = 'cleaner-offset-checkpoint'
 const LINES_PER_CHUNK = 500
@@ -49,8 +46,6 @@ export class KafkaCheckpointWriter {
   /** The contents of each log's leader epoch file, or null if a file may exist but has not been read. */
   readonly #epochs = new WeakMap<Log, string | null>()
   #cleanerText: string | null = null
-  #currentCleanerWrite: Promise<void> = Promise.resolve()
-  #nextCleanerWrite: Promise<void> | null = null
 
   constructor(fileSystem: FileSystem, environment: Environment, path: string) {
     this.#fileSystem = fileSystem
@@ -76,7 +71,9 @@ export class KafkaCheckpointWriter {
     for (const [name, offsetOf] of OFFSET_CHECKPOINTS) {
       const chunks = await formatCheckpointChunks(logList, offsetOf, timeSlice)
       if (areChunksEqual(this.#written.get(name), chunks)) continue
-      await this.#replace(`${this.#path}/${name}`, (file) => writeChunks(file, chunks))
+      const path = `${this.#path}/${name}`
+      await writeFileAndSync(this.#fileSystem, `${path}.tmp`, (file) => writeChunks(file, chunks))
+      await this.#fileSystem.rename(`${path}.tmp`, path)
       this.#written.set(name, chunks)
     }
     await forEachConcurrently(logList, timeSlice, (log) => this.#writeEpochs(log))
@@ -105,13 +102,10 @@ export class KafkaCheckpointWriter {
 
   /** Replaces a file that needs no durability. The file may be empty after a power failure. */
   async #replaceUnsynced(path: string, content: Buffer): Promise<void> {
-    const file = await this.#fileSystem.open(`${path}.tmp`, 'append-or-create')
-    try {
+    await withFile(this.#fileSystem, `${path}.tmp`, 'append-or-create', async (file) => {
       await file.truncate(0)
       await writeFully(file, [content], 0)
-    } finally {
-      await file.close()
-    }
+    })
     await this.#fileSystem.rename(`${path}.tmp`, path)
   }
 
@@ -119,20 +113,7 @@ export class KafkaCheckpointWriter {
    * Durably writes `cleaner-offset-checkpoint`. All calls made during a write share the next write, because
    * thousands of partitions may be deleted at once.
    */
-  writeCleanerCheckpoint(logs: Iterable<Log>): Promise<void> {
-    this.#nextCleanerWrite ??= this.#queueCleanerWrite(logs, this.#currentCleanerWrite)
-    return this.#nextCleanerWrite
-  }
-
-  async #queueCleanerWrite(logs: Iterable<Log>, previous: Promise<void>): Promise<void> {
-    await previous
-    this.#nextCleanerWrite = null
-    const writing = this.#writeCleanerFile(logs)
-    this.#currentCleanerWrite = writing.catch(() => {})
-    await writing
-  }
-
-  async #writeCleanerFile(logs: Iterable<Log>): Promise<void> {
+  readonly writeCleanerCheckpoint = coalesce(async (logs: Iterable<Log>) => {
     const entries: { topic: string; partition: number; offset: number }[] = []
     for (const { topic, partition, cleanedEnd } of logs)
       if (cleanedEnd !== null) entries.push({ topic, partition, offset: cleanedEnd })
@@ -140,12 +121,7 @@ export class KafkaCheckpointWriter {
     if (this.#cleanerText === text) return
     await replaceFileAtomically(this.#fileSystem, this.#path, CLEANER_CHECKPOINT_NAME, Buffer.from(text))
     this.#cleanerText = text
-  }
-
-  async #replace(path: string, content: FileContent): Promise<void> {
-    await writeFileAndSync(this.#fileSystem, `${path}.tmp`, content)
-    await this.#fileSystem.rename(`${path}.tmp`, path)
-  }
+  })
 }
 
 /**
@@ -172,18 +148,10 @@ async function formatCheckpointChunks(
 
 /** Returns whether the file exists, is readable and contains exactly `content`. */
 async function hasContent(fileSystem: FileSystem, path: string, content: Buffer): Promise<boolean> {
-  const file = await openIfExists(fileSystem, path)
-  if (file === null) return false
-  try {
-    const actual = Buffer.allocUnsafe(content.length + 1)
-    const count = await file.read(actual, 0)
-    return count === content.length && content.equals(actual.subarray(0, count))
-  } catch (error) {
-    if (isCorruptOrUnreadable(error)) return false
-    throw error
-  } finally {
-    await file.close()
-  }
+  const actual = Buffer.allocUnsafe(content.length + 1)
+  const reading = withFile(fileSystem, path, 'read', (file) => file.read(actual, 0))
+  const count = await reading.catch(nullIfMissing).catch(nullIfDamaged)
+  return count === content.length && content.equals(actual.subarray(0, count))
 }
 
 function areChunksEqual(a: readonly string[] | undefined, b: readonly string[]): boolean {
@@ -220,14 +188,12 @@ export async function loadCleanerCheckpoint(
   fileSystem: FileSystem,
   path: string,
 ): Promise<(name: string) => number | null> {
+  const reading = parseFileIfExists(fileSystem, `${path}/${CLEANER_CHECKPOINT_NAME}`, parseOffsetsByPartition)
   try {
-    const bytes = await readFileIfExists(fileSystem, `${path}/${CLEANER_CHECKPOINT_NAME}`)
-    if (bytes === null) return () => null
-    const entries = parseOffsetCheckpoint(bytes.toString('utf8'))
-    const ends = new Map(entries.map((entry) => [partitionName(entry.topic, entry.partition), entry.offset]))
-    return (name) => ends.get(name) ?? null
+    const ends = await reading
+    return (name) => ends?.get(name) ?? null
   } catch (error) {
-    if (!(error instanceof FormatError || isCorruptOrUnreadable(error))) throw error
+    if (!isCorruptOrUnreadable(error)) throw error
     return () => 0
   }
 }

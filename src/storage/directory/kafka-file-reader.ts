@@ -17,7 +17,7 @@ import {
 export class KafkaFileReader {
   readonly #fileSystem: FileSystem
   readonly #path: string
-  readonly #checkpoints = new Map<string, Promise<ReadonlyMap<string, number>>>()
+  readonly #checkpoints = new Map<string, Promise<ReadonlyMap<string, number> | null>>()
 
   constructor(fileSystem: FileSystem, path: string) {
     this.#fileSystem = fileSystem
@@ -38,26 +38,20 @@ export class KafkaFileReader {
   }
 
   async #readOffset(file: string, name: string): Promise<number | null> {
-    if (!this.#checkpoints.has(file)) this.#checkpoints.set(file, this.#load(`${this.#path}/${file}`))
+    if (!this.#checkpoints.has(file))
+      this.#checkpoints.set(file, this.#parseUnlessEmpty(file, parseOffsetsByPartition))
     return (await this.#checkpoints.get(file))?.get(name) ?? null
   }
 
-  async #load(path: string): Promise<ReadonlyMap<string, number>> {
-    const bytes = await readFileIfExists(this.#fileSystem, path)
-    const offsets = new Map<string, number>()
-    if (bytes === null || bytes.length === 0) return offsets
-    for (const entry of parseOrThrow(path, () => parseOffsetCheckpoint(bytes.toString('utf8')))) {
-      offsets.set(partitionName(entry.topic, entry.partition), entry.offset)
-    }
-    return offsets
+  #parseUnlessEmpty<T>(file: string, parse: (text: string) => T): Promise<T | null> {
+    const path = `${this.#path}/${file}`
+    return parseFileIfExists(this.#fileSystem, path, (text) => (text === '' ? null : parse(text)))
   }
 
   /** Returns the topic ID in the partition's `partition.metadata`, or null if the file is missing. */
-  async readTopicId(name: string): Promise<Uuid | null> {
+  readTopicId(name: string): Promise<Uuid | null> {
     const path = `${this.#path}/${name}/partition.metadata`
-    const bytes = await readFileIfExists(this.#fileSystem, path)
-    if (bytes === null) return null
-    return parseOrThrow(path, () => parsePartitionMetadata(bytes.toString('utf8')))
+    return parseFileIfExists(this.#fileSystem, path, parsePartitionMetadata)
   }
 
   /**
@@ -68,7 +62,7 @@ export class KafkaFileReader {
    */
   async checkOwner(name: string, topicId: Uuid, topics: ReadonlyMap<Uuid, string>): Promise<void> {
     const storedId = await this.readTopicId(name).catch((error: unknown) => {
-      if (error instanceof StorageError && error.fault === 'corrupt') return null
+      if (error instanceof StorageError && error.kind === 'corrupt') return null
       throw error
     })
     const owner = storedId === null || storedId === topicId ? undefined : topics.get(storedId)
@@ -82,16 +76,28 @@ export class KafkaFileReader {
    * epochs.
    */
   async readLeaderEpochs(name: string): Promise<readonly EpochStart[]> {
-    const path = `${this.#path}/${name}/leader-epoch-checkpoint`
-    const bytes = await readFileIfExists(this.#fileSystem, path)
-    if (bytes === null || bytes.length === 0) return []
-    return parseOrThrow(path, () => parseLeaderEpochCheckpoint(bytes.toString('utf8')))
+    return (await this.#parseUnlessEmpty(`${name}/leader-epoch-checkpoint`, parseLeaderEpochCheckpoint)) ?? []
   }
 }
 
-function parseOrThrow<T>(path: string, parse: () => T): T {
+/** Parses a Kafka offset checkpoint file into a map from `<topic>-<partition>` to the offset. */
+export function parseOffsetsByPartition(text: string): ReadonlyMap<string, number> {
+  const entries = parseOffsetCheckpoint(text)
+  return new Map(entries.map(({ topic, partition, offset }) => [partitionName(topic, partition), offset]))
+}
+
+/**
+ * Reads and parses a text file. Resolves to null if the file does not exist.
+ * @throws StorageError `corrupt` if `parse` throws a `FormatError`
+ */
+export async function parseFileIfExists<T>(
+  fileSystem: FileSystem,
+  path: string,
+  parse: (text: string) => T,
+): Promise<T | null> {
+  const bytes = await readFileIfExists(fileSystem, path)
   try {
-    return parse()
+    return bytes === null ? null : parse(bytes.toString('utf8'))
   } catch (error) {
     if (error instanceof FormatError) throw new StorageError('corrupt', path, error.message, { cause: error })
     throw error

@@ -3,18 +3,20 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { Mark } from '../../raft/model/marks.ts'
 import { parsePartitionName, partitionName } from '../files/file-names.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
+import { groupsByPartitionName } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import type { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
-import { openLog, type RecoveryReport, type ScannedEpoch } from '../recovery/log-loader.ts'
+import { LogLoader, type RecoveryReport, type ScannedEpoch } from '../recovery/log-loader.ts'
 import { loadCleanerCheckpoint } from './kafka-checkpoint-writer.ts'
 import { KafkaFileReader } from './kafka-file-reader.ts'
 import { handleMissingPartitions } from './partition-directories.ts'
 
 const DELETED_DIRECTORY = /-delete$/
 
-interface OpenLogsOptions {
+/** The location of a data directory, and the settings and callbacks of its logs. */
+export interface OpenLogsOptions {
   readonly path: string
   configOf(topic: string, partition: number): LogConfig
   hooksOf(topic: string, partition: number, topicId: Uuid): LogHooks
@@ -29,16 +31,13 @@ export async function openLogs(
   const kafkaFiles = new KafkaFileReader(fileSystem, options.path)
   const logs = new Map<string, Log>()
   const reports: RecoveryReport[] = []
-  const groups = new Map([...journal.groups.values()].map((group) => [nameOf(group), group]))
+  const groups = groupsByPartitionName(journal)
   const entries = await fileSystem.list(options.path)
   const names = entries.filter((name) => parsePartitionName(name) !== null)
   const present = new Set(names)
   const deleted = entries.filter((name) => DELETED_DIRECTORY.test(name))
   const missing = new Map([...groups].filter(([name]) => !present.has(name)))
-  const { recreated, offline } = await handleMissingPartitions(missing, deleted, {
-    ...context,
-    path: options.path,
-  })
+  const { recreated, offline } = await handleMissingPartitions(context, options.path, missing, deleted)
   await journal.durable(journal.lastLsn)
   for (const name of deleted) await fileSystem.removeDirectory(`${options.path}/${name}`)
   const cleanedEndOf = await loadCleanerCheckpoint(fileSystem, options.path)
@@ -79,13 +78,16 @@ export async function reopenLog(options: OpenLogsOptions, context: LogContext, l
   const { group, cleanedEnd } = log
   const kafkaFiles = new KafkaFileReader(context.fileSystem, options.path)
   const state = { cleanedEnd, purgedEnd: 0, isMissing: false }
-  const opened = await openPartition(options, context, kafkaFiles, nameOf(group), group, state)
+  const opened = await openPartition(
+    options,
+    context,
+    kafkaFiles,
+    partitionName(log.topic, log.partition),
+    group,
+    state,
+  )
   await context.journal.durable(context.journal.lastLsn)
   return opened!.log
-}
-
-function nameOf(group: JournalGroup): string {
-  return partitionName(group.topic, group.partition)
 }
 
 async function openPartition(
@@ -108,7 +110,7 @@ async function openPartition(
     return null
   }
   const epochs = isImport ? await kafkaFiles.readLeaderEpochs(name) : []
-  const opened = await openLog(context, {
+  const opened = await new LogLoader(context, {
     path,
     topic,
     partition,
@@ -126,7 +128,7 @@ async function openPartition(
       journal.append({ type: 'create', ...identity, term: marks.at(-1)!.term, startOffset, marks })
       return journal.groups.get(ref)!
     },
-  })
+  }).run()
   logRecovery(context, opened.log, opened.report)
   const { endOffset } = opened.log
   const recoveryPoint = isImport ? await kafkaFiles.readRecoveryPoint(name) : null
@@ -148,7 +150,7 @@ function logRecovery({ logger }: LogContext, log: Log, report: RecoveryReport): 
     logger.error('a segment file is missing or truncated; fetching its records returns CORRUPT_MESSAGE', {
       ...{ topic, partition, path: log.path, firstOffset: baseOffset, lastOffset: endOffset - 1, action },
     })
-  if (error?.fault === 'missing')
+  if (error?.kind === 'missing')
     logger.error('partition directory is missing; the partition is offline', {
       topic,
       partition,
@@ -159,7 +161,7 @@ function logRecovery({ logger }: LogContext, log: Log, report: RecoveryReport): 
     logger.error('partition log is corrupt', { ...fields, error: error.message, action })
   else if (outcome === 'truncated')
     logger.warn('truncated an incomplete log write', { ...fields, truncatedBytes })
-  else logger.debug('log opened', { ...fields, outcome: outcome === 'intact' ? 'intact' : outcome })
+  else logger.debug('log opened', { ...fields, outcome })
 }
 
 async function hasSegment(context: LogContext, path: string): Promise<boolean> {

@@ -1,10 +1,9 @@
-import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { hasOtherVoters } from '../../raft/model/marks.ts'
 import { isDeletedPartitionName } from '../files/file-names.ts'
 import { type FileSystem, replaceFileAtomically } from '../files/file-system.ts'
-import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
+import type { LogContext } from '../log/log-context.ts'
 import { formatPartitionMetadata } from './checkpoint-files.ts'
 
 const PARTITION_METADATA_NAME = 'partition.metadata'
@@ -19,12 +18,8 @@ export async function createPartitionDirectory(
   topicId: Uuid,
 ): Promise<void> {
   await fileSystem.makeDirectory(path)
-  await replaceFileAtomically(
-    fileSystem,
-    path,
-    PARTITION_METADATA_NAME,
-    Buffer.from(formatPartitionMetadata(topicId)),
-  )
+  const content = Buffer.from(formatPartitionMetadata(topicId))
+  await replaceFileAtomically(fileSystem, path, PARTITION_METADATA_NAME, content)
 }
 
 /**
@@ -34,9 +29,10 @@ export async function createPartitionDirectory(
  * original back.
  */
 export async function handleMissingPartitions(
+  { fileSystem, journal, logger }: LogContext,
+  path: string,
   missing: ReadonlyMap<string, JournalGroup>,
   deleted: readonly string[],
-  { path, fileSystem, journal, logger }: DirectoryContext,
 ): Promise<{ recreated: string[]; offline: Set<string> }> {
   const recreated: string[] = []
   const offline = new Set<string>()
@@ -59,11 +55,4 @@ export async function handleMissingPartitions(
   }
   if (recreated.length > 0) await fileSystem.syncDirectory(path)
   return { recreated, offline }
-}
-
-interface DirectoryContext {
-  readonly path: string
-  readonly fileSystem: FileSystem
-  readonly journal: Journal
-  readonly logger: Logger
 }

@@ -1,5 +1,6 @@
-import { EXHAUSTION_RETRY_MS } from '../files/retry-on-exhaustion.ts'
-import { asStorageError, isResourceExhaustion, StorageError } from '../files/storage-error.ts'
+import { setMaxListeners } from 'node:events'
+import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
+import { StorageError } from '../files/storage-error.ts'
 import type { LogContext } from '../log/log-context.ts'
 
 /**
@@ -9,21 +10,21 @@ import type { LogContext } from '../log/log-context.ts'
 export class PartitionOperationTracker {
   readonly #context: LogContext
   readonly #inFlight = new Set<Promise<number>>()
-  /** Callbacks that wake the operations waiting to retry after ENOSPC or EMFILE. */
-  readonly #retryWaiters = new Set<() => void>()
-  #isClosing = false
+  readonly #closing = new AbortController()
 
   constructor(context: LogContext) {
     this.#context = context
+    // Thousands of deletions may be waiting to retry.
+    setMaxListeners(0, this.#closing.signal)
   }
 
   get isClosing(): boolean {
-    return this.#isClosing
+    return this.#closing.signal.aborted
   }
 
   /** @throws StorageError if the data directory is closing. */
   throwIfClosing(path: string): void {
-    if (this.#isClosing) throw new StorageError('io', path, 'the data directory is closing')
+    if (this.isClosing) throw new StorageError('io', path, 'the data directory is closing')
   }
 
   /** Runs and tracks `work`, which resolves to the log sequence number (LSN) of its Raft journal record. */
@@ -43,30 +44,16 @@ export class PartitionOperationTracker {
    */
   async retryOnExhaustion(step: () => Promise<void>, path: string): Promise<void> {
     const { environment, health } = this.#context
-    for (;;) {
-      try {
-        return await step()
-      } catch (error) {
-        const failure = asStorageError(error, path)
-        if (!isResourceExhaustion(failure)) health.fail(failure)
-        if (!isResourceExhaustion(failure) || this.#isClosing) throw failure
-      }
-      await new Promise<void>((resolve) => {
-        const wake = (): void => {
-          timer.cancel()
-          this.#retryWaiters.delete(wake)
-          resolve()
-        }
-        const timer = environment.setTimer(EXHAUSTION_RETRY_MS, wake)
-        this.#retryWaiters.add(wake)
-      })
+    try {
+      await retryOnExhaustion(environment, step, () => this.isClosing, this.#closing.signal)
+    } catch (error) {
+      throw health.failUnlessExhausted(error, path)
     }
   }
 
   /** Stops retries and new operations, and waits for the operations in progress. */
   async close(): Promise<void> {
-    this.#isClosing = true
-    for (const wake of this.#retryWaiters) wake()
+    this.#closing.abort()
     await Promise.allSettled(this.#inFlight)
   }
 }

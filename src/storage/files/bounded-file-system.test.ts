@@ -26,5 +26,5 @@ it('limits the number of open files and completes all queued operations', async 
 it('releases the slot of a failed open', async () => {
   const fileSystem = boundedFileSystem(new MemoryFileSystem(), 1)
   for (let attempt = 0; attempt < 3; attempt++)
-    await expect(fileSystem.open('/none', 'read')).rejects.toMatchObject({ fault: 'missing' })
+    await expect(fileSystem.open('/none', 'read')).rejects.toMatchObject({ kind: 'missing' })
 })

@@ -1,4 +1,9 @@
-import type { ResourceExhaustion, StorageError } from './storage-error.ts'
+import {
+  asStorageError,
+  isResourceExhaustion,
+  type ResourceExhaustion,
+  type StorageError,
+} from './storage-error.ts'
 
 /**
  * The failure, latency and free-space status of a data directory.
@@ -84,5 +89,12 @@ export class DirectoryHealth {
     if (this.#failure !== null) return
     this.#failure = error
     for (const listener of this.#listeners) listener(error)
+  }
+
+  /** Fails the directory unless `error` is ENOSPC or EMFILE. Returns the error as a `StorageError`. */
+  failUnlessExhausted(error: unknown, path: string): StorageError {
+    const failure = asStorageError(error, path)
+    if (!isResourceExhaustion(failure)) this.fail(failure)
+    return failure
   }
 }

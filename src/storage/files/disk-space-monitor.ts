@@ -1,5 +1,6 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { DirectoryHealth } from './directory-health.ts'
 import { RESERVE_FILE_NAME } from './file-names.ts'
 import { type FileSystem, type OpenFile, writeFileAndSync, writeFully } from './file-system.ts'
@@ -29,7 +30,8 @@ export interface DiskSpaceLimits {
 
 const DEFAULT_LIMITS: DiskSpaceLimits = { lowPercent: 10, criticalPercent: 5 }
 
-interface MonitorContext {
+/** The dependencies of the code that accesses or monitors a data directory's disk. */
+export interface DiskContext {
   readonly environment: Environment
   readonly logger: Logger
   readonly health: DirectoryHealth
@@ -47,57 +49,45 @@ interface DiskSpace {
  * a log hits ENOSPC.
  */
 export class DiskSpaceMonitor {
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #health: DirectoryHealth
-  readonly #fileSystem: FileSystem
+  readonly #context: DiskContext
   readonly #directory: string
   readonly #limits: DiskSpaceLimits
   #reservedBytes = 0
   #criticalSinceMs: number | null = null
-  #timer: Timer | null = null
+  readonly #task: PeriodicTask
   #currentPoll: Promise<void> = Promise.resolve()
 
-  constructor(context: MonitorContext, directory: string, limits: DiskSpaceLimits = DEFAULT_LIMITS) {
-    this.#environment = context.environment
-    this.#logger = context.logger
-    this.#health = context.health
-    this.#fileSystem = context.fileSystem
+  constructor(context: DiskContext, directory: string, limits: DiskSpaceLimits = DEFAULT_LIMITS) {
+    this.#context = context
     this.#directory = directory
     this.#limits = limits
-    this.#schedulePoll()
-  }
-
-  #schedulePoll(): void {
-    this.#timer = this.#environment.setTimer(POLL_INTERVAL_MS, () => {
+    this.#task = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
       // Ignore disk errors: other operations detect them, and the next poll retries.
       this.#currentPoll = this.#poll().catch(() => {})
-      void this.#currentPoll.then(() => {
-        if (this.#timer !== null) this.#schedulePoll()
-      })
-    })
+      return this.#currentPoll
+    }).start()
   }
 
   /** Stops polling and waits for the current poll. The reserve file stays on disk for the next startup. */
   async close(): Promise<void> {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#task.close()
     await this.#currentPoll
   }
 
   async #poll(): Promise<void> {
-    const health = this.#health
+    const { health, fileSystem } = this.#context
     if (health.failure !== null) return
-    const freeBytes = await this.#fileSystem.freeBytes(this.#directory)
-    const totalBytes = await this.#fileSystem.totalBytes(this.#directory)
+    const freeBytes = await fileSystem.freeBytes(this.#directory)
+    const totalBytes = await fileSystem.totalBytes(this.#directory)
     if (!Number.isFinite(totalBytes)) return this.#updateLevel({ freeBytes, totalBytes: freeBytes })
-    if (this.#reservedBytes === 0 && health.spaceLevel === 'normal') await this.#loadReserve()
+    // A previous run may have left the file, or an operator may have deleted it.
+    this.#reservedBytes = (await fileSystem.stat(this.#reservePath))?.byteLength ?? 0
     this.#updateLevel({ freeBytes: freeBytes + this.#reservedBytes, totalBytes })
     await this.#updateReserve({ freeBytes, totalBytes })
   }
 
   #updateLevel({ freeBytes, totalBytes }: DiskSpace): void {
-    const health = this.#health
+    const { health, logger, environment } = this.#context
     const { lowPercent, criticalPercent } = this.#limits
     const isBelow = (percent: number, bytesMax: number, wasBelow: boolean): boolean =>
       freeBytes < Math.min((totalBytes * percent) / 100, bytesMax) * (wasBelow ? HYSTERESIS_FACTOR : 1)
@@ -108,15 +98,15 @@ export class DiskSpaceMonitor {
     health.spaceLevel = level
     if (level !== previousLevel) {
       const fields = { path: this.#directory, freeBytes, totalBytes }
-      if (level === 'normal') this.#logger.info('free disk space is back to normal', fields)
-      else if (level === 'low') this.#logger.warn('disk space is low', fields)
+      if (level === 'normal') logger.info('free disk space is back to normal', fields)
+      else if (level === 'low') logger.warn('disk space is low', fields)
       else
-        this.#logger.error(
+        logger.error(
           'disk space is critically low; handing leadership to other brokers where possible and rejecting produce requests otherwise',
           fields,
         )
     }
-    const nowMs = this.#environment.monotonicMs()
+    const nowMs = environment.monotonicMs()
     this.#criticalSinceMs = isCritical ? (this.#criticalSinceMs ?? nowMs) : null
     health.isLowOnSpace = isCritical && (health.isFull || nowMs - this.#criticalSinceMs! >= CRITICAL_GRACE_MS)
     if (!isCritical) health.isReserveReleased = false
@@ -126,24 +116,16 @@ export class DiskSpaceMonitor {
     return `${this.#directory}/${RESERVE_FILE_NAME}`
   }
 
-  /** Picks up a reserve file left by a previous run. */
-  async #loadReserve(): Promise<void> {
-    this.#reservedBytes = (await this.#fileSystem.stat(this.#reservePath))?.byteLength ?? 0
-  }
-
   async #updateReserve({ freeBytes, totalBytes }: DiskSpace): Promise<void> {
-    const health = this.#health
+    const { health, logger, fileSystem } = this.#context
     const bytes = Math.floor(Math.min(totalBytes * RESERVE_FRACTION, RESERVE_BYTES_MAX))
     if (this.#reservedBytes > 0 && (health.isFull || health.spaceLevel === 'normal')) {
-      await this.#fileSystem.unlink(this.#reservePath)
-      this.#reservedBytes = 0
+      await fileSystem.unlink(this.#reservePath)
       if (!health.isFull) return
       health.isReserveReleased = true
-      this.#logger.warn(
+      logger.warn(
         'disk is full; released the reserved space so that metadata changes, offset commits and deletions can continue',
-        {
-          path: this.#directory,
-        },
+        { path: this.#directory },
       )
     } else if (
       this.#reservedBytes === 0 &&
@@ -160,11 +142,9 @@ export class DiskSpaceMonitor {
       for (let at = 0; at < byteLength; at += zeros.length)
         await writeFully(file, [zeros.subarray(0, byteLength - at)], at)
     }
-    try {
-      await writeFileAndSync(this.#fileSystem, this.#reservePath, write)
-      this.#reservedBytes = byteLength
-    } catch {
-      await this.#fileSystem.unlink(this.#reservePath)
-    }
+    const { fileSystem } = this.#context
+    await writeFileAndSync(fileSystem, this.#reservePath, write).catch(() =>
+      fileSystem.unlink(this.#reservePath),
+    )
   }
 }

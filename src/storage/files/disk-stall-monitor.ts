@@ -1,6 +1,5 @@
-import type { Environment, Timer } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
-import type { DirectoryHealth } from './directory-health.ts'
+import { PeriodicTask } from '../../base/timing.ts'
+import type { DiskContext } from './disk-space-monitor.ts'
 
 const POLL_INTERVAL_MS = 1000
 /** A disk wait of `SLOW_MS` logs a warning. After `STALLED_MS`, writes are rejected (ADR 8). */
@@ -29,56 +28,39 @@ interface WaitState {
 export class DiskStallMonitor {
   /** The number of times that a log has waited more than 2 s for the disk. */
   slowCount = 0
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #health: DirectoryHealth
+  readonly #context: DiskContext
   readonly #busyLogs: Set<MonitoredLog>
   readonly #journal: MonitoredLog
   readonly #waiting = new Map<MonitoredLog, WaitState>()
-  #timer: Timer | null = null
+  readonly #task: PeriodicTask
 
-  constructor(options: {
-    environment: Environment
-    logger: Logger
-    health: DirectoryHealth
-    /** Must include every log with unsynced writes. The monitor removes logs that have none. */
-    busyLogs: Set<MonitoredLog>
-    /**
-     * The Raft journal, whose writes of terms, votes and durability claims can stall while all logs are idle.
-     */
-    journal: MonitoredLog
-  }) {
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#health = options.health
-    this.#busyLogs = options.busyLogs
-    this.#journal = options.journal
-  }
-
-  start(): void {
-    this.#timer = this.#environment.setTimer(POLL_INTERVAL_MS, () => {
-      this.#poll()
-      this.start()
-    })
+  /**
+   * `busyLogs` must include every log with unsynced writes; the monitor removes logs that have none. `journal`
+   * is the Raft journal, whose writes can stall while all logs are idle.
+   */
+  constructor(context: DiskContext, busyLogs: Set<MonitoredLog>, journal: MonitoredLog) {
+    this.#context = context
+    this.#busyLogs = busyLogs
+    this.#journal = journal
+    this.#task = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => this.#poll()).start()
   }
 
   close(): void {
-    this.#timer?.cancel()
+    this.#task.close()
     this.#waiting.clear()
   }
 
   #poll(): void {
-    const nowMs = this.#environment.monotonicMs()
+    const { environment, logger, health } = this.#context
+    const nowMs = environment.monotonicMs()
     let longestMs = 0
     let newlySlow: MonitoredLog | null = null
-    const noLongerWaiting = this.#waiting.size === 0 ? null : new Map(this.#waiting)
     this.#busyLogs.add(this.#journal)
     for (const log of this.#busyLogs) {
       if (log.endOffset <= log.durableEndOffset) {
         this.#busyLogs.delete(log)
         continue
       }
-      noLongerWaiting?.delete(log)
       const waitedMs = this.#trackWaitMs(log, nowMs)
       if (waitedMs < SLOW_MS) continue
       longestMs = Math.max(longestMs, waitedMs)
@@ -88,11 +70,16 @@ export class DiskStallMonitor {
       this.slowCount++
       newlySlow ??= log
     }
-    for (const log of noLongerWaiting?.keys() ?? []) this.#waiting.delete(log)
+    for (const log of this.#waiting.keys()) if (!this.#busyLogs.has(log)) this.#waiting.delete(log)
     if (newlySlow !== null)
-      this.#logger.warn('disk is slow; writes are delayed', { path: newlySlow.path, ms: longestMs })
-    this.#health.isSlow = longestMs >= SLOW_MS
-    this.#setStalled(longestMs >= STALLED_MS, longestMs)
+      logger.warn('disk is slow; writes are delayed', { path: newlySlow.path, ms: longestMs })
+    health.isSlow = longestMs >= SLOW_MS
+    const isStalled = longestMs >= STALLED_MS
+    if (isStalled === health.isStalled) return
+    health.isStalled = isStalled
+    if (isStalled)
+      logger.error('disk is not responding; rejecting writes until it recovers', { ms: longestMs })
+    else logger.info('disk is responding again; accepting writes', {})
   }
 
   /**
@@ -110,13 +97,5 @@ export class DiskStallMonitor {
     }
     state.pollCount++
     return state.pollCount < 2 ? 0 : nowMs - state.sinceMs
-  }
-
-  #setStalled(isStalled: boolean, longestMs: number): void {
-    if (isStalled === this.#health.isStalled) return
-    this.#health.isStalled = isStalled
-    if (isStalled)
-      this.#logger.error('disk is not responding; rejecting writes until it recovers', { ms: longestMs })
-    else this.#logger.info('disk is responding again; accepting writes', {})
   }
 }

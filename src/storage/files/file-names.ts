@@ -10,7 +10,7 @@
 export const JOURNAL_NAME = 'raft.journal'
 export const JOURNAL_SNAPSHOT_NAME = 'raft.snapshot'
 /** The temporary file that far-future timers are spilled to. It is unlinked right after it is created. */
-export const TIMER_SPILL_FILE_NAME = '.moments'
+export const TIMER_SPILL_FILE_NAME = '.timer-spill'
 
 /** The placeholder file that reserves emergency disk space while space is low. See `DiskSpaceMonitor`. */
 export const RESERVE_FILE_NAME = '.reserve'
@@ -21,6 +21,8 @@ export const SNAPSHOT_SUFFIX = '.snapshot'
 export const CLEANED_SUFFIX = '.cleaned'
 /** The suffix of a finished segment file that is about to replace existing segments. */
 export const SWAP_SUFFIX = '.swap'
+/** The suffix of a segment file that a repair is still writing. Startup deletes leftover files. */
+export const REPAIR_TEMP_SUFFIX = '.repaired.tmp'
 
 /** Formats an offset for a file name, zero-padded to 20 digits. */
 export function formatFileOffset(offset: number): string {
@@ -52,8 +54,7 @@ export function partitionName(topic: string, partition: number): string {
  */
 export function parsePartitionName(name: string): { topic: string; partition: number } | null {
   const match = /^([a-zA-Z0-9._-]{1,249})-(\d{1,10})$/.exec(name)
-  if (match === null || name.endsWith('-delete')) return null
-  return { topic: match[1]!, partition: Number(match[2]) }
+  return match === null ? null : { topic: match[1]!, partition: Number(match[2]) }
 }
 
 /** Returns the name that a deleted partition's directory has until it is removed from disk. */
@@ -72,6 +73,11 @@ export function isDeletedPartitionName(name: string, topic: string, partition: n
 export function parentDirectory(path: string): string {
   const slashIndex = path.replace(/\/+$/, '').lastIndexOf('/')
   return slashIndex < 0 ? '.' : path.slice(0, Math.max(1, slashIndex))
+}
+
+/** Returns the last component of a path. */
+export function baseName(path: string): string {
+  return path.slice(path.lastIndexOf('/') + 1)
 }
 
 /** The last known addresses of the other brokers. Only a member of a cluster has this file. */

@@ -51,12 +51,12 @@ describe.each(IMPLEMENTATIONS)('FileSystem %s', (_name, create) => {
 
   it('opens or creates a file according to the mode', async () => {
     const [fileSystem, base] = await create()
-    await expect(fileSystem.open(`${base}/a`, 'read')).rejects.toMatchObject({ fault: 'missing' })
-    await expect(fileSystem.open(`${base}/a`, 'update')).rejects.toMatchObject({ fault: 'missing' })
+    await expect(fileSystem.open(`${base}/a`, 'read')).rejects.toMatchObject({ kind: 'missing' })
+    await expect(fileSystem.open(`${base}/a`, 'update')).rejects.toMatchObject({ kind: 'missing' })
     await (await fileSystem.open(`${base}/a`, 'create')).close()
-    await expect(fileSystem.open(`${base}/a`, 'create')).rejects.toMatchObject({ fault: 'exists' })
+    await expect(fileSystem.open(`${base}/a`, 'create')).rejects.toMatchObject({ kind: 'exists' })
     await (await fileSystem.open(`${base}/a`, 'append-or-create')).close()
-    await expect(fileSystem.open(`${base}/none/a`, 'create')).rejects.toMatchObject({ fault: 'missing' })
+    await expect(fileSystem.open(`${base}/none/a`, 'create')).rejects.toMatchObject({ kind: 'missing' })
     expect(await readFileIfExists(fileSystem, `${base}/b`)).toBeNull()
   })
 
@@ -70,7 +70,7 @@ describe.each(IMPLEMENTATIONS)('FileSystem %s', (_name, create) => {
     await fileSystem.rename(`${base}/x/a`, `${base}/x/b`)
     expect((await readFileIfExists(fileSystem, `${base}/x/b`))!.toString()).toBe('a')
     await fileSystem.unlink(`${base}/x/b`)
-    await expect(fileSystem.unlink(`${base}/x/b`)).rejects.toMatchObject({ fault: 'missing' })
+    await expect(fileSystem.unlink(`${base}/x/b`)).rejects.toMatchObject({ kind: 'missing' })
     await fileSystem.rename(`${base}/x`, `${base}/z`)
     expect(await fileSystem.stat(`${base}/x`)).toBeNull()
     expect(await fileSystem.stat(`${base}/z`)).toMatchObject({ isDirectory: true })
@@ -96,7 +96,7 @@ describe.each(IMPLEMENTATIONS)('FileSystem %s', (_name, create) => {
     const [fileSystem, base] = await create()
     const lock = await fileSystem.lock(`${base}/.lock`, 'process 42\n')
     await expect(fileSystem.lock(`${base}/.lock`, 'process 43\n')).rejects.toMatchObject({
-      fault: 'locked',
+      kind: 'locked',
       message: expect.stringContaining('process 42'),
     })
     lock.release()
@@ -167,7 +167,7 @@ describe('fault injection', () => {
     fileSystem.poke('/d/a', 0, Buffer.from('old'))
     fileSystem.onOperation = ({ index }) => (index === 1 ? 'io' : index === 2 ? 'short' : null)
     const file = await fileSystem.open('/d/a', 'update')
-    await expect(file.write([Buffer.from('new')], 0)).rejects.toMatchObject({ fault: 'io', path: '/d/a' })
+    await expect(file.write([Buffer.from('new')], 0)).rejects.toMatchObject({ kind: 'io', path: '/d/a' })
     expect(fileSystem.peek('/d/a').toString()).toBe('old')
     expect(await file.write([Buffer.from('ne'), Buffer.from('w!')], 0)).toBe(2)
     expect(await file.write([Buffer.from('w')], 2)).toBe(1)
@@ -180,7 +180,7 @@ describe('fault injection', () => {
     fileSystem.capacityBytes = 10
     const file = await fileSystem.open('/d/a', 'create')
     expect(await file.write([Buffer.alloc(20)], 0)).toBe(10)
-    await expect(file.write([Buffer.alloc(10)], 10)).rejects.toMatchObject({ fault: 'no-space' })
+    await expect(file.write([Buffer.alloc(10)], 10)).rejects.toMatchObject({ kind: 'no-space' })
     expect(await fileSystem.freeBytes('/d')).toBe(0)
     await file.write([Buffer.alloc(10)], 0)
   })

@@ -1,4 +1,4 @@
-import { isResourceExhaustion, StorageError } from './storage-error.ts'
+import { asFatalError, isStorageError, nullIfMissing } from './storage-error.ts'
 
 /**
  * The interface for disk access. Every operation may throw a `StorageError`, and none is retried. To survive
@@ -38,7 +38,7 @@ export interface FileSystem {
    * Runs `work` and lets fast file operations block the event loop meanwhile. Use it only while no requests
    * are served, as during startup and shutdown.
    */
-  whileAlone<T>(work: () => Promise<T>): Promise<T>
+  withBlockingIo<T>(work: () => Promise<T>): Promise<T>
 }
 
 export type OpenMode = 'read' | 'update' | 'create' | 'append-or-create'
@@ -76,6 +76,42 @@ export interface OpenFile {
   close(): Promise<void>
 }
 
+/** Returns a file system that forwards to `inner`, except for the operations in `overrides`. */
+export function wrapFileSystem(
+  inner: FileSystem,
+  overrides: Pick<FileSystem, 'open'> & Partial<FileSystem>,
+): FileSystem {
+  return {
+    rename: (from, to) => inner.rename(from, to),
+    unlink: (path) => inner.unlink(path),
+    list: (path) => inner.list(path),
+    makeDirectory: (path) => inner.makeDirectory(path),
+    removeDirectory: (path) => inner.removeDirectory(path),
+    stat: (path) => inner.stat(path),
+    syncDirectory: (path) => inner.syncDirectory(path),
+    freeBytes: (path) => inner.freeBytes(path),
+    totalBytes: (path) => inner.totalBytes(path),
+    lock: (path, content) => inner.lock(path, content),
+    withBlockingIo: (work) => inner.withBlockingIo(work),
+    ...overrides,
+  }
+}
+
+/** Returns a file that forwards to `inner`, except for the operations in `overrides`. */
+export function wrapFile(inner: OpenFile, overrides: Partial<OpenFile>): OpenFile {
+  return {
+    fd: inner.fd,
+    read: (target, position) => inner.read(target, position),
+    write: (buffers, position) => inner.write(buffers, position),
+    writeSynced: (buffers, position) => inner.writeSynced(buffers, position),
+    sync: () => inner.sync(),
+    truncate: (byteLength) => inner.truncate(byteLength),
+    byteLength: () => inner.byteLength(),
+    close: () => inner.close(),
+    ...overrides,
+  }
+}
+
 /**
  * Writes all the buffers, continuing after short writes. With `shouldSync`, the bytes are durable on return.
  * @throws StorageError if a write fails or makes no progress.
@@ -105,27 +141,32 @@ export function dropBytes(buffers: readonly Buffer[], count: number): readonly B
   return rest
 }
 
-/** Opens a file for reading, or returns null if it does not exist. */
-export async function openIfExists(fileSystem: FileSystem, path: string): Promise<OpenFile | null> {
+/** Opens a file, runs `use`, and closes the file, even if `use` fails. */
+export async function withFile<T>(
+  fileSystem: FileSystem,
+  path: string,
+  mode: OpenMode,
+  use: (file: OpenFile) => Promise<T>,
+): Promise<T> {
+  const file = await fileSystem.open(path, mode)
   try {
-    return await fileSystem.open(path, 'read')
-  } catch (error) {
-    if (error instanceof StorageError && error.fault === 'missing') return null
-    throw error
+    return await use(file)
+  } finally {
+    await file.close()
   }
 }
 
 /** Reads an entire file, or returns null if it does not exist. */
-export async function readFileIfExists(fileSystem: FileSystem, path: string): Promise<Buffer | null> {
-  const file = await openIfExists(fileSystem, path)
-  if (file === null) return null
-  try {
+export function readFileIfExists(fileSystem: FileSystem, path: string): Promise<Buffer | null> {
+  return withFile(fileSystem, path, 'read', async (file) => {
     const content = Buffer.allocUnsafe(await file.byteLength())
     const count = await file.read(content, 0)
     return count === content.length ? content : content.subarray(0, count)
-  } finally {
-    await file.close()
-  }
+  }).catch(nullIfMissing)
+}
+
+export async function unlinkIfExists(fileSystem: FileSystem, path: string): Promise<void> {
+  if ((await fileSystem.stat(path)) !== null) await fileSystem.unlink(path)
 }
 
 /** The contents to write to a file: a buffer, or a callback that fills the empty file. */
@@ -155,23 +196,15 @@ export async function syncDirectoryStrict(fileSystem: FileSystem, directory: str
   try {
     await fileSystem.syncDirectory(directory)
   } catch (error) {
-    if (!isResourceExhaustion(error) || error.fault === 'no-descriptors') throw error
-    throw new StorageError('io', error.path, error.message, { cause: error })
+    throw isStorageError(error, 'no-space') ? asFatalError(error, directory) : error
   }
 }
 
 /** Creates or overwrites a file and fsyncs it. Does not fsync the parent directory. */
-export async function writeFileAndSync(
-  fileSystem: FileSystem,
-  path: string,
-  content: FileContent,
-): Promise<void> {
-  const file = await fileSystem.open(path, 'append-or-create')
-  try {
+export function writeFileAndSync(fileSystem: FileSystem, path: string, content: FileContent): Promise<void> {
+  return withFile(fileSystem, path, 'append-or-create', async (file) => {
     await file.truncate(0)
     await (Buffer.isBuffer(content) ? writeFully(file, [content], 0) : content(file))
     await file.sync()
-  } finally {
-    await file.close()
-  }
+  })
 }

@@ -11,7 +11,7 @@ const CONCURRENCY_MAX = 16
 export async function forEachConcurrently<T>(
   items: readonly T[],
   timeSlice: TimeSlice,
-  work: (item: T) => Promise<void> | null,
+  work: (item: T) => Promise<unknown> | null,
 ): Promise<void> {
   let next = 0
   const workers = Array.from({ length: Math.min(CONCURRENCY_MAX, items.length) }, async () => {

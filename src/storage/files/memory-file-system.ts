@@ -344,7 +344,7 @@ export class MemoryFileSystem implements FileSystem {
     return this.capacityBytes
   }
 
-  whileAlone<T>(work: () => Promise<T>): Promise<T> {
+  withBlockingIo<T>(work: () => Promise<T>): Promise<T> {
     return work()
   }
 

@@ -2,14 +2,14 @@ import { expect, test } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
 import type { OpenFile } from './file-system.ts'
 import { MemoryFileSystem } from './memory-file-system.ts'
-import { MeteredFileSystem } from './metered-file-system.ts'
+import { meteredFileSystem } from './metered-file-system.ts'
 import type { StorageError } from './storage-error.ts'
 
 async function createFixture() {
   const environment = new ManualEnvironment()
   const disk = new MemoryFileSystem()
   await disk.makeDirectory('/data/t-0')
-  const meter = new MeteredFileSystem(disk, environment)
+  const meter = meteredFileSystem(disk, environment)
   return { environment, disk, meter, log: await meter.open('/data/t-0/00000000000000000000.log', 'create') }
 }
 
@@ -54,7 +54,7 @@ test.each([
   const { disk, meter, log } = await createFixture()
   disk.onOperation = () => fault
   const error = await act(log).catch((reason: unknown) => reason)
-  expect((error as StorageError).fault).toBe(fault)
+  expect((error as StorageError).kind).toBe(fault)
   const { failures, syncDurations, writes } = meter.metricsByKind.get('log')!
   expect(failures.get(operation)).toEqual(new Map([[fault, 1]]))
   expect([syncDurations.count, writes]).toEqual([0, 0])

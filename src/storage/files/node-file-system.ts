@@ -4,7 +4,7 @@ import { systemEnvironment } from '../../base/environment.ts'
 import { BlockingIoPolicy } from './blocking-io-policy.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-system.ts'
 import { bindFlock, type TryLock } from './flock.ts'
-import { StorageError } from './storage-error.ts'
+import { nullIfMissing, StorageError, type StorageErrorKind } from './storage-error.ts'
 
 /** Bound on first use, so that commands that lock no directory load no native package. */
 let tryLock: TryLock | undefined
@@ -23,19 +23,17 @@ const FLAGS: Record<OpenMode, number> = {
   'append-or-create': fs.constants.O_RDWR | fs.constants.O_CREAT,
 }
 
+const KINDS_BY_ERRNO: Readonly<Record<string, StorageErrorKind>> = {
+  ENOSPC: 'no-space',
+  EDQUOT: 'no-space',
+  EEXIST: 'exists',
+  ENOENT: 'missing',
+  EMFILE: 'no-descriptors',
+  ENFILE: 'no-descriptors',
+}
+
 function translateErrno(error: NodeJS.ErrnoException, path: string): StorageError {
-  const code = error.code
-  const storageCode =
-    code === 'ENOSPC' || code === 'EDQUOT'
-      ? 'no-space'
-      : code === 'EEXIST'
-        ? 'exists'
-        : code === 'ENOENT'
-          ? 'missing'
-          : code === 'EMFILE' || code === 'ENFILE'
-            ? 'no-descriptors'
-            : 'io'
-  return new StorageError(storageCode, path, error.message, { cause: error })
+  return new StorageError(KINDS_BY_ERRNO[error.code ?? ''] ?? 'io', path, error.message, { cause: error })
 }
 
 type Callback<T> = (error: NodeJS.ErrnoException | null, value: T) => void
@@ -142,10 +140,8 @@ class NodeFile implements OpenFile {
           ? undefined
           : () => fs.readSync(this.fd, target, count, remaining, position + count),
       ).catch((error: StorageError) => {
-        const { fault, path, message } = error
-        throw fault === 'io'
-          ? new StorageError('unreadable', path, message, { position, cause: error })
-          : error
+        if (error.kind !== 'io') throw error
+        throw new StorageError('unreadable', error.path, error.message, { position, cause: error })
       })
       if (bytesRead === 0) break
       count += bytesRead
@@ -248,9 +244,9 @@ async function createDirectories(path: string, mode: number): Promise<void> {
     await run<void>(path, (done) => fs.mkdir(path, mode, done as fs.NoParamCallback))
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
-    if (error.fault === 'exists' && (await nodeFileSystem.stat(path))?.isDirectory === true) return
+    if (error.kind === 'exists' && (await nodeFileSystem.stat(path))?.isDirectory === true) return
     const parent = dirname(path)
-    if (error.fault !== 'missing' || parent === path || (await nodeFileSystem.stat(parent)) !== null)
+    if (error.kind !== 'missing' || parent === path || (await nodeFileSystem.stat(parent)) !== null)
       throw error
     await createDirectories(parent, PARENT_DIRECTORY_MODE)
     await createDirectories(path, mode)
@@ -263,7 +259,7 @@ function writeLockHolder(fd: number, content: string): void {
     const byteLength = fs.writeSync(fd, content, 0)
     fs.ftruncateSync(fd, byteLength)
   } catch (error) {
-    if (translateErrno(error as NodeJS.ErrnoException, '').fault === 'no-space') return
+    if (translateErrno(error as NodeJS.ErrnoException, '').kind === 'no-space') return
     fs.closeSync(fd)
     throw error
   }
@@ -324,21 +320,13 @@ export const nodeFileSystem: FileSystem = {
     run(path, (done) => fs.rm(path, { recursive: true, force: true }, done as fs.NoParamCallback)),
 
   async stat(path): Promise<FileStat | null> {
-    try {
-      const stats = await run<fs.Stats>(
-        path,
-        (done) => fs.stat(path, done),
-        () => fs.statSync(path),
-      )
-      return {
-        byteLength: stats.size,
-        isDirectory: stats.isDirectory(),
-        modifiedMs: Math.floor(stats.mtimeMs),
-      }
-    } catch (error) {
-      if (error instanceof StorageError && error.fault === 'missing') return null
-      throw error
-    }
+    const stats = await run<fs.Stats>(
+      path,
+      (done) => fs.stat(path, done),
+      () => fs.statSync(path),
+    ).catch(nullIfMissing)
+    if (stats === null) return null
+    return { byteLength: stats.size, isDirectory: stats.isDirectory(), modifiedMs: Math.floor(stats.mtimeMs) }
   },
 
   async syncDirectory(path) {
@@ -362,7 +350,7 @@ export const nodeFileSystem: FileSystem = {
 
   lock: (path, content) => lockFile(path, FLAGS['append-or-create'], content),
 
-  whileAlone: (work) => blockingPolicy.allowBlocking(work),
+  withBlockingIo: (work) => blockingPolicy.allowBlocking(work),
 }
 
 /**
@@ -375,10 +363,8 @@ export function confinedFileSystem(root: string): FileSystem {
   async function validatePath(path: string, kind: 'file' | 'directory'): Promise<string> {
     if (!path.startsWith(`${root}/`)) return path
     await validatePath(dirname(path), 'directory')
-    const stats = await run<fs.Stats>(path, (done) => fs.lstat(path, done)).catch((error: StorageError) => {
-      if (error.fault !== 'missing') throw error
-    })
-    if (stats === undefined || (kind === 'file' ? stats.isFile() : stats.isDirectory())) return path
+    const stats = await run<fs.Stats>(path, (done) => fs.lstat(path, done)).catch(nullIfMissing)
+    if (stats === null || (kind === 'file' ? stats.isFile() : stats.isDirectory())) return path
     throw new StorageError('corrupt', path, `expected a regular ${kind}, not a symbolic link or special file`)
   }
   const validateParent = (path: string) => validatePath(dirname(path), 'directory').then(() => path)

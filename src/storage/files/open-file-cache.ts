@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { TimeSlice } from '../../base/time-slice.ts'
 import type { FileSystem, OpenFile, OpenMode } from './file-system.ts'
-import { StorageError } from './storage-error.ts'
+import { isStorageError, StorageError } from './storage-error.ts'
 
 /** The file descriptor budget for segment files. */
 export interface FileDescriptorSlots {
@@ -81,19 +81,15 @@ export class OpenFileCache {
       await this.#waitForSlot(waitMs)
     }
     this.#count++
-    try {
-      for (;;) {
-        try {
-          return await this.#fileSystem.open(path, mode)
-        } catch (error) {
-          // Other parts of the process may have used up the operating system's descriptor limit.
-          const isOutOfDescriptors = error instanceof StorageError && error.fault === 'no-descriptors'
-          if (!isOutOfDescriptors || !this.#evictOldest()) throw error
-        }
+    for (;;) {
+      try {
+        return await this.#fileSystem.open(path, mode)
+      } catch (error) {
+        // Other parts of the process may have used up the operating system's descriptor limit.
+        if (isStorageError(error, 'no-descriptors') && this.#evictOldest()) continue
+        this.releaseSlot()
+        throw error
       }
-    } catch (error) {
-      this.releaseSlot()
-      throw error
     }
   }
 
@@ -116,10 +112,8 @@ export class OpenFileCache {
   }
 
   #wakeNext(): void {
-    for (const wake of this.#waiters) {
-      wake()
-      return
-    }
+    const [wake] = this.#waiters
+    wake?.()
   }
 
   #waitForSlot(waitMs: number): Promise<void> {

@@ -7,12 +7,13 @@ export const EXHAUSTION_RETRY_MS = 1000
 
 /**
  * Retries `step` while it fails with ENOSPC or EMFILE. Rethrows any other error, and any error once
- * `isCancelled` returns true.
+ * `isCancelled` returns true. Aborting `signal` ends the current delay early.
  */
 export async function retryOnExhaustion(
   environment: Environment,
   step: () => Promise<void>,
   isCancelled: () => boolean,
+  signal?: AbortSignal,
 ): Promise<void> {
   for (;;) {
     try {
@@ -20,6 +21,6 @@ export async function retryOnExhaustion(
     } catch (error) {
       if (!isResourceExhaustion(error) || isCancelled()) throw error
     }
-    await sleep(environment, EXHAUSTION_RETRY_MS)
+    await sleep(environment, EXHAUSTION_RETRY_MS, signal)
   }
 }

@@ -17,7 +17,7 @@ afterEach(async () => {
 
 function createSpillFile(fileSystem: FileSystem, directory: string) {
   const { logger, lines } = recordingLogger('debug')
-  const path = `${directory}/.moments`
+  const path = `${directory}/.timer-spill`
   return { file: new SpillFile({ fileSystem, path, blockBytes: BLOCK_BYTES, logger }), lines }
 }
 
@@ -75,7 +75,7 @@ describe('SpillFile', () => {
 
   it('overwrites a file that an earlier process failed to unlink', async () => {
     const { fileSystem, file } = await createInMemory()
-    fileSystem.poke('/d/.moments', 0, Buffer.alloc(3 * BLOCK_BYTES, 9))
+    fileSystem.poke('/d/.timer-spill', 0, Buffer.alloc(3 * BLOCK_BYTES, 9))
     const slot = await file.write(blockOf(1))
     expect(await readFillByte(file, slot)).toBe(1)
     expect(await fileSystem.list('/d')).toEqual([])

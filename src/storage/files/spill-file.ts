@@ -105,10 +105,7 @@ export class SpillFile {
     if (!this.#isFailing)
       logger.warn(
         'failed to use the temporary file that spills timers to disk (timers of built-in services such as schedules)',
-        {
-          path,
-          error: failure.message,
-        },
+        { path, error: failure.message },
       )
     this.#isFailing = true
   }

@@ -13,7 +13,7 @@ import { AssertionError } from '../../base/assert.ts'
  * - `unsupported-format`: the data directory has another format version. It must not be repaired.
  * - `exists`, `missing`: a file unexpectedly exists, or does not exist.
  */
-export type StorageErrorCode =
+export type StorageErrorKind =
   | 'io'
   | 'no-space'
   | 'no-descriptors'
@@ -26,27 +26,43 @@ export type StorageErrorCode =
   | 'missing'
 
 /**
- * A storage failure. `fault` is the kind of error, `path` is the affected file or directory, and `position`
+ * A storage failure. `kind` classifies the error, `path` is the affected file or directory, and `position`
  * is the byte offset, if known.
  */
 export class StorageError extends Error {
   override readonly name = 'StorageError'
-  readonly fault: StorageErrorCode
+  readonly kind: StorageErrorKind
   readonly path: string
   readonly position: number | null
 
   constructor(
-    fault: StorageErrorCode,
+    kind: StorageErrorKind,
     path: string,
     message: string,
     options: { position?: number; cause?: unknown } = {},
   ) {
     const location = options.position === undefined ? path : `${path} at byte ${options.position}`
     super(`${location}: ${message}`, options.cause === undefined ? {} : { cause: options.cause })
-    this.fault = fault
+    this.kind = kind
     this.path = path
     this.position = options.position ?? null
   }
+}
+
+export function isStorageError(error: unknown, kind: StorageErrorKind): boolean {
+  return error instanceof StorageError && error.kind === kind
+}
+
+/** A `catch` handler that returns null if a file does not exist, and rethrows any other error. */
+export function nullIfMissing(error: unknown): null {
+  if (isStorageError(error, 'missing')) return null
+  throw error
+}
+
+/** A `catch` handler that returns null for corrupt data or a failed read, and rethrows any other error. */
+export function nullIfDamaged(error: unknown): null {
+  if (isCorruptOrUnreadable(error)) return null
+  throw error
 }
 
 /**
@@ -54,7 +70,7 @@ export class StorageError extends Error {
  * that data.
  */
 export function isCorruptOrUnreadable(error: unknown): error is StorageError {
-  return error instanceof StorageError && (error.fault === 'corrupt' || error.fault === 'unreadable')
+  return error instanceof StorageError && (error.kind === 'corrupt' || error.kind === 'unreadable')
 }
 
 /** The codes of temporary storage errors: out of disk space (ENOSPC) or out of file descriptors (EMFILE). */
@@ -66,8 +82,8 @@ export type ResourceExhaustion = 'no-space' | 'no-descriptors'
  */
 export function isResourceExhaustion(
   error: unknown,
-): error is StorageError & { readonly fault: ResourceExhaustion } {
-  return error instanceof StorageError && (error.fault === 'no-space' || error.fault === 'no-descriptors')
+): error is StorageError & { readonly kind: ResourceExhaustion } {
+  return error instanceof StorageError && (error.kind === 'no-space' || error.kind === 'no-descriptors')
 }
 
 /**
@@ -88,4 +104,10 @@ export function asStorageError(error: unknown, path: string): StorageError {
   return new StorageError('io', path, error instanceof Error ? error.message : String(error), {
     cause: error,
   })
+}
+
+/** Converts any error, even ENOSPC, to an `io` error, for an operation that must not be retried. */
+export function asFatalError(error: unknown, path: string): StorageError {
+  const failure = asStorageError(error, path)
+  return new StorageError('io', failure.path, failure.message, { cause: error })
 }

@@ -45,10 +45,8 @@ export async function checkAuxiliaryFiles(context: AuxiliaryCheckContext): Promi
     if (snapshotOffset !== null) await checkSnapshot(context, path, snapshotOffset)
   }
   await checkTransactionIndexes(context, names)
-  if (names.includes('leader-epoch-checkpoint'))
-    await checkTextFile(context, 'leader-epoch-checkpoint', 'stale', (text) => checkEpochs(context, text))
-  if (names.includes('partition.metadata'))
-    await checkTextFile(context, 'partition.metadata', 'damaged', (text) => checkTopicId(context, text))
+  await checkTextFile(context, 'leader-epoch-checkpoint', 'stale', (text) => checkEpochs(context, text))
+  await checkTextFile(context, 'partition.metadata', 'damaged', (text) => checkTopicId(context, text))
 }
 
 async function checkSnapshot(context: AuxiliaryCheckContext, path: string, offset: number): Promise<void> {
@@ -111,15 +109,17 @@ function validateTransactionIndex(
   return { message: 'the index of aborted transactions does not match its checksum in the journal' }
 }
 
-async function checkTextFile(
-  context: AuxiliaryCheckContext,
+/** Runs `check` on a file in `context.path`, if it exists, and reports a `FormatError` as a finding. */
+export async function checkTextFile(
+  context: Pick<AuxiliaryCheckContext, 'fileSystem' | 'findings' | 'path'>,
   name: string,
   kind: 'stale' | 'damaged',
   check: (text: string) => void,
 ): Promise<void> {
   const path = `${context.path}/${name}`
+  const bytes = await readFileIfExists(context.fileSystem, path)
   try {
-    check(((await readFileIfExists(context.fileSystem, path)) ?? Buffer.alloc(0)).toString('utf8'))
+    if (bytes !== null) check(bytes.toString('utf8'))
   } catch (error) {
     if (!(error instanceof FormatError)) throw error
     const repairs = kind === 'stale' ? [{ action: 'remove' as const, path }] : []

@@ -60,8 +60,7 @@ export async function* dumpBatches(file: OpenFile): AsyncGenerator<DumpedBatch, 
     }
     at += chunkPosition
     if (at >= fileBytes || chunkPosition > 0) continue
-    if (neededBytes <= count) return { filePosition: at, message: 'the file ends in the middle of a batch' }
-    if (fileBytes - at < BATCH_HEADER_BYTES)
+    if (neededBytes <= count || fileBytes - at < BATCH_HEADER_BYTES)
       return { filePosition: at, message: 'the file ends in the middle of a batch' }
     chunk = Buffer.allocUnsafe(neededBytes)
   }

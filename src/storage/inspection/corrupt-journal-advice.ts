@@ -1,5 +1,4 @@
-import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
-import { baseName } from './inspection-target.ts'
+import { baseName, JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
 
 /**
  * How to recover from a corrupt journal. A cluster member must never get an older copy of the journal or of

@@ -37,6 +37,7 @@ export interface Finding {
 
 /** Further findings for the same file are omitted, unless they have a repair. */
 const FINDINGS_PER_FILE_MAX = 20
+const OMITTED_MESSAGE = 'further findings for this file are omitted'
 
 /** Collects the findings of an offline log check, and limits how many are reported per file. */
 export class FindingCollector {
@@ -47,25 +48,13 @@ export class FindingCollector {
     kind: FindingKind,
     path: string,
     message: string,
-    details: { readonly position?: number; readonly repairs?: readonly RepairAction[] } = {},
+    { position = null, repairs = [] }: Partial<Pick<Finding, 'position' | 'repairs'>> = {},
   ): void {
     const count = (this.#counts.get(path) ?? 0) + 1
     this.#counts.set(path, count)
-    if (count <= FINDINGS_PER_FILE_MAX || (details.repairs?.length ?? 0) > 0)
-      this.list.push({
-        kind,
-        path,
-        message,
-        position: details.position ?? null,
-        repairs: details.repairs ?? [],
-      })
+    if (count <= FINDINGS_PER_FILE_MAX || repairs.length > 0)
+      this.list.push({ kind, path, message, position, repairs })
     else if (count === FINDINGS_PER_FILE_MAX + 1)
-      this.list.push({
-        kind,
-        path,
-        message: 'further findings for this file are omitted',
-        position: null,
-        repairs: [],
-      })
+      this.list.push({ kind, path, message: OMITTED_MESSAGE, position: null, repairs })
   }
 }

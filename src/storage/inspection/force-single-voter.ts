@@ -6,7 +6,7 @@ import { partitionName } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { Journal } from '../journal/journal.ts'
-import { loadJournal } from '../journal/journal-loader.ts'
+import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { resolveInspectionTarget } from './inspection-target.ts'
 
@@ -60,12 +60,12 @@ export function losesQuorumWithout({ marks }: JournalGroup, lostNodeIds: readonl
 export async function hasRemoteReplicas(fileSystem: FileSystem, path: string): Promise<boolean> {
   const { directory, partitions } = await resolveInspectionTarget(fileSystem, path)
   if (directory === null) return false
-  const names = new Set(partitions.map(({ topic, partition }) => partitionName(topic, partition)))
   try {
-    const { groups } = await loadJournal(fileSystem, directory)
-    return [...groups.values()].some(
-      (group) => names.has(partitionName(group.topic, group.partition)) && otherVotersOf(group).length > 0,
-    )
+    const groups = groupsByPartitionName(await loadJournal(fileSystem, directory))
+    return partitions.some(({ topic, partition }) => {
+      const group = groups.get(partitionName(topic, partition))
+      return group !== undefined && otherVotersOf(group).length > 0
+    })
   } catch (error) {
     if (error instanceof StorageError) return false
     throw error

@@ -1,13 +1,15 @@
 import {
+  baseName,
   JOURNAL_NAME,
   JOURNAL_SNAPSHOT_NAME,
   parentDirectory,
   parseFileOffset,
   parsePartitionName,
+  partitionName,
 } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
-import { loadJournal } from '../journal/journal-loader.ts'
+import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
 
 /**
  * A partition directory to inspect. If `onlySegment` is set, only the segment with that base offset is
@@ -64,12 +66,8 @@ async function resolveMissingPath(fileSystem: FileSystem, path: string): Promise
   const parsed = parsePartitionName(baseName(path))
   const directory = parentDirectory(path)
   if (parsed !== null && (await fileSystem.stat(`${directory}/${JOURNAL_NAME}`)) !== null) {
-    const { groups } = await loadJournal(fileSystem, directory)
-    if (
-      [...groups.values()].some(
-        ({ topic, partition }) => topic === parsed.topic && partition === parsed.partition,
-      )
-    )
+    const groups = groupsByPartitionName(await loadJournal(fileSystem, directory))
+    if (groups.has(partitionName(parsed.topic, parsed.partition)))
       return resolvePartition(fileSystem, path, parsed, null)
   }
   throw new StorageError('missing', path, 'no such file or directory')
@@ -102,9 +100,4 @@ async function resolvePartition(
     isDataDirectory: false,
     partitions: [{ path, ...parsed, onlySegment }],
   }
-}
-
-/** Returns the last component of a path. */
-export function baseName(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1)
 }

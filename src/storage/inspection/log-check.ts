@@ -5,15 +5,15 @@ import {
   JOURNAL_NAME,
   partitionName,
 } from '../files/file-names.ts'
-import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
-import { FormatError } from '../files/format-error.ts'
+import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
-import { type LoadedJournal, loadJournal } from '../journal/journal-loader.ts'
+import { groupsByPartitionName, type LoadedJournal, loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
+import { checkTextFile } from './auxiliary-file-check.ts'
 import { type Finding, FindingCollector } from './finding.ts'
 import { otherVotersOf } from './force-single-voter.ts'
 import { type InspectionTarget, resolveInspectionTarget } from './inspection-target.ts'
-import { checkPartition, type LogCheckCounts } from './partition-check.ts'
+import { type LogCheckCounts, PartitionChecker } from './partition-check.ts'
 
 /** The result of `checkLog`: the issues found and the amount of data scanned. */
 export interface LogCheckReport extends Readonly<LogCheckCounts> {
@@ -48,22 +48,22 @@ export async function checkLog(
   options: LogCheckOptions,
 ): Promise<LogCheckReport> {
   const findings = new FindingCollector()
-  const target = await excludeMissingPartition(
-    fileSystem,
-    await resolveInspectionTarget(fileSystem, path),
-    findings,
-  )
+  let target = await resolveInspectionTarget(fileSystem, path)
+  const [first] = target.partitions
+  // A partition that was named explicitly may have no directory.
+  if (first !== undefined && (await fileSystem.stat(first.path)) === null) {
+    findings.add('damaged', first.path, MISSING_DIRECTORY)
+    target = { ...target, partitions: [] }
+  }
   const counts: LogCheckCounts = { segments: 0, batches: 0, records: 0, bytes: 0 }
   const journal = await readJournal(fileSystem, target, findings)
-  const groups = new Map<string, JournalGroup>()
-  for (const group of journal?.groups.values() ?? [])
-    groups.set(partitionName(group.topic, group.partition), group)
+  const groups = groupsByPartitionName(journal)
   if (target.isDataDirectory) await checkDirectoryFiles(fileSystem, target, groups, journal, findings)
   const totalBytes = await totalSegmentBytes(fileSystem, target)
   let doneBytes = 0
   for (const partition of target.partitions) {
     const group = groups.get(partitionName(partition.topic, partition.partition)) ?? null
-    await checkPartition(partition, {
+    await new PartitionChecker(partition, {
       fileSystem,
       findings,
       counts,
@@ -74,7 +74,7 @@ export async function checkLog(
         doneBytes += byteCount
         options.onProgress?.(doneBytes, totalBytes)
       },
-    })
+    }).run()
   }
   return {
     directory: target.directory,
@@ -82,18 +82,6 @@ export async function checkLog(
     ...counts,
     findings: findings.list,
   }
-}
-
-/** Reports a partition that was named explicitly but has no directory, and removes it from the target. */
-async function excludeMissingPartition(
-  fileSystem: FileSystem,
-  target: InspectionTarget,
-  findings: FindingCollector,
-): Promise<InspectionTarget> {
-  const [first] = target.partitions
-  if (first === undefined || (await fileSystem.stat(first.path)) !== null) return target
-  findings.add('damaged', first.path, MISSING_DIRECTORY)
-  return { ...target, partitions: [] }
 }
 
 /** Loads the Raft journal and reports its issues. Returns null if it is missing or corrupt. */
@@ -126,15 +114,12 @@ async function readJournal(
         'torn',
         `${directory}/${JOURNAL_NAME}`,
         'incomplete write; the broker will truncate it at its next start',
-        {
-          position: journal.endPosition,
-        },
+        { position: journal.endPosition },
       )
     return journal
   } catch (error) {
-    if (!(error instanceof StorageError) || error.fault !== 'corrupt') throw error
-    const position = error.position === null ? {} : { position: error.position }
-    findings.add('damaged', error.path, messageWithoutLocation(error), position)
+    if (!(error instanceof StorageError) || error.kind !== 'corrupt') throw error
+    findings.add('damaged', error.path, messageWithoutLocation(error), { position: error.position })
     return null
   }
 }
@@ -153,9 +138,9 @@ async function checkDirectoryFiles(
   findings: FindingCollector,
 ): Promise<void> {
   const directory = target.directory!
-  await checkFormat(fileSystem, `${directory}/meta.properties`, 'damaged', parseMetaProperties, findings)
-  for (const name of CHECKPOINTS)
-    await checkFormat(fileSystem, `${directory}/${name}`, 'stale', parseOffsetCheckpoint, findings)
+  const context = { fileSystem, findings, path: directory }
+  await checkTextFile(context, 'meta.properties', 'damaged', parseMetaProperties)
+  for (const name of CHECKPOINTS) await checkTextFile(context, name, 'stale', parseOffsetCheckpoint)
   const present = new Set(target.partitions.map(({ topic, partition }) => partitionName(topic, partition)))
   const deleted = (await fileSystem.list(directory)).filter((name) => name.endsWith('-delete'))
   for (const [name, group] of groups)
@@ -178,24 +163,6 @@ async function checkDirectoryFiles(
         `${directory}/${name}`,
         'the partition is not listed in the journal (Raft state file); the broker will import it at its next start',
       )
-}
-
-async function checkFormat(
-  fileSystem: FileSystem,
-  path: string,
-  kind: 'damaged' | 'stale',
-  parse: (text: string) => unknown,
-  findings: FindingCollector,
-): Promise<void> {
-  const bytes = await readFileIfExists(fileSystem, path)
-  if (bytes === null) return
-  try {
-    parse(bytes.toString('utf8'))
-  } catch (error) {
-    if (!(error instanceof FormatError)) throw error
-    const repairs = kind === 'stale' ? [{ action: 'remove' as const, path }] : []
-    findings.add(kind, path, error.message, { repairs })
-  }
 }
 
 async function totalSegmentBytes(fileSystem: FileSystem, target: InspectionTarget): Promise<number> {

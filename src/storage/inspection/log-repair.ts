@@ -1,11 +1,16 @@
 import { systemEnvironment } from '../../base/environment.ts'
-import { parentDirectory, parseFileOffset } from '../files/file-names.ts'
-import { type FileSystem, writeFully } from '../files/file-system.ts'
+import { baseName, parentDirectory, parseFileOffset } from '../files/file-names.ts'
+import {
+  type FileSystem,
+  type OpenFile,
+  withFile,
+  writeFileAndSync,
+  writeFully,
+} from '../files/file-system.ts'
 import { OpenFileCache, UNLIMITED_FILE_SLOTS } from '../files/open-file-cache.ts'
 import { DEFAULT_LOG_CONFIG } from '../log/log-config.ts'
 import { Segment } from '../log/segment.ts'
 import type { Finding, RepairAction } from './finding.ts'
-import { baseName } from './inspection-target.ts'
 
 const COPY_BYTES = 1048576
 const QUARANTINE_SUFFIX = '.torn'
@@ -41,13 +46,20 @@ export async function applyRepair(fileSystem: FileSystem, repair: RepairAction):
   const directory = parentDirectory(repair.path)
   switch (repair.action) {
     case 'truncate':
-      await saveTailAndTruncate(fileSystem, directory, repair.path, repair.position, savedDataPath(repair)!)
+      await withFile(fileSystem, repair.path, 'update', async (file) => {
+        await writeFileAndSync(fileSystem, savedDataPath(repair)!, async (copy) => {
+          await copyRange(file, { start: repair.position, end: await file.byteLength() }, copy, 0, false)
+        })
+        await fileSystem.syncDirectory(directory)
+        await file.truncate(repair.position)
+        await file.sync()
+      })
       break
     case 'quarantine':
       await fileSystem.rename(repair.path, savedDataPath(repair)!)
       break
     case 'rebuild-indexes':
-      await rebuildIndexes(fileSystem, directory, repair.path, repair.position)
+      await rebuildIndexes(fileSystem, repair.path, repair.position)
       break
     case 'remove':
       await fileSystem.unlink(repair.path)
@@ -56,53 +68,39 @@ export async function applyRepair(fileSystem: FileSystem, repair: RepairAction):
   await fileSystem.syncDirectory(directory)
 }
 
-async function saveTailAndTruncate(
-  fileSystem: FileSystem,
-  directory: string,
-  path: string,
-  position: number,
-  savedPath: string,
-): Promise<void> {
-  const file = await fileSystem.open(path, 'update')
-  try {
-    const copy = await fileSystem.open(savedPath, 'append-or-create')
-    try {
-      await copy.truncate(0)
-      const end = await file.byteLength()
-      const chunk = Buffer.allocUnsafe(COPY_BYTES)
-      for (let at = position; at < end; at += chunk.length) {
-        const count = await file.read(chunk.subarray(0, Math.min(chunk.length, end - at)), at)
-        await writeFully(copy, [chunk.subarray(0, count)], at - position)
-      }
-      await copy.sync()
-    } finally {
-      await copy.close()
-    }
-    await fileSystem.syncDirectory(directory)
-    await file.truncate(position)
-    await file.sync()
-  } finally {
-    await file.close()
-  }
+/** The byte range `[start, end)` of a file. */
+export interface ByteRange {
+  readonly start: number
+  readonly end: number
 }
 
-async function rebuildIndexes(
-  fileSystem: FileSystem,
-  directory: string,
-  path: string,
+/**
+ * Copies a byte range and returns its length. With `ignoreReadErrors`, unreadable bytes are written as zeros.
+ */
+export async function copyRange(
+  from: OpenFile,
+  { start, end }: ByteRange,
+  to: OpenFile,
   position: number,
-): Promise<void> {
-  const segment = new Segment({
-    fileSystem,
-    openFiles: new OpenFileCache(fileSystem, systemEnvironment, UNLIMITED_FILE_SLOTS),
-    directory,
-    baseOffset: parseFileOffset(baseName(path), '.log')!,
-    createdMs: 0,
-    jitterMs: 0,
-    isOnDisk: true,
-    summaries: null,
-    hasIndexFiles: true,
-  })
+  ignoreReadErrors: boolean,
+): Promise<number> {
+  const chunk = Buffer.allocUnsafe(Math.min(COPY_BYTES, end - start))
+  for (let at = start; at < end; ) {
+    const bytes = chunk.subarray(0, Math.min(chunk.length, end - at))
+    if (ignoreReadErrors) await from.read(bytes.fill(0), at).catch(() => {})
+    else if ((await from.read(bytes, at)) < bytes.length)
+      throw new Error('a file was truncated while it was being read')
+    await writeFully(to, [bytes], position + at - start)
+    at += bytes.length
+  }
+  return end - start
+}
+
+async function rebuildIndexes(fileSystem: FileSystem, path: string, position: number): Promise<void> {
+  const openFiles = new OpenFileCache(fileSystem, systemEnvironment, UNLIMITED_FILE_SLOTS)
+  const directory = { context: { fileSystem, openFiles }, path: parentDirectory(path), summaries: null }
+  const baseOffset = parseFileOffset(baseName(path), '.log')!
+  const segment = new Segment(directory, baseOffset, { createdMs: 0, isOnDisk: true, hasIndexFiles: true })
   try {
     await segment.rebuild(position, DEFAULT_LOG_CONFIG.indexIntervalBytes)
     // Write complete indexes: startup does not check them for completeness if later segments exist.

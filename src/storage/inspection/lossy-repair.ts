@@ -14,25 +14,31 @@ import {
   isDeletedPartitionName,
   parseFileOffset,
   partitionName,
+  REPAIR_TEMP_SUFFIX,
 } from '../files/file-names.ts'
-import { type FileSystem, type OpenFile, writeFully } from '../files/file-system.ts'
+import {
+  type FileSystem,
+  type OpenFile,
+  unlinkIfExists,
+  withFile,
+  writeFileAndSync,
+  writeFully,
+} from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { Journal } from '../journal/journal.ts'
-import { loadJournal } from '../journal/journal-loader.ts'
+import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { readExactly } from '../log/batch-walk.ts'
 import { createEmptyBatches } from '../log/empty-batches.ts'
+import { removeSnapshotsAfter } from '../log/log-snapshots.ts'
 import { toNonTransactionalBatch } from '../log/non-transactional-batch.ts'
-import { removeSnapshotsAfter } from '../log/snapshot-files.ts'
 import { findValidBatches, isZeroFilledFrom, scanSegment } from '../recovery/segment-scan.ts'
 import { otherVotersOf } from './force-single-voter.ts'
 import { type PartitionTarget, resolveInspectionTarget } from './inspection-target.ts'
-import { applyRepair } from './log-repair.ts'
+import { applyRepair, type ByteRange, copyRange } from './log-repair.ts'
 import { type ResolvedTransactionPart, resolveTransactionOutcomes } from './transaction-outcomes.ts'
 import { type ScannedTransactions, type TransactionPart, TransactionScanner } from './transaction-scanner.ts'
 
-const COPY_BYTES = 1048576
-const REPAIR_TEMP_SUFFIX = '.mended.tmp'
 /** The size of a transaction marker. Compaction adds a few bytes when it sets the delete horizon. */
 const MARKER_BYTES_MIN = 78
 const MARKER_BYTES_MAX = 96
@@ -41,12 +47,6 @@ const MARKER_BYTES_MAX = 96
 interface LostOffsets {
   readonly from: number
   readonly to: number
-}
-
-/** The byte range `[start, end)` of a file. */
-interface ByteRange {
-  readonly start: number
-  readonly end: number
 }
 
 /**
@@ -100,7 +100,7 @@ class LossyRepair {
   readonly #target: PartitionTarget
   readonly #plans: readonly SegmentPlan[]
 
-  private constructor(
+  constructor(
     fileSystem: FileSystem,
     directory: string,
     target: PartitionTarget,
@@ -127,31 +127,6 @@ class LossyRepair {
 
   get partition(): number {
     return this.#target.partition
-  }
-
-  /**
-   * Scans a partition in the data directory `directory` for lost records, without modifying any file.
-   * @throws StorageError on I/O errors.
-   */
-  static async plan(
-    fileSystem: FileSystem,
-    directory: string,
-    target: PartitionTarget,
-    group: JournalGroup,
-  ): Promise<LossyRepair> {
-    let scan = await new LossScanner(fileSystem, target, group).run()
-    // Read errors can be transient, so repeat the scan until two consecutive results agree.
-    for (let previous = ''; previous !== JSON.stringify(scan); ) {
-      previous = JSON.stringify(scan)
-      scan = await new LossScanner(fileSystem, target, group).run()
-    }
-    const resolvedTransactions = await resolveTransactionOutcomes(
-      fileSystem,
-      target.path,
-      group,
-      scan.transactions.interrupted,
-    )
-    return new LossyRepair(fileSystem, directory, target, group, scan, resolvedTransactions)
   }
 
   /**
@@ -190,18 +165,12 @@ class LossyRepair {
       return marker
     })
     const { path, parts } = this.#plans.at(-1)!
-    let position = parts.findLast((part): part is ByteRange => !isLost(part))?.end ?? 0
-    const file = await this.#fileSystem.open(path, 'update')
-    try {
+    const position = parts.findLast((part): part is ByteRange => !isLost(part))?.end ?? 0
+    await withFile(this.#fileSystem, path, 'update', async (file) => {
       await file.truncate(position)
-      for (const marker of markers) {
-        await writeFully(file, [marker], position)
-        position += marker.length
-      }
+      await writeFully(file, markers, position)
       await file.sync()
-    } finally {
-      await file.close()
-    }
+    })
   }
 
   #rewritesIn({ baseOffset }: SegmentPlan): BatchRewrite[] {
@@ -242,23 +211,20 @@ class LossyRepair {
     const { path: directory } = this.#target
     const original = plan.byteLength === null ? null : await fileSystem.open(plan.path, 'read')
     const tempPath = `${plan.path}${REPAIR_TEMP_SUFFIX}`
+    const basePath = plan.path.slice(0, -'.log'.length)
     let byteLength = 0
     try {
-      for (const range of plan.dropped) {
-        const savedPath = `${plan.path.slice(0, -'.log'.length)}.${range.start}.torn`
-        await this.#writeFile(savedPath, (file) => copyRange(original!, range, file, 0, true))
-      }
+      for (const range of plan.dropped)
+        await writeFileAndSync(fileSystem, `${basePath}.${range.start}.torn`, async (file) => {
+          await copyRange(original!, range, file, 0, true)
+        })
       const removed = rewrites.filter(({ isCommitted }) => !isCommitted)
       if (removed.length > 0)
-        await this.#writeFile(
-          `${plan.path.slice(0, -'.log'.length)}.${removed[0]!.start}.aborted`,
-          async (file) => {
-            let position = 0
-            for (const batch of removed) position += await copyRange(original!, batch, file, position, false)
-            return position
-          },
-        )
-      await this.#writeFile(tempPath, async (file) => {
+        await writeFileAndSync(fileSystem, `${basePath}.${removed[0]!.start}.aborted`, async (file) => {
+          let position = 0
+          for (const batch of removed) position += await copyRange(original!, batch, file, position, false)
+        })
+      await writeFileAndSync(fileSystem, tempPath, async (file) => {
         for (const part of plan.parts) {
           if (isLost(part)) {
             const batches = createEmptyBatches(this.group.marks, part.from, part.to)
@@ -266,16 +232,12 @@ class LossyRepair {
             byteLength += batches.reduce((sum, batch) => sum + batch.length, 0)
           } else byteLength += await copyRewritten(original!, plan.path, part, rewrites, file, byteLength)
         }
-        return byteLength
       })
     } finally {
       await original?.close()
     }
     // The old indexes do not match the new file. Delete them first: startup rebuilds missing indexes.
-    for (const suffix of ['.index', '.timeindex']) {
-      const index = `${plan.path.slice(0, -'.log'.length)}${suffix}`
-      if ((await fileSystem.stat(index)) !== null) await fileSystem.unlink(index)
-    }
+    for (const suffix of ['.index', '.timeindex']) await unlinkIfExists(fileSystem, `${basePath}${suffix}`)
     // Without snapshots, startup rebuilds the index of aborted transactions. They are evidence, so they are
     // removed last.
     if (this.#hasTransactions && plan.parts.includes(this.lostRanges.at(-1)!))
@@ -284,17 +246,6 @@ class LossyRepair {
     await fileSystem.rename(tempPath, plan.path)
     await fileSystem.syncDirectory(directory)
     await applyRepair(fileSystem, { action: 'rebuild-indexes', path: plan.path, position: byteLength })
-  }
-
-  async #writeFile(path: string, write: (file: OpenFile) => Promise<number>): Promise<void> {
-    const file = await this.#fileSystem.open(path, 'append-or-create')
-    try {
-      await file.truncate(0)
-      await write(file)
-      await file.sync()
-    } finally {
-      await file.close()
-    }
   }
 }
 
@@ -307,14 +258,11 @@ export async function planLossyRepairs(fileSystem: FileSystem, path: string): Pr
   const { directory, partitions, isDataDirectory } = await resolveInspectionTarget(fileSystem, path)
   if (directory === null || partitions.some(({ onlySegment }) => onlySegment !== null))
     throw new StorageError('mismatch', path, 'not a data directory or a partition directory')
-  const { groups } = await loadJournal(fileSystem, directory)
+  const groups = groupsByPartitionName(await loadJournal(fileSystem, directory))
   const repairs: LossyRepair[] = []
-  const missing = isDataDirectory ? await findMissingPartitions(fileSystem, directory, groups.values()) : []
+  const missing = isDataDirectory ? await findMissingPartitions(fileSystem, directory, groups) : []
   for (const target of [...partitions, ...missing]) {
-    const { topic, partition } = target
-    const group = [...groups.values()].find(
-      (candidate) => candidate.topic === topic && candidate.partition === partition,
-    )
+    const group = groups.get(partitionName(target.topic, target.partition))
     if (group === undefined) continue
     if (group.isResetting || group.pendingTruncationOffset !== null)
       throw new StorageError(
@@ -322,7 +270,15 @@ export async function planLossyRepairs(fileSystem: FileSystem, path: string): Pr
         target.path,
         'a log truncation is unfinished: start the broker once to complete it',
       )
-    repairs.push(await LossyRepair.plan(fileSystem, directory, target, group))
+    let scan = await new LossScanner(fileSystem, target, group).run()
+    // Read errors can be transient, so repeat the scan until two consecutive results agree.
+    for (let previous = ''; previous !== JSON.stringify(scan); ) {
+      previous = JSON.stringify(scan)
+      scan = await new LossScanner(fileSystem, target, group).run()
+    }
+    const { interrupted } = scan.transactions
+    const resolved = await resolveTransactionOutcomes(fileSystem, target.path, group, interrupted)
+    repairs.push(new LossyRepair(fileSystem, directory, target, group, scan, resolved))
   }
   return repairs
 }
@@ -334,44 +290,16 @@ export async function planLossyRepairs(fileSystem: FileSystem, path: string): Pr
 async function findMissingPartitions(
   fileSystem: FileSystem,
   directory: string,
-  groups: Iterable<JournalGroup>,
+  groups: ReadonlyMap<string, JournalGroup>,
 ): Promise<PartitionTarget[]> {
   const names = await fileSystem.list(directory)
   const present = new Set(names)
-  return [...groups]
-    .filter(
-      (group) =>
-        !present.has(partitionName(group.topic, group.partition)) && otherVotersOf(group).length === 0,
-    )
-    .filter(({ topic, partition }) => !names.some((name) => isDeletedPartitionName(name, topic, partition)))
-    .map(({ topic, partition }) => ({
-      path: `${directory}/${partitionName(topic, partition)}`,
-      topic,
-      partition,
-      onlySegment: null,
-    }))
-}
-
-/**
- * Copies a byte range and returns its length. With `ignoreReadErrors`, unreadable bytes are written as zeros.
- */
-async function copyRange(
-  from: OpenFile,
-  { start, end }: ByteRange,
-  to: OpenFile,
-  position: number,
-  ignoreReadErrors: boolean,
-): Promise<number> {
-  const chunk = Buffer.allocUnsafe(Math.min(COPY_BYTES, end - start))
-  for (let at = start; at < end; ) {
-    const bytes = chunk.subarray(0, Math.min(chunk.length, end - at))
-    if (ignoreReadErrors) await from.read(bytes.fill(0), at).catch(() => {})
-    else if ((await from.read(bytes, at)) < bytes.length)
-      throw new Error('a file was truncated while it was being read')
-    await writeFully(to, [bytes], position + at - start)
-    at += bytes.length
-  }
-  return end - start
+  return [...groups].flatMap(([name, group]) => {
+    const { topic, partition } = group
+    if (present.has(name) || otherVotersOf(group).length > 0) return []
+    if (names.some((entry) => isDeletedPartitionName(entry, topic, partition))) return []
+    return { path: `${directory}/${name}`, topic, partition, onlySegment: null }
+  })
 }
 
 /** Copies valid batches and applies the `rewrites` among them. Resolves to the number of bytes written. */
@@ -435,14 +363,12 @@ class LossScanner {
     const { path } = this.#target
     const isMissing = (await this.#fileSystem.stat(path)) === null
     const entries = isMissing ? [] : await this.#fileSystem.list(path)
-    const names = entries.filter((name) => parseFileOffset(name, '.log') !== null)
     const plans: SegmentPlan[] = []
-    for (const name of names.sort()) {
+    for (const name of entries) {
+      const baseOffset = parseFileOffset(name, '.log')
+      if (baseOffset === null) continue
       const { byteLength } = (await this.#fileSystem.stat(`${path}/${name}`))!
-      plans.push({
-        ...{ baseOffset: parseFileOffset(name, '.log')!, path: `${path}/${name}`, byteLength },
-        ...{ parts: [], dropped: [] },
-      })
+      plans.push({ baseOffset, path: `${path}/${name}`, byteLength, parts: [], dropped: [] })
     }
     const claimedEnd = Math.max(this.#group.claim?.offset ?? 0, this.#group.startOffset)
     const firstBase = plans[0]?.baseOffset ?? claimedEnd
@@ -457,10 +383,10 @@ class LossScanner {
         this.#nextOffset = firstBase
         continue
       }
-      const next = plans[index + 1]
+      const nextBase = plans[index + 1]?.baseOffset ?? null
       this.#nextOffset = plan.baseOffset
-      await this.#scanSegment(plan, next?.baseOffset ?? null)
-      this.#addLostRange(plan, next?.baseOffset ?? claimedEnd)
+      await withFile(this.#fileSystem, plan.path, 'read', (file) => this.#scanSegment(file, plan, nextBase))
+      this.#addLostRange(plan, nextBase ?? claimedEnd)
     }
     return { plans, endOffset: this.#nextOffset, isMissing, transactions: this.#transactions.finish() }
   }
@@ -472,58 +398,38 @@ class LossScanner {
     this.#nextOffset = to
   }
 
-  async #scanSegment(plan: SegmentPlan, nextBase: number | null): Promise<void> {
-    const file = await this.#fileSystem.open(plan.path, 'read')
+  async #scanSegment(file: OpenFile, plan: SegmentPlan, nextBase: number | null): Promise<void> {
     const byteLength = plan.byteLength!
-    try {
-      for (let at = 0; at < byteLength; ) {
-        let batchPosition = at
-        const { position, error } = await scanSegment(file, at, byteLength, {
-          expectedOffset: this.#nextOffset,
-          allowsGaps: this.#group.hasGaps || this.#group.cleanedEnd !== null,
-          endOffset: nextBase ?? undefined,
-          isEpochValid: (baseOffset, epoch) =>
-            (nextBase === null || baseOffset < nextBase) &&
-            this.#group.marks.isValidEpochAt(epoch, baseOffset),
-          shouldRewrite: false,
-          onValidBatch: (buffer, bufferPosition) => {
-            this.#nextOffset = batchNextOffset(buffer, bufferPosition)
-            this.#transactions.addBatch(buffer, bufferPosition, plan.baseOffset, batchPosition)
-            batchPosition += batchBytes(buffer, bufferPosition)
-          },
-        })
-        if (position > at) plan.parts.push({ start: at, end: position })
-        const isPreallocated =
-          error === 'zeros' && nextBase === null && (await isZeroFilledFrom(file, position, byteLength))
-        if (error === null || isPreallocated) return
-        // A batch with an unexpected offset may itself be intact, if the batches before it are missing.
-        const from = error === 'bad-offset' ? position : position + 1
-        let nextValid = await findValidBatches(file, from, byteLength, this.#nextOffset, true)
-        while (
-          nextBase !== null &&
-          nextValid.lastValidEndOffset !== null &&
-          nextValid.lastValidEndOffset > nextBase
-        )
-          nextValid = await findValidBatches(
-            file,
-            nextValid.firstPosition! + 1,
-            byteLength,
-            this.#nextOffset,
-            true,
-          )
-        at = nextValid.firstPosition ?? byteLength
-        if (at > position) plan.dropped.push({ start: position, end: at })
-        const resumeOffset = nextValid.firstOffset ?? nextBase
-        if (resumeOffset === null) continue
-        const isData = await isDataBatch(
-          file,
-          { start: position, end: at },
-          { from: this.#nextOffset, to: resumeOffset },
-        )
-        this.#addLostRange(plan, resumeOffset, !isData)
-      }
-    } finally {
-      await file.close()
+    const findNextValid = (from: number) => findValidBatches(file, from, byteLength, this.#nextOffset, true)
+    for (let at = 0; at < byteLength; ) {
+      let batchPosition = at
+      const { position, error } = await scanSegment(file, at, byteLength, {
+        expectedOffset: this.#nextOffset,
+        allowsGaps: this.#group.hasGaps || this.#group.cleanedEnd !== null,
+        endOffset: nextBase ?? undefined,
+        isEpochValid: (baseOffset, epoch) =>
+          (nextBase === null || baseOffset < nextBase) && this.#group.marks.isValidEpochAt(epoch, baseOffset),
+        onValidBatch: (buffer, bufferPosition) => {
+          this.#nextOffset = batchNextOffset(buffer, bufferPosition)
+          this.#transactions.addBatch(buffer, bufferPosition, plan.baseOffset, batchPosition)
+          batchPosition += batchBytes(buffer, bufferPosition)
+        },
+      })
+      if (position > at) plan.parts.push({ start: at, end: position })
+      const isPreallocated =
+        error === 'zeros' && nextBase === null && (await isZeroFilledFrom(file, position, byteLength))
+      if (error === null || isPreallocated) return
+      // A batch with an unexpected offset may itself be intact, if the batches before it are missing.
+      let nextValid = await findNextValid(error === 'bad-offset' ? position : position + 1)
+      while (nextBase !== null && (nextValid.lastValidEndOffset ?? -1) > nextBase)
+        nextValid = await findNextValid(nextValid.firstPosition! + 1)
+      at = nextValid.firstPosition ?? byteLength
+      const damaged = { start: position, end: at }
+      if (at > position) plan.dropped.push(damaged)
+      const resumeOffset = nextValid.firstOffset ?? nextBase
+      if (resumeOffset === null) continue
+      const isData = await isDataBatch(file, damaged, { from: this.#nextOffset, to: resumeOffset })
+      this.#addLostRange(plan, resumeOffset, !isData)
     }
   }
 }

@@ -9,9 +9,9 @@ import {
 import { findRecordFormatError } from '../../protocol/records.ts'
 import type { LogPosition } from '../../raft/model/log-position.ts'
 import { formatFileOffset, parseFileOffset } from '../files/file-names.ts'
-import type { FileSystem, OpenFile } from '../files/file-system.ts'
+import { type FileSystem, type OpenFile, withFile } from '../files/file-system.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { decideRecovery, type ScanErrorKind } from '../recovery/recovery-decision.ts'
+import { decideRecovery, type RecoveryDecision, type ScanErrorKind } from '../recovery/recovery-decision.ts'
 import { findValidBatches, isZeroFilledFrom, scanSegment } from '../recovery/segment-scan.ts'
 import { checkAuxiliaryFiles } from './auxiliary-file-check.ts'
 import type { FindingCollector, RepairAction } from './finding.ts'
@@ -51,12 +51,12 @@ interface SegmentFile {
 const SCAN_ERROR_MESSAGES: Readonly<Record<ScanErrorKind, string>> = {
   truncated: 'the file ends in the middle of a batch',
   zeros: 'found zeros instead of a record batch',
-  'bad-shape': 'found invalid data instead of a record batch',
+  'bad-header': 'found invalid data instead of a record batch',
   'bad-crc': 'the batch fails its CRC check',
   'bad-offset': 'the batch repeats an earlier offset',
   'bad-epoch': 'the batch has an outdated leader epoch',
   unreadable: 'the disk returned a read error',
-  'cut-off': 'the batch is left over from a log truncation',
+  'past-truncation': 'the batch is left over from a log truncation',
 }
 /**
  * Errors after which the batch's length field is probably still valid, so the scan can skip to the next
@@ -64,19 +64,8 @@ const SCAN_ERROR_MESSAGES: Readonly<Record<ScanErrorKind, string>> = {
  */
 const SKIPPABLE_ERRORS = new Set<ScanErrorKind>(['bad-crc', 'bad-offset'])
 
-/**
- * Verifies every file of a partition and adds issues to `options.findings`. Returns the end offset of the
- * log's intact prefix.
- */
-export async function checkPartition(
-  target: PartitionTarget,
-  options: PartitionCheckOptions,
-): Promise<number> {
-  const checker = new PartitionChecker(target, options)
-  return checker.run()
-}
-
-class PartitionChecker {
+/** Verifies every file of a partition and adds issues to `options.findings`. Call `run` once. */
+export class PartitionChecker {
   readonly #target: PartitionTarget
   readonly #options: PartitionCheckOptions
   #segments: SegmentFile[] = []
@@ -94,7 +83,7 @@ class PartitionChecker {
     this.#options = options
   }
 
-  async run(): Promise<number> {
+  async run(): Promise<void> {
     const { fileSystem, group, findings } = this.#options
     const { path, onlySegment } = this.#target
     await this.#listSegments()
@@ -108,7 +97,7 @@ class PartitionChecker {
         `a segment file is missing: the log starts at offset ${group.startOffset}, but its first segment starts at ${first}`,
       )
     for (let index = 0; index < this.#segments.length; index++) await this.#checkSegment(index)
-    if (onlySegment !== null) return this.#endOffset
+    if (onlySegment !== null) return
     if (!this.#hasError) this.#checkEndOffset()
     await checkAuxiliaryFiles({
       fileSystem,
@@ -118,7 +107,6 @@ class PartitionChecker {
       endOffset: this.#endOffset,
       hasSegmentError: this.#hasError,
     })
-    return this.#endOffset
   }
 
   async #listSegments(): Promise<void> {
@@ -152,8 +140,7 @@ class PartitionChecker {
       this.#reportGap(logPath, segment.baseOffset)
     }
     this.#nextOffset = segment.baseOffset
-    const file = await fileSystem.open(logPath, 'read')
-    try {
+    await withFile(fileSystem, logPath, 'read', async (file) => {
       const indexes = await IndexChecker.open(fileSystem, segment.path, {
         ...segment,
         isActive: index === this.#segments.length - 1,
@@ -163,9 +150,7 @@ class PartitionChecker {
       if (!isIntact) return
       indexes.finish()
       this.#reportIndexes(segment, indexes)
-    } finally {
-      await file.close()
-    }
+    })
   }
 
   /** Only a log from Kafka can have a legitimate gap between segments. */
@@ -204,7 +189,6 @@ class PartitionChecker {
         allowsGaps: true,
         endOffset: this.#segments[index + 1]?.baseOffset,
         isEpochValid: () => true,
-        shouldRewrite: false,
         onValidBatch: (buffer, position) => {
           this.#onValidBatch(segment, buffer, position, filePosition)
           indexes.visit(buffer, position, filePosition)
@@ -296,33 +280,30 @@ class PartitionChecker {
     file: OpenFile,
     position: number,
     error: ScanErrorKind,
-  ): Promise<ReturnType<typeof decideRecovery>> {
+  ): Promise<RecoveryDecision> {
     const { fileSystem, group, wasCleanShutdown } = this.#options
-    const afterError = await findValidBatches(
+    const { byteLength } = this.#segments[index]!
+    let { lastValidEndOffset, hasZeroBlock } = await findValidBatches(
       file,
       position,
-      this.#segments[index]!.byteLength,
+      byteLength,
       this.#nextOffset,
     )
-    let { lastValidEndOffset, hasZeroBlock } = afterError
     for (const later of this.#segments.slice(index + 1)) {
-      const laterFile = await fileSystem.open(`${later.path}.log`, 'read')
-      const result = await findValidBatches(laterFile, 0, later.byteLength, this.#nextOffset).finally(() =>
-        laterFile.close(),
+      const result = await withFile(fileSystem, `${later.path}.log`, 'read', (laterFile) =>
+        findValidBatches(laterFile, 0, later.byteLength, this.#nextOffset),
       )
       if (result.lastValidEndOffset === null) continue
       lastValidEndOffset = Math.max(lastValidEndOffset ?? 0, result.lastValidEndOffset)
       hasZeroBlock = false
     }
-    const claim = group?.claim ?? null
-    const isClean = wasCleanShutdown && group !== null
     return decideRecovery({
       end: this.#validEndPosition(),
       error,
       lastValidEndOffset,
       hasZeroBlock,
-      claim,
-      wasCleanShutdown: isClean,
+      claim: group?.claim ?? null,
+      wasCleanShutdown: wasCleanShutdown && group !== null,
     })
   }
 
@@ -331,9 +312,7 @@ class PartitionChecker {
     const { group } = this.#options
     const offset = this.#nextOffset
     if (group === null) return { term: 0, minor: 0, offset }
-    let index = group.marks.count - 1
-    while (index > 0 && group.marks.at(index).startOffset > offset) index--
-    const { term, minor } = group.marks.at(index)
+    const { term, minor } = group.marks.at(group.marks.indexAt(offset))
     return { term, minor, offset }
   }
 

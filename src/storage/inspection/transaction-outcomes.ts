@@ -1,9 +1,9 @@
 import { crc32c } from '../../protocol/crc32c.ts'
 import { formatFileOffset, parseFileOffset } from '../files/file-names.ts'
 import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
-import { isCorruptOrUnreadable } from '../files/storage-error.ts'
+import { nullIfDamaged } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { parseSnapshotOffsets, readSnapshotFile } from '../log/snapshot-files.ts'
+import { parseSnapshotOffsets, readSnapshotFile } from '../log/log-snapshots.ts'
 import {
   type AbortedTransaction,
   decodeAbortedTransactions,
@@ -128,11 +128,6 @@ async function readIndexes(
 }
 
 /** Reads a transaction index file. Returns an empty buffer if it is missing, or null if it is unreadable. */
-async function readIndex(fileSystem: FileSystem, path: string): Promise<Buffer | null> {
-  try {
-    return (await readFileIfExists(fileSystem, path)) ?? Buffer.alloc(0)
-  } catch (error) {
-    if (isCorruptOrUnreadable(error)) return null
-    throw error
-  }
+function readIndex(fileSystem: FileSystem, path: string): Promise<Buffer | null> {
+  return readFileIfExists(fileSystem, path).then((bytes) => bytes ?? Buffer.alloc(0), nullIfDamaged)
 }

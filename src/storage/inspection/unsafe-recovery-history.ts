@@ -9,7 +9,7 @@ interface RecoveredPartition {
   /** The log end offset of the surviving replica at the time of the recovery. */
   readonly endOffset: number
   /** The IDs of the brokers whose replicas were abandoned. */
-  readonly without: readonly number[]
+  readonly abandonedBrokers: readonly number[]
 }
 
 /** The audit record of one `unsafe-recover` run, stored permanently in the data directory. */
@@ -19,7 +19,7 @@ interface UnsafeRecovery {
   readonly user: string
   readonly partitions: readonly RecoveredPartition[]
   /** Whether the broker has already reported this recovery. */
-  readonly isTold: boolean
+  readonly isReported: boolean
 }
 
 /**
@@ -29,10 +29,10 @@ interface UnsafeRecovery {
 export async function recordUnsafeRecovery(
   fileSystem: FileSystem,
   directory: string,
-  recovery: Omit<UnsafeRecovery, 'isTold'>,
+  recovery: Omit<UnsafeRecovery, 'isReported'>,
 ): Promise<void> {
   const existing = await readUnsafeRecoveries(fileSystem, directory)
-  await writeHistory(fileSystem, directory, [...existing, { ...recovery, isTold: false }])
+  await writeHistory(fileSystem, directory, [...existing, { ...recovery, isReported: false }])
 }
 
 /**
@@ -60,11 +60,8 @@ export async function readUnsafeRecoveries(
  */
 export async function markRecoveriesReported(fileSystem: FileSystem, directory: string): Promise<void> {
   const recoveries = await readUnsafeRecoveries(fileSystem, directory)
-  await writeHistory(
-    fileSystem,
-    directory,
-    recoveries.map((recovery) => ({ ...recovery, isTold: true })),
-  )
+  const reported = recoveries.map((recovery) => ({ ...recovery, isReported: true }))
+  await writeHistory(fileSystem, directory, reported)
 }
 
 function writeHistory(
@@ -72,12 +69,8 @@ function writeHistory(
   directory: string,
   recoveries: readonly UnsafeRecovery[],
 ): Promise<void> {
-  return replaceFileAtomically(
-    fileSystem,
-    directory,
-    HISTORY_FILE_NAME,
-    Buffer.from(`${JSON.stringify(recoveries, null, 2)}\n`),
-  )
+  const content = Buffer.from(`${JSON.stringify(recoveries, null, 2)}\n`)
+  return replaceFileAtomically(fileSystem, directory, HISTORY_FILE_NAME, content)
 }
 
 function isRecovery(value: unknown): value is UnsafeRecovery {

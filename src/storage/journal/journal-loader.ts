@@ -1,4 +1,5 @@
-import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
+import { isZero } from '../../base/bytes.ts'
+import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME, partitionName } from '../files/file-names.ts'
 import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { applyJournalRecord, decodeJournalFrame, type JournalGroup } from './journal-record.ts'
@@ -6,11 +7,10 @@ import { decodeJournalSnapshot } from './journal-snapshot.ts'
 import { readLsnFile } from './lsn-file.ts'
 
 /** The state recovered from the Raft journal, and the file position at which writing continues. */
-export interface LoadedJournal {
-  readonly groups: Map<number, JournalGroup>
-  readonly lastLsn: number
-  readonly nextRef: number
-  readonly wasCleanShutdown: boolean
+export interface LoadedJournal extends Readonly<ReplayState>, FileReplayResult {}
+
+/** The extent of the valid frames in one journal file. */
+interface FileReplayResult {
   /** The byte position after the last valid frame in the current journal file. */
   readonly endPosition: number
   /** Whether non-zero bytes from an interrupted write follow the last valid frame. */
@@ -23,16 +23,9 @@ export interface LoadedJournal {
   readonly tail: Buffer
 }
 
-/** The extent of the valid frames in one journal file. */
-interface FileReplayResult {
-  readonly endPosition: number
-  readonly hasTornTail: boolean
-  readonly lastWritePosition: number
-}
-
 interface ReplayState {
   groups: Map<number, JournalGroup>
-  lsn: number
+  lastLsn: number
   nextRef: number
   wasCleanShutdown: boolean
 }
@@ -56,23 +49,20 @@ export async function loadJournal(fileSystem: FileSystem, directory: string): Pr
   const bytes = journal ?? Buffer.alloc(0)
   const replayed = replayFrames(bytes, path, state)
   for (const { marks } of state.groups.values()) marks.dropEmptyTerms()
-  const exists = journal !== null || state.lsn > 0
-  if (exists && state.lsn < lsnMin)
+  const exists = journal !== null || state.lastLsn > 0
+  if (exists && state.lastLsn < lsnMin)
     throw new StorageError(
       'corrupt',
       path,
-      `the journal is truncated or outdated: it ends at record ${state.lsn}, but had reached record ${lsnMin}`,
+      `the journal is truncated or outdated: it ends at record ${state.lastLsn}, but had reached record ${lsnMin}`,
     )
-  return {
-    groups: state.groups,
-    lastLsn: state.lsn,
-    nextRef: state.nextRef,
-    wasCleanShutdown: state.wasCleanShutdown,
-    endPosition: replayed.endPosition,
-    hasTornTail: replayed.hasTornTail,
-    syncedEnd: replayed.lastWritePosition,
-    tail: Buffer.from(bytes.subarray(replayed.lastWritePosition, replayed.endPosition)),
-  }
+  return { ...state, ...replayed }
+}
+
+/** Returns a journal's Raft groups by `<topic>-<partition>`. */
+export function groupsByPartitionName(journal: { groups: ReadonlyMap<number, JournalGroup> } | null) {
+  const groups = [...(journal?.groups.values() ?? [])]
+  return new Map(groups.map((group) => [partitionName(group.topic, group.partition), group]))
 }
 
 function stateFromSnapshot(
@@ -84,7 +74,7 @@ function stateFromSnapshot(
     const decoded = bytes === null ? null : decodeJournalSnapshot(bytes)
     if (decoded === null) continue
     const { groups, lsn, nextRef } = decoded
-    return { groups, lsn, nextRef, wasCleanShutdown: false }
+    return { groups, lastLsn: lsn, nextRef, wasCleanShutdown: false }
   }
   if (snapshot !== null || oldSnapshot !== null) {
     throw new StorageError(
@@ -93,7 +83,7 @@ function stateFromSnapshot(
       'all journal snapshots are corrupt (the journal stores Raft state)',
     )
   }
-  return { groups: new Map(), lsn: 0, nextRef: 1, wasCleanShutdown: false }
+  return { groups: new Map(), lastLsn: 0, nextRef: 1, wasCleanShutdown: false }
 }
 
 function replayFrames(bytes: Buffer, path: string, state: ReplayState): FileReplayResult {
@@ -107,35 +97,22 @@ function replayFrames(bytes: Buffer, path: string, state: ReplayState): FileRepl
       syncedLsn = frame.syncedLsn
       lastWritePosition = at
     }
-    if (frame.lsn > state.lsn + 1) {
-      throw new StorageError(
-        'corrupt',
-        path,
-        `Raft state journal record ${state.lsn + 1} is missing; the next record is ${frame.lsn}`,
-        {
-          position: at,
-        },
-      )
+    if (frame.lsn > state.lastLsn + 1) {
+      const message = `Raft state journal record ${state.lastLsn + 1} is missing; the next record is ${frame.lsn}`
+      throw new StorageError('corrupt', path, message, { position: at })
     }
-    if (frame.lsn === state.lsn + 1) {
+    if (frame.lsn === state.lastLsn + 1) {
       applyJournalRecord(state.groups, frame.record)
-      state.lsn = frame.lsn
+      state.lastLsn = frame.lsn
       state.wasCleanShutdown = frame.record.type === 'clean'
       if (frame.record.type === 'create') state.nextRef = Math.max(state.nextRef, frame.record.ref + 1)
     }
     at += frame.byteLength
   }
-  const hasTornTail = !isZeroFrom(bytes, at)
-  if (hasTornTail) checkNoSyncedFrameLost(bytes, at, path, state.lsn)
-  return { endPosition: at, hasTornTail, lastWritePosition }
-}
-
-function isZeroFrom(bytes: Buffer, from: number): boolean {
-  const { length } = bytes
-  // All bytes are zero if the first is zero and each byte equals the previous byte.
-  return (
-    from === length || (bytes[from] === 0 && bytes.compare(bytes, from, length - 1, from + 1, length) === 0)
-  )
+  const hasTornTail = !isZero(bytes, at, bytes.length)
+  if (hasTornTail) checkNoSyncedFrameLost(bytes, at, path, state.lastLsn)
+  const tail = Buffer.from(bytes.subarray(lastWritePosition, at))
+  return { endPosition: at, hasTornTail, syncedEnd: lastWritePosition, tail }
 }
 
 /**
@@ -148,13 +125,7 @@ function checkNoSyncedFrameLost(bytes: Buffer, invalidPosition: number, path: st
     if (bytes[at] === 0 && bytes[at + 1] === 0 && bytes[at + 2] === 0 && bytes[at + 3] === 0) continue
     const frame = decodeJournalFrame(bytes, at)
     if (frame === null || frame.syncedLsn <= lastLsn) continue
-    throw new StorageError(
-      'corrupt',
-      path,
-      `a Raft state journal record that was already fsynced is corrupt; the next valid record has sequence number ${frame.lsn}`,
-      {
-        position: invalidPosition,
-      },
-    )
+    const message = `a Raft state journal record that was already fsynced is corrupt; the next valid record has sequence number ${frame.lsn}`
+    throw new StorageError('corrupt', path, message, { position: invalidPosition })
   }
 }

@@ -180,43 +180,18 @@ const RECORD_TYPES = [
 /** The MessagePack codec for Raft journal records and snapshots. */
 export const journalPackr = new Packr({ useRecords: false, structuredClone: false })
 
-/** A replica ID as stored in the journal. Older releases stored numeric node IDs. */
-type StoredReplicaId = ReplicaId | number
-
 /**
  * The stored form of a Raft term mark: term, number within the term, start offset, voters, and the previous
  * voters during a membership change.
  */
-export type MarkFields = [
-  number,
-  number,
-  number,
-  readonly StoredReplicaId[],
-  readonly StoredReplicaId[] | null,
-]
+export type MarkFields = [number, number, number, readonly ReplicaId[], readonly ReplicaId[] | null]
 
 export function encodeMarkFields(mark: Mark): MarkFields {
   return [mark.term, mark.minor, mark.startOffset, mark.voters, mark.oldVoters]
 }
 
-/** Decodes a Raft term mark stored by `encodeMarkFields` in this or an earlier release. */
 export function decodeMarkFields([term, minor, startOffset, voters, oldVoters]: MarkFields): Mark {
-  return {
-    term,
-    minor,
-    startOffset,
-    voters: voters.map(String),
-    oldVoters: oldVoters === null ? null : oldVoters.map(String),
-  }
-}
-
-/** Decodes a stored replica ID. Returns '' for the local, non-string IDs that older releases stored. */
-export function decodeReplicaId(stored: unknown): ReplicaId {
-  return typeof stored === 'string' ? stored : ''
-}
-
-export function decodeVotedFor(stored: unknown): ReplicaId | null {
-  return stored === null ? null : String(stored)
+  return { term, minor, startOffset, voters, oldVoters }
 }
 
 export function decodeLogPosition([term, minor, offset]: [number, number, number]): LogPosition {
@@ -247,6 +222,7 @@ function encodeBody(record: JournalRecord): unknown[] {
     case 'replica-id':
       return [record.replicaId]
     case 'purged':
+    case 'cleaned':
       return [record.endOffset]
     case 'claim':
       return [record.position.term, record.position.minor, record.position.offset]
@@ -254,8 +230,6 @@ function encodeBody(record: JournalRecord): unknown[] {
       return [record.baseOffset, ...(record.summary === null ? [] : encodeSegmentSummary(record.summary))]
     case 'txn-index':
       return [record.baseOffset, record.crc]
-    case 'cleaned':
-      return [record.endOffset]
     case 'gaps':
     case 'delete':
     case 'clean':
@@ -313,7 +287,7 @@ function decodeBody(type: JournalRecord['type'], ref: number, body: unknown[]): 
         type,
         ref,
         topicId: (body[0] as Buffer).toString('latin1') as Uuid,
-        replicaId: decodeReplicaId(body[1]),
+        replicaId: body[1] as ReplicaId,
         topic: body[2] as string,
         partition: numbers[3]!,
         term: numbers[4]!,
@@ -321,7 +295,7 @@ function decodeBody(type: JournalRecord['type'], ref: number, body: unknown[]): 
         marks: (body[6] as MarkFields[]).map(decodeMarkFields),
       }
     case 'hard-state':
-      return { type, ref, term: numbers[0]!, votedFor: decodeVotedFor(body[1]) }
+      return { type, ref, term: numbers[0]!, votedFor: body[1] as ReplicaId | null }
     case 'mark':
       return { type, ref, mark: decodeMarkFields(body[0] as MarkFields), dropsEmpty: body[1] as boolean }
     case 'marks': {
@@ -340,8 +314,9 @@ function decodeBody(type: JournalRecord['type'], ref: number, body: unknown[]): 
     case 'log-start':
       return { type, ref, startOffset: numbers[0]! }
     case 'replica-id':
-      return { type, ref, replicaId: decodeReplicaId(body[0]) }
+      return { type, ref, replicaId: body[0] as ReplicaId }
     case 'purged':
+    case 'cleaned':
       return { type, ref, endOffset: numbers[0]! }
     case 'claim':
       return { type, ref, position: decodeLogPosition([numbers[0]!, numbers[1]!, numbers[2]!]) }
@@ -354,8 +329,6 @@ function decodeBody(type: JournalRecord['type'], ref: number, body: unknown[]): 
       }
     case 'txn-index':
       return { type, ref, baseOffset: numbers[0]!, crc: numbers[1]! }
-    case 'cleaned':
-      return { type, ref, endOffset: numbers[0]! }
     case 'gaps':
     case 'delete':
       return { type, ref }

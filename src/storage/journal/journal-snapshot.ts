@@ -3,11 +3,10 @@ import type { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
 import { Marks } from '../../raft/model/marks.ts'
+import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import {
   decodeLogPosition,
   decodeMarkFields,
-  decodeReplicaId,
-  decodeVotedFor,
   encodeMarkFields,
   type JournalGroup,
   journalPackr,
@@ -159,26 +158,26 @@ export function decodeJournalSnapshot(bytes: Buffer): JournalSnapshot | null {
   const groups = new Map<number, JournalGroup>()
   for (const row of journalPackr.unpack(bytes.subarray(SNAPSHOT_HEADER_BYTES)) as unknown[][]) {
     const claim = row[10] as [number, number, number] | null
-    const segments = (row[15] ?? []) as number[][]
+    const segments = row[15] as number[][]
     groups.set(row[0] as number, {
       ref: row[0] as number,
       topicId: (row[1] as Buffer).toString('latin1') as Uuid,
       topic: row[2] as string,
       partition: row[3] as number,
-      replicaId: decodeReplicaId(row[4]),
+      replicaId: row[4] as ReplicaId,
       term: row[5] as number,
-      votedFor: decodeVotedFor(row[6]),
+      votedFor: row[6] as ReplicaId | null,
       marks: new Marks((row[7] as MarkFields[]).map(decodeMarkFields)),
       startOffset: row[8] as number,
       isResetting: row[9] as boolean,
       claim: claim === null ? null : decodeLogPosition(claim),
-      damagedFrom: (row[11] as number | null | undefined) ?? null,
-      pendingTruncationOffset: (row[12] as number | null | undefined) ?? null,
-      hasGaps: row[13] === true,
-      purgedEnd: (row[14] as number | undefined) ?? 0,
+      damagedFrom: row[11] as number | null,
+      pendingTruncationOffset: row[12] as number | null,
+      hasGaps: row[13] as boolean,
+      purgedEnd: row[14] as number,
       segments: new Map(segments.map((fields) => [fields[0]!, decodeSegmentSummary(fields.slice(1))])),
-      txnIndexCrcs: new Map((row[16] ?? []) as [number, number][]),
-      cleanedEnd: (row[17] ?? null) as number | null,
+      txnIndexCrcs: new Map(row[16] as [number, number][]),
+      cleanedEnd: row[17] as number | null,
     })
   }
   return { lsn: readInt64(bytes, 4), nextRef: readInt32(bytes, 20) >>> 0, groups }

@@ -203,8 +203,8 @@ describe('Journal', () => {
     const fixture = await open(new MemoryFileSystem())
     fixture.fileSystem.onOperation = ({ kind }) => (kind === 'sync' ? 'no-space' : null)
     createGroup(fixture.journal)
-    await expect(awaitDurable(fixture)).rejects.toMatchObject({ fault: 'io' })
-    expect(fixture.health.failure).toMatchObject({ fault: 'io' })
+    await expect(awaitDurable(fixture)).rejects.toMatchObject({ kind: 'io' })
+    expect(fixture.health.failure).toMatchObject({ kind: 'io' })
   })
 
   it.each(['write', 'sync'] as const)('fails permanently after a failed %s', async (kind) => {
@@ -213,10 +213,10 @@ describe('Journal', () => {
     await awaitDurable(fixture)
     fixture.fileSystem.onOperation = (operation) => (operation.kind === kind ? 'io' : null)
     createGroup(fixture.journal, 1)
-    await expect(awaitDurable(fixture)).rejects.toMatchObject({ fault: 'io' })
+    await expect(awaitDurable(fixture)).rejects.toMatchObject({ kind: 'io' })
     expect(fixture.health.failure).not.toBeNull()
     fixture.fileSystem.onOperation = null
-    await expect(awaitDurable(fixture)).rejects.toMatchObject({ fault: 'io' })
+    await expect(awaitDurable(fixture)).rejects.toMatchObject({ kind: 'io' })
   })
 })
 
@@ -256,7 +256,7 @@ describe('Journal recovery', () => {
       const bytes = fileSystem.peek(PATH)
       bytes[at] = bytes[at]! ^ 0x10
       copy.poke(PATH, 0, bytes)
-      await expect(open(copy)).rejects.toMatchObject({ fault: 'corrupt', path: PATH })
+      await expect(open(copy)).rejects.toMatchObject({ kind: 'corrupt', path: PATH })
     }
   })
 
@@ -309,7 +309,7 @@ describe('Journal compaction', () => {
     expect((await open(next, 500)).journal.groups.get(ref)!.term).toBe(60)
     const last = next.kill()
     last.poke('/data/raft.snapshot.old', 30, Buffer.from([0xff, 0xff, 0xff]))
-    await expect(open(last)).rejects.toMatchObject({ fault: 'corrupt' })
+    await expect(open(last)).rejects.toMatchObject({ kind: 'corrupt' })
   })
 
   it('loses no durable record if any disk operation fails', async () => {

@@ -13,12 +13,13 @@ import {
 } from '../files/file-system.ts'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
 import {
+  asFatalError,
   asStorageError,
   ignoreResourceExhaustion,
   isResourceExhaustion,
-  StorageError,
+  type StorageError,
 } from '../files/storage-error.ts'
-import { loadJournal } from './journal-loader.ts'
+import { type LoadedJournal, loadJournal } from './journal-loader.ts'
 import {
   applyJournalRecord,
   encodeJournalFrame,
@@ -62,9 +63,12 @@ interface JournalOptions {
  * crash once `durable(lsn)` resolves.
  */
 export class Journal {
+  /** Whether the journal ended with a clean-shutdown record when it was opened. */
+  readonly wasCleanShutdown: boolean
+  readonly path: string
   readonly #options: JournalOptions
   readonly #groups: Map<number, JournalGroup>
-  readonly #wasCleanShutdown: boolean
+  readonly #compactBytes: number
   #nextRef: number
   #lastLsn: number
   #durableLsn: number
@@ -89,7 +93,7 @@ export class Journal {
   #exhaustionError: StorageError | null = null
   #checkpointLsn = -1
   #checkpointTimer: Timer | null = null
-  #checkpointing: Promise<void> | null = null
+  #checkpointing: Promise<unknown> | null = null
   readonly #idleWaiters: (() => void)[] = []
   readonly #claimProviders = new Map<number, () => LogPosition>()
   readonly #dirtyClaimRefs = new Set<number>()
@@ -99,13 +103,15 @@ export class Journal {
   private constructor(
     options: JournalOptions,
     file: OpenFile,
-    loaded: Awaited<ReturnType<typeof loadJournal>>,
+    loaded: LoadedJournal,
     allocatedBytes: number,
   ) {
     this.#options = options
     this.#file = file
     this.#groups = loaded.groups
-    this.#wasCleanShutdown = loaded.wasCleanShutdown
+    this.wasCleanShutdown = loaded.wasCleanShutdown
+    this.path = `${options.directory}/${JOURNAL_NAME}`
+    this.#compactBytes = options.compactBytes ?? COMPACT_BYTES
     this.#nextRef = loaded.nextRef
     this.#lastLsn = loaded.lastLsn
     this.#durableLsn = loaded.lastLsn
@@ -130,28 +136,15 @@ export class Journal {
     if (loaded.hasTornTail) await file.truncate(loaded.endPosition)
     const journal = new Journal(options, file, loaded, loaded.hasTornTail ? loaded.endPosition : byteLength)
     // The last frames may exist only in the page cache.
-    await journal.#rewriteTail(loaded.syncedEnd, loaded.tail)
+    if (loaded.tail.length > 0) await writeFully(file, [loaded.tail], loaded.syncedEnd)
+    await file.sync()
     await fileSystem.syncDirectory(directory)
     return journal
-  }
-
-  async #rewriteTail(position: number, tail: Buffer): Promise<void> {
-    if (tail.length > 0) await writeFully(this.#file, [tail], position)
-    await this.#file.sync()
   }
 
   /** The state of every Raft group, by group ID. */
   get groups(): ReadonlyMap<number, JournalGroup> {
     return this.#groups
-  }
-
-  /** Whether the journal ended with a clean-shutdown record when it was opened. */
-  get wasCleanShutdown(): boolean {
-    return this.#wasCleanShutdown
-  }
-
-  get path(): string {
-    return `${this.#options.directory}/${JOURNAL_NAME}`
   }
 
   /** Whether the journal is closing or closed. Optional records must not be appended then. */
@@ -242,11 +235,7 @@ export class Journal {
     this.#dirtyClaimRefs.add(ref)
     this.#unclaimedBytes += bytes
     if (this.#unclaimedBytes >= CLAIM_FLUSH_BYTES) this.writeClaims()
-    else
-      this.#claimTimer ??= this.#options.environment.setTimer(CLAIM_FLUSH_MS, () => {
-        this.#claimTimer = null
-        this.writeClaims()
-      })
+    else this.#claimTimer ??= this.#options.environment.setTimer(CLAIM_FLUSH_MS, () => this.writeClaims())
   }
 
   /** Queues a journal record for each durability claim that has changed. */
@@ -282,9 +271,7 @@ export class Journal {
     this.#checkpointTimer = environment.setTimer(CHECKPOINT_MS, async () => {
       if (health.failure !== null) return
       const lsn = this.#durableLsn
-      this.#checkpointing = this.checkpoint().catch((error: unknown) => {
-        if (!isResourceExhaustion(error)) health.fail(asStorageError(error, this.path))
-      })
+      this.#checkpointing = this.checkpoint().catch((error) => health.failUnlessExhausted(error, this.path))
       await this.#checkpointing
       this.#checkpointTimer = null
       if (this.#durableLsn > lsn) this.#scheduleCheckpoint()
@@ -335,7 +322,7 @@ export class Journal {
         if (this.#endPosition >= this.#compactAtBytes && !this.#isClosing) await this.#compact()
       }
     } catch (error) {
-      const failure = asStorageError(error, `${this.#options.directory}/${JOURNAL_NAME}`)
+      const failure = asStorageError(error, this.path)
       if (isResourceExhaustion(failure)) this.#abortClose(failure)
       else this.#options.health.fail(failure)
     }
@@ -380,8 +367,7 @@ export class Journal {
     try {
       await this.#file.sync()
     } catch (error) {
-      const { path, message } = asStorageError(error, `${this.#options.directory}/${JOURNAL_NAME}`)
-      throw new StorageError('io', path, message, { cause: error })
+      throw asFatalError(error, this.path)
     }
   }
 
@@ -428,9 +414,7 @@ export class Journal {
   }
 
   #rejectWaiters(error: StorageError): void {
-    const waiters = this.#waiters
-    this.#waiters = []
-    for (const waiter of waiters) waiter.reject(error)
+    for (const waiter of this.#waiters.splice(0)) waiter.reject(error)
   }
 
   /**
@@ -491,9 +475,5 @@ export class Journal {
       this.#compactAtBytes = this.#endPosition + this.#compactBytes / 8
       return null
     }
-  }
-
-  get #compactBytes(): number {
-    return this.#options.compactBytes ?? COMPACT_BYTES
   }
 }

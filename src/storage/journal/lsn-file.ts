@@ -1,6 +1,12 @@
 import { crc32c } from '../../protocol/crc32c.ts'
-import { type FileSystem, readFileIfExists, writeFully } from '../files/file-system.ts'
-import { isCorruptOrUnreadable } from '../files/storage-error.ts'
+import {
+  type FileSystem,
+  readFileIfExists,
+  unlinkIfExists,
+  withFile,
+  writeFully,
+} from '../files/file-system.ts'
+import { nullIfDamaged } from '../files/storage-error.ts'
 
 /**
  * The file `raft.lsn` holds one line: an LSN up to which the journal was durable, and the CRC-32C of its
@@ -17,12 +23,8 @@ function encodeLine(lsn: number): Buffer {
 
 /** Overwrites `raft.lsn` in place. The journal must be durable up to `lsn`. */
 export async function writeLsnFile(fileSystem: FileSystem, directory: string, lsn: number): Promise<void> {
-  const file = await fileSystem.open(`${directory}/${LSN_FILE_NAME}`, 'append-or-create')
-  try {
-    await writeFully(file, [encodeLine(lsn)], 0)
-  } finally {
-    await file.close()
-  }
+  const path = `${directory}/${LSN_FILE_NAME}`
+  await withFile(fileSystem, path, 'append-or-create', (file) => writeFully(file, [encodeLine(lsn)], 0))
 }
 
 /**
@@ -30,18 +32,12 @@ export async function writeLsnFile(fileSystem: FileSystem, directory: string, ls
  * is missing or invalid.
  */
 export async function readLsnFile(fileSystem: FileSystem, directory: string): Promise<number> {
-  try {
-    const bytes = await readFileIfExists(fileSystem, `${directory}/${LSN_FILE_NAME}`)
-    const lsn = Number(bytes?.toString('latin1', 0, 16))
-    return bytes?.equals(encodeLine(lsn)) ? lsn : 0
-  } catch (error) {
-    if (isCorruptOrUnreadable(error)) return 0
-    throw error
-  }
+  const bytes = await readFileIfExists(fileSystem, `${directory}/${LSN_FILE_NAME}`).catch(nullIfDamaged)
+  const lsn = Number(bytes?.toString('latin1', 0, 16))
+  return bytes?.equals(encodeLine(lsn)) ? lsn : 0
 }
 
 /** Removes `raft.lsn`, if it exists, before a new journal is created. */
 export async function removeLsnFile(fileSystem: FileSystem, directory: string): Promise<void> {
-  const path = `${directory}/${LSN_FILE_NAME}`
-  if ((await fileSystem.stat(path)) !== null) await fileSystem.unlink(path)
+  await unlinkIfExists(fileSystem, `${directory}/${LSN_FILE_NAME}`)
 }

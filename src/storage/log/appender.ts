@@ -1,17 +1,50 @@
 import { assert } from '../../base/assert.ts'
-import type { Timer } from '../../base/environment.ts'
-import { writeFully } from '../files/file-system.ts'
+import type { Environment, Timer } from '../../base/environment.ts'
+import { PeriodicTask } from '../../base/timing.ts'
+import type { DirectoryHealth } from '../files/directory-health.ts'
+import { type FileSystem, writeFully } from '../files/file-system.ts'
 import { EXHAUSTION_RETRY_MS } from '../files/retry-on-exhaustion.ts'
 import {
+  asFatalError,
   asStorageError,
   isResourceExhaustion,
+  isStorageError,
   type ResourceExhaustion,
   StorageError,
 } from '../files/storage-error.ts'
-import type { AppenderOptions, QueuedBatchWrite } from './appender-types.ts'
 import { FlushWaiters } from './flush-waiters.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentFile } from './segment-file.ts'
+
+/** A queued write of one batch. */
+interface QueuedBatchWrite {
+  /** The batch, or null if it has been written or the entry only creates the segment file. */
+  buffer: Buffer | null
+  readonly segment: Segment
+  readonly position: number
+  readonly endOffset: number
+}
+
+/** The log that an `Appender` writes to, and its callbacks. */
+interface AppenderOptions {
+  readonly fileSystem: FileSystem
+  readonly environment: Environment
+  readonly health: DirectoryHealth
+  /** The log's directory, which is fsynced after a segment file is created. */
+  readonly directory: string
+  readonly segment: Segment
+  readonly endOffset: number
+  isCachedMode(): boolean
+  /** Returns whether any caller is waiting for batches to be written, as opposed to fsynced. */
+  hasWriteWaiters(): boolean
+  /**
+   * Called during a roll, after segment `from` is fully written and fsynced, and before the file of `to` is
+   * created.
+   */
+  onRoll(from: Segment, to: Segment): Promise<void>
+  /** Called when the written or durable end offset advances, or when writes become blocked or unblocked. */
+  onProgress(): void
+}
 
 /**
  * The limits of one vectored write: Linux's IOV_MAX, and a size below the 2 MiB at which the page cache uses
@@ -60,7 +93,7 @@ export class Appender {
   #exhaustion: ResourceExhaustion | null = null
   #isClosed = false
   #syncTimer: Timer | null = null
-  #probeTimer: Timer | null = null
+  #probeTask: PeriodicTask | null = null
   readonly #operationWaiters: (() => void)[] = []
   #exhaustionWaiters: (() => void)[] = []
   readonly #flushWaiters = new FlushWaiters()
@@ -115,11 +148,6 @@ export class Appender {
 
   #push(buffer: Buffer | null, segment: Segment, position: number, endOffset: number): void {
     this.#queue.push({ buffer, segment, position, endOffset })
-  }
-
-  /** Starts writing queued batches. Call it once, after the log is initialized. */
-  start(): void {
-    this.#maybeStartIo()
   }
 
   /** Resolves when all batches below `endOffset` are fsynced. Default: everything queued so far. */
@@ -279,7 +307,7 @@ export class Appender {
 
   #cancelTimers(): void {
     this.#syncTimer?.cancel()
-    this.#probeTimer?.cancel()
+    this.#probeTask?.stop()
   }
 
   get #isStopped(): boolean {
@@ -443,7 +471,7 @@ export class Appender {
       do await this.#sync()
       while (!this.#isStopped && !this.#isWriting && this.#head === this.#queue.length && this.#shouldSync())
     } catch (error) {
-      if (isResourceExhaustion(error)) this.#blockWrites(error.fault)
+      if (isResourceExhaustion(error)) this.#blockWrites(error.kind)
       else this.#options.health.fail(asStorageError(error, this.#segment.logPath))
     }
     this.#isSyncing = false
@@ -464,9 +492,8 @@ export class Appender {
     } catch (error) {
       // Without a file descriptor, the fsync was never attempted. ENOSPC from fsync may mean lost data, like
       // any other error.
-      if (isResourceExhaustion(error) && error.fault === 'no-descriptors') throw error
-      const failure = asStorageError(error, segment.logPath)
-      this.#options.health.fail(new StorageError('io', failure.path, failure.message, { cause: error }))
+      if (isStorageError(error, 'no-descriptors')) throw error
+      this.#options.health.fail(asFatalError(error, segment.logPath))
       return
     }
     if (generation !== this.#generation) return
@@ -503,7 +530,7 @@ export class Appender {
       this.#options.health.fail(asStorageError(cause, segment.logPath))
       return
     }
-    this.#blockWrites(error.fault)
+    this.#blockWrites(error.kind)
   }
 
   #blockWrites(exhaustion: ResourceExhaustion): void {
@@ -511,25 +538,23 @@ export class Appender {
     for (const notify of this.#exhaustionWaiters.splice(0)) notify()
     this.#options.health.reportExhaustion(this.#options.directory, exhaustion)
     this.#options.onProgress()
-    this.#scheduleProbe()
+    this.#probeTask ??= new PeriodicTask(this.#options.environment, EXHAUSTION_RETRY_MS, () => this.#probe())
+    this.#probeTask.start()
   }
 
-  /** Polls the free disk space, and resumes writing once the queued batches fit. */
-  #scheduleProbe(): void {
-    this.#probeTimer?.cancel()
-    this.#probeTimer = this.#options.environment.setTimer(EXHAUSTION_RETRY_MS, () => {
-      this.#probeTimer = null
-      void this.#options.fileSystem.freeBytes(this.#options.directory).then(
-        (bytes) => {
-          if (this.#isClosed || this.#options.health.failure !== null) return
-          if (bytes <= this.queuedBytes && this.#exhaustion === 'no-space') return this.#scheduleProbe()
-          this.#exhaustion = null
-          this.#options.health.clearExhaustion(this.#options.directory)
-          this.#options.onProgress()
-          this.#maybeStartIo()
-        },
-        (error) => this.#options.health.fail(asStorageError(error, this.#options.directory)),
-      )
+  /** Checks the free disk space, and resumes writing if the queued batches fit. */
+  async #probe(): Promise<void> {
+    const { fileSystem, health, directory } = this.#options
+    const freeBytes = await fileSystem.freeBytes(directory).catch((error: unknown) => {
+      health.fail(asStorageError(error, directory))
+      return 0
     })
+    if (this.#isClosed || health.failure !== null) return this.#cancelTimers()
+    if (freeBytes <= this.queuedBytes && this.#exhaustion === 'no-space') return
+    this.#probeTask!.stop()
+    this.#exhaustion = null
+    health.clearExhaustion(directory)
+    this.#options.onProgress()
+    this.#maybeStartIo()
   }
 }

@@ -75,6 +75,6 @@ it('reports a file that ends within a batch as corrupt', async () => {
   for (const walk of [walkBatches, walkHeadersAndMarkers]) {
     const { file, byteLength } = await fileOf([100, 200])
     const truncatedWalk = walk(file, PATH, 0, byteLength - 1, () => true)
-    await expect(truncatedWalk).rejects.toMatchObject({ fault: 'corrupt' })
+    await expect(truncatedWalk).rejects.toMatchObject({ kind: 'corrupt' })
   }
 })

@@ -66,100 +66,81 @@ export async function walkHeaders(
  * larger than the read buffer is read separately. Resolves to the position at which the visitor stopped, or
  * to `end`.
  */
-export async function walkBatches(
-  file: OpenFile,
-  path: string,
-  start: number,
-  end: number,
-  visit: BatchVisitor,
-): Promise<number> {
-  return await walk(file, path, start, end, visit, true)
-}
+export const walkBatches = createWalk(true)
 
 /**
  * Like `walkBatches`, but throws StorageError `corrupt` at a batch that fails its CRC check. Use it to derive
  * state.
  */
-export const walkVerifiedBatches: typeof walkBatches = (file, path, start, end, visit) =>
-  walk(
-    file,
-    path,
-    start,
-    end,
-    withCrcCheck(path, visit, () => true),
-    true,
-  )
+export const walkVerifiedBatches = createWalk(true, () => true)
 
 /**
  * Like `walkHeadersAndMarkers`, but throws StorageError `corrupt` at a control batch that fails its CRC
  * check.
  */
-export const walkHeadersAndVerifiedMarkers: typeof walkBatches = (file, path, start, end, visit) =>
-  walk(file, path, start, end, withCrcCheck(path, visit, batchIsControl), false)
-
-function withCrcCheck(path: string, visit: BatchVisitor, shouldCheck: typeof batchIsControl): BatchVisitor {
-  return (buffer, at, position) => {
-    if (shouldCheck(buffer, at) && !isBatchCrcValid(buffer, at))
-      throw new StorageError('corrupt', path, 'the batch fails its CRC check', { position })
-    return visit(buffer, at, position)
-  }
-}
+export const walkHeadersAndVerifiedMarkers = createWalk(false, batchIsControl)
 
 /**
  * Like `walkBatches`, but only control batches (transaction markers) are complete. The visitor may read only
  * the header of other batches. The bodies of large batches are not read from disk.
  */
-export async function walkHeadersAndMarkers(
-  file: OpenFile,
-  path: string,
-  start: number,
-  end: number,
-  visit: BatchVisitor,
-): Promise<number> {
-  return await walk(file, path, start, end, visit, false)
+export const walkHeadersAndMarkers = createWalk(false)
+
+function createWalk(readsAllBodies: boolean, shouldCheckCrc?: typeof batchIsControl) {
+  return async (
+    file: OpenFile,
+    path: string,
+    start: number,
+    end: number,
+    visit: BatchVisitor,
+  ): Promise<number> => {
+    const pooledChunk = chunkPool.pop() ?? Buffer.allocUnsafeSlow(WALK_CHUNK_BYTES)
+    let chunk = pooledChunk
+    let nextReadBytes = chunk.length
+    let at = start
+    try {
+      while (at < end) {
+        if (end - at < BATCH_HEADER_BYTES) throw incompleteBatchError(path, at)
+        const requestedBytes = Math.min(nextReadBytes, end - at)
+        const bytesRead = await file.read(chunk.subarray(0, requestedBytes), at)
+        let chunkPosition = 0
+        let bytes = BATCH_HEADER_BYTES
+        while (at < end && chunkPosition + BATCH_HEADER_BYTES <= bytesRead) {
+          bytes = checkedBatchBytes(chunk, chunkPosition, at, end, path)
+          const needsBody = readsAllBodies || batchIsControl(chunk, chunkPosition)
+          if (needsBody && chunkPosition + bytes > bytesRead) break
+          const loading = readsAllBodies ? loadCodecIfNeeded(batchCompression(chunk, chunkPosition)) : null
+          if (loading !== null) await loading
+          if (shouldCheckCrc?.(chunk, chunkPosition) && !isBatchCrcValid(chunk, chunkPosition))
+            throw new StorageError('corrupt', path, 'the batch fails its CRC check', { position: at })
+          if (!visit(chunk, chunkPosition, at)) return at
+          at += bytes
+          chunkPosition += bytes
+        }
+        if (chunkPosition > 0) {
+          nextReadBytes =
+            !readsAllBodies && bytes >= LARGE_BATCH_BYTES ? LARGE_BATCH_READ_BYTES : chunk.length
+          continue
+        }
+        if (bytesRead < requestedBytes || bytes <= bytesRead) throw incompleteBatchError(path, at)
+        if (bytes > chunk.length) chunk = Buffer.allocUnsafe(bytes)
+        nextReadBytes = bytes
+      }
+      return end
+    } finally {
+      if (chunkPool.length < POOLED_CHUNKS_MAX) chunkPool.push(pooledChunk)
+    }
+  }
 }
 
-async function walk(
-  file: OpenFile,
-  path: string,
-  start: number,
-  end: number,
-  visit: BatchVisitor,
-  readsAllBodies: boolean,
-): Promise<number> {
-  const pooledChunk = chunkPool.pop() ?? Buffer.allocUnsafeSlow(WALK_CHUNK_BYTES)
-  let chunk = pooledChunk
-  let nextReadBytes = chunk.length
-  let at = start
-  try {
-    while (at < end) {
-      if (end - at < BATCH_HEADER_BYTES) throw incompleteBatchError(path, at)
-      const requestedBytes = Math.min(nextReadBytes, end - at)
-      const bytesRead = await file.read(chunk.subarray(0, requestedBytes), at)
-      let chunkPosition = 0
-      let bytes = BATCH_HEADER_BYTES
-      while (at < end && chunkPosition + BATCH_HEADER_BYTES <= bytesRead) {
-        bytes = checkedBatchBytes(chunk, chunkPosition, at, end, path)
-        const needsBody = readsAllBodies || batchIsControl(chunk, chunkPosition)
-        if (needsBody && chunkPosition + bytes > bytesRead) break
-        const loading = readsAllBodies ? loadCodecIfNeeded(batchCompression(chunk, chunkPosition)) : null
-        if (loading !== null) await loading
-        if (!visit(chunk, chunkPosition, at)) return at
-        at += bytes
-        chunkPosition += bytes
-      }
-      if (chunkPosition > 0) {
-        nextReadBytes = !readsAllBodies && bytes >= LARGE_BATCH_BYTES ? LARGE_BATCH_READ_BYTES : chunk.length
-        continue
-      }
-      if (bytesRead < requestedBytes || bytes <= bytesRead) throw incompleteBatchError(path, at)
-      if (bytes > chunk.length) chunk = Buffer.allocUnsafe(bytes)
-      nextReadBytes = bytes
-    }
-    return end
-  } finally {
-    if (chunkPool.length < POOLED_CHUNKS_MAX) chunkPool.push(pooledChunk)
-  }
+/**
+ * Reads the header of the batch at file position `at`.
+ * @throws StorageError `corrupt` unless a batch starts there and ends by position `end`
+ */
+export async function readHeaderAt(file: OpenFile, path: string, at: number, end: number): Promise<Buffer> {
+  const header = await readExactly(file, path, at, at + BATCH_HEADER_BYTES)
+  checkedBatchBytes(header, 0, at, end, path)
+  return header
 }
 
 /**

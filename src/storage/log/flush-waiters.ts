@@ -33,8 +33,6 @@ export class FlushWaiters {
   }
 
   rejectAll(error: StorageError): void {
-    const waiters = this.#waiters
-    this.#waiters = []
-    for (const waiter of waiters) waiter.reject(error)
+    for (const waiter of this.#waiters.splice(0)) waiter.reject(error)
   }
 }

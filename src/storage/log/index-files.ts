@@ -1,6 +1,12 @@
 import { crc32c } from '../../protocol/crc32c.ts'
-import { type FileSystem, readFileIfExists, writeFileAndSync, writeFully } from '../files/file-system.ts'
-import { isCorruptOrUnreadable, isResourceExhaustion } from '../files/storage-error.ts'
+import {
+  type FileSystem,
+  readFileIfExists,
+  unlinkIfExists,
+  writeFileAndSync,
+  writeFully,
+} from '../files/file-system.ts'
+import { isResourceExhaustion, nullIfDamaged } from '../files/storage-error.ts'
 import type { ClosedSegment, SegmentSummary } from '../journal/segment-summary.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex, TIME_ENTRY_BYTES, TimeIndex } from './sparse-index.ts'
 
@@ -64,33 +70,26 @@ export class IndexFiles {
   }
 
   async #readVerified(source: IndexFile, byteLength: number, crc: number): Promise<Buffer | null> {
-    const bytes = await readFileIfExists(this.#fileSystem, source.path).catch((error: unknown) => {
-      if (isCorruptOrUnreadable(error)) return null
-      throw error
-    })
+    const bytes = await readFileIfExists(this.#fileSystem, source.path).catch(nullIfDamaged)
     if (bytes === null || bytes.length < byteLength || crc32c(bytes, 0, byteLength) !== crc) return null
     source.byteLength = byteLength
     source.crc = crc
     return bytes
   }
 
-  /**
-   * Appends the entries that the files do not have yet, without fsync. Skips an index that is null (not
-   * loaded).
-   */
-  async append(offsetIndex: OffsetIndex | null, timeIndex: TimeIndex | null): Promise<void> {
-    await this.#append(this.#offsetIndexFile, offsetIndex, OFFSET_ENTRY_BYTES, false)
-    await this.#append(this.#timeIndexFile, timeIndex, TIME_ENTRY_BYTES, false)
+  /** Appends the entries that the files do not have yet. By default, does not fsync. */
+  async append(offsetIndex: OffsetIndex, timeIndex: TimeIndex, shouldSync = false): Promise<void> {
+    await this.#append(this.#offsetIndexFile, offsetIndex, shouldSync)
+    await this.#append(this.#timeIndexFile, timeIndex, shouldSync)
   }
 
   /**
    * Appends the remaining entries and fsyncs both files. Deletes both if disk space or file descriptors run
    * out.
    */
-  async appendAndSync(offsetIndex: OffsetIndex | null, timeIndex: TimeIndex | null): Promise<void> {
+  async appendAndSync(offsetIndex: OffsetIndex, timeIndex: TimeIndex): Promise<void> {
     try {
-      await this.#append(this.#offsetIndexFile, offsetIndex, OFFSET_ENTRY_BYTES, true)
-      await this.#append(this.#timeIndexFile, timeIndex, TIME_ENTRY_BYTES, true)
+      await this.append(offsetIndex, timeIndex, true)
     } catch (error) {
       if (!isResourceExhaustion(error)) throw error
       await this.#remove(this.#offsetIndexFile, offsetIndex)
@@ -102,10 +101,10 @@ export class IndexFiles {
    * Atomically replaces each index file with the complete in-memory index. Resolves to false if disk space or
    * file descriptors run out.
    */
-  async replace(offsetIndex: OffsetIndex | null, timeIndex: TimeIndex | null): Promise<boolean> {
+  async replace(offsetIndex: OffsetIndex, timeIndex: TimeIndex): Promise<boolean> {
     try {
-      await this.#replace(this.#offsetIndexFile, offsetIndex, OFFSET_ENTRY_BYTES)
-      await this.#replace(this.#timeIndexFile, timeIndex, TIME_ENTRY_BYTES)
+      await this.#replace(this.#offsetIndexFile, offsetIndex)
+      await this.#replace(this.#timeIndexFile, timeIndex)
       return true
     } catch (error) {
       if (!isResourceExhaustion(error)) throw error
@@ -113,13 +112,8 @@ export class IndexFiles {
     }
   }
 
-  async #append(
-    target: IndexFile,
-    index: Index | null,
-    entryBytes: number,
-    shouldSync: boolean,
-  ): Promise<void> {
-    if (index === null) return
+  async #append(target: IndexFile, index: Index, shouldSync: boolean): Promise<void> {
+    const entryBytes = index instanceof OffsetIndex ? OFFSET_ENTRY_BYTES : TIME_ENTRY_BYTES
     const { count, persistedCount } = index
     if (count === persistedCount && index.fileBytes === count * entryBytes && !shouldSync) return
     const bytes = index.encode(persistedCount)
@@ -145,8 +139,7 @@ export class IndexFiles {
     }
   }
 
-  async #replace(target: IndexFile, index: Index | null, entryBytes: number): Promise<void> {
-    if (index === null) return
+  async #replace(target: IndexFile, index: Index): Promise<void> {
     const { count } = index
     this.#mayExist = true
     const { path } = target
@@ -156,12 +149,11 @@ export class IndexFiles {
     target.byteLength = bytes.length
     target.crc = crc32c(bytes, 0, bytes.length)
     index.persistedCount = Math.min(count, index.count)
-    index.fileBytes = count * entryBytes
+    index.fileBytes = bytes.length
   }
 
-  async #remove({ path }: IndexFile, index: Index | null): Promise<void> {
-    if ((await this.#fileSystem.stat(path)) !== null) await this.#fileSystem.unlink(path)
-    if (index === null) return
+  async #remove({ path }: IndexFile, index: Index): Promise<void> {
+    await unlinkIfExists(this.#fileSystem, path)
     index.persistedCount = 0
     index.fileBytes = -1
   }

@@ -56,7 +56,7 @@ describe('offset index rebuild', () => {
     fileSystem.poke(`${FIRST_SEGMENT}.log`, at + 16, Buffer.from([0x42]))
     const { log } = await reopen(fileSystem, config)
     for (let round = 0; round < 2; round++) {
-      await expect(firstBaseOffset(log, 50)).rejects.toMatchObject({ fault: 'corrupt', position: at })
+      await expect(firstBaseOffset(log, 50)).rejects.toMatchObject({ kind: 'corrupt', position: at })
       expect(await firstBaseOffset(log, 10)).toBe(10)
       expect(await firstBaseOffset(log, 200)).toBe(200)
     }

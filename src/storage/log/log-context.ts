@@ -1,9 +1,7 @@
-import type { Environment } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
 import type { TimeSlice } from '../../base/time-slice.ts'
-import type { DirectoryHealth } from '../files/directory-health.ts'
+import type { DiskContext } from '../files/disk-space-monitor.ts'
 import type { MonitoredLog } from '../files/disk-stall-monitor.ts'
-import type { FileSystem, OpenFile } from '../files/file-system.ts'
+import type { OpenFile } from '../files/file-system.ts'
 import type { OpenFileCache } from '../files/open-file-cache.ts'
 import type { StorageError } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'
@@ -60,11 +58,7 @@ export interface LogHooks {
 export type AppendRejection = 'full' | 'no-descriptors' | 'stalled' | 'failed' | 'damaged' | 'closed'
 
 /** The dependencies shared by all logs of a data directory. */
-export interface LogContext {
-  readonly fileSystem: FileSystem
-  readonly environment: Environment
-  readonly logger: Logger
-  readonly health: DirectoryHealth
+export interface LogContext extends DiskContext {
   readonly journal: Journal
   readonly tailCache: TailCache
   readonly segmentCache: SegmentIndexCache

@@ -1,8 +1,10 @@
 import type { BytePart, ByteSource } from '../../base/byte-source.ts'
+import { EVENT_LOOP_LIMITS, loadCodecIfNeeded } from '../../protocol/compression.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBaseOffset,
   batchBytes,
+  batchCompression,
   batchLastOffset,
   batchLeaderEpoch,
   batchMaxTimestamp,
@@ -11,9 +13,10 @@ import {
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
 import { firstRecordAtOrAfter, maxTimestampRecord, type OffsetAndTimestamp } from '../../protocol/records.ts'
+import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/records-body.ts'
 import type { RefCountedFile } from '../files/ref-counted-file.ts'
-import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
-import { readExactly, walkHeaders } from './batch-walk.ts'
+import { isCorruptOrUnreadable, nullIfDamaged, StorageError } from '../files/storage-error.ts'
+import { readExactly, readHeaderAt, walkHeaders } from './batch-walk.ts'
 import {
   bufferReadResult,
   emptyReadResult,
@@ -21,7 +24,6 @@ import {
   OUT_OF_RANGE,
   regionReadResult,
 } from './log-read-result.ts'
-import { checkSegmentComplete } from './missing-records.ts'
 import { OffsetOrderValidator } from './offset-order-validator.ts'
 import {
   type BatchBoundary,
@@ -33,8 +35,7 @@ import {
   type ReadEndSearch,
 } from './read-end-search.ts'
 import { ReadPositionCache } from './read-position-cache.ts'
-import { decompressIfExpensive, readSegmentBatch } from './read-segment-batch.ts'
-import type { Segment } from './segment.ts'
+import { checkSegmentComplete, type Segment } from './segment.ts'
 import type { SegmentIndexCache } from './segment-index-cache.ts'
 import type { OffsetIndex } from './sparse-index.ts'
 import type { LogTailCache } from './tail-cache.ts'
@@ -267,15 +268,10 @@ export class LogReader {
     if (found.baseOffset >= limitOffset) return emptyReadResult(offset)
     // The limit is always a batch boundary, so this batch's last offset is corrupt. An empty result would
     // make the caller skip ahead to the limit.
-    if (found.endOffset > limitOffset)
-      throw new StorageError(
-        'corrupt',
-        segment.logPath,
-        `the batch at offset ${found.baseOffset} extends past the end of the segment`,
-        {
-          position: found.position,
-        },
-      )
+    if (found.endOffset > limitOffset) {
+      const message = `the batch at offset ${found.baseOffset} extends past the end of the segment`
+      throw new StorageError('corrupt', segment.logPath, message, { position: found.position })
+    }
     if (found.byteLength > bytesMax) {
       if (!atLeastOneBatch) return emptyReadResult(offset)
       this.#positionCache.add(segment, found.endOffset, found.position + found.byteLength)
@@ -344,25 +340,19 @@ export class LogReader {
       entry < 0 ? segment.baseOffset : segment.baseOffset + index!.lastOffsetAt(entry),
     )
     let found: BatchLocation | null = null
-    await walkHeaders(
-      shared.file,
-      segment.logPath,
-      from,
-      fileEnd,
-      (buffer, at, position) => {
-        order.check(buffer, at, position)
-        if (batchLastOffset(buffer, at) < offset) return true
-        if (shouldSkip?.(buffer, at, offset)) return true
-        found = {
-          position,
-          byteLength: batchBytes(buffer, at),
-          baseOffset: batchBaseOffset(buffer, at),
-          endOffset: batchNextOffset(buffer, at),
-        }
-        return false
-      },
-      LOOKUP_CHUNK_BYTES,
-    )
+    const visit = (buffer: Buffer, at: number, position: number): boolean => {
+      order.check(buffer, at, position)
+      if (batchLastOffset(buffer, at) < offset) return true
+      if (shouldSkip?.(buffer, at, offset)) return true
+      found = {
+        position,
+        byteLength: batchBytes(buffer, at),
+        baseOffset: batchBaseOffset(buffer, at),
+        endOffset: batchNextOffset(buffer, at),
+      }
+      return false
+    }
+    await walkHeaders(shared.file, segment.logPath, from, fileEnd, visit, LOOKUP_CHUNK_BYTES)
     if (found !== null && order.followsGap) await checkNoOverlap(segment, shared.file, found, fileEnd)
     return found
   }
@@ -428,14 +418,9 @@ export class LogReader {
     const offsetEntry = segment.offsetIndex?.floorByOffset(relativeOffset) ?? -1
     let from = offsetEntry < 0 ? 0 : segment.offsetIndex!.positionAt(offsetEntry)
     const fileEnd = this.#log.writtenBytes(segment)
+    const isTooEarly = (buffer: Buffer, at: number): boolean => batchMaxTimestamp(buffer, at) < timestampMs
     while (from < fileEnd) {
-      const at = await walkHeaders(
-        shared.file,
-        segment.logPath,
-        from,
-        fileEnd,
-        (buffer, position) => batchMaxTimestamp(buffer, position) < timestampMs,
-      )
+      const at = await walkHeaders(shared.file, segment.logPath, from, fileEnd, isTooEarly)
       if (at >= fileEnd) return null
       const batch = await readSegmentBatch(segment, shared, at)
       const readableBatch = await decompressIfExpensive(batch)
@@ -492,24 +477,13 @@ export class LogReader {
     }
     try {
       if (this.#segments.includes(segment)) {
-        await this.#loadIndexes(segment)
+        // A corrupt segment stays unindexed. The batches before the corruption are found by scanning headers.
+        await segment.loadIndexes(this.#log.config.indexIntervalBytes).catch(nullIfDamaged)
         this.#touch(segment)
       }
       return await use(shared)
     } finally {
       shared.release()
-    }
-  }
-
-  /**
-   * Loads a segment's indexes if possible. A corrupt segment stays unindexed, and the batches before the
-   * corruption are found by scanning headers.
-   */
-  async #loadIndexes(segment: Segment): Promise<void> {
-    try {
-      await segment.loadIndexes(this.#log.config.indexIntervalBytes)
-    } catch (error) {
-      if (!isCorruptOrUnreadable(error)) throw error
     }
   }
 
@@ -542,3 +516,25 @@ const isEmptyBatch: BatchSkipPredicate = (buffer, at) =>
 export const isGapFillerBatch: BatchSkipPredicate = (buffer, at, offset) =>
   isEmptyBatch(buffer, at, offset) &&
   (batchProducerId(buffer, at) < 0 || batchBaseOffset(buffer, at) < offset)
+
+/**
+ * Reads the complete batch at file `position` and loads its compression codec.
+ * @throws StorageError `corrupt` if no batch starts there
+ */
+async function readSegmentBatch(segment: Segment, { file }: RefCountedFile, at: number): Promise<Buffer> {
+  const header = await readHeaderAt(file, segment.logPath, at, segment.byteLength)
+  const batch = await readExactly(file, segment.logPath, at, at + batchBytes(header, 0))
+  await loadCodecIfNeeded(batchCompression(batch, 0))
+  return batch
+}
+
+/**
+ * Decompresses a batch asynchronously if doing so inline would block the event loop; otherwise returns it
+ * unchanged. Resolves to null if the batch is too large to decompress.
+ */
+async function decompressIfExpensive(batch: Buffer): Promise<Buffer | null> {
+  if (!needsAsyncDecompression(batch)) return batch
+  const decompressed = await decompressBatchAsync(batch, 0, EVENT_LOOP_LIMITS)
+  if (Buffer.isBuffer(decompressed)) return decompressed
+  return decompressed.kind === 'too-large' ? null : batch
+}

@@ -6,7 +6,6 @@ import { hasInternalTopicPrefix } from '../files/file-names.ts'
 import { StorageError } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { DurabilityClaimTracker } from './durability-claim-tracker.ts'
 import type { LogBatches } from './log-batches.ts'
 import { TermMarkWriter } from './term-mark-writer.ts'
 
@@ -20,7 +19,9 @@ export class LogReplica {
   readonly #group: JournalGroup
   readonly #batches: LogBatches
   readonly #markWriter: TermMarkWriter
-  readonly #claimTracker: DurabilityClaimTracker
+  /** The durable position and the total of fsynced bytes at the last update of the durability claim. */
+  #claimedPosition: LogPosition
+  #claimedBytes = 0
   readonly #onProgress: () => void
   readonly #restoreState: () => Promise<void>
   #damage: StorageError | null
@@ -55,8 +56,8 @@ export class LogReplica {
     this.#onProgress = options.onProgress
     this.#restoreState = options.restoreState
     this.#markWriter = new TermMarkWriter(journal, group, () => this.handleProgress())
-    this.#claimTracker = new DurabilityClaimTracker(journal, group, () => this.#syncedPosition())
-    if (damage === null) this.#claimTracker.register()
+    this.#claimedPosition = this.#syncedPosition()
+    if (damage === null) journal.registerClaim(group.ref, () => this.#syncedPosition())
   }
 
   /** The ID of this replica; '' for an imported log until `assignId` is called. */
@@ -359,7 +360,7 @@ export class LogReplica {
   async #finishTruncation(): Promise<void> {
     if (this.#damage !== null) await this.#batches.segments.removeUnlisted()
     const { ref, startOffset } = this.#group
-    if (this.#damage !== null) this.#claimTracker.register()
+    if (this.#damage !== null) this.#journal.registerClaim(ref, () => this.#syncedPosition())
     this.#damage = null
     this.#unreadablePath = null
     if (this.#unreadableOffset !== null && this.#unreadableOffset >= this.endOffset)
@@ -382,12 +383,26 @@ export class LogReplica {
 
   /** Updates the durability claim and notifies the log's owner after a write, fsync or truncation. */
   handleProgress(): void {
-    this.#claimTracker.update(this.#batches.appender.syncedBytes)
+    this.#updateClaim()
     this.#onProgress()
   }
 
-  /** Schedules the journal record of the final durable position before the log closes. */
+  /** Schedules a journal update if the durable position has changed. Recovery uses it to detect lost records. */
+  #updateClaim(): void {
+    const position = this.#syncedPosition()
+    if (comparePositions(position, this.#claimedPosition) === 0) return
+    // With a single voter, terms are never compared, so a change of term alone needs no update.
+    if (position.offset === this.#claimedPosition.offset && this.marks.last().voters.length < 2) return
+    const { syncedBytes } = this.#batches.appender
+    this.#claimedPosition = position
+    this.#journal.scheduleClaimUpdate(this.#group.ref, syncedBytes - this.#claimedBytes)
+    this.#claimedBytes = syncedBytes
+  }
+
+  /** Schedules the final journal update before the log closes, unless its end is already recorded in any term. */
   updateClaimOnClose(): void {
-    this.#claimTracker.updateOnClose(this.#batches.durableEndOffset)
+    const claimedOffset = this.#group.claim?.offset ?? this.#group.startOffset
+    if (this.#batches.durableEndOffset !== claimedOffset)
+      this.#journal.scheduleClaimUpdate(this.#group.ref, 0)
   }
 }

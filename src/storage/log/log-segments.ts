@@ -1,13 +1,12 @@
 import type { Timer } from '../../base/environment.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { parseFileOffset } from '../files/file-names.ts'
 import { syncDirectoryStrict } from '../files/file-system.ts'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
-import { asStorageError, isResourceExhaustion } from '../files/storage-error.ts'
 import type { LogConfig } from './log-config.ts'
 import type { LogContext } from './log-context.ts'
-import { checkSegmentComplete } from './missing-records.ts'
 import type { SegmentRetentionInfo } from './retention.ts'
-import { Segment } from './segment.ts'
+import { checkSegmentComplete, Segment } from './segment.ts'
 import { markSegmentDeleted, unlinkDeletedSegment } from './segment-deletion.ts'
 import type { SegmentSummaryStore } from './segment-summary-store.ts'
 import { commitSwap, finishSwap } from './segment-swaps.ts'
@@ -45,8 +44,8 @@ export class LogSegments {
   readonly #context: LogContext
   readonly #directory: string
   readonly #summaries: SegmentSummaryStore
-  /** Resolves when the last queued file change has finished. */
-  #pendingChange: Promise<unknown> = Promise.resolve()
+  /** Runs file changes one at a time, so that each sees a consistent directory. */
+  readonly #fileChanges = new SerialQueue()
   #isClosed = false
   /**
    * The timers that remove the files of deleted segments. If cancelled, the files are removed when the log is
@@ -69,13 +68,6 @@ export class LogSegments {
     return this.list[this.list.length - 1]!
   }
 
-  /** Runs file changes one at a time, so that each sees a consistent directory. */
-  #runExclusive<T>(change: () => Promise<T>): Promise<T> {
-    const done = this.#pendingChange.then(change)
-    this.#pendingChange = done.catch(() => {})
-    return done
-  }
-
   baseOffsets(): readonly number[] {
     return this.list.map((segment) => segment.baseOffset)
   }
@@ -86,17 +78,12 @@ export class LogSegments {
 
   /** Inserts a new segment, which has no file yet, at `index`. Default: at the end. */
   add(baseOffset: number, config: LogConfig, index = this.list.length): Segment {
-    const { fileSystem, openFiles, environment } = this.#context
+    const { environment } = this.#context
     const jitterMsMax = Math.min(config.segmentJitterMs, config.segmentMs)
-    const segment = new Segment({
-      fileSystem,
-      openFiles,
-      directory: this.#directory,
-      baseOffset,
+    const directory = { context: this.#context, path: this.#directory, summaries: this.#summaries }
+    const segment = new Segment(directory, baseOffset, {
       createdMs: environment.wallMs(),
       jitterMs: Math.floor(environment.random() * jitterMsMax),
-      isOnDisk: false,
-      summaries: this.#summaries,
       preallocatedBytes: config.shouldPreallocate ? config.segmentBytesMax : 0,
     })
     this.list.splice(index, 0, segment)
@@ -117,7 +104,7 @@ export class LogSegments {
     config: LogConfig,
     positionOf: (segment: Segment) => Promise<number>,
   ): Promise<void> {
-    await this.#runExclusive(() => this.#removeAfter(offset, config))
+    await this.#fileChanges.run(() => this.#removeAfter(offset, config))
     const { active } = this
     // The segment's first batch was truncated before it was written.
     if (!active.isOnDisk) return active.reset()
@@ -139,7 +126,7 @@ export class LogSegments {
 
   /** Deletes all segments and adds an empty segment that starts at `startOffset`. */
   resetTo(startOffset: number, config: LogConfig): Promise<void> {
-    return this.#runExclusive(async () => {
+    return this.#fileChanges.run(async () => {
       // The list must never be empty across an await: checkpoints and retention read `active` at any time.
       const removed = this.list.splice(0)
       this.add(startOffset, config)
@@ -154,7 +141,7 @@ export class LogSegments {
    * next.
    */
   removeUnlisted(): Promise<void> {
-    return this.#runExclusive(async () => {
+    return this.#fileChanges.run(async () => {
       const { fileSystem } = this.#context
       const listed = new Set(this.list.filter(({ isOnDisk }) => isOnDisk).map(({ baseOffset }) => baseOffset))
       for (const name of await fileSystem.list(this.#directory)) {
@@ -176,7 +163,7 @@ export class LogSegments {
    * swap waits. Any other error fails the data directory.
    */
   swapSegments(swap: SegmentSwap): Promise<boolean> {
-    return this.#runExclusive(async () => {
+    return this.#fileChanges.run(async () => {
       const { oldSegments, newSegment } = swap
       const { health } = this.#context
       const firstIndex = this.list.indexOf(oldSegments[0]!)
@@ -190,7 +177,7 @@ export class LogSegments {
         swap.onSwapped?.()
         await this.#completeSwap(swap)
       } catch (error) {
-        if (!isResourceExhaustion(error)) health.fail(asStorageError(error, newSegment.path))
+        health.failUnlessExhausted(error, newSegment.path)
         throw error
       } finally {
         newSegment.file.isPinned = false
@@ -244,7 +231,7 @@ export class LogSegments {
    * deleted.
    */
   deleteBelow(startOffset: number, writingSegment: Segment, config: LogConfig): Promise<number> {
-    return this.#runExclusive(() => this.#deleteBelow(startOffset, writingSegment, config))
+    return this.#fileChanges.run(() => this.#deleteBelow(startOffset, writingSegment, config))
   }
 
   async #deleteBelow(startOffset: number, writingSegment: Segment, config: LogConfig): Promise<number> {
@@ -258,38 +245,31 @@ export class LogSegments {
       count++
       this.#context.segmentCache.remove(segment)
       segment.file.closeFile()
-      await this.#deleteLater(segment, config.fileDeleteDelayMs)
+      // After ENOSPC or EMFILE, the files are removed when the log is next opened.
+      await segment
+        .markDeleted()
+        .catch((error) => this.#context.health.failUnlessExhausted(error, segment.path))
+      this.#unlinkLater([segment], config.fileDeleteDelayMs)
     }
     if (count > 0) this.#summaries.retain(this.baseOffsets())
     return count
-  }
-
-  async #deleteLater(segment: Segment, delayMs: number): Promise<void> {
-    await segment.markDeleted().catch((error: unknown) => this.#handleRemovalError(error, segment.path))
-    this.#unlinkLater([segment], delayMs)
   }
 
   #unlinkLater(segments: readonly Segment[], delayMs: number): void {
     const { environment, health } = this.#context
     const timer = environment.setTimer(health.deleteDelayMs(delayMs), () => {
       this.#unlinkTimers.delete(timer)
-      void this.#runExclusive(async () => {
-        for (const segment of segments) {
-          if (this.#isClosed || health.failure !== null) return
-          await segment.unlinkDeleted()
-        }
-      }).catch((error: unknown) => this.#handleRemovalError(error, this.#directory))
+      void this.#fileChanges
+        .run(async () => {
+          for (const segment of segments) {
+            if (this.#isClosed || health.failure !== null) return
+            await segment.unlinkDeleted()
+          }
+        })
+        .catch((error) => health.failUnlessExhausted(error, this.#directory))
     })
     if (this.#isClosed) timer.cancel()
     else this.#unlinkTimers.add(timer)
-  }
-
-  /**
-   * Fails the data directory, unless disk space or file descriptors ran out. In that case the files are
-   * removed when the log is next opened.
-   */
-  #handleRemovalError(error: unknown, path: string): void {
-    if (!isResourceExhaustion(error)) this.#context.health.fail(asStorageError(error, path))
   }
 
   /** Returns the size, timestamp and end offset of each segment, for retention checks. */
@@ -306,7 +286,7 @@ export class LogSegments {
     this.#isClosed = true
     for (const timer of this.#unlinkTimers) timer.cancel()
     this.#unlinkTimers.clear()
-    await this.#pendingChange
+    await this.#fileChanges.settled()
     for (const segment of this.list) {
       this.#context.segmentCache.remove(segment)
       segment.file.closeFile()

@@ -1,15 +1,15 @@
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import type { FileSystem } from '../files/file-system.ts'
-import { isResourceExhaustion } from '../files/storage-error.ts'
+import { formatFileOffset, parseFileOffset, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
+import {
+  type FileSystem,
+  type OpenFile,
+  readFileIfExists,
+  replaceFileAtomically,
+} from '../files/file-system.ts'
+import { isResourceExhaustion, nullIfDamaged } from '../files/storage-error.ts'
 import type { LogContext, LogHooks, PendingSnapshot } from './log-context.ts'
 import type { Segment } from './segment.ts'
-import {
-  parseSnapshotOffsets,
-  pruneSnapshots,
-  readSnapshotFile,
-  removeSnapshotsAfter,
-  writeSnapshotFile,
-} from './snapshot-files.ts'
 
 /**
  * The bytes to append before a checkpoint takes another producer snapshot within a segment. A restart replays
@@ -23,6 +23,10 @@ const SNAPSHOT_INTERVAL_BYTES = 4194304
 const CLOSE_SNAPSHOT_BYTES_MIN = 16384
 /** The number of unwritten snapshots to retain while the disk is full. */
 const PENDING_SNAPSHOTS_MAX = 2
+/**
+ * The number of recent producer snapshots to retain, in addition to the snapshots at segment base offsets.
+ */
+const RETAINED_SNAPSHOTS = 2
 
 /**
  * Manages a log's producer state snapshots. Each snapshot is captured synchronously at the log end offset,
@@ -36,8 +40,8 @@ export class LogSnapshots {
   readonly #directory: string
   readonly #beforeWrite: (offset: number) => Promise<void>
   #pending: { offset: number; snapshot: PendingSnapshot }[] = []
-  /** Resolves when the last queued file change has finished. */
-  #pendingChange: Promise<void> = Promise.resolve()
+  /** Runs file changes one at a time, because a roll, a checkpoint and retention may touch the same files. */
+  readonly #fileChanges = new SerialQueue()
 
   /**
    * `beforeWrite` must persist the data on which a snapshot at that offset depends, such as the transaction
@@ -73,16 +77,9 @@ export class LogSnapshots {
     return this.#context.fileSystem
   }
 
-  /** Runs file changes one at a time, because a roll, a checkpoint and retention may touch the same files. */
-  #runExclusive(change: () => Promise<void>): Promise<void> {
-    const done = this.#pendingChange.then(change)
-    this.#pendingChange = done.catch(() => {})
-    return done
-  }
-
   /** Writes the pending snapshots at or below `offset`. On a full disk, they are left for a later call. */
   writePending(offset: number): Promise<void> {
-    return this.#runExclusive(() => this.#writePending(offset))
+    return this.#fileChanges.run(() => this.#writePending(offset))
   }
 
   async #writePending(offset: number): Promise<void> {
@@ -90,7 +87,8 @@ export class LogSnapshots {
       const next = this.#pending[0]!
       try {
         await this.#beforeWrite(next.offset)
-        await writeSnapshotFile(this.#fileSystem, this.#directory, next.offset, next.snapshot)
+        const write = (file: OpenFile) => next.snapshot.writeTo(file)
+        await replaceFileAtomically(this.#fileSystem, this.#directory, snapshotFileName(next.offset), write)
       } catch (error) {
         if (!isResourceExhaustion(error)) throw error
         if (this.#pending.length > PENDING_SNAPSHOTS_MAX) this.#retainPending((pending) => pending !== next)
@@ -110,7 +108,7 @@ export class LogSnapshots {
   /** Removes the written and unwritten snapshots above `endOffset` after a truncation. */
   removeAfter(endOffset: number): Promise<void> {
     this.discardPendingAfter(endOffset)
-    return this.#runExclusive(() => removeSnapshotsAfter(this.#fileSystem, this.#directory, endOffset))
+    return this.#fileChanges.run(() => removeSnapshotsAfter(this.#fileSystem, this.#directory, endOffset))
   }
 
   /** Releases the unwritten snapshots that do not match `shouldRetain`. */
@@ -119,9 +117,15 @@ export class LogSnapshots {
     this.#pending = this.#pending.filter(shouldRetain)
   }
 
+  /** Deletes all producer snapshots except the newest two and the snapshots at segment base offsets. */
   prune(segments: readonly Segment[]): Promise<void> {
     const offsets = new Set(segments.map((segment) => segment.baseOffset))
-    return this.#runExclusive(() => pruneSnapshots(this.#fileSystem, this.#directory, offsets))
+    return this.#fileChanges.run(async () => {
+      const stored = parseSnapshotOffsets(await this.#fileSystem.list(this.#directory))
+      for (const offset of stored.slice(0, -RETAINED_SNAPSHOTS))
+        if (!offsets.has(offset))
+          await this.#fileSystem.unlink(`${this.#directory}/${snapshotFileName(offset)}`)
+    })
   }
 
   /**
@@ -151,4 +155,36 @@ export class LogSnapshots {
     await this.hooks.restore(null, firstOffset, timeSlice)
     return firstOffset
   }
+}
+
+function snapshotFileName(offset: number): string {
+  return `${formatFileOffset(offset)}${SNAPSHOT_SUFFIX}`
+}
+
+/** Returns the offsets of the `<offset>.snapshot` files in a sorted directory listing. */
+export function parseSnapshotOffsets(names: readonly string[]): number[] {
+  return names.map((name) => parseFileOffset(name, SNAPSHOT_SUFFIX)).filter((offset) => offset !== null)
+}
+
+/** Reads the producer snapshot at `offset`. Resolves to null if the file is missing or unreadable. */
+export function readSnapshotFile(
+  fileSystem: FileSystem,
+  directory: string,
+  offset: number,
+): Promise<Buffer | null> {
+  return readFileIfExists(fileSystem, `${directory}/${snapshotFileName(offset)}`).catch(nullIfDamaged)
+}
+
+/**
+ * Deletes the producer snapshots above `endOffset`. Pass the existing snapshots' `offsets` to avoid listing
+ * the directory.
+ */
+export async function removeSnapshotsAfter(
+  fileSystem: FileSystem,
+  directory: string,
+  endOffset: number,
+  offsets?: readonly number[],
+): Promise<void> {
+  for (const offset of offsets ?? parseSnapshotOffsets(await fileSystem.list(directory)))
+    if (offset > endOffset) await fileSystem.unlink(`${directory}/${snapshotFileName(offset)}`)
 }

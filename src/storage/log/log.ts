@@ -3,7 +3,7 @@ import { releaseSource } from '../../base/byte-source.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchLeaderEpoch } from '../../protocol/record-batch.ts'
 import type { Marks } from '../../raft/model/marks.ts'
-import { StorageError } from '../files/storage-error.ts'
+import { asStorageError, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { walkVerifiedBatches } from './batch-walk.ts'
 import { CorruptRanges } from './corrupt-ranges.ts'
@@ -20,7 +20,6 @@ import {
 } from './log-reader.ts'
 import { type ReplayVisitor, replayBatches } from './log-replay.ts'
 import { LogReplica } from './log-replica.ts'
-import { missingRanges } from './missing-records.ts'
 import { releaseActiveSegment } from './release-active-segment.ts'
 import { restoreLogState } from './restore-log-state.ts'
 import { countExpiredSegments } from './retention.ts'
@@ -87,10 +86,11 @@ export class Log {
       this.batches.appender.handleDirectoryFailure(failure)
       this.onProgress?.()
     })
-    for (const range of missingRanges(opened.segments)) this.corruptRanges.add(range)
+    // Every segment ends at the next segment's base offset, even after compaction, so any gap is damage.
+    for (const { missingFrom, endOffset } of opened.segments)
+      if (missingFrom !== null) this.corruptRanges.add({ baseOffset: missingFrom, endOffset })
     const firstBase = opened.segments[0]!.baseOffset
-    if (opened.damage === null) this.batches.appender.start()
-    else if (firstBase > this.startOffset)
+    if (opened.damage !== null && firstBase > this.startOffset)
       this.corruptRanges.add({ baseOffset: this.startOffset, endOffset: firstBase })
   }
 
@@ -245,28 +245,9 @@ export class Log {
    * Reads complete, written batches from one segment, starting with the batch that contains `fromOffset`
    * (E5). Returns at most `maxBytes`, except that `atLeastOneBatch` allows one larger batch (E3). Never reads
    * beyond `limitOffset`, which must be a batch boundary. Returns a promise only if the read must wait, such
-   * as for disk I/O.
+   * as for disk I/O. Leading batches that match `shouldSkip` are left out. Default: the empty batches.
    */
   read(
-    fromOffset: number,
-    maxBytes: number,
-    limitOffset: number,
-    atLeastOneBatch: boolean,
-  ): LogReadResult | Promise<LogReadResult> {
-    return this.#read(fromOffset, maxBytes, limitOffset, atLeastOneBatch)
-  }
-
-  /** Reads batches for a follower. Unlike `read`, does not skip empty batches that carry producer state. */
-  readForReplica(
-    fromOffset: number,
-    maxBytes: number,
-    limitOffset: number,
-  ): LogReadResult | Promise<LogReadResult> {
-    return this.#read(fromOffset, maxBytes, limitOffset, true, isGapFillerBatch)
-  }
-
-  /** Reads synchronously if possible. That is the common case, and adds no overhead to `LogReader.read`. */
-  #read(
     fromOffset: number,
     maxBytes: number,
     limitOffset: number,
@@ -279,6 +260,15 @@ export class Log {
       : reader.read(fromOffset, maxBytes, limitOffset, atLeastOneBatch, shouldSkip)
     if (read !== null && !(read instanceof Promise)) return read
     return this.#readAsync(read, [fromOffset, maxBytes, limitOffset, atLeastOneBatch, shouldSkip])
+  }
+
+  /** Reads batches for a follower. Unlike `read`, does not skip empty batches that carry producer state. */
+  readForReplica(
+    fromOffset: number,
+    maxBytes: number,
+    limitOffset: number,
+  ): LogReadResult | Promise<LogReadResult> {
+    return this.read(fromOffset, maxBytes, limitOffset, true, isGapFillerBatch)
   }
 
   #readAsync(
@@ -526,6 +516,19 @@ export class Log {
    */
   async restoreState(names: readonly string[] | null = null): Promise<void> {
     await restoreLogState(this.batches, names ?? (await this.#context.fileSystem.list(this.path)))
+  }
+
+  /**
+   * Runs a write and fails the data directory if it throws. ENOSPC and EMFILE are exempt, as is a log that
+   * was closed meanwhile, whose files may have been deleted.
+   */
+  async guardWrite<T>(write: () => Promise<T>, path: string): Promise<T> {
+    try {
+      return await write()
+    } catch (error) {
+      if (!this.#isClosed) this.#context.health.failUnlessExhausted(error, path)
+      throw asStorageError(error, path)
+    }
   }
 
   /**

@@ -41,13 +41,13 @@ describe.each([0, 1, 2, 3, 4, 20, 55, 63])('a flip of bit %i in a base offset', 
 
   it('fails a replay', async () => {
     for await (const { log } of corruptLogs())
-      await expect(log.forEachBatchFrom(0, () => {})).rejects.toMatchObject({ fault: 'corrupt' })
+      await expect(log.forEachBatchFrom(0, () => {})).rejects.toMatchObject({ kind: 'corrupt' })
   })
 
   it('fails a compaction', async () => {
     for await (const opened of corruptLogs())
       await expect(compact(opened.log, opened.producers, persistProgress(opened))).rejects.toMatchObject({
-        fault: 'corrupt',
+        kind: 'corrupt',
       })
   })
 
@@ -56,7 +56,7 @@ describe.each([0, 1, 2, 3, 4, 20, 55, 63])('a flip of bit %i in a base offset', 
     for await (const { fileSystem, segment, offset } of corruptLogs(8)) {
       await fileSystem.unlink(`${segment.path}.index`)
       const log = (await openDirectory(fileSystem.kill())).get('t', 0)!
-      expect(log.damage).toMatchObject({ fault: 'corrupt' })
+      expect(log.damage).toMatchObject({ kind: 'corrupt' })
       expect(log.endOffset).toBe(offset)
       expect(log.replica.claim?.offset).toBe(segment.endOffset)
     }
@@ -80,11 +80,11 @@ describe.each([0, 1, 2, 3, 4, 20, 55, 63])('a flip of bit %i in a base offset', 
       const segment = log.batches.segments.list[1]!
       for (const index of [1, 2, 3]) {
         const offset = segment.baseOffset + index * RECORDS
-        const position = await log.batches.reader.batchPosition(segment, offset).catch(({ fault }) => fault)
+        const position = await log.batches.reader.batchPosition(segment, offset).catch(({ kind }) => kind)
         expect(['corrupt', (index * segment.byteLength) / 4]).toContain(position)
         const served = await readBytes(log, offset, 1).then(
           ({ bytes }) => batchBaseOffset(bytes, 0),
-          ({ fault }) => fault,
+          ({ kind }) => kind,
         )
         expect(['corrupt', offset]).toContain(served)
       }
@@ -122,6 +122,6 @@ it('recovery does not apply a pending truncation at a batch whose offset is too 
   const truncation = { ref: group.ref, keep, append: [], truncatesBatches: true, keepsClaim: false }
   await context.journal.durable(context.journal.append({ type: 'marks', ...truncation }))
   const disk = fileSystem.kill()
-  expect((await openDirectory(disk)).get('t', 0)!.damage).toMatchObject({ fault: 'corrupt' })
+  expect((await openDirectory(disk)).get('t', 0)!.damage).toMatchObject({ kind: 'corrupt' })
   expect(disk.peek(segment.logPath)).toEqual(bytes)
 })

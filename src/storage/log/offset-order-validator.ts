@@ -39,15 +39,10 @@ export class OffsetOrderValidator {
     const base = batchBaseOffset(buffer, at)
     const last = batchLastOffset(buffer, at)
     const endOffset = Math.max(this.#endOffset, this.#segment.endOffset)
-    if (last < this.#lastOffsetMin || base > last || last >= endOffset || base < this.#baseOffsetMin)
-      throw new StorageError(
-        'corrupt',
-        this.#segment.logPath,
-        `the batch with offsets ${base} to ${last} is out of order in this segment`,
-        {
-          position,
-        },
-      )
+    if (last < this.#lastOffsetMin || base > last || last >= endOffset || base < this.#baseOffsetMin) {
+      const message = `the batch with offsets ${base} to ${last} is out of order in this segment`
+      throw new StorageError('corrupt', this.#segment.logPath, message, { position })
+    }
     this.followsGap = base > this.#baseOffsetMin && last > this.#lastOffsetMin
     this.#lastOffsetMin = last + 1
     this.#baseOffsetMin = last + 1

@@ -40,7 +40,7 @@ async function expectReadStopsAtCorruption(log: Log): Promise<void> {
   const { bytes } = await readBytes(log, 0, 1_000_000, log.endOffset)
   expect(baseOffsets(bytes)).toEqual(Array.from({ length: CORRUPT_BATCH }, (_, index) => index * RECORDS))
   await expect(readBytes(log, CORRUPT_BATCH * RECORDS, 1_000_000, log.endOffset)).rejects.toMatchObject({
-    fault: 'corrupt',
+    kind: 'corrupt',
   })
 }
 

@@ -5,7 +5,7 @@ import {
   batchNextOffset,
 } from '../../protocol/record-batch.ts'
 import type { OpenFile } from '../files/file-system.ts'
-import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
+import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
 import { walkHeaders, walkHeadersAndMarkers } from './batch-walk.ts'
 import { OffsetOrderValidator } from './offset-order-validator.ts'
 import type { Segment } from './segment.ts'
@@ -70,7 +70,8 @@ export async function findIndexedEnd(
     return true
   }
   const start = Math.max(end.position, entryPosition)
-  await walkHeaders(file, segment.logPath, start, fileEnd, visit, LOOKUP_CHUNK_BYTES).catch(ignoreDamage)
+  // A read returns the batches before any damage. The read that starts at the damage reports it.
+  await walkHeaders(file, segment.logPath, start, fileEnd, visit, LOOKUP_CHUNK_BYTES).catch(nullIfDamaged)
   return end
 }
 
@@ -102,7 +103,7 @@ export async function findVerifiedEnd(
     end.position = batchEnd
     return true
   }
-  await walkHeadersAndMarkers(file, segment.logPath, end.position, fileEnd, visit).catch(ignoreDamage)
+  await walkHeadersAndMarkers(file, segment.logPath, end.position, fileEnd, visit).catch(nullIfDamaged)
   if (!hasOverlap || !isCompacted) return end
   // A compacted log may have gaps, so either of the two overlapping batches can be the corrupt one.
   if (previous.position > first.position) return previous
@@ -122,7 +123,7 @@ export async function checkNoOverlap(
     return false
   }
   const start = batch.position + batch.byteLength
-  await walkHeaders(file, segment.logPath, start, fileEnd, visit, BATCH_HEADER_BYTES).catch(ignoreDamage)
+  await walkHeaders(file, segment.logPath, start, fileEnd, visit, BATCH_HEADER_BYTES).catch(nullIfDamaged)
   if (hasOverlap) throw overlapError(segment, batch)
 }
 
@@ -130,12 +131,4 @@ function overlapError({ logPath }: Segment, { baseOffset, position }: BatchLocat
   return new StorageError('corrupt', logPath, `the batch at offset ${baseOffset} overlaps the next batch`, {
     position,
   })
-}
-
-/**
- * Swallows corruption errors, so that a read returns the batches before the damage. The read that starts at
- * the damage reports it.
- */
-function ignoreDamage(error: unknown): void {
-  if (!isCorruptOrUnreadable(error)) throw error
 }

@@ -1,5 +1,5 @@
 import { DELETED_SUFFIX } from '../files/file-names.ts'
-import type { FileSystem } from '../files/file-system.ts'
+import { type FileSystem, unlinkIfExists } from '../files/file-system.ts'
 
 const SUFFIXES = ['.log', '.index', '.timeindex', '.txnindex'] as const
 /** The suffixes of the files that a replacement segment with the same base offset recreates. */
@@ -23,8 +23,5 @@ export async function markSegmentDeleted(
 
 /** Removes a segment's `*.deleted` files. */
 export async function unlinkDeletedSegment(fileSystem: FileSystem, path: string): Promise<void> {
-  for (const suffix of SUFFIXES) {
-    const deleted = `${path}${suffix}${DELETED_SUFFIX}`
-    if ((await fileSystem.stat(deleted)) !== null) await fileSystem.unlink(deleted)
-  }
+  for (const suffix of SUFFIXES) await unlinkIfExists(fileSystem, `${path}${suffix}${DELETED_SUFFIX}`)
 }

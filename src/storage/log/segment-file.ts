@@ -146,7 +146,8 @@ export class SegmentFile implements FileHolder {
       await file.truncate(0)
       return file
     } catch (error) {
-      await this.closeTemporary(file)
+      this.#openFiles.releaseSlot()
+      await file.close()
       throw error
     }
   }
@@ -161,8 +162,12 @@ export class SegmentFile implements FileHolder {
     this.#attach(file)
   }
 
-  /** Closes a file from `openTemporary` that was not adopted. */
+  /** Closes a file from `openTemporary` that will not replace any segment, whether it was adopted or not. */
   async closeTemporary(file: OpenFile): Promise<void> {
+    if (this.isOnDisk) {
+      this.isPinned = false
+      return this.closeFile()
+    }
     this.#openFiles.releaseSlot()
     await file.close()
   }

@@ -8,12 +8,8 @@ export class SegmentIndexCache {
   readonly #bytesBySegment = new Map<Segment, number>()
   #indexBytes = 0
 
-  constructor(options: { indexBytesMax: number }) {
-    this.#indexBytesMax = options.indexBytesMax
-  }
-
-  get indexBytes(): number {
-    return this.#indexBytes
+  constructor(indexBytesMax: number) {
+    this.#indexBytesMax = indexBytesMax
   }
 
   /**

@@ -1,12 +1,7 @@
 import { batchNextOffset } from '../../protocol/record-batch.ts'
 import { CLEANED_SUFFIX, formatFileOffset, SWAP_SUFFIX } from '../files/file-names.ts'
-import type { FileSystem } from '../files/file-system.ts'
-import {
-  asStorageError,
-  isCorruptOrUnreadable,
-  isResourceExhaustion,
-  StorageError,
-} from '../files/storage-error.ts'
+import { type FileSystem, withFile } from '../files/file-system.ts'
+import { asFatalError, isResourceExhaustion, nullIfDamaged } from '../files/storage-error.ts'
 import { walkHeaders } from './batch-walk.ts'
 
 const SWAP_NAME = /^(\d{20})\.log\.swap$/
@@ -60,18 +55,13 @@ export async function completeInterruptedSwaps(
  */
 async function readLastEndOffsets(fileSystem: FileSystem, path: string, baseOffset: number) {
   const ends = { lastEnd: baseOffset, previousEnd: baseOffset }
-  const file = await fileSystem.open(path, 'read')
-  try {
+  await withFile(fileSystem, path, 'read', async (file) => {
     await walkHeaders(file, path, 0, await file.byteLength(), (buffer, at) => {
       ends.previousEnd = ends.lastEnd
       ends.lastEnd = batchNextOffset(buffer, at)
       return true
     })
-  } catch (error) {
-    if (!isCorruptOrUnreadable(error)) throw error
-  } finally {
-    await file.close()
-  }
+  }).catch(nullIfDamaged)
   return ends
 }
 
@@ -102,8 +92,7 @@ async function rollBackSwap(fileSystem: FileSystem, path: string): Promise<void>
   try {
     await fileSystem.rename(`${path}${SWAP_SUFFIX}`, `${path}${CLEANED_SUFFIX}`)
   } catch (error) {
-    const { message } = asStorageError(error, path)
-    throw new StorageError('io', path, message, { cause: error })
+    throw asFatalError(error, path)
   }
 }
 

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -9,12 +10,18 @@ import {
   batchMaxTimestamp,
   batchNextOffset,
   batchRecordCount,
+  NO_TIMESTAMP,
 } from '../../protocol/record-batch.ts'
 import { formatFileOffset } from '../files/file-names.ts'
 import type { FileSystem, OpenFile } from '../files/file-system.ts'
 import type { OpenFileCache } from '../files/open-file-cache.ts'
-import { ignoreResourceExhaustion, isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
-import { walkHeaders } from './batch-walk.ts'
+import {
+  ignoreResourceExhaustion,
+  isCorruptOrUnreadable,
+  isStorageError,
+  StorageError,
+} from '../files/storage-error.ts'
+import { readHeaderAt, walkHeaders } from './batch-walk.ts'
 import { IndexFiles } from './index-files.ts'
 import type { LogConfig } from './log-config.ts'
 import { markSegmentDeleted, unlinkDeletedSegment } from './segment-deletion.ts'
@@ -22,8 +29,34 @@ import { SegmentFile } from './segment-file.ts'
 import type { SegmentSummaryStore } from './segment-summary-store.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex, TIME_ENTRY_BYTES, TimeIndex } from './sparse-index.ts'
 
-const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
-const NO_TIMESTAMP = -1
+/** The largest offset that a segment can hold, relative to its base offset. */
+export const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
+
+/** The partition directory that a segment belongs to. */
+interface SegmentDirectory {
+  readonly context: { readonly fileSystem: FileSystem; readonly openFiles: OpenFileCache }
+  readonly path: string
+  /**
+   * The store for index checksums. If null, index files are never trusted and their checksums are not
+   * stored.
+   */
+  readonly summaries: SegmentSummaryStore | null
+}
+
+interface SegmentOptions {
+  readonly createdMs: number
+  /** The time subtracted from `segment.ms` for this segment. Default: 0. */
+  readonly jitterMs?: number
+  /** Whether the `.log` file exists. Default: false. */
+  readonly isOnDisk?: boolean
+  /** Whether an index file may exist. Default: false. */
+  readonly hasIndexFiles?: boolean
+  /**
+   * The initial file size. As in Kafka, the file is sparse and uses no space on most file systems. Default:
+   * 0.
+   */
+  readonly preallocatedBytes?: number
+}
 /**
  * A log segment in Kafka's format: `<base offset>.log` with its `.index` and `.timeindex`. The size and end
  * offset include queued batches, so readers must stay within the written bytes.
@@ -38,10 +71,8 @@ export class Segment {
   readonly createdMs: number
   readonly jitterMs: number
   readonly file: SegmentFile
-  readonly #fileSystem: FileSystem
-  readonly #openFiles: OpenFileCache
+  readonly #directory: SegmentDirectory
   readonly #indexFiles: IndexFiles
-  readonly #summaries: SegmentSummaryStore | null
   /** The first offset of the records that the file has lost, up to `endOffset`; null if it has lost none. */
   missingFrom: number | null = null
   byteLength = 0
@@ -62,46 +93,27 @@ export class Segment {
   #bytesSinceIndexEntry = 0
   /** The segment size for which the index files are known to be up to date, or -1 if unknown. */
   #indexedFileBytes = -1
-  #persisting: Promise<void> = Promise.resolve()
+  readonly #indexWrites = new SerialQueue()
 
-  constructor(options: {
-    fileSystem: FileSystem
-    openFiles: OpenFileCache
-    directory: string
-    baseOffset: number
-    createdMs: number
-    jitterMs: number
-    isOnDisk: boolean
-    /**
-     * The store for index checksums. If null, index files are never trusted and their checksums are not
-     * stored.
-     */
-    summaries: SegmentSummaryStore | null
-    /** Whether an index file may exist. Default: false. */
-    hasIndexFiles?: boolean
-    /**
-     * The initial file size. As in Kafka, the file is sparse and uses no space on most file systems. Default:
-     * 0.
-     */
-    preallocatedBytes?: number
-  }) {
-    this.#fileSystem = options.fileSystem
-    this.baseOffset = options.baseOffset
-    this.endOffset = options.baseOffset
-    this.path = `${options.directory}/${formatFileOffset(options.baseOffset)}`
-    this.createdMs = options.createdMs
-    this.jitterMs = options.jitterMs
-    this.#openFiles = options.openFiles
-    this.#summaries = options.summaries
-    this.file = new SegmentFile({
-      openFiles: options.openFiles,
-      path: `${this.path}.log`,
-      isOnDisk: options.isOnDisk,
-      preallocatedBytes: options.preallocatedBytes ?? 0,
-    })
-    this.#indexFiles = new IndexFiles(options.fileSystem, this.path, options.hasIndexFiles ?? false)
-    this.#offsetIndex = options.isOnDisk ? null : new OffsetIndex()
-    this.#timeIndex = options.isOnDisk ? null : new TimeIndex()
+  constructor(directory: SegmentDirectory, baseOffset: number, options: SegmentOptions) {
+    const { fileSystem, openFiles } = directory.context
+    const {
+      createdMs,
+      jitterMs = 0,
+      isOnDisk = false,
+      hasIndexFiles = false,
+      preallocatedBytes = 0,
+    } = options
+    this.#directory = directory
+    this.baseOffset = baseOffset
+    this.endOffset = baseOffset
+    this.path = `${directory.path}/${formatFileOffset(baseOffset)}`
+    this.createdMs = createdMs
+    this.jitterMs = jitterMs
+    this.file = new SegmentFile({ openFiles, path: `${this.path}.log`, isOnDisk, preallocatedBytes })
+    this.#indexFiles = new IndexFiles(fileSystem, this.path, hasIndexFiles)
+    this.#offsetIndex = isOnDisk ? null : new OffsetIndex()
+    this.#timeIndex = isOnDisk ? null : new TimeIndex()
   }
 
   get logPath(): string {
@@ -216,7 +228,7 @@ export class Segment {
    * journal.
    */
   async loadIndexFiles(): Promise<boolean> {
-    const summary = this.#summaries?.get(this.baseOffset)
+    const summary = this.#directory.summaries?.get(this.baseOffset)
     if (summary === undefined || (summary.closed?.byteLength ?? this.byteLength) !== this.byteLength)
       return false
     const loaded = await this.#indexFiles.load(summary, this.byteLength)
@@ -232,15 +244,10 @@ export class Segment {
   #addScanned(buffer: Buffer, at: number, indexIntervalBytes: number): void {
     const baseOffset = batchBaseOffset(buffer, at)
     const isInRange = batchLastOffset(buffer, at) - this.baseOffset <= RELATIVE_OFFSET_MAX
-    if (baseOffset < this.endOffset || !isInRange)
-      throw new StorageError(
-        'corrupt',
-        this.logPath,
-        `offsets are out of order: ${baseOffset} follows ${this.endOffset - 1}`,
-        {
-          position: this.byteLength,
-        },
-      )
+    if (baseOffset < this.endOffset || !isInRange) {
+      const message = `offsets are out of order: ${baseOffset} follows ${this.endOffset - 1}`
+      throw new StorageError('corrupt', this.logPath, message, { position: this.byteLength })
+    }
     this.add(buffer, at, indexIntervalBytes)
   }
 
@@ -284,14 +291,7 @@ export class Segment {
     indexIntervalBytes: number,
     stopsAtCorruption = false,
   ): Promise<Segment> {
-    const { baseOffset, createdMs, jitterMs, isOnDisk } = this
-    const directory = this.path.slice(0, this.path.lastIndexOf('/'))
-    const scanned = new Segment({
-      fileSystem: this.#fileSystem,
-      openFiles: this.#openFiles,
-      ...{ directory, baseOffset, createdMs, jitterMs, isOnDisk, summaries: null },
-    })
-    scanned.reset()
+    const scanned = new Segment(this.#directory, this.baseOffset, { createdMs: this.createdMs })
     const add = (buffer: Buffer, at: number): boolean => {
       scanned.#addScanned(buffer, at, indexIntervalBytes)
       return true
@@ -299,7 +299,7 @@ export class Segment {
     try {
       await this.file.use((file) => walkHeaders(file, this.logPath, 0, byteLength, add))
     } catch (error) {
-      if (!stopsAtCorruption || !isCorruptOrUnreadable(error) || error.fault !== 'corrupt') throw error
+      if (!stopsAtCorruption || !isStorageError(error, 'corrupt')) throw error
     }
     return scanned
   }
@@ -361,7 +361,7 @@ export class Segment {
    * journal matches. Otherwise the batch headers are scanned, and `missingFrom` is set if they end too early.
    */
   async openSealed(byteLength: number, nextOffset: number, indexIntervalBytes: number): Promise<void> {
-    const closed = this.#summaries?.get(this.baseOffset)?.closed
+    const closed = this.#directory.summaries?.get(this.baseOffset)?.closed
     this.byteLength = byteLength
     this.endOffset = nextOffset
     this.maxTimestamp = closed?.maxTimestamp ?? NO_TIMESTAMP
@@ -401,19 +401,8 @@ export class Segment {
     this.maxTimestampOffset =
       lastTimeEntry < 0 ? NO_TIMESTAMP : this.baseOffset + timeIndex.offsetAt(lastTimeEntry)
     const from = entry < 0 ? 0 : offsetIndex.positionAt(entry)
-    if (from > 0) {
-      await walkHeaders(
-        file,
-        this.logPath,
-        0,
-        position,
-        (buffer, at) => {
-          this.firstTimestamp = batchMaxTimestamp(buffer, at)
-          return false
-        },
-        64,
-      )
-    } else this.firstTimestamp = NO_TIMESTAMP
+    this.firstTimestamp =
+      from > 0 ? batchMaxTimestamp(await readHeaderAt(file, this.logPath, 0, position), 0) : NO_TIMESTAMP
     this.byteLength = from
     this.endOffset = entry < 0 ? this.baseOffset : -1
     this.#bytesSinceIndexEntry = 0
@@ -467,15 +456,13 @@ export class Segment {
     isClosed: boolean,
     write: (offsetIndex: OffsetIndex, timeIndex: TimeIndex) => Promise<unknown>,
   ): Promise<void> {
-    const done = this.#persisting.then(async () => {
+    return this.#indexWrites.run(async () => {
       if (this.#offsetIndex === null || this.#timeIndex === null) return
       const { byteLength, endOffset, maxTimestamp, maxTimestampOffset } = this
       if ((await write(this.#offsetIndex, this.#timeIndex)) === false) return
       const closed = isClosed ? { byteLength, endOffset, maxTimestamp, maxTimestampOffset } : null
-      this.#summaries?.set(this.baseOffset, this.#indexFiles.summary(closed))
+      this.#directory.summaries?.set(this.baseOffset, this.#indexFiles.summary(closed))
     })
-    this.#persisting = done.catch(() => {})
-    return done
   }
 
   /** Appends the segment's largest timestamp as the final time index entry, as Kafka does. */
@@ -523,11 +510,21 @@ export class Segment {
    * continue.
    */
   markDeleted(isReplaced = false): Promise<void> {
-    return markSegmentDeleted(this.#fileSystem, this.path, isReplaced)
+    return markSegmentDeleted(this.#directory.context.fileSystem, this.path, isReplaced)
   }
 
   /** Removes the segment's `*.deleted` files. */
   unlinkDeleted(): Promise<void> {
-    return unlinkDeletedSegment(this.#fileSystem, this.path)
+    return unlinkDeletedSegment(this.#directory.context.fileSystem, this.path)
   }
+}
+
+/**
+ * Throws StorageError `corrupt` if the segment has lost records. Call it before concluding anything from
+ * their absence.
+ */
+export function checkSegmentComplete({ missingFrom, endOffset, logPath }: Segment): void {
+  if (missingFrom === null) return
+  const message = `records from offset ${missingFrom} to ${endOffset - 1} are missing: a segment file was lost or truncated`
+  throw new StorageError('corrupt', logPath, message)
 }

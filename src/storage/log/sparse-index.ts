@@ -57,9 +57,9 @@ export class OffsetIndex {
       'index offsets must increase',
     )
     if (this.count === this.#lastOffsets.length) {
-      this.#lastOffsets = grow(this.#lastOffsets)
-      this.#positions = grow(this.#positions)
-      this.#baseOffsets = grow(this.#baseOffsets)
+      this.#lastOffsets = doubleCapacity(this.#lastOffsets)
+      this.#positions = doubleCapacity(this.#positions)
+      this.#baseOffsets = doubleCapacity(this.#baseOffsets)
     }
     this.#lastOffsets[this.count] = relativeLast
     this.#positions[this.count] = position
@@ -84,16 +84,12 @@ export class OffsetIndex {
    * determine it.
    */
   positionOfBatchContaining(relativeOffset: number): number {
-    let index = floorIndex(this.#lastOffsets, this.count, relativeOffset - 1) + 1
-    if (
-      index < this.count &&
-      this.#baseOffsets[index]! !== UNKNOWN &&
-      this.#baseOffsets[index]! <= relativeOffset
-    ) {
-      return this.#positions[index]!
-    }
-    index = this.floorByOffset(relativeOffset)
-    return index >= 0 && this.#lastOffsets[index] === relativeOffset ? this.#positions[index]! : -1
+    const index = this.floorByOffset(relativeOffset - 1) + 1
+    if (index >= this.count) return -1
+    const base = this.#baseOffsets[index]!
+    const isInBatch =
+      (base !== UNKNOWN && base <= relativeOffset) || this.#lastOffsets[index] === relativeOffset
+    return isInBatch ? this.#positions[index]! : -1
   }
 
   /**
@@ -176,8 +172,8 @@ export class TimeIndex {
     if (this.count > 0 && timestamp <= this.#timestamps[this.count - 1]!) return false
     if (timestamp < 0) return false
     if (this.count === this.#offsets.length) {
-      this.#timestamps = grow(this.#timestamps)
-      this.#offsets = grow(this.#offsets)
+      this.#timestamps = doubleCapacity(this.#timestamps)
+      this.#offsets = doubleCapacity(this.#offsets)
     }
     this.#timestamps[this.count] = timestamp
     this.#offsets[this.count++] = relativeOffset
@@ -234,7 +230,8 @@ function floorIndex(column: Int32Array | Float64Array, count: number, value: num
   return low - 1
 }
 
-function grow<T extends Int32Array | Float64Array>(column: T): T {
+/** Returns a copy of a typed array with twice the length. */
+export function doubleCapacity<T extends Int32Array | Float64Array>(column: T): T {
   const copy = new (column.constructor as new (length: number) => T)(
     Math.max(INITIAL_CAPACITY, column.length * 2),
   )

@@ -1,14 +1,15 @@
 import { readInt16, readInt64, writeInt16, writeInt64 } from '../../base/bytes.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
 import { formatFileOffset, parseFileOffset } from '../files/file-names.ts'
 import {
   type FileSystem,
   type OpenFile,
-  openIfExists,
   replaceFileAtomically,
+  withFile,
   writeFully,
 } from '../files/file-system.ts'
-import { isCorruptOrUnreadable } from '../files/storage-error.ts'
+import { isCorruptOrUnreadable, isStorageError } from '../files/storage-error.ts'
 import type { SegmentSummaryStore } from './segment-summary-store.ts'
 
 /**
@@ -78,26 +79,19 @@ export function decodeAbortedTransactions(bytes: Buffer, baseOffset: number): Ab
  * Computes the CRC-32C of a segment's `.txnindex` file. Resolves to 0 if the file is missing or empty, or to
  * -1 if it is unreadable.
  */
-async function computeTxnIndexCrc(
-  fileSystem: FileSystem,
-  directory: string,
-  baseOffset: number,
-): Promise<number> {
-  const file = await openIfExists(fileSystem, `${directory}/${indexFileName(baseOffset)}`)
-  if (file === null) return 0
-  try {
+function computeTxnIndexCrc(fileSystem: FileSystem, path: string): Promise<number> {
+  return withFile(fileSystem, path, 'read', async (file) => {
     const slice = Buffer.allocUnsafe(SLICE_ENTRIES * ENTRY_BYTES)
     for (let position = 0, crc = 0; ; position += slice.length) {
       const count = await file.read(slice, position)
       crc = crc32c(slice, 0, count, crc)
       if (count < slice.length) return crc
     }
-  } catch (error) {
+  }).catch((error: unknown) => {
+    if (isStorageError(error, 'missing')) return 0
     if (isCorruptOrUnreadable(error)) return -1
     throw error
-  } finally {
-    await file.close()
-  }
+  })
 }
 
 type Checksums = Pick<SegmentSummaryStore, 'txnIndexCrc' | 'setTxnIndexCrc' | 'txnIndexCrcsDurable'>
@@ -129,7 +123,7 @@ export class TransactionIndex {
    */
   #unverifiedSegments: number[] = []
   #incompleteEnd = 0
-  #persisting: Promise<void> = Promise.resolve()
+  readonly #fileChanges = new SerialQueue()
 
   constructor(fileSystem: FileSystem, directory: string, checksums: Checksums | null = null) {
     this.#checksums = checksums
@@ -178,14 +172,13 @@ export class TransactionIndex {
    * `replaceIncomplete` is called.
    */
   async verify(baseOffsets: readonly number[], names: readonly string[], gapEnd = 0): Promise<number> {
-    await this.#persisting
+    await this.#fileChanges.settled()
     const unverified: number[] = []
     const present = new Set(names.map((name) => parseFileOffset(name, TRANSACTION_INDEX_SUFFIX)))
     let verifiedEnd = Number.POSITIVE_INFINITY
     for (const baseOffset of baseOffsets) {
-      const crc = present.has(baseOffset)
-        ? await computeTxnIndexCrc(this.#fileSystem, this.#directory, baseOffset)
-        : 0
+      const path = `${this.#directory}/${indexFileName(baseOffset)}`
+      const crc = present.has(baseOffset) ? await computeTxnIndexCrc(this.#fileSystem, path) : 0
       if (crc === this.#checksums?.txnIndexCrc(baseOffset)) continue
       if (baseOffset < gapEnd) {
         unverified.push(baseOffset)
@@ -220,17 +213,14 @@ export class TransactionIndex {
       // The index of a segment that no longer exists was not verified.
       if (baseOffsets !== null && !nextBases.has(baseOffset)) continue
       if (this.#unverifiedSegments.includes(baseOffset)) continue
-      const file = await this.#fileSystem.open(`${this.#directory}/${name}`, 'read')
-      try {
+      await withFile(this.#fileSystem, `${this.#directory}/${name}`, 'read', async (file) => {
         // An interrupted `merge` leaves copies of later segments' entries, which would outlive their markers.
         const fileEnd = Math.min(endOffset, nextBases.get(baseOffset) ?? endOffset)
         const length = await this.#loadFile(file, baseOffset, startOffset, fileEnd)
         const isFullyLoaded = length === (await file.byteLength())
         this.#appendTarget = isFullyLoaded ? { baseOffset, byteLength: length } : noAppendTarget()
         if (!isFullyLoaded) this.#staleSegments.add(baseOffset)
-      } finally {
-        await file.close()
-      }
+      })
     }
     this.#persistedCount = this.#entries.length
   }
@@ -307,8 +297,7 @@ export class TransactionIndex {
     this.#appendTarget = noAppendTarget()
     const last = baseOffsets[baseOffsets.length - 1]
     return this.#enqueue(async () => {
-      if (wasPersisted && last !== undefined)
-        await this.#rewriteFile(last, Number.POSITIVE_INFINITY, endOffset)
+      if (wasPersisted && last !== undefined) await this.#rewriteFile(last, endOffset)
     }, false)
   }
 
@@ -344,17 +333,15 @@ export class TransactionIndex {
     }
     entries.splice(writeIndex, end - writeIndex)
     this.#appendTarget = noAppendTarget()
-    return this.#enqueue(() => this.#rewriteFile(baseOffset, endOffset, Number.POSITIVE_INFINITY))
+    return this.#enqueue(() => this.#rewriteFile(baseOffset, endOffset))
   }
 
   /** Runs one change of the files at a time. By default it also waits until their checksums are durable. */
   #enqueue(work: () => Promise<void>, awaitsChecksums = true): Promise<void> {
-    const done = this.#persisting.then(async () => {
+    return this.#fileChanges.run(async () => {
       await work()
       if (awaitsChecksums) await this.#checksums?.txnIndexCrcsDurable()
     })
-    this.#persisting = done.catch(() => {})
-    return done
   }
 
   async #persist(baseOffsets: readonly number[], limitOffset: number): Promise<void> {
@@ -390,35 +377,30 @@ export class TransactionIndex {
   }
 
   async #append(baseOffset: number, entries: readonly AbortedTransaction[], position: number): Promise<void> {
-    const file = await this.#fileSystem.open(`${this.#directory}/${indexFileName(baseOffset)}`, 'update')
-    try {
-      const crc = await writeEntries(file, entries, position, this.#checksums?.txnIndexCrc(baseOffset) ?? 0)
-      await file.sync()
-      this.#checksums?.setTxnIndexCrc(baseOffset, crc)
-    } finally {
-      await file.close()
-    }
+    await withFile(
+      this.#fileSystem,
+      `${this.#directory}/${indexFileName(baseOffset)}`,
+      'update',
+      async (file) => {
+        const crc = await writeEntries(file, entries, position, this.#checksums?.txnIndexCrc(baseOffset) ?? 0)
+        await file.sync()
+        this.#checksums?.setTxnIndexCrc(baseOffset, crc)
+      },
+    )
   }
 
   /** Rewrites a segment's index file from the in-memory entries below `limitOffset`. */
-  #rewriteFile(baseOffset: number, nextBase: number, limitOffset: number): Promise<void> {
-    const start = this.#lowerBound(baseOffset)
-    return this.#replace(
-      baseOffset,
-      this.#entries.slice(start, this.#lowerBound(Math.min(nextBase, limitOffset))),
-    )
+  #rewriteFile(baseOffset: number, limitOffset: number): Promise<void> {
+    const entries = this.#entries.slice(this.#lowerBound(baseOffset), this.#lowerBound(limitOffset))
+    return this.#replace(baseOffset, entries)
   }
 
   async #replace(baseOffset: number, entries: readonly AbortedTransaction[]): Promise<void> {
     let crc = 0
-    await replaceFileAtomically(
-      this.#fileSystem,
-      this.#directory,
-      indexFileName(baseOffset),
-      async (file) => {
-        crc = await writeEntries(file, entries, 0, 0)
-      },
-    )
+    const write = async (file: OpenFile): Promise<void> => {
+      crc = await writeEntries(file, entries, 0, 0)
+    }
+    await replaceFileAtomically(this.#fileSystem, this.#directory, indexFileName(baseOffset), write)
     this.#checksums?.setTxnIndexCrc(baseOffset, crc)
   }
 

@@ -25,13 +25,13 @@ const SEGMENT_OFFSETS_MAX = 2 ** 31
  * - `clean`: the shutdown was clean, so the log was not scanned.
  * - `intact`: the scan found no errors.
  * - `truncated`: a torn write was removed from the end.
- * - `adopted`: the log was imported from a Kafka directory and scanned in full.
+ * - `imported`: the log was imported from a Kafka directory and scanned in full.
  * - `damaged`: the log is readable only up to `endOffset`; see `error`.
  */
 export interface RecoveryReport {
   readonly topic: string
   readonly partition: number
-  readonly outcome: 'clean' | 'intact' | 'truncated' | 'adopted' | 'damaged'
+  readonly outcome: 'clean' | 'intact' | 'truncated' | 'imported' | 'damaged'
   readonly endOffset: number
   readonly scannedBytes: number
   readonly truncatedBytes: number
@@ -71,17 +71,9 @@ interface OpenLogRequest {
 
 /**
  * Opens a partition's log: loads its segments, runs crash recovery if needed, and restores the producer
- * state. Corrupt or missing records are returned in the report instead of being thrown.
+ * state. Corrupt or missing records are returned in the report instead of being thrown. Call `run` once.
  */
-export async function openLog(
-  context: LogContext,
-  request: OpenLogRequest,
-): Promise<{ log: Log; report: RecoveryReport }> {
-  return new LogLoader(context, request).run()
-}
-
-/** Loads and recovers one log at startup. Each instance is used once. */
-class LogLoader {
+export class LogLoader {
   readonly #context: LogContext
   readonly #request: OpenLogRequest
   readonly #segments: Segment[] = []
@@ -239,7 +231,7 @@ class LogLoader {
 
   async #recover(): Promise<RecoveryReport['outcome']> {
     const { group, wasCleanShutdown } = this.#request
-    if (group === null) return (await this.#scan(0, 0)) === 'damaged' ? 'damaged' : 'adopted'
+    if (group === null) return (await this.#scan(0, 0)) === 'damaged' ? 'damaged' : 'imported'
     if (wasCleanShutdown && (await this.#openAfterCleanShutdown(group))) return 'clean'
     const claimedEnd = group.damagedFrom ?? group.claim?.offset ?? group.startOffset
     const trustedEnd = Math.max(claimedEnd, group.startOffset)
@@ -437,9 +429,7 @@ class LogLoader {
     if (group === null) return { term: this.#epochs.at(-1)?.epoch ?? 0, minor: 0, offset: endOffset }
     // Records below the log start offset do not count as lost.
     const offset = Math.max(endOffset, group.startOffset)
-    let index = group.marks.count - 1
-    while (index > 0 && group.marks.at(index).startOffset > offset) index--
-    const { term, minor } = group.marks.at(index)
+    const { term, minor } = group.marks.at(group.marks.indexAt(offset))
     return { term, minor, offset }
   }
 
@@ -485,7 +475,7 @@ class LogLoader {
       await segment.file.sync()
       return outcome
     }
-    if (scanError === 'cut-off') return this.#truncateAt(index, position)
+    if (scanError === 'past-truncation') return this.#truncateAt(index, position)
     // Batches of a term that the journal does not contain were never acknowledged.
     const epochMax = this.#request.group?.marks.last().term
     const search = (target: Segment, from: number) =>

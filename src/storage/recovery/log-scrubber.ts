@@ -1,6 +1,7 @@
 import { batchNextOffset } from '../../protocol/record-batch.ts'
+import type { OpenFile } from '../files/file-system.ts'
 import type { RefCountedFile } from '../files/ref-counted-file.ts'
-import { StorageError } from '../files/storage-error.ts'
+import { isStorageError } from '../files/storage-error.ts'
 import type { CorruptRange } from '../log/corrupt-ranges.ts'
 import type { Log } from '../log/log.ts'
 import type { LogSegments } from '../log/log-segments.ts'
@@ -70,7 +71,6 @@ export class LogScrubber {
         endOffset: segment.endOffset,
         isEpochValid: (baseOffset, epoch) =>
           baseOffset < segment.endOffset && this.#log.marks.isValidEpochAt(epoch, baseOffset),
-        shouldRewrite: false,
         stopPosition: end,
         onValidBatch: (buffer, at) => {
           cursor.expectedOffset = batchNextOffset(buffer, at)
@@ -93,7 +93,7 @@ export class LogScrubber {
     try {
       return await segment.file.acquire()
     } catch (error) {
-      if (!(error instanceof StorageError) || error.fault !== 'missing') throw error
+      if (!isStorageError(error, 'missing')) throw error
       if (!this.#segments.list.includes(segment)) return null
     }
     const empty = await this.#log.batches.context.fileSystem.open(segment.logPath, 'append-or-create')
@@ -105,7 +105,7 @@ export class LogScrubber {
   async #reportCorruption(
     cursor: ScrubCursor,
     scanError: ScanErrorKind,
-    file: Parameters<typeof findValidBatches>[0],
+    file: OpenFile,
     onCorruption: (corruption: SegmentCorruption) => void,
   ): Promise<void> {
     const { segment, position, expectedOffset } = cursor

@@ -177,8 +177,8 @@ describe.each([false, true])('a gap between segments (compacted: %s)', (isCompac
           const log = await reopen(disk)
           from = log.corruptRanges.readableEndOffset(0)
           expect(log.corruptRanges.overlapping(0, log.endOffset)).toEqual([{ baseOffset: from, endOffset }])
-          await expect(readBytes(log, from)).rejects.toMatchObject({ fault: 'corrupt' })
-          await expect(log.forEachBatchFrom(0, () => {})).rejects.toMatchObject({ fault: 'corrupt' })
+          await expect(readBytes(log, from)).rejects.toMatchObject({ kind: 'corrupt' })
+          await expect(log.forEachBatchFrom(0, () => {})).rejects.toMatchObject({ kind: 'corrupt' })
           disk = disk.kill()
         }
         for (const loss of await planLossyRepairs(disk, DIRECTORY)) await loss.accept()

@@ -79,7 +79,7 @@ describe('RECOVERY_RULES', () => {
     null,
     'truncated',
     'zeros',
-    'bad-shape',
+    'bad-header',
     'bad-crc',
     'bad-offset',
     'bad-epoch',

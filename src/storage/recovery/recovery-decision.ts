@@ -4,14 +4,14 @@ import { comparePositions, type LogPosition } from '../../raft/model/log-positio
 export type ScanErrorKind =
   | 'truncated'
   | 'zeros'
-  | 'bad-shape'
+  | 'bad-header'
   | 'bad-crc'
   | 'bad-offset'
   | 'bad-epoch'
   /** The disk returned a read error. */
   | 'unreadable'
   /** The batch is left over from a truncation that the previous process did not finish. */
-  | 'cut-off'
+  | 'past-truncation'
 
 /** The result of scanning a log's files from the last known durable position to the end. */
 export interface RecoveryScanResult {

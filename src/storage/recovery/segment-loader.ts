@@ -64,18 +64,8 @@ export class SegmentLoader {
     baseOffset: number,
     file?: { createdMs: number; isOnDisk: boolean; hasIndexFiles: boolean },
   ): Segment {
-    const { fileSystem, openFiles, environment } = this.#context
-    return new Segment({
-      ...{
-        fileSystem,
-        openFiles,
-        directory: this.#path,
-        baseOffset,
-        jitterMs: 0,
-        summaries: this.#summaries,
-      },
-      ...(file ?? { createdMs: environment.wallMs(), isOnDisk: false }),
-    })
+    const directory = { context: this.#context, path: this.#path, summaries: this.#summaries }
+    return new Segment(directory, baseOffset, file ?? { createdMs: this.#context.environment.wallMs() })
   }
 
   /**

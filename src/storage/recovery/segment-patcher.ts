@@ -1,16 +1,8 @@
-import {
-  batchBaseOffset,
-  batchBytes,
-  batchLeaderEpoch,
-  batchNextOffset,
-  batchRecordCount,
-  isBatchCrcValid,
-  validateBatchHeader,
-} from '../../protocol/record-batch.ts'
-import { parseFileOffset } from '../files/file-names.ts'
-import { type OpenFile, writeFully } from '../files/file-system.ts'
+import { batchBaseOffset, batchNextOffset } from '../../protocol/record-batch.ts'
+import { baseName, parseFileOffset } from '../files/file-names.ts'
+import { type OpenFile, withFile, writeFully } from '../files/file-system.ts'
 import type { Log } from '../log/log.ts'
-import type { ReplicaBatchSource } from './segment-repair.ts'
+import { intactBatchPrefix, type ReplicaBatchSource } from './segment-repair.ts'
 import { findValidBatches, scanSegment } from './segment-scan.ts'
 
 const SLICE_BYTES = 1048576
@@ -50,7 +42,7 @@ export class SegmentPatcher {
    */
   static forLog(log: Log, isStopped: () => boolean): SegmentPatcher | null {
     const path = log.damage?.path ?? ''
-    const baseOffset = parseFileOffset(path.slice(path.lastIndexOf('/') + 1), '.log')
+    const baseOffset = parseFileOffset(baseName(path), '.log')
     if (baseOffset === null) return null
     const compactedEnd = Math.max(log.compactedTo, log.batches.purgedEnd)
     if (compactedEnd > Math.max(baseOffset, log.startOffset)) return null
@@ -83,13 +75,8 @@ export class SegmentPatcher {
     })
   }
 
-  async #withFile<T>(use: (file: OpenFile) => Promise<T>): Promise<T> {
-    const file = await this.#log.batches.context.fileSystem.open(this.#path, 'update')
-    try {
-      return await use(file)
-    } finally {
-      await file.close()
-    }
+  #withFile<T>(use: (file: OpenFile) => Promise<T>): Promise<T> {
+    return withFile(this.#log.batches.context.fileSystem, this.#path, 'update', use)
   }
 
   async #fetchNext(
@@ -102,8 +89,10 @@ export class SegmentPatcher {
     if (range === null) return null
     for (const source of sources) {
       const bytes = this.#isStopped() ? null : await source(this.#offset, range.endOffset)
-      const prefix = bytes === null ? null : this.#validPrefix(bytes, range)
-      if (prefix !== null) return prefix
+      if (bytes === null) continue
+      const fitting = bytes.subarray(0, range.endPosition - this.#position)
+      const prefix = intactBatchPrefix(fitting, this.#log.marks, range.endOffset)
+      if (prefix.bytes.length > 0 && batchBaseOffset(bytes, 0) === this.#offset) return prefix
     }
     return null
   }
@@ -118,7 +107,6 @@ export class SegmentPatcher {
         expectedOffset: this.#offset,
         allowsGaps: false,
         isEpochValid: (baseOffset, epoch) => marks.isValidEpochAt(epoch, baseOffset),
-        shouldRewrite: false,
         stopPosition: Math.min(fileBytes, this.#position + SLICE_BYTES),
         onValidBatch: (buffer, at) => {
           this.#offset = batchNextOffset(buffer, at)
@@ -136,25 +124,5 @@ export class SegmentPatcher {
     end = Math.min(end, next.firstOffset ?? end)
     if (end <= this.#offset) return null
     return { endOffset: end, endPosition: next.firstPosition ?? Number.POSITIVE_INFINITY }
-  }
-
-  /**
-   * Returns the leading batches of `bytes` that are valid, have all their records, and fit the damaged range,
-   * or null if there are none.
-   */
-  #validPrefix(bytes: Buffer, range: DamagedRange): { bytes: Buffer; endOffset: number } | null {
-    let at = 0
-    let offset = this.#offset
-    while (at < bytes.length && validateBatchHeader(bytes, at, bytes.length) === null) {
-      const next = batchNextOffset(bytes, at)
-      const end = at + batchBytes(bytes, at)
-      if (batchBaseOffset(bytes, at) !== offset || batchRecordCount(bytes, at) !== next - offset) break
-      if (next > range.endOffset || this.#position + end > range.endPosition) break
-      if (!this.#log.marks.isValidEpochAt(batchLeaderEpoch(bytes, at), offset) || !isBatchCrcValid(bytes, at))
-        break
-      at = end
-      offset = next
-    }
-    return at === 0 ? null : { bytes: bytes.subarray(0, at), endOffset: offset }
   }
 }

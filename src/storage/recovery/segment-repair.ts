@@ -14,9 +14,9 @@ import {
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
 import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
-import { CLEANED_SUFFIX } from '../files/file-names.ts'
+import type { Marks } from '../../raft/model/marks.ts'
+import { CLEANED_SUFFIX, REPAIR_TEMP_SUFFIX } from '../files/file-names.ts'
 import { type OpenFile, writeFully } from '../files/file-system.ts'
-import { asStorageError, isResourceExhaustion } from '../files/storage-error.ts'
 import { createEmptyBatches } from '../log/empty-batches.ts'
 import type { Log } from '../log/log.ts'
 import { Segment } from '../log/segment.ts'
@@ -25,8 +25,6 @@ import { findValidBatches, scanSegment } from './segment-scan.ts'
 /** The number of bytes to copy at a time, before pausing for `PAUSE_MS`. */
 const SLICE_BYTES = 1048576
 const PAUSE_MS = 20
-/** The suffix of the replacement file while it is being written. Startup deletes leftover files. */
-const REPAIR_TEMP_SUFFIX = '.mended.tmp'
 
 /**
  * Fetches consecutive committed batches in the offset range `[from, to)` from another replica. The batches
@@ -88,13 +86,8 @@ export class SegmentRepair {
     this.#segment = segment
     this.#sources = options.sources
     this.#isStopped = options.isStopped
-    const { fileSystem, openFiles } = log.batches.context
-    this.#newSegment = new Segment({
-      ...{ fileSystem, openFiles, directory: log.path, isOnDisk: false, summaries: log.batches.summaries },
-      baseOffset: segment.baseOffset,
-      createdMs: segment.createdMs,
-      jitterMs: segment.jitterMs,
-    })
+    const { baseOffset, createdMs, jitterMs } = segment
+    this.#newSegment = new Segment(log.batches, baseOffset, { createdMs, jitterMs })
   }
 
   async run(): Promise<SegmentRepairOutcome> {
@@ -106,7 +99,7 @@ export class SegmentRepair {
     try {
       if (!(await this.#copy(file)))
         return this.#isCancelled ? 'cancelled' : this.#needsResync ? 'needs-resync' : 'unavailable'
-      await this.#runWrite(() => file.sync())
+      await this.#log.guardWrite(() => file.sync(), path)
       if (this.#isCompacted && !(await this.#markDirty())) return 'unavailable'
       const { batches } = this.#log
       if (this.#hasGaps) await batches.context.journal.durable(batches.allowGaps())
@@ -158,7 +151,7 @@ export class SegmentRepair {
         !(await this.#fetch(file, next.missingEndOffset, next.damagedHeader))
       )
         return false
-      await this.#pause()
+      await sleep(this.#log.batches.context.environment, PAUSE_MS)
     }
     // The file may have been lost, or truncated at a batch boundary.
     if (this.#newSegment.endOffset < endOffset && !(await this.#fetch(file, endOffset))) return false
@@ -182,27 +175,21 @@ export class SegmentRepair {
       expectedOffset: newSegment.endOffset,
       allowsGaps: false,
       isEpochValid: (baseOffset, epoch) => this.#log.marks.isValidEpochAt(epoch, baseOffset),
-      shouldRewrite: false,
       stopPosition: Math.min(byteLength, position + SLICE_BYTES),
       onValidBatch: (buffer, at) => {
         copied.push(Buffer.from(buffer.subarray(at, at + batchBytes(buffer, at))))
         this.#add(buffer, at)
       },
     })
-    if (copied.length > 0) await this.#runWrite(() => writeFully(file, copied, writePosition))
+    if (copied.length > 0)
+      await this.#log.guardWrite(() => writeFully(file, copied, writePosition), newSegment.logPath)
     if (scan.error === null) return { position: scan.position, missingEndOffset: null }
-    const nextValid = await findValidBatches(
-      oldFile,
-      scan.position + 1,
-      byteLength,
-      newSegment.endOffset,
-      true,
-    )
+    const next = await findValidBatches(oldFile, scan.position + 1, byteLength, newSegment.endOffset, true)
     const damagedHeader = Buffer.alloc(BATCH_HEADER_BYTES)
     if (scan.error === 'bad-crc') await oldFile.read(damagedHeader, scan.position)
     return {
-      position: nextValid.firstPosition ?? byteLength,
-      missingEndOffset: nextValid.firstOffset ?? endOffset,
+      position: next.firstPosition ?? byteLength,
+      missingEndOffset: next.firstOffset ?? endOffset,
       damagedHeader,
     }
   }
@@ -225,8 +212,8 @@ export class SegmentRepair {
         for (let at = 0; at < bytes.length; at += batchBytes(bytes, at)) this.#add(bytes, at)
         this.fetchedBytes += bytes.length
       }
-      await this.#runWrite(() => writeFully(file, batches, writePosition))
-      if (this.#isCompacted) await this.#pause()
+      await this.#log.guardWrite(() => writeFully(file, batches, writePosition), this.#segment.logPath)
+      if (this.#isCompacted) await sleep(this.#log.batches.context.environment, PAUSE_MS)
     }
     return true
   }
@@ -243,7 +230,7 @@ export class SegmentRepair {
     for (const source of this.#sources) {
       const bytes = await source(from, to)
       if (bytes === null) continue
-      const validBatches = this.#validPrefix(bytes, to)
+      const validBatches = intactBatchPrefix(bytes, marks, to).bytes
       const first = validBatches.length > 0 ? batchBaseOffset(validBatches, 0) : bytes.length === 0 ? to : -1
       if (first === from) return [validBatches]
       if (first > from && first <= startOffset) return createEmptyBatches(marks, from, first)
@@ -274,26 +261,6 @@ export class SegmentRepair {
     return null
   }
 
-  /**
-   * Returns the leading batches of `bytes` that are contiguous, have a valid CRC and leader epoch, and still
-   * have all their records.
-   */
-  #validPrefix(bytes: Buffer, to: number): Buffer {
-    let at = 0
-    let expected = -1
-    while (at < bytes.length && validateBatchHeader(bytes, at, bytes.length) === null) {
-      const base = batchBaseOffset(bytes, at)
-      const next = batchNextOffset(bytes, at)
-      const isConsistent =
-        (base === expected || at === 0) && next <= to && batchRecordCount(bytes, at) === next - base
-      if (!isConsistent || !this.#log.marks.isValidEpochAt(batchLeaderEpoch(bytes, at), base)) break
-      if (!isBatchCrcValid(bytes, at)) break
-      expected = next
-      at += batchBytes(bytes, at)
-    }
-    return bytes.subarray(0, at)
-  }
-
   #add(buffer: Buffer, at: number): void {
     this.#newSegment.add(buffer, at, this.#log.config.indexIntervalBytes)
   }
@@ -315,36 +282,34 @@ export class SegmentRepair {
   }
 
   async #discard(file: OpenFile, path: string): Promise<void> {
-    const newFile = this.#newSegment.file
-    if (newFile.isOnDisk) {
-      newFile.isPinned = false
-      newFile.closeFile()
-    } else await newFile.closeTemporary(file)
+    await this.#newSegment.file.closeTemporary(file)
     // The next startup deletes any file that cannot be removed now.
     const { fileSystem } = this.#log.batches.context
     for (const leftoverPath of [path, `${this.#segment.logPath}${CLEANED_SUFFIX}`])
       if (this.#log.appendRejection() === null) await fileSystem.unlink(leftoverPath).catch(() => {})
   }
+}
 
-  /**
-   * Runs a write and rethrows its error. Any error other than exhausted disk space or file descriptors also
-   * fails the data directory.
-   */
-  async #runWrite(change: () => Promise<void>): Promise<void> {
-    try {
-      await change()
-    } catch (error) {
-      const failure = asStorageError(error, this.#segment.logPath)
-      if (!isResourceExhaustion(failure) && this.#log.appendRejection() !== 'closed')
-        this.#log.batches.context.health.fail(failure)
-      throw failure
-    }
+/**
+ * Returns the leading batches of `bytes` that are contiguous, end by offset `to`, have a valid CRC and leader
+ * epoch, and still have all their records. `endOffset` is the offset after them, or -1 if there are none.
+ */
+export function intactBatchPrefix(
+  bytes: Buffer,
+  marks: Marks,
+  to: number,
+): { bytes: Buffer; endOffset: number } {
+  let at = 0
+  let endOffset = -1
+  while (at < bytes.length && validateBatchHeader(bytes, at, bytes.length) === null) {
+    const base = batchBaseOffset(bytes, at)
+    const next = batchNextOffset(bytes, at)
+    if ((at > 0 && base !== endOffset) || next > to || batchRecordCount(bytes, at) !== next - base) break
+    if (!marks.isValidEpochAt(batchLeaderEpoch(bytes, at), base) || !isBatchCrcValid(bytes, at)) break
+    endOffset = next
+    at += batchBytes(bytes, at)
   }
-
-  #pause(): Promise<void> {
-    const { environment } = this.#log.batches.context
-    return sleep(environment, PAUSE_MS)
-  }
+  return { bytes: bytes.subarray(0, at), endOffset }
 }
 
 /**

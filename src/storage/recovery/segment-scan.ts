@@ -1,3 +1,4 @@
+import { isZero } from '../../base/bytes.ts'
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -11,7 +12,7 @@ import {
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
 import { type OpenFile, writeFully } from '../files/file-system.ts'
-import { isCorruptOrUnreadable } from '../files/storage-error.ts'
+import { nullIfDamaged } from '../files/storage-error.ts'
 import type { ScanErrorKind } from './recovery-decision.ts'
 
 const CHUNK_BYTES = 1048576
@@ -32,8 +33,8 @@ export interface SegmentScanOptions {
   isEpochValid(baseOffset: number, epoch: number): boolean
   /** Called for each batch that passes validation. */
   onValidBatch(buffer: Buffer, position: number): void
-  /** Whether to write valid bytes back to the file, because they may exist only in the page cache. */
-  readonly shouldRewrite: boolean
+  /** Set to write valid bytes back to the file, because they may exist only in the page cache. */
+  readonly shouldRewrite?: boolean
   /** The scan ignores batches that start at or after this file position. Default: the end of the file. */
   readonly stopPosition?: number
   /**
@@ -71,7 +72,7 @@ export async function scanSegment(
       if (error !== null || chunkPosition + needed > bytesRead) break
       error = validateBatch(chunk, chunkPosition, expectedOffset, options)
       const mayBeNeeded =
-        error === null || (error === 'cut-off' && expectedOffset < options.pendingTruncationOffset!)
+        error === null || (error === 'past-truncation' && expectedOffset < options.pendingTruncationOffset!)
       if (mayBeNeeded && batchBaseOffset(chunk, chunkPosition) > expectedOffset) {
         // The gap may be a corrupt base offset, so the next header is needed too.
         const end = Math.min(chunkPosition + needed + BATCH_HEADER_BYTES, fileBytes - at)
@@ -102,12 +103,7 @@ export async function scanSegment(
 
 /** Reads into `target`. Resolves to the number of bytes read, or to -1 on a disk read error. */
 async function tryRead(file: OpenFile, target: Buffer, position: number): Promise<number> {
-  try {
-    return await file.read(target, position)
-  } catch (error) {
-    if (isCorruptOrUnreadable(error)) return -1
-    throw error
-  }
+  return (await file.read(target, position).catch(nullIfDamaged)) ?? -1
 }
 
 /**
@@ -130,16 +126,11 @@ function validateBatch(
   expectedOffset: number,
   options: SegmentScanOptions,
 ): ScanErrorKind | null {
-  if (isZero(chunk, at, at + BATCH_HEADER_BYTES)) return 'zeros'
-  if (validateBatchHeader(chunk, at, chunk.length) !== null) return 'bad-shape'
+  if (validateBatchHeader(chunk, at, chunk.length) !== null)
+    return isZero(chunk, at, at + BATCH_HEADER_BYTES) ? 'zeros' : 'bad-header'
   if (!isBatchCrcValid(chunk, at)) return 'bad-crc'
   const base = batchBaseOffset(chunk, at)
-  if (
-    options.pendingTruncationOffset !== undefined &&
-    options.pendingTruncationOffset !== null &&
-    base >= options.pendingTruncationOffset
-  )
-    return 'cut-off'
+  if (base >= (options.pendingTruncationOffset ?? Number.POSITIVE_INFINITY)) return 'past-truncation'
   if (base !== expectedOffset && !(options.allowsGaps && base > expectedOffset)) return 'bad-offset'
   if (!options.isEpochValid(base, batchLeaderEpoch(chunk, at))) return 'bad-epoch'
   return null
@@ -157,22 +148,16 @@ function startsTooHigh(buffer: Buffer, at: number, end: number, offsetMin: numbe
   return batchNextOffset(buffer, at) > nextBase && offsetMin + batchLastOffsetDelta(buffer, at) < nextBase
 }
 
-function isZero(buffer: Buffer, start: number, end: number): boolean {
-  for (let index = start; index < end; index++) if (buffer[index] !== 0) return false
-  return true
-}
-
 /**
  * Checks whether a file contains only zeros from position `from` on, which indicates unused preallocated
  * space.
  */
 export async function isZeroFilledFrom(file: OpenFile, from: number, fileBytes: number): Promise<boolean> {
   const chunk = Buffer.allocUnsafe(Math.max(1, Math.min(CHUNK_BYTES, fileBytes - from)))
-  const zeros = Buffer.alloc(chunk.length)
   for (let at = from; at < fileBytes; ) {
     const bytesRead = await file.read(chunk.subarray(0, Math.min(chunk.length, fileBytes - at)), at)
     if (bytesRead === 0) return true
-    if (chunk.compare(zeros, 0, bytesRead, 0, bytesRead) !== 0) return false
+    if (!isZero(chunk, 0, bytesRead)) return false
     at += bytesRead
   }
   return true

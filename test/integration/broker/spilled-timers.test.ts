@@ -22,7 +22,7 @@ it('spilled timers fire exactly once and never early under disk faults', async (
       fileSystem.onOperation = ({ index }) => faults[index % faults.length]!
       const blocks = new SpillFile({
         fileSystem,
-        path: '/data/.moments',
+        path: '/data/.timer-spill',
         blockBytes: TIMER_BLOCK_BYTES,
         logger: silentLogger,
       })
@@ -56,7 +56,7 @@ it('spilled timers fire exactly once and never early under disk faults', async (
       expect([waiting.size, timerQueue.pending, misfired]).toEqual([0, 0, []])
       await service.close()
       fileSystem.onOperation = null
-      expect((await fileSystem.list('/data')).filter((name) => name !== '.moments')).toEqual([])
+      expect((await fileSystem.list('/data')).filter((name) => name !== '.timer-spill')).toEqual([])
     }),
     { numRuns: 20 },
   )

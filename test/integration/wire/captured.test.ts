@@ -1,14 +1,15 @@
 import { describe, expect, test } from 'vitest'
-import type { Api, ApiName } from '../../../src/protocol/api.ts'
 import {
   API_NAMES,
   API_TABLE,
+  type Api,
+  type ApiName,
   apiOfKey,
   encodeRequest,
   encodeResponse,
   readRequestHeader,
   readResponseHeader,
-  servedApis,
+  ServedApis,
 } from '../../../src/protocol/api.ts'
 import { FrameSplitter } from '../../../src/protocol/frame-splitter.ts'
 import { Reader } from '../../../src/protocol/reader.ts'
@@ -132,7 +133,7 @@ describe('captured Kafka frames', () => {
     readResponseHeader(reader, response.api, 4)
     const kafka = API_TABLE.ApiVersions.readResponse(reader, 4).apiKeys
     const withTelemetryOff = API_NAMES.filter((name) => !/Telemetry/.test(name))
-    expect(servedApis(withTelemetryOff).advertised).toEqual(
+    expect(new ServedApis(withTelemetryOff).advertised).toEqual(
       [...kafka].sort((left, right) => left.apiKey - right.apiKey),
     )
   })

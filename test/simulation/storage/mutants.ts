@@ -24,7 +24,13 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an index is empty while it is rebuilt',
-    edits: [edit('src/storage/log/segment.js', 'scanned.reset();', 'scanned.reset(); this.reset();')],
+    edits: [
+      edit(
+        'src/storage/log/segment.js',
+        'const scanned = new Segment(',
+        'this.reset(); const scanned = new Segment(',
+      ),
+    ],
   },
   {
     name: 'an index rebuilt from a corrupt segment is treated as complete',
@@ -203,13 +209,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a checkpoint and a roll write the same snapshot concurrently',
-    edits: [
-      edit(
-        'src/storage/log/log-snapshots.js',
-        'const done = this.#pendingChange.then(change);',
-        'const done = change();',
-      ),
-    ],
+    edits: [edit('src/storage/log/log-snapshots.js', 'new SerialQueue()', '{ run: (change) => change() }')],
   },
   {
     name: 'deleting a log during its checkpoint fails the directory',
@@ -249,9 +249,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'resource exhaustion during compaction fails the directory',
     edits: [
       edit(
-        'src/storage/compaction/log-compactor.js',
-        "if (!isResourceExhaustion(failure) && this.#log.appendRejection() !== 'closed')",
-        '',
+        'src/storage/log/log.js',
+        'throw asStorageError(error, path);',
+        'this.#context.health.fail(asStorageError(error, path)); throw error;',
       ),
     ],
   },
@@ -260,7 +260,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'src/storage/log/log-segments.js',
-        'if (!isResourceExhaustion(error))\n                    health.fail(asStorageError(error, newSegment.path));',
+        'health.failUnlessExhausted(error, newSegment.path);',
         'health.fail(asStorageError(error, newSegment.path));',
       ),
     ],
@@ -284,8 +284,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'src/storage/directory/partition-operation-tracker.js',
-        'if (!isResourceExhaustion(failure))\n                    health.fail(failure);',
-        'health.fail(failure);',
+        '(environment, step,',
+        '(environment, () => step().catch((error) => { health.fail(error); throw error; }),',
       ),
     ],
   },

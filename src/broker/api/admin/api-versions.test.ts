@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { AdminFixture } from '../../../../test/support/fixtures/admin-fixture.ts'
-import { servedApis } from '../../../protocol/api.ts'
+import { ServedApis } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { advertisedFeaturesOf } from './features.ts'
 
@@ -46,7 +46,7 @@ describe('ApiVersions', () => {
   })
 
   it('A3: G8: advertises transaction.version 2, but only as finalized before version 4', () => {
-    const { advertised } = servedApis(['Produce', 'AddPartitionsToTxn', 'EndTxn', 'TxnOffsetCommit'])
+    const { advertised } = new ServedApis(['Produce', 'AddPartitionsToTxn', 'EndTxn', 'TxnOffsetCommit'])
     const finalizedFeatures = [
       finalizedMetadata,
       { name: 'transaction.version', maxVersionLevel: 2, minVersionLevel: 2 },

@@ -63,7 +63,7 @@ async function compactWithFault(
   }
   await withTime(run, compact(log, producers, { persistCleanedEnd: cleanedEndMoved })).catch(
     (error: unknown) => {
-      if (!(error instanceof StorageError) || error.fault !== fault) throw error
+      if (!(error instanceof StorageError) || error.kind !== fault) throw error
     },
   )
   assert.equal(directory.failure, null)

@@ -36,7 +36,7 @@ export const journalNoSpace: Trial = {
         () => 'lost',
       )
       assert.equal(await withTime(run, outcome), 'lost')
-      assert.equal(health.failure?.fault, 'io')
+      assert.equal(health.failure?.kind, 'io')
     })
     return RENAMES + 1
   },

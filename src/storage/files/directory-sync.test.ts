@@ -1,19 +1,20 @@
 import { describe, expect, it } from 'vitest'
 import { openDirectory, TOPIC_ID } from '../../../test/support/fixtures/storage.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
-import { DirectorySyncBatcher } from './directory-sync-batcher.ts'
+import { coalesce } from '../../base/serial-queue.ts'
+import { syncDirectoryStrict } from './file-system.ts'
 import { MemoryFileSystem } from './memory-file-system.ts'
 
-describe('DirectorySyncBatcher', () => {
+describe('coalesced directory fsyncs', () => {
   it('shares an fsync only among callers that requested it before it started', async () => {
     const fileSystem = new MemoryFileSystem()
     await fileSystem.makeDirectory('/data')
     const startedSyncs: (() => void)[] = []
     fileSystem.delay = ({ kind }) =>
       kind === 'sync-directory' ? new Promise((resolve) => startedSyncs.push(resolve)) : Promise.resolve()
-    const batcher = new DirectorySyncBatcher(fileSystem, '/data')
+    const sync = coalesce(() => syncDirectoryStrict(fileSystem, '/data'))
     const done: string[] = []
-    const requestSync = (name: string) => void batcher.sync().then(() => done.push(name))
+    const requestSync = (name: string) => void sync().then(() => done.push(name))
     requestSync('first')
     requestSync('second')
     await settled()
@@ -34,11 +35,11 @@ describe('DirectorySyncBatcher', () => {
     await fileSystem.makeDirectory('/data')
     let isBroken = true
     fileSystem.onOperation = ({ kind }) => (kind === 'sync-directory' && isBroken ? 'no-descriptors' : null)
-    const batcher = new DirectorySyncBatcher(fileSystem, '/data')
-    const results = await Promise.allSettled([batcher.sync(), batcher.sync()])
+    const sync = coalesce(() => syncDirectoryStrict(fileSystem, '/data'))
+    const results = await Promise.allSettled([sync(), sync()])
     expect(results.map(({ status }) => status)).toEqual(['rejected', 'rejected'])
     isBroken = false
-    await batcher.sync()
+    await sync()
   })
 
   it('batches fsyncs when many partitions are created or deleted concurrently', async () => {
