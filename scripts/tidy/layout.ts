@@ -164,6 +164,8 @@ export const LAYERS: readonly Layer[] = [
     folder: 'src/broker/metrics/',
     mayImport: [
       ...CONTRACTS,
+      'src/gateway/admission/',
+      'src/broker/cluster/',
       'src/protocol/',
       'src/state-machine/',
       'src/storage/',

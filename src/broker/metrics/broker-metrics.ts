@@ -1,5 +1,5 @@
 import type { Gauge, Registry } from 'prom-client'
-import type { MetricFamily, MetricSource } from './metric-family.ts'
+import type { MetricFamily, MetricSample, MetricSource } from './metric-family.ts'
 
 /** The body and content type of a response to a Prometheus scrape. */
 interface ScrapeResponse {
@@ -17,8 +17,8 @@ export class BrokerMetrics {
   #registeredCount = 0
   #pendingScrape: Promise<ScrapeResponse> | null = null
 
-  add(source: MetricSource): void {
-    this.#sources.push(source)
+  add(...sources: readonly (MetricSource | MetricFamily[])[]): void {
+    for (const source of sources) this.#sources.push(Array.isArray(source) ? { families: source } : source)
   }
 
   /** All metric families, in the order in which they were added. */
@@ -49,37 +49,18 @@ export class BrokerMetrics {
     // The adapter has everything that the registry uses, but the registry's types require prom-client's own
     // classes.
     for (const family of this.families.slice(this.#registeredCount))
-      this.#registry.registerMetric(new PromClientAdapter(family) as unknown as Gauge)
+      this.#registry.registerMetric(toPromClientMetric(family) as unknown as Gauge)
     this.#registeredCount = this.families.length
     return this.#registry
   }
 }
 
 /** Adapts a `MetricFamily` to the interface that prom-client's registry reads. */
-class PromClientAdapter {
-  readonly name: string
-  readonly help: string
-  readonly type: MetricFamily['type']
-  readonly aggregator = 'sum'
-  readonly #family: MetricFamily
-
-  constructor(family: MetricFamily) {
-    this.name = family.name
-    this.help = family.help
-    this.type = family.type
-    this.#family = family
-  }
-
-  async get() {
-    const { name, help, type, aggregator } = this
-    const values = Array.from(this.#family.read(), ({ labels, value, suffix }) => ({
-      labels,
-      value,
-      ...(suffix === undefined ? {} : { metricName: `${name}_${suffix}` }),
-    }))
-    return { name, help, type, aggregator, values }
-  }
-
-  /** Does nothing, because the measured components own the counters. */
-  reset(): void {}
+function toPromClientMetric({ name, help, type, read }: MetricFamily) {
+  const toValue = ({ labels, value, suffix }: MetricSample) => ({
+    labels,
+    value,
+    metricName: suffix === undefined ? name : `${name}_${suffix}`,
+  })
+  return { name, help, type, get: async () => ({ name, help, type, values: Array.from(read(), toValue) }) }
 }

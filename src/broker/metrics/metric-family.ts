@@ -33,17 +33,43 @@ export interface MetricSource {
   prepare?(): void | Promise<void>
 }
 
-const NO_LABELS: Labels = {}
 const MS_PER_SECOND = 1000
 
-/** Creates a counter or gauge with a single series and no labels. */
-export function scalarMetric(
-  type: 'counter' | 'gauge',
-  name: string,
-  help: string,
-  value: () => number,
-): MetricFamily {
-  return { name, type, labels: [], help, read: () => [{ labels: NO_LABELS, value: value() }] }
+/** One series of a metric: its label values in the order of the label names, followed by what it measures. */
+export type Series<Value = number> = readonly [...labelValues: (string | number)[], value: Value]
+
+/** Returns the functions that define metrics with one series for each item, such as each topic. */
+export function metricsPer<Item>(labels: readonly string[], items: () => Iterable<Series<Item>>) {
+  const define =
+    (type: 'counter' | 'gauge') =>
+    (name: string, help: string, measure: (item: Item) => number): MetricFamily => ({
+      name,
+      type,
+      labels,
+      help,
+      read: () =>
+        Array.from(items(), (series) => ({
+          labels: Object.fromEntries(labels.map((label, index) => [label, series[index]])) as Labels,
+          value: measure(series.at(-1) as Item),
+        })),
+    })
+  return { counter: define('counter'), gauge: define('gauge') }
+}
+
+const UNLABELED = metricsPer([], () => [[null]])
+/** Defines a Prometheus counter with a single series. */
+export const counter = UNLABELED.counter
+/** Defines a Prometheus gauge with a single series. */
+export const gauge = UNLABELED.gauge
+
+/** Defines a Prometheus counter with labels. */
+export function counterBy(labels: string[], name: string, help: string, read: () => Iterable<Series>) {
+  return metricsPer(labels, read).counter(name, help, (value) => value)
+}
+
+/** Defines a Prometheus gauge with labels. */
+export function gaugeBy(labels: string[], name: string, help: string, read: () => Iterable<Series>) {
+  return metricsPer(labels, read).gauge(name, help, (value) => value)
 }
 
 /**
@@ -72,4 +98,9 @@ export function countBy<Value extends string>(values: Iterable<Value>): Map<Valu
   const counts = new Map<Value, number>()
   for (const value of values) counts.set(value, (counts.get(value) ?? 0) + 1)
   return counts
+}
+
+/** Adds a first label value to each series. */
+export function prefixed(labelValue: string, series: Iterable<Series>): Series[] {
+  return Array.from(series, (rest) => [labelValue, ...rest])
 }

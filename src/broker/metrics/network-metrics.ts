@@ -1,51 +1,39 @@
+import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
 import { errorName } from '../../protocol/error-codes.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
+import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
 import type { ApiCounters } from '../net/request-dispatcher.ts'
-import type { TrafficCounters } from '../net/traffic-counters.ts'
-import {
-  durationSamples,
-  type MetricFamily,
-  type MetricSample,
-  type MetricSource,
-  scalarMetric,
-} from './metric-family.ts'
+import type { MetricFamily, Series } from './metric-family.ts'
+import { counterBy, durationSamples, gauge, gaugeBy, metricsPer, prefixed } from './metric-family.ts'
 
 /** Returns the Kafka network metrics: requests by API, connections by listener, and request memory. */
 export function networkMetrics(
   apis: readonly ApiCounters[],
   listeners: readonly KafkaListener[],
-): MetricSource {
-  return {
-    families: [...requestFamilies(apis), ...memoryFamilies(listeners), ...listenerFamilies(listeners)],
-  }
+): MetricFamily[] {
+  return [...requestFamilies(apis), ...memoryFamilies(listeners), ...listenerFamilies(listeners)]
 }
 
 function requestFamilies(apis: readonly ApiCounters[]): readonly MetricFamily[] {
   return [
-    {
-      name: 'millrace_requests_total',
-      type: 'counter',
-      labels: ['api'],
-      help: 'Number of Kafka requests handled, by API.',
-      read: () => apis.map(({ name, requests }) => ({ labels: { api: name }, value: requests })),
-    },
-    {
-      name: 'millrace_request_errors_total',
-      type: 'counter',
-      labels: ['api', 'error'],
-      help: 'Number of error codes in Kafka responses. One response can carry one error per partition.',
-      *read() {
-        for (const { name, errors } of apis)
-          for (const [code, value] of errors) yield { labels: { api: name, error: errorName(code) }, value }
-      },
-    },
-    {
-      name: 'millrace_request_failures_total',
-      type: 'counter',
-      labels: ['api'],
-      help: 'Number of Kafka requests that made the broker close the connection, usually because they were malformed.',
-      read: () => apis.map(({ name, failures }) => ({ labels: { api: name }, value: failures })),
-    },
+    counterBy(['api'], 'millrace_requests_total', 'Number of Kafka requests handled, by API.', () =>
+      apis.map(({ name, requests }) => [name, requests]),
+    ),
+    counterBy(
+      ['api', 'error'],
+      'millrace_request_errors_total',
+      'Number of error codes in Kafka responses. One response can carry one error per partition.',
+      () =>
+        apis.flatMap(({ name, errors }) =>
+          Array.from(errors, ([code, count]): Series => [name, errorName(code), count]),
+        ),
+    ),
+    counterBy(
+      ['api'],
+      'millrace_request_failures_total',
+      'Number of Kafka requests that made the broker close the connection, usually because they were malformed.',
+      () => apis.map(({ name, failures }) => [name, failures]),
+    ),
     {
       name: 'millrace_request_duration_seconds',
       type: 'histogram',
@@ -60,48 +48,40 @@ function requestFamilies(apis: readonly ApiCounters[]): readonly MetricFamily[] 
 }
 
 function memoryFamilies(listeners: readonly KafkaListener[]): readonly MetricFamily[] {
-  const budget = listeners[0]?.budget
-  const waiting = listeners[0]?.waiting
-  const unread = listeners[0]?.unread
+  // All listeners share these accounts.
+  const { budget, waiting, unread } = listeners[0] ?? {}
   return [
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_response_memory_bytes',
       'Memory held by responses that clients have not read yet, excluding record data.',
       () => unread?.usedBytes ?? 0,
     ),
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_response_memory_limit_bytes',
       'Memory limit for unread responses (queued.max.response.bytes).',
       () => unread?.capacityBytes ?? 0,
     ),
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_waiting_request_memory_bytes',
       'Memory held by waiting requests, such as fetches that wait for records and joins that wait for a rebalance.',
       () => waiting?.usedBytes ?? 0,
     ),
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_waiting_request_memory_limit_bytes',
       'Memory limit for waiting requests (queued.max.waiting.request.bytes).',
       () => waiting?.capacityBytes ?? 0,
     ),
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_request_memory_bytes',
       'Memory held by requests in progress.',
       () => budget?.usedBytes ?? 0,
     ),
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_request_memory_limit_bytes',
       'Memory limit for requests in progress (queued.max.request.bytes).',
       () => budget?.capacityBytes ?? 0,
     ),
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_request_memory_blocked_connections',
       'Number of connections that the broker has stopped reading until request memory is available.',
       () => budget?.waitingCount ?? 0,
@@ -110,95 +90,122 @@ function memoryFamilies(listeners: readonly KafkaListener[]): readonly MetricFam
 }
 
 function listenerFamilies(listeners: readonly KafkaListener[]): readonly MetricFamily[] {
-  const counter = (
-    name: string,
-    help: string,
-    value: (traffic: TrafficCounters) => number,
-  ): MetricFamily => ({
-    name,
-    type: 'counter',
-    labels: ['listener'],
-    help,
-    read: () =>
-      listeners.map((listener) => ({ labels: { listener: listener.name }, value: value(listener.traffic) })),
-  })
+  const perListener = metricsPer(['listener'], () => listeners.map((each) => [each.name, each] as const))
   return [
-    certificateExpiryFamily(listeners),
-    {
-      name: 'millrace_connections',
-      type: 'gauge',
-      labels: ['listener'],
-      help: 'Number of open Kafka client connections.',
-      read: () =>
-        listeners.map(({ name, connectionCount }) => ({
-          labels: { listener: name },
-          value: connectionCount,
-        })),
-    },
-    counter(
+    gaugeBy(
+      ['listener'],
+      'millrace_certificate_expiration_timestamp_seconds',
+      'Expiry time of the TLS certificate of a Kafka listener, in seconds since the Unix epoch.',
+      () =>
+        listeners.flatMap(({ name, certificateExpiresMs }): Series[] =>
+          certificateExpiresMs === null ? [] : [[name, certificateExpiresMs / 1000]],
+        ),
+    ),
+    perListener.gauge(
+      'millrace_connections',
+      'Number of open Kafka client connections.',
+      ({ connectionCount }) => connectionCount,
+    ),
+    perListener.counter(
       'millrace_connections_accepted_total',
       'Number of Kafka client connections accepted.',
-      (traffic) => traffic.acceptedCount,
+      ({ traffic }) => traffic.acceptedCount,
     ),
-    {
-      name: 'millrace_connections_rejected_total',
-      type: 'counter',
-      labels: ['listener', 'reason'],
-      help: 'Number of Kafka client connections rejected, by the connection limit that was reached.',
-      read: () => listeners.flatMap(rejectionSamples),
-    },
-    {
-      name: 'millrace_connections_first_byte_timeouts_total',
-      type: 'counter',
-      labels: ['listener'],
-      help: 'Number of new connections closed because the client sent nothing within connections.first.byte.timeout.ms.',
-      read: () =>
-        listeners.map(({ name, firstByteTimeoutCount }) => ({
-          labels: { listener: name },
-          value: firstByteTimeoutCount,
-        })),
-    },
-    counter(
+    counterBy(
+      ['listener', 'reason'],
+      'millrace_connections_rejected_total',
+      'Number of Kafka client connections rejected, by the connection limit that was reached.',
+      () => listeners.flatMap(({ name, traffic }) => prefixed(name, traffic.rejected)),
+    ),
+    perListener.counter(
+      'millrace_connections_first_byte_timeouts_total',
+      'Number of new connections closed because the client sent nothing within connections.first.byte.timeout.ms.',
+      ({ firstByteTimeoutCount }) => firstByteTimeoutCount,
+    ),
+    perListener.counter(
       'millrace_network_received_bytes_total',
       'Bytes received in complete Kafka requests.',
-      (traffic) => traffic.receivedBytes,
+      ({ traffic }) => traffic.receivedBytes,
     ),
-    counter(
+    perListener.counter(
       'millrace_network_sent_bytes_total',
       'Bytes sent in Kafka responses.',
-      (traffic) => traffic.sentBytes,
+      ({ traffic }) => traffic.sentBytes,
     ),
   ]
 }
 
-function certificateExpiryFamily(listeners: readonly KafkaListener[]): MetricFamily {
-  return {
-    name: 'millrace_certificate_expiration_timestamp_seconds',
-    type: 'gauge',
-    labels: ['listener'],
-    help: 'Expiry time of the TLS certificate of a Kafka listener, in seconds since the Unix epoch.',
-    *read() {
-      for (const { name, certificateExpiresMs } of listeners)
-        if (certificateExpiresMs !== null)
-          yield { labels: { listener: name }, value: certificateExpiresMs / 1000 }
-    },
-  }
-}
-
-function rejectionSamples({ name, traffic }: KafkaListener): readonly MetricSample[] {
-  return [...traffic.rejected].map(([reason, value]) => ({ labels: { listener: name, reason }, value }))
-}
-
 /** Returns the metrics for inter-broker connections. `peers` is null for a standalone broker. */
-export function peerMetrics(peers: { readonly relayedCount: number } | null): MetricSource {
-  return {
-    families: [
-      scalarMetric(
-        'gauge',
-        'millrace_peers_relayed',
-        'Number of brokers that this broker reaches only through a third broker, because the direct link is down.',
-        () => peers?.relayedCount ?? 0,
-      ),
-    ],
-  }
+export function peerMetrics(peers: { readonly relayedCount: number } | null): MetricFamily[] {
+  return [
+    gauge(
+      'millrace_peers_relayed',
+      'Number of brokers that this broker reaches only through a third broker, because the direct link is down.',
+      () => peers?.relayedCount ?? 0,
+    ),
+  ]
+}
+
+/**
+ * Returns the metrics for quota throttling and for the usage reports that brokers exchange for cluster-wide
+ * quotas.
+ */
+export function quotaMetrics({ throttles, cluster }: ClientQuotas): MetricFamily[] {
+  const perClient = metricsPer(['quota', 'user', 'client'], () =>
+    Array.from(throttles.all, (entry) => [entry.quota, entry.user, entry.clientId, entry] as const),
+  )
+  return [
+    perClient.counter(
+      'millrace_quota_throttles_total',
+      'Number of responses that throttled a client for exceeding a quota.',
+      ({ count }) => count,
+    ),
+    perClient.counter(
+      'millrace_quota_throttle_seconds_total',
+      'Total throttle time imposed on clients. Clients that share a quota can be throttled at the same time.',
+      ({ totalMs }) => totalMs / 1000,
+    ),
+    counterBy(
+      ['outcome'],
+      'millrace_quota_messages_total',
+      'Number of usage reports to other brokers for cluster-wide quotas, by outcome: sent or failed.',
+      () => Object.entries({ sent: cluster.counters.sent, failed: cluster.counters.failed }),
+    ),
+  ]
+}
+
+/**
+ * Returns the connection, memory and rejection metrics of the HTTP, Redis and gRPC listeners. `endpoints`
+ * grows as listeners open.
+ */
+export function endpointMetrics(endpoints: AdmissionControl['endpoints']): MetricFamily[] {
+  const perEndpoint = metricsPer(['listener'], () => endpoints.map((each) => [each.name, each] as const))
+  return [
+    perEndpoint.gauge(
+      'millrace_endpoint_connections',
+      'Number of HTTP, Redis and gRPC connections that have authenticated or do not need to.',
+      ({ connectionCount }) => connectionCount,
+    ),
+    perEndpoint.gauge(
+      'millrace_endpoint_unauthenticated_connections',
+      'Number of HTTP, Redis and gRPC connections that have not authenticated yet.',
+      ({ unauthenticated }) => unauthenticated.slots.size,
+    ),
+    perEndpoint.gauge(
+      'millrace_endpoint_request_memory_bytes',
+      'Estimated memory of HTTP, Redis and gRPC requests in progress and of unsent responses.',
+      ({ memory }) => memory.usedBytes,
+    ),
+    perEndpoint.gauge(
+      'millrace_endpoint_waiting_requests',
+      'Number of open HTTP long polls and streams, and of Redis commands that await their result.',
+      ({ waiting }) => waiting.usedBytes,
+    ),
+    counterBy(
+      ['listener', 'limit'],
+      'millrace_endpoint_rejections_total',
+      'Number of HTTP, Redis and gRPC requests that were rejected, and connections that were closed, by limit.',
+      () => endpoints.flatMap(({ name, rejections }) => prefixed(name, rejections)),
+    ),
+  ]
 }

@@ -1,7 +1,10 @@
 import { readdir, readFile } from 'node:fs/promises'
+import type { Environment } from '../../base/environment.ts'
+import { Histogram } from '../../base/histogram.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { VERSION } from '../../base/version.ts'
-import type { EventLoopDelayMonitor } from './event-loop-delay-monitor.ts'
-import { durationSamples, type MetricFamily, type MetricSource, scalarMetric } from './metric-family.ts'
+import type { MetricFamily, MetricSource } from './metric-family.ts'
+import { counter, durationSamples, gauge, gaugeBy } from './metric-family.ts'
 
 const US_PER_SECOND = 1_000_000
 const MS_PER_SECOND = 1_000
@@ -26,25 +29,18 @@ export function processMetrics(loopDelay: EventLoopDelayMonitor): MetricSource {
       openFilesMax = Number(OPEN_FILES_LINE.exec(limits)?.[1] ?? Number.NaN)
     },
     families: [
-      {
-        name: 'millrace_build_info',
-        type: 'gauge',
-        labels: ['version', 'node'],
-        help: 'Always 1. The labels give the Millrace and Node.js versions.',
-        read: () => [{ labels: { version: VERSION, node: process.version }, value: 1 }],
-      },
+      gaugeBy(
+        ['version', 'node'],
+        'millrace_build_info',
+        'Always 1. The labels give the Millrace and Node.js versions.',
+        () => [[VERSION, process.version, 1]],
+      ),
       ...eventLoopFamilies(loopDelay),
       ...cpuFamilies(),
       ...memoryFamilies(),
-      scalarMetric('gauge', 'process_open_fds', 'Number of open file descriptors.', () => openFiles),
-      scalarMetric(
-        'gauge',
-        'process_max_fds',
-        'Maximum number of open file descriptors.',
-        () => openFilesMax,
-      ),
-      scalarMetric(
-        'gauge',
+      gauge('process_open_fds', 'Number of open file descriptors.', () => openFiles),
+      gauge('process_max_fds', 'Maximum number of open file descriptors.', () => openFilesMax),
+      gauge(
         'process_start_time_seconds',
         'Start time of the process, in seconds since the Unix epoch.',
         () => startedSeconds,
@@ -54,8 +50,6 @@ export function processMetrics(loopDelay: EventLoopDelayMonitor): MetricSource {
 }
 
 function eventLoopFamilies(loopDelay: EventLoopDelayMonitor): readonly MetricFamily[] {
-  const utilization = (): ReturnType<typeof performance.eventLoopUtilization> =>
-    performance.eventLoopUtilization()
   return [
     {
       name: 'millrace_event_loop_delay_seconds',
@@ -64,24 +58,22 @@ function eventLoopFamilies(loopDelay: EventLoopDelayMonitor): readonly MetricFam
       help: 'Event loop delay, sampled ten times per second.',
       read: () => durationSamples({}, loopDelay.delays),
     },
-    scalarMetric(
-      'counter',
+    counter(
       'millrace_event_loop_active_seconds_total',
       'Time that the event loop spent working. Utilization is active time divided by active plus idle time.',
-      () => utilization().active / MS_PER_SECOND,
+      () => performance.eventLoopUtilization().active / MS_PER_SECOND,
     ),
-    scalarMetric(
-      'counter',
+    counter(
       'millrace_event_loop_idle_seconds_total',
       'Time that the event loop spent idle.',
-      () => utilization().idle / MS_PER_SECOND,
+      () => performance.eventLoopUtilization().idle / MS_PER_SECOND,
     ),
   ]
 }
 
 function cpuFamilies(): readonly MetricFamily[] {
   const cpu = (name: string, help: string, value: (usage: NodeJS.CpuUsage) => number) =>
-    scalarMetric('counter', name, help, () => value(process.cpuUsage()) / US_PER_SECOND)
+    counter(name, help, () => value(process.cpuUsage()) / US_PER_SECOND)
   return [
     cpu('process_cpu_user_seconds_total', 'User CPU time of the broker process.', ({ user }) => user),
     cpu('process_cpu_system_seconds_total', 'System CPU time of the broker process.', ({ system }) => system),
@@ -95,7 +87,7 @@ function cpuFamilies(): readonly MetricFamily[] {
 
 function memoryFamilies(): readonly MetricFamily[] {
   const memory = (name: string, help: string, value: (usage: NodeJS.MemoryUsage) => number) =>
-    scalarMetric('gauge', name, help, () => value(process.memoryUsage()))
+    gauge(name, help, () => value(process.memoryUsage()))
   return [
     memory('process_resident_memory_bytes', 'Resident memory size of the broker process.', ({ rss }) => rss),
     memory(
@@ -110,4 +102,23 @@ function memoryFamilies(): readonly MetricFamily[] {
       ({ external }) => external,
     ),
   ]
+}
+
+const SAMPLE_INTERVAL_MS = 100
+
+/** Measures event loop delay by setting a timer ten times per second and recording how late it fires. */
+export class EventLoopDelayMonitor {
+  readonly delays = new Histogram()
+  /** Takes the samples once it is started. */
+  readonly task: PeriodicTask
+
+  constructor(environment: Environment) {
+    let dueMs = 0
+    const nextDelayMs = () => {
+      dueMs = environment.monotonicMs() + SAMPLE_INTERVAL_MS
+      return SAMPLE_INTERVAL_MS
+    }
+    const sample = () => this.delays.record(Math.max(0, environment.monotonicMs() - dueMs))
+    this.task = new PeriodicTask(environment, nextDelayMs, sample)
+  }
 }

@@ -1,13 +1,13 @@
-import type { ServiceMetric, ServiceSample } from '../../state-machine/service/service-metric.ts'
-import type { MetricFamily, MetricSample, MetricSource } from './metric-family.ts'
+import type { RunningService } from '../../state-machine/service/define-service.ts'
+import type { MemoryLevel } from '../../state-machine/service/memory-account.ts'
+import type { MemoryUsage } from '../../state-machine/service/memory-budget.ts'
+import { LIMIT_CONFIGS } from '../../state-machine/service/memory-budget.ts'
+import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'
+import type { MetricFamily, MetricSample, MetricSource, Series } from './metric-family.ts'
+import { counterBy, gaugeBy, metricsPer } from './metric-family.ts'
 import { OVERFLOW_LABEL } from './topic-metrics.ts'
 
-/** The metric definitions and current samples that a built-in service provides. */
-export interface ServiceMetricProvider {
-  readonly metrics: readonly ServiceMetric[]
-  /** Returns the samples of a metric from all of the service's state machines that this broker leads. */
-  samples(metric: string): Iterable<ServiceSample>
-}
+type ServiceMetricProvider = Pick<RunningService, 'metrics' | 'samples'>
 
 /** The maximum number of series per service metric, not counting the `__other` series that sums the rest. */
 const SERIES_MAX = 100
@@ -53,19 +53,48 @@ function createBoundedReader(
   }
 }
 
-const PAUSED_DEFINITIONS_METRIC: ServiceMetric = {
-  name: 'millrace_service_paused_definitions',
-  type: 'gauge',
-  labels: ['service'],
-  help: 'Definitions (such as webhooks, schedules or delay topics) that are paused because their owner lacks a permission or their target topic has fence.required.',
+/** Returns the gauge of paused webhooks, schedules and other definitions. `read` counts them by service. */
+export function pausedDefinitionMetric(read: () => Iterable<Series>): MetricFamily {
+  return gaugeBy(
+    ['service'],
+    'millrace_service_paused_definitions',
+    'Definitions (such as webhooks, schedules or delay topics) that are paused because their owner lacks a permission or their target topic has fence.required.',
+    read,
+  )
 }
 
-/**
- * Returns the gauge of paused webhooks, schedules and other service definitions. `monitor` is null if the
- * broker hosts no services.
- */
-export function pausedDefinitionMetrics(
-  monitor: { samples(): Iterable<ServiceSample> } | null,
-): MetricSource {
-  return serviceMetrics([{ metrics: [PAUSED_DEFINITIONS_METRIC], samples: () => monitor?.samples() ?? [] }])
+/** Returns the metrics for the memory usage and limits of the built-in services. */
+export function serviceMemoryMetrics(services: ReadonlyMap<string, RunningService>): MetricFamily[] {
+  const perPool = metricsPer<MemoryUsage>(['service', 'partition', 'pool'], function* () {
+    for (const [service, host] of services)
+      for (const usage of host.memoryUsage()) yield [service, usage.partition, usage.pool, usage]
+  })
+  return [
+    perPool.gauge(
+      'millrace_service_memory_bytes',
+      'Estimated memory in use by each partition of a built-in service that this broker leads.',
+      ({ usedBytes }) => usedBytes,
+    ),
+    perPool.gauge(
+      'millrace_service_memory_limit_bytes',
+      'Part of service.memory.bytes that each partition of a built-in service may use.',
+      ({ capacityBytes }) => capacityBytes,
+    ),
+    counterBy(
+      ['service', 'limit'],
+      'millrace_service_memory_rejections_total',
+      'Times that a built-in service rejected or postponed new state, by the config whose limit was reached.',
+      function* () {
+        for (const [service, { budget }] of services)
+          for (const [level, limit] of Object.entries(LIMIT_CONFIGS))
+            yield [service, limit, budget.rejections[level as MemoryLevel]]
+      },
+    ),
+    gaugeBy(
+      ['service'],
+      'millrace_service_blocked_targets',
+      "Unavailable topic partitions that have filled their share of a built-in service's outbox. Work for them is postponed.",
+      () => Array.from(services, ([service, host]): Series => [service, host.blockedTargetCount()]),
+    ),
+  ]
 }

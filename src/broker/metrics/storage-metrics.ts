@@ -1,29 +1,28 @@
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
-import type { FileKind, FileMetrics, MeteredFileSystem } from '../../storage/files/metered-file-system.ts'
+import type { MeteredFileSystem } from '../../storage/files/metered-file-system.ts'
 import type { CompactionCounters } from '../partition/compactor.ts'
 import type { LogMaintenance } from '../partition/log-maintenance.ts'
 import type { Scrubber } from '../partition/scrubber.ts'
+import type { Series } from './metric-family.ts'
 import {
   countBy,
+  counter,
+  counterBy,
   durationSamples,
+  gauge,
+  gaugeBy,
   histogramSamples,
   type MetricFamily,
   type MetricSource,
-  scalarMetric,
+  metricsPer,
 } from './metric-family.ts'
 
 const MS_PER_SECOND = 1000
 
 /** Returns the disk write and fsync metrics. They are available before the data directory is open. */
-export function diskMetrics({ metricsByKind }: MeteredFileSystem): MetricSource {
-  const counter = (name: string, help: string, value: (meter: FileMetrics) => number): MetricFamily => ({
-    name,
-    type: 'counter',
-    labels: ['file'],
-    help,
-    read: () => Array.from(metricsByKind, ([file, meter]) => ({ labels: { file }, value: value(meter) })),
-  })
-  const families: readonly MetricFamily[] = [
+export function diskMetrics({ metricsByKind }: MeteredFileSystem): MetricFamily[] {
+  const perFileType = metricsPer(['file'], () => metricsByKind)
+  return [
     {
       name: 'millrace_disk_sync_duration_seconds',
       type: 'histogram',
@@ -33,12 +32,12 @@ export function diskMetrics({ metricsByKind }: MeteredFileSystem): MetricSource 
         for (const [file, { syncDurations }] of metricsByKind) yield* durationSamples({ file }, syncDurations)
       },
     },
-    counter(
+    perFileType.counter(
       'millrace_disk_writes_total',
       'Number of disk write operations, by file type.',
       ({ writes }) => writes,
     ),
-    counter(
+    perFileType.counter(
       'millrace_disk_written_bytes_total',
       'Bytes written to disk, by file type.',
       ({ writtenBytes }) => writtenBytes,
@@ -50,22 +49,19 @@ export function diskMetrics({ metricsByKind }: MeteredFileSystem): MetricSource 
       help: 'Number of record batches combined into one log write (group commit).',
       read: () => histogramSamples({}, metricsByKind.get('log')!.buffersPerWrite, 1),
     },
-    {
-      name: 'millrace_disk_failures_total',
-      type: 'counter',
-      labels: ['file', 'operation', 'error'],
-      help: 'Number of failed disk writes and fsyncs, by error, such as io or no-space.',
-      *read() {
-        for (const [file, { failures }] of metricsByKind) yield* failureSamples(file, failures)
-      },
-    },
+    counterBy(
+      ['file', 'operation', 'error'],
+      'millrace_disk_failures_total',
+      'Number of failed disk writes and fsyncs, by error, such as io or no-space.',
+      () => failureSeries(metricsByKind),
+    ),
   ]
-  return { families }
 }
 
-function* failureSamples(file: FileKind, failures: FileMetrics['failures']) {
-  for (const [operation, errors] of failures)
-    for (const [error, value] of errors) yield { labels: { file, operation, error }, value }
+function* failureSeries(metricsByKind: MeteredFileSystem['metricsByKind']): Iterable<Series> {
+  for (const [file, { failures }] of metricsByKind)
+    for (const [operation, errors] of failures)
+      for (const [error, count] of errors) yield [file, operation, error, count]
 }
 
 const DISK_SPACE_LEVELS: readonly DataDirectory['health']['spaceLevel'][] = ['normal', 'low', 'critical']
@@ -78,6 +74,7 @@ export function directoryMetrics(
   disk: MeteredFileSystem,
   recoveryDurationMs: number,
 ): MetricSource {
+  const outcomes = countBy(directory.recoveryReports.map(({ outcome }) => outcome))
   let freeBytes = Number.NaN
   let totalBytes = Number.NaN
   return {
@@ -87,67 +84,53 @@ export function directoryMetrics(
       totalBytes = await disk.totalBytes(directory.path).catch(() => Number.NaN)
     },
     families: [
-      scalarMetric(
-        'gauge',
+      gauge(
         'millrace_disk_free_bytes',
         'Free disk space on the file system of the data directory.',
         () => freeBytes,
       ),
-      scalarMetric(
-        'gauge',
+      gauge(
         'millrace_disk_size_bytes',
         'Total size of the file system of the data directory.',
         () => totalBytes,
       ),
-      scalarMetric(
-        'gauge',
+      gauge(
         'millrace_disk_full',
         '1 while the broker rejects writes because it is out of disk space, otherwise 0.',
         () => (directory.health.isRejectingProduce ? 1 : 0),
       ),
-      scalarMetric(
-        'gauge',
+      gauge(
         'millrace_disk_space_low',
         'Disk space level: 0 is normal, 1 means that free space is below log.free.low.percent, 2 that it is below log.free.critical.percent.',
         () => DISK_SPACE_LEVELS.indexOf(directory.health.spaceLevel),
       ),
-      scalarMetric(
-        'gauge',
+      gauge(
         'millrace_disk_stalled',
         '1 while the broker rejects writes because the disk is not responding, otherwise 0.',
         () => (directory.health.isStalled ? 1 : 0),
       ),
-      scalarMetric(
-        'counter',
+      counter(
         'millrace_disk_slow_total',
         'Number of times that a partition waited more than 2 seconds for the disk.',
         () => directory.slowCount,
       ),
-      scalarMetric(
-        'gauge',
+      gauge(
         'millrace_directory_failed',
         '1 if a write or fsync to the data directory has failed and the broker needs a restart, otherwise 0.',
         () => (directory.failure === null ? 0 : 1),
       ),
-      scalarMetric(
-        'gauge',
+      gauge(
         'millrace_recovery_duration_seconds',
         'Time taken to open and recover the data directory at startup.',
         () => recoveryDurationMs / MS_PER_SECOND,
       ),
-      recoveredLogsFamily(directory),
+      gaugeBy(
+        ['outcome'],
+        'millrace_recovered_logs',
+        'Number of partition logs opened at startup, by outcome: clean (no scan needed), intact (scanned), truncated (torn write removed), adopted (copied from Kafka) or damaged.',
+        () => outcomes,
+      ),
     ],
-  }
-}
-
-function recoveredLogsFamily(directory: DataDirectory): MetricFamily {
-  const outcomes = countBy(directory.recoveryReports.map(({ outcome }) => outcome))
-  return {
-    name: 'millrace_recovered_logs',
-    type: 'gauge',
-    labels: ['outcome'],
-    help: 'Number of partition logs opened at startup, by outcome: clean (no scan needed), intact (scanned), truncated (torn write removed), adopted (copied from Kafka) or damaged.',
-    read: () => Array.from(outcomes, ([outcome, value]) => ({ labels: { outcome }, value })),
   }
 }
 
@@ -156,63 +139,58 @@ export function logMaintenanceMetrics(
   compaction: CompactionCounters,
   logMaintenance: LogMaintenance,
   scrubber: Scrubber,
-): MetricSource {
-  const counter = (name: string, help: string, value: () => number) =>
-    scalarMetric('counter', name, help, value)
-  return {
-    families: [
-      counter('millrace_compaction_runs_total', 'Number of log compaction runs.', () => compaction.runs),
-      counter(
-        'millrace_compaction_failures_total',
-        'Number of log compaction runs that failed because the log could not be read.',
-        () => compaction.failures,
-      ),
-      counter(
-        'millrace_compaction_read_bytes_total',
-        'Bytes read by log compaction.',
-        () => compaction.readBytes,
-      ),
-      counter(
-        'millrace_compaction_written_bytes_total',
-        'Bytes written by log compaction.',
-        () => compaction.writtenBytes,
-      ),
-      counter(
-        'millrace_compaction_duration_seconds_total',
-        'Time spent on log compaction, including throttling pauses.',
-        () => compaction.durationMs / MS_PER_SECOND,
-      ),
-      scalarMetric(
-        'gauge',
-        'millrace_compaction_dirty_ratio',
-        'Highest fraction of uncompacted data in any compacted log, as of the last check.',
-        () => compaction.dirtyRatioMax,
-      ),
-      counter(
-        'millrace_retention_deleted_segments_total',
-        'Number of log segments deleted by retention.',
-        () => logMaintenance.deletedSegments,
-      ),
-      counter(
-        'millrace_retention_failures_total',
-        'Number of times that applying retention to a log failed.',
-        () => logMaintenance.failures,
-      ),
-      counter(
-        'millrace_scrub_checked_bytes_total',
-        'Bytes that the background scrubber has read to verify checksums.',
-        () => scrubber.checkedBytes,
-      ),
-      counter(
-        'millrace_scrub_corruptions_total',
-        'Number of corrupt regions that the background scrubber has found in log segments.',
-        () => scrubber.corruptionCount,
-      ),
-      counter(
-        'millrace_scrub_repaired_segments_total',
-        'Number of corrupt log segments repaired from replicas on other brokers.',
-        () => scrubber.repairedCount,
-      ),
-    ],
-  }
+): MetricFamily[] {
+  return [
+    counter('millrace_compaction_runs_total', 'Number of log compaction runs.', () => compaction.runs),
+    counter(
+      'millrace_compaction_failures_total',
+      'Number of log compaction runs that failed because the log could not be read.',
+      () => compaction.failures,
+    ),
+    counter(
+      'millrace_compaction_read_bytes_total',
+      'Bytes read by log compaction.',
+      () => compaction.readBytes,
+    ),
+    counter(
+      'millrace_compaction_written_bytes_total',
+      'Bytes written by log compaction.',
+      () => compaction.writtenBytes,
+    ),
+    counter(
+      'millrace_compaction_duration_seconds_total',
+      'Time spent on log compaction, including throttling pauses.',
+      () => compaction.durationMs / MS_PER_SECOND,
+    ),
+    gauge(
+      'millrace_compaction_dirty_ratio',
+      'Highest fraction of uncompacted data in any compacted log, as of the last check.',
+      () => compaction.dirtyRatioMax,
+    ),
+    counter(
+      'millrace_retention_deleted_segments_total',
+      'Number of log segments deleted by retention.',
+      () => logMaintenance.deletedSegments,
+    ),
+    counter(
+      'millrace_retention_failures_total',
+      'Number of times that applying retention to a log failed.',
+      () => logMaintenance.failures,
+    ),
+    counter(
+      'millrace_scrub_checked_bytes_total',
+      'Bytes that the background scrubber has read to verify checksums.',
+      () => scrubber.checkedBytes,
+    ),
+    counter(
+      'millrace_scrub_corruptions_total',
+      'Number of corrupt regions that the background scrubber has found in log segments.',
+      () => scrubber.corruptionCount,
+    ),
+    counter(
+      'millrace_scrub_repaired_segments_total',
+      'Number of corrupt log segments repaired from replicas on other brokers.',
+      () => scrubber.repairedCount,
+    ),
+  ]
 }

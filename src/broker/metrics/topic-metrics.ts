@@ -1,12 +1,6 @@
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import {
-  countBy,
-  type MetricFamily,
-  type MetricSample,
-  type MetricSource,
-  scalarMetric,
-} from './metric-family.ts'
+import { countBy, gauge, gaugeBy, type MetricFamily, type MetricSource, metricsPer } from './metric-family.ts'
 
 /**
  * The label value of the series that sums all topics, groups or other resources beyond the cardinality limit.
@@ -55,7 +49,9 @@ export function topicMetrics(registry: PartitionRegistry, limits: SeriesLimits):
     for (const partition of registry.partitions()) {
       if (reportedPartitions.length < limits.partitionsMax) reportedPartitions.push(partition)
       const hasOwnSeries = totals.has(partition.topic) || totals.size < limits.topicsMax
-      getOrCreateTotals(totals, hasOwnSeries ? partition.topic : OVERFLOW_LABEL).add(partition)
+      const label = hasOwnSeries ? partition.topic : OVERFLOW_LABEL
+      if (!totals.has(label)) totals.set(label, new TopicTotals())
+      totals.get(label)!.add(partition)
     }
   }
   return {
@@ -68,66 +64,40 @@ export function topicMetrics(registry: PartitionRegistry, limits: SeriesLimits):
   }
 }
 
-function getOrCreateTotals(totals: Map<string, TopicTotals>, topic: string): TopicTotals {
-  const existing = totals.get(topic)
-  if (existing !== undefined) return existing
-  const created = new TopicTotals()
-  totals.set(topic, created)
-  return created
-}
-
 function topicFamilies(totals: ReadonlyMap<string, TopicTotals>): readonly MetricFamily[] {
-  const family = (
-    type: 'counter' | 'gauge',
-    name: string,
-    help: string,
-    value: (topic: TopicTotals) => number,
-  ): MetricFamily => ({
-    name,
-    type,
-    labels: ['topic'],
-    help,
-    read: () => Array.from(totals, ([topic, sums]) => ({ labels: { topic }, value: value(sums) })),
-  })
+  const perTopic = metricsPer(['topic'], () => totals)
   return [
-    family(
-      'counter',
+    perTopic.counter(
       'millrace_topic_produced_bytes_total',
       'Bytes of record batches accepted from producers.',
       (topic) => topic.producedBytes,
     ),
-    family(
-      'counter',
+    perTopic.counter(
       'millrace_topic_produced_records_total',
       'Number of records accepted from producers.',
       (topic) => topic.producedRecords,
     ),
-    family(
-      'counter',
+    perTopic.counter(
       'millrace_topic_fetched_bytes_total',
       'Bytes of record batches returned in fetch responses.',
       (topic) => topic.fetchedBytes,
     ),
-    family(
-      'counter',
+    perTopic.counter(
       'millrace_topic_fetched_records_total',
       'Number of records returned in fetch responses. Counted by offset range, so it includes records removed by compaction.',
       (topic) => topic.fetchedRecords,
     ),
-    family(
-      'gauge',
+    perTopic.gauge(
       'millrace_topic_partitions',
       'Number of partitions of the topic that have a replica on this broker.',
       (topic) => topic.partitions,
     ),
-    family(
-      'gauge',
+    perTopic.gauge(
       'millrace_topic_size_bytes',
       'Size of the topic on this broker, including data that is waiting to be written.',
       (topic) => topic.sizeBytes,
     ),
-    family(
-      'gauge',
+    perTopic.gauge(
       'millrace_topic_segments',
       'Number of log segments of the topic on this broker.',
       (topic) => topic.segments,
@@ -136,39 +106,31 @@ function topicFamilies(totals: ReadonlyMap<string, TopicTotals>): readonly Metri
 }
 
 function partitionFamilies(partitions: readonly Partition[]): readonly MetricFamily[] {
-  const gauge = (name: string, help: string, value: (partition: Partition) => number): MetricFamily => ({
-    name,
-    type: 'gauge',
-    labels: ['topic', 'partition'],
-    help,
-    read: () =>
-      partitions.map((partition) => ({
-        labels: { topic: partition.topic, partition: partition.index },
-        value: value(partition),
-      })),
-  })
+  const perPartition = metricsPer<Partition>(['topic', 'partition'], () =>
+    partitions.map((partition) => [partition.topic, partition.index, partition]),
+  )
   return [
-    gauge(
+    perPartition.gauge(
       'millrace_partition_start_offset',
       'Log start offset of the partition.',
       ({ log }) => log.startOffset,
     ),
-    gauge(
+    perPartition.gauge(
       'millrace_partition_end_offset',
       'Log end offset of the partition, including records that are not durable yet.',
       ({ log }) => log.endOffset,
     ),
-    gauge(
+    perPartition.gauge(
       'millrace_partition_high_watermark',
       'High watermark of the partition. Consumers can read up to this offset.',
       ({ replica }) => replica.highWatermark,
     ),
-    gauge(
+    perPartition.gauge(
       'millrace_partition_size_bytes',
       'Size of the partition on this broker, including data that is waiting to be written.',
       ({ log }) => log.sizeBytes,
     ),
-    gauge(
+    perPartition.gauge(
       'millrace_partition_segments',
       'Number of log segments of the partition on this broker.',
       ({ log }) => log.segmentCount,
@@ -183,38 +145,27 @@ function queueFamilies(registry: PartitionRegistry): readonly MetricFamily[] {
     return total
   }
   return [
-    scalarMetric('gauge', 'millrace_partitions', 'Number of partition replicas on this broker.', () =>
-      sum(() => 1),
-    ),
-    scalarMetric(
-      'gauge',
+    gauge('millrace_partitions', 'Number of partition replicas on this broker.', () => sum(() => 1)),
+    gauge(
       'millrace_waiting_requests',
       'Number of per-partition waits in progress: produce requests that wait for a commit, and fetch requests that wait for records.',
       () => sum(({ replica }) => replica.waitingCount),
     ),
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_log_queued_bytes',
       'Bytes of record batches that are waiting to be written to disk.',
       () => sum(({ log }) => log.queuedBytes),
     ),
-    scalarMetric(
-      'gauge',
+    gauge(
       'millrace_log_queued_partitions',
       'Number of partitions with record batches that are waiting to be written to disk.',
       () => sum(({ log }) => (log.queuedBytes > 0 ? 1 : 0)),
     ),
-    {
-      name: 'millrace_partitions_unwritable',
-      type: 'gauge',
-      labels: ['reason'],
-      help: 'Number of partitions that reject writes, by reason: full, no-descriptors, stalled, failed, damaged or closed.',
-      read: () => unwritableSamples(registry),
-    },
+    gaugeBy(
+      ['reason'],
+      'millrace_partitions_unwritable',
+      'Number of partitions that reject writes, by reason: full, no-descriptors, stalled, failed, damaged or closed.',
+      () => countBy([...registry.partitions()].flatMap(({ log }) => log.appendRejection() ?? [])),
+    ),
   ]
-}
-
-function unwritableSamples(registry: PartitionRegistry): readonly MetricSample[] {
-  const reasons = [...registry.partitions()].flatMap(({ log }) => log.appendRejection() ?? [])
-  return Array.from(countBy(reasons), ([reason, value]) => ({ labels: { reason }, value }))
 }

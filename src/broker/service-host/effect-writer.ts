@@ -14,6 +14,7 @@ import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { NO_EPOCH } from '../partition/replica.ts'
+import type { LeaderRouting } from './partition-leader-query.ts'
 
 /**
  * The inter-broker request that writes a state machine's output batch to a partition led by another broker.
@@ -43,12 +44,7 @@ export class EffectWriter implements EffectTargets {
   readonly #producerIds: ProducerIdAllocator
   readonly #calls: PartitionLeaderRpc | null
 
-  constructor(options: {
-    metadata: MetadataNode
-    registry: PartitionRegistry
-    producerIds: ProducerIdAllocator
-    calls: PartitionLeaderRpc | null
-  }) {
+  constructor(options: LeaderRouting & { readonly producerIds: ProducerIdAllocator }) {
     this.#metadata = options.metadata
     this.#registry = options.registry
     this.#producerIds = options.producerIds

@@ -7,6 +7,7 @@ import type {
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
 import type { EffectRouter } from '../../state-machine/service/service-machine.ts'
+import type { SourceTopics } from '../../state-machine/service/source-topics.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
 import { TimerService } from '../../state-machine/timers/timer-service.ts'
 import { TIMER_SPILL_FILE_NAME } from '../../storage/files/file-names.ts'
@@ -31,13 +32,12 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
 import { BrokerServiceAccess } from './broker-service-access.ts'
 import type { EffectWriter } from './effect-writer.ts'
-import type { LeaderRouting } from './partition-leader-query.ts'
+import type { LeaderRouting, SourceDependencies } from './partition-leader-query.ts'
 import { PausedDefinitionMonitor } from './paused-definition-monitor.ts'
 import { RecordLookup } from './record-lookup.ts'
 import { createServiceMemoryConfig } from './service-memory-config.ts'
-import { SourceOffsetLookup } from './source-offset-lookup.ts'
-import { SourcePageReader } from './source-page-reader.ts'
-import { type SourceDependencies, SourceReaderManager } from './source-reader-manager.ts'
+import { createSourceFinder, registerSourceQueries } from './source-queries.ts'
+import { SourceReaderManager } from './source-reader-manager.ts'
 import { SourceRemovalGuard } from './source-removal-guard.ts'
 import { SourceRetentionGuard } from './source-retention-guard.ts'
 import { TruncatedServiceMonitor } from './truncated-service-monitor.ts'
@@ -72,8 +72,7 @@ export class HostedServices implements ServiceHooks {
   /** One retention guard for each service whose workers read topics directly. */
   readonly #workerRetentionGuards: WorkerRetentionGuard[] = []
   readonly #timers: TimerService
-  readonly #offsets: SourceOffsetLookup
-  readonly #pages: SourcePageReader
+  readonly #queries: Omit<SourceTopics, 'find'>
   readonly #records: RecordLookup
   readonly #services: readonly BuiltInService[]
   readonly #dependencies: HostedServicesDependencies
@@ -89,8 +88,7 @@ export class HostedServices implements ServiceHooks {
     this.owners = new OwnerAuthorizer(dependencies)
     this.pauseMonitor = new PausedDefinitionMonitor(this.owners, environment, logger)
     this.#truncationMonitor = new TruncatedServiceMonitor(this.hosts, options, metadata)
-    this.#offsets = new SourceOffsetLookup(dependencies)
-    this.#pages = new SourcePageReader(dependencies)
+    this.#queries = registerSourceQueries(dependencies)
     this.#records = new RecordLookup(dependencies)
   }
 
@@ -121,17 +119,13 @@ export class HostedServices implements ServiceHooks {
     const topic = new StateMachineTopic(name, dependencies, serviceTopicSpec(name, service.partitionCount))
     const serviceNames = this.#services.map(({ name }) => name)
     const access = new BrokerServiceAccess(service, this.owners, metadata)
+    const find = createSourceFinder(metadata, service.hasWorkers ? workerSources(service) : service.sources)
     const host = service.open({
       topic,
       access,
       routeOf: createRecordRouter(metadata, registry, access.internalTopics),
       targets: dependencies.effects,
-      sourceTopics: {
-        ...this.#offsets.forSources(service.hasWorkers ? workerSources(service) : service.sources),
-        passBarrier: () => metadata.barrier.pass(),
-        read: (source, offset) => this.#pages.read(source, offset),
-        longPoll: (source, offset) => this.#pages.follow(source, offset),
-      },
+      sourceTopics: { ...this.#queries, find },
       isDeleted: (topicId) => metadata.barrier.isAbsent((image) => image.topicsById.get(topicId)),
       isLossAccepted: (partition, startOffset) =>
         this.#truncationMonitor.isLossAccepted(service.name, partition, startOffset),

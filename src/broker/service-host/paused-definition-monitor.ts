@@ -1,8 +1,8 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { DefinitionStatus } from '../../state-machine/service/service-access.ts'
-import type { ServiceSample } from '../../state-machine/service/service-metric.ts'
 import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 
 const POLL_INTERVAL_MS = 1_000
@@ -27,24 +27,20 @@ interface WatchedService {
  * example after their owner lost a permission (ADR 45). It only reports, and enforces nothing.
  */
 export class PausedDefinitionMonitor {
-  readonly #owners: Pick<OwnerAuthorizer, 'whenCanPause' | 'version'>
+  readonly #owners: OwnerAuthorizer
   readonly #environment: Environment
   readonly #logger: Logger
   readonly #watched: WatchedService[] = []
   #scannedVersion = -1
   #pollCount = 0
-  #timer: Timer | null = null
-  #isClosed = false
+  readonly #task: PeriodicTask
 
-  constructor(
-    owners: Pick<OwnerAuthorizer, 'whenCanPause' | 'version'>,
-    environment: Environment,
-    logger: Logger,
-  ) {
+  constructor(owners: OwnerAuthorizer, environment: Environment, logger: Logger) {
     this.#owners = owners
     this.#environment = environment
     this.#logger = logger
-    owners.whenCanPause(() => this.#schedule())
+    this.#task = new PeriodicTask(environment, POLL_INTERVAL_MS, () => this.#poll())
+    owners.whenCanPause(() => void this.#task.start())
   }
 
   /**
@@ -55,17 +51,12 @@ export class PausedDefinitionMonitor {
     this.#watched.push({ service, statuses, paused: new Map() })
   }
 
-  samples(): readonly ServiceSample[] {
-    return this.#watched.map(({ service, paused }) => ({ labels: { service }, value: paused.size }))
+  pausedCounts(): [service: string, count: number][] {
+    return this.#watched.map(({ service, paused }) => [service, paused.size])
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
-  }
-
-  #schedule(): void {
-    if (!this.#isClosed) this.#timer = this.#environment.setTimer(POLL_INTERVAL_MS, () => void this.#poll())
+    this.#task.close()
   }
 
   async #poll(): Promise<void> {
@@ -75,7 +66,6 @@ export class PausedDefinitionMonitor {
     const timeSlice = new TimeSlice(this.#environment)
     for (const watched of this.#watched)
       if (isDue || watched.paused.size > 0) await this.#scan(watched, timeSlice)
-    this.#schedule()
   }
 
   async #scan(watched: WatchedService, timeSlice: TimeSlice): Promise<void> {
@@ -90,7 +80,7 @@ export class PausedDefinitionMonitor {
       if (isLogged && reason === null) this.#logger.info('service definition resumed', { service, name })
       else if (isLogged) this.#logger.warn('service definition paused', { service, name, reason })
       if (timeSlice.isExpired) await timeSlice.next()
-      if (this.#isClosed) return
+      if (this.#task.isClosed) return
     }
     if (changeCount > LOG_LINES_MAX)
       this.#logger.warn('more service definitions were paused or resumed', {

@@ -1,4 +1,4 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
@@ -9,12 +9,12 @@ import { isInternalTopic, serviceTopicSpec } from '../metadata/internal-topics.t
 import { BROKER_DEFAULT } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { sourceConfigOf } from '../options/source-config.ts'
-import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { Partition } from '../partition/partition.ts'
-import { SourcePartition } from '../partition/source-partition.ts'
+import type { SourcePartition } from '../partition/source-partition.ts'
 import { either, integerInRange, listOf, objectOf } from '../peers/schemas.ts'
-import { type LeaderRouting, PartitionLeaderQuery } from './partition-leader-query.ts'
-import type { SourceDependencies } from './source-reader-manager.ts'
+import type { LeaderRouting, PartitionLeaderQuery, SourceDependencies } from './partition-leader-query.ts'
+import { registerLeaderQuery } from './partition-leader-query.ts'
+import { SourcePartitionCache } from './source-partition-cache.ts'
 
 /** The inter-broker request that fetches the records at specific offsets of a partition. */
 const SOURCE_RECORDS_REQUEST = 'source-records'
@@ -30,8 +30,6 @@ const UNAVAILABLE_RETRY_MS = 1_000
 const RESULT_BYTES_MAX = 4 * 1024 * 1024
 /** The largest gap between requested offsets that a lookup scans through. A larger gap starts a new read. */
 const SCAN_GAP_MAX = 200
-/** How long a partition reader is cached after use. It may hold a large decompressed batch. */
-const CACHE_TTL_MS = 500
 
 /** The offsets to fetch, optionally with a size limit per record (`ServiceSources.recordBytesMax`). */
 type Lookup = readonly number[] | BoundedLookup
@@ -53,7 +51,6 @@ const isLookup = either(
  */
 export class RecordLookup {
   readonly #metadata: MetadataNode
-  readonly #batchThreads: BatchWorkerPool
   readonly #environment: Environment
   readonly #logger: Logger
   readonly #recordsQuery: PartitionLeaderQuery<Lookup, FoundRecords>
@@ -62,23 +59,18 @@ export class RecordLookup {
    * progress.
    */
   readonly #nextCreateAttemptMs = new Map<string, number>()
-  /**
-   * The most recently used partition reader, cached because the next lookup is likely to hit the same batch.
-   * Null if there is none or it is in use.
-   */
-  #cached: { readonly partition: Partition; readonly source: SourcePartition; readonly timer: Timer } | null =
-    null
+  readonly #readers: SourcePartitionCache
 
   constructor(options: LeaderRouting & SourceDependencies) {
     this.#metadata = options.metadata
-    this.#batchThreads = options.batchThreads
+    this.#readers = new SourcePartitionCache(options, 1)
     this.#environment = options.environment
     this.#logger = options.logger
-    this.#recordsQuery = new PartitionLeaderQuery(
+    this.#recordsQuery = registerLeaderQuery(
       options,
       SOURCE_RECORDS_REQUEST,
       isLookup,
-      (partition, lookup: Lookup) =>
+      (partition, lookup) =>
         'offsets' in lookup
           ? this.#findLocally(partition, lookup.offsets, lookup.recordBytesMax)
           : this.#findLocally(partition, lookup, Number.POSITIVE_INFINITY),
@@ -90,7 +82,7 @@ export class RecordLookup {
     const recordBytesMax = sources?.recordBytesMax
     return {
       find: (source, offsets) =>
-        this.#recordsQuery.send(source, recordBytesMax === undefined ? offsets : { offsets, recordBytesMax }),
+        this.#recordsQuery(source, recordBytesMax === undefined ? offsets : { offsets, recordBytesMax }),
       configOf: (topicId) => {
         const topic = this.#metadata.image.topicsById.get(topicId)
         return topic === undefined ? null : sourceConfigOf(topic.configs)
@@ -105,12 +97,9 @@ export class RecordLookup {
           ? this.#metadata.ensureInternalTopic(name, topicSpec).then((topic) => topic && 0)
           : this.#createTopic(name)
         void creation.then((retryMs) => {
+          const retryAtMs = this.#environment.monotonicMs() + (retryMs ?? UNAVAILABLE_RETRY_MS)
           if (retryMs === 0) this.#nextCreateAttemptMs.delete(name)
-          else
-            this.#nextCreateAttemptMs.set(
-              name,
-              this.#environment.monotonicMs() + (retryMs ?? UNAVAILABLE_RETRY_MS),
-            )
+          else this.#nextCreateAttemptMs.set(name, retryAtMs)
         })
       },
     }
@@ -146,7 +135,7 @@ export class RecordLookup {
   ): Promise<FoundRecords | null> {
     // A new leader may not know the committed offset yet.
     if (offsets.at(-1)! >= partition.replica.lastStableOffset) return null
-    const source = this.#acquireSource(partition)
+    const source = this.#readers.acquire(partition)
     // A service's own copy of a record is slightly larger than the original, which may be deleted by now.
     const bytesMax = isInternalTopic(partition.topic) ? Number.POSITIVE_INFINITY : recordBytesMax
     const search = new OffsetSearch(source, offsets, bytesMax)
@@ -155,27 +144,10 @@ export class RecordLookup {
     } catch {
       return null
     }
-    this.#cacheSource(partition, source)
+    this.#readers.release(partition, source)
     // The caller treats missing records as deleted, which only a confirmed leader can guarantee.
     if (search.hasMissingRecords && (await partition.replica.confirmLeadership()) === false) return null
     return { records: search.records, endOffset: search.endOffset }
-  }
-
-  #acquireSource(partition: Partition): SourcePartition {
-    const cached = this.#cached
-    if (cached?.partition !== partition)
-      return new SourcePartition(partition, this.#batchThreads, this.#environment)
-    cached.timer.cancel()
-    this.#cached = null
-    return cached.source
-  }
-
-  #cacheSource(partition: Partition, source: SourcePartition): void {
-    this.#cached?.timer.cancel()
-    const timer = this.#environment.setTimer(CACHE_TTL_MS, () => {
-      this.#cached = null
-    })
-    this.#cached = { partition, source, timer }
   }
 }
 

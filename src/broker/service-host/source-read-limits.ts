@@ -1,19 +1,13 @@
-import type { Environment } from '../../base/environment.ts'
-import { sleep } from '../../base/timing.ts'
+import { backoffMs, sleep } from '../../base/timing.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { SourceDependencies } from './partition-leader-query.ts'
 
 const RETRY_MS = 1_000
 /** Partitions whose leadership this broker gains within this window are checked in one batch. */
 const BATCH_WINDOW_MS = 100
 
-interface Dependencies {
-  readonly metadata: MetadataNode
-  readonly registry: PartitionRegistry
-  readonly environment: Environment
-}
+type Dependencies = Pick<SourceDependencies, 'metadata' | 'registry' | 'environment'>
 
 /** The readers that feed one service from the source partitions that this broker leads. */
 interface Readers {
@@ -69,13 +63,15 @@ export class SourceReadLimits {
     this.#storing.set(partition, replica.leaderEpoch)
     if (isRunning) return
     const source = { topicId: partition.topicId, partition: partition.index }
-    for (
-      let retryMs = 10;
-      !this.#isClosed && replica.isActiveLeader && replica.leaderEpoch === this.#storing.get(partition);
-      retryMs = Math.min(RETRY_MS, 2 * retryMs)
+    let retryCount = 0
+    while (
+      !this.#isClosed &&
+      replica.isActiveLeader &&
+      replica.leaderEpoch === this.#storing.get(partition)
     ) {
       const untilOffset = this.#readers.limitOf(partition)
-      if (!(await this.#service.storeLimit({ source, untilOffset }))) await this.#sleep(retryMs)
+      if (!(await this.#service.storeLimit({ source, untilOffset })))
+        await sleep(this.#dependencies.environment, backoffMs(retryCount++, 10, RETRY_MS))
       else if (untilOffset === this.#readers.limitOf(partition)) break
     }
     this.#storing.delete(partition)
@@ -100,7 +96,7 @@ export class SourceReadLimits {
     this.#isChecking = true
     let delayMs = BATCH_WINDOW_MS
     while (this.#unchecked.size > 0) {
-      await this.#sleep(delayMs)
+      await sleep(this.#dependencies.environment, delayMs)
       if (this.#isClosed) return
       const batch = this.#unchecked
       this.#checking = batch
@@ -119,9 +115,5 @@ export class SourceReadLimits {
       }
     }
     this.#isChecking = false
-  }
-
-  #sleep(delayMs: number): Promise<void> {
-    return sleep(this.#dependencies.environment, delayMs)
   }
 }

@@ -5,7 +5,8 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import { UNRESTRICTED_ACCESS } from '../../state-machine/service/service-access.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
-import { type SourceDependencies, SourceReaderManager } from './source-reader-manager.ts'
+import type { SourceDependencies } from './partition-leader-query.ts'
+import { SourceReaderManager } from './source-reader-manager.ts'
 
 it('starts one source partition reader per event loop iteration', async () => {
   const topicId = 'a topic with 16b' as Uuid

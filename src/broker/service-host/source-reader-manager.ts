@@ -1,5 +1,3 @@
-import type { Environment } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
@@ -7,21 +5,10 @@ import type { RunningService, ServiceSources } from '../../state-machine/service
 import type { DefinitionStatus, ServiceAccess } from '../../state-machine/service/service-access.ts'
 import { type SourceDispatchMode, SourceReader } from '../../state-machine/service/source-reader.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { SourcePartition } from '../partition/source-partition.ts'
+import type { SourceDependencies } from './partition-leader-query.ts'
 import { SourceReadLimits } from './source-read-limits.ts'
-
-/** The broker components needed to read a service's source (input) partitions. */
-export interface SourceDependencies {
-  readonly metadata: MetadataNode
-  readonly registry: PartitionRegistry
-  readonly batchThreads: BatchWorkerPool
-  readonly environment: Environment
-  readonly logger: Logger
-}
 
 type ReaderDependencies = SourceDependencies & { readonly access: Pick<ServiceAccess, 'sourceDenial'> }
 

@@ -24,21 +24,17 @@ import { openListenerTls } from '../auth/listener-tls.ts'
 import type { BoundAddress } from '../broker-settings.ts'
 import { authMetrics } from '../metrics/auth-metrics.ts'
 import { BrokerMetrics } from '../metrics/broker-metrics.ts'
-import { clockMetrics } from '../metrics/clock-metrics.ts'
+import { clockMetrics, replicationMetrics } from '../metrics/cluster-metrics.ts'
 import { coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
-import { endpointMetrics } from '../metrics/endpoint-metrics.ts'
-import { EventLoopDelayMonitor } from '../metrics/event-loop-delay-monitor.ts'
-import { scalarMetric } from '../metrics/metric-family.ts'
-import { networkMetrics, peerMetrics } from '../metrics/network-metrics.ts'
-import { processMetrics } from '../metrics/process-metrics.ts'
-import { quotaMetrics } from '../metrics/quota-metrics.ts'
-import { replicationMetrics } from '../metrics/replication-metrics.ts'
-import { serviceMemoryMetrics } from '../metrics/service-memory-metrics.ts'
-import { pausedDefinitionMetrics, serviceMetrics } from '../metrics/service-metrics.ts'
+import { gauge } from '../metrics/metric-family.ts'
+import { endpointMetrics, networkMetrics, peerMetrics, quotaMetrics } from '../metrics/network-metrics.ts'
+import { EventLoopDelayMonitor, processMetrics } from '../metrics/process-metrics.ts'
+import { pausedDefinitionMetric, serviceMemoryMetrics, serviceMetrics } from '../metrics/service-metrics.ts'
 import { directoryMetrics, diskMetrics, logMaintenanceMetrics } from '../metrics/storage-metrics.ts'
-import { type SeriesLimits, topicMetrics } from '../metrics/topic-metrics.ts'
+import { topicMetrics } from '../metrics/topic-metrics.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import { isWildcard } from '../options/listeners.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { ResolvedSettings, ServingComponents } from './broker-components.ts'
 
 const CLOSE_TIMEOUT_MS = 2000
@@ -87,15 +83,10 @@ export class BrokerHttpServer {
     const { options, environment, logger } = settings
     const server = new BrokerHttpServer(settings)
     const { health, metrics } = server
-    metrics.add(processMetrics(server.#loopDelay))
-    metrics.add({
-      families: [
-        scalarMetric('gauge', 'millrace_ready', '1 if the broker is ready for clients, otherwise 0.', () =>
-          health.isReady ? 1 : 0,
-        ),
-      ],
-    })
-    metrics.add(diskMetrics(server.fileSystem))
+    const ready = gauge('millrace_ready', '1 if the broker is ready for clients, otherwise 0.', () =>
+      health.isReady ? 1 : 0,
+    )
+    metrics.add(processMetrics(server.#loopDelay), [ready], diskMetrics(server.fileSystem))
     metrics.add(endpointMetrics(settings.admission.endpoints))
     const routes = new HttpRoutes()
     routes.add(...healthRoutes(health), metricsRoute(metrics, server.#loopDelay))
@@ -133,7 +124,7 @@ export class BrokerHttpServer {
         ? await openListener(listenerOptions)
         : await LazyHttpListener.open(listenerOptions)
     // On the default listener, event loop sampling starts only with the first scrape.
-    if (isExplicitlyConfigured) server.#loopDelay.start()
+    if (isExplicitlyConfigured) server.#loopDelay.task.start()
     server.#recoveryStartedMs = environment.monotonicMs()
     logger.info('serving HTTP', { ...server.address })
     return server
@@ -159,27 +150,28 @@ export class BrokerHttpServer {
   onReady(components: ServingComponents, listeners: readonly KafkaListener[]): void {
     const { coordinator, transactions, registry } = components
     const services = components.services?.hosts ?? new Map<string, RunningService>()
-    const limits = this.#seriesLimits()
-    this.metrics.add(networkMetrics(components.dispatcher.counters, listeners))
-    this.metrics.add(peerMetrics(components.member?.peers ?? null))
-    this.metrics.add(quotaMetrics(components.quotas))
-    this.metrics.add(authMetrics(components.security.counters))
-    this.metrics.add(topicMetrics(registry, limits))
+    const { options, clock } = this.#settings
+    const limits = {
+      topicsMax: options.get('metrics.topics.max'),
+      partitionsMax: options.get('metrics.partitions.max'),
+      groupsMax: options.get('metrics.groups.max'),
+    }
+    const assignedCount = ({ topicId, index }: Partition) =>
+      components.metadata.image.topicsById.get(topicId)?.partitions[index]?.replicas.length ?? 0
     this.metrics.add(
-      replicationMetrics(
-        registry,
-        ({ topicId, index }) =>
-          components.metadata.image.topicsById.get(topicId)?.partitions[index]?.replicas.length ?? 0,
-      ),
-    )
-    this.metrics.add(coordinatorMetrics(coordinator, transactions, registry, limits, services))
-    this.metrics.add(
+      networkMetrics(components.dispatcher.counters, listeners),
+      peerMetrics(components.member?.peers ?? null),
+      quotaMetrics(components.quotas),
+      authMetrics(components.security.counters),
+      topicMetrics(registry, limits),
+      replicationMetrics(registry, assignedCount),
+      coordinatorMetrics(coordinator, transactions, registry, limits, services),
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
+      clockMetrics(clock),
+      serviceMetrics(services.values()),
+      [pausedDefinitionMetric(() => components.services?.pauseMonitor.pausedCounts() ?? [])],
+      serviceMemoryMetrics(services),
     )
-    this.metrics.add(clockMetrics(this.#settings.clock))
-    this.metrics.add(serviceMetrics(services.values()))
-    this.metrics.add(pausedDefinitionMetrics(components.services?.pauseMonitor ?? null))
-    this.metrics.add(serviceMemoryMetrics(services))
     const { acls, tables, audit } = components.security
     this.#aclContext = acls && { acls, roles: new RoleStore(tables, acls, this.#settings.environment), audit }
     this.#components = components
@@ -201,7 +193,7 @@ export class BrokerHttpServer {
 
   /** Stops event loop sampling and profiling, and closes the internal Kafka clients and the listener. */
   async close(): Promise<void> {
-    this.#loopDelay.close()
+    this.#loopDelay.task.close()
     this.#profiler.stop()
     await this.#records.close()
     await this.#listener?.close(CLOSE_TIMEOUT_MS)
@@ -230,14 +222,6 @@ export class BrokerHttpServer {
       access: security.internalClientAuthFor(listener),
     }
   }
-
-  #seriesLimits(): SeriesLimits {
-    return {
-      topicsMax: this.#settings.options.get('metrics.topics.max'),
-      partitionsMax: this.#settings.options.get('metrics.partitions.max'),
-      groupsMax: this.#settings.options.get('metrics.groups.max'),
-    }
-  }
 }
 
 /** Opens the HTTP listener eagerly, so that all HTTP code is loaded before the first client connects. */
@@ -264,7 +248,7 @@ function metricsRoute(metrics: BrokerMetrics, loopDelay: EventLoopDelayMonitor):
       },
     },
     async handle() {
-      loopDelay.start()
+      loopDelay.task.start()
       const { contentType, text } = await metrics.scrape()
       return { status: 200, contentType, body: text }
     },

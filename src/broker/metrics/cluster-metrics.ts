@@ -1,0 +1,65 @@
+import type { ClusterClock } from '../cluster/cluster-clock.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { MetricFamily } from './metric-family.ts'
+import { counter, gauge } from './metric-family.ts'
+
+/**
+ * Returns the replication and leader election metrics. `assignedCount` returns how many replicas the metadata
+ * assigns to a partition.
+ */
+export function replicationMetrics(
+  registry: PartitionRegistry,
+  assignedCount: (partition: Partition) => number,
+): MetricFamily[] {
+  let electionCount = 0
+  registry.onLeadership((_partition, isLeading) => {
+    if (isLeading) electionCount++
+  })
+  const count = (matches: (partition: Partition) => boolean) => (): number => {
+    let total = 0
+    for (const partition of registry.partitions()) if (matches(partition)) total++
+    return total
+  }
+  const isUnderReplicated = (partition: Partition): boolean => {
+    const { isActiveLeader, inSync, consensus } = partition.replica
+    const assigned = assignedCount(partition)
+    // The metadata log has no assignment and keeps no in-sync list.
+    return (
+      isActiveLeader && assigned > 0 && inSync.length < Math.max(assigned, consensus.voters.current.length)
+    )
+  }
+  return [
+    gauge(
+      'millrace_partitions_under_replicated',
+      'Number of partitions led by this broker that have fewer in-sync replicas than their replication factor.',
+      count(isUnderReplicated),
+    ),
+    gauge(
+      'millrace_partitions_leaderless',
+      'Number of replicas on this broker that have no known leader, including its replica of the metadata log.',
+      count(({ replica }) => replica.consensus.leader === null),
+    ),
+    counter(
+      'millrace_leader_elections_total',
+      'Number of leader elections that this broker has won, including leadership transfers and new partitions.',
+      () => electionCount,
+    ),
+  ]
+}
+
+/** Returns the metrics for the skew between this broker's clock and the cluster time. */
+export function clockMetrics(clock: ClusterClock): MetricFamily[] {
+  return [
+    gauge(
+      'millrace_clock_trusted',
+      '1 if the system clock agrees with the cluster time, otherwise 0. While it is 0, this broker deletes nothing by age.',
+      () => (clock.isTrusted ? 1 : 0),
+    ),
+    gauge(
+      'millrace_clock_skew_seconds',
+      'How far the system clock is ahead of the cluster time, in seconds. Negative if it is behind. 0 if it is within 10 s, or if the cluster time is unknown.',
+      () => clock.skewMs / 1000,
+    ),
+  ]
+}
