@@ -1,4 +1,5 @@
-import { BUILT_IN_SERVICES, SERVICE_MANIFESTS } from '../src/extensions/services.ts'
+import { BUILT_IN_SERVICES } from '../src/broker/service-host/hosted-services.ts'
+import { SERVICE_MANIFESTS } from '../src/extensions/services.ts'
 import { MemoryBroker } from '../test/support/brokers/memory-broker.ts'
 import { table, writePage } from './generated-page.ts'
 

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { BUILT_IN_SERVICES } from '../src/extensions/services.ts'
+import { BUILT_IN_SERVICES } from '../src/broker/service-host/hosted-services.ts'
 import { MemoryBroker } from '../test/support/brokers/memory-broker.ts'
 
 /**

@@ -1,37 +1,33 @@
-import type { BuiltInService } from '../state-machine/service/define-service.ts'
+import type { BuiltInService, HostingManifest } from '../state-machine/service/define-service.ts'
 import type { ServiceManifest } from './api/service-manifest.ts'
 import { counterManifest } from './counters/manifest.ts'
-import { counterService } from './counters/service.ts'
 import { delayedManifest } from './delayed/manifest.ts'
-import { delayedService } from './delayed/service.ts'
 import { lockManifest } from './locks/manifest.ts'
-import { lockService } from './locks/service.ts'
 import { rateLimiterManifest } from './rate-limiter/manifest.ts'
-import { rateLimiterService } from './rate-limiter/service.ts'
 import { schedulerManifest } from './scheduler/manifest.ts'
-import { scheduler } from './scheduler/service.ts'
 import { webhookManifest } from './webhooks/manifest.ts'
-import { webhooks } from './webhooks/service.ts'
+
+/** A built-in service's manifest, and the function that imports its code. */
+interface ServiceEntry {
+  readonly manifest: HostingManifest
+  load(): Promise<BuiltInService>
+}
 
 /**
  * The built-in services that every broker hosts. To add a service, create its folder and list it here (see
- * docs/internals/services.md).
+ * docs/internals/services.md). The broker calls `load` when the service is first used.
  */
-export const BUILT_IN_SERVICES: readonly BuiltInService[] = [
-  rateLimiterService,
-  counterService,
-  lockService,
-  delayedService,
-  scheduler,
-  webhooks,
+export const SERVICES: readonly ServiceEntry[] = [
+  {
+    manifest: rateLimiterManifest,
+    load: async () => (await import('./rate-limiter/service.ts')).rateLimiterService,
+  },
+  { manifest: counterManifest, load: async () => (await import('./counters/service.ts')).counterService },
+  { manifest: lockManifest, load: async () => (await import('./locks/service.ts')).lockService },
+  { manifest: delayedManifest, load: async () => (await import('./delayed/service.ts')).delayedService },
+  { manifest: schedulerManifest, load: async () => (await import('./scheduler/service.ts')).scheduler },
+  { manifest: webhookManifest, load: async () => (await import('./webhooks/service.ts')).webhooks },
 ]
 
 /** The manifests of the built-in services. */
-export const SERVICE_MANIFESTS: readonly ServiceManifest[] = [
-  rateLimiterManifest,
-  counterManifest,
-  lockManifest,
-  delayedManifest,
-  schedulerManifest,
-  webhookManifest,
-]
+export const SERVICE_MANIFESTS: readonly ServiceManifest[] = SERVICES.map(({ manifest }) => manifest)

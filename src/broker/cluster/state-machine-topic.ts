@@ -34,6 +34,7 @@ export class StateMachineTopic implements InternalTopic {
   readonly #spec: InternalTopicSpec | undefined
   readonly #components: Components
   #pendingEnsure: Promise<boolean> | null = null
+  #activate: () => Promise<boolean> = async () => true
 
   /** @param spec The settings with which the topic is created. Default: those of that internal topic. */
   constructor(topic: string, components: Components, spec?: InternalTopicSpec) {
@@ -46,8 +47,42 @@ export class StateMachineTopic implements InternalTopic {
    * Loads into `host` every partition that this broker leads, now or later. Resolves when the partitions that
    * it leads now are loaded.
    */
-  async attachHost(host: PartitionHost): Promise<void> {
+  attachHost(host: PartitionHost): Promise<void> {
     this.#components.calls?.registerMachines(this.#topic, host)
+    return this.#followLeadership(host)
+  }
+
+  /**
+   * Attaches a host whose code is not loaded yet. Calls `load` as soon as the topic exists, also on brokers
+   * that lead none of its partitions, so that a failover does not wait for the code. If `load` resolves to
+   * false, the host stays detached.
+   */
+  async attachHostOnFirstUse(host: PartitionHost, load: () => Promise<boolean>): Promise<void> {
+    if (this.partitionCount() !== null && (await load())) return this.attachHost(host)
+    const { metadata, calls } = this.#components
+    const loadAndAttach = async () => {
+      unsubscribe()
+      const isLoaded = await load()
+      if (isLoaded) await this.#followLeadership(host)
+      return isLoaded
+    }
+    let activation: Promise<boolean> | null = null
+    this.#activate = () => (activation ??= loadAndAttach())
+    const unsubscribe = metadata.subscribe(() => {
+      if (this.partitionCount() !== null) void this.#activate()
+    })
+    // All forwarded requests wait for the same promise, which keeps them in order.
+    calls?.registerMachines(this.#topic, {
+      handleForwarded: (...args) => this.#activate().then(() => host.handleForwarded(...args)),
+    })
+  }
+
+  /** Loads and attaches the host now if that was deferred. Resolves to whether the host is attached. */
+  activate(): Promise<boolean> {
+    return this.#activate()
+  }
+
+  async #followLeadership(host: PartitionHost): Promise<void> {
     this.#components.registry.onLeadership((partition, isLeading) => {
       if (partition.topic !== this.#topic) return
       if (isLeading) void host.lead(partition.index, new StateMachinePartition(partition))
@@ -93,6 +128,6 @@ export class StateMachineTopic implements InternalTopic {
 
   async #ensure(): Promise<boolean> {
     const topic = await this.#components.metadata.ensureInternalTopic(this.#topic, this.#spec)
-    return topic !== null && this.#components.localTopics.whenOpen(topic.id)
+    return topic !== null && (await this.#activate()) && this.#components.localTopics.whenOpen(topic.id)
   }
 }

@@ -1,4 +1,7 @@
+import { AssertionError } from '../../base/assert.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
+import { errorFields } from '../../base/logger.ts'
+import { SERVICES } from '../../extensions/services.ts'
 import { partitionOfKey } from '../../sdk/kafka/partitioner.ts'
 import type { Keyring } from '../../security/model/keyring.ts'
 import type {
@@ -6,6 +9,7 @@ import type {
   RunningService,
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
+import { lazyService } from '../../state-machine/service/define-service.ts'
 import type { EffectRouter } from '../../state-machine/service/service-machine.ts'
 import type { SourceTopics } from '../../state-machine/service/source-topics.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
@@ -43,6 +47,9 @@ import { SourceRetentionGuard } from './source-retention-guard.ts'
 import { TruncatedServiceMonitor } from './truncated-service-monitor.ts'
 import { WorkerRetentionGuard } from './worker-retention-guard.ts'
 
+/** The services that a broker hosts by default. Each one loads its code on first use. */
+export const BUILT_IN_SERVICES = SERVICES.map(({ manifest, load }) => lazyService(manifest, load))
+
 /** The broker components that the built-in services depend on. */
 interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
   readonly options: BrokerOptions
@@ -76,6 +83,8 @@ export class HostedServices implements ServiceHooks {
   readonly #records: RecordLookup
   readonly #services: readonly BuiltInService[]
   readonly #dependencies: HostedServicesDependencies
+  #locks: { readonly service: BuiltInService; readonly topic: StateMachineTopic } | null = null
+  #isClosed = false
 
   constructor(services: readonly BuiltInService[], dependencies: HostedServicesDependencies) {
     const { options, metadata, fileSystem, environment, logger } = dependencies
@@ -140,7 +149,9 @@ export class HostedServices implements ServiceHooks {
       memory: createServiceMemoryConfig(service.name, serviceNames, options, metadata),
     })
     this.hosts.set(service.name, host)
-    await topic.attachHost(host)
+    if (service.isLazy) await topic.attachHostOnFirstUse(host, () => this.#load(service))
+    else await topic.attachHost(host)
+    if (service.issuesFencingTokens) this.#locks = { service, topic }
     if (service.hasWorkers)
       this.#workerRetentionGuards.push(new WorkerRetentionGuard(host, environment, this.owners))
     const readers =
@@ -156,10 +167,22 @@ export class HostedServices implements ServiceHooks {
     readers.start()
   }
 
-  tokensOf(lock: string): Promise<LockTokenRange | null> {
-    return (
-      this.#services.find(({ lockTokensOf }) => lockTokensOf)?.lockTokensOf?.(lock) ?? Promise.resolve(null)
-    )
+  /** Loads a service's code, and resolves to whether the service may run. */
+  async #load(service: BuiltInService): Promise<boolean> {
+    try {
+      await service.load()
+      return !this.#isClosed
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      const message = `failed to load the code of the ${service.name} service; restart the broker`
+      this.#dependencies.logger.error(message, errorFields(error))
+      return false
+    }
+  }
+
+  async tokensOf(lock: string): Promise<LockTokenRange | null> {
+    const locks = this.#locks
+    return locks !== null && (await locks.topic.activate()) ? locks.service.lockTokensOf(lock) : null
   }
 
   healthProblems(): readonly HealthProblem[] {
@@ -186,6 +209,7 @@ export class HostedServices implements ServiceHooks {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true
     this.owners.close()
     this.pauseMonitor.close()
     for (const readers of this.#readers) readers.close()

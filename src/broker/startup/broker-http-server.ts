@@ -16,6 +16,7 @@ import { type AclRouteContext, aclAndRoleRoutes } from '../../security/acl/route
 import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
 import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
+import { loadEndpoints } from '../../state-machine/service/define-service.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { type MeteredFileSystem, meteredFileSystem } from '../../storage/files/metered-file-system.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
@@ -102,7 +103,7 @@ export class BrokerHttpServer {
       ...backupRoutes(() => server.#components?.clusterSnapshots ?? null),
       ...(settings.httpRoutes ?? []),
     )
-    for (const service of settings.services) routes.add(...service.routes)
+    routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
     routes.add(openApiRoute(routes), ...apiReferenceRoutes())
     const listenerOptions = {
       ...options.httpListener!,

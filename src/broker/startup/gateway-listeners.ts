@@ -1,3 +1,4 @@
+import { loadEndpoints } from '../../state-machine/service/define-service.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { DeferredEndpointAuth } from '../auth/deferred-endpoint-auth.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
@@ -38,7 +39,7 @@ export class GatewayListeners {
     const dependencies = { environment, logger, descriptors, admission }
     if (rlsListener !== null) {
       const { RlsListener } = await import('../../gateway/rls/rls-listener.ts')
-      const methods = services.flatMap((service) => service.methods)
+      const methods = await loadEndpoints(services, 'methods')
       this.#rls = this.#add(
         rlsListener,
         await RlsListener.open({
@@ -54,7 +55,7 @@ export class GatewayListeners {
     }
     if (respListener !== null) {
       const { RespListener } = await import('../../gateway/resp/resp-listener.ts')
-      const commands = services.flatMap((service) => service.commands)
+      const commands = await loadEndpoints(services, 'commands')
       this.#resp = this.#add(
         respListener,
         await RespListener.open({

@@ -1,10 +1,12 @@
-import type { ServiceManifest } from '../api/service-manifest.ts'
+import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { COUNTER_ENABLE } from './counter-enable-option.ts'
+import { COUNTER_METRICS } from './counter-metrics.ts'
+import { COUNTER_PARTITION_COUNT } from './counter-name.ts'
 
 /** The counter service. Counters are sharded across its partitions by namespace and name. */
 export const counterManifest = {
   name: 'counters',
-  partitionCount: 4,
+  partitionCount: COUNTER_PARTITION_COUNT,
   memoryWeight: 25,
   sourceOption: COUNTER_ENABLE,
   resourceType: { name: 'counter', description: 'counter namespace', order: 2 },
@@ -18,7 +20,17 @@ export const counterManifest = {
     prefix: 'counter',
     intro: 'Each broker reports the counters that it leads.',
   },
-} satisfies ServiceManifest
+  memorySplit: { responses: 30, outbox: 0, settings: 8 },
+  metrics: COUNTER_METRICS,
+  sources: {
+    reads: (_topic, { sourceValues }) => COUNTER_ENABLE.name in sourceValues,
+    definitionOf: (topic, { sourceValues, sourceOwners }) => ({
+      owner: sourceOwners?.[COUNTER_ENABLE.name],
+      permissions: COUNTER_ENABLE.permissions(topic, sourceValues[COUNTER_ENABLE.name]),
+    }),
+    startsAt: 'earliest',
+  },
+} satisfies HostingManifest
 
 declare module '../../security/model/access-control.ts' {
   interface ServiceResourceTypes {

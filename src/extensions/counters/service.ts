@@ -1,12 +1,10 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
-import { COUNTER_ENABLE } from './counter-enable-option.ts'
-import { COUNTER_METRICS } from './counter-metrics.ts'
-import { COUNTER_PARTITION_COUNT } from './counter-name.ts'
 import { counterRoutes } from './http/counter-routes.ts'
 import { multiClusterRoutes } from './http/multi-cluster-routes.ts'
 import { recountRoute } from './http/recount-route.ts'
 import { counterSettingsRoutes } from './http/settings-routes.ts'
 import { sketchRoutes } from './http/sketch-routes.ts'
+import { counterManifest } from './manifest.ts'
 import { counterCommands } from './resp/counter-commands.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from './state/counter-command.ts'
 import { type CounterEvent, counterCodec } from './state/counter-event.ts'
@@ -22,12 +20,9 @@ export const counterService = defineService<
   CounterQuery,
   CounterMachine
 >({
-  name: 'counters',
-  partitionCount: COUNTER_PARTITION_COUNT,
+  ...counterManifest,
   codec: counterCodec,
-  memorySplit: { responses: 30, outbox: 0, settings: 8 },
   createMachine: (timerQueue, _tokenMin, memory) => new CounterMachine(timerQueue, memory),
-  metrics: COUNTER_METRICS,
   startWorker: ({ settings }, { environment }, port) => new SettingsReconciler(settings, port, environment),
   endpoints: (port) => ({
     routes: [
@@ -37,16 +32,11 @@ export const counterService = defineService<
       ...multiClusterRoutes(port),
       recountRoute(port),
     ],
-    methods: [],
+
     commands: counterCommands(port),
   }),
   sources: {
-    reads: (_topic, { sourceValues }) => COUNTER_ENABLE.name in sourceValues,
-    definitionOf: (topic, { sourceValues, sourceOwners }) => ({
-      owner: sourceOwners?.[COUNTER_ENABLE.name],
-      permissions: COUNTER_ENABLE.permissions(topic, sourceValues[COUNTER_ENABLE.name]),
-    }),
-    startsAt: 'earliest',
+    ...counterManifest.sources,
     createDigest: (topic, machineOf, isPerRecord) => new IncrementDigest(topic, machineOf, isPerRecord),
   },
 })

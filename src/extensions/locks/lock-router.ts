@@ -7,6 +7,7 @@ import { isRejected, type Rejected } from '../../state-machine/pending-requests.
 import type { CommandOrigin, RoutePort } from '../../state-machine/service/define-service.ts'
 import { ProblemError, recheckAccess } from '../api/http-problem.ts'
 import type { HttpRequest } from '../api/http-route.ts'
+import { lockManifest } from './manifest.ts'
 import type { AcquireRequest, LockCommand, LockQuery, LockReply, LockState } from './state/lock-command.ts'
 import { LockWithdrawalQueue } from './worker/withdrawal-queue.ts'
 
@@ -14,7 +15,7 @@ import { LockWithdrawalQueue } from './worker/withdrawal-queue.ts'
  * The number of partitions, each with one state machine, across which locks are sharded. Must never change,
  * or existing locks would map to other partitions.
  */
-export const LOCK_PARTITION_COUNT = 4
+export const LOCK_PARTITION_COUNT = lockManifest.partitionCount
 /** One routing key for each partition of the lock service, for queries that span all partitions. */
 const MACHINE_KEYS: readonly string[] = ['0', '1', '2', '3']
 

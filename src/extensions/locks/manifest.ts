@@ -1,4 +1,5 @@
-import type { ServiceManifest } from '../api/service-manifest.ts'
+import type { HostingManifest } from '../../state-machine/service/define-service.ts'
+import { LOCK_METRICS } from './lock-metrics.ts'
 
 /** The distributed lock service. Locks are sharded across its partitions by name. */
 export const lockManifest = {
@@ -12,7 +13,10 @@ export const lockManifest = {
     order: 5,
   },
   metricsSection: { title: 'Locks', prefix: 'lock', intro: 'Each broker reports the locks that it leads.' },
-} satisfies ServiceManifest
+  memorySplit: { responses: 30, outbox: 0 },
+  metrics: LOCK_METRICS,
+  issuesFencingTokens: true,
+} satisfies HostingManifest
 
 declare module '../../security/model/access-control.ts' {
   interface ServiceResourceTypes {

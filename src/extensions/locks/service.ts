@@ -1,8 +1,8 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
 import { lockRoutes } from './http/lock-routes.ts'
-import { LOCK_METRICS } from './lock-metrics.ts'
-import { LOCK_PARTITION_COUNT, LockRouter } from './lock-router.ts'
+import { LockRouter } from './lock-router.ts'
+import { lockManifest } from './manifest.ts'
 import { lockCommands } from './resp/lock-commands.ts'
 import type { LockEvent } from './state/grant-store.ts'
 import type { LockCommand, LockQuery, LockReply } from './state/lock-command.ts'
@@ -10,10 +10,8 @@ import { LockMachine } from './state/lock-machine.ts'
 
 /** The built-in distributed lock service. Locks are sharded across its state machines by name. */
 export const lockService = defineService<LockCommand, LockEvent, LockReply, LockQuery>({
-  name: 'locks',
-  partitionCount: LOCK_PARTITION_COUNT,
+  ...lockManifest,
   codec: messagePackCodec(),
-  memorySplit: { responses: 30, outbox: 0 },
   createMachine: (_timerQueue, tokenMin, { state }) => new LockMachine(tokenMin, state),
   cancellationOf: (command) =>
     command.kind === 'acquire'
@@ -24,10 +22,9 @@ export const lockService = defineService<LockCommand, LockEvent, LockReply, Lock
           attempt: command.request.attempt ?? 0,
         }
       : null,
-  metrics: LOCK_METRICS,
   endpoints(port) {
     const router = new LockRouter(port)
-    return { routes: lockRoutes(router), methods: [], commands: lockCommands(router) }
+    return { routes: lockRoutes(router), commands: lockCommands(router) }
   },
   lockTokensOf: (port, lock) => new LockRouter(port).tokens(lock),
 })

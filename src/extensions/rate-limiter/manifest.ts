@@ -1,4 +1,5 @@
-import type { ServiceManifest } from '../api/service-manifest.ts'
+import type { HostingManifest } from '../../state-machine/service/define-service.ts'
+import { LIMIT_METRICS } from './metrics.ts'
 
 /** The rate limiter. All limits and usage of a domain (namespace) are stored in one partition. */
 export const rateLimiterManifest = {
@@ -16,7 +17,9 @@ export const rateLimiterManifest = {
     prefix: 'limit',
     intro: 'The broker that leads a domain reports its limits.',
   },
-} satisfies ServiceManifest
+  memorySplit: { responses: 10, outbox: 3, cache: 10 },
+  metrics: LIMIT_METRICS,
+} satisfies HostingManifest
 
 declare module '../../security/model/access-control.ts' {
   interface ServiceResourceTypes {

@@ -4,7 +4,7 @@ import { rlsGrpcMethod } from './envoy/rls-grpc-method.ts'
 import { rlsJsonRoute } from './envoy/rls-json-route.ts'
 import { limiterRoutes } from './http/routes.ts'
 import { LimitChecker } from './local/limit-checker.ts'
-import { LIMIT_METRICS } from './metrics.ts'
+import { rateLimiterManifest } from './manifest.ts'
 import { limitCheckCommand } from './resp/limit-check-command.ts'
 import { throttleCommand } from './resp/throttle-command.ts'
 import {
@@ -19,12 +19,9 @@ import {
  * are stored in one partition.
  */
 export const rateLimiterService = defineService<LimiterCommand, LimiterEvent, LimiterReply>({
-  name: 'rate-limiter',
-  partitionCount: 4,
+  ...rateLimiterManifest,
   codec: messagePackCodec(),
-  memorySplit: { responses: 10, outbox: 3, cache: 10 },
   createMachine: (_timerQueue, _tokenMin, { state }) => new LimiterMachine(state),
-  metrics: LIMIT_METRICS,
   endpoints: (port) => {
     const limits = new LimitChecker(port)
     return {

@@ -1,5 +1,6 @@
-import type { ServiceManifest } from '../api/service-manifest.ts'
+import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../formats/webhook-calls.ts'
+import { SCHEDULER_METRICS } from './metrics.ts'
 import { RUNS_TOPIC } from './runs-topic.ts'
 
 /** The cron scheduler. All schedules are stored in one partition. */
@@ -20,7 +21,9 @@ export const schedulerManifest = {
     prefix: 'schedule',
     intro: 'The broker that leads the scheduler reports these metrics.',
   },
-} satisfies ServiceManifest
+  memorySplit: { responses: 8, fences: 1 },
+  metrics: SCHEDULER_METRICS,
+} satisfies HostingManifest
 
 declare module '../../security/model/access-control.ts' {
   interface ServiceResourceTypes {

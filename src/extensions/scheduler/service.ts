@@ -1,30 +1,23 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../formats/webhook-calls.ts'
 import { runRoutes } from './http/run-routes.ts'
 import { scheduleRoutes } from './http/schedule-routes.ts'
 import { SchedulerFacade } from './http/scheduler-facade.ts'
 import { scheduleWorkerRoutes } from './http/worker-routes.ts'
-import { SCHEDULER_METRICS } from './metrics.ts'
-import { RUNS_TOPIC } from './runs-topic.ts'
+import { schedulerManifest } from './manifest.ts'
 import type { SchedulerCommand, SchedulerEvent, SchedulerQuery, SchedulerReply } from './state/commands.ts'
 import { SchedulerMachine } from './state/scheduler-machine.ts'
 
 /** The cron scheduler service. All schedules are stored in one partition. See docs/guides/scheduling.md. */
 export const scheduler = defineService<SchedulerCommand, SchedulerEvent, SchedulerReply, SchedulerQuery>({
-  name: 'scheduler',
-  partitionCount: 1,
-  historyTopic: RUNS_TOPIC,
-  callsTopic: WEBHOOK_CALLS_TOPIC,
+  ...schedulerManifest,
   codec: messagePackCodec(),
-  memorySplit: { responses: 8, fences: 1 },
   createMachine: (timerQueue, tokenMin, { state }) => new SchedulerMachine(timerQueue, tokenMin, state),
   cancellationOf(command) {
     if (command.kind !== 'work' || command.work.kind !== 'take') return null
     const { worker, id } = command.work.request
     return { kind: 'work', work: { kind: 'withdraw', worker, leaseRequestId: id } }
   },
-  metrics: SCHEDULER_METRICS,
   routes(port) {
     const schedules = new SchedulerFacade(port)
     return [...scheduleRoutes(schedules), ...runRoutes(schedules), ...scheduleWorkerRoutes(schedules)]

@@ -1,6 +1,7 @@
-import type { ServiceManifest } from '../api/service-manifest.ts'
+import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../formats/webhook-calls.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from './attempts-topic.ts'
+import { WEBHOOK_METRICS } from './metrics.ts'
 
 /** The webhook service, which delivers records from topics to HTTP endpoints. */
 export const webhookManifest = {
@@ -20,7 +21,10 @@ export const webhookManifest = {
     prefix: 'webhook',
     intro: 'Each broker reports the webhooks that it delivers.',
   },
-} satisfies ServiceManifest
+  metrics: WEBHOOK_METRICS,
+  memorySplit: { responses: 3, fences: 1, outbox: 10, cache: 30 },
+  hasWorkers: true,
+} satisfies HostingManifest
 
 declare module '../../security/model/access-control.ts' {
   interface ServiceResourceTypes {

@@ -298,9 +298,10 @@ export class HttpListener {
   }
 
   async #loadRouter(): Promise<FastifyRouter> {
-    this.#loading ??= import('./fastify-router.ts').then(({ createFastifyRouter }) =>
-      createFastifyRouter({ ...this.#options, authentication: this.#authentication }),
-    )
+    this.#loading ??= import('./fastify-router.ts').then(async ({ createFastifyRouter }) => {
+      await this.#options.routes.loadAll()
+      return createFastifyRouter({ ...this.#options, authentication: this.#authentication })
+    })
     this.#router = await this.#loading
     return this.#router
   }

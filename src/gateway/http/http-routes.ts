@@ -2,13 +2,23 @@ import type { HttpRoute } from '../../extensions/api/http-route.ts'
 
 /** The registry of HTTP routes. Components add their routes before the listener opens. */
 export class HttpRoutes {
-  readonly #routes: HttpRoute[] = []
+  readonly #groups: { routes: readonly HttpRoute[]; load?(): Promise<readonly HttpRoute[]> }[] = []
 
   add(...routes: readonly HttpRoute[]): void {
-    this.#routes.push(...routes)
+    this.#groups.push({ routes })
   }
 
-  [Symbol.iterator](): Iterator<HttpRoute> {
-    return this.#routes.values()
+  /** Adds routes whose code is loaded on demand. They are listed only after `loadAll`. */
+  addLazily(load: () => Promise<readonly HttpRoute[]>): void {
+    this.#groups.push({ routes: [], load })
+  }
+
+  async loadAll(): Promise<this> {
+    for (const group of this.#groups) group.routes = (await group.load?.()) ?? group.routes
+    return this
+  }
+
+  *[Symbol.iterator](): Iterator<HttpRoute> {
+    for (const { routes } of this.#groups) yield* routes
   }
 }

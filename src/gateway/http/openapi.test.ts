@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { httpRequest } from '../../../test/support/fakes/http-request.ts'
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import { HttpRoutes } from './http-routes.ts'
 import { openApiRoute } from './openapi.ts'
 
 const request = httpRequest()
@@ -17,7 +18,9 @@ const route: HttpRoute = {
 }
 
 it('describes a route in the OpenAPI document', async () => {
-  const { body } = await openApiRoute([route]).handle(request)
+  const routes = new HttpRoutes()
+  routes.addLazily(async () => [route])
+  const { body } = await openApiRoute(routes).handle(request)
   const { openapi, paths } = JSON.parse(String(body)) as { openapi: string; paths: Record<string, object> }
   expect(openapi).toBe('3.1.0')
   expect(paths['/things/{name}']).toMatchObject({

@@ -8,6 +8,7 @@ import {
   OPENAPI_SCHEMA,
 } from '../../extensions/api/http-route.ts'
 import { FENCE_HEADERS } from './fencing-headers.ts'
+import type { HttpRoutes } from './http-routes.ts'
 import { IDEMPOTENCY_KEY_SCHEMA } from './idempotency.ts'
 import { OPENAPI_TAGS } from './openapi-tags.ts'
 import { gatewayProblems } from './problem.ts'
@@ -48,7 +49,7 @@ const IF_NONE_MATCH_ON_READ: JsonSchema = {
  * Returns the route `/openapi.json`, which describes all routes registered at the time of the request,
  * including itself.
  */
-export function openApiRoute(routes: Iterable<HttpRoute>): HttpRoute {
+export function openApiRoute(routes: HttpRoutes): HttpRoute {
   return {
     method: 'GET',
     path: '/openapi.json',
@@ -61,7 +62,7 @@ export function openApiRoute(routes: Iterable<HttpRoute>): HttpRoute {
       response: { openapi: '3.1.0', info: { title: 'Millrace HTTP API', version: VERSION }, paths: {} },
     },
     responseSchemas: { 200: { type: 'object', description: 'An OpenAPI 3.1 document.' } },
-    handle: () => jsonResponse(200, buildOpenApiDocument(routes)),
+    handle: async () => jsonResponse(200, buildOpenApiDocument(await routes.loadAll())),
   }
 }
 

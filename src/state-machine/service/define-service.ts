@@ -1,30 +1,26 @@
+import { assert } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
-import type { Logger } from '../../base/logger.ts'
-import type { Uuid } from '../../base/uuid.ts'
-import type { Fence, LockTokenLookup, LockTokenRange } from '../../broker/model/fencing-token.ts'
+import type { LockTokenLookup, LockTokenRange } from '../../broker/model/fencing-token.ts'
 import type { GrpcMethod } from '../../extensions/api/grpc-method.ts'
 import { defineProblems, ProblemError } from '../../extensions/api/http-problem.ts'
 import type { HttpRequest, HttpRoute } from '../../extensions/api/http-route.ts'
-import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
 import type { RespCommand } from '../../extensions/api/resp-command.ts'
+import type { ServiceManifest } from '../../extensions/api/service-manifest.ts'
 import type { SourceConfig } from '../../extensions/api/source-option.ts'
 import { Keyring } from '../../security/model/keyring.ts'
 import type { Owner } from '../../security/model/owner.ts'
 import type { Permission } from '../../security/model/permissions.ts'
-import type { InternalTopic } from '../internal-topic.ts'
 import type { Caller } from '../machine-runtime.ts'
 import type { Rejected } from '../pending-requests.ts'
 import type { EventCodec } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import { authorizedTopics } from './authorized-topics.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit, type PartitionMemory } from './memory-budget.ts'
-import type { EffectTargets } from './outbox-sender.ts'
-import type { RecordLookups } from './record-lookups.ts'
 import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
-import { ServiceHost, type TimerQueueFactory } from './service-host.ts'
+import type { ServiceHostOptions } from './service-host.ts'
+import { ServiceHost } from './service-host.ts'
 import type {
-  EffectRouter,
   PartitionId,
   ServiceContext,
   ServiceDecision,
@@ -32,7 +28,6 @@ import type {
   SourceRecord,
 } from './service-machine.ts'
 import type { ServiceMetric } from './service-metric.ts'
-import type { ServiceSizes } from './service-sizes.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
 import type { DigestFactory } from './source-digest.ts'
 import type { SourceTopics } from './source-topics.ts'
@@ -122,26 +117,29 @@ type MachineFactory<Machine> = (
   memory: PartitionMemory,
 ) => Machine
 
+/**
+ * A service's manifest with everything that the broker needs to host the service before its code is loaded:
+ * to protect its sources from retention, and to list its metrics (ADR 55).
+ */
+export interface HostingManifest extends ServiceManifest {
+  /** Overrides of how the service's memory is divided. */
+  readonly memorySplit?: Partial<MemorySplit>
+  /** The metrics that the state machines report through `samples`. */
+  readonly metrics?: readonly ServiceMetric[]
+  readonly sources?: RecordSources | Omit<DigestSources, 'createDigest'>
+  /** Set if the service has workers but no `sources`. The workers may read any topic, and delay its retention. */
+  readonly hasWorkers?: true
+  /** Set if the service implements `lockTokensOf`. */
+  readonly issuesFencingTokens?: true
+}
+
 /** The argument of `defineService`. `createMachine` creates an empty state machine for one partition. */
-type ServiceDefinition<Command, Event, Reply, Query, Machine> = ServiceDescription<
-  Command,
-  Event,
-  Reply,
-  Query
-> &
+type ServiceDefinition<Command, Event, Reply, Query, Machine> = HostingManifest &
+  ServiceCode<Command, Event, Reply, Query, Machine> &
   (
     | {
         readonly sources?: never
-        readonly createMachine: MachineFactory<QueryableMachine<Command, Event, Reply, Query> & Machine>
-        /**
-         * Starts a partition's background worker on the leader, once the state machine is loaded. The worker
-         * may read the state and topics, but changes the state only through commands.
-         */
-        startWorker?(
-          machine: Machine,
-          context: WorkerContext<Command, Reply>,
-          port: ServicePort<Command, Reply, Query>,
-        ): ServiceWorker
+        readonly createMachine: MachineFactory<QueryableMachine<Command, Event, Reply, Query>>
       }
     | {
         readonly sources: RecordSources
@@ -149,33 +147,24 @@ type ServiceDefinition<Command, Event, Reply, Query, Machine> = ServiceDescripti
       }
     | {
         readonly sources: DigestSources
-        readonly createMachine: MachineFactory<DigestingMachine<Command, Event, Reply, Query> & Machine>
-        /**
-         * Starts a partition's background worker, which reads no topics itself. It reaches the service's
-         * other partitions through `port`.
-         */
-        startWorker?(
-          machine: Machine,
-          context: WorkerContext<Command, Reply>,
-          port: ServicePort<Command, Reply, Query>,
-        ): ServiceWorker
+        readonly createMachine: MachineFactory<DigestingMachine<Command, Event, Reply, Query>>
       }
   )
 
-interface ServiceDescription<Command, Event, Reply, Query> {
-  /**
-   * The service's name in kebab-case. It appears in the name of the internal topic, in log messages and in
-   * metrics.
-   */
-  readonly name: string
-  /**
-   * The partition count of the service's topic. It must never change, because keys would map to different
-   * partitions.
-   */
-  readonly partitionCount: number
+/** The part of a service's definition that the broker loads on first use. */
+interface ServiceCode<Command, Event, Reply, Query, Machine = ServiceMachine<Command, Event, Reply, Query>> {
   readonly codec: EventCodec<Event>
-  /** Overrides of how the service's memory is divided. */
-  readonly memorySplit?: Partial<MemorySplit>
+  readonly sources?: ServiceSources
+  readonly createMachine: MachineFactory<Machine>
+  /**
+   * Starts a partition's background worker on the leader, once the state machine is loaded. The worker may
+   * read the state, but changes it only through commands. It reaches other partitions through `port`.
+   */
+  startWorker?(
+    machine: Machine,
+    context: WorkerContext<Command, Reply>,
+    port: ServicePort<Command, Reply, Query>,
+  ): ServiceWorker
   /** Returns the service's HTTP routes, which reach the state machines through `port`. */
   routes?(port: RoutePort<Command, Reply, Query>): readonly HttpRoute[]
   /**
@@ -183,24 +172,13 @@ interface ServiceDescription<Command, Event, Reply, Query> {
    * cancel. It runs if the broker that forwarded `command` disconnects before the reply.
    */
   cancellationOf?(command: Command): Command | null
-  /** The metrics that the state machines report through `samples`. */
-  readonly metrics?: readonly ServiceMetric[]
-  /**
-   * An internal topic to which the service writes history records for clients to read. It has no state
-   * machine, and is created when a decision names it as `missingTopic`.
-   */
-  readonly historyTopic?: string
-  /**
-   * An internal topic through which one service sends requests to another service, which consumes the topic.
-   */
-  readonly callsTopic?: string
   /**
    * Resolves to the range of a lock's valid fencing tokens, or to null if that is currently unknown. Only the
    * lock service implements this method.
    */
   lockTokensOf?(port: ServicePort<Command, Reply, Query>, lock: string): Promise<LockTokenRange | null>
   /** Returns the HTTP routes, gRPC methods and Redis commands together, so that they can share state. */
-  endpoints?(port: ServicePort<Command, Reply, Query>): ServiceEndpoints
+  endpoints?(port: ServicePort<Command, Reply, Query>): Partial<ServiceEndpoints>
 }
 
 /**
@@ -345,41 +323,14 @@ export interface RoutePort<Command, Reply, Query = never>
 }
 
 /** The parts of `ServiceHost` that a `ServicePort` uses. */
-interface AttachedHost<Command, Reply, Query> {
-  readonly environment: Environment
-  readonly budget?: MemoryBudget
-  isUnused(): Promise<boolean>
-  isLeaderFor(key: string): boolean
-  submit(
-    key: string,
-    command: Command,
-    caller: Caller<Command> | null,
-    idempotency: IdempotencyKey | undefined,
-    fence: Fence | undefined,
-    principal: string | undefined,
-  ): Promise<Reply | Rejected>
-  query(key: string, query: Query, principal: string | undefined): Promise<Reply | Rejected>
-}
+type AttachedHost<Command, Reply, Query> = Pick<
+  ServiceHost<Command, never, Reply, Query>,
+  'environment' | 'isUnused' | 'isLeaderFor' | 'submit' | 'query'
+> & { readonly budget?: MemoryBudget }
 
 /** The dependencies that a broker provides when it starts a built-in service. */
-interface ServiceDependencies {
-  readonly topic: InternalTopic
-  readonly routeOf: EffectRouter
-  readonly access: ServiceAccess
-  readonly targets: EffectTargets
-  isDeleted(topicId: Uuid): Promise<boolean | null>
-  isLossAccepted?(partition: number, startOffset: number): boolean
-  readonly sourceTopics: SourceTopics
-  readonly timerService: TimerQueueFactory
-  readonly lookups: RecordLookups
-  readonly lockTokensOf: LockTokenLookup
-  /** The client for outbound HTTP requests. */
-  readonly sender: HttpSender
-  readonly keyring: Keyring
-  readonly environment: Environment
-  readonly logger: Logger
-  readonly batchBytesMax: number
-  readonly sizes?: ServiceSizes
+interface ServiceDependencies
+  extends Omit<ServiceHostOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
   readonly memory: MemoryConfig
 }
 
@@ -387,56 +338,30 @@ interface ServiceDependencies {
  * A built-in service, such as locks or webhooks, as the broker sees it: without the service's command and
  * event types.
  */
-export interface BuiltInService {
-  readonly name: string
-  readonly partitionCount: number
+export interface BuiltInService extends Omit<HostingManifest, 'sources'> {
   readonly sources: ServiceSources | null
-  /** True if the service has workers that read topics directly. */
-  readonly hasWorkers: boolean
-  readonly historyTopic: string | null
-  readonly callsTopic: string | null
-  readonly routes: readonly HttpRoute[]
-  readonly methods: readonly GrpcMethod[]
-  readonly commands: readonly RespCommand[]
-  /** Looks up a lock's valid fencing tokens. Null for every service except the lock service. */
-  readonly lockTokensOf: LockTokenLookup | null
+  /** True if `load` must resolve before a state machine, a source reader or `lockTokensOf` runs. */
+  readonly isLazy: boolean
+  /** Loads the service's code if necessary, and resolves to its endpoints. */
+  load(): Promise<ServiceEndpoints>
+  /** Looks up a lock's valid fencing tokens. Requires `issuesFencingTokens`. */
+  readonly lockTokensOf: LockTokenLookup
   open(dependencies: ServiceDependencies): RunningService
   /** Returns a copy of the service with its own port, for another broker in the same process. */
-  clone(): BuiltInService
+  clone(): this
+}
+
+/** A built-in service with its command and event types. Use `port` to submit commands and queries. */
+export interface TypedService<Command, Event, Reply, Query> extends BuiltInService {
+  readonly port: ServicePort<Command, Reply, Query>
+  /** Returns the service's code, which must be loaded. */
+  code(): ServiceCode<Command, Event, Reply, Query>
 }
 
 /** The operations through which a broker controls and monitors a built-in service that it has started. */
-export type RunningService = Pick<
-  ServiceHost<never, never, never>,
-  | 'lead'
-  | 'resign'
-  | 'handleForwarded'
-  | 'close'
-  | 'rejections'
-  | 'truncatedLogs'
-  | 'overloads'
-  | 'metrics'
-  | 'samples'
-  | 'budget'
-  | 'memoryUsage'
-  | 'blockedTargetCount'
-  | 'statuses'
-  | 'partitionCount'
-  | 'partitionOf'
-  | 'positionOf'
-  | 'consume'
-  | 'storeLimit'
-  | 'storedLimits'
-  | 'limitsByMachine'
-  | 'isDrained'
-  | 'topicDeleted'
-  | 'neededFrom'
-  | 'neededByAny'
->
+export type RunningService = Omit<ServiceHost<never, never, never>, 'submit' | 'query' | 'machines'>
 
-const NO_ENDPOINTS: ServiceEndpoints = { routes: [], methods: [], commands: [] }
-
-/** Creates a built-in service from its definition. Use the returned `port` to submit commands and queries. */
+/** Creates a built-in service from its manifest and its code. */
 export function defineService<
   Command,
   Event,
@@ -445,54 +370,76 @@ export function defineService<
   Machine extends ServiceMachine<Command, Event, Reply, Query> = ServiceMachine<Command, Event, Reply, Query>,
 >(
   definition: ServiceDefinition<Command, Event, Reply, Query, Machine>,
-): Omit<BuiltInService, 'clone'> & {
-  readonly port: ServicePort<Command, Reply, Query>
-  clone(): BuiltInService & { readonly port: ServicePort<Command, Reply, Query> }
-} {
-  const {
-    name,
-    partitionCount,
-    codec,
-    createMachine,
-    metrics = [],
-    sources = null,
-    historyTopic = null,
-  } = definition
-  const { callsTopic = null } = definition
-  const startWorker = 'startWorker' in definition ? definition.startWorker : undefined
+): TypedService<Command, Event, Reply, Query> {
+  const { startWorker, sources, hasWorkers } = definition
+  assert(!startWorker || sources !== undefined || hasWorkers === true, 'the manifest must set hasWorkers')
+  return createService<Command, Event, Reply, Query>(definition, definition)
+}
+
+/** Creates a built-in service that calls `load` on first use, to import the result of `defineService`. */
+export function lazyService(manifest: HostingManifest, load: () => Promise<BuiltInService>): BuiltInService {
+  return createService(manifest, async () =>
+    ((await load()) as TypedService<never, never, never, never>).code(),
+  )
+}
+
+function createService<Command, Event, Reply, Query>(
+  manifest: HostingManifest,
+  codeOrLoader:
+    | ServiceCode<Command, Event, Reply, Query>
+    | (() => Promise<ServiceCode<Command, Event, Reply, Query>>),
+): TypedService<Command, Event, Reply, Query> {
+  const { name, partitionCount, metrics = [], sources = null } = manifest
   const port = new ServicePort<Command, Reply, Query>()
-  const { routes, methods, commands } = definition.endpoints?.(port) ?? NO_ENDPOINTS
+  const isLazy = typeof codeOrLoader === 'function'
+  let loaded = isLazy ? null : codeOrLoader
+  let loading: Promise<ServiceEndpoints> | null = null
+  const code = () => {
+    assert(loaded !== null, 'a service must be loaded before its code runs')
+    return loaded
+  }
+  const load = async (): Promise<ServiceEndpoints> => {
+    if (isLazy) loaded = await codeOrLoader()
+    const { routes = [], methods = [], commands = [] } = code().endpoints?.(port) ?? {}
+    const allRoutes = [...routes, ...(code().routes?.(port) ?? [])]
+    return { routes: allRoutes.map((route) => ({ isIdempotent: true, ...route })), methods, commands }
+  }
+  const createDigest: DigestFactory = (...args) => code().sources!.createDigest!(...args)
   return {
-    name,
-    partitionCount,
-    sources,
-    hasWorkers: startWorker !== undefined && sources === null,
-    historyTopic,
-    callsTopic,
-    routes: [...routes, ...(definition.routes?.(port) ?? [])].map((route) => ({
-      isIdempotent: true,
-      ...route,
-    })),
-    methods,
-    commands,
-    lockTokensOf:
-      definition.lockTokensOf === undefined ? null : (lock) => definition.lockTokensOf!(port, lock),
+    ...manifest,
+    sources: sources === null || 'keyOf' in sources ? sources : { ...sources, createDigest },
     port,
+    code,
+    isLazy,
+    load: () => (loading ??= load()),
+    lockTokensOf: (lock) => code().lockTokensOf!(port, lock),
     open(dependencies) {
       const host = new ServiceHost<Command, Event, Reply, Query>({
         ...dependencies,
         name,
-        codec,
-        createMachine,
         metrics,
-        budget: new MemoryBudget(name, partitionCount, dependencies.memory, definition.memorySplit),
-        cancellationOf: definition.cancellationOf,
-        // The cast is safe, because this definition created every state machine of the host.
-        startWorker: startWorker && ((machine, context) => startWorker(machine as Machine, context, port)),
+        budget: new MemoryBudget(name, partitionCount, dependencies.memory, manifest.memorySplit),
+        codec: {
+          encode: (event) => code().codec.encode(event),
+          decode: (...args) => code().codec.decode(...args),
+        },
+        createMachine: (...args) => code().createMachine(...args),
+        cancellationOf: (command) => code().cancellationOf?.(command) ?? null,
+        startWorker: (machine, context) => code().startWorker?.(machine, context, port),
       })
       port.attach(host, dependencies)
       return host
     },
-    clone: () => defineService(definition),
+    clone: () => createService(manifest, codeOrLoader),
   }
+}
+
+/** Loads the services and returns all their endpoints. Loads one at a time, so that other work runs in between. */
+export async function loadEndpoints<Kind extends keyof ServiceEndpoints>(
+  services: readonly BuiltInService[],
+  kind: Kind,
+): Promise<ServiceEndpoints[Kind][number][]> {
+  const endpoints: ServiceEndpoints[Kind][number][] = []
+  for (const service of services) endpoints.push(...(await service.load())[kind])
+  return endpoints
 }

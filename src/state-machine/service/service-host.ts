@@ -51,7 +51,8 @@ export interface TimerQueueFactory {
   open(listener: TimerListener): TimerQueueHandle
 }
 
-interface ServiceHostOptions<Command, Event, Reply, Query> {
+/** The code of a built-in service, and the broker components with which `ServiceHost` runs it. */
+export interface ServiceHostOptions<Command, Event, Reply, Query> {
   /** The name of the service in log messages. */
   readonly name: string
   readonly topic: InternalTopic
@@ -63,12 +64,10 @@ interface ServiceHostOptions<Command, Event, Reply, Query> {
    * there is nothing to cancel.
    */
   readonly cancellationOf?: ((command: Command) => Command | null) | undefined
-  readonly startWorker?:
-    | ((
-        machine: ServiceMachine<Command, Event, Reply, Query>,
-        context: WorkerContext<Command, Reply>,
-      ) => ServiceWorker)
-    | undefined
+  startWorker?(
+    machine: ServiceMachine<Command, Event, Reply, Query>,
+    context: WorkerContext<Command, Reply>,
+  ): ServiceWorker | undefined
   /** Required, along with `sender` and `keyring`, if the service has workers. */
   readonly sourceTopics?: SourceTopics
   readonly sender?: HttpSender

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { BUILT_IN_SERVICES } from '../../../src/extensions/services.ts'
+import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { saltPassword } from '../../../src/protocol/scram/keys.ts'
 import { formatBootstrapUsers } from '../../../src/security/users/bootstrap-users.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'

@@ -1,6 +1,6 @@
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BUILT_IN_SERVICES } from '../../../src/extensions/services.ts'
+import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { formatBootstrapUsers } from '../../../src/security/users/bootstrap-users.ts'
 import type { UserChange } from '../../../src/security/users/user-accounts.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'

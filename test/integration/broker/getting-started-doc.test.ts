@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { BUILT_IN_SERVICES } from '../../../src/extensions/services.ts'
+import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { expectDocumentedOutput } from '../../support/checkers/doc-examples.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'

@@ -1,6 +1,6 @@
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { BUILT_IN_SERVICES } from '../../../src/extensions/services.ts'
+import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { OPENAPI_TAGS } from '../../../src/gateway/http/openapi-tags.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { strictSchema } from '../../support/clients/openapi-fetch.ts'

@@ -1,5 +1,5 @@
 import { it } from 'vitest'
-import { BUILT_IN_SERVICES } from '../../../src/extensions/services.ts'
+import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { expectDocumentedOutput } from '../../support/checkers/doc-examples.ts'
 

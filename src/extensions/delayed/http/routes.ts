@@ -15,9 +15,8 @@ import {
   ownershipProperties,
   string,
 } from '../../api/json-schemas.ts'
-import { DELAYED_COPIES_TOPIC } from '../state/copied-record.ts'
+import { DELAYED_COPIES_TOPIC, delayQueueKey } from '../manifest.ts'
 import type { DelayedCommand, DelayedReply, PendingRecordsQuery } from '../state/delayed-machine.ts'
-import { delayQueueKey } from '../state/pending-records-digest.ts'
 import { DELAYED_ROUTE_DOCS } from './route-docs.ts'
 
 /** Schema of the path parameter that names a delay topic. */

@@ -6,13 +6,9 @@ import type {
   PartitionId,
 } from '../../../state-machine/service/service-machine.ts'
 import type { SourceDigest } from '../../../state-machine/service/source-digest.ts'
+import { DELAYED_COPIES_TOPIC } from '../manifest.ts'
 import type { DelayedEvent } from './delayed-event.ts'
 
-/**
- * Internal topic for copies of long-delayed records, which let retention delete the originals. State machine
- * N uses partition N.
- */
-export const DELAYED_COPIES_TOPIC = '__millrace_delayed_copies'
 /** The last header of a copy. Its value is the original record's `TOPIC-ID/PARTITION/OFFSET`. */
 const COPY_OF_HEADER = 'copy-of'
 

@@ -1,9 +1,9 @@
 import { textBytes } from '../../../base/byte-account.ts'
 import type { MemoryAccount } from '../../../state-machine/service/memory-account.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import { delayQueueKey } from '../manifest.ts'
 import type { RecordCopies, RecordsPendingEvent } from './delayed-event.ts'
 import { OffsetTable } from './offset-table.ts'
-import { delayQueueKey } from './pending-records-digest.ts'
 
 const CHECKPOINT_EVENT_RECORDS_MAX = 1_000
 /** Maximum pending records that one event removes, which keeps the work to a few milliseconds. */

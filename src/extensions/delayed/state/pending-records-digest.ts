@@ -1,17 +1,12 @@
-import { uuidToString } from '../../../base/uuid.ts'
 import type { RecordCursor } from '../../../protocol/records.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { SourceDigest } from '../../../state-machine/service/source-digest.ts'
 import { DelayHeaders } from '../delay-header-parser.ts'
+import { delayQueueKey } from '../manifest.ts'
 import type { RecordsPendingEvent } from './delayed-event.ts'
 
 /** Maximum records per digest, which keeps the state machine's work to a few milliseconds. */
 const RECORDS_MAX = 4_000
-
-/** Returns the routing key that selects the state machine responsible for a delay topic partition. */
-export function delayQueueKey({ topicId, partition }: PartitionId): string {
-  return `${uuidToString(topicId)}:${partition}`
-}
 
 /**
  * Summarizes records of a delay topic partition for the state machine: the offset, due time and `schedule-id`

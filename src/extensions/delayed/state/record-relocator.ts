@@ -7,17 +7,17 @@ import type {
   ServiceDecision,
 } from '../../../state-machine/service/service-machine.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
-import { DELAYED_COPIES_TOPIC, toCopiedRecord } from './copied-record.ts'
+import { DELAYED_COPIES_TOPIC, delayedManifest, delayQueueKey } from '../manifest.ts'
+import { toCopiedRecord } from './copied-record.ts'
 import type { DelayQueueRegistry } from './delay-queue-registry.ts'
 import type { DelayedEvent } from './delayed-event.ts'
 import type { OffsetTable } from './offset-table.ts'
-import { delayQueueKey } from './pending-records-digest.ts'
 
 /**
  * Number of state machines that share the delay topic partitions. Must never change, because the assignment
  * of partitions to state machines depends on it.
  */
-export const DELAYED_PARTITION_COUNT = 4
+export const DELAYED_PARTITION_COUNT = delayedManifest.partitionCount
 
 /**
  * Records are copied only if at most one in this many is still pending, so that copying frees more space than

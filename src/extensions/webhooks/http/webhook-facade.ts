@@ -5,6 +5,7 @@ import type { RoutePort } from '../../../state-machine/service/define-service.ts
 import type { HttpRequest } from '../../api/http-route.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../formats/webhook-calls.ts'
 import { subscribedTopics, type WebhookDefinition } from '../definition.ts'
+import { webhookManifest } from '../manifest.ts'
 import { publicKeyOf } from '../message/signatures.ts'
 import type {
   WebhookCommand,
@@ -18,7 +19,7 @@ import type { WebhookProblem } from './problems.ts'
 import { type WebhookJsonExtras, webhookJson } from './webhook-json.ts'
 
 /** The number of partitions of the webhook service. Webhooks are assigned to them by name. */
-export const WEBHOOK_PARTITION_COUNT = 6
+export const WEBHOOK_PARTITION_COUNT = webhookManifest.partitionCount
 
 /** Lag is not reported for a webhook that reads more partitions than this. */
 const LAG_PARTITIONS_MAX = 1_000

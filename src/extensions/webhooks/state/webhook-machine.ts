@@ -20,7 +20,7 @@ import { validateVersionCondition } from '../../api/version-condition.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics } from '../definition.ts'
-import { webhookMetricSamples } from '../metrics.ts'
+import { webhookStatus } from '../http/webhook-json.ts'
 import { webhookDenialReason } from '../permissions.ts'
 import { disabledRecord } from '../worker/attempt-record.ts'
 import type {
@@ -420,3 +420,26 @@ function replayCursorUpdate(
 }
 
 const CURSOR_RESET = { finished: [], upserted: [], isReset: true } as const
+
+/** Returns the samples of one metric for the webhooks in `store`. */
+function webhookMetricSamples(metric: string, store: WebhookStore): readonly ServiceSample[] {
+  const { missed, ...states } = store.counts
+  if (metric === 'millrace_webhook_attempts_total')
+    return Object.entries(states).map(([state, value]) => ({ labels: { state }, value }))
+  if (metric === 'millrace_webhook_missed_total') return [{ labels: {}, value: missed }]
+  const statuses = { active: 0, paused: 0, disabled: 0 }
+  const sums = { failing: 0, in_flight_requests: 0, pending_records: 0, open_circuit_breakers: 0 }
+  for (const [id, { webhook }] of store.entries()) {
+    statuses[webhookStatus(webhook, store.denied.has(id) || store.undecryptable.has(id))]++
+    if (webhook.pause === null && webhook.failingSinceMs !== null) sums.failing++
+    const status = store.statusOf(id)
+    if (status === null) continue
+    sums.in_flight_requests += status.inFlight
+    sums.pending_records += status.waiting
+    if (status.breaker !== 'closed') sums.open_circuit_breakers++
+  }
+  if (metric === 'millrace_webhooks')
+    return Object.entries(statuses).map(([status, value]) => ({ labels: { status }, value }))
+  const name = metric.slice('millrace_webhook_'.length) as keyof typeof sums
+  return [{ labels: {}, value: sums[name] }]
+}

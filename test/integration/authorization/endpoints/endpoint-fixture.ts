@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { pbkdf2Sync } from 'node:crypto'
 import { ManualEnvironment } from '../../../../src/base/environment.ts'
-import { BUILT_IN_SERVICES } from '../../../../src/extensions/services.ts'
+import { BUILT_IN_SERVICES } from '../../../../src/broker/service-host/hosted-services.ts'
 import type { saltPassword } from '../../../../src/protocol/scram/keys.ts'
 import { formatBootstrapUsers } from '../../../../src/security/users/bootstrap-users.ts'
 import { MemoryBroker } from '../../../support/brokers/memory-broker.ts'

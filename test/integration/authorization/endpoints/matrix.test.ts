@@ -1,11 +1,12 @@
 import { Readable } from 'node:stream'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { BUILT_IN_SERVICES } from '../../../../src/broker/service-host/hosted-services.ts'
 import type { HttpRoute } from '../../../../src/extensions/api/http-route.ts'
 import { RESOURCE_TYPES } from '../../../../src/extensions/declarations.ts'
-import { BUILT_IN_SERVICES } from '../../../../src/extensions/services.ts'
 import { HttpRoutes } from '../../../../src/gateway/http/http-routes.ts'
 import { Profiler } from '../../../../src/gateway/http/profiler.ts'
 import { OPERATIONS } from '../../../../src/security/model/access-control.ts'
+import { loadEndpoints } from '../../../../src/state-machine/service/define-service.ts'
 import type { Acl, Identity, Permission } from './access-model.ts'
 import { EndpointFixture } from './endpoint-fixture.ts'
 import { EXPECTATIONS, type Expectation } from './expected-permissions.ts'
@@ -122,7 +123,7 @@ let routes: readonly HttpRoute[]
 beforeAll(async () => {
   const add = vi.spyOn(HttpRoutes.prototype, 'add')
   fixture = await EndpointFixture.start()
-  routes = add.mock.calls.flat()
+  routes = [...(await (add.mock.contexts[0] as HttpRoutes).loadAll())]
   // A heap snapshot of the test process would take longer than the whole matrix.
   vi.spyOn(Profiler.prototype, 'heapSnapshot').mockImplementation(async () => Readable.from(['{}']))
   vi.spyOn(Profiler.prototype, 'record').mockResolvedValue('{}')
@@ -176,7 +177,7 @@ test('every Redis command and gRPC method has an expectation', async () => {
   const { text } = await fixture.done(fixture.clients.redis(trials[1]!.identity, 'UNKNOWN'))
   expect(namesOf('redis')).toEqual(new Set(text.trim().split('supported commands: ')[1]!.split(', ')))
   expect(namesOf('grpc')).toEqual(
-    new Set(BUILT_IN_SERVICES.flatMap(({ methods }) => methods.map(({ path }) => path))),
+    new Set((await loadEndpoints(BUILT_IN_SERVICES, 'methods')).map(({ path }) => path)),
   )
 })
 
