@@ -309,7 +309,7 @@ export const EDGES: readonly Edge[] = [
   },
   { files: ['src/extensions/webhooks/message/headers.ts'], modules: ['node:buffer'] },
   {
-    files: ['src/extensions/webhooks/message/signatures.ts', 'src/extensions/webhooks/validate-tls.ts'],
+    files: ['src/extensions/webhooks/message/signatures.ts', 'src/extensions/webhooks/validate-webhook.ts'],
     modules: ['node:crypto'],
   },
   {

@@ -1,15 +1,14 @@
 /** Returns the value of `key`. If there is none, stores and returns the result of `create`. */
-export function getOrCreate<Key, Value>(map: Map<Key, Value>, key: Key, create: () => NoInfer<Value>): Value {
+export function getOrCreate<Key, Value>(
+  map: { get(key: Key): Value | undefined; set(key: Key, value: Value): unknown },
+  key: Key,
+  create: () => NoInfer<Value>,
+): Value {
   const existing = map.get(key)
   if (existing !== undefined) return existing
   const created = create()
   map.set(key, created)
   return created
-}
-
-/** Yields consecutive slices of `items` that have at most `lengthMax` elements each. */
-export function* chunksOf<Item>(items: readonly Item[], lengthMax: number): Generator<Item[]> {
-  for (let from = 0; from < items.length; from += lengthMax) yield items.slice(from, from + lengthMax)
 }
 
 /** True if both maps have the same entries in any order. */
@@ -43,4 +42,31 @@ export function findDuplicates<Key>(keys: Iterable<Key>): Set<Key> {
     seen.add(key)
   }
   return duplicates
+}
+
+/** Yields the items in arrays of `size`; the last may be shorter. Never reads ahead of the array it yields. */
+export function* chunksOf<Item>(items: Iterable<Item>, size: number): Generator<Item[], void, undefined> {
+  const chunk: Item[] = []
+  for (const item of items) if (chunk.push(item) === size) yield chunk.splice(0)
+  if (chunk.length > 0) yield chunk
+}
+
+/** Returns the sum of `amountOf` over the items. */
+export function sumBy<Item>(items: readonly Item[], amountOf: (item: Item) => number): number {
+  return items.reduce((sum, item) => sum + amountOf(item), 0)
+}
+
+/**
+ * Binary search: returns the index of the first item for which `isBefore` is false, or the array's length.
+ * All items for which `isBefore` is true must come first.
+ */
+export function partitionPoint<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
+  let low = 0
+  let high = items.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (isBefore(items[middle]!)) low = middle + 1
+    else high = middle
+  }
+  return low
 }

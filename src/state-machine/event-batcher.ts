@@ -1,4 +1,4 @@
-import { encodeEndTransactionMarker, readEndTransactionMarker } from '../protocol/control-record.ts'
+import { readEndTransactionMarker } from '../protocol/control-record.ts'
 import { batchIsControl, batchIsTransactional, batchProducerId } from '../protocol/record-batch.ts'
 import { decodeRecords, encodeBatch, type RecordInput } from '../protocol/records.ts'
 import type { EventCodec } from './state-machine.ts'
@@ -137,25 +137,6 @@ function sealBatch(records: readonly RecordInput[], producer: ProducerIdentity |
     producerId: producer.id,
     producerEpoch: producer.epoch,
     isTransactional: true,
-  })
-}
-
-/**
- * Encodes a transaction marker: the control batch that commits or aborts a transaction in one partition
- * (E12).
- */
-export function transactionMarkerBatch(
-  producer: ProducerIdentity,
-  coordinatorEpoch: number,
-  isCommit: boolean,
-  wallMs: number,
-): Buffer {
-  return encodeEndTransactionMarker({
-    committed: isCommit,
-    coordinatorEpoch,
-    producerId: producer.id,
-    producerEpoch: producer.epoch,
-    timestamp: wallMs,
   })
 }
 

@@ -1,26 +1,20 @@
 import { AssertionError } from '../base/assert.ts'
-import type { Environment } from '../base/environment.ts'
-import type { Logger } from '../base/logger.ts'
 import { TimeSlice } from '../base/time-slice.ts'
+import { withTimeout } from '../base/timing.ts'
 import type { ProducerIdentity } from './event-batcher.ts'
 import type { InternalTopic } from './internal-topic.ts'
 import type { MachineLog } from './machine-log.ts'
-import type { Caller, HostedMachine } from './machine-runtime.ts'
+import type { Caller, HostedMachine, RuntimeSettings } from './machine-runtime.ts'
 import { type InstanceRuntime, type MachineInstance, MachineSupervisor } from './machine-supervisor.ts'
 import { partitionOfKey } from './partition-of-key.ts'
 import { isRejected, type OverloadCounts, type Rejected } from './pending-requests.ts'
-import type { EventCodec, Rejection } from './state-machine.ts'
+import type { Rejection } from './state-machine.ts'
 
-interface MachineHostOptions<Command, Event, Reply, Effect, MachineType> {
+interface MachineHostOptions<Command, Event, Reply, Effect, MachineType>
+  extends Omit<RuntimeSettings<Event>, 'log' | 'overloads'> {
   /** The name of the state machine in log messages. */
   readonly name: string
   readonly topic: InternalTopic
-  readonly codec: EventCodec<Event>
-  readonly environment: Environment
-  readonly logger: Logger
-  /** The maximum batch size of the internal topic. */
-  readonly batchBytesMax: number
-  readonly commitTimeoutMs?: number | undefined
   /**
    * Returns the command that cancels a forwarded command if the forwarding broker disconnects, or null if
    * there is nothing to cancel.
@@ -135,13 +129,7 @@ export class MachineHost<
   ensureTopic(timeoutMs = ENSURE_TOPIC_TIMEOUT_MS): Promise<boolean> {
     const { topic, environment } = this.#options
     if (topic.partitionCount() !== null) return Promise.resolve(true)
-    return new Promise((resolve, reject) => {
-      const timer = environment.setTimer(timeoutMs, () => resolve(false))
-      topic.ensure().then((exists) => {
-        timer.cancel()
-        resolve(exists)
-      }, reject)
-    })
+    return withTimeout(environment, timeoutMs, topic.ensure(), false)
   }
 
   /** Returns the partition that owns `key`, or null if the internal topic does not exist yet. */

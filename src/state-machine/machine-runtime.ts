@@ -1,14 +1,14 @@
 import { AssertionError } from '../base/assert.ts'
-import type { Environment } from '../base/environment.ts'
+import { type Environment, expiryMs } from '../base/environment.ts'
 import { errorFields, type Logger } from '../base/logger.ts'
+import { uuidFromRandom, uuidToString } from '../base/uuid.ts'
+import { encodeEndTransactionMarker } from '../protocol/control-record.ts'
 import { batchBaseOffset, batchNextOffset } from '../protocol/record-batch.ts'
 import { CommitQueue } from './commit-queue.ts'
-import { createDecisionContext } from './decision-context.ts'
 import {
   EventBatcher,
   type EventBatchVisitor,
   type ProducerIdentity,
-  transactionMarkerBatch,
   visitEventBatch,
 } from './event-batcher.ts'
 import { LeadershipLostError, type MachineLog, TruncatedLogError } from './machine-log.ts'
@@ -94,7 +94,7 @@ export interface HostedMachine<Command, Event, Reply, Effect = never, Query = ne
   checkpoint?(startOffset?: number): Iterator<Event | null, void>
   /** Called after a replay from `startOffset`. Returns false if state from before that offset is missing. */
   isComplete?(startOffset: number): boolean
-  readonly checkpointSizes?: CheckpointSizes
+  readonly checkpointSizes?: CheckpointSizes | undefined
   /**
    * Applies an event of an open transaction, which `endTransaction` later commits or aborts. Needed only for
    * logs with transactional writes.
@@ -103,8 +103,8 @@ export interface HostedMachine<Command, Event, Reply, Effect = never, Query = ne
   endTransaction?(producerId: number, isCommit: boolean): void
 }
 
-interface MachineRuntimeOptions<Command, Event, Reply, Effect = never, Query = never> {
-  readonly machine: HostedMachine<Command, Event, Reply, Effect, Query>
+/** The settings of a `MachineRuntime` that stay the same when its state machine is reloaded. */
+export interface RuntimeSettings<Event> {
   readonly codec: EventCodec<Event>
   readonly log: MachineLog
   readonly environment: Environment
@@ -125,9 +125,13 @@ interface MachineRuntimeOptions<Command, Event, Reply, Effect = never, Query = n
    * How long a reply may wait for its commit. The request is then rejected as 'unavailable', and its outcome
    * is unknown.
    */
-  readonly commitTimeoutMs?: number
+  readonly commitTimeoutMs?: number | undefined
+}
+
+interface MachineRuntimeOptions<Command, Event, Reply, Effect, Query> extends RuntimeSettings<Event> {
+  readonly machine: HostedMachine<Command, Event, Reply, Effect, Query>
   /** Performs or starts a side effect of a committed decision. Called synchronously, in decision order. */
-  readonly onEffect?: (effect: Effect) => void
+  readonly onEffect?: ((effect: Effect) => void) | undefined
   /** Called once if the state machine is unloaded for any reason other than `close()`. */
   readonly onUnloaded?: (rejection: Rejection) => void
 }
@@ -165,12 +169,9 @@ const TIMER_REQUEST_ID = -1
  */
 export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never> {
   readonly #machine: HostedMachine<Command, Event, Reply, Effect, Query>
-  readonly #codec: EventCodec<Event>
+  readonly #options: MachineRuntimeOptions<Command, Event, Reply, Effect, Query>
   readonly #log: MachineLog
   readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #batchBytesMax: number
-  readonly #onUnloaded: (rejection: Rejection) => void
   /** Why requests are rejected, or null while the state machine is serving. */
   #rejection: Rejection | null = 'loading'
   #isClosed = false
@@ -195,11 +196,9 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   constructor(options: MachineRuntimeOptions<Command, Event, Reply, Effect, Query>) {
     const { machine, codec, environment, onEffect = () => {} } = options
     this.#machine = machine
-    this.#codec = codec
+    this.#options = options
     this.#log = options.log
     this.#environment = environment
-    this.#logger = options.logger
-    this.#batchBytesMax = options.batchBytesMax
     this.#batcher = new EventBatcher(codec, options.batchBytesMax, null, machine.isAtomic)
     this.#requests = new PendingRequests({
       environment,
@@ -210,16 +209,12 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     })
     this.#effects = new CommitQueue(onEffect)
     this.#timers = new MachineTimers(environment, (key, command) => this.#onTimer(key, command))
-    this.#checkpoints =
-      machine.checkpoint === undefined
-        ? null
-        : new RollingCheckpoint(
-            (startOffset) => machine.checkpoint!(startOffset),
-            (error) =>
-              options.logger.error('failed to checkpoint coordinator or service state', errorFields(error)),
-            machine.checkpointSizes,
-          )
-    this.#onUnloaded = options.onUnloaded ?? (() => {})
+    const onError = (error: unknown) =>
+      options.logger.error('failed to checkpoint coordinator or service state', errorFields(error))
+    const checkpoint = machine.checkpoint?.bind(machine)
+    this.#checkpoints = checkpoint
+      ? new RollingCheckpoint(checkpoint, onError, machine.checkpointSizes)
+      : null
     this.#visitor = {
       event: (event) => machine.apply(event),
       eventInTransaction: (event, producerId) => machine.applyInTransaction?.(event, producerId),
@@ -280,13 +275,13 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     // No callback was registered during the replay, so a leader change may have gone unnoticed.
     if (this.#checkAvailability() === 'not-leader') return
     this.#subscription?.onCommitted(this.#log.highWatermark)
-    this.#runGuarded(() => this.#execute(this.#machine.resume(createDecisionContext(this.#environment))))
+    this.#runGuarded(() => this.#execute(this.#machine.resume(this.#context())))
     this.#flush()
   }
 
   #replay(batch: Buffer): void {
     try {
-      visitEventBatch(batch, this.#codec, this.#visitor)
+      visitEventBatch(batch, this.#options.codec, this.#visitor)
     } catch (error) {
       if (error instanceof AssertionError) throw error
       throw new ReplayError(batchBaseOffset(batch, 0), error)
@@ -298,7 +293,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     // The listener's position can be inside the batch, if a checkpoint slice follows the events that it has
     // received.
     const visitor = { event, eventInTransaction: event, marker: () => {} }
-    visitEventBatch(batch, this.#codec, visitor, this.#subscribedFromOffset)
+    visitEventBatch(batch, this.#options.codec, visitor, this.#subscribedFromOffset)
     this.#subscription?.add(events, endOffset)
   }
 
@@ -320,10 +315,8 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   }
 
   #watchDisconnect(caller: Caller<Command>, requestId: number): void {
-    this.#requests.onComplete(
-      requestId,
-      caller.onClose(() => this.#onDisconnect(caller, requestId)),
-    )
+    const unsubscribe = caller.onClose(() => this.#onDisconnect(caller, requestId))
+    this.#requests.onComplete(requestId, unsubscribe)
   }
 
   #onDisconnect(caller: Caller<Command>, requestId: number): void {
@@ -338,37 +331,54 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
    * leader had newer state when the query arrived (see `PendingRequests`).
    */
   query(query: Query): Promise<Reply | Rejected> {
+    return this.#runRequest((requestId) =>
+      this.#reply(requestId, this.#machine.query!(query, this.#context())),
+    )
+  }
+
+  /** Registers a request that is not a command and passes its ID to `handle`, or rejects the request. */
+  #runRequest(handle: (requestId: number) => void): Promise<Reply | Rejected> {
     const rejection = this.#checkAvailability()
     if (rejection !== null) return Promise.resolve({ rejected: rejection })
     return new Promise((resolve) => {
       const requestId = this.#requests.register(resolve, null)
       if (requestId === null) return resolve({ rejected: 'overloaded' })
-      this.#runGuarded(() =>
-        this.#reply(requestId, this.#machine.query!(query, createDecisionContext(this.#environment))),
-      )
+      this.#runGuarded(() => handle(requestId))
     })
+  }
+
+  /** Reads the time and the sources of randomness for one decision. */
+  #context(): DecisionContext {
+    const environment = this.#environment
+    return {
+      wallMs: environment.wallMs(),
+      expiryMs: () => expiryMs(environment),
+      monotonicMs: environment.monotonicMs(),
+      uniqueId: () => uuidToString(uuidFromRandom(environment.randomBytes(16))),
+      random: () => environment.random(),
+    }
   }
 
   /**
    * Commits or aborts a producer's transaction in the state machine and appends the transaction marker.
-   * Resolves to null once the marker is committed.
+   * Resolves to null once the marker is committed (E12).
    */
   endTransaction(
     producer: ProducerIdentity,
     coordinatorEpoch: number,
     isCommit: boolean,
   ): Promise<Rejected | null> {
-    const rejection = this.#checkAvailability()
-    if (rejection !== null) return Promise.resolve({ rejected: rejection })
-    return new Promise((resolve) => {
-      const requestId = this.#requests.register((result) => resolve(result as Rejected | null), null)
-      if (requestId === null) return resolve({ rejected: 'overloaded' })
-      const batch = transactionMarkerBatch(producer, coordinatorEpoch, isCommit, this.#environment.wallMs())
-      this.#runGuarded(() => {
-        this.#machine.endTransaction?.(producer.id, isCommit)
-        if (this.#appendNow([batch])) this.#reply(requestId, null as Reply)
+    return this.#runRequest((requestId) => {
+      const marker = encodeEndTransactionMarker({
+        committed: isCommit,
+        coordinatorEpoch,
+        producerId: producer.id,
+        producerEpoch: producer.epoch,
+        timestamp: this.#environment.wallMs(),
       })
-    })
+      this.#machine.endTransaction?.(producer.id, isCommit)
+      if (this.#appendNow([marker])) this.#reply(requestId, null as Reply)
+    }) as Promise<Rejected | null>
   }
 
   /**
@@ -401,7 +411,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   #unload(rejection: Rejection): void {
     if (this.#isClosed) return
     this.#stop(rejection)
-    this.#onUnloaded(rejection)
+    this.#options.onUnloaded?.(rejection)
   }
 
   /**
@@ -416,9 +426,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   }
 
   #decide(command: Command, requestId: number): void {
-    this.#runGuarded(() =>
-      this.#execute(this.#machine.decide(command, requestId, createDecisionContext(this.#environment))),
-    )
+    this.#runGuarded(() => this.#execute(this.#machine.decide(command, requestId, this.#context())))
   }
 
   /**
@@ -431,7 +439,10 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       work()
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      this.#logger.error('internal error in a coordinator or service; reloading state', errorFields(error))
+      this.#options.logger.error(
+        'internal error in a coordinator or service; reloading state',
+        errorFields(error),
+      )
       this.#unload('unavailable')
     }
   }
@@ -486,7 +497,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     const events = steps.length === 1 ? steps[0]!.events : steps.flatMap((step) => step.events)
     if (events.length === 0) return true
     if (producer !== undefined) {
-      const batches = new EventBatcher(this.#codec, this.#batchBytesMax, producer)
+      const batches = new EventBatcher(this.#options.codec, this.#options.batchBytesMax, producer)
       batches.add(events, this.#environment.wallMs())
       if (!this.#appendNow(batches.drain())) return false
     } else {
@@ -525,10 +536,13 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     if (endOffset === null) return false
     if (endOffset !== expected) {
       // Pending replies and effects would wait for the wrong offsets.
-      this.#logger.error('unexpected write to the log of a coordinator or built-in service; reloading it', {
-        expected,
-        endOffset,
-      })
+      this.#options.logger.error(
+        'unexpected write to the log of a coordinator or built-in service; reloading it',
+        {
+          expected,
+          endOffset,
+        },
+      )
       this.#unload('unavailable')
       return false
     }
@@ -550,7 +564,9 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       // A leader change between a decision and its append is normal. The pending requests are rejected and
       // can be retried.
       const level = error instanceof LeadershipLostError ? 'debug' : 'error'
-      this.#logger[level]('coordinator or service unloaded: its log append failed', { error: String(error) })
+      this.#options.logger[level]('coordinator or service unloaded: its log append failed', {
+        error: String(error),
+      })
       this.#unload('unavailable')
       return null
     }

@@ -1,11 +1,17 @@
 import { AssertionError } from '../base/assert.ts'
-import type { Environment, Timer } from '../base/environment.ts'
-import type { LogFields, Logger } from '../base/logger.ts'
+import type { Timer } from '../base/environment.ts'
+import type { LogFields } from '../base/logger.ts'
 import type { ProducerIdentity } from './event-batcher.ts'
 import { type MachineLog, TransientLogError } from './machine-log.ts'
-import { type Caller, type HostedMachine, MachineRuntime, ReplayError } from './machine-runtime.ts'
-import type { OverloadCounts, Rejected } from './pending-requests.ts'
-import type { EventCodec, Rejection } from './state-machine.ts'
+import {
+  type Caller,
+  type HostedMachine,
+  MachineRuntime,
+  ReplayError,
+  type RuntimeSettings,
+} from './machine-runtime.ts'
+import type { Rejected } from './pending-requests.ts'
+import type { Rejection } from './state-machine.ts'
 
 /** A state machine with its lifecycle hooks. Each load from the log creates a new instance. */
 export interface MachineInstance<MachineType, Effect = never> {
@@ -31,17 +37,11 @@ export interface InstanceRuntime<Command, Reply> {
   restart(): void
 }
 
-interface MachineSupervisorOptions<Command, Event, Reply, Effect, MachineType> {
-  readonly log: MachineLog
-  readonly codec: EventCodec<Event>
-  readonly environment: Environment
-  readonly logger: Logger
+interface MachineSupervisorOptions<Command, Event, Reply, Effect, MachineType>
+  extends RuntimeSettings<Event> {
   /** The name of the state machine in log messages. */
   readonly name: string
   readonly logFields?: LogFields
-  readonly batchBytesMax: number
-  readonly commitTimeoutMs?: number | undefined
-  readonly overloads?: OverloadCounts | undefined
   /** Creates an empty state machine, into which the log is then replayed. */
   createMachine(runtime: InstanceRuntime<Command, Reply>): MachineInstance<MachineType, Effect>
   /**
@@ -118,9 +118,9 @@ export class MachineSupervisor<
       isInstanceClosed = true
     }
     const runtime = new MachineRuntime<Command, Event, Reply, Effect, Query>({
-      ...this.#runtimeOptions(),
+      ...this.#options,
       machine: instance.machine,
-      ...(instance.onEffect === undefined ? {} : { onEffect: instance.onEffect }),
+      onEffect: instance.onEffect,
       onUnloaded: (rejection) => {
         closeInstance()
         // Leader changes are routine and affect many partitions at once, so only other causes log a warning.
@@ -136,13 +136,9 @@ export class MachineSupervisor<
     this.#closeInstance = closeInstance
     if (commitSubscription !== undefined)
       runtime.subscribeCommitted(commitSubscription.listener, commitSubscription.fromOffset())
-    const startedMs = this.#options.environment.monotonicMs()
     try {
       await runtime.start()
       hasServed = true
-      const ms = Math.round(this.#options.environment.monotonicMs() - startedMs)
-      const { endOffset } = this.#options.log
-      logger.debug('state machine loaded', { stateMachine: name, ...logFields, endOffset, ms })
       this.#replayErrorOffset = null
       // The instance may have been closed during the replay, or unloaded by its first decision.
       if (!isInstanceClosed) {
@@ -166,19 +162,6 @@ export class MachineSupervisor<
     const isFirst = error.offset !== this.#replayErrorOffset
     this.#replayErrorOffset = error.offset
     return isFirst
-  }
-
-  #runtimeOptions() {
-    const { codec, log, environment, logger, batchBytesMax, commitTimeoutMs, overloads } = this.#options
-    return {
-      codec,
-      log,
-      environment,
-      logger,
-      batchBytesMax,
-      ...(commitTimeoutMs === undefined ? {} : { commitTimeoutMs }),
-      ...(overloads === undefined ? {} : { overloads }),
-    }
   }
 
   #scheduleReload(): void {

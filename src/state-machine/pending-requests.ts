@@ -23,7 +23,13 @@ export interface OverloadCounts {
   share: number
 }
 
-type CommitStatus = Pick<MachineLog, 'endOffset' | 'highWatermark' | 'confirmLeadership'>
+interface PendingRequestsOptions {
+  readonly environment: Environment
+  readonly log: Pick<MachineLog, 'endOffset' | 'highWatermark' | 'confirmLeadership'>
+  readonly commitTimeoutMs: number
+  readonly pendingMax: number
+  readonly overloads: OverloadCounts
+}
 
 type Respond<Reply> = (result: Reply | Rejected) => void
 
@@ -65,11 +71,7 @@ const TRIM_COUNT_MIN = 1_024
  * 6.4). That wait needs no timeout, because a leader without a quorum steps down within an election timeout.
  */
 export class PendingRequests<Reply> {
-  readonly #environment: Environment
-  readonly #log: CommitStatus
-  readonly #commitTimeoutMs: number
-  readonly #pendingMax: number
-  readonly #overloads: OverloadCounts
+  readonly #options: PendingRequestsOptions
   #nextRequestId = 0
   readonly #awaitingReply = new Map<number, PendingRequest<Reply>>()
   /**
@@ -84,28 +86,14 @@ export class PendingRequests<Reply> {
   /** Fires when the oldest uncommitted reply times out. */
   #commitTimer: Timer | null = null
 
-  constructor(options: {
-    environment: Environment
-    log: CommitStatus
-    commitTimeoutMs: number
-    pendingMax: number
-    overloads: OverloadCounts
-  }) {
-    this.#environment = options.environment
-    this.#log = options.log
-    this.#commitTimeoutMs = options.commitTimeoutMs
-    this.#pendingMax = options.pendingMax
-    this.#overloads = options.overloads
+  constructor(options: PendingRequestsOptions) {
+    this.#options = options
   }
 
   /** The number of requests that wait for a reply, a commit or a leadership confirmation. */
   get count(): number {
-    return (
-      this.#awaitingReply.size +
-      this.#awaitingLeadership.size +
-      this.#awaitingCommit.length -
-      this.#commitHead
-    )
+    const uncommittedCount = this.#awaitingCommit.length - this.#commitHead
+    return this.#awaitingReply.size + this.#awaitingLeadership.size + uncommittedCount
   }
 
   /**
@@ -113,14 +101,14 @@ export class PendingRequests<Reply> {
    * reached.
    */
   register(respond: Respond<Reply>, client: object | null): number | null {
-    if (this.count >= this.#pendingMax) {
-      this.#overloads.queue++
+    if (this.count >= this.#options.pendingMax) {
+      this.#options.overloads.queue++
       return null
     }
     if (client !== null) {
       const clientCount = this.#countByClient.get(client) ?? 0
-      if (clientCount >= Math.max(1, this.#pendingMax * CLIENT_SHARE_MAX)) {
-        this.#overloads.share++
+      if (clientCount >= Math.max(1, this.#options.pendingMax * CLIENT_SHARE_MAX)) {
+        this.#options.overloads.share++
         return null
       }
       this.#countByClient.set(client, clientCount + 1)
@@ -129,7 +117,7 @@ export class PendingRequests<Reply> {
     this.#awaitingReply.set(requestId, {
       respond,
       client,
-      acceptedAtOffset: this.#log.endOffset,
+      acceptedAtOffset: this.#options.log.endOffset,
       leadershipCheck: null,
       onComplete: null,
       reply: null,
@@ -159,16 +147,16 @@ export class PendingRequests<Reply> {
     this.#awaitingReply.delete(requestId)
     request.reply = reply
     if (endOffset !== null && endOffset <= request.acceptedAtOffset)
-      request.leadershipCheck = this.#log.confirmLeadership()
+      request.leadershipCheck = this.#options.log.confirmLeadership()
     if (
       endOffset === null ||
-      (this.#commitHead === this.#awaitingCommit.length && endOffset <= this.#log.highWatermark)
+      (this.#commitHead === this.#awaitingCommit.length && endOffset <= this.#options.log.highWatermark)
     ) {
       this.#sendReply(request)
       return
     }
     request.endOffset = endOffset
-    request.repliedAtMs = this.#environment.monotonicMs()
+    request.repliedAtMs = this.#options.environment.monotonicMs()
     this.#awaitingCommit.push(request)
     this.#scheduleCommitTimeout()
   }
@@ -220,12 +208,13 @@ export class PendingRequests<Reply> {
   #scheduleCommitTimeout(): void {
     const oldest = this.#awaitingCommit[this.#commitHead]
     if (this.#commitTimer !== null || oldest === undefined) return
-    const delayMs = oldest.repliedAtMs + this.#commitTimeoutMs - this.#environment.monotonicMs()
-    this.#commitTimer = this.#environment.setTimer(delayMs, () => {
+    const { environment, commitTimeoutMs } = this.#options
+    const delayMs = oldest.repliedAtMs + commitTimeoutMs - environment.monotonicMs()
+    this.#commitTimer = environment.setTimer(delayMs, () => {
       this.#commitTimer = null
-      const nowMs = this.#environment.monotonicMs()
+      const nowMs = environment.monotonicMs()
       // Use the same sum as for the delay. A rounding difference would make the timer fire in a busy loop.
-      this.#releaseWhile((request) => request.repliedAtMs + this.#commitTimeoutMs <= nowMs, 'unavailable')
+      this.#releaseWhile((request) => request.repliedAtMs + commitTimeoutMs <= nowMs, 'unavailable')
       this.#scheduleCommitTimeout()
     })
   }

@@ -140,14 +140,14 @@ async function runWorker(machine: WebhookMachine): Promise<ReadonlyMap<string, R
   const worker = new WebhookWorker(machine.store, {
     saturatedTopics: () => new Set(),
     isOutboxFull: () => false,
-    submit: async (command) => {
+    submit: (command) => {
       const { events, replies = [] } = machine.decide(
         command,
         1,
         fakeServiceContext(environment.wallMs(), SOURCE),
       )
       for (const event of events) machine.apply(event)
-      return replies[0]!.reply
+      return { decided: replies[0]!.reply, committed: Promise.resolve() }
     },
     access: UNRESTRICTED_ACCESS,
     sourceTopics: {

@@ -215,7 +215,8 @@ function checkSignature({ secrets }: Webhook, { headers, body }: OutboundRequest
 /** Checks that the rate limit, circuit breaker and retry delays are bounded if a receiver fails at random. */
 function checkLiveness(random: Random, { definition }: Webhook): void {
   const environment = new ManualEnvironment()
-  const throttle = WebhookRateLimiter.create(definition.rate_limit, random.chance(0.5), environment)
+  const isNew = random.chance(0.5)
+  const throttle = definition.rate_limit && new WebhookRateLimiter(definition.rate_limit, isNew, environment)
   const breaker = definition.breaker === null ? null : new CircuitBreaker(definition.breaker ?? {})
   const { retry = {} } = definition
   const failures = random.next()

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { systemEnvironment } from '../../src/base/environment.ts'
 import { buildWebhookRequest } from '../../src/extensions/webhooks/message/build-request.ts'
 import { type MessageSettings, WEBHOOK_MODES } from '../../src/extensions/webhooks/message/settings.ts'
-import { createSigningKeyPair } from '../../src/extensions/webhooks/message/signatures.ts'
 import { formatSigningSecret } from '../../src/extensions/webhooks/message/signing-secret.ts'
 import { DownloadError, fetchFromPypi } from '../support/clients/client-generator.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
+import { createSigningKeyPair } from '../support/data/signing-key-pair.ts'
 import { runJson } from '../support/runtime/child.ts'
 
 const python = findPythonWith('pip', 'python3-pip')

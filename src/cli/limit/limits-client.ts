@@ -4,8 +4,8 @@ import {
   LIMIT_NAME_REQUIREMENT,
   type LimitRule,
 } from '../../extensions/rate-limiter/rules/limit-rule.ts'
-import type { KeyTotals } from '../../extensions/rate-limiter/state/frequent-keys.ts'
 import type { LimitCounts } from '../../extensions/rate-limiter/state/leader-limit.ts'
+import type { KeyTotals } from '../../extensions/rate-limiter/state/top-keys.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
 import {
   BrokerHttpClient,

@@ -4,7 +4,7 @@ import {
   type ClockChange,
   clockChanges,
   runsBetween,
-} from '../../extensions/scheduler/cron/clock-changes.ts'
+} from '../../extensions/scheduler/cron/next-run.ts'
 import {
   DST_MODES,
   type DstMode,

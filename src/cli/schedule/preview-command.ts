@@ -1,5 +1,10 @@
-import { affectedLocalTimes, clockChanges } from '../../extensions/scheduler/cron/clock-changes.ts'
-import { compensatesForDst, dueTime, nextRun } from '../../extensions/scheduler/cron/next-run.ts'
+import {
+  affectedLocalTimes,
+  clockChanges,
+  compensatesForDst,
+  dueTime,
+  nextRun,
+} from '../../extensions/scheduler/cron/next-run.ts'
 import type { ParsedSchedule } from '../../extensions/scheduler/cron/parsed-schedule.ts'
 import { EXIT_OK } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'

@@ -1,5 +1,5 @@
 import type { TimeZone } from '../../base/time-zone.ts'
-import type { ClockChange } from '../../extensions/scheduler/cron/clock-changes.ts'
+import type { ClockChange } from '../../extensions/scheduler/cron/next-run.ts'
 
 const WEEKDAYS = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat'] as const
 

@@ -7,7 +7,7 @@ import {
 } from 'node:http'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import { eventTypeOf } from '../../extensions/webhooks/message/event-type.ts'
+import { eventTypeOf } from '../../extensions/webhooks/filter/parsed-record.ts'
 import { type ReceivedDelivery, verifyDelivery } from './verify-delivery.ts'
 
 /** Options of the local test receiver for webhooks. */

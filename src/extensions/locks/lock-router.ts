@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
-import { PageCollector, type PageRequest } from '../../base/page-collector.ts'
+import { compareStrings, type PageRequest } from '../../base/page-collector.ts'
+import { sleep } from '../../base/timing.ts'
 import type { LockTokenRange } from '../../broker/model/fencing-token.ts'
 import type { Principal } from '../../security/model/access-control.ts'
 import { partitionOfKey } from '../../state-machine/partition-of-key.ts'
@@ -17,11 +18,15 @@ import { LockWithdrawalQueue } from './worker/withdrawal-queue.ts'
  */
 export const LOCK_PARTITION_COUNT = lockManifest.partitionCount
 /** One routing key for each partition of the lock service, for queries that span all partitions. */
-const MACHINE_KEYS: readonly string[] = ['0', '1', '2', '3']
+const MACHINE_KEYS: readonly string[] = Array.from({ length: LOCK_PARTITION_COUNT }, (_, index) =>
+  String(index),
+)
 
 /** The delay before a lock request is retried while its state machine is unavailable. */
 const RETRY_DELAY_MS = 100
 const ID_BYTES = 12
+
+type LockResult = LockReply | Rejected
 
 /**
  * The entry point for lock operations from HTTP and Redis clients. Routes each operation to the state machine
@@ -39,25 +44,15 @@ export class LockRouter {
     this.#port = port
   }
 
-  submit(
-    command: LockCommand & { readonly name: string },
-    request: CommandOrigin,
-  ): Promise<LockReply | Rejected> {
+  submit(command: LockCommand & { readonly name: string }, request: CommandOrigin): Promise<LockResult> {
     return this.#port.submit(command.name, command, request)
   }
 
   /** Acquires a lock without waiting. */
-  async tryAcquire(options: Omit<AcquireRequest, 'id'>, principal: Principal): Promise<LockReply | Rejected> {
-    const { environment } = this.#port
-    if (environment === null) return { rejected: 'loading' }
-    const lockRequest: AcquireRequest = { ...options, id: this.#newId(environment) }
-    return this.#sendOrWithdraw(lockRequest, principal, environment, () =>
-      this.#port.submit(
-        lockRequest.name,
-        { kind: 'acquire', request: lockRequest, waitMs: 0 },
-        { principal },
-      ),
-    )
+  async tryAcquire(options: Omit<AcquireRequest, 'id'>, principal: Principal): Promise<LockResult> {
+    if (this.#port.environment === null) return { rejected: 'loading' }
+    const lockRequest = this.#withNewId(options)
+    return this.#sendOrWithdraw(lockRequest, principal, () => this.#send(lockRequest, 0, { principal }))
   }
 
   /**
@@ -69,23 +64,18 @@ export class LockRouter {
     options: Omit<AcquireRequest, 'id'>,
     waitMs: number,
     request: HttpRequest,
-  ): Promise<LockReply | Rejected> {
-    const { environment } = this.#port
-    if (environment === null) return { rejected: 'loading' }
-    const lockRequest: AcquireRequest = { ...options, id: this.#newId(environment) }
-    if (request.idempotency !== undefined)
-      return this.#acquireIdempotent(lockRequest, waitMs, environment, request)
+  ): Promise<LockResult> {
+    if (this.#port.environment === null) return { rejected: 'loading' }
+    const lockRequest = this.#withNewId(options)
+    if (request.idempotency !== undefined) return this.#acquireIdempotent(lockRequest, waitMs, request)
     if (waitMs === 0)
-      return this.#sendOrWithdraw(lockRequest, request.principal, environment, () =>
-        this.#port.submit(lockRequest.name, { kind: 'acquire', request: lockRequest, waitMs }, request),
-      )
+      return this.#sendOrWithdraw(lockRequest, request.principal, () => this.#send(lockRequest, 0, request))
     const { aborted } = request
-    const withdraw = () =>
-      this.#withdrawalsOf(lockRequest.name, environment).add(lockRequest, request.principal)
+    const withdraw = () => this.#withdrawalsOf(lockRequest.name).add(lockRequest, request.principal)
     aborted.addEventListener('abort', withdraw)
     try {
-      return await this.#sendOrWithdraw(lockRequest, request.principal, environment, () =>
-        this.#pollUntilAcquired(lockRequest, waitMs, environment, request),
+      return await this.#sendOrWithdraw(lockRequest, request.principal, () =>
+        this.#pollUntilAcquired(lockRequest, waitMs, request),
       )
     } finally {
       aborted.removeEventListener('abort', withdraw)
@@ -99,29 +89,37 @@ export class LockRouter {
   async #sendOrWithdraw(
     lockRequest: AcquireRequest,
     principal: Principal,
-    environment: Environment,
-    send: () => Promise<LockReply | Rejected>,
-  ): Promise<LockReply | Rejected> {
-    const withdrawals = this.#withdrawalsOf(lockRequest.name, environment)
+    send: () => Promise<LockResult>,
+  ): Promise<LockResult> {
+    const withdrawals = this.#withdrawalsOf(lockRequest.name)
     withdrawals.sendAhead(lockRequest.name)
     const reply = await send()
     if (isRejected(reply)) withdrawals.add(lockRequest, principal)
     return reply
   }
 
-  #withdrawalsOf(name: string, environment: Environment): LockWithdrawalQueue {
+  /** Must not be read while the port's environment is still null. */
+  get #environment(): Environment {
+    return this.#port.environment!
+  }
+
+  #send(request: AcquireRequest, waitMs: number, origin: CommandOrigin): Promise<LockResult> {
+    return this.#port.submit(request.name, { kind: 'acquire', request, waitMs }, origin)
+  }
+
+  /** Gives a lock request an ID that is unique across all brokers. */
+  #withNewId(options: Omit<AcquireRequest, 'id'>): AcquireRequest {
+    this.#idPrefix ||= this.#environment.randomBytes(ID_BYTES).toString('base64url')
+    return { ...options, id: `${this.#idPrefix}.${(this.#nextSequence++).toString(36)}` }
+  }
+
+  #withdrawalsOf(name: string): LockWithdrawalQueue {
     const shard = partitionOfKey(name, LOCK_PARTITION_COUNT)
     this.#withdrawals[shard] ??= new LockWithdrawalQueue(
       (command, principal) => this.#port.submit(command.name, command, { principal }),
-      environment,
+      this.#environment,
     )
     return this.#withdrawals[shard]
-  }
-
-  /** Returns a lock request ID that is unique across all brokers. */
-  #newId(environment: Environment): string {
-    if (this.#idPrefix === '') this.#idPrefix = environment.randomBytes(ID_BYTES).toString('base64url')
-    return `${this.#idPrefix}.${(this.#nextSequence++).toString(36)}`
   }
 
   /**
@@ -131,21 +129,16 @@ export class LockRouter {
   async #pollUntilAcquired(
     lockRequest: AcquireRequest,
     waitMs: number,
-    environment: Environment,
     request: HttpRequest,
-  ): Promise<LockReply | Rejected> {
-    const deadlineMs = environment.monotonicMs() + waitMs
+  ): Promise<LockResult> {
+    const deadlineMs = this.#environment.monotonicMs() + waitMs
     for (let attempt = 0; !request.aborted.aborted; attempt++) {
-      const remainingMs = Math.max(0, deadlineMs - environment.monotonicMs())
-      const reply = await this.#port.submit(
-        lockRequest.name,
-        { kind: 'acquire', request: { ...lockRequest, attempt }, waitMs: remainingMs },
-        request,
-      )
-      this.#withdrawIfRevoked(lockRequest, environment, request)
+      const remainingMs = Math.max(0, deadlineMs - this.#environment.monotonicMs())
+      const reply = await this.#send({ ...lockRequest, attempt }, remainingMs, request)
+      this.#withdrawIfRevoked(lockRequest, request)
       const isFinal = isRejected(reply) ? remainingMs === 0 : reply.kind !== 'waiting'
       if (isFinal) return reply
-      if (isRejected(reply)) await sleep(environment, Math.min(RETRY_DELAY_MS, remainingMs))
+      if (isRejected(reply)) await sleep(this.#environment, Math.min(RETRY_DELAY_MS, remainingMs))
     }
     return { rejected: 'unavailable' }
   }
@@ -157,25 +150,24 @@ export class LockRouter {
   async #acquireIdempotent(
     lockRequest: AcquireRequest,
     waitMs: number,
-    environment: Environment,
     request: HttpRequest,
-  ): Promise<LockReply | Rejected> {
-    const deadlineMs = environment.monotonicMs() + waitMs
-    for (let remainingMs = waitMs; ; remainingMs = Math.max(0, deadlineMs - environment.monotonicMs())) {
-      const reply = await this.#port.submit(
-        lockRequest.name,
-        { kind: 'acquire', request: lockRequest, waitMs: remainingMs },
-        request,
-      )
+  ): Promise<LockResult> {
+    const deadlineMs = this.#environment.monotonicMs() + waitMs
+    for (
+      let remainingMs = waitMs;
+      ;
+      remainingMs = Math.max(0, deadlineMs - this.#environment.monotonicMs())
+    ) {
+      const reply = await this.#send(lockRequest, remainingMs, request)
       if (isRejected(reply) || reply.kind !== 'waiting') return reply
-      this.#withdrawIfRevoked(lockRequest, environment, request)
+      this.#withdrawIfRevoked(lockRequest, request)
     }
   }
 
-  #withdrawIfRevoked(lockRequest: AcquireRequest, environment: Environment, request: HttpRequest): void {
+  #withdrawIfRevoked(lockRequest: AcquireRequest, request: HttpRequest): void {
     const denial = recheckAccess(request, { operation: 'write', type: 'lock', name: lockRequest.name })
     if (denial === null) return
-    this.#withdrawalsOf(lockRequest.name, environment).add(lockRequest, request.principal)
+    this.#withdrawalsOf(lockRequest.name).add(lockRequest, request.principal)
     throw new ProblemError(denial)
   }
 
@@ -208,21 +200,9 @@ export class LockRouter {
     const replies = await Promise.all(
       MACHINE_KEYS.map((key) => this.#port.query(key, { kind: 'list', page }, request)),
     )
-    const found = new Map<string, LockState>()
-    const names = new PageCollector(page)
-    for (const reply of replies) {
-      if (isRejected(reply)) return reply
-      for (const lock of (reply as Extract<LockReply, { kind: 'locks' }>).locks) {
-        found.set(lock.name, lock)
-        names.add(lock.name)
-      }
-    }
-    return names.sortedNames().map((name) => found.get(name)!)
+    const rejection = replies.find(isRejected)
+    if (rejection !== undefined) return rejection
+    const locks = replies.flatMap((reply) => (reply as Extract<LockReply, { kind: 'locks' }>).locks)
+    return locks.sort((a, b) => compareStrings(a.name, b.name)).slice(0, page.limit)
   }
-}
-
-function sleep(environment: Environment, delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    environment.setTimer(delayMs, resolve)
-  })
 }

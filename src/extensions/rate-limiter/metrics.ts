@@ -1,9 +1,6 @@
-import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'
-import type { LimitCounts } from './state/leader-limit.ts'
+import { metricsByField } from '../../state-machine/service/service-metric.ts'
 
-type MetricSpec = readonly [name: string, type: ServiceMetric['type'], help: string]
-
-const METRIC_SPECS: Readonly<Record<keyof LimitCounts, MetricSpec>> = {
+const SPECS = {
   allowed: ['millrace_limit_allowed_total', 'counter', 'Rate limit checks that were allowed.'],
   near: [
     'millrace_limit_near_limit_total',
@@ -26,21 +23,7 @@ const METRIC_SPECS: Readonly<Record<keyof LimitCounts, MetricSpec>> = {
     'counter',
     'Keys whose usage was discarded because the rate limit reached its key or memory cap.',
   ],
-}
+} as const
 
 /** The rate limiter's metrics: one per field of `LimitCounts`, labelled by domain and limit. */
-export const LIMIT_METRICS: readonly ServiceMetric[] = Object.values(METRIC_SPECS).map(
-  ([name, type, help]) => ({
-    name,
-    type,
-    labels: ['domain', 'limit'],
-    help,
-  }),
-)
-
-/** Returns the field of `LimitCounts` that the named metric exports. */
-export function countFieldForMetric(metric: string): keyof LimitCounts {
-  return (Object.keys(METRIC_SPECS) as (keyof LimitCounts)[]).find(
-    (field) => METRIC_SPECS[field][0] === metric,
-  )!
-}
+export const LIMIT_METRICS = metricsByField(SPECS, ['domain', 'limit'])

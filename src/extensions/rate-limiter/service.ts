@@ -1,12 +1,11 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
-import { rlsGrpcMethod } from './envoy/rls-grpc-method.ts'
+import { rlsGrpcMethod } from './envoy/rls-handler.ts'
 import { rlsJsonRoute } from './envoy/rls-json-route.ts'
 import { limiterRoutes } from './http/routes.ts'
 import { LimitChecker } from './local/limit-checker.ts'
 import { rateLimiterManifest } from './manifest.ts'
-import { limitCheckCommand } from './resp/limit-check-command.ts'
-import { throttleCommand } from './resp/throttle-command.ts'
+import { limitCheckCommand, throttleCommand } from './resp/resp-commands.ts'
 import {
   type LimiterCommand,
   type LimiterEvent,

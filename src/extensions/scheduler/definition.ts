@@ -12,8 +12,7 @@ import {
 import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
-import { DST_MODES, type ParsedSchedule } from './cron/parsed-schedule.ts'
-import { ScheduleError } from './cron/schedule-error.ts'
+import { DST_MODES, type ParsedSchedule, ScheduleError } from './cron/parsed-schedule.ts'
 import type { TimeZoneCache } from './cron/time-zone-cache.ts'
 import { DEPENDENCIES_SCHEMA, dependenciesOf, type ScheduleDependencies } from './state/dag/dependencies.ts'
 
@@ -223,7 +222,7 @@ export function validateSchedule(
   for (const [name, text] of Object.entries(times))
     if (text !== undefined && parseRfc3339(text) === null)
       return new ScheduleError(`${name} must ${TIMESTAMP_REQUIREMENT}, got ${text}`)
-  const schedule = parse(id, definition, parseRfc3339(definition.end), definition.limit, zones)
+  const schedule = parse(id, definition, parseRfc3339(definition.end) ?? undefined, definition.limit, zones)
   if (schedule instanceof ScheduleError) return schedule
   if (definition.depends_on !== undefined && schedule.timetable.kind !== 'manual')
     return new ScheduleError(
@@ -238,7 +237,7 @@ export function parseStoredSchedule(
   zones: TimeZoneCache,
 ): ParsedSchedule {
   // A stored pattern keeps its meaning, even if it would be rejected as ambiguous today.
-  const schedule = parse(id, { dialect: 'millrace', ...definition }, endMs, undefined, zones)
+  const schedule = parse(id, { dialect: 'millrace', ...definition }, endMs ?? undefined, undefined, zones)
   // Time zones are occasionally renamed or removed. A schedule that no longer parses does not run.
   return schedule instanceof ScheduleError
     ? (parseSchedule('@manually', {}, zones) as ParsedSchedule)
@@ -265,22 +264,12 @@ export function nextRuns(schedule: ParsedSchedule, afterMs: number, count: numbe
 function parse(
   id: string,
   { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude, start }: ScheduleDefinition,
-  endMs: number | null,
+  endMs: number | undefined,
   limit: number | undefined,
   zones: TimeZoneCache,
 ): ParsedSchedule | ScheduleError {
   const startMs = parseRfc3339(start) ?? undefined
-  const settings = {
-    name: id,
-    dialect,
-    zone,
-    dst,
-    jitterMs,
-    exclude,
-    startMs,
-    endMs: endMs ?? undefined,
-    limit,
-  }
+  const settings = { name: id, dialect, zone, dst, jitterMs, exclude, startMs, endMs, limit }
   return parseSchedule(pattern, settings, zones)
 }
 

@@ -1,13 +1,6 @@
-import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'
+import { metricsByField } from '../../state-machine/service/service-metric.ts'
 
-/** The values that the scheduler exports as metrics. */
-export type SchedulerCounts = Readonly<
-  Record<'schedules' | 'runs' | 'failed' | 'missed' | 'lateness' | 'setBack', number>
->
-
-type MetricSpec = readonly [name: string, type: ServiceMetric['type'], help: string]
-
-const METRIC_SPECS: Readonly<Record<keyof SchedulerCounts, MetricSpec>> = {
+export const SCHEDULER_METRICS = metricsByField({
   schedules: ['millrace_schedules', 'gauge', 'Number of schedules.'],
   runs: ['millrace_schedule_runs_total', 'counter', 'Schedule runs fired.'],
   failed: [
@@ -30,20 +23,4 @@ const METRIC_SPECS: Readonly<Record<keyof SchedulerCounts, MetricSpec>> = {
     'counter',
     'Times the scheduler detected that the system clock moved back by more than a minute.',
   ],
-}
-
-export const SCHEDULER_METRICS: readonly ServiceMetric[] = Object.values(METRIC_SPECS).map(
-  ([name, type, help]) => ({
-    name,
-    type,
-    labels: [],
-    help,
-  }),
-)
-
-/** Returns the field of `SchedulerCounts` that holds the value of a metric. */
-export function countKeyOfMetric(metric: string): keyof SchedulerCounts {
-  return (Object.keys(METRIC_SPECS) as (keyof SchedulerCounts)[]).find(
-    (key) => METRIC_SPECS[key][0] === metric,
-  )!
-}
+})

@@ -80,11 +80,7 @@ export function credentialsOf(definition: WebhookDefinition): ReadonlyMap<string
  * Returns the scheme, host and port to which a webhook sends its credentials, or null if the URL is invalid.
  */
 export function webhookOrigin({ url }: WebhookDefinition): string | null {
-  try {
-    return new URL(url).origin
-  } catch {
-    return null
-  }
+  return URL.canParse(url) ? new URL(url).origin : null
 }
 
 /**

@@ -1,10 +1,17 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import type { TlsIdentity } from '../../base/http-sender.ts'
 import { LIMIT_FIELDS, validateFields, validateLimitDefinition } from '../../base/rate/limit-definition.ts'
 import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
-import type { WebhookDefinition } from './definition.ts'
+import { ORDERINGS, PARKED_POLICIES, type WebhookDefinition } from './definition.ts'
 import { RecordFilter } from './filter/record-filter.ts'
-import { validateMessageSettings, type WebhookMode } from './message/settings.ts'
+import {
+  validateMessageSettings,
+  WEBHOOK_BODY_FORMATS,
+  WEBHOOK_MODES,
+  type WebhookMode,
+} from './message/settings.ts'
 import { validateSigningSecret } from './message/signing-secret.ts'
-import { validateWebhookTls } from './validate-tls.ts'
+import { RETRY_PROFILES } from './worker/retry-policy.ts'
 
 /**
  * A webhook in a request body. It may include its name, and read-only fields copied from an earlier response.
@@ -109,4 +116,64 @@ function validateHandshake({ handshake, mode = 'standard' }: WebhookDefinition):
   return handshake === true && !mode.startsWith('cloudevents')
     ? `the webhook option handshake requires mode cloudevents_binary or cloudevents_structured; got mode ${mode}`
     : null
+}
+
+/**
+ * Returns a message for the first error in a webhook's client certificate, key or CA, or null if they are
+ * valid.
+ */
+function validateWebhookTls(tls: TlsIdentity = {}): string | null {
+  for (const [name, pem] of Object.entries(tls))
+    if (!pem.includes('-----BEGIN '))
+      return `the webhook's tls.${name} must be PEM text that starts with -----BEGIN`
+  if ((tls.certificate === undefined) !== (tls.key === undefined))
+    return tls.key === undefined
+      ? "the webhook's tls.key is missing: tls.certificate requires its private key"
+      : "the webhook's tls.certificate is missing: tls.key requires its certificate"
+  if (tls.ca !== undefined && parseCertificate(tls.ca) === null)
+    return "the webhook's tls.ca does not contain a valid PEM certificate"
+  if (tls.certificate === undefined) return null
+  const certificate = parseCertificate(tls.certificate)
+  if (certificate === null) return "the webhook's tls.certificate does not contain a valid PEM certificate"
+  return isKeyOf(certificate, tls.key!)
+    ? null
+    : "the webhook's tls.key does not match tls.certificate, or is not a valid unencrypted private key"
+}
+
+/** Returns the first certificate in PEM text, or null if it cannot be parsed. */
+function parseCertificate(pem: string): X509Certificate | null {
+  try {
+    return new X509Certificate(pem)
+  } catch {
+    return null
+  }
+}
+
+function isKeyOf(certificate: X509Certificate, pem: string): boolean {
+  try {
+    return certificate.checkPrivateKey(createPrivateKey(pem))
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Returns an error message if a webhook uses a setting from a newer Millrace version, and otherwise null.
+ * Guessing the setting's meaning could send the wrong records or the wrong format.
+ */
+export function unsupportedSetting(definition: WebhookDefinition): string | null {
+  const { mode, body, ordering, when_parked_full: policy, retry } = definition
+  const filter = RecordFilter.compile(definition)
+  if (typeof filter === 'string') return filter
+  const settings: readonly (readonly [value: string | undefined, supported: readonly string[]])[] = [
+    [mode, WEBHOOK_MODES],
+    [body, WEBHOOK_BODY_FORMATS],
+    [ordering, ORDERINGS],
+    [policy, PARKED_POLICIES],
+    [retry?.profile, RETRY_PROFILES],
+  ]
+  const unsupported = settings.find(([value, supported]) => value !== undefined && !supported.includes(value))
+  return unsupported === undefined
+    ? validateWebhookRateLimit(definition)
+    : `unsupported webhook setting '${unsupported[0]}': this version supports ${unsupported[1].join(', ')}`
 }

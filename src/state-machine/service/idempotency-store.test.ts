@@ -82,7 +82,9 @@ test('stores a reply with many repeated values compactly', () => {
   const store = new IdempotencyStore<typeof reply>(limitedMemory(1_000_000).responses)
   const idempotency = { user: 'ann', key: 'a', requestHash: 'b' }
   store.begin(idempotency, 1, 0)
-  const event = store.complete(1, reply, 0)!
+  const events: WrapperEvent<never>[] = []
+  store.storeReplies([{ requestId: 1, reply }], events, 0)
+  const event = events[0]!.internal!
   store.apply(event)
   expect('reply' in event && event.reply!.length).toBeLessThan(50_000)
   expect(store.begin(idempotency, 2, 0)).toEqual(reply)

@@ -1,4 +1,6 @@
 import { Packr } from 'msgpackr'
+import { createProblemResponse, type ProblemKind } from '../../extensions/api/http-problem.ts'
+import type { HttpResponse } from '../../extensions/api/http-route.ts'
 import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
 import type { RequestReply } from '../state-machine.ts'
 import { StateMap } from '../state-map.ts'
@@ -117,23 +119,12 @@ export class IdempotencyStore<Reply> {
     atMs: number,
   ): readonly RequestReply<Reply>[] {
     return replies.map((entry) => {
-      if (entry.isInterim === true) this.#removePending(entry.requestId)
-      const internal = this.complete(entry.requestId, entry.reply, atMs)
-      if (internal === null) return entry
-      events.push({ internal, event: null })
+      const userKey = this.#removePending(entry.requestId)
+      if (userKey === undefined || entry.isInterim === true) return entry
+      const reply = Buffer.from(packr.pack(entry.reply))
+      events.push({ internal: { kind: 'reply', ...userKey, atMs, reply }, event: null })
       return { requestId: entry.requestId, reply: entry.reply }
     })
-  }
-
-  /**
-   * Completes a pending request and returns the event that stores its reply, or null if the request has no
-   * Idempotency-Key.
-   */
-  complete(requestId: number, reply: Reply, atMs: number): InternalEvent | null {
-    const userKey = this.#removePending(requestId)
-    return userKey === undefined
-      ? null
-      : { kind: 'reply', ...userKey, atMs, reply: Buffer.from(packr.pack(reply)) }
   }
 
   #removePending(requestId: number): UserIdempotencyKey | undefined {
@@ -203,4 +194,50 @@ function idOf({ user, key }: UserIdempotencyKey): string {
 
 function bytesOf({ user, key, requestHash, reply }: StoredReply): number {
   return OVERHEAD_BYTES + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
+}
+
+interface IdempotencyProblem extends ProblemKind {
+  readonly detail: string
+}
+
+const PROBLEMS: Readonly<Record<IdempotencyRejection['idempotencyError'], IdempotencyProblem>> = {
+  reused: {
+    name: 'idempotency-key-reused',
+    status: 422,
+    title: 'Idempotency-Key already used',
+    detail: 'this Idempotency-Key was used for a different request: use a new key for each request',
+  },
+  'in-progress': {
+    name: 'idempotency-key-in-progress',
+    status: 409,
+    title: 'Request with this Idempotency-Key in progress',
+    detail: 'the first request with this Idempotency-Key has not finished yet: retry shortly',
+  },
+  'response-lost': {
+    name: 'idempotency-key-response-lost',
+    status: 409,
+    title: 'Response for this Idempotency-Key lost',
+    detail:
+      'the broker failed after applying some or all of the first request with this Idempotency-Key: check the current state, then send any remaining changes with a new Idempotency-Key',
+  },
+  'too-many': {
+    name: 'idempotency-key-too-many',
+    status: 503,
+    title: 'Too many idempotency keys',
+    detail:
+      'stored responses expire after 24 hours; retry later, or send the request without an Idempotency-Key',
+  },
+}
+
+/** Returns the HTTP error response for a request that was rejected because of its Idempotency-Key. */
+export function idempotencyProblem({ idempotencyError, limit }: IdempotencyRejection): HttpResponse {
+  const { detail, ...kind } = PROBLEMS[idempotencyError]
+  return createProblemResponse(
+    kind,
+    limit === undefined ? detail : `cannot store the response: ${limit}: ${detail}`,
+  )
+}
+
+export function isIdempotencyRejection(reply: unknown): reply is IdempotencyRejection {
+  return typeof reply === 'object' && reply !== null && 'idempotencyError' in reply
 }

@@ -1,3 +1,4 @@
+import { groupBy } from '../../base/collections.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { MemoryPool } from './memory-account.ts'
 import { type Outbox, partitionKey } from './outbox.ts'
@@ -65,12 +66,9 @@ export class OutboxQuotas {
    */
   isUserFull(user: string | undefined): boolean {
     const { limits, users } = this.#memory
-    if (
-      user === undefined ||
-      (users.get(user)?.usedBytes ?? 0) <= limits.capacityBytes() * USER_CAPACITY_FACTOR
-    )
-      return false
-    return limits.userPercent(user) < 100
+    if (user === undefined) return false
+    const usedBytes = users.get(user)?.usedBytes ?? 0
+    return usedBytes > limits.capacityBytes() * USER_CAPACITY_FACTOR && limits.userPercent(user) < 100
   }
 
   /**
@@ -137,13 +135,8 @@ export class OutboxQuotas {
 
   #topicsOverCapacity(): ReadonlyMap<Uuid, readonly PartitionId[]> {
     const capacityBytes = this.#memory.limits.capacityBytes()
-    const topics = new Map<Uuid, PartitionId[]>()
-    if (this.#outbox.byteLength <= capacityBytes) return topics
-    for (const target of this.#outbox.pendingTargets()) {
-      const targets = topics.get(target.topicId)
-      if (targets === undefined) topics.set(target.topicId, [target])
-      else targets.push(target)
-    }
+    if (this.#outbox.byteLength <= capacityBytes) return new Map()
+    const topics = groupBy(this.#outbox.pendingTargets(), ({ topicId }) => topicId)
     for (const [topicId, targets] of topics)
       if (this.#bytesOf(targets) <= capacityBytes) topics.delete(topicId)
     return topics

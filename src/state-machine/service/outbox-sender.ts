@@ -1,11 +1,11 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { sleep } from '../../base/timing.ts'
-import { uuidToString } from '../../base/uuid.ts'
+import { backoffMs, sleep } from '../../base/timing.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import type { Outbox, PendingSequenceRange } from './outbox.ts'
-import type { PartitionId } from './service-machine.ts'
-import type { OutgoingEffects } from './wrapper-decision.ts'
+import { type PartitionId, partitionLogFields } from './service-machine.ts'
+import type { OutgoingEffects } from './wrapper-command.ts'
 
 /** The result of producing a batch of outbox records to a partition. */
 export type OutboxProduceResult =
@@ -62,6 +62,16 @@ interface TargetProgress {
   needsEpochBump: boolean
 }
 
+interface OutboxSenderOptions {
+  readonly outbox: Outbox
+  readonly targets: EffectTargets
+  readonly callbacks: OutboxSenderCallbacks
+  readonly environment: Environment
+  readonly logger: Logger
+  /** The maximum size of a batch. A larger record is sent in its own batch. */
+  readonly batchBytesMax: number
+}
+
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 5_000
 
@@ -74,31 +84,15 @@ const RETRY_MS_MAX = 5_000
  */
 export class OutboxSender {
   readonly #outbox: Outbox
-  readonly #targets: EffectTargets
-  readonly #callbacks: OutboxSenderCallbacks
-  readonly #environment: Environment
-  readonly #logger: Logger
-  readonly #batchBytesMax: number
+  readonly #options: OutboxSenderOptions
   /** The progress of each target. An entry lives as long as the outbox has the target. */
   readonly #progressByRange = new WeakMap<PendingSequenceRange, TargetProgress>()
   #producerIdCommit: Promise<boolean> | null = null
   #isClosed = false
 
-  constructor(options: {
-    outbox: Outbox
-    targets: EffectTargets
-    callbacks: OutboxSenderCallbacks
-    environment: Environment
-    logger: Logger
-    /** The maximum size of a batch. A larger record is sent in its own batch. */
-    batchBytesMax: number
-  }) {
+  constructor(options: OutboxSenderOptions) {
     this.#outbox = options.outbox
-    this.#targets = options.targets
-    this.#callbacks = options.callbacks
-    this.#environment = options.environment
-    this.#logger = options.logger
-    this.#batchBytesMax = options.batchBytesMax
+    this.#options = options
   }
 
   /**
@@ -108,19 +102,14 @@ export class OutboxSender {
   onCommitted({ target, lastSequence }: OutgoingEffects): void {
     const range = this.#outbox.rangeOf(target)
     if (range === null) return
-    let progress = this.#progressByRange.get(range)
-    if (progress === undefined) {
-      const ackedSequence = range.deliveredSequence
-      progress = {
-        target,
-        range,
-        committedSequence: lastSequence,
-        ackedSequence,
-        isSending: false,
-        needsEpochBump: false,
-      }
-      this.#progressByRange.set(range, progress)
-    }
+    const progress = getOrCreate(this.#progressByRange, range, () => ({
+      target,
+      range,
+      committedSequence: lastSequence,
+      ackedSequence: range.deliveredSequence,
+      isSending: false,
+      needsEpochBump: false,
+    }))
     progress.committedSequence = Math.max(progress.committedSequence, lastSequence)
     if (!progress.isSending) void this.#send(progress)
   }
@@ -132,14 +121,12 @@ export class OutboxSender {
 
   async #send(progress: TargetProgress): Promise<void> {
     progress.isSending = true
-    let retryMs = RETRY_MS_MIN
+    let retryCount = 0
     while (this.#isActive(progress) && progress.ackedSequence < progress.committedSequence) {
       const hasAdvanced = (await this.#ensureProducerId()) && (await this.#sendNext(progress))
-      if (hasAdvanced) retryMs = RETRY_MS_MIN
-      else if (this.#isActive(progress)) {
-        await this.#backOff(retryMs)
-        retryMs = Math.min(RETRY_MS_MAX, retryMs * 2)
-      }
+      if (hasAdvanced) retryCount = 0
+      else if (this.#isActive(progress))
+        await this.#backOff(backoffMs(retryCount++, RETRY_MS_MIN, RETRY_MS_MAX))
     }
     progress.isSending = false
   }
@@ -162,24 +149,21 @@ export class OutboxSender {
   }
 
   async #commitProducerId(): Promise<boolean> {
-    const producerId = this.#outbox.producerId ?? (await this.#targets.newProducerId())
-    return producerId !== null && !this.#isClosed && this.#callbacks.onProducerId(producerId)
+    const producerId = this.#outbox.producerId ?? (await this.#options.targets.newProducerId())
+    return producerId !== null && !this.#isClosed && this.#options.callbacks.onProducerId(producerId)
   }
 
   /** Sends the next batch to a target and resolves to whether delivery has advanced. */
   async #sendNext(progress: TargetProgress): Promise<boolean> {
     const { target } = progress
+    const { callbacks, targets, batchBytesMax } = this.#options
     if (progress.needsEpochBump)
-      progress.needsEpochBump = !(await this.#callbacks.onProducerStateLost(target, progress.ackedSequence))
+      progress.needsEpochBump = !(await callbacks.onProducerStateLost(target, progress.ackedSequence))
     if (progress.needsEpochBump || !this.#isActive(progress)) return false
     // If the topic was deleted, its records may have been returned to the state machine in the meantime.
     progress.ackedSequence = Math.max(progress.ackedSequence, progress.range.deliveredSequence)
-    const outgoing = this.#outbox.nextBatch(
-      target,
-      progress.ackedSequence,
-      progress.committedSequence,
-      this.#batchBytesMax,
-    )
+    const { ackedSequence, committedSequence } = progress
+    const outgoing = this.#outbox.nextBatch(target, ackedSequence, committedSequence, batchBytesMax)
     if (outgoing === null) return false
     const batch = encodeBatch({
       records: outgoing.records,
@@ -187,7 +171,7 @@ export class OutboxSender {
       producerEpoch: outgoing.epoch,
       baseSequence: outgoing.wireSequence,
     })
-    const result = await this.#targets.deliver(target, batch)
+    const result = await targets.deliver(target, batch)
     if (!this.#isActive(progress)) return false
     switch (result.kind) {
       case 'committed':
@@ -207,7 +191,9 @@ export class OutboxSender {
    */
   async #onTopicDeleted({ target, range }: TargetProgress): Promise<boolean> {
     const { deliveredSequence } = range
-    return (await this.#callbacks.onTopicDeleted(target)) && range.deliveredSequence > deliveredSequence
+    return (
+      (await this.#options.callbacks.onTopicDeleted(target)) && range.deliveredSequence > deliveredSequence
+    )
   }
 
   #onAcknowledged(progress: TargetProgress, sequence: number): boolean {
@@ -224,7 +210,7 @@ export class OutboxSender {
   async #reportAcknowledged(progress: TargetProgress): Promise<void> {
     const { target, ackedSequence } = progress
     while (this.#isActive(progress) && progress.ackedSequence === ackedSequence) {
-      if (await this.#callbacks.onAcknowledged(target, ackedSequence)) return
+      if (await this.#options.callbacks.onAcknowledged(target, ackedSequence)) return
       await this.#backOff(RETRY_MS_MAX)
     }
   }
@@ -239,14 +225,14 @@ export class OutboxSender {
       wireSequence === null ? null : this.#outbox.sequenceOf(target, wireSequence, progress.ackedSequence)
     if (targetSequence !== null && targetSequence >= progress.ackedSequence)
       return this.#onAcknowledged(progress, targetSequence)
-    const fields = { topicId: uuidToString(target.topicId), partition: target.partition }
+    const fields = partitionLogFields(target)
     if (wireSequence === null)
-      this.#logger.warn(
+      this.#options.logger.warn(
         'a partition has no producer state for a built-in service (such as the scheduler), which is expected on a replica created after its earlier records were deleted; unacknowledged records may be written twice',
         fields,
       )
     else
-      this.#logger.error(
+      this.#options.logger.error(
         'a partition lost records that a built-in service (such as the scheduler) had written; resending them may create duplicates',
         fields,
       )
@@ -255,6 +241,6 @@ export class OutboxSender {
   }
 
   #backOff(delayMs: number): Promise<void> {
-    return sleep(this.#environment, delayMs * (0.5 + this.#environment.random()))
+    return sleep(this.#options.environment, delayMs * (0.5 + this.#options.environment.random()))
   }
 }

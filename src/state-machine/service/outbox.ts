@@ -1,3 +1,4 @@
+import { getOrCreate, groupBy, partitionPoint, sumBy } from '../../base/collections.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { StateMap } from '../state-map.ts'
 import { MemoryPool } from './memory-account.ts'
@@ -92,26 +93,21 @@ export class Outbox {
    * charged to the user of each target's first effect.
    */
   eventsFor(effects: readonly Effect[], timestamp: number): EffectsEvent[] {
-    const byTarget = new Map<string, EffectRecord[]>()
-    const firstEffects: Effect[] = []
-    for (const effect of effects) {
-      const { target, records } = effect
-      const key = partitionKey(target)
-      const existing = byTarget.get(key)
-      if (existing !== undefined) existing.push(...records)
-      else if (records.length > 0) {
-        byTarget.set(key, [...records])
-        firstEffects.push(effect)
+    const nonEmpty = effects.filter(({ records }) => records.length > 0)
+    const byTarget = groupBy(nonEmpty, ({ target }) => partitionKey(target))
+    return Array.from(byTarget, ([key, group]) => {
+      const { target, user } = group[0]!
+      const firstSequence = this.#targets.get(key)?.nextSequence ?? 0
+      const records = group.flatMap((effect) => effect.records)
+      return {
+        kind: 'effects',
+        target,
+        firstSequence,
+        timestamp,
+        records,
+        ...(user !== undefined && { user }),
       }
-    }
-    return firstEffects.map(({ target, user }) => ({
-      kind: 'effects',
-      target,
-      firstSequence: this.#targets.get(partitionKey(target))?.nextSequence ?? 0,
-      timestamp,
-      records: byTarget.get(partitionKey(target))!,
-      ...(user !== undefined && { user }),
-    }))
+    })
   }
 
   apply(event: InternalEvent): void {
@@ -147,9 +143,6 @@ export class Outbox {
         return
       case 'producer':
         this.producerId = event.producerId
-        return
-      default:
-        return
     }
   }
 
@@ -266,19 +259,12 @@ export class Outbox {
   epochBumpEvent(id: PartitionId, deliveredSequence: number): InternalEvent | null {
     const target = this.#targets.get(partitionKey(id))
     if (target === undefined || (target.epoch > 0 && target.epochStart === deliveredSequence + 1)) return null
-    return {
-      ...toTargetEvent(target),
-      epoch: target.epoch + 1,
-      epochStart: deliveredSequence + 1,
-      deliveredSequence,
-    }
+    const epochStart = deliveredSequence + 1
+    return { ...toTargetEvent(target), epoch: target.epoch + 1, epochStart, deliveredSequence }
   }
 
   #getOrCreateTarget(id: PartitionId, firstSequence: number): TargetState {
-    const key = partitionKey(id)
-    const existing = this.#targets.get(key)
-    if (existing !== undefined) return existing
-    const target: TargetState = {
+    return getOrCreate(this.#targets, partitionKey(id), () => ({
       id,
       epoch: 0,
       epochStart: 0,
@@ -286,9 +272,7 @@ export class Outbox {
       deliveredSequence: firstSequence - 1,
       pending: [],
       byteLength: 0,
-    }
-    this.#targets.set(key, target)
-    return target
+    }))
   }
 
   /**
@@ -304,43 +288,25 @@ export class Outbox {
   }
 
   #charge(target: TargetState, effects: EffectsEvent, sign: 1 | -1): void {
-    const bytes = sign * bytesOf(effects)
+    const bytes = sign * sumBy(effects.records, effectRecordBytes)
     target.byteLength += bytes
     this.#memory.of(effects.user).add(bytes)
   }
 
   #markDelivered(target: TargetState, sequence: number): void {
     target.deliveredSequence = sequence
-    let count = 0
-    for (const effects of target.pending) {
-      if (effects.firstSequence + effects.records.length - 1 > sequence) break
-      this.#charge(target, effects, -1)
-      count++
-    }
-    target.pending.splice(0, count)
+    const delivered = target.pending.splice(0, indexOf(target.pending, sequence + 1))
+    for (const effects of delivered) this.#charge(target, effects, -1)
   }
 }
 
 /** Returns the index of the entry that contains `sequence`, or of the first later entry. */
 function indexOf(pending: readonly EffectsEvent[], sequence: number): number {
-  let low = 0
-  let high = pending.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    const { firstSequence, records } = pending[middle]!
-    if (firstSequence + records.length > sequence) high = middle
-    else low = middle + 1
-  }
-  return low
+  return partitionPoint(pending, ({ firstSequence, records }) => firstSequence + records.length <= sequence)
 }
 
-function toTargetEvent({
-  id,
-  epoch,
-  epochStart,
-  nextSequence,
-  deliveredSequence,
-}: TargetState): OutboxTargetEvent {
+function toTargetEvent(state: TargetState): OutboxTargetEvent {
+  const { id, epoch, epochStart, nextSequence, deliveredSequence } = state
   return { kind: 'target', target: id, epoch, epochStart, nextSequence, deliveredSequence }
 }
 
@@ -355,12 +321,6 @@ function outgoingOf(
 
 function wireSequenceOf(sequence: number, epochStart: number): number {
   return (sequence - epochStart) % WIRE_SEQUENCE_MODULUS
-}
-
-function bytesOf({ records }: EffectsEvent): number {
-  let bytes = 0
-  for (const record of records) bytes += effectRecordBytes(record)
-  return bytes
 }
 
 /** Returns an upper bound on the size of an outbox record, both in a batch and in memory. */

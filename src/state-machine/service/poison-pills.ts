@@ -1,7 +1,6 @@
 import type { LogFields, Logger } from '../../base/logger.ts'
-import { uuidToString } from '../../base/uuid.ts'
 import type { OutboxRecord } from './outbox.ts'
-import type { PartitionId, SourceRecord } from './service-machine.ts'
+import { partitionLogFields, type SourceRecord } from './service-machine.ts'
 
 /** A due timer, identified by a name that stays the same when the state machine is reloaded. */
 interface NamedTimer {
@@ -62,10 +61,6 @@ function keyOf(input: BackgroundInput): string {
 function fieldsOf(input: BackgroundInput): LogFields {
   if (typeof input === 'string') return { timer: input }
   if ('timerName' in input) return { timerId: input.timerName }
-  if ('offset' in input) return { ...partitionFields(input.source), offset: input.offset }
-  return { ...partitionFields(input.target), sequence: input.sequence }
-}
-
-function partitionFields({ topicId, partition }: PartitionId): LogFields {
-  return { topicId: uuidToString(topicId), partition }
+  if ('offset' in input) return { ...partitionLogFields(input.source), offset: input.offset }
+  return { ...partitionLogFields(input.target), sequence: input.sequence }
 }

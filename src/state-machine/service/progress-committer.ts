@@ -1,8 +1,9 @@
 import type { Uuid } from '../../base/uuid.ts'
+import { EMPTY_DECISION } from '../state-machine.ts'
 import type { Inbox } from './inbox.ts'
 import { partitionKey } from './outbox.ts'
 import type { PartitionId } from './service-machine.ts'
-import { internalDecision, type WrapperDecision } from './wrapper-decision.ts'
+import { internalDecision, type WrapperDecision } from './wrapper-command.ts'
 import type { InternalEvent } from './wrapper-event.ts'
 
 /**
@@ -37,21 +38,21 @@ export class ProgressCommitter {
   /**
    * Returns a decision that starts the commit timer, or an empty decision if the timer is already running.
    */
-  schedule<Command, Event, Reply>(): WrapperDecision<Command, Event, Reply> {
-    if (this.#isScheduled) return internalDecision([])
+  schedule(): WrapperDecision<never, never, never> {
+    if (this.#isScheduled) return EMPTY_DECISION
     this.#isScheduled = true
     return {
-      ...internalDecision([]),
+      ...EMPTY_DECISION,
       timers: [{ key: TIMER_KEY, delayMs: COMMIT_INTERVAL_MS, command: { kind: 'commit-progress' } }],
     }
   }
 
-  onTimer<Command, Event, Reply>(): WrapperDecision<Command, Event, Reply> {
+  onTimer(): WrapperDecision<never, never, never> {
     this.#isScheduled = false
     return this.commit()
   }
 
-  commit<Command, Event, Reply>(): WrapperDecision<Command, Event, Reply> {
+  commit(): WrapperDecision<never, never, never> {
     const events: InternalEvent[] = [...this.#inbox.positionEvents()]
     for (const { target, sequence } of this.#acknowledged.values())
       events.push({ kind: 'delivered', target, sequence })

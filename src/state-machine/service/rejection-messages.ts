@@ -29,15 +29,12 @@ export function respRejections(
   pastParticiple: string,
 ): Readonly<Record<Rejected['rejected'], RespLine>> {
   const messages = rejectionMessages(subject, overloaded)
+  const unknownOutcome = `the command may or may not have been ${pastParticiple}`
   return {
     loading: respError(`LOADING ${messages.loading}: try again`),
     truncated: respError(`ERR ${messages.truncated}`),
     overloaded: respError(`BUSY ${messages.overloaded}: try again`),
-    'not-leader': respError(
-      `ERR ${messages['not-leader']}: the command may or may not have been ${pastParticiple}`,
-    ),
-    unavailable: respError(
-      `ERR ${messages.unavailable}: the command may or may not have been ${pastParticiple}`,
-    ),
+    'not-leader': respError(`ERR ${messages['not-leader']}: ${unknownOutcome}`),
+    unavailable: respError(`ERR ${messages.unavailable}: ${unknownOutcome}`),
   }
 }

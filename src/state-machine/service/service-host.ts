@@ -17,9 +17,13 @@ import { isRejected, type OverloadCounts, type Rejected } from '../pending-reque
 import type { EventCodec, Rejection } from '../state-machine.ts'
 import type { TimerListener, TimerQueueHandle } from '../timers/timer-queue.ts'
 import { authorizedLookups, authorizedTopics } from './authorized-topics.ts'
-import { fenceProblem, tokenNeverIssuedProblem } from './fence-problem.ts'
-import { isFenceRejection, type ResolvedFence } from './fencing-token-store.ts'
-import { idempotencyProblem, isIdempotencyRejection } from './idempotency-problem.ts'
+import {
+  fenceProblem,
+  isFenceRejection,
+  type ResolvedFence,
+  tokenNeverIssuedProblem,
+} from './fencing-token-store.ts'
+import { idempotencyProblem, isIdempotencyRejection } from './idempotency-store.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import { MemoryBudget, type MemoryUsage } from './memory-budget.ts'
 import { type EffectTargets, OutboxSender } from './outbox-sender.ts'
@@ -36,6 +40,7 @@ import type { SourceTopics } from './source-topics.ts'
 import { createMissingTopics, TimerDispatcher } from './timer-dispatcher.ts'
 import type {
   LimitsReply,
+  OutgoingEffects,
   PositionReply,
   RetentionReply,
   SourceStart,
@@ -43,7 +48,6 @@ import type {
   WrapperQuery,
   WrapperReply,
 } from './wrapper-command.ts'
-import type { OutgoingEffects } from './wrapper-decision.ts'
 import { type WrapperEvent, wrapperCodec } from './wrapper-event.ts'
 
 /** Opens a timer queue for each state machine instance. Implemented by `TimerService`. */
@@ -263,7 +267,15 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
   ): ServiceWorker | undefined {
     const { access, startWorker, environment, logger, lookups, sender, sourceTopics } = this.#options
     return startWorker?.(machine, {
-      submit: (command) => runtime.submit({ kind: 'command', command }) as Promise<Reply | Rejected>,
+      submit(command) {
+        let decided: unknown
+        const committed = runtime.submit({
+          kind: 'command',
+          command,
+          onDecided: (reply) => (decided = reply),
+        })
+        return { decided: decided as Reply | undefined, committed }
+      },
       saturatedTopics: () => quotas.saturatedTopics(),
       isOutboxFull: (user) => quotas.isUserFull(user),
       sourceTopics: authorizedTopics(sourceTopics!, access),

@@ -1,8 +1,9 @@
-import type { Uuid } from '../../base/uuid.ts'
+import type { LogFields } from '../../base/logger.ts'
+import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import type { SourceConfig } from '../../extensions/api/source-option.ts'
 import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { Owner } from '../../security/model/owner.ts'
-import type { Decision, DecisionContext } from '../state-machine.ts'
+import type { Decision, DecisionContext, TimerChange } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import type { PartitionMemory } from './memory-budget.ts'
 import type { Actor, DefinitionStatus, DenialChecks, DenialOf } from './service-access.ts'
@@ -12,6 +13,11 @@ import type { ServiceSample } from './service-metric.ts'
 export interface PartitionId {
   readonly topicId: Uuid
   readonly partition: number
+}
+
+/** Returns the fields that identify a partition in a log message. */
+export function partitionLogFields({ topicId, partition }: PartitionId): LogFields {
+  return { topicId: uuidToString(topicId), partition }
 }
 
 /** A state machine's consumed positions in the partitions of one topic. */
@@ -32,6 +38,11 @@ export interface EffectRecord {
   readonly key: Buffer | null
   readonly value: Buffer | null
   readonly headers?: readonly RecordHeader[]
+}
+
+/** Returns a record header with a UTF-8 value. */
+export function textHeader(key: string, text: string): RecordHeader {
+  return { key, value: Buffer.from(text) }
 }
 
 /**
@@ -125,6 +136,25 @@ export interface ServiceDecision<Command, Event, Reply>
    * and the record is offered again later.
    */
   readonly missingTopic?: MissingTopic
+}
+
+/** The decision that does nothing. */
+export const NO_CHANGE: ServiceDecision<never, never, never> = { events: [] }
+
+/** Returns a decision that stores `events`, if any, and replies to one request. */
+export function replyWith<const Reply, const Event = never>(
+  requestId: number,
+  reply: Reply,
+  events: readonly Event[] = [],
+): ServiceDecision<never, Event, Reply> {
+  return { events, replies: [{ requestId, reply }] }
+}
+
+/** Returns a decision that only sets or cancels one timer. */
+export function timerOnly<const Command>(
+  timer: TimerChange<Command>,
+): ServiceDecision<Command, never, never> {
+  return { events: [], timers: [timer] }
 }
 
 /** A topic that a decision needs. It is created only if `actor` may create it. */

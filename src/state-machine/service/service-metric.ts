@@ -16,3 +16,14 @@ export interface ServiceSample {
   readonly labels: Readonly<Record<string, string>>
   readonly value: number
 }
+
+/** Declares one metric for each field of a service's statistics. All of them have the same `labels`. */
+export function metricsByField<Field extends string>(
+  specs: Record<Field, readonly [name: string, type: ServiceMetric['type'], help: string]>,
+  labels: readonly string[] = [],
+): readonly (ServiceMetric & { readonly field: Field })[] {
+  return (Object.keys(specs) as Field[]).map((field) => {
+    const [name, type, help] = specs[field]
+    return { name, type, labels, help, field }
+  })
+}

@@ -3,7 +3,6 @@ import type { HttpSender } from '../../base/http-sender.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { Keyring } from '../../security/model/keyring.ts'
-import type { Rejected } from '../pending-requests.ts'
 import type { AuthorizedLookups } from './authorized-topics.ts'
 import type { ServiceAccess } from './service-access.ts'
 import type { SourceTopics } from './source-topics.ts'
@@ -11,10 +10,11 @@ import type { SourceTopics } from './source-topics.ts'
 /** The dependencies that the host provides to a service's background worker. */
 export interface WorkerContext<Command, Reply> {
   /**
-   * Submits a command to the worker's own state machine. The state changes synchronously, and the promise
-   * resolves when the change is committed.
+   * Submits a command to the worker's own state machine, which decides and applies it synchronously.
+   * `decided` is the uncommitted reply, or undefined if the command did not run or its reply is deferred.
+   * `committed` resolves when the change is committed or its outcome is unknown.
    */
-  submit(command: Command): Promise<Reply | Rejected>
+  submit(command: Command): { readonly decided: Reply | undefined; readonly committed: Promise<unknown> }
   /**
    * Returns the topics that have filled their share of the outbox. The worker should hold back records for
    * them.

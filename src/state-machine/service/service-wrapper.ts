@@ -2,9 +2,9 @@ import type { Uuid } from '../../base/uuid.ts'
 import { ANONYMOUS } from '../../security/model/access-control.ts'
 import type { HostedMachine } from '../machine-runtime.ts'
 import type { CheckpointSizes } from '../rolling-checkpoint.ts'
-import type { DecisionContext } from '../state-machine.ts'
-import { FencingTokenStore, type ResolvedFence } from './fencing-token-store.ts'
-import { IdempotencyStore, type UserIdempotencyKey } from './idempotency-store.ts'
+import { type DecisionContext, EMPTY_DECISION } from '../state-machine.ts'
+import { FencingTokenStore, isFenceRejection } from './fencing-token-store.ts'
+import { IdempotencyStore } from './idempotency-store.ts'
 import { Inbox, type SourcePosition, type SourceSlice } from './inbox.ts'
 import { LogStartValidator } from './log-start-validator.ts'
 import { type PartitionMemory, unlimitedMemory } from './memory-budget.ts'
@@ -20,26 +20,28 @@ import {
   UNRESTRICTED_ACCESS,
 } from './service-access.ts'
 import { ServiceContextFactory } from './service-context-factory.ts'
-import type {
-  Effect,
-  EffectRouter,
-  FoundRecord,
-  PartitionId,
-  RecordReference,
-  ServiceContext,
-  ServiceDecision,
-  ServiceMachine,
+import {
+  type Effect,
+  type EffectRouter,
+  NO_CHANGE,
+  type RecordReference,
+  type ServiceContext,
+  type ServiceDecision,
+  type ServiceMachine,
 } from './service-machine.ts'
 import type { ServiceSample } from './service-metric.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-sizes.ts'
-import type { SourceStart, WrapperCommand, WrapperQuery, WrapperReply } from './wrapper-command.ts'
 import {
   internalDecision,
   type OutgoingEffects,
+  type SourceStart,
   serviceDecision,
   toWrapperTimer,
+  type WrapperCommand,
   type WrapperDecision,
-} from './wrapper-decision.ts'
+  type WrapperQuery,
+  type WrapperReply,
+} from './wrapper-command.ts'
 import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
 
 type ClientCommand<Command> = Extract<WrapperCommand<Command>, { kind: 'command' }>
@@ -73,7 +75,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     >
 {
   readonly isAtomic = true
-  readonly checkpointSizes?: CheckpointSizes
+  readonly checkpointSizes: CheckpointSizes | undefined
   readonly memory: PartitionMemory
   readonly outbox: Outbox
   readonly quotas: OutboxQuotas
@@ -114,14 +116,9 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     this.#idempotency = new IdempotencyStore(memory.responses)
     this.#fencingTokens = new FencingTokenStore(memory.fences)
     const { inbox, quotas } = this
-    this.#contextFactory = new ServiceContextFactory({
-      routeOf,
-      access,
-      inbox,
-      quotas,
-      storesReply: this.#idempotency.storesReply,
-    })
-    if (sizes.checkpoint !== undefined) this.checkpointSizes = sizes.checkpoint
+    const { storesReply } = this.#idempotency
+    this.#contextFactory = new ServiceContextFactory({ routeOf, access, inbox, quotas, storesReply })
+    this.checkpointSizes = sizes.checkpoint
   }
 
   isOverloaded(command: WrapperCommand<Command>): boolean {
@@ -142,10 +139,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   ): WrapperDecision<Command, Event, Reply> {
     this.#currentInput = null
     this.#contextFactory.reset()
-    if (command.kind === 'command')
-      return command.fence === undefined
-        ? this.#decideCommand(command, requestId, context)
-        : this.#decideFenced(command, command.fence, requestId, context)
+    if (command.kind === 'command') return this.#decideCommand(command, requestId, context)
     if (command.kind === 'consume') return this.#consume(command.slice, requestId, context)
     if (command.kind === 'source-start')
       return this.#decideSourceStart(command, requestId, this.#contextFactory.create(context))
@@ -154,62 +148,34 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return { ...outcome, replies: [...outcome.replies, { requestId, reply: { position: null } }] }
   }
 
+  /**
+   * Handles a command from a client or worker. Its fencing token is stored in the same batch as its events, so
+   * no write by an earlier lock holder can follow them.
+   */
   #decideCommand(
-    request: ClientCommand<Command>,
+    { command, principal, idempotency, fence, onDecided }: ClientCommand<Command>,
     requestId: number,
     baseContext: DecisionContext,
   ): WrapperDecision<Command, Event, Reply> {
-    const context = this.#contextFactory.create(baseContext, request.principal)
-    return request.idempotency === undefined
-      ? this.#toWrapperDecision(this.#machine.decide(request.command, requestId, context), context)
-      : this.#decideIdempotent(
-          request.command,
-          { ...request.idempotency, user: userOf(request) },
-          requestId,
-          context,
-        )
-  }
-
-  /**
-   * Handles a command that has a fencing token. The token is stored in the same batch as the command's
-   * events, so no write by an earlier lock holder can follow them.
-   */
-  #decideFenced(
-    command: ClientCommand<Command>,
-    fence: ResolvedFence,
-    requestId: number,
-    context: DecisionContext,
-  ): WrapperDecision<Command, Event, Reply> {
+    const context = this.#contextFactory.create(baseContext, principal)
+    const user = principal ?? ANONYMOUS.name
+    const userKey = idempotency && { ...idempotency, user }
     // A retry gets its original reply, even if the lock has a new holder.
-    const user = userOf(command)
-    if (
-      command.idempotency !== undefined &&
-      this.#idempotency.has({ ...command.idempotency, user }, context.wallMs)
-    )
-      return this.#decideCommand(command, requestId, context)
-    const rejection = this.#fencingTokens.rejection(fence)
-    if (rejection !== null) return { ...internalDecision([]), replies: [{ requestId, reply: rejection }] }
-    const outcome = this.#decideCommand(command, requestId, context)
-    const tokenEvent = this.#fencingTokens.eventFor(fence, user)
-    return tokenEvent === null
-      ? outcome
-      : { ...outcome, events: [...outcome.events, { internal: tokenEvent, event: null }] }
-  }
-
-  #decideIdempotent(
-    command: Command,
-    userKey: UserIdempotencyKey,
-    requestId: number,
-    context: ServiceContext,
-  ): WrapperDecision<Command, Event, Reply> {
-    const earlyReply = this.#idempotency.begin(userKey, requestId, context.wallMs)
-    if (earlyReply !== null) return { ...internalDecision([]), replies: [{ requestId, reply: earlyReply }] }
-    const outcome = this.#toWrapperDecision(this.#machine.decide(command, requestId, context), context)
-    const deferred =
-      outcome.events.length === 0 ? null : this.#idempotency.deferredReplyEvent(requestId, context.wallMs)
-    return deferred === null
-      ? outcome
-      : { ...outcome, events: [...outcome.events, { internal: deferred, event: null }] }
+    const isFenced = fence !== undefined && !(userKey && this.#idempotency.has(userKey, context.wallMs))
+    const earlyReply =
+      (isFenced ? this.#fencingTokens.rejection(fence) : null) ??
+      (userKey ? this.#idempotency.begin(userKey, requestId, context.wallMs) : null)
+    const outcome =
+      earlyReply === null
+        ? this.#toWrapperDecision(this.#machine.decide(command, requestId, context), context)
+        : { ...EMPTY_DECISION, replies: [{ requestId, reply: earlyReply }] }
+    onDecided?.(outcome.replies.find((entry) => entry.requestId === requestId)?.reply)
+    if ((userKey === undefined && !isFenced) || isFenceRejection(earlyReply)) return outcome
+    const trailer = [
+      outcome.events.length > 0 ? this.#idempotency.deferredReplyEvent(requestId, context.wallMs) : null,
+      isFenced ? this.#fencingTokens.eventFor(fence, user) : null,
+    ].filter((event) => event !== null)
+    return { ...outcome, events: [...outcome.events, ...internalDecision(trailer).events] }
   }
 
   #decideInternal(
@@ -225,25 +191,19 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
           context,
           (id, serviceContext) =>
             this.#withInput(this.#timerInput(id), () =>
-              this.#decideTimer(id, serviceContext, command.records?.get(id)),
+              this.#trackMissingTopic(this.#machine.due!(id, serviceContext, command.records?.get(id))),
             ),
-          () => internalDecision([]),
+          () => EMPTY_DECISION,
         )
-      case 'timer':
+      case 'timer': {
+        const serviceContext = this.#contextFactory.create(context)
+        const decide = () =>
+          this.#toWrapperDecision(this.#machine.decide(command.command, -1, serviceContext), context)
         // This timer handles whichever requests arrived in one iteration. An error fails only those requests,
         // so the timer is never a poison pill.
-        if (command.isEndOfIteration)
-          return this.#toWrapperDecision(
-            this.#machine.decide(command.command, -1, this.#contextFactory.create(context)),
-            context,
-          )
-        if (this.#poisonPills.has(command.key)) return internalDecision([])
-        return this.#withInput(command.key, () =>
-          this.#toWrapperDecision(
-            this.#machine.decide(command.command, -1, this.#contextFactory.create(context)),
-            context,
-          ),
-        )
+        if (command.isEndOfIteration) return decide()
+        return this.#poisonPills.has(command.key) ? EMPTY_DECISION : this.#withInput(command.key, decide)
+      }
       case 'acknowledged':
         this.quotas.onAcknowledged(command.target)
         this.#progress.onAcknowledged(command.target, command.sequence)
@@ -252,12 +212,12 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
           : this.#progress.schedule()
       case 'producer-state-lost': {
         const restart = this.outbox.epochBumpEvent(command.target, command.sequence)
-        return restart === null ? internalDecision([]) : internalDecision([restart])
+        return restart === null ? EMPTY_DECISION : internalDecision([restart])
       }
       case 'topic-deleted':
         return this.topicIds().has(command.topicId)
           ? this.#returnUndeliverable(command.topicId, context)
-          : internalDecision([])
+          : EMPTY_DECISION
       case 'limit':
         return internalDecision(this.inbox.limitEvents(command))
       case 'producer':
@@ -271,29 +231,25 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return { timerName: this.#machine.timerName?.(id) ?? String(id) }
   }
 
-  #decideTimer(
-    id: number,
-    context: ServiceContext,
-    record: FoundRecord | null | undefined,
-  ): ServiceDecision<Command, Event, Reply> {
-    const decision = this.#machine.due!(id, context, record)
-    if (decision.missingTopic !== undefined)
-      this.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
+  #trackMissingTopic<Decision extends ServiceDecision<Command, Event, Reply>>(decision: Decision): Decision {
+    const { missingTopic } = decision
+    if (missingTopic !== undefined) this.missingTopics.set(missingTopic.name, missingTopic.actor)
     return decision
   }
 
   #decideSourceStart(
-    {
+    start: SourceStart,
+    requestId: number,
+    context: ServiceContext,
+  ): WrapperDecision<Command, Event, Reply> {
+    const {
       source,
       startOffset,
       desiredStartOffset,
       isFormer,
       isClientDeletion = false,
       isPausedOnly,
-    }: SourceStart,
-    requestId: number,
-    context: ServiceContext,
-  ): WrapperDecision<Command, Event, Reply> {
+    } = start
     // Unconsumed records are still needed, unless the service no longer reads this source.
     const consumedOffset = isFormer ? Number.POSITIVE_INFINITY : (this.inbox.positionOf(source)?.offset ?? 0)
     const neededFrom = Math.min(
@@ -355,15 +311,13 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   resume(context: DecisionContext): WrapperDecision<Command, Event, Reply> {
     this.#idempotency.removeExpired(context.wallMs)
     const resumed = this.#machine.resume?.(this.#contextFactory.create(context))
-    const outcome =
-      resumed === undefined
-        ? internalDecision<Command, Event, Reply>([])
-        : this.#toWrapperDecision(resumed, context)
-    const pending = [...this.outbox.pendingTargets()].flatMap((target) => this.#pendingEffects(target))
-    const events = [
-      ...this.logStart.acceptanceEvents().map((internal) => ({ internal, event: null })),
-      ...outcome.events,
-    ]
+    const outcome = this.#toWrapperDecision(resumed ?? NO_CHANGE, context)
+    // The sender must deliver all records that earlier leaders left in the outbox.
+    const pending = Array.from(this.outbox.pendingTargets(), (target) => ({
+      target,
+      lastSequence: this.outbox.rangeOf(target)!.nextSequence - 1,
+    }))
+    const events = [...internalDecision(this.logStart.acceptanceEvents()).events, ...outcome.events]
     return { ...outcome, events, effects: [...pending, ...(outcome.effects ?? [])] }
   }
 
@@ -438,13 +392,13 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     if (heldFrom.has(partitionKey(target))) return undefined
     const decision = this.#machine.undeliverable?.({ target, records: [record] }, context)
     if (decision?.missingTopic === undefined) return decision
-    this.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
+    this.#trackMissingTopic(decision)
     heldFrom.set(partitionKey(target), sequence)
     return undefined
   }
 
   #removeTopic(topicId: Uuid): WrapperDecision<Command, Event, Reply> {
-    if (this.outbox.pendingRecords(topicId, 1).length > 0) return internalDecision([])
+    if (this.outbox.pendingRecords(topicId, 1).length > 0) return EMPTY_DECISION
     // Sequences restart if a decision based on stale metadata writes to this topic again.
     this.#progress.removeTopic(topicId)
     const events = this.#machine.topicDeleted?.(topicId) ?? []
@@ -471,15 +425,12 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     const isPartlyConsumed = slice.digest !== undefined && from > fromOffset
     const isPoison = slice.digest !== undefined && this.#poisonPills.has({ source, offset: fromOffset })
     if (isGap || isPartlyConsumed || isPoison || (current !== null && endOffset <= from))
-      return { ...internalDecision([]), replies: [{ requestId, reply: { position: current } }] }
+      return { ...EMPTY_DECISION, replies: [{ requestId, reply: { position: current } }] }
     const missed = (current?.missed ?? 0) + Math.max(0, Math.min(startOffset, endOffset) - from)
     const needsPersisting = () => current === null || missed > current.missed
     const digestEvents = slice.digest === undefined ? [] : this.#consumeDigest(slice, context)
     if (digestEvents === null)
-      return {
-        ...internalDecision([]),
-        replies: [{ requestId, reply: { position: current, isTooCoarse: true } }],
-      }
+      return { ...EMPTY_DECISION, replies: [{ requestId, reply: { position: current, isTooCoarse: true } }] }
     return this.#decideEach(
       records,
       context,
@@ -493,7 +444,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
         if (hasEvents || needsPersisting())
           return { ...internalDecision([{ kind: 'position', ...position }]), replies }
         this.inbox.advance(position)
-        return { ...this.#progress.schedule<Command, Event, Reply>(), replies }
+        return { ...this.#progress.schedule(), replies }
       },
       digestEvents,
     )
@@ -504,11 +455,8 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     { source, fromOffset, digest }: SourceSlice,
     context: DecisionContext,
   ): readonly Event[] | null {
-    const decide = () =>
-      this.#machine.consumeDigest!(
-        digest,
-        this.#contextFactory.create(context, this.#contextFactory.userOf(source)),
-      )
+    const serviceContext = this.#contextFactory.create(context, this.#contextFactory.userOf(source))
+    const decide = () => this.#machine.consumeDigest!(digest, serviceContext)
     return this.#withInput({ source, offset: fromOffset }, decide)
   }
 
@@ -547,7 +495,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
         }
         const next = (bytes: number) => step(index + 1, bytes)
         const decision = decide(inputs[index]!, serviceContext)
-        if (decision === undefined) return { ...internalDecision([]), next }
+        if (decision === undefined) return { ...EMPTY_DECISION, next }
         for (const effect of decision.effects ?? []) {
           effects.push(effect)
           for (const record of effect.records) effectBytes += effectRecordBytes(record)
@@ -598,14 +546,4 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     }
     return { ...outcome, effects: outgoing }
   }
-
-  /** Returns the notification that makes the sender deliver all pending records of a target partition. */
-  #pendingEffects(target: PartitionId): OutgoingEffects[] {
-    const range = this.outbox.rangeOf(target)
-    return range === null ? [] : [{ target, lastSequence: range.nextSequence - 1 }]
-  }
-}
-
-function userOf({ principal }: ClientCommand<unknown>): string {
-  return principal ?? ANONYMOUS.name
 }

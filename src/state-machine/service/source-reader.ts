@@ -1,12 +1,13 @@
 import { AssertionError } from '../../base/assert.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { errorFields, type Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { uuidToString } from '../../base/uuid.ts'
+import { backoffMs } from '../../base/timing.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
 import type { Rejected } from '../pending-requests.ts'
 import type { SourcePosition, SourceSlice } from './inbox.ts'
-import type { PartitionId, SourceRecord } from './service-machine.ts'
+import { type PartitionId, partitionLogFields, type SourceRecord } from './service-machine.ts'
 import type { SourceDigest } from './source-digest.ts'
 import type { SourceLog } from './source-log.ts'
 import { readSourceRecords } from './source-records.ts'
@@ -48,6 +49,18 @@ export type SourceDispatchMode =
   | { readonly partitionOf: (record: SourceRecord) => number | null }
   | { readonly createDigest: (isFineGrained: boolean) => SourceDigest }
 
+interface SourceReaderOptions {
+  readonly source: SourceLog
+  readonly consumers: SourceConsumers
+  readonly dispatchMode: SourceDispatchMode
+  /** Where a state machine starts if it has no position in the source, like Kafka's `auto.offset.reset`. */
+  readonly startsAt: 'earliest' | 'latest'
+  /** Polled before each read. No records are delivered while it returns true. */
+  readonly isPaused?: () => boolean
+  readonly environment: Environment
+  readonly logger: Logger
+}
+
 /** A range read from the source, before it is split between the state machines. */
 interface Chunk {
   readonly endOffset: number
@@ -63,8 +76,8 @@ interface ConsumerState {
   consumedOffset: number
   /** The monotonic time until which the state machine is skipped after a rejection. */
   retryAtMs: number
-  /** The delay to apply after the next 'overloaded' rejection. */
-  overloadBackoffMs: number
+  /** The number of 'overloaded' rejections since the position last advanced. */
+  overloadCount: number
 }
 
 /** The maximum number of reads per digest, which amounts to a few MB and tens of milliseconds. */
@@ -86,12 +99,7 @@ const STUCK_RETRY_MS = 30_000
  */
 export class SourceReader {
   readonly #source: SourceLog
-  readonly #consumers: SourceConsumers
-  readonly #dispatchMode: SourceDispatchMode
-  readonly #startsAt: 'earliest' | 'latest'
-  readonly #isPaused: () => boolean
-  readonly #environment: Environment
-  readonly #logger: Logger
+  readonly #options: SourceReaderOptions
   readonly #states: ConsumerState[] = []
   #unsubscribe: () => void = () => {}
   #isReading = false
@@ -107,32 +115,11 @@ export class SourceReader {
   #untilOffset = Number.POSITIVE_INFINITY
   #onDrained: () => void = () => {}
 
-  constructor(options: {
-    source: SourceLog
-    consumers: SourceConsumers
-    dispatchMode: SourceDispatchMode
-    /** Where a state machine starts if it has no position in the source, like Kafka's `auto.offset.reset`. */
-    startsAt: 'earliest' | 'latest'
-    /** Polled before each read. No records are delivered while it returns true. */
-    isPaused?: () => boolean
-    environment: Environment
-    logger: Logger
-  }) {
+  constructor(options: SourceReaderOptions) {
     this.#source = options.source
-    this.#consumers = options.consumers
-    this.#dispatchMode = options.dispatchMode
-    this.#startsAt = options.startsAt
-    this.#isPaused = options.isPaused ?? (() => false)
-    this.#environment = options.environment
-    this.#logger = options.logger
+    this.#options = options
     for (let partition = 0; partition < options.consumers.partitionCount; partition++)
-      this.#states.push({
-        partition,
-        offset: null,
-        consumedOffset: 0,
-        retryAtMs: 0,
-        overloadBackoffMs: RETRY_MS,
-      })
+      this.#states.push({ partition, offset: null, consumedOffset: 0, retryAtMs: 0, overloadCount: 0 })
   }
 
   start(): void {
@@ -175,7 +162,7 @@ export class SourceReader {
     if (this.#isReading || this.#isClosed) return
     this.#isReading = true
     // Yield explicitly: the loop never waits for I/O if the records are cached and cause no events.
-    const timeSlice = new TimeSlice(this.#environment)
+    const timeSlice = new TimeSlice(this.#options.environment)
     try {
       while (this.#hasMore && !this.#isClosed) {
         this.#hasMore = false
@@ -200,14 +187,9 @@ export class SourceReader {
     const fields = errorFields(error)
     if (this.#isClosed || fields.reason === this.#loggedReason) return
     this.#loggedReason = fields.reason
-    const { topicId, partition } = this.#source.id
-    this.#logger.error(
+    this.#options.logger.error(
       'a built-in service (such as counters or delayed records) failed to read a topic partition that it consumes; retrying',
-      {
-        topicId: uuidToString(topicId),
-        partition,
-        ...fields,
-      },
+      { ...partitionLogFields(this.#source.id), ...fields },
     )
   }
 
@@ -225,15 +207,15 @@ export class SourceReader {
         this.#onDrained()
       return false
     }
-    if (this.#isPaused()) {
+    if (this.#options.isPaused?.()) {
       this.#scheduleRetry()
       return false
     }
     const fromOffset = Math.max(startOffset, Math.min(...lagging.map(({ offset }) => offset!)))
-    const timeSlice = new TimeSlice(this.#environment)
-    const chunk = await ('partitionOf' in this.#dispatchMode
-      ? this.#readRecords(fromOffset, this.#dispatchMode.partitionOf)
-      : this.#readDigest(fromOffset, this.#dispatchMode.createDigest, lagging, timeSlice))
+    const timeSlice = new TimeSlice(this.#options.environment)
+    const chunk = await ('partitionOf' in this.#options.dispatchMode
+      ? this.#readRecords(fromOffset, this.#options.dispatchMode.partitionOf)
+      : this.#readDigest(fromOffset, this.#options.dispatchMode.createDigest, lagging, timeSlice))
     const endOffset = Math.min(chunk.endOffset, this.#endOffsetMax)
     // Even a slice without records is delivered, so that lagging state machines learn which offsets they
     // missed.
@@ -254,14 +236,9 @@ export class SourceReader {
     partitionOf: (record: SourceRecord) => number | null,
   ): Promise<Chunk> {
     const { endOffset, records } = await readSourceRecords(this.#source, fromOffset)
-    const recordsByPartition = new Map<number, SourceRecord[]>()
-    for (const record of records) {
-      const partition = record.offset < this.#endOffsetMax ? partitionOf(record) : null
-      if (partition === null) continue
-      const existing = recordsByPartition.get(partition)
-      if (existing === undefined) recordsByPartition.set(partition, [record])
-      else existing.push(record)
-    }
+    const recordsByPartition = groupBy(records, (record) =>
+      record.offset < this.#endOffsetMax ? partitionOf(record) : null,
+    )
     return { endOffset, partOf: (partition) => ({ records: recordsByPartition.get(partition) ?? [] }) }
   }
 
@@ -296,25 +273,24 @@ export class SourceReader {
   }
 
   async #deliver(consumer: ConsumerState, slice: SourceSlice): Promise<void> {
-    const result = await this.#consumers.consume(consumer.partition, slice)
+    const result = await this.#options.consumers.consume(consumer.partition, slice)
     if (result === 'too-coarse') this.#needsFineGrained = true
     else if (result === null) this.#backOff(consumer)
     else if ('rejected' in result) {
       if (result.rejected !== 'overloaded') return this.#backOff(consumer)
-      this.#backOff(consumer, consumer.overloadBackoffMs)
-      consumer.overloadBackoffMs = Math.min(OVERLOAD_BACKOFF_MS_MAX, 2 * consumer.overloadBackoffMs)
+      this.#backOff(consumer, backoffMs(consumer.overloadCount++, RETRY_MS, OVERLOAD_BACKOFF_MS_MAX))
     }
     // The position did not advance, so the state machine is stuck at a record that it cannot process.
     else if (result.offset === consumer.offset) this.#backOff(consumer, STUCK_RETRY_MS)
     else {
       consumer.offset = consumer.consumedOffset = result.offset
-      consumer.overloadBackoffMs = RETRY_MS
+      consumer.overloadCount = 0
     }
   }
 
   /** Returns the consumers that are not backing off, after fetching any unknown positions. */
   async #availableConsumers(): Promise<ConsumerState[]> {
-    const nowMs = this.#environment.monotonicMs()
+    const nowMs = this.#options.environment.monotonicMs()
     const ready = this.#states.filter(({ retryAtMs }) => retryAtMs <= nowMs)
     if (ready.length < this.#states.length) this.#scheduleRetry()
     await Promise.all(
@@ -325,12 +301,12 @@ export class SourceReader {
 
   async #fetchPosition(consumer: ConsumerState): Promise<void> {
     const { id, startOffset, lastStableOffset } = this.#source
-    let position: ConsumeResult | Rejected = await this.#consumers.positionOf(consumer.partition, id)
+    let position: ConsumeResult | Rejected = await this.#options.consumers.positionOf(consumer.partition, id)
     if (position === null) {
       // Persist the initial position with an empty slice, so that a restart does not choose a different one.
-      const offset = this.#startsAt === 'earliest' ? startOffset : lastStableOffset
+      const offset = this.#options.startsAt === 'earliest' ? startOffset : lastStableOffset
       const slice = { source: id, fromOffset: offset, endOffset: offset, startOffset, records: [] }
-      position = await this.#consumers.consume(consumer.partition, slice)
+      position = await this.#options.consumers.consume(consumer.partition, slice)
     }
     if (position === null || position === 'too-coarse' || 'rejected' in position) this.#backOff(consumer)
     else consumer.offset = consumer.consumedOffset = position.offset
@@ -338,12 +314,12 @@ export class SourceReader {
 
   #backOff(consumer: ConsumerState, delayMs = RETRY_MS): void {
     consumer.offset = null
-    consumer.retryAtMs = this.#environment.monotonicMs() + delayMs
+    consumer.retryAtMs = this.#options.environment.monotonicMs() + delayMs
     this.#scheduleRetry()
   }
 
   #scheduleRetry(): void {
-    this.#retryTimer ??= this.#environment.setTimer(RETRY_MS, () => {
+    this.#retryTimer ??= this.#options.environment.setTimer(RETRY_MS, () => {
       this.#retryTimer = null
       void this.#read()
     })

@@ -1,3 +1,4 @@
+import { chunksOf, getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
@@ -120,18 +121,13 @@ export class TimerDispatcher {
   }
 
   #queueOf(source: PartitionId): LookupQueue {
-    const key = partitionKey(source)
-    const existing = this.#queues.get(key)
-    if (existing !== undefined) return existing
-    const queue: LookupQueue = {
+    return getOrCreate(this.#queues, partitionKey(source), () => ({
       source,
       pending: [],
       batchSize: BATCH_SIZE_MAX,
       isReading: false,
       unavailableSinceMs: null,
-    }
-    this.#queues.set(key, queue)
-    return queue
+    }))
   }
 
   async #drain(queue: LookupQueue): Promise<void> {
@@ -157,12 +153,11 @@ export class TimerDispatcher {
       }
       queue.batchSize = Math.min(BATCH_SIZE_MAX, queue.batchSize + Math.ceil(queue.batchSize / 8))
       queue.pending = queue.pending.slice(batch.length)
-      const ids = [...records.keys()]
-      for (let from = 0; from < ids.length; from += TIMERS_PER_COMMAND_MAX) {
+      for (const ids of chunksOf(records.keys(), TIMERS_PER_COMMAND_MAX)) {
         if (timeSlice.isExpired) await timeSlice.next()
         while (!this.#isClosed && this.#isCongested) await sleep(environment, CONGESTION_POLL_MS)
         if (this.#isClosed) return
-        this.#submit({ kind: 'due', ids: ids.slice(from, from + TIMERS_PER_COMMAND_MAX), records })
+        this.#submit({ kind: 'due', ids, records })
       }
     }
     this.#queues.delete(partitionKey(queue.source))

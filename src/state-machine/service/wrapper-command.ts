@@ -1,9 +1,12 @@
 import type { Uuid } from '../../base/uuid.ts'
 import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
+import type { HostedDecision } from '../machine-runtime.ts'
+import { EMPTY_DECISION, END_OF_ITERATION, type TimerChange } from '../state-machine.ts'
 import type { FenceRejection, ResolvedFence } from './fencing-token-store.ts'
 import type { IdempotencyRejection } from './idempotency-store.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import type { FoundRecord, PartitionId } from './service-machine.ts'
+import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
 
 /**
  * A command to a `ServiceWrapper`, from a client of the service or from the host's source readers, timers and
@@ -21,6 +24,8 @@ export type WrapperCommand<Command> =
       readonly principal?: string
       readonly idempotency?: IdempotencyKey
       readonly fence?: ResolvedFence
+      /** Receives the reply synchronously, before it is committed. Such a command cannot be forwarded. */
+      readonly onDecided?: (reply: unknown) => void
     }
   | { readonly kind: 'consume'; readonly slice: SourceSlice }
   /**
@@ -113,3 +118,43 @@ export type WrapperQuery<Query> =
   | { readonly kind: 'limits'; readonly source?: PartitionId }
   /** Succeeds if the partition has a leader whose state machine is serving. */
   | { readonly kind: 'ping' }
+
+/**
+ * Notifies the outbox sender that the records for `target` up to and including `lastSequence` are committed
+ * and may be sent.
+ */
+export interface OutgoingEffects {
+  readonly target: PartitionId
+  readonly lastSequence: number
+}
+
+/**
+ * The result of a command to a `ServiceWrapper`. It combines the service's events and replies with the wrapper's
+ * bookkeeping.
+ */
+export type WrapperDecision<Command, Event, Reply> = HostedDecision<
+  WrapperCommand<Command>,
+  WrapperEvent<Event>,
+  Reply | WrapperReply,
+  OutgoingEffects
+>
+
+/** Returns a decision that only writes the given bookkeeping events. */
+export function internalDecision(events: readonly InternalEvent[]): WrapperDecision<never, never, never> {
+  return { events: events.map((internal) => ({ internal, event: null })), replies: [], timers: [] }
+}
+
+/** Returns a decision that only writes the given events of the service's state machine. */
+export function serviceDecision<Event>(events: readonly Event[]): WrapperDecision<never, Event, never> {
+  return { ...EMPTY_DECISION, events: events.map((event) => ({ internal: null, event })) }
+}
+
+/** Wraps the command of a service's timer in a `WrapperCommand`. */
+export function toWrapperTimer<Command>(change: TimerChange<Command>): TimerChange<WrapperCommand<Command>> {
+  if (change.delayMs === null) return change
+  const { key, command, delayMs } = change
+  return {
+    ...change,
+    command: { kind: 'timer', key, command, isEndOfIteration: delayMs === END_OF_ITERATION },
+  }
+}

@@ -3,7 +3,6 @@ import { type Uuid, uuidFromBytes } from '../../base/uuid.ts'
 import type { Fence } from '../../broker/model/fencing-token.ts'
 import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
 import type { RecordHeader } from '../../protocol/records.ts'
-import { ANONYMOUS } from '../../security/model/access-control.ts'
 import type { EventCodec } from '../state-machine.ts'
 import type { EffectRecord, PartitionId } from './service-machine.ts'
 
@@ -138,14 +137,8 @@ function encodeFields(event: InternalEvent): unknown[] {
           ? [key, value]
           : [key, value, headers.map((header) => [header.key, header.value])],
       )
-      return [
-        0,
-        ...encodePartitionId(event.target),
-        event.firstSequence,
-        event.timestamp,
-        records,
-        event.user ?? null,
-      ]
+      const { target, firstSequence, timestamp, user = null } = event
+      return [0, ...encodePartitionId(target), firstSequence, timestamp, records, user]
     }
     case 'delivered':
       return [1, ...encodePartitionId(event.target), event.sequence]
@@ -170,39 +163,28 @@ function encodeFields(event: InternalEvent): unknown[] {
   }
 }
 
-function encodePartitionId({ topicId, partition }: PartitionId): [Buffer, number] {
+/** Returns the two MessagePack fields that identify a partition in a stored event. */
+export function encodePartitionId({ topicId, partition }: PartitionId): [Buffer, number] {
   return [Buffer.from(topicId, 'latin1'), partition]
 }
 
 /** Decodes an internal event, or returns null for an unknown type from a newer version. */
 function decodeFields(fields: unknown[]): InternalEvent | null {
   const numberAt = (index: number) => fields[index] as number
-  const userAt = (index: number) => (fields[index] as string | undefined) ?? ANONYMOUS.name
   const id = () => ({ topicId: uuidFromBytes(fields[1] as Buffer, 0), partition: numberAt(2) })
   switch (fields[0]) {
     case 0: {
       const records = (fields[5] as EncodedRecord[]).map(decodeRecord)
       const charged = typeof fields[6] === 'string' ? { user: fields[6] } : {}
-      return {
-        kind: 'effects',
-        target: id(),
-        firstSequence: numberAt(3),
-        timestamp: numberAt(4),
-        records,
-        ...charged,
-      }
+      const [firstSequence, timestamp] = [numberAt(3), numberAt(4)]
+      return { kind: 'effects', target: id(), firstSequence, timestamp, records, ...charged }
     }
     case 1:
       return { kind: 'delivered', target: id(), sequence: numberAt(3) }
-    case 2:
-      return {
-        kind: 'target',
-        target: id(),
-        epoch: numberAt(3),
-        epochStart: numberAt(4),
-        nextSequence: numberAt(5),
-        deliveredSequence: numberAt(6),
-      }
+    case 2: {
+      const [epoch, epochStart, nextSequence, deliveredSequence] = fields.slice(3) as EncodedTarget
+      return { kind: 'target', target: id(), epoch, epochStart, nextSequence, deliveredSequence }
+    }
     case 3:
       return { kind: 'topic-deleted', topicId: uuidFromBytes(fields[1] as Buffer, 0) }
     case 4:
@@ -212,11 +194,11 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
     case 6: {
       const [, key, requestHash] = fields as [number, string, string]
       const reply = copyOf(fields[4] as Buffer | null)
-      return { kind: 'reply', user: userAt(5), key, requestHash, atMs: numberAt(3), reply }
+      return { kind: 'reply', user: fields[5] as string, key, requestHash, atMs: numberAt(3), reply }
     }
     case 7: {
       const [, lock, token, evictedLock] = fields as [number, string, number, string | null]
-      return { kind: 'token', user: userAt(4), lock, token, evictedLock }
+      return { kind: 'token', user: fields[4] as string, lock, token, evictedLock }
     }
     case 8:
       return { kind: 'limit', source: id(), untilOffset: fields[3] as number | null }
@@ -227,6 +209,7 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
   }
 }
 
+type EncodedTarget = [number, number, number, number]
 type EncodedRecord = [Buffer | null, Buffer | null, [string, Buffer | null][]?]
 
 /**

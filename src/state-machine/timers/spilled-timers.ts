@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { TIMER_BLOCK_BYTES, TIMERS_PER_BLOCK, type TimerBlockStore } from './timer-block-store.ts'
@@ -122,9 +123,7 @@ export class SpilledTimers {
       return
     }
     wheel.dropFirst(slot, TIMERS_PER_BLOCK)
-    const blockIds = this.#blockIdsBySlot.get(startMs)
-    if (blockIds === undefined) this.#blockIdsBySlot.set(startMs, [blockId])
-    else blockIds.push(blockId)
+    getOrCreate(this.#blockIdsBySlot, startMs, () => []).push(blockId)
     this.#firstMs = Math.min(this.#firstMs, startMs)
     this.#blockCount++
   }

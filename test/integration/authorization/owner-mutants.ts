@@ -57,7 +57,7 @@ export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] 
     'a paused topic is still counted',
     'is counted',
     'src/state-machine/service/source-reader.js',
-    'if (this.#isPaused())',
+    'if (this.#options.isPaused?.())',
     'if (false)',
   ),
   mutant(

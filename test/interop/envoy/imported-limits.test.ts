@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { decodeProtobuf, encodeProtobuf } from '../../../src/base/protobuf.ts'
 import { convertEnvoyConfig } from '../../../src/cli/limit/envoy-config.ts'
-import { rlsGrpcMethod } from '../../../src/extensions/rate-limiter/envoy/rls-grpc-method.ts'
+import { rlsGrpcMethod } from '../../../src/extensions/rate-limiter/envoy/rls-handler.ts'
 import { rlsJsonRoute } from '../../../src/extensions/rate-limiter/envoy/rls-json-route.ts'
 import { limitCheckRoute } from '../../../src/extensions/rate-limiter/http/check-route.ts'
 import { LimitChecker } from '../../../src/extensions/rate-limiter/local/limit-checker.ts'

@@ -140,16 +140,19 @@ export class SimulatedLeader {
     })
   }
 
-  #submit(process: SimulatedProcess, command: WebhookCommand): Promise<WebhookReply | Rejected> {
-    if (process !== this.process || this.#worker === null) return Promise.resolve({ rejected: 'not-leader' })
+  #submit(process: SimulatedProcess, command: WebhookCommand) {
+    const rejected = { decided: undefined, committed: Promise.resolve() }
+    if (process !== this.process || this.#worker === null) return rejected
     this.submitCount++
-    if (this.rejection !== null) return Promise.resolve({ rejected: this.rejection })
-    return new Promise((resolve) => {
-      this.#decide(command, resolve)
+    if (this.rejection !== null) return rejected
+    let decided: WebhookReply | undefined
+    const committed = new Promise((resolve) => {
+      decided = this.#decide(command, resolve)
       process.setTimer(COMMIT_TIMEOUT_MS, () => resolve({ rejected: 'unavailable' }))
       const end = this.#committedCount + this.#decided.length
       process.setTimer(1 + this.#random.below(this.#commitMsMax), () => this.#commitTo(process, end))
     })
+    return { decided, committed }
   }
 
   #commitTo(process: SimulatedProcess, end: number): void {

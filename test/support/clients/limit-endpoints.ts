@@ -1,11 +1,11 @@
 import { decodeProtobuf, encodeProtobuf } from '../../../src/base/protobuf.ts'
 import type { HttpRoute } from '../../../src/extensions/api/http-route.ts'
 import type { RespCommand } from '../../../src/extensions/api/resp-command.ts'
-import { rlsGrpcMethod } from '../../../src/extensions/rate-limiter/envoy/rls-grpc-method.ts'
+import { rlsGrpcMethod } from '../../../src/extensions/rate-limiter/envoy/rls-handler.ts'
 import { rlsJsonRoute } from '../../../src/extensions/rate-limiter/envoy/rls-json-route.ts'
 import { limitCheckRoute } from '../../../src/extensions/rate-limiter/http/check-route.ts'
 import type { LimitChecker } from '../../../src/extensions/rate-limiter/local/limit-checker.ts'
-import { limitCheckCommand } from '../../../src/extensions/rate-limiter/resp/limit-check-command.ts'
+import { limitCheckCommand } from '../../../src/extensions/rate-limiter/resp/resp-commands.ts'
 import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
 import { httpRequest } from '../fakes/http-request.ts'
 

@@ -32,7 +32,7 @@ export function counterCommands(port: CounterPort): readonly RespCommand[] {
     requires: WRITE_FIRST_KEY,
     handle(call) {
       const by = getAmount(call)
-      return typeof by === 'object' ? by : counters.add(call, by)
+      return typeof by === 'object' ? by : counters.submit(call, (name) => ({ kind: 'add', name, by }))
     },
   })
   return [
@@ -47,14 +47,14 @@ export function counterCommands(port: CounterPort): readonly RespCommand[] {
       usage: 'key',
       summary: 'Returns the value of a counter',
       requires: READ_ALL_KEYS,
-      handle: (call) => counters.get(call),
+      handle: (call) => counters.submit(call, (name) => ({ kind: 'get', name }), String),
     },
     {
       name: 'MGET',
       usage: 'key ...',
       summary: 'Returns the values of one or more counters',
       requires: READ_ALL_KEYS,
-      handle: (call) => counters.getAll(call),
+      handle: (call) => counters.submitForEachKey(call, (name) => ({ kind: 'get', name }), String),
     },
     {
       name: 'EXISTS',

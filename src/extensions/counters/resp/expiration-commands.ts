@@ -22,25 +22,20 @@ export function expirationCommands(counters: RespCounters): readonly RespCommand
       summary:
         'Sets the expiration time of a counter in seconds; returns 1, or 0 if the counter does not exist',
       requires: DELETE_FIRST_KEY,
-      handle(call) {
-        const counter = counters.parseTarget(call, 0)
-        const seconds = call.integer(1)
-        if ('sign' in counter) return counter
-        if (seconds === null) return NOT_AN_INTEGER_ERROR
-        if (seconds > EXPIRE_SECONDS_MAX) return INVALID_EXPIRE_TIME_ERROR
-        return counters.change(counter, [{ kind: 'expire', name: counter.name, seconds }])
-      },
+      handle: (call) =>
+        counters.change(call, (name) => {
+          const seconds = call.integer(1)
+          if (seconds === null) return NOT_AN_INTEGER_ERROR
+          if (seconds > EXPIRE_SECONDS_MAX) return INVALID_EXPIRE_TIME_ERROR
+          return [{ kind: 'expire', name, seconds }]
+        }),
     },
     {
       name: 'PERSIST',
       usage: 'key',
       summary: 'Removes the expiration time of a counter; returns 1 if it had one, otherwise 0',
       requires: DELETE_FIRST_KEY,
-      handle(call) {
-        const counter = counters.parseTarget(call, 0)
-        if ('sign' in counter) return counter
-        return counters.change(counter, [{ kind: 'persist', name: counter.name }])
-      },
+      handle: (call) => counters.change(call, (name) => [{ kind: 'persist', name }]),
     },
     {
       name: 'TTL',

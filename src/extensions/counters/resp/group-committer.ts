@@ -1,3 +1,4 @@
+import { groupBy } from '../../../base/collections.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
 import type { Principal } from '../../../security/model/access-control.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
@@ -124,12 +125,7 @@ export class GroupCommitter {
   }
 
   async #submitGroup(group: readonly PendingCounterChange[]): Promise<void> {
-    const byNamespace = new Map<string, PendingCounterChange[]>()
-    for (const pending of group) {
-      const existing = byNamespace.get(pending.namespace)
-      if (existing === undefined) byNamespace.set(pending.namespace, [pending])
-      else existing.push(pending)
-    }
+    const byNamespace = groupBy(group, ({ namespace }) => namespace)
     await Promise.all(
       [...byNamespace].map(([namespace, pending]) => this.#submitToNamespace(namespace, pending)),
     )

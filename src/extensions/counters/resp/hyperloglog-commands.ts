@@ -4,7 +4,7 @@ import { RESP_OK, type RespCall, type RespCommand, type RespLine } from '../../a
 import type { CounterChange } from '../state/counter-change-batch.ts'
 import type { SketchMerger } from '../worker/sketch-merger.ts'
 import { keyPermissions } from './counter-key-parser.ts'
-import type { CounterTarget, RespCounters } from './resp-counters.ts'
+import type { RespCounters } from './resp-counters.ts'
 
 const WRITE_FIRST_KEY = keyPermissions('write', 0, 1)
 
@@ -20,10 +20,7 @@ export function hyperLogLogCommands(counters: RespCounters, merger: SketchMerger
       summary:
         "Adds elements to a counter's distinct count (HyperLogLog); returns 1 if the estimate changed, otherwise 0",
       requires: WRITE_FIRST_KEY,
-      handle(call) {
-        const counter = counters.parseTarget(call, 0)
-        return 'sign' in counter ? counter : counters.change(counter, elementUpdates(call, counter.name))
-      },
+      handle: (call) => counters.change(call, (name) => elementUpdates(call, name)),
     },
     {
       name: 'PFCOUNT',
@@ -42,11 +39,9 @@ export function hyperLogLogCommands(counters: RespCounters, merger: SketchMerger
         'Merges the distinct elements of the other listed counters into the distinct count (HyperLogLog) of the first',
       requires: (call) => [...WRITE_FIRST_KEY(call), ...keyPermissions('read', 1)(call)],
       async handle(call) {
-        const target = counters.parseTarget(call, 0)
         const union = await readUnion(counters, merger, call)
         if ('sign' in union) return union
-        const { name } = target as CounterTarget
-        const reply = await counters.change(target as CounterTarget, [
+        const reply = await counters.change(call, (name) => [
           { kind: 'union', name, encoded: union.encode() },
         ])
         return typeof reply === 'number' ? RESP_OK : reply
@@ -55,7 +50,7 @@ export function hyperLogLogCommands(counters: RespCounters, merger: SketchMerger
   ]
 }
 
-function elementUpdates(call: RespCall, name: string): readonly CounterChange[] {
+function elementUpdates(call: RespCall, name: string): CounterChange[] {
   return Array.from({ length: call.count - 1 }, (_, index) => {
     const key = elementHash(call.bytes(index + 1))
     return { kind: 'sketch-update', name, sketch: 'uniques', key, by: 1 }

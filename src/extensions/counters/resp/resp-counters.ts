@@ -5,18 +5,12 @@ import { respRejections } from '../../../state-machine/service/rejection-message
 import { type RespCall, type RespLine, type RespValue, respError } from '../../api/resp-command.ts'
 import type { CounterChange, CounterChangeError, CounterChangeResult } from '../state/counter-change-batch.ts'
 import { CounterKeyParser, type ParsedCounterKey } from './counter-key-parser.ts'
-import type { CounterPort } from './group-committer.ts'
-import { GroupCommitterPool } from './group-committer-pool.ts'
+import { type CounterPort, GroupCommitter } from './group-committer.ts'
 
 /** The Redis error for an argument that is not an integer. */
 export const NOT_AN_INTEGER_ERROR = respError('ERR value is not an integer or out of range')
 
 const OVERFLOW_ERROR = respError('ERR increment or decrement would overflow')
-
-/** The counter that a Redis command targets, and the user who sent the command. */
-export interface CounterTarget extends ParsedCounterKey {
-  readonly principal: Principal
-}
 
 const REJECTIONS = respRejections('counters', 'the counter service is overloaded', 'counted')
 
@@ -28,32 +22,20 @@ type ReplyFormatter = (value: Int64, encoded?: Buffer) => RespValue
  * replies.
  */
 export class RespCounters {
-  readonly #committers: GroupCommitterPool
+  readonly #port: CounterPort
+  /** One per partition, created on first use. */
+  readonly #committers = new Map<string, GroupCommitter>()
   readonly #keys = new CounterKeyParser()
 
   constructor(port: CounterPort) {
-    this.#committers = new GroupCommitterPool(port)
+    this.#port = port
   }
 
-  /** Increments the counter named by the first argument, and returns its new value. */
-  add(call: RespCall, by: Int64): RespValue | Promise<RespValue> {
+  /** Submits one operation on the counter that the first argument names. */
+  submit(call: RespCall, createChange: (name: string) => CounterChange, formatReply = integerReply) {
     const counter = this.#keys.parse(call, 0)
-    return 'sign' in counter
-      ? counter
-      : this.#submit(counter, call.principal, { kind: 'add', name: counter.name, by }, integerReply)
-  }
-
-  /** Returns the value of the counter named by the first argument (Redis GET). */
-  get(call: RespCall): RespValue | Promise<RespValue> {
-    const counter = this.#keys.parse(call, 0)
-    return 'sign' in counter
-      ? counter
-      : this.#submit(counter, call.principal, { kind: 'get', name: counter.name }, String)
-  }
-
-  /** Returns the values of all counters named by the arguments (Redis MGET). */
-  async getAll(call: RespCall): Promise<RespValue> {
-    return await this.submitForEachKey(call, (name) => ({ kind: 'get', name }), String)
+    if ('sign' in counter) return counter
+    return this.#submit(counter, call.principal, createChange(counter.name), formatReply)
   }
 
   /** Reads or deletes the named counters, and returns how many existed (Redis EXISTS and DEL). */
@@ -89,19 +71,17 @@ export class RespCounters {
     return replies.find(isError) ?? replies
   }
 
-  /** Parses the argument at `index` as a counter key. Returns a Redis error if the key is invalid. */
-  parseTarget(call: RespCall, index: number): CounterTarget | RespLine {
-    const counter = this.#keys.parse(call, index)
-    return 'sign' in counter ? counter : { ...counter, principal: call.principal }
-  }
-
   /**
-   * Submits operations on one counter in order. Returns 1 if any of them changed the counter, 0 if none did,
-   * or the first error.
+   * Submits operations in order on the counter that the first argument names. Returns 1 if any of them changed
+   * the counter, 0 if none did, or the first error. `createChanges` may return an error instead.
    */
-  async change(counter: CounterTarget, changes: readonly CounterChange[]): Promise<RespValue> {
+  async change(call: RespCall, createChanges: (name: string) => CounterChange[] | RespLine) {
+    const counter = this.#keys.parse(call, 0)
+    if ('sign' in counter) return counter
+    const changes = createChanges(counter.name)
+    if ('sign' in changes) return changes
     const replies = await Promise.all(
-      changes.map((change) => this.#submit(counter, counter.principal, change, integerReply)),
+      changes.map((change) => this.#submit(counter, call.principal, change, integerReply)),
     )
     return replies.find(isError) ?? (replies.includes(1) ? 1 : 0)
   }
@@ -117,7 +97,11 @@ export class RespCounters {
         if ('value' in result) resolve(formatReply(result.value, result.encoded))
         else resolve(isRejected(result) ? REJECTIONS[result.rejected] : errorReply(result))
       }
-      this.#committers.enqueue(machineKey, { namespace, change, principal, respond, fail: reject })
+      const { environment } = this.#port
+      if (environment === null) return respond({ rejected: 'loading' })
+      if (!this.#committers.has(machineKey))
+        this.#committers.set(machineKey, new GroupCommitter(this.#port, environment, machineKey))
+      this.#committers.get(machineKey)!.enqueue({ namespace, change, principal, respond, fail: reject })
     })
   }
 }

@@ -6,7 +6,7 @@ import type { MemoryReservations } from './memory-reservations.ts'
 import { ContributionChanges } from './multi-cluster/contribution-changes.ts'
 import type { NamespaceState } from './namespace-state.ts'
 import type { SketchUnion, SketchUpdate } from './sketches/sketch-changes.ts'
-import { DistinctWindowChanges } from './windows/distinct-window-changes.ts'
+import { DistinctWindowChanges } from './windows/distinct-window-store.ts'
 import { type CalendarCache, WindowChanges } from './windows/window-changes.ts'
 
 /** An amount to add to a named counter. */

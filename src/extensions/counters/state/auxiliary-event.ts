@@ -3,7 +3,6 @@ import type { ExpirationEntry } from './expiration/counter-expiration.ts'
 import type { CounterHistory } from './history/counter-history.ts'
 import type { Contribution, Contributions } from './multi-cluster/contributions.ts'
 import type { SettingsRecord } from './settings/namespace-settings.ts'
-import type { DistinctWindowEvent } from './windows/distinct-window-event.ts'
 
 /** A counter's name and the time of its last change, in Unix seconds. */
 export type CounterTouch = readonly [name: string, atS: number]
@@ -74,11 +73,23 @@ export function encodeAuxiliaryEvent({ kind, namespace, ...payload }: AuxiliaryE
 }
 
 /** Decodes an array from the counter log. Returns null if its type ID is not that of an `AuxiliaryEvent`. */
-export function decodeAuxiliaryEvent([
-  typeId,
-  namespace,
-  payload,
-]: readonly unknown[]): AuxiliaryEvent | null {
+export function decodeAuxiliaryEvent(fields: readonly unknown[]): AuxiliaryEvent | null {
+  const [typeId, namespace, payload] = fields
   const kind = KIND_BY_TYPE_ID.get(typeId as number)
   return kind === undefined ? null : ({ kind, namespace, ...(payload as object) } as AuxiliaryEvent)
 }
+
+/**
+ * A log event that updates a counter's sliding-window distinct count. `nowS` is the event's creation time in
+ * Unix seconds.
+ */
+export type DistinctWindowEvent = { readonly name: string } & (
+  | /** Replaces the counter's entire sliding-window sketch. */ {
+      readonly kind: 'distinct-window'
+      readonly encoded: Buffer
+    }
+  /** Adds elements, given as a flat list of (element hash, seconds before `nowS`) pairs. */
+  | { readonly kind: 'seen'; readonly nowS: number; readonly seen: readonly number[] }
+  /** Adds all elements of a serialized HyperLogLog sketch, with the time `nowS`. */
+  | { readonly kind: 'elements-merged'; readonly nowS: number; readonly encoded: Buffer }
+)

@@ -1,7 +1,7 @@
+import { chunksOf } from '../../../base/collections.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { AuxiliaryChanges } from './auxiliary-changes.ts'
-import type { CounterTouch } from './auxiliary-event.ts'
-import type { CounterEvent } from './counter-event.ts'
+import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from './counter-event.ts'
 import { historyBytes, withDirectIncrement } from './history/counter-history.ts'
 import type { MemoryReservations } from './memory-reservations.ts'
 import {
@@ -11,21 +11,18 @@ import {
   withLocalContribution,
 } from './multi-cluster/contributions.ts'
 import type { NamespaceState } from './namespace-state.ts'
-import { type DistinctWindow, DistinctWindowStore } from './windows/distinct-window-store.ts'
+import { applyDistinctWindowEvent, removeDistinctWindow } from './windows/distinct-window-store.ts'
 import { CalendarCache } from './windows/window-changes.ts'
 import { WindowSums, type WindowTotal } from './windows/window-sums.ts'
 
 /** The estimated memory of one counter's last-changed timestamp. */
 const TOUCH_BYTES = 72
-/** The maximum number of counters in one checkpoint event. */
-const CHECKPOINT_ENTRIES_MAX = 100
 
 /**
  * Maintains the state that accompanies counter values: time windows, last-changed times, histories and
  * per-cluster contributions. The data lives in each `NamespaceState` and is charged to its memory account.
  */
 export class AuxiliaryStore {
-  readonly #distinctWindows = new DistinctWindowStore()
   readonly #calendars = new CalendarCache()
   /**
    * The highest local contribution epoch among deleted counters. A re-created counter gets a higher epoch.
@@ -43,17 +40,6 @@ export class AuxiliaryStore {
   /** Returns the epoch for a new local contribution to a multi-cluster counter. */
   #nextEpoch({ wallMs }: ServiceContext): number {
     return Math.max(Math.floor(wallMs), this.#lastDeletedEpoch + 1)
-  }
-
-  /** Returns the event that starts tracking time-window sums for a counter. */
-  trackWindowsEvent(
-    namespace: string,
-    stored: NamespaceState,
-    name: string,
-    { wallMs }: ServiceContext,
-  ): CounterEvent {
-    const zone = stored.settings?.config.zone ?? null
-    return { kind: 'window-sums', namespace, name, sums: [Math.floor(wallMs / 1_000)], zone }
   }
 
   /**
@@ -87,14 +73,6 @@ export class AuxiliaryStore {
     return sums?.sumOver(windowS, Math.floor(wallMs / 1_000), this.#calendars.daysIn(sums.zone)) ?? null
   }
 
-  /**
-   * Returns the distinct elements added to a counter since `atS` (Unix seconds). The window starts later if
-   * the data does not reach back that far.
-   */
-  elementsSince(stored: NamespaceState, name: string, atS: number): DistinctWindow {
-    return this.#distinctWindows.since(stored, name, atS)
-  }
-
   /** Applies a log event to a counter namespace. Ignores event types that this store does not handle. */
   apply(event: CounterEvent, stored: NamespaceState): void {
     switch (event.kind) {
@@ -112,13 +90,12 @@ export class AuxiliaryStore {
         this.#updateSums(stored, event.name, (sums) => sums.rewindTo(event.atS, event.day))
         return
       case 'windows-dropped':
-        this.#removeSums(stored, event.name)
-        this.#distinctWindows.remove(stored, event.name)
+        this.#removeWindows(stored, event.name)
         return
       case 'distinct-window':
       case 'seen':
       case 'elements-merged':
-        this.#distinctWindows.apply(event, stored)
+        applyDistinctWindowEvent(event, stored)
         return
       case 'touched':
         for (const [name, atS] of event.touched) {
@@ -153,8 +130,7 @@ export class AuxiliaryStore {
 
   /** Removes the windows, history, contributions and last-changed time of a deleted counter. */
   remove(stored: NamespaceState, name: string): void {
-    this.#removeSums(stored, name)
-    this.#distinctWindows.remove(stored, name)
+    this.#removeWindows(stored, name)
     this.#releasePartsMemory(stored, name)
     this.#lastDeletedEpoch = Math.max(this.#lastDeletedEpoch, stored.parts.get(name)?.own?.epoch ?? 0)
     stored.parts.delete(name)
@@ -175,9 +151,10 @@ export class AuxiliaryStore {
     memory.add(sums.byteLength - before)
   }
 
-  #removeSums({ windowSums, memory }: NamespaceState, name: string): void {
-    memory.add(-(windowSums.get(name)?.byteLength ?? 0))
-    windowSums.delete(name)
+  #removeWindows(stored: NamespaceState, name: string): void {
+    stored.memory.add(-(stored.windowSums.get(name)?.byteLength ?? 0))
+    stored.windowSums.delete(name)
+    removeDistinctWindow(stored, name)
   }
 
   /** Releases the memory charged for a counter's per-cluster contributions, without removing them. */
@@ -193,15 +170,10 @@ export class AuxiliaryStore {
   *checkpoint(namespace: string, stored: NamespaceState): Generator<CounterEvent, void, undefined> {
     for (const [name, sums] of stored.windowSums.checkpointEntries())
       yield { kind: 'window-sums', namespace, name, sums: sums.serialize(), zone: sums.zone }
-    yield* this.#distinctWindows.checkpoint(namespace, stored)
-    let touched: CounterTouch[] = []
-    for (const touch of stored.lastChangedS.checkpointEntries()) {
-      touched.push(touch)
-      if (touched.length < CHECKPOINT_ENTRIES_MAX) continue
+    for (const [name, sketch] of stored.distinctWindows.checkpointEntries())
+      yield { kind: 'distinct-window', namespace, name, encoded: sketch.encode() }
+    for (const touched of chunksOf(stored.lastChangedS.checkpointEntries(), CHECKPOINT_ENTRIES_MAX))
       yield { kind: 'touched', namespace, touched }
-      touched = []
-    }
-    if (touched.length > 0) yield { kind: 'touched', namespace, touched }
     for (const [name, history] of stored.histories.checkpointEntries())
       yield { kind: 'history', namespace, name, history }
     for (const [name, parts] of stored.parts.checkpointEntries())

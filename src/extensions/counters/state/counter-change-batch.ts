@@ -5,16 +5,16 @@ import type { CounterEntry, CounterEvent } from './counter-event.ts'
 import { ExpirationChanges } from './expiration/expiration-changes.ts'
 import { touchesToPersist } from './expiration/idle-expiry.ts'
 import type { CounterLimitError, MemoryReservations } from './memory-reservations.ts'
-import type { Contribution } from './multi-cluster/contributions.ts'
-import type { NamespaceState } from './namespace-state.ts'
+import type { ContributionMerge } from './multi-cluster/contribution-changes.ts'
+import type { NamespaceState, Namespaces } from './namespace-state.ts'
 import type { SketchChanges, SketchUnion, SketchUpdate } from './sketches/sketch-changes.ts'
 import type { SketchKind } from './sketches/sketch-kind.ts'
+import { StagedMap } from './staged-map.ts'
 
 /** An operation on one counter. */
 export type CounterChange =
   | ({ readonly kind: 'add' } & CounterDelta)
-  /** Merges another cluster's contribution to the counter. Repeated or late merges are harmless. */
-  | { readonly kind: 'merge'; readonly name: string; readonly origin: string; readonly part: Contribution }
+  | ContributionMerge
   /** Resets the counter to 0. */
   | { readonly kind: 'reset'; readonly name: string }
   | { readonly kind: 'delete'; readonly name: string }
@@ -130,19 +130,19 @@ export function counterBytes(name: string): number {
  * the results of earlier ones. Many increments to one counter are logged as a single value.
  */
 export class CounterChangeBatch {
-  readonly #namespaces: Pick<ReadonlyMap<string, NamespaceState>, 'get'>
+  readonly #namespaces: Namespaces
   readonly #deleted: CounterEvent[] = []
   readonly #auxiliary: AuxiliaryChanges
   readonly #memory: MemoryReservations
   /** The staged values by namespace and counter name. An undefined value marks a deleted counter. */
-  readonly #values = new Map<string, Map<string, Int64 | undefined>>()
+  readonly #values = new StagedMap<Int64 | undefined>()
 
   readonly #sketches: SketchChanges
   readonly #expirations: ExpirationChanges
 
   /** @param namespaces The stored counter state, before this batch. */
   constructor(
-    namespaces: Pick<ReadonlyMap<string, NamespaceState>, 'get'>,
+    namespaces: Namespaces,
     memory: MemoryReservations,
     auxiliary: AuxiliaryChanges,
     sketches: SketchChanges,
@@ -168,7 +168,7 @@ export class CounterChangeBatch {
         value === undefined ? this.stage(namespace, { kind: 'add', name, by: 0 }, atMs) : { value }
       if ('error' in result) return result
       // Rewrite the value so that a sketch update also restarts the counter's idle TTL.
-      if (stored?.hasTtl === true) this.#set(namespace, name, result.value)
+      if (stored?.hasTtl === true) this.#values.in(namespace).set(name, result.value)
       const sketchResult =
         change.kind === 'sketch-update'
           ? this.#sketches.update(namespace, change)
@@ -177,7 +177,7 @@ export class CounterChangeBatch {
       if (isDistinctCount && 'value' in sketchResult) this.#auxiliary.addElements(namespace, stored, change)
       return sketchResult
     }
-    if (change.kind === 'merge') return this.#merge(namespace, stored, change, atMs)
+    if (change.kind === 'merge') return this.#merge(namespace, change, atMs)
     if (change.kind === 'add') {
       const result = this.#add(namespace, name, value, change.by)
       if ('value' in result && stored?.hasAuxiliaryState === true)
@@ -200,22 +200,18 @@ export class CounterChangeBatch {
         const expiresAtMs = atMs + change.seconds * 1_000
         if (change.seconds > 0)
           return this.#expirations.expireAt(namespace, stored, name, expiresAtMs) ?? { value: 1 }
-        this.#resetOrDelete(namespace, stored, name, 'delete')
+        this.#resetOrDelete(namespace, name, 'delete')
         return { value: 1 }
       }
       default:
-        this.#resetOrDelete(namespace, stored, name, change.kind)
+        this.#resetOrDelete(namespace, name, change.kind)
         return { value }
     }
   }
 
-  #resetOrDelete(
-    namespace: string,
-    stored: NamespaceState | undefined,
-    name: string,
-    kind: 'reset' | 'delete',
-  ): void {
-    this.#set(namespace, name, kind === 'reset' ? 0 : undefined)
+  #resetOrDelete(namespace: string, name: string, kind: 'reset' | 'delete'): void {
+    const stored = this.#namespaces.get(namespace)
+    this.#values.in(namespace).set(name, kind === 'reset' ? 0 : undefined)
     this.#sketches.clear(namespace, name)
     this.#auxiliary.resetOrDelete(namespace, stored, name, kind)
     if (kind === 'reset') return
@@ -229,16 +225,12 @@ export class CounterChangeBatch {
    */
   #deleteIfExpired(namespace: string, stored: NamespaceState | undefined, name: string, nowMs: number): void {
     if (this.#expirations.expirationMsOf(namespace, stored, name) <= nowMs)
-      this.#resetOrDelete(namespace, stored, name, 'delete')
+      this.#resetOrDelete(namespace, name, 'delete')
   }
 
-  #merge(
-    namespace: string,
-    stored: NamespaceState | undefined,
-    { name, origin, part }: Extract<CounterChange, { kind: 'merge' }>,
-    atMs: number,
-  ): CounterChangeResult {
-    const merged = this.#auxiliary.parts.previewMerge(namespace, stored, name, origin, part)
+  #merge(namespace: string, change: ContributionMerge, atMs: number): CounterChangeResult {
+    const { name } = change
+    const merged = this.#auxiliary.parts.previewMerge(namespace, this.#namespaces.get(namespace), change)
     const { parts, by, hasChanged, growthBytes } = merged
     // Skip merges that change nothing. Otherwise periodic merges between clusters would keep idle counters
     // from ever expiring.
@@ -311,19 +303,13 @@ export class CounterChangeBatch {
     if (sum === null) return { error: 'overflow' }
     const rejection = value === undefined ? this.#memory.reserve(namespace, counterBytes(name)) : null
     if (rejection !== null) return rejection
-    this.#set(namespace, name, sum)
+    this.#values.in(namespace).set(name, sum)
     return { value: sum }
   }
 
   #valueOf(namespace: string, name: string): Int64 | undefined {
     const staged = this.#values.get(namespace)
     return staged?.has(name) === true ? staged.get(name) : this.#namespaces.get(namespace)?.counts.get(name)
-  }
-
-  #set(namespace: string, name: string, value: Int64 | undefined): void {
-    const staged = this.#values.get(namespace)
-    if (staged === undefined) this.#values.set(namespace, new Map([[name, value]]))
-    else staged.set(name, value)
   }
 
   /** Returns the log events that persist the staged changes. */

@@ -1,4 +1,5 @@
 import { Packr } from 'msgpackr'
+import { chunksOf } from '../../../base/collections.ts'
 import type { Int64 } from '../../../base/int64.ts'
 import type { EventCodec } from '../../../state-machine/state-machine.ts'
 import {
@@ -36,6 +37,9 @@ export type CounterEvent = { readonly namespace: string } & (
  */
 export type WindowIncrement = readonly [name: string, atS: number, by: Int64, day: number]
 
+/** The maximum number of counters in one checkpoint event. */
+export const CHECKPOINT_ENTRIES_MAX = 100
+
 const packr = new Packr({ useRecords: false })
 
 /**
@@ -66,36 +70,17 @@ export const counterCodec: EventCodec<CounterEvent> = {
       case 1:
         return { kind: 'deleted', namespace, name: fields[2] as string }
       case 2: {
-        const [, , name, sums, zone] = fields as unknown as [
-          2,
-          string,
-          string,
-          SerializedWindowSums,
-          string | null,
-        ]
+        const [name, sums, zone] = fields.slice(2) as unknown as [string, SerializedWindowSums, string | null]
         return { kind: 'window-sums', namespace, name, sums, zone }
       }
-      case 3:
-        return {
-          kind: 'window-increments',
-          namespace,
-          increments: splitIntoTuples<WindowIncrement>(fields, 4),
-        }
+      case 3: {
+        const increments = [...chunksOf(fields.slice(2), 4)] as unknown as WindowIncrement[]
+        return { kind: 'window-increments', namespace, increments }
+      }
       default:
         return decodeAuxiliaryEvent(fields) ?? decodeSketchEvent(fields)
     }
   },
-}
-
-/** Splits the event fields after the namespace into tuples of `size` fields. */
-function splitIntoTuples<Group extends readonly Int64[]>(
-  fields: readonly Int64[],
-  size: number,
-): readonly Group[] {
-  const groups: Group[] = []
-  for (let index = 2; index < fields.length; index += size)
-    groups.push(fields.slice(index, index + size) as readonly Int64[] as Group)
-  return groups
 }
 
 function encodeFields(event: CounterEvent): readonly unknown[] {

@@ -1,10 +1,14 @@
+import { chunksOf } from '../../../base/collections.ts'
 import { type MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
-import type {
-  ServiceContext,
-  ServiceDecision,
-  ServiceMachine,
+import {
+  NO_CHANGE,
+  replyWith,
+  type ServiceContext,
+  type ServiceDecision,
+  type ServiceMachine,
+  timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
@@ -14,15 +18,13 @@ import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { INCREMENTS_METRIC, SKETCHES_METRIC, SKIPPED_RECORDS_METRIC } from '../counter-metrics.ts'
 import { AuxiliaryStore } from './auxiliary-store.ts'
 import {
-  type CounterChange,
   CounterChangeBatch,
-  type CounterChangeResult,
   changeWeight,
   counterBytes,
   type TopicIncrements,
 } from './counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from './counter-command.ts'
-import type { CounterEntry, CounterEvent } from './counter-event.ts'
+import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from './counter-event.ts'
 import { CounterPageScan } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
@@ -34,6 +36,7 @@ import { expiryDenial } from './settings/namespace-settings.ts'
 import { CounterSettingsStore } from './settings/settings-store.ts'
 import { SketchChanges } from './sketches/sketch-changes.ts'
 import { SketchStore } from './sketches/sketch-store.ts'
+import { distinctElementsSince } from './windows/distinct-window-store.ts'
 import { WINDOW_SUMS_BASE_BYTES } from './windows/window-sums.ts'
 
 type Decision = ServiceDecision<CounterCommand, CounterEvent, CounterReply>
@@ -46,8 +49,6 @@ type CatchUpCommand = Extract<CounterCommand, { kind: 'catch-up' }>
  * It amounts to a few milliseconds of work, and fits in one record batch.
  */
 const BATCH_WEIGHT_MAX = 4_000
-/** The maximum number of counters in one checkpoint event. */
-const CHECKPOINT_ENTRIES_MAX = 100
 /** The interval at which a watched counter is polled. */
 const WATCH_INTERVAL_MS = 1_000
 /** The interval at which an exact read checks whether the source topic has been counted to its end. */
@@ -71,7 +72,7 @@ export class CounterMachine
   readonly #reservations: MemoryReservations
   readonly #sketches = new SketchStore()
   readonly #auxiliary = new AuxiliaryStore()
-  readonly #settings: CounterSettingsStore
+  readonly settings: CounterSettingsStore
   readonly #expirations: ExpirationScheduler
   /** The change commands queued in this event loop iteration, with their request IDs. */
   #queued: { readonly requestId: number; readonly command: ChangeCommand; readonly user: string }[] = []
@@ -88,7 +89,7 @@ export class CounterMachine
   constructor(timerQueue: TimerQueue = { add: () => {} }, memory = unlimitedMemory()) {
     this.#memory = memory.state
     this.#reservations = new MemoryReservations(memory.state, this.#namespaces)
-    this.#settings = new CounterSettingsStore(this.#namespaces, memory.settings)
+    this.settings = new CounterSettingsStore(this.#namespaces, memory.settings)
     this.#expirations = new ExpirationScheduler(timerQueue)
   }
 
@@ -96,46 +97,33 @@ export class CounterMachine
     if (command.kind === 'flush') return this.#flush(context)
     if (command.kind === 'catch-up') return this.#catchUp(command, requestId, context)
     if (command.kind === 'page') return this.#page(command, requestId)
-    if (command.kind === 'namespaces') {
-      const namespaces = namespacePage(this.#namespaces, command.page)
-      return { events: [], replies: [{ requestId, reply: { namespaces } }] }
-    }
+    if (command.kind === 'namespaces')
+      return replyWith(requestId, { namespaces: namespacePage(this.#namespaces, command.page) })
     if (command.kind === 'track-windows')
       return this.#trackWindows(command.namespace, command.name, requestId, context)
     if (command.kind === 'snapshot-counters') {
       const { namespace, names } = command
       const snapshots = this.#namespaces.get(namespace)?.snapshotsOf(names) ?? []
-      return {
-        events: [],
-        replies: [{ requestId, reply: { snapshots, until: context.positionsOf(namespace) } }],
-      }
+      return replyWith(requestId, { snapshots, until: context.positionsOf(namespace) })
     }
     if (command.kind === 'parts') return this.#parts(command, requestId, context)
     if (command.kind === 'expire')
       return expireIdleCounters(command, this.#namespaces.get(command.namespace), context)
     if (command.kind === 'configure' || command.kind === 'adopt' || command.kind === 'settings')
-      return this.#settings.decide(command, requestId, context)
+      return this.settings.decide(command, requestId, context)
     if (command.kind === 'snapshot-settings' || command.kind === 'adopt-snapshot')
-      return this.#settings.decideSnapshot(command, requestId, context)
+      return this.settings.decideSnapshot(command, requestId, context)
     if (command.kind === 'watch') {
       const { replyTo, namespace, name } = command
-      if (replyTo !== undefined)
-        return { events: [], replies: [{ requestId: replyTo, reply: this.#value(namespace, name, context) }] }
+      if (replyTo !== undefined) return replyWith(replyTo, this.#value(namespace, name, context))
       const nextCommand: CounterCommand = { ...command, replyTo: requestId }
-      return {
-        events: [],
-        timers: [{ key: `watch ${requestId}`, delayMs: WATCH_INTERVAL_MS, command: nextCommand }],
-      }
+      return timerOnly({ key: `watch ${requestId}`, delayMs: WATCH_INTERVAL_MS, command: nextCommand })
     }
     this.#queued.push({ requestId, command, user: context.principal ?? NO_USER })
     for (const change of command.changes) this.#queuedWeight += changeWeight(change)
     if (this.#queuedWeight >= BATCH_WEIGHT_MAX) return this.#flush(context)
-    if (this.#queued.length > 1) return { events: [] }
-    return { events: [], timers: [{ key: 'settle', delayMs: END_OF_ITERATION, command: { kind: 'flush' } }] }
-  }
-
-  get settings(): CounterSettingsStore {
-    return this.#settings
+    if (this.#queued.length > 1) return NO_CHANGE
+    return timerOnly({ key: 'settle', delayMs: END_OF_ITERATION, command: { kind: 'flush' } })
   }
 
   /**
@@ -206,17 +194,6 @@ export class CounterMachine
     }
   }
 
-  #stage(
-    batch: CounterChangeBatch,
-    namespace: string,
-    change: CounterChange,
-    atMs: number,
-  ): CounterChangeResult {
-    const result = batch.stage(namespace, change, atMs)
-    if (change.kind === 'add' && 'value' in result) this.#countIncrements(namespace, 1)
-    return result
-  }
-
   #countIncrements(namespace: string, count: number): void {
     if (count > 0) this.#incrementCounts.set(namespace, (this.#incrementCounts.get(namespace) ?? 0) + count)
   }
@@ -228,12 +205,8 @@ export class CounterMachine
   #createBatch(context: ServiceContext, isDirect: boolean): CounterChangeBatch {
     const memory = this.#reservations
     const sketches = new SketchChanges(this.#sketches, memory)
-    return new CounterChangeBatch(
-      this.#namespaces,
-      memory,
-      this.#auxiliary.createChanges(context, isDirect, memory),
-      sketches,
-    )
+    const auxiliary = this.#auxiliary.createChanges(context, isDirect, memory)
+    return new CounterChangeBatch(this.#namespaces, memory, auxiliary, sketches)
   }
 
   #catchUp(command: CatchUpCommand, requestId: number, context: ServiceContext): Decision {
@@ -241,28 +214,20 @@ export class CounterMachine
     const deadlineMs = command.deadlineMs ?? context.monotonicMs + CATCH_UP_TIMEOUT_MS
     const offsets = countedOffsets({ topicId, partitionCount: endOffsets.length }, context)
     const isBehind = endOffsets.some((end, partition) => offsets[partition]! < end)
-    if (!isBehind || context.monotonicMs >= deadlineMs)
-      return { events: [], replies: [{ requestId: replyTo, reply: { isBehind } }] }
+    if (!isBehind || context.monotonicMs >= deadlineMs) return replyWith(replyTo, { isBehind })
     const nextCommand: CounterCommand = { ...command, replyTo, deadlineMs }
-    return {
-      events: [],
-      timers: [{ key: `catch up ${replyTo}`, delayMs: CATCH_UP_POLL_MS, command: nextCommand }],
-    }
+    return timerOnly({ key: `catch up ${replyTo}`, delayMs: CATCH_UP_POLL_MS, command: nextCommand })
   }
 
   #trackWindows(namespace: string, name: string, requestId: number, context: ServiceContext): Decision {
     const stored = this.#namespaces.get(namespace)
-    const respond = (reply: CounterReply, events: readonly CounterEvent[] = []) => ({
-      events,
-      replies: [{ requestId, reply }],
-    })
-    if (stored?.windowSums.has(name) === true) return respond({ hasWindows: true })
-    if (stored?.counts.has(name) !== true) return respond({ hasWindows: false })
+    if (stored?.windowSums.has(name) === true) return replyWith(requestId, { hasWindows: true })
+    if (stored?.counts.has(name) !== true) return replyWith(requestId, { hasWindows: false })
     const limit = stored.memory.rejection(WINDOW_SUMS_BASE_BYTES)
-    if (limit !== null) return respond({ hasWindows: false, limit })
-    return respond({ hasWindows: true }, [
-      this.#auxiliary.trackWindowsEvent(namespace, stored, name, context),
-    ])
+    if (limit !== null) return replyWith(requestId, { hasWindows: false, limit })
+    const sums = [Math.floor(context.wallMs / 1_000)] as const
+    const zone = stored.settings?.config.zone ?? null
+    return replyWith(requestId, { hasWindows: true }, [{ kind: 'window-sums', namespace, name, sums, zone }])
   }
 
   #parts(
@@ -273,18 +238,20 @@ export class CounterMachine
     const stored = this.#namespaces.get(command.namespace)
     const { parts, events } = this.#auxiliary.partsOf(stored, command, context)
     const limit = events.length === 0 ? null : stored!.memory.rejection(contributionsBytes(NO_CONTRIBUTIONS))
-    if (limit !== null) return { events: [], replies: [{ requestId, reply: { parts: null, limit } }] }
+    if (limit !== null) return replyWith(requestId, { parts: null, limit })
     return { events, replies: [{ requestId, reply: { parts } }] }
   }
 
   #flush(context: ServiceContext): Decision {
     const batch = this.#createBatch(context, true)
-    const replies = this.#queued.map(({ requestId, user, command: { namespace, changes: requested } }) => {
+    const replies = this.#queued.map(({ requestId, user, command: { namespace, changes } }) => {
       this.#reservations.user = user
-      return {
-        requestId,
-        reply: { changed: requested.map((change) => this.#stage(batch, namespace, change, context.wallMs)) },
-      }
+      const changed = changes.map((change) => {
+        const result = batch.stage(namespace, change, context.wallMs)
+        if (change.kind === 'add' && 'value' in result) this.#countIncrements(namespace, 1)
+        return result
+      })
+      return { requestId, reply: { changed } }
     })
     this.#queued = []
     this.#queuedWeight = 0
@@ -297,13 +264,14 @@ export class CounterMachine
     const scan = inProgress?.scan ?? (stored === undefined ? null : new CounterPageScan(stored, page))
     const replyTo = inProgress?.replyTo ?? requestId
     const counts = scan === null ? [] : scan.step()
-    if (scan === null || counts !== null)
-      return { events: [], replies: [{ requestId: replyTo, reply: { counts: counts ?? [] } }] }
+    if (scan === null || counts !== null) return replyWith(replyTo, { counts: counts ?? [] })
     const nextCommand: CounterCommand = { ...command, inProgress: { scan, replyTo } }
-    return {
-      events: [],
-      timers: [{ key: `page ${replyTo}`, delayMs: END_OF_ITERATION, command: nextCommand, queue: namespace }],
-    }
+    return timerOnly({
+      key: `page ${replyTo}`,
+      delayMs: END_OF_ITERATION,
+      command: nextCommand,
+      queue: namespace,
+    })
   }
 
   query(query: CounterQuery, context: ServiceContext): CounterValue {
@@ -318,7 +286,7 @@ export class CounterMachine
     if (sketch === undefined) return found
     const withSketch = { ...found, encoded: this.#sketches.encode(sketch, namespace, name) }
     if (sketch !== 'uniques' || window === null) return withSketch
-    const distinctWindow = this.#auxiliary.elementsSince(stored!, name, Math.max(window.sinceS, sinceS))
+    const distinctWindow = distinctElementsSince(stored!, name, Math.max(window.sinceS, sinceS))
     return { ...withSketch, distinctWindow }
   }
 
@@ -356,7 +324,7 @@ export class CounterMachine
       if (stored.counts.delete(event.name)) stored.memory.add(-counterBytes(event.name))
       this.#auxiliary.remove(stored, event.name)
       this.#expirations.remove(stored, event.name)
-    } else if (event.kind === 'configured') this.#settings.apply(event, stored)
+    } else if (event.kind === 'configured') this.settings.apply(event, stored)
     else if (event.kind === 'expirations') this.#expirations.apply(event, stored)
     else this.#auxiliary.apply(event, stored)
   }
@@ -373,17 +341,11 @@ export class CounterMachine
 
   *checkpoint(): Generator<CounterEvent, void, undefined> {
     yield* this.#sketches.checkpoint()
-    yield* this.#settings.checkpointDeleted()
+    yield* this.settings.checkpointDeleted()
     for (const [namespace, stored] of this.#namespaces.checkpointEntries()) {
-      yield* this.#settings.checkpoint(namespace, stored)
-      let counts: CounterEntry[] = []
-      for (const count of stored.counts.checkpointEntries()) {
-        counts.push(count)
-        if (counts.length < CHECKPOINT_ENTRIES_MAX) continue
+      yield* this.settings.checkpoint(namespace, stored)
+      for (const counts of chunksOf(stored.counts.checkpointEntries(), CHECKPOINT_ENTRIES_MAX))
         yield { kind: 'counted', namespace, counts }
-        counts = []
-      }
-      if (counts.length > 0) yield { kind: 'counted', namespace, counts }
       yield* this.#auxiliary.checkpoint(namespace, stored)
       yield* this.#expirations.checkpoint(namespace, stored)
       // The namespace may have been deleted and created again by another user in the meantime.

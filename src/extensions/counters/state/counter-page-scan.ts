@@ -3,7 +3,7 @@ import type { CounterEntry } from './counter-event.ts'
 import type { NamespaceState } from './namespace-state.ts'
 
 /** The number of counter names scanned in one step, which takes 1 to 2 ms. */
-const NAMES_PER_STEP = 4_000
+export const NAMES_PER_STEP = 4_000
 
 /**
  * Builds one page of counters in name order by scanning a namespace in small steps. Counters created or

@@ -1,10 +1,10 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import { addInt64, type Int64 } from '../../../base/int64.ts'
 import { type RecordCursor, readRecord } from '../../../protocol/records.ts'
 import type { SourceDigest } from '../../../state-machine/service/source-digest.ts'
-import { isCounterName, parseIncrement, tryParseSimpleAmount } from '../counter-increment.ts'
+import { type Increment, isCounterName, parseIncrement, tryParseSimpleAmount } from '../counter-increment.ts'
 import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
 import { type AggregatedIncrements, type TopicIncrements, UNKNOWN_TIME_S } from './counter-change-batch.ts'
-import { recordSketchUpdates } from './sketches/record-sketch-updates.ts'
 import type { SketchUpdate } from './sketches/sketch-changes.ts'
 
 /** The running totals for one counter while topic records are being aggregated. */
@@ -113,9 +113,7 @@ export class IncrementDigest implements SourceDigest {
     this.#countSketchUpdates(sketchUpdates)
     this.#entries.push(entry)
     const machine = this.#machineOf(counterMachineKey(this.#topic, name))
-    const entries = this.#entriesByPartition.get(machine)
-    if (entries === undefined) this.#entriesByPartition.set(machine, [entry])
-    else entries.push(entry)
+    getOrCreate(this.#entriesByPartition, machine, () => []).push(entry)
   }
 
   #storeKey(bytes: Buffer, position: number, length: number): void {
@@ -207,4 +205,18 @@ function accumulate(entry: Entry, by: Int64): boolean {
   else entry.positiveSum = sum
   entry.count++
   return true
+}
+
+/**
+ * Returns the sketch updates carried by a source topic record. A top-k item is weighted by the record's
+ * increment. `atS` is the record's time in Unix seconds.
+ */
+export function recordSketchUpdates(
+  { name, by, sketchUpdates }: Increment,
+  atS: number,
+): readonly SketchUpdate[] {
+  if (sketchUpdates === undefined) return NO_SKETCH_UPDATES
+  return sketchUpdates.map(({ sketch, key }) => {
+    return { kind: 'sketch-update', name, sketch, key, by: sketch === 'top' ? Number(by) : 1, atS }
+  })
 }

@@ -4,7 +4,7 @@ import {
   NO_USER,
 } from '../../../state-machine/service/memory-account.ts'
 import type { CounterEvent } from './counter-event.ts'
-import { type NamespaceState, openNamespaceAccount } from './namespace-state.ts'
+import { type Namespaces, openNamespaceAccount } from './namespace-state.ts'
 
 /**
  * The result of a counter operation that was rejected because of a limit, usually on memory. `detail`
@@ -37,10 +37,10 @@ export class MemoryReservations {
    */
   canOverdraw = false
   readonly #pool: MemoryPool
-  readonly #namespaces: Pick<ReadonlyMap<string, NamespaceState>, 'get'>
+  readonly #namespaces: Namespaces
   readonly #byNamespace = new Map<string, Reservation>()
 
-  constructor(pool: MemoryPool, namespaces: Pick<ReadonlyMap<string, NamespaceState>, 'get'>) {
+  constructor(pool: MemoryPool, namespaces: Namespaces) {
     this.#pool = pool
     this.#namespaces = namespaces
   }

@@ -26,6 +26,9 @@ export function openNamespaceAccount(
   return account
 }
 
+/** Looks up the state of a partition's counter namespaces by name. */
+export type Namespaces = Pick<ReadonlyMap<string, NamespaceState>, 'get'>
+
 /** The in-memory state of one counter namespace on one partition. All maps are keyed by counter name. */
 export class NamespaceState {
   readonly counts = new StateMap<string, Int64>()

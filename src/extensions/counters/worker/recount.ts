@@ -30,9 +30,8 @@ interface RecountPlan {
   /** The first offset to count in each partition of the source topic. */
   readonly from: readonly number[]
   readonly until: readonly number[]
+  /** Null if the counter has no history, so that a mismatch does not prove its value wrong. */
   readonly sinceS: number | null
-  /** Whether the counter has no history, so that a mismatch does not prove its value wrong. */
-  readonly isHistoryMissing: boolean
   sum: Int64
   unverifiedReason: string | null
 }
@@ -75,27 +74,11 @@ function planRecount(
     const sum = history
       .slice(index)
       .reduce((subtotal, { directSum }) => wrappedSum(subtotal, directSum), value)
-    return {
-      snapshot,
-      from: fromOffsets,
-      until: endOffsets,
-      sinceS,
-      isHistoryMissing: false,
-      sum,
-      unverifiedReason: null,
-    }
+    return { snapshot, from: fromOffsets, until: endOffsets, sinceS, sum, unverifiedReason: null }
   }
   if (history.length > 0 || !isCounted) return reason
   if (logStartOffsets.some((start) => start > 0)) return RECORDS_DELETED
-  return {
-    snapshot,
-    from: [],
-    until: endOffsets,
-    sinceS: null,
-    isHistoryMissing: true,
-    sum: 0,
-    unverifiedReason: null,
-  }
+  return { snapshot, from: [], until: endOffsets, sinceS: null, sum: 0, unverifiedReason: null }
 }
 
 /** Returns whether no topic records were counted between two sets of offsets. */
@@ -126,15 +109,10 @@ export async function* recount(
   if (source !== null && topics !== null && plans.size > 0)
     for (let partition = 0; partition < source.partitionCount; partition++)
       yield* addRecords(plans, topics, source, partition)
-  for (const { snapshot, sum, sinceS, isHistoryMissing, unverifiedReason } of plans.values()) {
+  for (const { snapshot, sum, sinceS, unverifiedReason } of plans.values()) {
     if (timeSlice.isExpired) await timeSlice.next()
-    const isEqual = sum === snapshot.value
-    yield resultOf(
-      snapshot,
-      sum,
-      sinceS,
-      unverifiedReason ?? (isHistoryMissing && !isEqual ? NO_HISTORY : null),
-    )
+    const isInconclusive = sinceS === null && sum !== snapshot.value
+    yield resultOf(snapshot, sum, sinceS, unverifiedReason ?? (isInconclusive ? NO_HISTORY : null))
   }
 }
 

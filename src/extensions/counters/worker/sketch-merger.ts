@@ -1,4 +1,5 @@
 import type { Environment } from '../../../base/environment.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
 import { HyperLogLog } from '../../../base/sketch/hyperloglog.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 
@@ -8,8 +9,8 @@ import { TimeSlice } from '../../../base/time-slice.ts'
  */
 export class SketchMerger {
   readonly #port: { readonly environment: Environment | null }
-  /** Settles when the most recently queued union has finished. */
-  #previous: Promise<unknown> = Promise.resolve()
+
+  readonly #queue = new SerialQueue()
 
   constructor(port: { readonly environment: Environment | null }) {
     this.#port = port
@@ -17,10 +18,7 @@ export class SketchMerger {
 
   /** Returns the union of serialized HyperLogLog sketches. */
   union(sketches: readonly Buffer[]): Promise<HyperLogLog> {
-    const union = this.#previous.then(() => this.#merge(sketches))
-    // The caller receives any error through the returned promise.
-    this.#previous = union.catch(() => {})
-    return union
+    return this.#queue.run(() => this.#merge(sketches))
   }
 
   async #merge(sketches: readonly Buffer[]): Promise<HyperLogLog> {

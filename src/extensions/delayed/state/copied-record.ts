@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../../base/uuid.ts'
 import type { RecordCursor } from '../../../protocol/records.ts'
 import type {
@@ -53,10 +54,8 @@ export class CopiesDigest implements SourceDigest {
     const { headerValuePosition, headerValueLength } = record
     const location = record.bytes.latin1Slice(headerValuePosition, headerValuePosition + headerValueLength)
     const end = location.lastIndexOf('/')
-    const offsets = this.#offsetsByQueue.get(location.slice(0, end))
-    const pair = [Number(location.slice(end + 1)), record.offset]
-    if (offsets === undefined) this.#offsetsByQueue.set(location.slice(0, end), pair)
-    else offsets.push(...pair)
+    const offsets = getOrCreate(this.#offsetsByQueue, location.slice(0, end), () => [])
+    offsets.push(Number(location.slice(end + 1)), record.offset)
     return true
   }
 

@@ -1,3 +1,5 @@
+import { getOrCreate } from '../../../base/collections.ts'
+import { routeDeadLetter } from '../../../state-machine/service/dead-letter.ts'
 import type {
   Effect,
   EffectRecord,
@@ -38,23 +40,12 @@ export class DeadLetterRouter {
   ): Effect | null {
     const topic = delayDeadLetterTopic(location.topic)
     const owner = context.sourceOwner(queue.topicId)
-    const deadLetterRecord = toDeadLetterRecord(record, location, reason)
-    const target = context.routeOf(topic, deadLetterRecord, owner, queue)
-    if (target === 'denied') return null
-    if (target === 'no-topic') {
-      if (!this.#missingSinceMs.has(location.topic))
-        this.#missingSinceMs.set(location.topic, context.monotonicMs)
-      return null
-    }
+    const deadLetter = { topic, record: toDeadLetterRecord(record, location, reason), origin: queue, owner }
+    const effect = routeDeadLetter(deadLetter, context, () => `${location.partition}-${location.offset}`)
+    if (effect === 'no-topic') getOrCreate(this.#missingSinceMs, location.topic, () => context.monotonicMs)
+    if (typeof effect === 'string') return null
     this.#missingSinceMs.delete(location.topic)
-    if (typeof target === 'object') return { target, records: [deadLetterRecord], user: owner?.name }
-    // The dead-letter topic is compacted, so the record needs a key.
-    const keyed = { ...deadLetterRecord, key: Buffer.from(`${location.partition}-${location.offset}`) }
-    return {
-      target: context.routeOf(topic, keyed, owner, queue) as PartitionId,
-      records: [keyed],
-      user: owner?.name,
-    }
+    return effect
   }
 
   /** Returns a request to create a delay topic's dead-letter topic on behalf of the delay topic's owner. */

@@ -2,7 +2,7 @@ import { textBytes } from '../../../base/byte-account.ts'
 import type { MemoryAccount } from '../../../state-machine/service/memory-account.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { delayQueueKey } from '../manifest.ts'
-import type { RecordCopies, RecordsPendingEvent } from './delayed-event.ts'
+import type { RecordsPendingEvent } from './delayed-event.ts'
 import { OffsetTable } from './offset-table.ts'
 
 const CHECKPOINT_EVENT_RECORDS_MAX = 1_000
@@ -202,14 +202,9 @@ export class DelayQueue {
     const copies = this.#copyOffsets.rowsFrom(0, this.#copyOffsets.count)
     for (let index = 0; index < copies.length; index += 2)
       this.#timerIdsByCopyOffset.delete(copies[index + 1]!)
-    for (const table of [
-      this.rows,
-      this.#copiedRows,
-      this.#copyOffsets,
-      this.#scheduleIdsByOffset,
-      this.#offsetsByScheduleId,
-    ])
-      table.clear()
+    for (const table of [this.rows, this.#copiedRows, this.#copyOffsets]) table.clear()
+    this.#scheduleIdsByOffset.clear()
+    this.#offsetsByScheduleId.clear()
   }
 
   /** Returns a pending record's `schedule-id` header, or `PARTITION-OFFSET` if it has none. */
@@ -233,34 +228,18 @@ export class DelayQueue {
       const rows = this.rowsFrom(0, from, CHECKPOINT_EVENT_RECORDS_MAX)
       if (rows.length === 0) return
       const scheduleIds: (number | string)[] = []
-      if (this.#scheduleIdsByOffset.size > 0)
-        for (let index = 0; index < rows.length; index += 2) {
-          const scheduleId = this.#scheduleIdsByOffset.get(rows[index]!)
-          if (scheduleId !== undefined) scheduleIds.push(rows[index]!, scheduleId)
-        }
-      from = rows.at(-2)! + 1
-      const offsets = this.#copyOffsetPairs(rows)
-      const copies = offsets.length === 0 ? {} : { copies: { id: copiesPartition!, offsets } }
-      const user = this.#account?.user || undefined
-      yield {
-        kind: 'pending',
-        queue: this.id,
-        topic: this.topic,
-        ...(user && { user }),
-        rows,
-        scheduleIds,
-        ...copies,
-      }
-    }
-  }
-
-  #copyOffsetPairs(rows: readonly number[]): RecordCopies['offsets'] {
-    const offsets: number[] = []
-    if (this.#copiedRows.count > 0)
+      const offsets: number[] = []
       for (let index = 0; index < rows.length; index += 2) {
+        const scheduleId = this.#scheduleIdsByOffset.get(rows[index]!)
+        if (scheduleId !== undefined) scheduleIds.push(rows[index]!, scheduleId)
         const copyOffset = this.copyOffsetOf(rows[index]!)
         if (copyOffset !== null) offsets.push(rows[index]!, copyOffset)
       }
-    return offsets
+      from = rows.at(-2)! + 1
+      const copies = offsets.length === 0 ? {} : { copies: { id: copiesPartition!, offsets } }
+      const user = this.#account?.user || undefined
+      const { id: queue, topic } = this
+      yield { kind: 'pending', queue, topic, ...(user && { user }), rows, scheduleIds, ...copies }
+    }
   }
 }

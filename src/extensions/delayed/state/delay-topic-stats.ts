@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import { DELAYED_COMPLETED_METRIC, DELAYED_LATENESS_METRIC, DELAYED_PENDING_METRIC } from '../metrics.ts'
 import type { DelayQueue } from './delay-queue.ts'
@@ -30,11 +31,7 @@ export class DelayTopicStats {
   }
 
   #getOrCreate(topic: string): TopicCounters {
-    const existing = this.#countersByTopic.get(topic)
-    if (existing !== undefined) return existing
-    const counters = { outcomes: new Map<DelayedOutcome, number>(), latenessMs: 0 }
-    this.#countersByTopic.set(topic, counters)
-    return counters
+    return getOrCreate(this.#countersByTopic, topic, () => ({ outcomes: new Map(), latenessMs: 0 }))
   }
 
   *samples(metric: string, queues: Iterable<DelayQueue>): Iterable<ServiceSample> {

@@ -1,6 +1,7 @@
 import { Packr } from 'msgpackr'
 import { uuidFromBytes } from '../../../base/uuid.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import { encodePartitionId } from '../../../state-machine/service/wrapper-event.ts'
 import type { EventCodec } from '../../../state-machine/state-machine.ts'
 
 /** The locations of pending delayed records that were copied to the internal copies topic. */
@@ -104,15 +105,10 @@ export const delayedCodec: EventCodec<DelayedEvent> = {
 function encodeFields(event: DelayedEvent): readonly unknown[] {
   const id = encodePartitionId(event.queue)
   switch (event.kind) {
-    case 'pending':
-      return [
-        0,
-        ...id,
-        event.user === undefined ? event.topic : [event.topic, event.user],
-        event.scheduleIds,
-        encodeCopies(event.copies),
-        ...toDeltas(event.rows),
-      ]
+    case 'pending': {
+      const topic = event.user === undefined ? event.topic : [event.topic, event.user]
+      return [0, ...id, topic, event.scheduleIds, encodeCopies(event.copies), ...toDeltas(event.rows)]
+    }
     case 'completed':
       return [1, ...id, event.offset]
     case 'deleted':
@@ -132,10 +128,6 @@ function encodeCopies(copies: RecordCopies | undefined): EncodedCopies | null {
 
 function decodeCopies([topicId, partition, ...deltas]: EncodedCopies): RecordCopies {
   return { id: { topicId: uuidFromBytes(topicId, 0), partition }, offsets: fromDeltas(deltas) }
-}
-
-function encodePartitionId({ topicId, partition }: PartitionId): [Buffer, number] {
-  return [Buffer.from(topicId, 'latin1'), partition]
 }
 
 function toDeltas(rows: readonly number[]): number[] {

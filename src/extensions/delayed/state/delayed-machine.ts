@@ -2,14 +2,15 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
 import { type MemoryAccount, MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
-import type {
-  Effect,
-  FoundRecord,
-  PartitionId,
-  RecordReference,
-  ServiceContext,
-  ServiceDecision,
-  ServiceMachine,
+import {
+  type Effect,
+  type FoundRecord,
+  NO_CHANGE,
+  type PartitionId,
+  type RecordReference,
+  type ServiceContext,
+  type ServiceDecision,
+  type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
@@ -60,7 +61,6 @@ export type DelayedReply =
 
 type Decision = ServiceDecision<DelayedCommand, DelayedEvent, DelayedReply>
 
-const NO_CHANGE: Decision = { events: [] }
 /** The delay before a record is tried again if its owner has just lost a permission. */
 const DENIED_RETRY_MS = 1_000
 
@@ -77,6 +77,7 @@ export class DelayedMachine
   readonly #deadLetters = new DeadLetterRouter()
   readonly #relocator: RecordRelocator
   readonly #blocked: BlockedRecords
+  readonly relocateRecords: RecordRelocator['relocateRecords']
   readonly #memory: MemoryPool
   #cachedFiredAt: { readonly ms: number; readonly header: RecordHeader } | null = null
 
@@ -85,6 +86,7 @@ export class DelayedMachine
     this.#memory = memory
     this.#blocked = new BlockedRecords(timerQueue, (id) => this.#queues.findByTimerId(id) !== null)
     this.#relocator = new RecordRelocator(this.#queues, timerQueue)
+    this.relocateRecords = this.#relocator.relocateRecords.bind(this.#relocator)
   }
 
   decide(command: DelayedCommand, requestId: number, context: ServiceContext): Decision {
@@ -157,15 +159,6 @@ export class DelayedMachine
     return this.#queues.retainedOffsets(source)?.rowsFrom(startOffset, 1)[0] ?? Number.POSITIVE_INFINITY
   }
 
-  relocateRecords(
-    source: PartitionId,
-    startOffset: number,
-    desiredStartOffset: number,
-    context: ServiceContext,
-  ): void {
-    this.#relocator.relocateRecords(source, startOffset, desiredStartOffset, context)
-  }
-
   deletedBefore(source: PartitionId, offset: number, isClientDeletion: boolean): readonly DelayedEvent[] {
     const queue = this.#queues.get(source)
     const end = queue?.nextRemovalBoundary(offset, isClientDeletion) ?? null
@@ -202,26 +195,19 @@ export class DelayedMachine
       return NO_CHANGE
     }
     const route = record.isTooLarge === true ? 'too-large' : routed
-    if (typeof route === 'object') {
-      const effect = { target: route, records: [delivered], user: owner?.name }
-      const timers = this.#blocked.postpone(id, effect, context)
-      if (timers !== null) return { events: [], timers }
-      this.#stats.recordLateness(queue.topic, context.wallMs - dueMs)
-      return { events: [this.#complete(queue, offset, 'delivered')], effects: [effect] }
+    const isDeliverable = typeof route === 'object'
+    const effect = isDeliverable
+      ? { target: route, records: [delivered], user: owner?.name }
+      : this.#deadLetters.createEffect(record, queue.id, location, deadLetterReason(route, target), context)
+    if (effect === null) {
+      this.#timerQueue.add(context.wallMs + this.#deadLetters.retryDelayMs(queue.topic, context), id)
+      return { ...NO_CHANGE, missingTopic: this.#deadLetters.missingTopic(queue.id, queue.topic, context) }
     }
-    const effect = this.#deadLetters.createEffect(
-      record,
-      queue.id,
-      location,
-      deadLetterReason(route, target),
-      context,
-    )
-    const timers = effect === null ? null : this.#blocked.postpone(id, effect, context)
+    const timers = this.#blocked.postpone(id, effect, context)
     if (timers !== null) return { events: [], timers }
-    if (effect !== null)
-      return { events: [this.#complete(queue, offset, 'dead-lettered')], effects: [effect] }
-    this.#timerQueue.add(context.wallMs + this.#deadLetters.retryDelayMs(queue.topic, context), id)
-    return { ...NO_CHANGE, missingTopic: this.#deadLetters.missingTopic(queue.id, queue.topic, context) }
+    if (isDeliverable) this.#stats.recordLateness(queue.topic, context.wallMs - dueMs)
+    const event = this.#complete(queue, offset, isDeliverable ? 'delivered' : 'dead-lettered')
+    return { events: [event], effects: [effect] }
   }
 
   #firedAtHeader(nowMs: number): RecordHeader {

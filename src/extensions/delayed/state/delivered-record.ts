@@ -1,5 +1,9 @@
 import type { RecordHeader } from '../../../protocol/records.ts'
-import type { EffectRecord, FoundRecord } from '../../../state-machine/service/service-machine.ts'
+import {
+  type EffectRecord,
+  type FoundRecord,
+  textHeader,
+} from '../../../state-machine/service/service-machine.ts'
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../formats/delay-headers.ts'
 
 /** The schedule ID, due time and delivery time that are added to a delivered record as headers. */
@@ -39,7 +43,7 @@ const DELIVERY_HEADERS = new Set([
  * share it.
  */
 export function firedAtHeader(nowMs: number): RecordHeader {
-  return textHeader(FIRED_AT, formatTime(nowMs))
+  return textHeader(FIRED_AT, new Date(nowMs).toISOString())
 }
 
 /**
@@ -57,7 +61,7 @@ export function toDeliveredRecord(
     headers: [
       ...headers.filter((header) => !DELIVERY_HEADERS.has(header.key)),
       textHeader(SCHEDULE_ID, name),
-      textHeader(SCHEDULED_FOR, formatTime(dueMs)),
+      textHeader(SCHEDULED_FOR, new Date(dueMs).toISOString()),
       textHeader(SCHEDULED_IN, `${topic}/${partition}/${offset}`),
       firedAt,
     ],
@@ -72,13 +76,8 @@ export function toDeliveredRecord(
  * derives a delay topic and thus an owner.
  */
 export function toRequeuedRecord({ key, value, headers = [] }: EffectRecord): EffectRecord {
-  return {
-    key,
-    value,
-    headers: headers.filter(
-      (header) => !DELIVERY_HEADERS.has(header.key) && header.key !== ERROR_MESSAGE_HEADER,
-    ),
-  }
+  const retained = headers.filter(({ key }) => !DELIVERY_HEADERS.has(key) && key !== ERROR_MESSAGE_HEADER)
+  return { key, value, headers: retained }
 }
 
 /** A delivery or dead letter whose destination topic was deleted before the record was written. */
@@ -135,12 +134,4 @@ export function toDeadLetterRecord(
       textHeader(ERROR_MESSAGE_HEADER, reason),
     ],
   }
-}
-
-function textHeader(key: string, text: string): RecordHeader {
-  return { key, value: Buffer.from(text) }
-}
-
-function formatTime(ms: number): string {
-  return new Date(ms).toISOString()
 }

@@ -13,8 +13,7 @@ const RECORDS_MAX = 4_000
  * of each.
  */
 export class PendingRecordsDigest implements SourceDigest {
-  readonly #topic: string
-  readonly #queue: PartitionId
+  readonly #event: RecordsPendingEvent
   readonly #machinePartition: number
   readonly #headers = new DelayHeaders()
   readonly #rows: number[] = []
@@ -22,8 +21,7 @@ export class PendingRecordsDigest implements SourceDigest {
   #count = 0
 
   constructor(topic: string, queue: PartitionId, machineOf: (key: string) => number) {
-    this.#topic = topic
-    this.#queue = queue
+    this.#event = { kind: 'pending', queue, topic, rows: this.#rows, scheduleIds: this.#scheduleIds }
     this.#machinePartition = machineOf(delayQueueKey(queue))
   }
 
@@ -49,14 +47,6 @@ export class PendingRecordsDigest implements SourceDigest {
 
   partOf(partition: number): readonly RecordsPendingEvent[] | undefined {
     if (partition !== this.#machinePartition || this.#count === 0) return undefined
-    return [
-      {
-        kind: 'pending',
-        queue: this.#queue,
-        topic: this.#topic,
-        rows: this.#rows,
-        scheduleIds: this.#scheduleIds,
-      },
-    ]
+    return [this.#event]
   }
 }

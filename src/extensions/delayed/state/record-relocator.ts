@@ -1,13 +1,14 @@
 import { partitionOfKey } from '../../../state-machine/partition-of-key.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
-import type {
-  FoundRecord,
-  PartitionId,
-  ServiceContext,
-  ServiceDecision,
+import {
+  type FoundRecord,
+  NO_CHANGE,
+  type PartitionId,
+  type ServiceContext,
+  type ServiceDecision,
 } from '../../../state-machine/service/service-machine.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
-import { DELAYED_COPIES_TOPIC, delayedManifest, delayQueueKey } from '../manifest.ts'
+import { DELAYED_COPIES_TOPIC, delayedManifest } from '../manifest.ts'
 import { toCopiedRecord } from './copied-record.ts'
 import type { DelayQueueRegistry } from './delay-queue-registry.ts'
 import type { DelayedEvent } from './delayed-event.ts'
@@ -31,7 +32,6 @@ const COPY_INTERVAL_MS = 2
 const MISSING_TOPIC_RETRY_MS = 500
 
 type Decision = ServiceDecision<never, DelayedEvent, never>
-const NO_CHANGE: Decision = { events: [] }
 
 /**
  * Returns the delivery timer ID of the record that a copy timer refers to, or null if `id` is not a copy
@@ -91,10 +91,7 @@ export class RecordRelocator {
     const copy = toCopiedRecord(record, queue.id, offset)
     const route = context.routeOf(DELAYED_COPIES_TOPIC, copy, SERVICE_ACTOR)
     if (typeof route === 'object') {
-      const target = {
-        topicId: route.topicId,
-        partition: partitionOfKey(delayQueueKey(queue.id), DELAYED_PARTITION_COUNT),
-      }
+      const target = { topicId: route.topicId, partition: partitionOfKey(queue.key, DELAYED_PARTITION_COUNT) }
       // The next retention pass reschedules a skipped copy.
       return context.isBlocked(target) ? NO_CHANGE : { events: [], effects: [{ target, records: [copy] }] }
     }

@@ -1,3 +1,4 @@
+import { getOrCreate, partitionPoint } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import { type LockGrant, lockRequestBytes } from './lock-command.ts'
@@ -75,19 +76,13 @@ export class LockGrantStore {
   #put(grant: LockGrant): void {
     const { name, token } = grant
     const existing = this.#grants.get(token)
-    const grants = this.#byName.get(name) ?? []
+    const grants = getOrCreate(this.#byName, name, () => [])
     if (existing !== undefined) this.#memory.of(existing.user).add(-lockRequestBytes(existing))
     this.#memory.of(grant.user).add(lockRequestBytes(grant))
     this.#grants.set(token, grant)
-    this.#byName.set(name, grants)
-    if (existing !== undefined) {
-      grants[grants.indexOf(existing)] = grant
-      return
-    }
-    // Search from the end: a grant is usually the newest, but replay can deliver grants out of order.
-    let index = grants.length
-    while (index > 0 && grants[index - 1]!.token > token) index--
-    grants.splice(index, 0, grant)
+    // A grant is usually the newest, but replay can deliver grants out of order.
+    const index = partitionPoint(grants, (other) => other.token < token)
+    grants.splice(index, existing === undefined ? 0 : 1, grant)
   }
 
   *checkpoint(): Generator<LockEvent, void, undefined> {

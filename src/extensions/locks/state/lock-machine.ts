@@ -1,14 +1,17 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
 import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
-import type {
-  ServiceContext,
-  ServiceDecision,
-  ServiceMachine,
+import {
+  NO_CHANGE,
+  replyWith,
+  type ServiceContext,
+  type ServiceDecision,
+  type ServiceMachine,
+  timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import type { RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
-import type { LockCounts } from '../lock-metrics.ts'
-import { lockCountKey } from '../lock-metrics.ts'
+import { LOCK_METRICS } from '../lock-metrics.ts'
 import { type LockEvent, LockGrantStore } from './grant-store.ts'
 import {
   type AcquireRequest,
@@ -39,12 +42,12 @@ type Decision = ServiceDecision<LockCommand, LockEvent, LockReply>
 
 /**
  * The events, replies and timers collected so far for a command on one lock. `holders` lists the lock's
- * holders after those events.
+ * holders after those events, if they change.
  */
 interface DraftDecision {
   readonly name: string
-  readonly holders: readonly LockGrant[]
-  readonly events: readonly LockEvent[]
+  readonly holders?: readonly LockGrant[]
+  readonly events?: readonly LockEvent[]
   readonly replies?: readonly RequestReply<LockReply>[]
   readonly timers?: readonly TimerChange<LockCommand>[]
   /** The ID of the acquire request that is being processed, if any. */
@@ -75,24 +78,17 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
 
   decide(command: LockCommand, requestId: number, context: ServiceContext): Decision {
     switch (command.kind) {
-      case 'acquire':
-        return this.#acquire(
-          context.principal === null ? command.request : { ...command.request, user: context.principal },
-          command.waitMs,
-          requestId,
-          context,
-        )
-      case 'renew': {
-        const grant = this.#grants.get(command.name, command.token)
-        return grant === undefined
-          ? this.#replyAfterCommit(requestId, { kind: 'lost' })
-          : this.#renew(grant, requestId, context)
+      case 'acquire': {
+        const { principal: user } = context
+        const request = user === null ? command.request : { ...command.request, user }
+        return this.#acquire(request, command.waitMs, requestId, context)
       }
+      case 'renew':
       case 'release': {
         const grant = this.#grants.get(command.name, command.token)
-        return grant === undefined
-          ? this.#replyAfterCommit(requestId, { kind: 'lost' })
-          : this.#release(grant, requestId, context)
+        if (grant === undefined) return this.#replyAfterCommit(requestId, { kind: 'lost' })
+        if (command.kind === 'renew') return this.#renew(grant, requestId, context)
+        return this.#release(grant, requestId, context)
       }
       case 'withdraw':
         return this.#withdraw(command, requestId, context)
@@ -107,10 +103,7 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
         const watchers = this.#watchers.get(name)!
         watchers.delete(replyTo)
         if (watchers.size === 0) this.#watchers.delete(name)
-        return replyOnly(replyTo, {
-          kind: 'lock',
-          lock: this.#state(name, this.#grants.holdersOf(name), context),
-        })
+        return replyWith(replyTo, { kind: 'lock', lock: this.#state(name, context) })
       }
     }
   }
@@ -121,7 +114,7 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
   }
 
   query(query: LockQuery, context: ServiceContext): LockReply {
-    const state = (name: string) => this.#state(name, this.#grants.holdersOf(name), context)
+    const state = (name: string) => this.#state(name, context)
     if (query.kind === 'get') return { kind: 'lock', lock: state(query.name) }
     if (query.kind === 'tokens') {
       const holders = this.#grants.holdersOf(query.name)
@@ -143,8 +136,8 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
   }
 
   *samples(metric: string): Generator<ServiceSample, void, undefined> {
-    const counts: LockCounts = { ...this.#counts, held: this.#grants.count, waiting: this.#waitQueues.count }
-    yield { labels: {}, value: counts[lockCountKey(metric)] }
+    const counts = { ...this.#counts, held: this.#grants.count, waiting: this.#waitQueues.count }
+    yield { labels: {}, value: counts[LOCK_METRICS.find(({ name }) => name === metric)!.field] }
   }
 
   #acquire(request: AcquireRequest, waitMs: number, requestId: number, context: ServiceContext): Decision {
@@ -158,12 +151,12 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
         this.#waitQueues.waitersOf(name).length === 0 &&
         holders.length < Math.min(request.limit, holderLimit(holders))
       if (!isFree && waitMs === 0)
-        return this.#replyAfterCommit(requestId, { kind: 'busy', lock: this.#state(name, holders, context) })
+        return this.#replyAfterCommit(requestId, { kind: 'busy', lock: this.#state(name, context) })
       const detail =
         this.#waitQueues.waitersOf(name).length >= LOCK_WAITERS_MAX
           ? `the maximum of ${LOCK_WAITERS_MAX} requests are already waiting for it`
           : this.#memory.of(request.user).rejection(lockRequestBytes(request))
-      if (detail !== null) return replyOnly(requestId, { kind: 'too-many', detail })
+      if (detail !== null) return replyWith(requestId, { kind: 'too-many', detail })
     }
     this.#waitQueues.put({
       request: withLatestAttempt(request, waiter?.request ?? request),
@@ -173,7 +166,7 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
     })
     const supersededIds = waiter === undefined || waiter.requestId === null ? [] : [waiter.requestId]
     const replies = supersededIds.map(resubmitReply)
-    const decision = this.#grantToWaiters({ name, holders, events: [], replies, arrivedId: id }, context)
+    const decision = this.#grantToWaiters({ name, replies, arrivedId: id }, context)
     if (this.#waitQueues.find(name, id) === undefined) return decision
     return { ...decision, timers: [waitTimer(request, Math.min(waitMs, LOCK_POLL_TIMEOUT_MS))] }
   }
@@ -196,8 +189,11 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
    */
   #renew(grant: LockGrant, requestId: number, context: ServiceContext): Decision {
     const timers = [this.#startLease(grant, context)]
-    const reply: LockReply = { kind: 'held', grant: this.#withRemainingTime(grant, context) }
-    return { events: [{ kind: 'granted', grant }], replies: [{ requestId, reply }], timers }
+    return { ...replyWith(requestId, this.#heldReply(grant, context), [{ kind: 'granted', grant }]), timers }
+  }
+
+  #heldReply(grant: LockGrant, context: ServiceContext): LockReply {
+    return { kind: 'held', grant: this.#withRemainingTime(grant, context) }
   }
 
   #release(grant: LockGrant, requestId: number, context: ServiceContext): Decision {
@@ -234,17 +230,17 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
 
   #expire(name: string, token: number, context: ServiceContext): Decision {
     const grant = this.#grants.get(name, token)
-    if (grant === undefined || context.monotonicMs < this.#deadlinesMs.get(token)!) return { events: [] }
+    if (grant === undefined || context.monotonicMs < this.#deadlinesMs.get(token)!) return NO_CHANGE
     this.#counts.expired++
     return this.#grantToWaiters(this.#draftRemoval(grant), context)
   }
 
   #onWaitTimeout(name: string, id: string, context: ServiceContext): Decision {
     const waiter = this.#waitQueues.find(name, id)
-    if (waiter === undefined) return { events: [] }
+    if (waiter === undefined) return NO_CHANGE
     const { request, requestId, deadlineMs } = waiter
     if (requestId === null || deadlineMs <= context.monotonicMs) {
-      const lock = this.#state(name, this.#grants.holdersOf(name), context)
+      const lock = this.#state(name, context)
       const { events, ...decision } = this.#removeWaiter(waiter, { kind: 'busy', lock }, context)
       return { ...decision, events: [...events, this.#noOpEvent()] }
     }
@@ -268,39 +264,29 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
     this.#waitQueues.remove(waiter)
     const allReplies = requestId === null ? replies : [...replies, { requestId, reply }]
     const timers = [{ key: waitKey(waiter.request), delayMs: null }]
-    return this.#grantToWaiters(
-      { name, holders: this.#grants.holdersOf(name), events: [], replies: allReplies, timers },
-      context,
-    )
+    return this.#grantToWaiters({ name, replies: allReplies, timers }, context)
   }
 
   #watch(name: string, lastHoldersKey: string, requestId: number, context: ServiceContext): Decision {
     const holders = this.#grants.holdersOf(name)
     if (holdersKey(holders) !== lastHoldersKey)
-      return replyOnly(requestId, { kind: 'lock', lock: this.#state(name, holders, context) })
-    const watchers = this.#watchers.get(name)
-    if (watchers === undefined) this.#watchers.set(name, new Set([requestId]))
-    else watchers.add(requestId)
+      return replyWith(requestId, { kind: 'lock', lock: this.#state(name, context) })
+    getOrCreate(this.#watchers, name, () => new Set()).add(requestId)
     const command: LockCommand = { kind: 'watch-timeout', name, replyTo: requestId }
-    return { events: [], timers: [{ key: `watch ${requestId}`, delayMs: LOCK_POLL_TIMEOUT_MS, command }] }
+    return timerOnly({ key: `watch ${requestId}`, delayMs: LOCK_POLL_TIMEOUT_MS, command })
   }
 
   /**
    * Grants the lock to waiting requests in FIFO order up to the holder limit, and notifies watchers of any
    * change.
    */
-  #grantToWaiters(
-    { name, holders, events, replies = [], timers = [], arrivedId }: DraftDecision,
-    context: ServiceContext,
-  ): Decision {
-    const newHolders = [...holders]
+  #grantToWaiters(draft: DraftDecision, context: ServiceContext): Decision {
+    const { name, events = [], replies = [], timers = [], arrivedId } = draft
+    const newHolders = [...(draft.holders ?? this.#grants.holdersOf(name))]
     const decision = { events: [...events], replies: [...replies], timers: [...timers] }
     let limit = holderLimit(newHolders)
-    for (
-      let [first] = this.#waitQueues.waitersOf(name);
-      first !== undefined;
-      [first] = this.#waitQueues.waitersOf(name)
-    ) {
+    while (this.#waitQueues.waitersOf(name).length > 0) {
+      const first = this.#waitQueues.waitersOf(name)[0]!
       const { request, requestId } = first
       limit = Math.min(limit, request.limit)
       if (newHolders.length >= limit) break
@@ -312,25 +298,19 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
         break
       }
       this.#waitQueues.remove(first)
-      const grant: LockGrant = {
-        ...request,
-        token: Math.max(this.#grants.lastToken, newHolders.at(-1)?.token ?? 0) + 1,
-      }
+      const token = Math.max(this.#grants.lastToken, newHolders.at(-1)?.token ?? 0) + 1
+      const grant: LockGrant = { ...request, token }
       newHolders.push(grant)
       this.#counts.grants++
       decision.events.push({ kind: 'granted', grant })
       decision.timers.push(this.#startLease(grant, context), { key: waitKey(request), delayMs: null })
-      if (requestId !== null)
-        decision.replies.push({
-          requestId,
-          reply: { kind: 'held', grant: this.#withRemainingTime(grant, context) },
-        })
+      if (requestId !== null) decision.replies.push({ requestId, reply: this.#heldReply(grant, context) })
     }
     if (decision.events.length === 0) return decision
     const watchers = this.#watchers.get(name)
     if (watchers === undefined) return decision
     this.#watchers.delete(name)
-    const reply: LockReply = { kind: 'lock', lock: this.#state(name, newHolders, context) }
+    const reply: LockReply = { kind: 'lock', lock: this.#state(name, context, newHolders) }
     for (const requestId of watchers) {
       decision.replies.push({ requestId, reply })
       decision.timers.push({ key: `watch ${requestId}`, delayMs: null })
@@ -350,17 +330,13 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
     return { ...grant, expiresInMs: Math.max(0, Math.floor(remainingMs)) }
   }
 
-  #state(name: string, holders: readonly LockGrant[], context: ServiceContext): LockState {
+  #state(name: string, context: ServiceContext, holders = this.#grants.holdersOf(name)): LockState {
     return {
       name,
       holders: holders.map((grant) => this.#withRemainingTime(grant, context)),
       waiting: this.#waitQueues.waitersOf(name).length,
     }
   }
-}
-
-function replyOnly(requestId: number, reply: LockReply): Decision {
-  return { events: [], replies: [{ requestId, reply }] }
 }
 
 function resubmitReply(requestId: number): RequestReply<LockReply> {

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import { type AcquireRequest, lockRequestBytes } from './lock-command.ts'
 
@@ -45,7 +46,7 @@ export class LockWaitQueues {
   /** Appends a request to its lock's queue, or updates it in place if it is already queued. */
   put(waiter: LockWaiter): void {
     const { name, id } = waiter.request
-    const queue = this.#queues.get(name) ?? []
+    const queue = getOrCreate(this.#queues, name, () => [])
     const index = queue.findIndex(({ request }) => request.id === id)
     this.#charge(waiter, 1)
     if (index >= 0) {
@@ -55,16 +56,12 @@ export class LockWaitQueues {
     }
     queue.push(waiter)
     this.#count++
-    this.#queues.set(name, queue)
   }
 
   remove({ request: { name, id } }: LockWaiter): void {
     const queue = this.#queues.get(name)!
-    const [removed] = queue.splice(
-      queue.findIndex(({ request }) => request.id === id),
-      1,
-    )
-    this.#charge(removed!, -1)
+    const index = queue.findIndex(({ request }) => request.id === id)
+    this.#charge(queue.splice(index, 1)[0]!, -1)
     this.#count--
     if (queue.length === 0) this.#queues.delete(name)
   }

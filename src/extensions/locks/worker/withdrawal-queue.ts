@@ -1,3 +1,4 @@
+import { chunksOf } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { sleep } from '../../../base/timing.ts'
 import type { Principal } from '../../../security/model/access-control.ts'
@@ -55,12 +56,8 @@ export class LockWithdrawalQueue {
 
   add({ name, id, ttlMs, delayMs }: AcquireRequest, principal: Principal): void {
     if (this.#pending.size >= PENDING_MAX || this.#pending.has(id)) return
-    const withdrawal = {
-      name,
-      id,
-      principal,
-      deadlineMs: this.#environment.monotonicMs() + FAILOVER_MS_MAX + ttlMs + delayMs,
-    }
+    const deadlineMs = this.#environment.monotonicMs() + FAILOVER_MS_MAX + ttlMs + delayMs
+    const withdrawal = { name, id, principal, deadlineMs }
     this.#pending.set(id, withdrawal)
     if (!this.#oldestByName.has(name)) this.#oldestByName.set(name, withdrawal)
     if (!this.#isRunning) void this.#run()
@@ -87,10 +84,8 @@ export class LockWithdrawalQueue {
   }
 
   async #sendBatch(): Promise<void> {
-    const sent: Promise<boolean>[] = []
-    for (const withdrawal of this.#pending.values())
-      if (sent.push(this.#send(withdrawal)) === BATCH_SIZE_MAX) break
-    await Promise.all(sent)
+    const [batch = []] = chunksOf(this.#pending.values(), BATCH_SIZE_MAX)
+    await Promise.all(batch.map((withdrawal) => this.#send(withdrawal)))
   }
 
   async #send(withdrawal: Withdrawal): Promise<boolean> {

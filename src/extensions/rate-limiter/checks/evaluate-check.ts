@@ -68,11 +68,11 @@ const CELL_WORK = 0.5
 /** Estimates the CPU cost, in work units, of checking `levels` in a domain that has `limitCount` limits. */
 export function estimateCheckWork(
   { kind }: LimitCheckTarget,
-  levels: readonly LimitLevel<{ readonly width: number }>[],
+  levels: readonly LimitLevel<{ readonly width: number }>[] | string,
   limitCount: number,
 ): number {
   let work = CHECK_WORK + (kind === 'descriptor' ? limitCount : 0)
-  for (const { limit } of levels) work += CHECK_WORK + CELL_WORK * limit.width
+  if (typeof levels !== 'string') for (const { limit } of levels) work += CHECK_WORK + CELL_WORK * limit.width
   return work
 }
 
@@ -167,14 +167,14 @@ function evaluateSingleLimit(
 }
 
 /** A rate limit that can be matched against request attributes. */
-interface MatchableLimit {
+export interface MatchableLimit {
   readonly rule: LimitRule
   /** Returns the key under which the limit counts these request attributes, or null if they do not match. */
   keyOf(descriptor: Readonly<Record<string, string>>): string | null
 }
 
 /** The limits of a domain, by name. */
-interface ReadonlyLimits<Limit> {
+export interface ReadonlyLimits<Limit> {
   get(name: string): Limit | undefined
   entries(): Iterable<readonly [string, Limit]>
 }

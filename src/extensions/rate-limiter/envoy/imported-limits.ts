@@ -1,9 +1,8 @@
 import { createMeter } from '../../../base/rate/limit-definition.ts'
 import type { LimitResult, Meter } from '../../../base/rate/meter.ts'
-import type { CheckableLimit, LimitLevel } from '../checks/evaluate-check.ts'
+import type { CheckableLimit, LimitLevel, ReadonlyLimits } from '../checks/evaluate-check.ts'
 import type { LimitAction, LimitCheck, LimitCheckTarget } from '../checks/limit-check.ts'
-import { LIMIT_KEY_LENGTH_MAX, type LimitRule } from '../rules/limit-rule.ts'
-import { stableHashHex } from '../rules/rule-version.ts'
+import { LIMIT_KEY_LENGTH_MAX, type LimitRule, stableHashHex } from '../rules/limit-rule.ts'
 import type { LeaderLimit } from '../state/leader-limit.ts'
 import { DescriptorTree, descriptorEntryKey } from './descriptor-tree.ts'
 import { ENVOY_COUNTERS_NAME } from './imported-rule.ts'
@@ -26,12 +25,12 @@ export class ImportedLimits {
   readonly #counters: LeaderLimit
 
   /** Builds the index, or returns null if nothing was imported into the domain. */
-  static of(limits: ReadonlyLimits): ImportedLimits | null {
+  static of(limits: ReadonlyLimits<LeaderLimit>): ImportedLimits | null {
     const counters = limits.get(ENVOY_COUNTERS_NAME)
     return counters?.rule.envoy === undefined ? null : new ImportedLimits(limits, counters)
   }
 
-  private constructor(limits: ReadonlyLimits, counters: LeaderLimit) {
+  private constructor(limits: ReadonlyLimits<LeaderLimit>, counters: LeaderLimit) {
     this.#tree = new DescriptorTree(limits.entries())
     this.#counters = counters
   }
@@ -72,11 +71,6 @@ export class ImportedLimits {
       fullKey.length <= LIMIT_KEY_LENGTH_MAX ? fullKey : `${fullKey.slice(0, 200)}#${stableHashHex(fullKey)}`
     return { limit: new ImportedLimit(rule, statistics, this.#counters), key }
   }
-}
-
-interface ReadonlyLimits {
-  get(name: string): LeaderLimit | undefined
-  entries(): Iterable<readonly [string, LeaderLimit]>
 }
 
 /**

@@ -2,16 +2,16 @@ import { expect, it } from 'vitest'
 import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixture.ts'
 import { LimitChecker } from '../local/limit-checker.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
-import { RlsHandler } from './rls-handler.ts'
+import { shouldRateLimit } from './rls-handler.ts'
 
 /** Creates a limiter with one rule, and a function that sends a matching Envoy request. */
 function createFixture(rule: Omit<LimitRule, 'name'>) {
   const limiter = new LimiterFixture()
   limiter.set({ one: { ...rule, match: { a: 'b' } } }, 'edge')
-  const check = new RlsHandler(new LimitChecker(limiter.port()))
+  const limits = new LimitChecker(limiter.port())
   const descriptor = { entries: [{ key: 'a', value: 'b' }], hitsAddend: null, isNegativeHits: false }
   const request = () =>
-    check.shouldRateLimit({ domain: 'edge', descriptors: [descriptor], hitsAddend: 0 }, null)
+    shouldRateLimit(limits, { domain: 'edge', descriptors: [descriptor], hitsAddend: 0 }, null)
   return { limiter, request }
 }
 

@@ -1,55 +1,53 @@
 import { AMOUNT_MAX, parseLimitDurationMs } from '../../../base/rate/limit-definition.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
+import type { GrpcMethod } from '../../api/grpc-method.ts'
 import type { HttpRequest } from '../../api/http-route.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
-import { isLimitName, LIMIT_NAME_REQUIREMENT, type LimitRule } from '../rules/limit-rule.ts'
-import { stableHashHex } from '../rules/rule-version.ts'
+import { isLimitName, LIMIT_NAME_REQUIREMENT, type LimitRule, stableHashHex } from '../rules/limit-rule.ts'
 import { IMPORTED_TEXT_MAX, REQUESTS_PER_UNIT_MAX, UNIT_WINDOWS } from './imported-rule.ts'
-import type { RlsDescriptor, RlsRequest, RlsStatus, RlsUnit } from './rls-messages.ts'
+import {
+  decodeRlsRequest,
+  encodeRlsResponse,
+  type RlsDescriptor,
+  type RlsLimit,
+  type RlsRequest,
+  type RlsStatus,
+  type RlsUnit,
+} from './rls-messages.ts'
 
 const DESCRIPTORS_MAX = 100
 /** Number of characters kept at each end when a long descriptor value is truncated. */
 const VALUE_EDGE_LENGTH = 128
 
-/** Evaluates requests of Envoy's rate limit service (RLS), for both the gRPC and the JSON endpoint. */
-export class RlsHandler {
-  readonly #limits: LimitChecker
-
-  constructor(limits: LimitChecker) {
-    this.#limits = limits
-  }
-
-  /**
-   * Checks and charges each descriptor independently. Returns one status per descriptor, or an error message
-   * if the request is invalid.
-   */
-  async shouldRateLimit(
-    { domain, descriptors, hitsAddend }: RlsRequest,
-    request: HttpRequest | null,
-  ): Promise<readonly RlsStatus[] | string> {
-    if (!isLimitName(domain)) return `the rate limit domain must ${LIMIT_NAME_REQUIREMENT}`
-    if (descriptors.length === 0 || descriptors.length > DESCRIPTORS_MAX)
-      return `the rate limit request must contain 1 to ${DESCRIPTORS_MAX} descriptors`
-    if (
-      descriptors.some(
-        ({ override }) => override?.unit === null || (override?.requestsPerUnit ?? 0) > REQUESTS_PER_UNIT_MAX,
-      )
+/**
+ * Evaluates a request of Envoy's rate limit service (RLS), from gRPC or JSON. Checks and charges each
+ * descriptor independently. Returns one status per descriptor, or an error message if the request is invalid.
+ */
+export async function shouldRateLimit(
+  limits: LimitChecker,
+  { domain, descriptors, hitsAddend }: RlsRequest,
+  request: HttpRequest | null,
+): Promise<readonly RlsStatus[] | string> {
+  if (!isLimitName(domain)) return `the rate limit domain must ${LIMIT_NAME_REQUIREMENT}`
+  if (descriptors.length === 0 || descriptors.length > DESCRIPTORS_MAX)
+    return `the rate limit request must contain 1 to ${DESCRIPTORS_MAX} descriptors`
+  if (
+    descriptors.some(
+      ({ override }) => override?.unit === null || (override?.requestsPerUnit ?? 0) > REQUESTS_PER_UNIT_MAX,
     )
-      return `a limit override in an Envoy descriptor requires a unit such as MINUTE, and requests_per_unit of at most ${REQUESTS_PER_UNIT_MAX}`
-    const checks = descriptors.map((descriptor) =>
-      toLimitCheck(descriptor, hitsAddend === 0 ? 1 : hitsAddend),
-    )
-    if (checks.some(({ cost }) => cost > AMOUNT_MAX))
-      return `the Envoy rate limit cost hits_addend must be at most ${AMOUNT_MAX}`
-    const reply = await this.#limits.check(domain, checks, request)
-    return checks.map((check, index) => {
-      const result = isRejected(reply) ? null : reply.results[index]!
-      if (result !== null && !('error' in result)) return toRlsStatus(result)
-      return { code: this.#limits.deniesOnError(domain, check) ? 'OVER_LIMIT' : 'OK', limit: null }
-    })
-  }
+  )
+    return `a limit override in an Envoy descriptor requires a unit such as MINUTE, and requests_per_unit of at most ${REQUESTS_PER_UNIT_MAX}`
+  const checks = descriptors.map((descriptor) => toLimitCheck(descriptor, hitsAddend === 0 ? 1 : hitsAddend))
+  if (checks.some(({ cost }) => cost > AMOUNT_MAX))
+    return `the Envoy rate limit cost hits_addend must be at most ${AMOUNT_MAX}`
+  const reply = await limits.check(domain, checks, request)
+  return checks.map((check, index) => {
+    const result = isRejected(reply) ? null : reply.results[index]!
+    if (result !== null && !('error' in result)) return toRlsStatus(result)
+    return { code: limits.deniesOnError(domain, check) ? 'OVER_LIMIT' : 'OK', limit: null }
+  })
 }
 
 /**
@@ -129,13 +127,27 @@ const IMPORTED_UNITS = new Map(
 /**
  * Converts a limit's window to Envoy's units, such as 10 × MINUTE for `10m`. Returns null if no unit fits.
  */
-function toRlsWindow({
-  window = '',
-  envoy,
-}: LimitRule): { readonly unit: RlsUnit; readonly multiplier: number } | null {
+function toRlsWindow({ window = '', envoy }: LimitRule): RlsLimit['window'] {
   const named = envoy === undefined ? CALENDAR_UNITS[window] : IMPORTED_UNITS.get(window)
   if (named !== undefined) return { unit: named, multiplier: 1 }
   const ms = parseLimitDurationMs(window)
   const found = ms === null ? undefined : UNITS.find(([, unitMs]) => ms % unitMs === 0)
   return found === undefined ? null : { unit: found[0], multiplier: ms! / found[1] }
+}
+
+/** Returns the gRPC method ShouldRateLimit of Envoy's rate limit service (RLS), version 3. */
+export function rlsGrpcMethod(limits: LimitChecker): GrpcMethod {
+  return {
+    path: '/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit',
+    requires(message) {
+      const request = decodeRlsRequest(message)
+      return request === null ? [] : [{ operation: 'write', type: 'limit', name: request.domain }]
+    },
+    async handle(message) {
+      const request = decodeRlsRequest(message)
+      if (request === null) return 'the gRPC message is not a valid Envoy RateLimitRequest'
+      const statuses = await shouldRateLimit(limits, request, null)
+      return typeof statuses === 'string' ? statuses : encodeRlsResponse(statuses)
+    },
+  }
 }

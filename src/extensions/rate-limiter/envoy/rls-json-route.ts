@@ -4,7 +4,7 @@ import { arrayOf, boolean, documentedAs, type JsonOf, object, string } from '../
 import { limiterProblem } from '../http/problems.ts'
 import { LIMITER_ROUTE_DOCS } from '../http/route-docs.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
-import { RlsHandler } from './rls-handler.ts'
+import { shouldRateLimit } from './rls-handler.ts'
 import { overallCode, parseRlsUnit, type RlsDescriptor, type RlsStatus } from './rls-messages.ts'
 
 /** Returns the schema of an unsigned integer in proto3 JSON, which may be a number or a string. */
@@ -105,7 +105,6 @@ const RESPONSE = object('RateLimitResponse', {
  * Responds with 429 if a limit is exceeded.
  */
 export function rlsJsonRoute(limits: LimitChecker): HttpRoute {
-  const handler = new RlsHandler(limits)
   return defineRoute('POST', '/json', {
     requires: 'authentication',
     extraPermissions: ({ body }) => [{ operation: 'write', type: 'limit', name: body.domain ?? '' }],
@@ -121,7 +120,7 @@ export function rlsJsonRoute(limits: LimitChecker): HttpRoute {
         descriptors: descriptors.map(parseDescriptor),
         hitsAddend: Number(hitsAddend ?? hits_addend),
       }
-      const statuses = await handler.shouldRateLimit(rlsRequest, request)
+      const statuses = await shouldRateLimit(limits, rlsRequest, request)
       if (typeof statuses === 'string') return limiterProblem('bad-request', statuses)
       const code = overallCode(statuses)
       return jsonResponse(code === 'OK' ? 200 : 429, {

@@ -46,7 +46,7 @@ export interface RlsStatus {
   readonly limit: RlsLimit | null
 }
 
-interface RlsLimit {
+export interface RlsLimit {
   readonly name: string
   readonly requestsPerUnit: number
   /** Null if the window cannot be expressed in Envoy's units. */

@@ -6,17 +6,19 @@ import {
   type CheckResult,
   estimateCheckWork,
   evaluateCheck,
+  type MatchableLimit,
   matchDescriptor,
   resolveLevels,
 } from '../checks/evaluate-check.ts'
 import type { LimitCheck, LimitCheckTarget } from '../checks/limit-check.ts'
 import { ENVOY_COUNTERS_NAME } from '../envoy/imported-rule.ts'
+import { DescriptorMatcher } from '../rules/descriptor-matcher.ts'
 import { type LimitRule, usageSyncIntervalMs } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 import type { KeyUsageReport, UsageSyncResponse } from '../state/usage-sync.ts'
-import { CachedLimit, type LocalEvaluator } from './cached-limit.ts'
 import { EventualLimit } from './eventual-limit.ts'
 import { LeasedLimit } from './leased-limit.ts'
+import type { LocalEvaluator } from './local-evaluator.ts'
 
 /** Dependencies of a `CachedDomain`. */
 interface DomainOptions {
@@ -27,6 +29,14 @@ interface DomainOptions {
   /** The domain's memory account for cached usage. `reportAccount` covers unreported usage. */
   readonly account: ByteAccount
   readonly reportAccount: ByteAccount
+}
+
+/** A rate limit whose rule this broker has fetched from the leader. */
+interface CachedLimit extends MatchableLimit {
+  /** Null for a `strict` limit, which only the leader evaluates. */
+  readonly evaluator: LocalEvaluator | null
+  /** The number of values stored locally per key, used to estimate the work of a check. */
+  readonly width: number
 }
 
 /** Interval at which the rules are refreshed while checks keep arriving. */
@@ -152,11 +162,7 @@ export class CachedDomain {
     // Only the leader evaluates imported limits, and it needs all descriptors of a request.
     if (check.target.kind === 'descriptor' && this.#limits.has(ENVOY_COUNTERS_NAME)) return null
     const matched = resolveLevels(this.#limits, check.target)
-    this.#work += estimateCheckWork(
-      check.target,
-      typeof matched === 'string' ? [] : matched,
-      this.#limits.size,
-    )
+    this.#work += estimateCheckWork(check.target, matched, this.#limits.size)
     if (typeof matched === 'string' || matched.length === 0) return null
     const levels: { readonly limit: LocalEvaluator; readonly key: string }[] = []
     for (const { limit, key } of matched) {
@@ -235,11 +241,7 @@ export class CachedDomain {
   /** Collects up to `REPORTS_MAX` usage reports. The next call continues with the next limit. */
   #collectReports(): readonly KeyUsageReport[] {
     const reports: KeyUsageReport[] = []
-    for (
-      let remaining = this.#evaluators.length;
-      remaining > 0 && reports.length < REPORTS_MAX;
-      remaining--
-    ) {
+    for (let count = 0; count < this.#evaluators.length && reports.length < REPORTS_MAX; count++) {
       const limit = this.#evaluators[this.#reportCursor++ % this.#evaluators.length]!
       reports.push(...limit.takeReports(REPORTS_MAX - reports.length))
     }
@@ -284,24 +286,21 @@ export class CachedDomain {
    * Creates the cache entry for a rule. Keeps the previous entry's per-key state if the mode is unchanged.
    */
   #createLimit(rule: LimitRule, previous: CachedLimit | undefined): CachedLimit {
+    const retained = previous?.rule.mode === rule.mode ? previous?.evaluator : null
+    retained?.updateRule(rule, this.nowMs)
+    const evaluator = retained ?? this.#createEvaluator(rule)
+    const matcher = new DescriptorMatcher(rule.match)
+    return { rule, evaluator, width: evaluator?.width ?? 0, keyOf: (descriptor) => matcher.keyOf(descriptor) }
+  }
+
+  #createEvaluator(rule: LimitRule): LocalEvaluator | null {
     const { environment } = this.#options
     const account = new ByteAccount(Number.POSITIVE_INFINITY, this.#options.account)
     const reportAccount = new ByteAccount(Number.POSITIVE_INFINITY, this.#options.reportAccount)
-    const { mode = 'strict' } = rule
-    const requestSync = () => {
+    if (rule.mode === 'eventual') return new EventualLimit(rule, environment, account, reportAccount)
+    if (rule.mode !== 'leased') return null
+    return new LeasedLimit(rule, environment, reportAccount, () => {
       this.#needsUrgentSync = true
-    }
-    if (previous !== undefined && previous.rule.mode === mode && previous.evaluator !== null) {
-      previous.evaluator.updateRule(rule, this.nowMs)
-      return new CachedLimit(rule, previous.evaluator)
-    }
-    switch (mode) {
-      case 'strict':
-        return new CachedLimit(rule, null)
-      case 'leased':
-        return new CachedLimit(rule, new LeasedLimit(rule, environment, reportAccount, requestSync))
-      case 'eventual':
-        return new CachedLimit(rule, new EventualLimit(rule, environment, account, reportAccount))
-    }
+    })
   }
 }

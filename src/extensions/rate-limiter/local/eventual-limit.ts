@@ -13,7 +13,7 @@ import {
   usageSyncIntervalMs,
 } from '../rules/limit-rule.ts'
 import type { KeySyncResult, KeyUsageReport } from '../state/usage-sync.ts'
-import type { LocalEvaluator } from './cached-limit.ts'
+import type { LocalEvaluator } from './local-evaluator.ts'
 
 /** A key's local activity since its last report to the leader. */
 interface UnreportedUsage {

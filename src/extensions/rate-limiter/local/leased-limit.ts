@@ -5,7 +5,7 @@ import { addToCheckStats, type CheckStats, classifyCheck, emptyCheckStats } from
 import { createRuleMeter, type LimitRule, reservedUnits, usageSyncIntervalMs } from '../rules/limit-rule.ts'
 import { grantUnitsMax } from '../state/outstanding-grants.ts'
 import type { KeySyncResult, KeyUsageReport } from '../state/usage-sync.ts'
-import type { LocalEvaluator } from './cached-limit.ts'
+import type { LocalEvaluator } from './local-evaluator.ts'
 
 /** Quota that this broker has leased from the leader for one key. */
 interface LocalGrant {

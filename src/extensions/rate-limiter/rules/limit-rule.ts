@@ -1,4 +1,5 @@
 import { FixedWindowMeter } from '../../../base/rate/fixed-window-meter.ts'
+import { hashSecret, keyHash } from '../../../base/rate/key-hash.ts'
 import type { KeyedLimit } from '../../../base/rate/keyed-limit.ts'
 import {
   algorithmOf,
@@ -270,4 +271,17 @@ export function limitOwnerPermissions(domain: string, { events }: LimitRule): re
  */
 export function keyReadPermissions({ domain }: { readonly domain: string }): readonly Permission[] {
   return [{ operation: 'read', type: 'limit', name: domain }]
+}
+
+/** Seeds for the two 32-bit halves of the hash. They are fixed so that versions survive restarts. */
+const HASH_SEEDS = [hashSecret(0.25), hashSecret(0.75)]
+
+/** Returns the version of a rate limit for ETags. It depends only on the definition, not on the usage. */
+export function ruleVersion(rule: LimitRule): string {
+  return stableHashHex(JSON.stringify(rule))
+}
+
+/** Returns a 64-bit hash in hexadecimal that is the same on every broker. Not cryptographic. */
+export function stableHashHex(text: string): string {
+  return HASH_SEEDS.map((seed) => (keyHash(text, seed) >>> 0).toString(16).padStart(8, '0')).join('')
 }

@@ -90,12 +90,8 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
 
   /** Whether changing to `rule` requires converting the recorded usage. */
   needsConversion(rule: LimitRule): boolean {
-    return !isUsageCompatible(
-      this.usage,
-      this.rule,
-      rule,
-      createRuleMeter(rule, slotCountOf(rule, this.slotCount)),
-    )
+    const meter = createRuleMeter(rule, slotCountOf(rule, this.slotCount))
+    return !isUsageCompatible(this.usage, this.rule, rule, meter)
   }
 
   /** Replaces the rule. The units that each key has used at `nowMs` still count. */
@@ -206,13 +202,8 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
     if (amount <= 0) return null
     const windowEndMs = this.usage.windowEndMs(nowMs)
     const ttlMs = Math.min(usageSyncIntervalMs(this.rule), windowEndMs - nowMs)
-    this.#grants.add(id, {
-      key,
-      amount,
-      windowEndMs,
-      grantedAtMs: nowMs,
-      reportDeadlineMs: nowMs + ttlMs + REPORT_GRACE_MS,
-    })
+    const reportDeadlineMs = nowMs + ttlMs + REPORT_GRACE_MS
+    this.#grants.add(id, { key, amount, windowEndMs, grantedAtMs: nowMs, reportDeadlineMs })
     return { id, amount, ttlMs }
   }
 
@@ -230,11 +221,8 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
    * unit.
    */
   #chargeOverdueGrants(nowMs: number): void {
-    for (
-      let grant = this.#grants!.removeOverdue(nowMs);
-      grant !== null;
-      grant = this.#grants!.removeOverdue(nowMs)
-    )
+    const grants = this.#grants!
+    for (let grant = grants.removeOverdue(nowMs); grant !== null; grant = grants.removeOverdue(nowMs))
       if (nowMs < grant.windowEndMs) this.usage.charge(grant.key, grant.amount, nowMs)
   }
 

@@ -1,12 +1,15 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import type { Owner } from '../../../security/model/owner.ts'
 import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
-import type {
-  ServiceContext,
-  ServiceDecision,
-  ServiceMachine,
+import {
+  replyWith,
+  type ServiceContext,
+  type ServiceDecision,
+  type ServiceMachine,
+  timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import type { TimerChange } from '../../../state-machine/state-machine.ts'
@@ -15,11 +18,9 @@ import { type VersionCondition, validateVersionCondition } from '../../api/versi
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import { ImportedLimits } from '../envoy/imported-limits.ts'
-import { countFieldForMetric } from '../metrics.ts'
-import { type LimitRule, limitOwnerPermissions } from '../rules/limit-rule.ts'
-import { ruleVersion } from '../rules/rule-version.ts'
-import { type CheckBatchProgress, continueCheckBatch } from './check-batch.ts'
-import type { KeyTotals } from './frequent-keys.ts'
+import { LIMIT_METRICS } from '../metrics.ts'
+import { type LimitRule, limitOwnerPermissions, ruleVersion } from '../rules/limit-rule.ts'
+import { type CheckBatchProgress, continueCheckBatch, UsedKeys } from './check-batch.ts'
 import { LeaderLimit, type LimitCounts, type LimitEventEmitter } from './leader-limit.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 import { LimitMemory } from './limit-memory.ts'
@@ -30,9 +31,8 @@ import {
   type ThrottleCheck,
   type ThrottleCheckResult,
 } from './throttle-check.ts'
-import type { TopKeyList } from './top-keys.ts'
+import type { KeyTotals, TopKeyList } from './top-keys.ts'
 import { UsageSyncHandler, type UsageSyncRequest, type UsageSyncResponse } from './usage-sync.ts'
-import { UsedKeys } from './used-keys.ts'
 
 /** A command to the rate limiter's state machine, addressed to one domain (a namespace of limits). */
 export type LimiterCommand = { readonly domain: string } & (
@@ -180,7 +180,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     this.#nowMs = this.#clock.read(context.wallMs, context.monotonicMs)
     const { domain } = command
     const versionConflict = this.#checkVersion(command)
-    if (versionConflict !== null) return { events: [], replies: [{ requestId, reply: { versionConflict } }] }
+    if (versionConflict !== null) return replyWith(requestId, { versionConflict })
     switch (command.kind) {
       case 'check':
         return this.#check(domain, command, requestId, context)
@@ -194,16 +194,17 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         this.#isPublishScheduled = false
         return { events: [], effects: this.#eventBuffer.drain(context) }
       case 'list':
-        return {
-          events: [],
-          replies: [{ requestId, reply: { limits: this.#describeLimits(domain, command.name, context) } }],
-        }
-      case 'watch':
-        return this.#watch(domain, command, requestId, context)
+        return replyWith(requestId, { limits: this.#describeLimits(domain, command.name, context) })
+      case 'watch': {
+        if (command.requestId !== undefined)
+          return replyWith(command.requestId, { limits: this.#describeLimits(domain, null, context) })
+        const deferred = { ...command, requestId }
+        return timerOnly({ key: `watch ${requestId}`, delayMs: WATCH_INTERVAL_MS, command: deferred })
+      }
       case 'top': {
         const limit = this.#domains.get(domain)?.get(command.name)
         const top = limit?.topKeys.list(command.by, this.#nowMs) ?? null
-        return { events: [], replies: [{ requestId, reply: { top } }] }
+        return replyWith(requestId, { top })
       }
       case 'delete': {
         const { name } = command
@@ -217,43 +218,17 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         const { rule, owner } = command
         const limits = this.#describeLimits(domain, rule.name, context)
         const capacityError = this.#checkCapacity(domain, rule, owner)
-        if (capacityError !== null) return { events: [], replies: [{ requestId, reply: { capacityError } }] }
+        if (capacityError !== null) return replyWith(requestId, { capacityError })
         const existing = this.#domains.get(domain)?.get(rule.name)
         const needsConversion = existing?.needsConversion(rule) === true
-        if (needsConversion && !existing.usage.canConvert)
-          return { events: [], replies: [{ requestId, reply: STILL_CONVERTING }] }
-        const stored = {
-          rule,
-          secret: context.random(),
-          ...(existing && { atMs: this.#nowMs }),
-        }
+        if (needsConversion && !existing.usage.canConvert) return replyWith(requestId, STILL_CONVERTING)
+        const stored = { rule, secret: context.random(), ...(existing && { atMs: this.#nowMs }) }
         return {
           events: [{ kind: 'rule', domain, name: rule.name, owner, ...stored }],
           replies: [{ requestId, reply: { limits } }],
           timers: needsConversion ? this.#scheduleUsageTimers(domain) : [],
         }
       }
-    }
-  }
-
-  #watch(
-    domain: string,
-    command: Extract<LimiterCommand, { kind: 'watch' }>,
-    requestId: number,
-    context: ServiceContext,
-  ): Decision {
-    const { requestId: watchRequestId } = command
-    if (watchRequestId !== undefined)
-      return {
-        events: [],
-        replies: [
-          { requestId: watchRequestId, reply: { limits: this.#describeLimits(domain, null, context) } },
-        ],
-      }
-    const deferred: LimiterCommand = { ...command, requestId }
-    return {
-      events: [],
-      timers: [{ key: `watch ${requestId}`, delayMs: WATCH_INTERVAL_MS, command: deferred }],
     }
   }
 
@@ -317,8 +292,6 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
           limit.memory.chargeDefinition(rule, event.owner)
           return
         }
-        const domainLimits = limits ?? new StateMap<string, Limit>()
-        if (limits === undefined) this.#domains.set(domain, domainLimits)
         limit?.close()
         const emit: LimitEventEmitter = (topic, key, outcome, count) =>
           this.#eventBuffer.add({ topic, owner: created.owner, domain, limit: name, key }, outcome, count)
@@ -327,7 +300,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         memory.isConverting = () => created.usage.isConverting
         const created = new LeaderLimit(rule, secret, memory, emit, this.#revision, slotCount)
         created.owner = event.owner
-        domainLimits.set(name, created)
+        getOrCreate(this.#domains, domain, () => new StateMap()).set(name, created)
       }
     }
   }
@@ -336,15 +309,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     for (const [domain, limits] of this.#domains.checkpointEntries())
       for (const [name, limit] of limits.checkpointEntries()) {
         const { rule, secret, slotCount, owner } = limit
-        yield {
-          kind: 'rule',
-          domain,
-          name,
-          rule,
-          secret,
-          ...(slotCount > 0 && { slotCount }),
-          owner,
-        }
+        yield { kind: 'rule', domain, name, rule, secret, ...(slotCount > 0 && { slotCount }), owner }
         // The limit may be deleted and recreated while the checkpoint is in progress.
         for (const rows of this.#usageChunks(limit, () => limits.get(name) === limit))
           yield rows === null ? null : { kind: 'usage', domain, name, rows, bytes: limit.memory.usedBytes }
@@ -386,19 +351,16 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   }
 
   *samples(metric: string): Generator<ServiceSample, void, undefined> {
-    const field = countFieldForMetric(metric)
+    const { field } = LIMIT_METRICS.find(({ name }) => name === metric)!
     for (const [domain, limits] of this.#domains.entries())
       for (const [limit, { counts }] of limits.entries())
         yield { labels: { domain, limit }, value: counts[field] }
   }
 
   #describeLimits(domain: string, name: string | null, context: ServiceContext): readonly LimitState[] {
-    const limits = this.#domains.get(domain)
-    if (limits === undefined) return []
-    const named = name === null ? undefined : limits.get(name)
-    const selected =
-      name === null ? [...limits.entries()].map(([, limit]) => limit) : named === undefined ? [] : [named]
-    return selected.map(({ rule, counts, owner }) => ({
+    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const selected = name === null ? Array.from(limits.entries(), ([, limit]) => limit) : limits.get(name)
+    return [selected ?? []].flat().map(({ rule, counts, owner }) => ({
       rule,
       counts,
       owner,
@@ -429,8 +391,9 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     continueCheckBatch(limits, imported, checks, progress, this.#nowMs)
     const timers = this.#scheduleUsageTimers(domain)
     if (results.length === checks.length) {
+      const usages = [...(usedKeys?.rows(limits, this.#nowMs, estimateRowBytes) ?? [])]
       const reply = { results, nowMs: this.#nowMs }
-      const events = usedKeys === null ? [] : this.#usageEvents(domain, usedKeys)
+      const events = usages.map((usage): LimiterEvent => ({ kind: 'usage', domain, ...usage }))
       return { events, replies: [{ requestId: batchRequestId, reply, isVolatile: true }], timers }
     }
     const command: LimiterCommand = { kind: 'check', domain, checks, progress }
@@ -438,15 +401,6 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
       events: [],
       timers: [...timers, { key: `check ${batchRequestId}`, delayMs: 0, command, queue: domain }],
     }
-  }
-
-  #usageEvents(domain: string, usedKeys: UsedKeys): readonly LimiterEvent[] {
-    const limits = this.#domains.get(domain) ?? NO_LIMITS
-    return Array.from(usedKeys.rows(limits, this.#nowMs, estimateRowBytes), (usage) => ({
-      kind: 'usage',
-      domain,
-      ...usage,
-    }))
   }
 
   /** Evaluates CL.THROTTLE checks. The first call creates the limit that stores their usage. */
@@ -460,7 +414,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     const limit = this.#domains.get(domain)?.get(THROTTLE_RULE.name)
     if (limit === undefined || !canStoreThrottleUsage(limit)) {
       const capacityError = limit === undefined ? this.#checkCapacity(domain, THROTTLE_RULE, undefined) : null
-      if (capacityError !== null) return { events: [], replies: [{ requestId, reply: { capacityError } }] }
+      if (capacityError !== null) return replyWith(requestId, { capacityError })
       const rule = { kind: 'rule', rule: THROTTLE_RULE, secret: context.random() } as const
       return {
         events: [{ ...rule, domain, name: THROTTLE_RULE.name }],

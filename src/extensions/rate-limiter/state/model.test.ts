@@ -11,7 +11,7 @@ import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixtur
 import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import type { LimitDefinition } from '../../../base/rate/limit-definition.ts'
 import { LimitChecker } from '../local/limit-checker.ts'
-import { throttleCommand } from '../resp/throttle-command.ts'
+import { throttleCommand } from '../resp/resp-commands.ts'
 
 const PERIOD_MS = 6_000
 const window = '6s'

@@ -1,5 +1,4 @@
 import type { ByteAccount } from '../../../base/byte-account.ts'
-import { FrequentKeys, type KeyTotals } from './frequent-keys.ts'
 
 /** The busiest keys of a rate limit during the last `periodMs`, in descending order. */
 export interface TopKeyList {
@@ -49,4 +48,88 @@ export class TopKeys {
     this.#previous = this.#current
     this.#current = emptied
   }
+}
+
+/** The total units that a rate limit allowed (`used`) and rejected for one key. */
+export interface KeyTotals {
+  readonly used: number
+  readonly rejected: number
+}
+
+interface Entry {
+  used: number
+  rejected: number
+  /** `used` plus `rejected`, minus the amounts subtracted in eviction rounds. */
+  weight: number
+}
+
+const KEYS_MAX = 200
+/** Scratch buffer for finding the median weight. */
+const WEIGHTS = new Float64Array(KEYS_MAX)
+/** Upper bound on an entry's memory use, excluding the key string. */
+const ENTRY_BYTES = 128
+
+/**
+ * Tracks the heaviest keys in bounded memory. Every key with more than 1% of the total cost is present, and
+ * is undercounted by at most 1% of the total. Based on Misra and Gries, "Finding repeated elements" (1982),
+ * with batched eviction.
+ */
+class FrequentKeys {
+  readonly #keys = new Map<string, Entry>()
+  readonly #account: ByteAccount
+  #byteLength = 0
+
+  constructor(account: ByteAccount) {
+    this.#account = account
+  }
+
+  add(key: string, cost: number, isAllowed: boolean): void {
+    const entry = this.#keys.get(key) ?? this.#insert(key)
+    if (entry === null) return
+    entry[isAllowed ? 'used' : 'rejected'] += cost
+    entry.weight += cost
+  }
+
+  entries(): Iterable<readonly [key: string, use: KeyTotals]> {
+    return this.#keys.entries()
+  }
+
+  clear(): void {
+    this.#keys.clear()
+    this.#chargeMemory(-this.#byteLength)
+  }
+
+  /** Adds an empty entry for a key. Returns null if the memory quota is exhausted. */
+  #insert(key: string): Entry | null {
+    if (this.#keys.size >= KEYS_MAX) this.#evictLightest()
+    if (!this.#account.fits(entryBytes(key))) return null
+    this.#chargeMemory(entryBytes(key))
+    const entry = { used: 0, rejected: 0, weight: 0 }
+    this.#keys.set(key, entry)
+    return entry
+  }
+
+  /** Subtracts the median weight from every entry and evicts the entries that have no weight left. */
+  #evictLightest(): void {
+    let count = 0
+    for (const { weight } of this.#keys.values()) WEIGHTS[count++] = weight
+    const median = WEIGHTS.sort()[KEYS_MAX / 2]!
+    let freedBytes = 0
+    for (const [key, entry] of this.#keys) {
+      entry.weight -= median
+      if (entry.weight > 0) continue
+      this.#keys.delete(key)
+      freedBytes += entryBytes(key)
+    }
+    this.#chargeMemory(-freedBytes)
+  }
+
+  #chargeMemory(bytes: number): void {
+    this.#byteLength += bytes
+    this.#account.add(bytes)
+  }
+}
+
+function entryBytes(key: string): number {
+  return ENTRY_BYTES + 2 * key.length
 }

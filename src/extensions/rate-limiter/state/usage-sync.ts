@@ -95,15 +95,10 @@ export class UsageSyncHandler {
       if (isNew) applyReport(limit, report, nowMs)
       if (limit.rule.mode !== report.mode) return null
       if (report.mode === 'eventual') return { mode: 'eventual', rows: limit.usage.rowsOf(report.key, nowMs) }
-      const grant = limit.grantQuota(
-        this.#nextGrantId!++,
-        report.key,
-        report.requestedUnits,
-        report.heldUnits,
-        nowMs,
-      )
-      const waitMs = limit.waitMs(report.key, 1, null, nowMs)
-      return { mode: 'leased', grant, status: limit.status(report.key, waitMs, null, nowMs) }
+      const { key, requestedUnits, heldUnits } = report
+      const grant = limit.grantQuota(this.#nextGrantId!++, key, requestedUnits, heldUnits, nowMs)
+      const waitMs = limit.waitMs(key, 1, null, nowMs)
+      return { mode: 'leased', grant, status: limit.status(key, waitMs, null, nowMs) }
     })
   }
 }

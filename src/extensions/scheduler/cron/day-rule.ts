@@ -1,5 +1,5 @@
+import { DAY_FIELD } from './dialect.ts'
 import type { CronFieldParser, CronToken } from './field-parser.ts'
-import { DAY_FIELD } from './field-specs.ts'
 
 /** The largest `n` in the cron day syntax `L-n`, which means `n` days before the last day of the month. */
 const LAST_DAY_OFFSET_MAX = 30

@@ -1,8 +1,14 @@
 import { DayRule } from './day-rule.ts'
-import type { CronDialect } from './dialect.ts'
+import {
+  type CronDialect,
+  HOUR_FIELD,
+  MINUTE_FIELD,
+  MONTH_FIELD,
+  SECOND_FIELD,
+  YEAR_FIELD,
+} from './dialect.ts'
 import { CronFieldParser, type CronToken } from './field-parser.ts'
-import { HOUR_FIELD, MINUTE_FIELD, MONTH_FIELD, SECOND_FIELD, YEAR_FIELD } from './field-specs.ts'
-import type { ScheduleErrorCollector } from './schedule-error.ts'
+import type { ScheduleErrorCollector } from './parsed-schedule.ts'
 
 const MINUTE_S = 60
 const HOUR_S = 3_600

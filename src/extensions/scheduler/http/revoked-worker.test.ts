@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { HttpRequest } from '../../api/http-route.ts'
+import type { WorkCommand } from '../state/commands.ts'
 import { INITIAL_WORK_STATE } from '../state/runs/run-store.ts'
-import type { WorkCommand } from '../state/runs/worker-commands.ts'
 import type { SchedulerFacade } from './scheduler-facade.ts'
 import { scheduleWorkerRoutes } from './worker-routes.ts'
 

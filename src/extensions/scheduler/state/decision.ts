@@ -9,12 +9,6 @@ import type { ScheduleProgress, StoredSchedule } from './schedules/schedule-stor
  */
 export type SchedulerDecision = ServiceDecision<SchedulerCommand, SchedulerEvent, SchedulerReply>
 
-export const EMPTY_DECISION: SchedulerDecision = { events: [] }
-
-export function replyOnly(requestId: number, reply: SchedulerReply): SchedulerDecision {
-  return { events: [], replies: [{ requestId, reply }] }
-}
-
 export function progressEvent({ id }: StoredSchedule, progress: ScheduleProgress): SchedulerEvent {
   return { kind: 'progress-updated', id, progress }
 }

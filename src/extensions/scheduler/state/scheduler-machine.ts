@@ -2,11 +2,13 @@ import type { Uuid } from '../../../base/uuid.ts'
 import { isSameOwner } from '../../../security/model/owner.ts'
 import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
-import type {
-  Effect,
-  ServiceContext,
-  ServiceDecision,
-  ServiceMachine,
+import {
+  type Effect,
+  NO_CHANGE,
+  replyWith,
+  type ServiceContext,
+  type ServiceDecision,
+  type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
@@ -14,25 +16,30 @@ import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { validateVersionCondition } from '../../api/version-condition.ts'
 import { dueTime, nextRun } from '../cron/next-run.ts'
 import { isSameTiming, type NamedSchedule, type OverlapPolicy, requiresLease } from '../definition.ts'
-import { countKeyOfMetric, type SchedulerCounts } from '../metrics.ts'
+import { SCHEDULER_METRICS } from '../metrics.ts'
 import { blockingDependent } from '../permissions.ts'
-import type { SchedulerCommand, SchedulerEvent, SchedulerQuery, SchedulerReply } from './commands.ts'
+import type {
+  ScheduledRun,
+  SchedulerCommand,
+  SchedulerEvent,
+  SchedulerQuery,
+  SchedulerReply,
+  WorkCommand,
+  WorkReply,
+} from './commands.ts'
 import { applyUpstreamRun } from './dag/dependencies.ts'
 import { DependencyChecker } from './dag/dependency-checker.ts'
 import { validateDependencyGraph } from './dag/dependency-graph.ts'
 import {
   CLOCK_CHECK_TIMER,
-  EMPTY_DECISION,
   progressEvent,
   recomputeTimesTimer,
-  replyOnly,
   type SchedulerDecision,
   withProgress,
 } from './decision.ts'
 import { NamedTimers } from './named-timers.ts'
-import { listRuns } from './runs/list-runs.ts'
 import { RunHistory } from './runs/run-history.ts'
-import { RunLeases } from './runs/run-leases.ts'
+import { BLOCKED_RETRY_MS, RunLeases } from './runs/run-leases.ts'
 import {
   checkTargetTopics,
   describeSchedule,
@@ -41,24 +48,14 @@ import {
   runEffect,
   scheduleDenialReason,
 } from './runs/run-output.ts'
-import { createCachedTimeFormatter, runIdOf, runRecord } from './runs/run-record.ts'
-import {
-  type FiredRun,
-  isActiveRun,
-  type Run,
-  type RunEvent,
-  RunStore,
-  scheduleIdOfRun,
-} from './runs/run-store.ts'
+import { createCachedTimeFormatter, formatRunTime, runIdOf, runRecord } from './runs/run-record.ts'
+import { isActiveRun, type Run, type RunEvent, RunStore, scheduleIdOfRun } from './runs/run-store.ts'
 import { handleUndeliverableRecord } from './runs/undeliverable-records.ts'
-import type { WorkCommand, WorkReply } from './runs/worker-commands.ts'
-import { startBackfill } from './schedules/backfill.ts'
 import { nextUnfiredRun, withFiredTime } from './schedules/fired-ranges.ts'
 import { type MisfireResolution, MisfireResolver } from './schedules/misfire-resolver.ts'
 import { ParsedScheduleCache } from './schedules/parsed-schedule-cache.ts'
 import { MISFIRE_THRESHOLD_MS, resolvePastRun } from './schedules/past-runs.ts'
 import {
-  type Backfill,
   INITIAL_PROGRESS,
   type PendingRun,
   rewindProgress,
@@ -67,12 +64,6 @@ import {
   type StoredSchedule,
   withPendingRun,
 } from './schedules/schedule-store.ts'
-
-/**
- * The delay before retrying a run that could not start, for example because its topic is missing or its queue
- * is full.
- */
-const BLOCKED_RETRY_MS = 1_000
 
 /**
  * The number of schedules whose next run times are recomputed in one step, which takes a few milliseconds.
@@ -128,23 +119,19 @@ export class SchedulerMachine
     const existing = this.#schedules.get(command.id)
     if (command.kind === 'delete' && command.condition !== undefined) {
       const error = validateVersionCondition(command.condition, existing?.version ?? null)
-      if (error !== null) return replyOnly(requestId, { kind: 'version-conflict', error })
+      if (error !== null) return replyWith(requestId, { kind: 'version-conflict', error })
     }
-    if (existing === undefined) return replyOnly(requestId, { kind: 'unknown' })
+    if (existing === undefined) return replyWith(requestId, { kind: 'unknown' })
     const startsRuns = command.kind === 'trigger' || command.kind === 'backfill'
     const denial = startsRuns ? scheduleDenialReason(existing, context.denialOf) : null
-    if (denial !== null) return replyOnly(requestId, { kind: 'rejected', reason: 'denied', detail: denial })
+    if (denial !== null) return reject(requestId, 'denied', denial)
     switch (command.kind) {
       case 'delete': {
-        const dependent = blockingDependent(
-          existing.id,
-          this.#schedules.dependents,
-          command.client,
-          context.denialOf,
-        )
+        const { dependents } = this.#schedules
+        const dependent = blockingDependent(existing.id, dependents, command.client, context.denialOf)
         if (dependent !== undefined) {
           const detail = `cannot delete schedule ${existing.id} because ${dependent} depends on it: delete or change ${dependent} first`
-          return replyOnly(requestId, { kind: 'rejected', reason: 'dependency-conflict', detail, dependent })
+          return replyWith(requestId, { kind: 'rejected', reason: 'dependency-conflict', detail, dependent })
         }
         const reply = { kind: 'schedule', state: describeSchedule(existing, context) } as const
         return { events: [{ kind: 'schedule-deleted', id: existing.id }], replies: [{ requestId, reply }] }
@@ -152,9 +139,8 @@ export class SchedulerMachine
       case 'trigger':
         return this.#trigger(existing, requestId, context)
       case 'pause':
-        return this.#setPaused(existing, true, requestId, context)
       case 'resume':
-        return this.#setPaused(existing, false, requestId, context)
+        return this.#setPaused(existing, command.kind === 'pause', requestId, context)
       case 'backfill':
         return startBackfill(existing, command, requestId, context)
     }
@@ -169,11 +155,8 @@ export class SchedulerMachine
     }
     if (query.kind === 'runs') return listRuns(query, this.#schedules, this.#runs)
     const { found, hasMore } = this.#schedules.page(query.page)
-    return {
-      kind: 'schedules',
-      states: found.map((item) => describeSchedule(item, context, this.#dependencyChecker)),
-      hasMore,
-    }
+    const states = found.map((item) => describeSchedule(item, context, this.#dependencyChecker))
+    return { kind: 'schedules', states, hasMore }
   }
 
   /**
@@ -183,11 +166,8 @@ export class SchedulerMachine
   resume(context: ServiceContext): SchedulerDecision {
     const { events, timers = [] } = this.#fromWorkDecision(this.#leases.resume())
     this.#observeClock(context)
-    return {
-      events,
-      timers:
-        this.#schedules.count === 0 ? timers : [...timers, recomputeTimesTimer('', null), CLOCK_CHECK_TIMER],
-    }
+    if (this.#schedules.count === 0) return { events, timers }
+    return { events, timers: [...timers, recomputeTimesTimer('', null), CLOCK_CHECK_TIMER] }
   }
 
   #observeClock(context: ServiceContext): void {
@@ -199,7 +179,7 @@ export class SchedulerMachine
    * the future.
    */
   #checkClock(): SchedulerDecision {
-    if (this.#schedules.count === 0) return EMPTY_DECISION
+    if (this.#schedules.count === 0) return NO_CHANGE
     const fromMs = this.#rewindToMs
     if (fromMs === null) return { events: [], timers: [CLOCK_CHECK_TIMER] }
     this.#rewindToMs = null
@@ -217,11 +197,8 @@ export class SchedulerMachine
       events.push(...this.#leases.clampWaitTimes(stored, context))
       const { nextMs, isPaused } = stored.progress
       if (!isPaused && (nextMs === null || nextMs > context.wallMs)) {
-        const progress = this.#advanceAfter(
-          stored,
-          rewindProgress(stored.progress, fromMs, context.wallMs),
-          fromMs,
-        )
+        const rewound = rewindProgress(stored.progress, fromMs, context.wallMs)
+        const progress = this.#advanceAfter(stored, rewound, fromMs)
         if (progress.nextMs !== nextMs) events.push(progressEvent(stored, progress))
       }
       if (++count === RECOMPUTE_BATCH_SIZE) return { events, timers: [recomputeTimesTimer(id, sinceMs)] }
@@ -276,41 +253,28 @@ export class SchedulerMachine
 
   #handleTimer(timerId: number, context: ServiceContext): SchedulerDecision {
     const name = this.#timers.nameOf(timerId)
-    if (name === undefined) return EMPTY_DECISION
+    if (name === undefined) return NO_CHANGE
     const stored = this.#schedules.get(name)
     if (stored === undefined) {
       const run = this.#runs.get(name)!
       return run.lastNotified === undefined
         ? this.#fromWorkDecision(this.#leases.handleTimer(name, timerId, context))
-        : this.#notifyNextDependent(run, run.lastNotified, timerId, context)
+        : this.#notifyNextDependent(run, timerId, context)
     }
     const { progress } = stored
-    const { backfill, pendingRuns: [pendingRun, ...remainingRuns] = [] } = progress
     const isDue = progress.dueMs !== null && progress.dueMs <= context.wallMs
-    if (pendingRun !== undefined && !isDue)
-      return this.#startPendingRun(stored, pendingRun, remainingRuns, timerId, context)
-    if (backfill !== null && !isDue) return this.#startNextBackfillRun(stored, backfill, timerId, context)
+    if (!isDue && progress.pendingRuns?.length) return this.#startPendingRun(stored, timerId, context)
+    if (!isDue && progress.backfill !== null) return this.#startNextBackfillRun(stored, timerId, context)
     const [nextMs, dueMs] = [progress.nextMs!, progress.dueMs!]
-    if (!isDue) {
-      // The clock has stepped back.
-      this.#timers.reschedule(dueMs, timerId)
-      return EMPTY_DECISION
-    }
-    const run = {
-      id: runIdOf(stored.id, nextMs, this.#formatTime),
-      scheduledMs: nextMs,
-      firedMs: context.wallMs,
-    }
-    const started = this.#startRun(stored, run, context)
-    if (typeof started === 'string') {
-      this.#timers.reschedule(context.wallMs + BLOCKED_RETRY_MS, timerId)
-      return EMPTY_DECISION
-    }
+    // A timer fires early if the clock has stepped back.
+    if (!isDue) return this.#postpone(timerId, dueMs)
+    const id = runIdOf(stored.id, nextMs, this.#formatTime)
+    const started = this.#startRun(stored, { id, scheduledMs: nextMs }, context)
+    if (typeof started === 'string') return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
     if (nextMs > progress.catchUpUntilMs && context.wallMs - dueMs > MISFIRE_THRESHOLD_MS) {
       const resolution = this.#misfires.resolve(stored, this.#parsedSchedules.get(stored), context)
       if (resolution !== null) return { events: [this.#applyMisfireResolution(stored, resolution)] }
-      this.#timers.reschedule(context.wallMs, timerId)
-      return EMPTY_DECISION
+      return this.#postpone(timerId, context.wallMs)
     }
     if (started !== null && nextMs > progress.catchUpUntilMs)
       this.#counts.latenessMs += context.wallMs - dueMs
@@ -319,40 +283,38 @@ export class SchedulerMachine
     return withProgress(started, stored, this.#advanceAfter(stored, updated, nextMs))
   }
 
+  #postpone(timerId: number, untilMs: number): SchedulerDecision {
+    this.#timers.reschedule(untilMs, timerId)
+    return NO_CHANGE
+  }
+
   /** Starts the oldest run that was waiting for the schedule's target to become writable. */
   #startPendingRun(
     stored: StoredSchedule,
-    run: PendingRun,
-    pendingRuns: readonly PendingRun[],
+
     timerId: number,
     context: ServiceContext,
   ): SchedulerDecision {
-    const started = this.#startRun(stored, { ...run, firedMs: context.wallMs }, context)
-    if (typeof started === 'string') {
-      this.#timers.reschedule(context.wallMs + BLOCKED_RETRY_MS, timerId)
-      return EMPTY_DECISION
-    }
-    return withProgress(started, stored, {
-      ...this.#countRun(stored.progress, started),
-      lastMs: run.scheduledMs,
-      pendingRuns,
-    })
+    const [run, ...pendingRuns] = stored.progress.pendingRuns!
+    const started = this.#startRun(stored, run!, context)
+    if (typeof started === 'string') return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
+    const progress = this.#countRun(stored.progress, started)
+    return withProgress(started, stored, { ...progress, lastMs: run!.scheduledMs, pendingRuns })
   }
 
   #startNextBackfillRun(
     stored: StoredSchedule,
-    backfill: Backfill,
+
     timerId: number,
     context: ServiceContext,
   ): SchedulerDecision {
+    const backfill = stored.progress.backfill!
     const { nextMs, endMs, name } = backfill
-    const run = { id: `${runIdOf(stored.id, nextMs)}-${name}`, scheduledMs: nextMs, firedMs: context.wallMs }
+    const run = { id: `${runIdOf(stored.id, nextMs)}-${name}`, scheduledMs: nextMs }
     const started = this.#startRun(stored, run, context, 'buffer_all')
     // The run may fit in the queue once earlier runs have finished.
-    if (typeof started === 'string' || started === null) {
-      this.#timers.reschedule(context.wallMs + BLOCKED_RETRY_MS, timerId)
-      return EMPTY_DECISION
-    }
+    if (typeof started === 'string' || started === null)
+      return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
     const followingMs = nextRun(this.#parsedSchedules.get(stored), nextMs)
     const isFinished = followingMs === null || followingMs >= endMs
     const remaining = isFinished ? null : { ...backfill, nextMs: followingMs }
@@ -365,10 +327,11 @@ export class SchedulerMachine
    */
   #startRun(
     stored: StoredSchedule,
-    run: FiredRun,
+    { id, scheduledMs }: PendingRun,
     context: ServiceContext,
     overlap?: OverlapPolicy,
   ): SchedulerDecision | string | null {
+    const run = { id, scheduledMs, firedMs: context.wallMs }
     const denial = scheduleDenialReason(stored, context.denialOf)
     if (denial !== null) return denial
     const { target } = stored.definition
@@ -389,25 +352,16 @@ export class SchedulerMachine
    * Reports a finished run to the next dependent schedule, and starts that schedule's run if its dependencies
    * are now met.
    */
-  #notifyNextDependent(
-    run: Run,
-    lastNotified: string,
-    timerId: number,
-    context: ServiceContext,
-  ): SchedulerDecision {
-    const { lastNotified: _, ...notifiedRun } = run
+  #notifyNextDependent(run: Run, timerId: number, context: ServiceContext): SchedulerDecision {
+    const { lastNotified = '', ...notifiedRun } = run
     const schedule = scheduleIdOfRun(run.id)
     const child = this.#schedules.dependents.next(schedule, lastNotified)
     if (child === undefined) return { events: [{ kind: 'run-updated', schedule, run: notifiedRun }] }
     this.#timers.reschedule(context.wallMs, timerId)
     const event = { kind: 'run-updated', schedule, run: { ...run, lastNotified: child } } as const
     const stored = this.#schedules.get(child)!
-    const { joins, shouldRun } = applyUpstreamRun(
-      stored.definition.depends_on!,
-      stored.progress.joins,
-      schedule,
-      run,
-    )
+    const dependencies = stored.definition.depends_on!
+    const { joins, shouldRun } = applyUpstreamRun(dependencies, stored.progress.joins, schedule, run)
     const progress = { ...stored.progress, joins }
     if (!shouldRun || progress.isPaused) {
       const isMissed = !progress.isPaused && this.#dependencyChecker.blockedReason(stored, context) !== null
@@ -415,9 +369,7 @@ export class SchedulerMachine
     }
     // A triggered or backfilled run has a unique ID suffix, which its downstream runs inherit.
     const childRun = { id: `${child}${run.id.slice(schedule.length)}`, scheduledMs: run.scheduledMs }
-    const started = progress.pendingRuns?.length
-      ? ''
-      : this.#startRun(stored, { ...childRun, firedMs: context.wallMs }, context)
+    const started = progress.pendingRuns?.length ? '' : this.#startRun(stored, childRun, context)
     if (typeof started === 'string') {
       const queued = withPendingRun(progress, childRun)
       this.#counts.missed += queued.missed - progress.missed
@@ -436,11 +388,8 @@ export class SchedulerMachine
   }
 
   /** Converts a decision of `RunLeases` to a decision of this state machine. */
-  #fromWorkDecision({
-    timers = [],
-    events,
-    ...decision
-  }: ServiceDecision<WorkCommand, RunEvent, WorkReply>): SchedulerDecision {
+  #fromWorkDecision(work: ServiceDecision<WorkCommand, RunEvent, WorkReply>): SchedulerDecision {
+    const { timers = [], events, ...decision } = work
     const wrapped = timers.map((timer) =>
       timer.delayMs === null ? timer : { ...timer, command: { kind: 'work', work: timer.command } as const },
     )
@@ -457,11 +406,8 @@ export class SchedulerMachine
   }
 
   undeliverable(effect: Effect, context: ServiceContext): SchedulerDecision {
-    return handleUndeliverableRecord(
-      effect,
-      { schedules: this.#schedules, runs: this.#runs, history: this.#history },
-      context,
-    )
+    const stores = { schedules: this.#schedules, runs: this.#runs, history: this.#history }
+    return handleUndeliverableRecord(effect, stores, context)
   }
 
   topicDeleted(topicId: Uuid): readonly SchedulerEvent[] {
@@ -475,13 +421,8 @@ export class SchedulerMachine
   *samples(metric: string): Generator<ServiceSample, void, undefined> {
     const { latenessMs, ...counters } = this.#counts
     const failed = this.#history.failedCount
-    const counts: SchedulerCounts = {
-      ...counters,
-      failed,
-      schedules: this.#schedules.count,
-      lateness: latenessMs / 1_000,
-    }
-    yield { labels: {}, value: counts[countKeyOfMetric(metric)] }
+    const counts = { ...counters, failed, schedules: this.#schedules.count, lateness: latenessMs / 1_000 }
+    yield { labels: {}, value: counts[SCHEDULER_METRICS.find(({ name }) => name === metric)!.field] }
   }
 
   #put(
@@ -496,34 +437,23 @@ export class SchedulerMachine
       const existing = this.#schedules.get(named.id)
       const error =
         condition === undefined ? null : validateVersionCondition(condition, existing?.version ?? null)
-      if (error !== null) return replyOnly(requestId, { kind: 'version-conflict', error })
+      if (error !== null) return replyWith(requestId, { kind: 'version-conflict', error })
       // The route has authorized the owner. If this broker's ACLs lag behind, the schedule starts paused.
       const targetError =
         scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopics(named, context) : null
       if (targetError !== null)
-        return replyOnly(requestId, {
-          kind: 'rejected',
-          reason: 'invalid-target',
-          detail: `schedule ${named.id}: ${targetError}`,
-        })
-      const schedule = resolvePastRun(
-        this.#toStoredSchedule(named, existing, context),
-        existing,
-        this.#parsedSchedules,
-        context.wallMs,
-      )
-      if (typeof schedule === 'string')
-        return replyOnly(requestId, { kind: 'rejected', reason: 'past', detail: schedule })
+        return reject(requestId, 'invalid-target', `schedule ${named.id}: ${targetError}`)
+      const stored = this.#toStoredSchedule(named, existing, context)
+      const schedule = resolvePastRun(stored, existing, this.#parsedSchedules, context.wallMs)
+      if (typeof schedule === 'string') return reject(requestId, 'past', schedule)
       saved.push(schedule)
       if (schedule !== existing) changed.push(schedule)
       if (existing === undefined) newCount++
     }
     const error = validateDependencyGraph(schedules, (id) => this.#schedules.get(id))
-    if (error !== null)
-      return replyOnly(requestId, { kind: 'rejected', reason: 'dependency-conflict', detail: error })
+    if (error !== null) return reject(requestId, 'dependency-conflict', error)
     const detail = this.#schedules.capacityError(schedules)
-    if (detail !== null)
-      return replyOnly(requestId, { kind: 'rejected', reason: 'too-many-schedules', detail })
+    if (detail !== null) return reject(requestId, 'too-many-schedules', detail)
     // The dependencies of a schedule in a batch may not be stored yet.
     const states = saved.map((schedule) =>
       describeSchedule(schedule, context, saved.length === 1 ? this.#dependencyChecker : undefined),
@@ -562,17 +492,12 @@ export class SchedulerMachine
 
   #trigger(stored: StoredSchedule, requestId: number, context: ServiceContext): SchedulerDecision {
     const { wallMs } = context
-    const run = {
-      id: `${runIdOf(stored.id, wallMs)}-${context.uniqueId()}`,
-      scheduledMs: wallMs,
-      firedMs: wallMs,
-    }
+    const run = { id: `${runIdOf(stored.id, wallMs)}-${context.uniqueId()}`, scheduledMs: wallMs }
     const started = this.#startRun(stored, run, context)
-    if (typeof started === 'string')
-      return replyOnly(requestId, { kind: 'rejected', reason: 'invalid-target', detail: started })
+    if (typeof started === 'string') return reject(requestId, 'invalid-target', started)
     if (started === null) {
       const detail = `cannot trigger schedule ${stored.id}: an earlier run is unfinished and no more runs can be queued; wait, or change the overlap policy`
-      return replyOnly(requestId, { kind: 'rejected', reason: 'already-running', detail })
+      return reject(requestId, 'already-running', detail)
     }
     const decision = withProgress(started, stored, this.#countRun(stored.progress, started))
     return { ...decision, replies: [{ requestId, reply: { kind: 'triggered', runId: run.id } }] }
@@ -619,4 +544,50 @@ export class SchedulerMachine
     const dueMs = dueTime(this.#parsedSchedules.get(stored), nextMs)
     return progressEvent(stored, { ...progress, nextMs, dueMs, catchUpUntilMs })
   }
+}
+
+/** Starts running a schedule for a range of past times. A schedule has at most one backfill in progress. */
+function startBackfill(
+  stored: StoredSchedule,
+  { firstMs, endMs }: Extract<SchedulerCommand, { kind: 'backfill' }>,
+  requestId: number,
+  context: ServiceContext,
+): SchedulerDecision {
+  const { progress } = stored
+  if (progress.backfill !== null) {
+    const detail = `a backfill up to ${formatRunTime(progress.backfill.endMs)} is already in progress for this schedule: wait for it to finish`
+    return reject(requestId, 'already-running', detail)
+  }
+  const updated = { ...progress, backfill: { nextMs: firstMs, endMs, name: context.uniqueId() } }
+  const state = describeSchedule({ ...stored, progress: updated }, context)
+  return replyWith(requestId, { kind: 'schedule', state }, [progressEvent(stored, updated)])
+}
+
+/** The maximum number of schedules scanned for one page of runs. */
+const SCHEDULES_SCANNED_MAX = 5_000
+
+/** Returns one page of the runs that match a query. The runs of one schedule are never split across pages. */
+export function listRuns(
+  { schedule, state, after, limit }: Extract<SchedulerQuery, { kind: 'runs' }>,
+  scheduleStore: ScheduleStore,
+  runStore: RunStore,
+): SchedulerReply {
+  if (schedule !== null && scheduleStore.get(schedule) === undefined) return { kind: 'unknown' }
+  const runs: ScheduledRun[] = []
+  let scannedCount = 0
+  for (const name of schedule === null ? scheduleStore.namesFrom(after) : [schedule]) {
+    if (schedule === null && name === after) continue
+    for (const run of runStore.runsOf(name).toReversed())
+      if (state === null || run.state === state) runs.push({ schedule: name, run })
+    scannedCount++
+    if (schedule === null && (runs.length >= limit || scannedCount === SCHEDULES_SCANNED_MAX))
+      return { kind: 'runs', runs, next: name }
+  }
+  return { kind: 'runs', runs, next: null }
+}
+
+type RejectionReason = Extract<SchedulerReply, { kind: 'rejected' }>['reason']
+
+function reject(requestId: number, reason: RejectionReason, detail: string): SchedulerDecision {
+  return replyWith(requestId, { kind: 'rejected', reason, detail })
 }

@@ -1,3 +1,5 @@
+import { partitionPoint } from '../../../base/collections.ts'
+
 /** The maximum number of strings in a block. A block that grows larger is split in two. */
 const BLOCK_LENGTH_MAX = 1_000
 
@@ -46,23 +48,11 @@ export class SortedStringSet {
 
   /** Returns the index of the last block whose first name is at most `name`, or -1 if there is none. */
   #blockIndexOf(name: string): number {
-    let [low, high] = [0, this.#blocks.length]
-    while (low < high) {
-      const middle = (low + high) >> 1
-      if (this.#blocks[middle]![0]! <= name) low = middle + 1
-      else high = middle
-    }
-    return low - 1
+    return partitionPoint(this.#blocks, (block) => block[0]! <= name) - 1
   }
 }
 
 /** Returns the index of the first entry that is greater than or equal to `name`. */
 function lowerBound(block: readonly string[], name: string): number {
-  let [low, high] = [0, block.length]
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if (block[middle]! < name) low = middle + 1
-    else high = middle
-  }
-  return low
+  return partitionPoint(block, (entry) => entry < name)
 }

@@ -1,6 +1,7 @@
-import type { RecordHeader } from '../../../protocol/records.ts'
-import { eventTypeOf } from '../message/event-type.ts'
-import { type ParsedJson, parseRecordJson } from './parse-record-json.ts'
+import { JSON_DEPTH_MAX } from '../../../base/json-text.ts'
+import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
+import { headerText } from '../message/headers.ts'
+import { isNestedWithin } from './raw-json.ts'
 
 /** A record that is parsed lazily and at most once, however many webhook filters inspect it. */
 export class ParsedRecord {
@@ -11,10 +12,7 @@ export class ParsedRecord {
   #eventType: string | null | undefined
 
   /** Retains the headers and the value without copying them. */
-  constructor({
-    headers,
-    value,
-  }: { readonly headers: readonly RecordHeader[]; readonly value: Buffer | null }) {
+  constructor({ headers, value }: Pick<DecodedRecord, 'headers' | 'value'>) {
     this.#headers = headers
     this.value = value
   }
@@ -55,4 +53,51 @@ export class ParsedRecord {
     if (this.#parsed === undefined) this.#parsed = parseRecordJson(this.value)
     return this.#parsed
   }
+}
+
+/**
+ * The largest record value that is parsed, equal to the default size limit of topics. At this size, typical
+ * JSON takes 10 ms and adversarial JSON 100 ms.
+ */
+const JSON_BYTES_MAX = 1_048_588
+
+const UTF8 = new TextDecoder('utf-8', { fatal: true })
+
+/** A record value as parsed JSON and as source text. */
+interface ParsedJson {
+  readonly text: string
+  readonly json: unknown
+}
+
+/**
+ * Parses a record value. Returns null if it is not JSON, or so large or deeply nested that parsing would
+ * block the event loop.
+ */
+export function parseRecordJson(value: Buffer | null): ParsedJson | null {
+  if (value === null || value.length > JSON_BYTES_MAX) return null
+  try {
+    const text = UTF8.decode(value)
+    return isNestedWithin(text, JSON_DEPTH_MAX) ? { text, json: JSON.parse(text) as unknown } : null
+  } catch (error) {
+    // Invalid UTF-8 or invalid JSON.
+    if (error instanceof TypeError || error instanceof SyntaxError) return null
+    throw error
+  }
+}
+
+/**
+ * Returns a record's event type from the `event-type` header, the `ce_type` header or the JSON field `type`,
+ * in that order, or null if it has none. Calls `parseJson` only if neither header is set.
+ */
+export function eventTypeOf(
+  headers: readonly RecordHeader[],
+  value: Buffer | null,
+  parseJson: () => unknown = () => parseRecordJson(value)?.json,
+): string | null {
+  const headerType = headerText(headers, 'event-type') || headerText(headers, 'ce_type')
+  if (headerType) return headerType
+  const object = parseJson()
+  if (typeof object !== 'object' || object === null || !Object.hasOwn(object, 'type')) return null
+  const { type } = object as { readonly type: unknown }
+  return typeof type === 'string' && type !== '' ? type : null
 }

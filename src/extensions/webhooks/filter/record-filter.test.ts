@@ -1,11 +1,9 @@
 import { Ajv } from 'ajv'
 import { describe, expect, it } from 'vitest'
 import { exactObject } from '../../api/json-schemas.ts'
-import { eventTypeOf } from '../message/event-type.ts'
-import type { FilterCondition } from './condition.ts'
 import { RECORD_FILTER_FIELDS } from './filter-schemas.ts'
-import { ParsedRecord } from './parsed-record.ts'
-import { RecordFilter, type RecordFilterSettings } from './record-filter.ts'
+import { eventTypeOf, ParsedRecord } from './parsed-record.ts'
+import { type FilterCondition, RecordFilter, type RecordFilterSettings } from './record-filter.ts'
 
 const matchesSchema = new Ajv({ allowUnionTypes: true }).compile(
   exactObject('Filter', { properties: RECORD_FILTER_FIELDS, required: [] }),

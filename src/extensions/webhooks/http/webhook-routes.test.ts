@@ -5,9 +5,9 @@ import {
   SENDER_CERTIFICATE,
   SENDER_KEY,
 } from '../../../../test/support/data/certificates.ts'
+import { createSigningKeyPair } from '../../../../test/support/data/signing-key-pair.ts'
 import { WebhookFixture } from '../../../../test/support/fixtures/webhook-fixture.ts'
 import type { WebhookBatchResponse, WebhookPage } from '../../../sdk/http/generated/paths.ts'
-import { createSigningKeyPair } from '../message/signatures.ts'
 
 let fixture: WebhookFixture
 beforeAll(async () => {

@@ -1,6 +1,12 @@
-import { envelopeContent, jsonContent, rawContent, textContent } from './body-formats.ts'
-import { binaryCloudEvent, structuredCloudEvent } from './cloud-event.ts'
-import { eventTypeOf } from './event-type.ts'
+import { eventTypeOf } from '../filter/parsed-record.ts'
+import {
+  binaryCloudEvent,
+  envelopeContent,
+  jsonContent,
+  rawContent,
+  structuredCloudEvent,
+  textContent,
+} from './body-formats.ts'
 import { HEADER_VALUE_BYTES_MAX, headerText, percentEncodeHeader } from './headers.ts'
 import type { MessageSettings } from './settings.ts'
 import { githubSignature, standardSignatures, stripeSignature } from './signatures.ts'

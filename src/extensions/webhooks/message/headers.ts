@@ -19,13 +19,6 @@ export function headerText(headers: readonly RecordHeader[], name: string): stri
   return headers.findLast(({ key }) => key === name)?.value?.toString() ?? null
 }
 
-/**
- * Returns whether bytes are valid UTF-8, so that a receiver can decode them as text without changing them.
- */
-export function isText(bytes: Buffer): boolean {
-  return isUtf8(bytes)
-}
-
 /** Returns a record's `content-type` header, or null if it is missing or not a valid media type. */
 export function declaredContentType(headers: readonly RecordHeader[]): string | null {
   const type = headerText(headers, 'content-type')
@@ -45,7 +38,7 @@ export function guessContentType(value: Buffer): string {
   // In ASCII, a closing brace or bracket is two codes after the opening one.
   if ((opener === OPENING_BRACE || opener === OPENING_BRACKET) && value[last] === opener + 2)
     return 'application/json'
-  return isText(value) ? 'text/plain; charset=utf-8' : 'application/octet-stream'
+  return isUtf8(value) ? 'text/plain; charset=utf-8' : 'application/octet-stream'
 }
 
 /**

@@ -1,4 +1,5 @@
-import { isJsonWhitespace, isText } from './headers.ts'
+import { isUtf8 } from 'node:buffer'
+import { isJsonWhitespace } from './headers.ts'
 
 const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a]
 const [OPENING_BRACE, OPENING_BRACKET] = [0x7b, 0x5b]
@@ -34,7 +35,7 @@ export function isJson(bytes: Buffer): boolean {
       closers.pop()
       at = skipWhitespace(bytes, at + 1)
     }
-    if (closers.length === 0) return at === bytes.length && isText(bytes)
+    if (closers.length === 0) return at === bytes.length && isUtf8(bytes)
     if (bytes[at++] !== COMMA) return false
     if (closers.at(-1) === OPENING_BRACE + CLOSER_OFFSET) at = skipName(bytes, skipWhitespace(bytes, at))
   }

@@ -1,11 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import {
-  createSigningKeyPair,
-  githubSignature,
-  publicKeyOf,
-  standardSignatures,
-  stripeSignature,
-} from './signatures.ts'
+import { createSigningKeyPair } from '../../../../test/support/data/signing-key-pair.ts'
+import { githubSignature, publicKeyOf, standardSignatures, stripeSignature } from './signatures.ts'
 import { formatSigningSecret, parseSigningSecret, validateSigningSecret } from './signing-secret.ts'
 
 /* Test vectors from the Standard Webhooks specification and its reference libraries. */

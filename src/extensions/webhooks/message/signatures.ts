@@ -1,5 +1,5 @@
 import { createHash, createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from 'node:crypto'
-import { assert } from '../../../base/assert.ts'
+import { getOrCreate } from '../../../base/collections.ts'
 import { parseSigningSecret } from './signing-secret.ts'
 
 /** The bytes that precede the seed of an Ed25519 key in PKCS #8 (RFC 8410, section 7). */
@@ -23,15 +23,11 @@ type SigningKey = { readonly hmac: Buffer } | { readonly ed25519: KeyObject }
 const keyCache = new WeakMap<readonly string[], readonly SigningKey[]>()
 
 function keysOf(secrets: readonly string[]): readonly SigningKey[] {
-  const cached = keyCache.get(secrets)
-  if (cached !== undefined) return cached
-  const keys = secrets.flatMap((secret): SigningKey[] => {
+  return secrets.flatMap((secret): SigningKey[] => {
     const key = parseSigningSecret(secret)
     if (key === null) return []
     return key.kind === 'hmac' ? [{ hmac: key.bytes }] : [{ ed25519: privateKeyOf(key.seed) }]
   })
-  keyCache.set(secrets, keys)
-  return keys
 }
 
 /**
@@ -43,7 +39,7 @@ export function standardSignatures(secrets: readonly string[], delivery: SignedD
   const { id, atSeconds, body, webhookId } = delivery
   const prefix = `${id}.${atSeconds}.`
   const signatures: string[] = []
-  for (const key of keysOf(secrets)) {
+  for (const key of getOrCreate(keyCache, secrets, () => keysOf(secrets))) {
     if ('hmac' in key) {
       signatures.push(`v1,${createHmac('sha256', key.hmac).update(prefix).update(body).digest('base64')}`)
       continue
@@ -72,20 +68,6 @@ export function stripeSignature(secrets: readonly string[], atSeconds: number, b
     (secret) => `,v1=${createHmac('sha256', secret).update(`${atSeconds}.`).update(body).digest('hex')}`,
   )
   return `t=${atSeconds}${digests.join('')}`
-}
-
-/** An Ed25519 key pair in Standard Webhooks format: `whsk_…` for signing and `whpk_…` for verification. */
-interface KeyPair {
-  readonly secretKey: string
-  readonly publicKey: string
-}
-
-/** Derives an Ed25519 key pair from 32 cryptographically random bytes. */
-export function createSigningKeyPair(seed: Buffer): KeyPair {
-  const secretKey = `whsk_${seed.toString('base64')}`
-  const publicKey = publicKeyOf(secretKey)
-  assert(publicKey !== null, 'an Ed25519 seed must be 32 bytes long')
-  return { secretKey, publicKey }
 }
 
 /** Returns the public key (`whpk_…`) of an Ed25519 secret (`whsk_…`), or null for any other secret. */

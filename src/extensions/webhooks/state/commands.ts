@@ -1,5 +1,6 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
 import type { Owner } from '../../../security/model/owner.ts'
+import type { DeadLetter } from '../../../state-machine/service/dead-letter.ts'
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { VersionCondition } from '../../api/version-condition.ts'
 import type { WebhookDefinition } from '../definition.ts'
@@ -58,14 +59,6 @@ export interface PartitionReplay {
   readonly offsets: readonly number[]
 }
 
-/** A record to write to a dead-letter topic on behalf of a webhook's owner. */
-export interface WebhookDeadLetter {
-  readonly topic: string
-  readonly record: EffectRecord
-  readonly origin: PartitionId
-  readonly owner?: Owner | undefined
-}
-
 /** The command with which the webhook worker commits a batch of delivery results atomically. */
 export interface ProgressCommand {
   readonly kind: 'progress'
@@ -79,7 +72,7 @@ export interface ProgressCommand {
   readonly failing: readonly { readonly id: string; readonly sinceMs: number | null }[]
   /** The records to write to the webhook attempts topic. */
   readonly historyRecords: readonly EffectRecord[]
-  readonly deadLetters: readonly WebhookDeadLetter[]
+  readonly deadLetters: readonly DeadLetter[]
 }
 
 export type WebhookCommand =
@@ -180,7 +173,7 @@ export type WebhookReply =
   | { readonly kind: 'too-many-replays' }
   /** The replay was accepted, and covers `offsetCount` offsets. */
   | { readonly kind: 'replayed'; readonly offsetCount: number }
-  /** The progress command was committed. */
-  | { readonly kind: 'committed' }
+  /** The progress command was applied. */
+  | { readonly kind: 'accepted' }
   /** The progress command was rejected because these topics do not exist. */
   | { readonly kind: 'missing-topics'; readonly topics: readonly string[] }

@@ -32,14 +32,10 @@ export interface DeliveryCursor {
  * An incremental change to a webhook's position in a partition. It creates the named cursor if that does not
  * exist.
  */
-export interface CursorUpdate {
+export interface CursorUpdate extends Omit<DeliveryCursor, 'unfinished'> {
   /** The name of the webhook. */
   readonly id: string
   readonly cursor: string
-  readonly source: PartitionId
-  readonly nextOffset: number
-  readonly endOffset: number | null
-  readonly isDetached: boolean
   /** The offsets whose deliveries have finished. */
   readonly finished: readonly number[]
   /** The unfinished deliveries to add to the cursor or update. */

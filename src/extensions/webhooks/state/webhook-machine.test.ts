@@ -184,11 +184,9 @@ describe('delivery progress', () => {
       kind: 'missing-topics',
       topics: ['dead'],
     })
-    expect(fixture.machine.store.hasAcceptedProgress).toBe(false)
     expect(fixture.state('a').webhook.failingSinceMs).toBeNull()
     fixture.hasTopics = true
-    expect(fixture.commitProgress({ failing, deadLetters: [deadLetter] })).toEqual({ kind: 'committed' })
-    expect(fixture.machine.store.hasAcceptedProgress).toBe(true)
+    expect(fixture.commitProgress({ failing, deadLetters: [deadLetter] })).toEqual({ kind: 'accepted' })
     expect(fixture.effects).toEqual([{ target: DEAD_LETTER_PARTITION, records: [deadLetter.record] }])
   })
 

@@ -1,5 +1,7 @@
+import { sumBy } from '../../../base/collections.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
 import { isSameOwner } from '../../../security/model/owner.ts'
+import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/dead-letter.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/outbox.ts'
 import {
@@ -7,13 +9,15 @@ import {
   type DenialChecks,
   SERVICE_ACTOR,
 } from '../../../state-machine/service/service-access.ts'
-import type {
-  Effect,
-  EffectRecord,
-  PartitionId,
-  ServiceContext,
-  ServiceDecision,
-  ServiceMachine,
+import {
+  type Effect,
+  type EffectRecord,
+  NO_CHANGE,
+  type PartitionId,
+  replyWith,
+  type ServiceContext,
+  type ServiceDecision,
+  type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import { validateVersionCondition } from '../../api/version-condition.ts'
@@ -29,7 +33,6 @@ import type {
   SigningSecret,
   Webhook,
   WebhookCommand,
-  WebhookDeadLetter,
   WebhookEvent,
   WebhookQuery,
   WebhookReply,
@@ -86,10 +89,10 @@ export class WebhookMachine
     const stored = this.store.get(command.id)
     if ('condition' in command && command.condition !== undefined) {
       const error = validateVersionCondition(command.condition, stored?.webhook.version ?? null)
-      if (error !== null) return replyOnly(requestId, { kind: 'version-conflict', error })
+      if (error !== null) return replyWith(requestId, { kind: 'version-conflict', error })
     }
     if (command.kind === 'put') return this.#put(command, stored, requestId, context)
-    if (stored === undefined) return replyOnly(requestId, { kind: 'unknown' })
+    if (stored === undefined) return replyWith(requestId, { kind: 'unknown' })
     const { id } = command
     switch (command.kind) {
       case 'delete':
@@ -104,24 +107,17 @@ export class WebhookMachine
       }
       case 'replay': {
         if (stored.replays.size + command.replays.length > REPLAYS_MAX)
-          return replyOnly(requestId, { kind: 'too-many-replays' })
-        const bytes = command.replays.reduce(
-          (sum, { offsets }) => sum + CURSOR_BYTES + UNFINISHED_DELIVERY_BYTES * offsets.length,
-          0,
-        )
+          return replyWith(requestId, { kind: 'too-many-replays' })
+        const listedCount = sumBy(command.replays, ({ offsets }) => offsets.length)
+        const bytes = CURSOR_BYTES * command.replays.length + UNFINISHED_DELIVERY_BYTES * listedCount
         const limit = this.store.memory.state.of(stored.webhook.owner?.name).rejection(bytes)
-        if (limit !== null) return replyOnly(requestId, { kind: 'too-many', limit })
+        if (limit !== null) return replyWith(requestId, { kind: 'too-many', limit })
         const updates = command.replays.map((replay) => replayCursorUpdate(id, replay, context.uniqueId()))
         const events = updates.map((update): WebhookEvent => ({ kind: 'cursor-updated', update }))
-        // The empty `changed` event below makes the worker pick up the new cursors.
-        const offsetCount = command.replays.reduce(
-          (sum, item) => sum + item.endOffset - item.startOffset + item.offsets.length,
-          0,
-        )
-        return {
-          events: [...events, { kind: 'changed', id, change: {} }],
-          replies: [{ requestId, reply: { kind: 'replayed', offsetCount } }],
-        }
+        // An empty `changed` event makes the worker pick up the new cursors.
+        events.push({ kind: 'changed', id, change: {} })
+        const offsetCount = listedCount + sumBy(command.replays, (item) => item.endOffset - item.startOffset)
+        return replyWith(requestId, { kind: 'replayed', offsetCount }, events)
       }
     }
   }
@@ -145,7 +141,9 @@ export class WebhookMachine
   #query(query: WebhookQuery): WebhookReply {
     if (query.kind === 'show') {
       const stored = this.store.get(query.id)
-      return stored === undefined ? { kind: 'unknown' } : { kind: 'webhook', state: this.#stateOf(stored) }
+      return stored === undefined
+        ? { kind: 'unknown' }
+        : { kind: 'webhook', state: this.#stateOf(stored.webhook) }
     }
     const names = new PageCollector(query.page)
     for (const [id] of this.store.entries()) names.add(id)
@@ -155,7 +153,7 @@ export class WebhookMachine
       if (byteLength > PAGE_BYTES_MAX) return { kind: 'webhooks', states, isTruncated: true }
       const stored = this.store.get(id)!
       byteLength += stored.byteLength + CURSOR_BYTES * stored.cursors.size
-      states.push(this.#stateOf(stored))
+      states.push(this.#stateOf(stored.webhook))
     }
     return { kind: 'webhooks', states, isTruncated: false }
   }
@@ -176,13 +174,13 @@ export class WebhookMachine
     const record = records[0]!
     const origin = deadLetterOrigin(record)
     const stored = origin === null ? undefined : this.store.get(origin.id)
-    if (origin === null || stored === undefined) return { events: [] }
+    if (origin === null || stored === undefined) return NO_CHANGE
     const { definition, owner } = stored.webhook
     // The webhook may have a new owner, who is authorized only for its current topics.
-    if (!subscribedTopics(definition).includes(origin.topic)) return { events: [] }
+    if (!subscribedTopics(definition).includes(origin.topic)) return NO_CHANGE
     const topic = webhookDeadLetterTopic(definition, origin.topic)
-    const effect = deadLetterEffect({ topic, record, origin: target, owner }, context)
-    return effect === null
+    const effect = routeDeadLetter({ topic, record, origin: target, owner }, context)
+    return typeof effect === 'string'
       ? { events: [], missingTopic: { name: topic, actor: owner } }
       : { events: [], effects: [effect] }
   }
@@ -195,14 +193,13 @@ export class WebhookMachine
   ): Decision {
     const replacedBytes =
       stored !== undefined && stored.webhook.owner?.name === owner?.name ? stored.byteLength : 0
-    const newCount = starts.filter(({ source }) => stored?.cursors.has(partitionKey(source)) !== true).length
-    const addedBytes = webhookBytes({ definition, owner }) - replacedBytes + CURSOR_BYTES * newCount
-    const limit = this.store.memory.state.of(owner?.name).rejection(addedBytes)
-    if (limit !== null) return replyOnly(requestId, { kind: 'too-many', limit })
     const updates = starts
       // A concurrent request may have created the cursor already.
       .filter(({ source }) => stored?.cursors.has(partitionKey(source)) !== true)
       .map((start): WebhookEvent => ({ kind: 'cursor-updated', update: initialCursorUpdate(id, start) }))
+    const addedBytes = webhookBytes({ definition, owner }) - replacedBytes + CURSOR_BYTES * updates.length
+    const limit = this.store.memory.state.of(owner?.name).rejection(addedBytes)
+    if (limit !== null) return replyWith(requestId, { kind: 'too-many', limit })
     const previous = stored?.webhook.secrets ?? []
     const next = secret ?? (previous.length === 0 ? (fallbackSecret ?? null) : null)
     const isSecretUnchanged = next === null || previous[0]?.secret === next
@@ -211,20 +208,10 @@ export class WebhookMachine
     if (stored === undefined) {
       // Starting from the current time avoids reusing a version of a deleted webhook with the same name.
       const version = Math.max(1, Math.floor(context.wallMs))
-      const webhook = {
-        id,
-        instance: context.uniqueId(),
-        version,
-        definition,
-        owner,
-        secrets,
-        pause: null,
-        failingSinceMs: null,
-      }
-      return this.#replyWithWebhook(webhook, requestId, [{ kind: 'webhook', webhook }, ...updates], {
-        isNew: true,
-        secret: newSecret,
-      })
+      const instance = context.uniqueId()
+      const webhook = { id, instance, version, definition, owner, secrets, pause: null, failingSinceMs: null }
+      const events: WebhookEvent[] = [{ kind: 'webhook', webhook }, ...updates]
+      return this.#replyWithWebhook(webhook, requestId, events, { isNew: true, secret: newSecret })
     }
     const isUnchanged =
       isSecretUnchanged && JSON.stringify(definition) === JSON.stringify(stored.webhook.definition)
@@ -256,28 +243,16 @@ export class WebhookMachine
     events: readonly WebhookEvent[],
     { isNew = false, secret }: { readonly isNew?: boolean; readonly secret?: string | undefined } = {},
   ): Decision {
-    const state = {
-      webhook,
-      status: this.store.statusOf(webhook.id),
-      positions: this.#positionsOf(webhook.id),
-      ...(!this.store.canDecrypt(webhook) && { isUndecryptable: true }),
-    }
-    const reply = { kind: 'webhook', state, isNew, ...(secret === undefined ? {} : { secret }) } as const
-    return { events, replies: [{ requestId, reply }] }
+    const state = this.#stateOf(webhook)
+    return replyWith(
+      requestId,
+      { kind: 'webhook', state, isNew, ...(secret !== undefined && { secret }) },
+      events,
+    )
   }
 
-  #stateOf({ webhook }: StoredWebhook): WebhookState {
-    return {
-      webhook,
-      status: this.store.statusOf(webhook.id),
-      positions: this.#positionsOf(webhook.id),
-      ...(!this.store.canDecrypt(webhook) && { isUndecryptable: true }),
-    }
-  }
-
-  #positionsOf(id: string): WebhookState['positions'] {
-    const cursors = [...(this.store.get(id)?.cursors.values() ?? [])]
-    return cursors
+  #stateOf(webhook: Webhook): WebhookState {
+    const positions = [...(this.store.get(webhook.id)?.cursors.values() ?? [])]
       .filter(({ endOffset }) => endOffset === null)
       .map((cursor) => ({
         source: cursor.source,
@@ -285,6 +260,8 @@ export class WebhookMachine
         unfinishedCount: cursor.unfinished.size,
         isDetached: cursor.isDetached,
       }))
+    const status = this.store.statusOf(webhook.id)
+    return { webhook, status, positions, ...(!this.store.canDecrypt(webhook) && { isUndecryptable: true }) }
   }
 
   /**
@@ -292,24 +269,17 @@ export class WebhookMachine
    * only the records are written.
    */
   #commitProgress(progress: ProgressCommand, requestId: number, context: ServiceContext): Decision {
-    const {
-      cursorUpdates: updates,
-      droppedCursors,
-      sharedOffsets,
-      removedSources,
-      failing,
-      deadLetters,
-    } = progress
+    const { cursorUpdates, droppedCursors, sharedOffsets, removedSources, failing, deadLetters } = progress
     const pauses = progress.pauses.filter(({ id }) => this.store.get(id)?.webhook.pause === null)
     const historyRecords = [
       ...progress.historyRecords,
       ...pauses.map(({ id, reason }) => disabledRecord(this.store.get(id)!.webhook, reason, context.wallMs)),
     ]
     const { effects, missing } = progressEffects(historyRecords, deadLetters, context)
-    if (missing.size > 0) return replyOnly(requestId, { kind: 'missing-topics', topics: [...missing] })
+    if (missing.size > 0) return replyWith(requestId, { kind: 'missing-topics', topics: [...missing] })
     const isStored = ({ id }: { readonly id: string }) => this.store.get(id) !== undefined
     const events: WebhookEvent[] = [
-      ...updates.filter(isStored).map((update): WebhookEvent => ({ kind: 'cursor-updated', update })),
+      ...cursorUpdates.filter(isStored).map((update): WebhookEvent => ({ kind: 'cursor-updated', update })),
       ...droppedCursors.filter(isStored).map((item): WebhookEvent => ({ kind: 'cursor-dropped', ...item })),
       ...sharedOffsets.map((item): WebhookEvent => ({ kind: 'shared-offset', sharedOffset: item })),
       ...removedSources.map((source): WebhookEvent => ({ kind: 'source-removed', source })),
@@ -319,13 +289,8 @@ export class WebhookMachine
         return { kind: 'changed', id, change: { pause: { reason, atMs: context.wallMs }, version } }
       }),
     ]
-    this.store.hasAcceptedProgress = true
-    return { events, effects, replies: [{ requestId, reply: { kind: 'committed' } }] }
+    return { events, effects, replies: [{ requestId, reply: { kind: 'accepted' } }] }
   }
-}
-
-function replyOnly(requestId: number, reply: WebhookReply): Decision {
-  return { events: [], replies: [{ requestId, reply }] }
 }
 
 /** Adds to each webhook of a reply why it is paused, if its owner lacks a permission. */
@@ -344,14 +309,14 @@ function withDenials(reply: WebhookReply, { denialOf }: ServiceContext): Webhook
  */
 function progressEffects(
   historyRecords: readonly EffectRecord[],
-  deadLetters: readonly WebhookDeadLetter[],
+  deadLetters: readonly DeadLetter[],
   context: ServiceContext,
 ): { readonly effects: readonly Effect[]; readonly missing: ReadonlySet<string> } {
   const effects: Effect[] = []
   const missing = new Set<string>()
   for (const deadLetter of deadLetters) {
-    const effect = deadLetterEffect(deadLetter, context)
-    if (effect === null) missing.add(deadLetter.topic)
+    const effect = routeDeadLetter(deadLetter, context)
+    if (typeof effect === 'string') missing.add(deadLetter.topic)
     else effects.push(effect)
   }
   const target =
@@ -361,25 +326,6 @@ function progressEffects(
   if (typeof target === 'string') missing.add(WEBHOOK_ATTEMPTS_TOPIC)
   else if (target !== null) effects.push({ target, records: historyRecords })
   return { effects, missing }
-}
-
-/**
- * Returns the effect (outbox entry) that writes a dead letter, or null if the topic is missing or the owner
- * may not write to it.
- */
-function deadLetterEffect(
-  { topic, record, origin, owner }: WebhookDeadLetter,
-  context: ServiceContext,
-): Effect | null {
-  const target = context.routeOf(topic, record, owner, origin)
-  if (target === 'no-topic' || target === 'denied') return null
-  if (target !== 'needs-key') return { target, records: [record], user: owner?.name }
-  const keyed = { ...record, key: Buffer.from(context.uniqueId()) }
-  return {
-    target: context.routeOf(topic, keyed, owner, origin) as PartitionId,
-    records: [keyed],
-    user: owner?.name,
-  }
 }
 
 /** Returns the signing secrets with a new secret first. The previous secrets expire within `graceMs`. */
@@ -401,22 +347,11 @@ function initialCursorUpdate(id: string, { source, offset, isAtEnd }: WebhookSta
   return { ...CURSOR_RESET, id, cursor, source, nextOffset: offset, endOffset: null, isDetached: !isAtEnd }
 }
 
-function replayCursorUpdate(
-  id: string,
-  { source, startOffset, endOffset, offsets }: PartitionReplay,
-  uniqueId: string,
-): CursorUpdate {
+function replayCursorUpdate(id: string, replay: PartitionReplay, uniqueId: string): CursorUpdate {
+  const { source, startOffset: nextOffset, endOffset, offsets } = replay
   const upserted = offsets.map((offset) => [offset, 0, 0] as const)
-  return {
-    ...CURSOR_RESET,
-    id,
-    cursor: `replay ${uniqueId}`,
-    source,
-    nextOffset: startOffset,
-    endOffset,
-    isDetached: true,
-    upserted,
-  }
+  const cursor = `replay ${uniqueId}`
+  return { ...CURSOR_RESET, id, cursor, source, nextOffset, endOffset, isDetached: true, upserted }
 }
 
 const CURSOR_RESET = { finished: [], upserted: [], isReset: true } as const

@@ -65,12 +65,6 @@ export class WebhookStore {
   /** Returns a webhook's live delivery status, or null if it is not running. Set by the worker. */
   statusOf: (id: string) => WebhookLiveStatus | null = () => null
 
-  /**
-   * Set synchronously when the state machine accepts a progress command, so the worker knows this regardless
-   * of the eventual reply.
-   */
-  hasAcceptedProgress = false
-
   constructor(memory = unlimitedMemory()) {
     this.memory = memory
   }

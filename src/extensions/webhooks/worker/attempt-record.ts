@@ -39,9 +39,7 @@ export interface DeliveryAttempt {
 /** Builds the record that logs a delivery attempt in the webhook attempts topic. */
 export function attemptRecord({ progress, offset }: WebhookDelivery, attempt: DeliveryAttempt): EffectRecord {
   const { outcome, atMs, durationMs, nextMs } = attempt
-  return historyRecord(progress.dispatcher.webhook, {
-    type: 'attempt',
-    webhook: progress.dispatcher.id,
+  return historyRecord(progress.dispatcher.webhook, 'attempt', {
     message: attempt.messageId,
     topic: progress.topic,
     partition: progress.source.partition,
@@ -57,9 +55,7 @@ export function attemptRecord({ progress, offset }: WebhookDelivery, attempt: De
 
 /** Builds the webhook history entry for `count` records that were deleted before they could be delivered. */
 export function missedRecord(progress: PartitionProgress, count: number, atMs: number): EffectRecord {
-  return historyRecord(progress.dispatcher.webhook, {
-    type: 'missed',
-    webhook: progress.dispatcher.id,
+  return historyRecord(progress.dispatcher.webhook, 'missed', {
     topic: progress.topic,
     partition: progress.source.partition,
     count,
@@ -69,12 +65,7 @@ export function missedRecord(progress: PartitionProgress, count: number, atMs: n
 
 /** Builds the history entry for the opening or closing of a webhook's circuit breaker. */
 export function breakerRecord(webhook: Webhook, state: 'opened' | 'closed', atMs: number): EffectRecord {
-  return historyRecord(webhook, {
-    type: 'breaker',
-    webhook: webhook.id,
-    state,
-    at: new Date(atMs).toISOString(),
-  })
+  return historyRecord(webhook, 'breaker', { state, at: new Date(atMs).toISOString() })
 }
 
 /**
@@ -82,18 +73,14 @@ export function breakerRecord(webhook: Webhook, state: 'opened' | 'closed', atMs
  * resumes it.
  */
 export function disabledRecord(webhook: Webhook, reason: WebhookPauseReason, atMs: number): EffectRecord {
-  return historyRecord(webhook, {
-    type: 'disabled',
-    webhook: webhook.id,
-    reason,
-    at: new Date(atMs).toISOString(),
-  })
+  return historyRecord(webhook, 'disabled', { reason, at: new Date(atMs).toISOString() })
 }
 
 /** The header that holds `Webhook.instance` in the records of the attempts topic. */
 export const INSTANCE_HEADER = 'webhook-instance'
 
-function historyRecord({ id, instance }: Webhook, value: object): EffectRecord {
+function historyRecord({ id, instance }: Webhook, type: string, fields: object): EffectRecord {
+  const value = { type, webhook: id, ...fields }
   const headers = instance === undefined ? [] : [{ key: INSTANCE_HEADER, value: Buffer.from(instance) }]
   return { key: Buffer.from(id), value: Buffer.from(JSON.stringify(value)), headers }
 }

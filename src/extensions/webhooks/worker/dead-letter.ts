@@ -1,5 +1,8 @@
-import type { RecordHeader } from '../../../protocol/records.ts'
-import type { EffectRecord, SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import {
+  type EffectRecord,
+  type SourceRecord,
+  textHeader,
+} from '../../../state-machine/service/service-machine.ts'
 import { WEBHOOK_ENDPOINT_HEADER, WEBHOOK_ID_HEADER } from '../../formats/webhook-calls.ts'
 import { CONNECT_HEADER_PREFIX } from '../dead-letter-topic.ts'
 import { messageIdOf } from '../message/message-id.ts'
@@ -22,14 +25,6 @@ export function webhookDeadLetter(record: SourceRecord, id: string, outcome: Att
     [`${CONNECT_HEADER_PREFIX}connector.name`]: webhook,
     [`${CONNECT_HEADER_PREFIX}exception.message`]: `${webhook}: ${reason}`,
   }
-  return {
-    key,
-    value,
-    headers: [
-      ...headers.filter((header) => !(header.key in addedHeaders)),
-      ...Object.entries(addedHeaders).map(
-        ([name, text]): RecordHeader => ({ key: name, value: Buffer.from(text) }),
-      ),
-    ],
-  }
+  const added = Object.entries(addedHeaders).map(([name, text]) => textHeader(name, text))
+  return { key, value, headers: [...headers.filter((header) => !(header.key in addedHeaders)), ...added] }
 }

@@ -242,8 +242,9 @@ export class PartitionProgress {
     this.#hasAttachmentChanged = false
     const finishedInCursor = finished.filter((offset) => cursor?.unfinished.has(offset) === true)
     const { name, source, endOffset, isDetached } = this
+    const { id } = this.dispatcher
     return {
-      id: this.dispatcher.id,
+      id,
       cursor: name,
       source,
       nextOffset,

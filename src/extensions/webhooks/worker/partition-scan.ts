@@ -1,4 +1,4 @@
-import type { Environment, Timer } from '../../../base/environment.ts'
+import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import type { Actor } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
@@ -226,13 +226,12 @@ export class PartitionScan {
   /** Waits until the scan is woken or the timeout expires. Null means no timeout. */
   #sleep(timeoutMs: number | null): Promise<void> {
     return new Promise((resolve) => {
-      let timer: Timer | null = null
+      const timer = timeoutMs === null ? null : this.#dependencies.environment.setTimer(timeoutMs, resolve)
       this.#wake = () => {
         timer?.cancel()
         this.#wake = () => {}
         resolve()
       }
-      if (timeoutMs !== null) timer = this.#dependencies.environment.setTimer(timeoutMs, this.#wake)
     })
   }
 }

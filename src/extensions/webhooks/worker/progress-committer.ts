@@ -1,58 +1,32 @@
-import type { Environment } from '../../../base/environment.ts'
-import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import { type Actor, SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
+import { sumBy } from '../../../base/collections.ts'
+import type { DeadLetter } from '../../../state-machine/service/dead-letter.ts'
+import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
+import type { WorkerContext } from '../../../state-machine/service/service-worker.ts'
 import { webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics } from '../definition.ts'
-import type {
-  ProgressCommand,
-  Webhook,
-  WebhookDeadLetter,
-  WebhookPauseReason,
-  WebhookReply,
-} from '../state/commands.ts'
-import type { CursorUpdate, DeliveryCursor } from '../state/delivery-cursor.ts'
+import type { Webhook, WebhookCommand, WebhookPauseReason, WebhookReply } from '../state/commands.ts'
+import type { CursorUpdate } from '../state/delivery-cursor.ts'
 import type { WebhookStore } from '../state/webhook-store.ts'
 import { attemptRecord, breakerRecord, type DeliveryAttempt, missedRecord } from './attempt-record.ts'
 import { webhookDeadLetter } from './dead-letter.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
 import type { PartitionScanManager } from './partition-scan-manager.ts'
 
-interface CommitterDependencies {
-  /**
-   * Submits a progress command. `isAccepted` is the state machine's immediate decision, and `reply` reports
-   * whether the command was committed.
-   */
-  submit(command: ProgressCommand): {
-    readonly isAccepted: boolean
-    readonly reply: Promise<WebhookReply | Rejected>
-  }
-  /** Requests the creation of a topic on behalf of `actor`, without waiting for it. */
-  createTopic(name: string, actor: Actor): void
-  canWrite(deadLetter: WebhookDeadLetter): boolean
-  cursorOf(progress: PartitionProgress): DeliveryCursor | undefined
-  /** Returns the stored offset up to which a partition has been read for all webhooks on its shared scan. */
-  sharedOffsetOf(source: PartitionId): number
+interface CommitterDependencies extends WorkerContext<WebhookCommand, WebhookReply> {
+  readonly store: WebhookStore
   /**
    * Returns the current in-memory progress for a webhook's cursor, or undefined if the cursor is not in use.
    */
   progressOf(id: string, cursor: string): PartitionProgress | undefined
   scans(): Iterable<PartitionScanManager>
-  /**
-   * Returns a function that checks whether the outbox has capacity for a dead letter. The function returns
-   * null if the topic does not exist.
-   */
-  createCapacityCheck(): (deadLetter: PendingDeadLetter['deadLetter']) => boolean | null
   /** Called when the commit backlog is no longer full, so that sending can resume. */
   onCapacity(): void
-  readonly environment: Environment
-  /** The metric counters for attempts and missed records. */
-  readonly counts: WebhookStore['counts']
 }
 
 interface PendingDeadLetter {
   readonly progress: PartitionProgress
-  deadLetter: WebhookDeadLetter
+  deadLetter: DeadLetter
   /**
    * The history entry of the final attempt. It is committed together with the dead letter, because until then
    * the record may be sent again.
@@ -147,14 +121,14 @@ export class ProgressCommitter {
   }
 
   recordAttempt(delivery: WebhookDelivery, attempt: DeliveryAttempt): void {
-    this.#dependencies.counts[attempt.state]++
+    this.#dependencies.store.counts[attempt.state]++
     this.#addHistoryRecord(attemptRecord(delivery, attempt))
     this.markDirty(delivery.progress)
   }
 
   /** Logs that `count` records were deleted before they could be delivered. */
   recordMissed(progress: PartitionProgress, count: number): void {
-    this.#dependencies.counts.missed += count
+    this.#dependencies.store.counts.missed += count
     this.#addHistoryRecord(missedRecord(progress, count, this.#dependencies.environment.wallMs()))
     this.markDirty(progress)
   }
@@ -216,7 +190,7 @@ export class ProgressCommitter {
     const record = webhookDeadLetter(delivery.record!, id, attempt.outcome)
     const historyRecord = attemptRecord(delivery, attempt)
     const byteLength = bytesOf(record) + bytesOf(historyRecord)
-    this.#dependencies.counts.dead++
+    this.#dependencies.store.counts.dead++
     // A webhook that no longer has the topic may belong to a user who cannot read it.
     if (
       byteLength > DEAD_LETTER_BYTES_MAX ||
@@ -225,13 +199,8 @@ export class ProgressCommitter {
       this.#addHistoryRecord(historyRecord)
       onSubmitted()
     } else {
-      this.#pending.deadLetters.push({
-        progress,
-        deadLetter: addressDeadLetter(progress, record),
-        historyRecord,
-        byteLength,
-        onSubmitted,
-      })
+      const deadLetter = addressDeadLetter(progress, record)
+      this.#pending.deadLetters.push({ progress, deadLetter, historyRecord, byteLength, onSubmitted })
     }
     this.#scheduleCommit()
   }
@@ -252,14 +221,14 @@ export class ProgressCommitter {
 
   /** Whether the commit interval has passed and a shared scan is ahead of its committed offset. */
   get #isSharedOffsetDue(): boolean {
-    if (
-      this.#dependencies.environment.monotonicMs() - this.#sharedOffsetsCommittedMs <
-      SHARED_OFFSET_INTERVAL_MS
-    )
-      return false
-    for (const { sharedScan, committedOffset } of this.#dependencies.scans())
-      if (sharedScan.position > committedOffset) return true
-    return false
+    return (this.#dueScans()?.length ?? 0) > 0
+  }
+
+  /** Returns the scans that are ahead of their committed offsets, or null until the commit interval passes. */
+  #dueScans(): PartitionScanManager[] | null {
+    const { environment, scans } = this.#dependencies
+    if (environment.monotonicMs() - this.#sharedOffsetsCommittedMs < SHARED_OFFSET_INTERVAL_MS) return null
+    return [...scans()].filter((scan) => scan.sharedScan.position > scan.committedOffset)
   }
 
   async #commit(): Promise<void> {
@@ -273,17 +242,15 @@ export class ProgressCommitter {
       deadLetter.onSubmitted = () => {}
     }
     const nowMs = this.#dependencies.environment.monotonicMs()
-    const isSharedOffsetDue = nowMs - this.#sharedOffsetsCommittedMs >= SHARED_OFFSET_INTERVAL_MS
-    const scans = isSharedOffsetDue
-      ? [...this.#dependencies.scans()].filter((scan) => scan.sharedScan.position > scan.committedOffset)
-      : []
+    const dueScans = this.#dueScans()
+    const scans = dueScans ?? []
     const { cursorUpdates, partitions, isComplete } = this.#collectCursorUpdates(batch, scans)
     const committedScans = isComplete ? scans : []
     const sharedOffsets = committedScans.map(({ sharedScan: { source, position } }) => ({
       source,
       offset: position,
     }))
-    const { isAccepted, reply } = this.#dependencies.submit({
+    const { decided, committed } = this.#dependencies.submit({
       kind: 'progress',
       cursorUpdates,
       droppedCursors: droppedCursors.filter(
@@ -296,9 +263,10 @@ export class ProgressCommitter {
       historyRecords: [...historyRecords, ...deadLetters.map((entry) => entry.historyRecord)],
       deadLetters: deadLetters.map(({ deadLetter }) => deadLetter),
     })
+    const isAccepted = decided?.kind === 'accepted'
     for (const progress of partitions) progress.completeUpdate(isAccepted)
     if (isAccepted) {
-      if (isSharedOffsetDue && isComplete) this.#sharedOffsetsCommittedMs = nowMs
+      if (dueScans !== null && isComplete) this.#sharedOffsetsCommittedMs = nowMs
       for (const [index, scan] of committedScans.entries())
         scan.committedOffset = sharedOffsets[index]!.offset
       this.#inFlightBytes = historyRecords.reduce((sum, record) => sum + record.value!.length, 0)
@@ -307,39 +275,50 @@ export class ProgressCommitter {
       for (const progress of partitions) this.#dirty.add(progress)
       this.#requeue(batch)
     }
-    this.#handleReply(isAccepted, await reply)
+    await committed
+    this.#handleReply(decided)
   }
 
   /**
    * Schedules the next commit after a reply. An unknown outcome needs no retry: an accepted command is lost
    * only if leadership ends, which stops the worker.
    */
-  #handleReply(isAccepted: boolean, reply: WebhookReply | Rejected): void {
+  #handleReply(reply: WebhookReply | undefined): void {
     if (this.#isClosed) return
     const wasFull = this.isFull
     this.#inFlightBytes = 0
     this.#isCommitting = false
-    if (!isRejected(reply) && reply.kind === 'missing-topics')
-      for (const topic of reply.topics) this.#dependencies.createTopic(topic, SERVICE_ACTOR)
-    if (!isAccepted) this.#scheduleCommit(RETRY_DELAY_MS)
+    if (reply?.kind === 'missing-topics')
+      for (const topic of reply.topics) this.#dependencies.lookups.createTopic(topic, SERVICE_ACTOR)
+    if (reply?.kind !== 'accepted') this.#scheduleCommit(RETRY_DELAY_MS)
     else if (this.#hasMore || this.#isSharedOffsetDue) this.#scheduleCommit()
     if (wasFull && !this.isFull) this.#dependencies.onCapacity()
   }
 
+  #canWrite({ owner, topic }: DeadLetter): boolean {
+    return this.#dependencies.access.mayWrite(owner, topic)
+  }
+
+  /**
+   * Returns a function that checks whether the outbox has capacity for a dead letter. The function returns
+   * null if the topic does not exist.
+   */
+  #createCapacityCheck(): (deadLetter: DeadLetter) => boolean | null {
+    const { sourceTopics, saturatedTopics, isOutboxFull } = this.#dependencies
+    const saturated = saturatedTopics()
+    return ({ topic: name, owner }) => {
+      const topic = sourceTopics.find(name)
+      return topic === null ? null : !saturated.has(topic.topicId) && !isOutboxFull(owner?.name)
+    }
+  }
+
   get #hasMore(): boolean {
     const { historyRecords, deadLetters, pauses, failing, droppedCursors, removedSources } = this.#pending
-    const count =
-      this.#dirty.size +
-      historyRecords.length +
-      pauses.size +
-      failing.size +
-      droppedCursors.length +
-      removedSources.length
+    const queuedCount = historyRecords.length + droppedCursors.length + removedSources.length
+    const count = this.#dirty.size + pauses.size + failing.size + queuedCount
     if (count > 0 || deadLetters.length === 0) return count > 0
-    const accepts = this.#dependencies.createCapacityCheck()
-    return deadLetters.some(
-      ({ deadLetter }) => accepts(deadLetter) === true && this.#dependencies.canWrite(deadLetter),
-    )
+    const accepts = this.#createCapacityCheck()
+    return deadLetters.some(({ deadLetter }) => accepts(deadLetter) === true && this.#canWrite(deadLetter))
   }
 
   /**
@@ -353,10 +332,10 @@ export class ProgressCommitter {
     const partitions = new Set<PartitionProgress>()
     let byteLength = 0
     let isFull = false
-    const accepts = this.#dependencies.createCapacityCheck()
+    const accepts = this.#createCapacityCheck()
     for (const entry of deadLetters) {
       const { progress } = entry
-      if (!this.#dependencies.canWrite(entry.deadLetter)) {
+      if (!this.#canWrite(entry.deadLetter)) {
         if (progress.isRemoved) {
           entry.onSubmitted()
           continue
@@ -365,8 +344,9 @@ export class ProgressCommitter {
         entry.deadLetter = addressDeadLetter(progress, entry.deadLetter.record)
       }
       const isAccepted = accepts(entry.deadLetter)
-      const isWritable = isAccepted === true && this.#dependencies.canWrite(entry.deadLetter)
-      if (isAccepted === null) this.#dependencies.createTopic(entry.deadLetter.topic, entry.deadLetter.owner)
+      const isWritable = isAccepted === true && this.#canWrite(entry.deadLetter)
+      if (isAccepted === null)
+        this.#dependencies.lookups.createTopic(entry.deadLetter.topic, entry.deadLetter.owner)
       const addedBytes =
         entry.byteLength + (partitions.has(progress) ? 0 : progress.uncommittedCount * DELIVERY_ENTRY_BYTES)
       // Once a dead letter does not fit, defer all later ones to preserve their order.
@@ -401,15 +381,8 @@ export class ProgressCommitter {
    * Changed partitions and the subscribers of `scans` follow while they fit. `isComplete` is true if all were
    * included.
    */
-  #collectCursorUpdates(
-    { deadLetters, hasCapacity }: CommitBatch,
-    scans: readonly PartitionScanManager[],
-  ): {
-    readonly cursorUpdates: readonly CursorUpdate[]
-    readonly partitions: ReadonlySet<PartitionProgress>
-    readonly isComplete: boolean
-  } {
-    const { cursorOf, sharedOffsetOf, progressOf } = this.#dependencies
+  #collectCursorUpdates({ deadLetters, hasCapacity }: CommitBatch, scans: readonly PartitionScanManager[]) {
+    const { store, progressOf } = this.#dependencies
     const cursorUpdates: CursorUpdate[] = []
     const partitions = new Set<PartitionProgress>()
     const sharedScans = new Set<PartitionProgress['scan']>(scans.map(({ sharedScan }) => sharedScan))
@@ -429,8 +402,8 @@ export class ProgressCommitter {
         // The progress of a deleted webhook must not apply to a new webhook with the same name.
         if (progressOf(progress.dispatcher.id, progress.name) !== progress) continue
         const update = progress.prepareUpdate(
-          cursorOf(progress),
-          sharedOffsetOf(progress.source),
+          store.get(progress.dispatcher.id)?.cursors.get(progress.name),
+          store.sharedOffsetOf(progress.source) ?? 0,
           sharedScans.has(progress.scan),
         )
         if (update === null) continue
@@ -457,16 +430,9 @@ export class ProgressCommitter {
   }
 }
 
-function addressDeadLetter(
-  { dispatcher: { webhook }, topic, source }: PartitionProgress,
-  record: EffectRecord,
-): WebhookDeadLetter {
-  return {
-    topic: webhookDeadLetterTopic(webhook.definition, topic),
-    record,
-    origin: source,
-    owner: webhook.owner,
-  }
+function addressDeadLetter(progress: PartitionProgress, record: EffectRecord): DeadLetter {
+  const { definition, owner } = progress.dispatcher.webhook
+  return { topic: webhookDeadLetterTopic(definition, progress.topic), record, origin: progress.source, owner }
 }
 
 function emptyChanges(): PendingChanges {
@@ -481,10 +447,7 @@ function emptyChanges(): PendingChanges {
 }
 
 function bytesOf({ key, value, headers = [] }: EffectRecord): number {
-  const headerBytes = headers.reduce(
-    (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
-    0,
-  )
+  const headerBytes = sumBy(headers, (header) => header.key.length + (header.value?.length ?? 0))
   return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes
 }
 

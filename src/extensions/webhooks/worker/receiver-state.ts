@@ -71,11 +71,12 @@ export class ReceiverState {
     this.#webhook = webhook
     this.#failingSinceMs = webhook.failingSinceMs
     this.#breaker = createBreaker(webhook.definition)
-    this.#rateLimiter = WebhookRateLimiter.create(
-      webhook.definition.rate_limit,
-      isNew,
-      dependencies.environment,
-    )
+    this.#rateLimiter = this.#createRateLimiter(isNew)
+  }
+
+  #createRateLimiter(isNew: boolean): WebhookRateLimiter | null {
+    const { rate_limit: limit } = this.#webhook.definition
+    return limit === undefined ? null : new WebhookRateLimiter(limit, isNew, this.#dependencies.environment)
   }
 
   get breakerState(): CircuitBreaker['state'] {
@@ -121,11 +122,7 @@ export class ReceiverState {
       this.#breaker = createBreaker(definition)
     }
     if (!isSameJson(definition.rate_limit, previous.rate_limit))
-      this.#rateLimiter = WebhookRateLimiter.create(
-        definition.rate_limit,
-        false,
-        this.#dependencies.environment,
-      )
+      this.#rateLimiter = this.#createRateLimiter(false)
   }
 
   /**
@@ -188,12 +185,8 @@ export class ReceiverState {
     if (sequence > this.#backoff.sequence)
       this.#backoff = { count: this.#backoff.count + 1, sequence: this.#sequence }
     const { retry = {} } = this.#webhook.definition
-    return throttleBackoffMs(
-      retry,
-      Math.max(1, this.#backoff.count),
-      THROTTLE_MS_MAX,
-      this.#dependencies.environment.random(),
-    )
+    const random = this.#dependencies.environment.random()
+    return throttleBackoffMs(retry, Math.max(1, this.#backoff.count), THROTTLE_MS_MAX, random)
   }
 
   #logTransition(transition: BreakerTransition | null | undefined): void {

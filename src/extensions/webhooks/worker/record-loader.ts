@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { sleep } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
@@ -5,13 +6,13 @@ import type { AuthorizedLookups } from '../../../state-machine/service/authorize
 import { partitionKey } from '../../../state-machine/service/outbox.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
+import type { DeliveryRecordCache } from './record-cache.ts'
 
 interface PendingReads {
   readonly source: PartitionId
   readonly waiters: Map<number, ((record: SourceRecord | null) => void)[]>
   /** The webhook subscriptions that have requested records, on whose behalf the read is authorized. */
   readonly requesters: Set<PartitionProgress>
-  isReading: boolean
 }
 
 const OFFSETS_PER_READ_MAX = 1_000
@@ -48,21 +49,13 @@ export class RecordLoader {
   load({ progress, offset }: WebhookDelivery): Promise<SourceRecord | null> {
     const { source } = progress
     const key = partitionKey(source)
-    const pending = this.#pending.get(key) ?? {
-      source,
-      waiters: new Map(),
-      requesters: new Set(),
-      isReading: false,
-    }
+    const pending = getOrCreate(this.#pending, key, () => {
+      this.#environment.defer(() => void this.#read(key, this.#pending.get(key)!))
+      return { source, waiters: new Map(), requesters: new Set<PartitionProgress>() }
+    })
     pending.requesters.add(progress)
-    this.#pending.set(key, pending)
     return new Promise((resolve) => {
-      const waiters = pending.waiters.get(offset)
-      if (waiters === undefined) pending.waiters.set(offset, [resolve])
-      else waiters.push(resolve)
-      if (pending.isReading) return
-      pending.isReading = true
-      this.#environment.defer(() => void this.#read(key, pending))
+      getOrCreate(pending.waiters, offset, () => []).push(resolve)
     })
   }
 
@@ -93,4 +86,51 @@ export class RecordLoader {
 function resolveAsDeleted(waiters: PendingReads['waiters']): void {
   for (const resolvers of waiters.values()) for (const resolve of resolvers) resolve(null)
   waiters.clear()
+}
+
+const PREFETCH_MAX = 100
+
+/**
+ * Loads the records of upcoming deliveries together with the record that is due. After a crash, hundreds can
+ * be unfinished, and loading them singly would cost one round trip each to the partition leader.
+ */
+export class RecordPrefetcher {
+  readonly #loader: RecordLoader
+  readonly #records: DeliveryRecordCache
+  readonly #loading = new Set<WebhookDelivery>()
+  #isClosed = false
+
+  constructor(loader: RecordLoader, records: DeliveryRecordCache) {
+    this.#loader = loader
+    this.#records = records
+  }
+
+  /** Discards the results of reads that finish from now on. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  /** Starts loading the records of the first `PREFETCH_MAX` deliveries, if memory allows. */
+  prefetch(deliveries: readonly WebhookDelivery[]): void {
+    if (deliveries.length === 0 || !this.#records.hasCapacity(deliveries[0]!.progress.dispatcher.webhook))
+      return
+    for (const delivery of deliveries.slice(0, PREFETCH_MAX))
+      if (delivery.record === null && !this.#loading.has(delivery)) void this.#load(delivery)
+  }
+
+  async #load(delivery: WebhookDelivery): Promise<void> {
+    const { progress, offset } = delivery
+    this.#loading.add(delivery)
+    const record = await this.#loader.load(delivery)
+    this.#loading.delete(delivery)
+    const isStillNeeded =
+      !this.#isClosed && !progress.isRemoved && progress.deliveries.get(offset) === delivery
+    if (
+      isStillNeeded &&
+      record !== null &&
+      delivery.record === null &&
+      this.#records.hasCapacity(progress.dispatcher.webhook)
+    )
+      this.#records.retain(delivery, record)
+  }
 }

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import type { ParsedRecord } from '../filter/parsed-record.ts'
 import type { RecordFilter } from '../filter/record-filter.ts'
 import type { PartitionProgress } from './partition-progress.ts'
@@ -37,13 +38,8 @@ export class SubscriptionIndex {
       return
     }
     const { name, values } = filter.headerKey
-    const byValue = this.#byHeader.get(name) ?? new Map<string, Set<PartitionProgress>>()
-    this.#byHeader.set(name, byValue)
-    for (const value of values) {
-      const subscribers = byValue.get(value)
-      if (subscribers === undefined) byValue.set(value, new Set([progress]))
-      else subscribers.add(progress)
-    }
+    const byValue = getOrCreate(this.#byHeader, name, () => new Map())
+    for (const value of values) getOrCreate(byValue, value, () => new Set()).add(progress)
   }
 
   delete(progress: PartitionProgress): void {

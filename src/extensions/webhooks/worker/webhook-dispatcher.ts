@@ -1,3 +1,4 @@
+import { chunksOf } from '../../../base/collections.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
 import type { HttpSender, PendingRequest } from '../../../base/http-sender.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
@@ -20,8 +21,7 @@ import {
 import type { ProgressCommitter } from './progress-committer.ts'
 import { ReceiverState } from './receiver-state.ts'
 import type { DeliveryRecordCache } from './record-cache.ts'
-import type { RecordLoader } from './record-loader.ts'
-import { RecordPrefetcher } from './record-prefetcher.ts'
+import { type RecordLoader, RecordPrefetcher } from './record-loader.ts'
 import {
   classifyResponse,
   classifySendError,
@@ -51,6 +51,15 @@ interface DispatcherDependencies {
 
 /** An attempt that has a response or error, before the dispatcher decides whether to retry. */
 type CompletedAttempt = Omit<DeliveryAttempt, 'state' | 'nextMs'>
+
+/** The facts about an unsuccessful attempt that determine when and whether it is retried. */
+interface RetryHints {
+  /** The delay in the response's Retry-After header, or 0. */
+  readonly requestedDelayMs: number
+  /** Whether the receiver rejected this record, or has accepted another since this one first failed. */
+  readonly isRecordSpecific: boolean
+  readonly wasExpedited: boolean
+}
 
 /** A webhook stops accepting records when this many are queued for their first attempt. */
 const READY_MAX = 200
@@ -347,19 +356,12 @@ export class WebhookDispatcher {
     const started = this.#receiver.startRequest()
     const atMs = environment.wallMs()
     const startMs = environment.monotonicMs()
-    const { source, topic, offset, timestamp, key, headers } = record
-    const messageId = messageIdOf(source.topicId, source.partition, offset, headers)
-    const message = {
-      id: messageId,
-      topic,
-      partition: source.partition,
-      offset,
-      timestampMs: timestamp,
-      key,
-      // A record from the scheduler was written for this webhook, so it is not projected.
-      value: topic === WEBHOOK_CALLS_TOPIC ? record.value : this.filter.project(new ParsedRecord(record)),
-      headers,
-    }
+    const { topic, offset, timestamp: timestampMs, key, headers } = record
+    const { topicId, partition } = record.source
+    const messageId = messageIdOf(topicId, partition, offset, headers)
+    // A record from the scheduler was written for this webhook, so it is not projected.
+    const value = topic === WEBHOOK_CALLS_TOPIC ? record.value : this.filter.project(new ParsedRecord(record))
+    const message = { id: messageId, topic, partition, offset, timestampMs, key, value, headers }
     const outcome = await sender.send(this.#signer.buildRequest(this.#webhook, message, atMs), pending)
     this.#countInFlight(delivery, -1)
     const wasExpedited = this.#retries.endAttempt(delivery)
@@ -372,33 +374,27 @@ export class WebhookDispatcher {
       'error' in outcome ? classifySendError(outcome.error) : classifyResponse(outcome.status, retryAfter)
     const cause = result === 'failed' ? failureCauseOf(outcome) : null
     if (!wasRetry) delivery.failedAtSequence = this.#receiver.sequence
-    const isRecordSpecific = cause === 'record' || this.#receiver.hasDeliveredAfter(delivery.failedAtSequence)
+    const isRecordSpecific =
+      cause === 'record' ||
+      (cause !== 'connection' && this.#receiver.hasDeliveredAfter(delivery.failedAtSequence))
+    const hints = { requestedDelayMs: requestedDelayMs ?? 0, isRecordSpecific, wasExpedited }
+    this.#counts[result === 'delivered' ? 'delivered' : 'failed']++
     if (result === 'delivered') this.#handleDelivered(delivery, attempt)
     else if (result === 'gone') this.#handleGone(delivery, attempt)
-    else if (result === 'throttled')
-      this.#handleThrottled(delivery, attempt, requestedDelayMs ?? 0, isRecordSpecific)
-    else
-      this.#handleFailed(
-        delivery,
-        attempt,
-        requestedDelayMs ?? 0,
-        isRecordSpecific && cause !== 'connection',
-        wasExpedited,
-      )
+    else if (result === 'throttled') this.#handleThrottled(delivery, attempt, hints)
+    else this.#handleFailed(delivery, attempt, hints)
     this.#receiver.recordOutcome(started, { result, cause, isRetry: wasRetry, requestedDelayMs })
     if (result !== 'delivered' || wasExpedited) this.#enforceParkedLimit()
     this.dispatch()
   }
 
   #handleDelivered(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
-    this.#counts.delivered++
     this.#dependencies.committer.recordAttempt(delivery, { ...attempt, state: 'delivered', nextMs: null })
     this.#finish(delivery)
   }
 
   /** Handles a 410 response. The record is sent again when the webhook is resumed. */
   #handleGone(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
-    this.#counts.failed++
     this.#dependencies.committer.recordAttempt(delivery, { ...attempt, state: 'gone', nextMs: null })
     if (delivery.progress.isRemoved) this.#dependencies.records.release(delivery)
     else this.#putBack(delivery)
@@ -408,15 +404,10 @@ export class WebhookDispatcher {
    * Backs off without using an attempt. `ReceiverState` enforces the Retry-After delay for all records, until
    * the webhook's URL changes.
    */
-  #handleThrottled(
-    delivery: WebhookDelivery,
-    attempt: CompletedAttempt,
-    requestedDelayMs: number,
-    isRecordSpecific: boolean,
-  ): void {
+  #handleThrottled(delivery: WebhookDelivery, attempt: CompletedAttempt, hints: RetryHints): void {
+    const { requestedDelayMs, isRecordSpecific } = hints
     const { environment, committer, records } = this.#dependencies
     const { retry = {} } = this.#webhook.definition
-    this.#counts.failed++
     if (++delivery.throttles > THROTTLES_MAX && isRecordSpecific) {
       this.#deadLetter(delivery, attempt)
       return
@@ -429,20 +420,11 @@ export class WebhookDispatcher {
     this.#schedule(delivery, false)
   }
 
-  /**
-   * Schedules a retry or dead-letters the record. `isRecordSpecific` means that the receiver rejected this
-   * record, or has accepted another since this one first failed.
-   */
-  #handleFailed(
-    delivery: WebhookDelivery,
-    attempt: CompletedAttempt,
-    requestedDelayMs: number,
-    isRecordSpecific: boolean,
-    wasExpedited: boolean,
-  ): void {
+  /** Schedules a retry or dead-letters the record. */
+  #handleFailed(delivery: WebhookDelivery, attempt: CompletedAttempt, hints: RetryHints): void {
+    const { requestedDelayMs, isRecordSpecific, wasExpedited } = hints
     const { environment, committer, records } = this.#dependencies
     const { retry = {} } = this.#webhook.definition
-    this.#counts.failed++
     delivery.attempts++
     const plannedDelayMs =
       wasExpedited && isRecordSpecific
@@ -495,10 +477,8 @@ export class WebhookDispatcher {
    * memory until it is submitted.
    */
   async #deadLetterQueue(queue: readonly WebhookDelivery[]): Promise<void> {
-    for (let at = 0; at < queue.length; at += DEAD_LETTER_CHUNK_SIZE)
-      await Promise.all(
-        queue.slice(at, at + DEAD_LETTER_CHUNK_SIZE).map((delivery) => this.#deadLetterParked(delivery)),
-      )
+    for (const chunk of chunksOf(queue, DEAD_LETTER_CHUNK_SIZE))
+      await Promise.all(chunk.map((delivery) => this.#deadLetterParked(delivery)))
   }
 
   async #deadLetterParked(delivery: WebhookDelivery): Promise<void> {

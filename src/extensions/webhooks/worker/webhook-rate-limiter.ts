@@ -14,7 +14,8 @@ export class WebhookRateLimiter {
   readonly #meter: Meter
   readonly #row: MeterRow
 
-  private constructor(definition: LimitDefinition, isNew: boolean, environment: Environment) {
+  /** `isNew` means that the webhook has sent nothing yet. */
+  constructor(definition: LimitDefinition, isNew: boolean, environment: Environment) {
     this.#environment = environment
     this.#meter = createMeter(definition)
     this.#row = createEmptyRow(this.#meter)
@@ -22,18 +23,6 @@ export class WebhookRateLimiter {
     // is used up, but not a long one such as a day.
     const isShort = (windowMsOf(definition) ?? Number.POSITIVE_INFINITY) <= SHORT_WINDOW_MS_MAX
     if (!isNew && isShort) this.#meter.charge(this.#row, this.#meter.limit, environment.wallMs())
-  }
-
-  /**
-   * Returns a rate limiter, or null if the webhook has no rate limit. `isNew` means that the webhook has sent
-   * nothing yet.
-   */
-  static create(
-    definition: LimitDefinition | undefined,
-    isNew: boolean,
-    environment: Environment,
-  ): WebhookRateLimiter | null {
-    return definition === undefined ? null : new WebhookRateLimiter(definition, isNew, environment)
   }
 
   /** Returns the time until the rate limit allows another request. */

@@ -1,6 +1,7 @@
-import type { Timer } from '../../../base/environment.ts'
+import { getOrCreate } from '../../../base/collections.ts'
 import type { PendingRequest } from '../../../base/http-sender.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { PeriodicTask } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { partitionKey } from '../../../state-machine/service/outbox.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
@@ -11,6 +12,7 @@ import { subscribedTopics } from '../definition.ts'
 import { webhookDenialReason } from '../permissions.ts'
 import type { Webhook, WebhookCommand, WebhookReply } from '../state/commands.ts'
 import { type StoredWebhook, UNFINISHED_DELIVERY_BYTES, type WebhookStore } from '../state/webhook-store.ts'
+import { unsupportedSetting } from '../validate-webhook.ts'
 import { WebhookCipher } from '../webhook-cipher.ts'
 import { PartitionProgress } from './partition-progress.ts'
 import type { PartitionScanDependencies } from './partition-scan.ts'
@@ -19,7 +21,6 @@ import { ProgressCommitter } from './progress-committer.ts'
 import { DeliveryRecordCache } from './record-cache.ts'
 import { RecordLoader } from './record-loader.ts'
 import { SendTimeSlicer } from './send-time-slicer.ts'
-import { unsupportedSetting } from './unsupported-setting.ts'
 import { WebhookDispatcher } from './webhook-dispatcher.ts'
 
 /** The worker's runtime state for one webhook. */
@@ -68,7 +69,7 @@ export class WebhookWorker implements ServiceWorker {
   readonly #topics = new Map<string, SourceTopic | null>()
   /** Whether a webhook was changed or deleted, which may have left a topic without subscribers. */
   #shouldPruneTopics = false
-  #timer: Timer | null = null
+  readonly #pollTask: PeriodicTask
   /**
    * Topics that cursors refer to and that are missing from this broker's metadata. They may be new or
    * deleted.
@@ -93,24 +94,8 @@ export class WebhookWorker implements ServiceWorker {
     this.#loader = new RecordLoader(lookups, environment)
     this.#timeSlicer = new SendTimeSlicer(environment)
     this.#committer = new ProgressCommitter({
-      counts: store.counts,
-      submit: (command) => {
-        store.hasAcceptedProgress = false
-        const reply = context.submit(command)
-        return { isAccepted: store.hasAcceptedProgress, reply }
-      },
-      environment,
-      createTopic: (name, actor) => lookups.createTopic(name, actor),
-      canWrite: ({ owner, topic }) => context.access.mayWrite(owner, topic),
-      createCapacityCheck: () => {
-        const saturated = context.saturatedTopics()
-        return ({ topic: name, owner }) => {
-          const topic = sourceTopics.find(name)
-          return topic === null ? null : !saturated.has(topic.topicId) && !context.isOutboxFull(owner?.name)
-        }
-      },
-      cursorOf: ({ dispatcher, name }) => store.get(dispatcher.id)?.cursors.get(name),
-      sharedOffsetOf: (source) => store.sharedOffsetOf(source) ?? 0,
+      ...context,
+      store,
       progressOf: (id, cursor) => this.#running.get(id)?.partitions.get(cursor),
       scans: () => this.#scans.values(),
       onCapacity: () => {
@@ -128,12 +113,13 @@ export class WebhookWorker implements ServiceWorker {
     store.statusOf = (id) => this.#running.get(id)?.dispatcher.status ?? null
     for (const [id] of store.entries()) this.#changed.add(id)
     this.#poll()
+    this.#pollTask = new PeriodicTask(environment, POLL_INTERVAL_MS, () => this.#poll()).start()
     this.#hasStarted = true
   }
 
   close(): void {
     this.#isClosed = true
-    this.#timer?.cancel()
+    this.#pollTask.close()
     this.#committer.close()
     this.#loader.close()
     for (const scans of this.#scans.values()) scans.close()
@@ -163,7 +149,6 @@ export class WebhookWorker implements ServiceWorker {
     this.#reconcileChanged()
     if (this.#shouldPruneTopics) this.#pruneUnusedTopics()
     this.#committer.poll()
-    this.#timer = this.#context.environment.setTimer(POLL_INTERVAL_MS, () => this.#poll())
   }
 
   /**
@@ -253,12 +238,9 @@ export class WebhookWorker implements ServiceWorker {
   #refreshTopic(name: string): SourceTopic | null {
     const cached = this.#topics.get(name)
     const found = this.#context.sourceTopics.find(name)
-    if (cached === undefined) {
-      this.#topics.set(name, found)
-      return found
-    }
-    if (found?.topicId === cached?.topicId && found?.partitionCount === cached?.partitionCount) return found
     this.#topics.set(name, found)
+    if (cached === undefined) return found
+    if (found?.topicId === cached?.topicId && found?.partitionCount === cached?.partitionCount) return found
     if (cached !== null && found?.topicId !== cached.topicId) this.#closeTopic(cached.topicId)
     for (const [id, { webhook }] of this.#store.entries())
       if (subscribedTopics(webhook.definition).includes(name)) this.#changed.add(id)
@@ -415,12 +397,8 @@ export class WebhookWorker implements ServiceWorker {
   ): PartitionProgress {
     const existing = cursors.get(name)
     // A partition without a cursor was created after the webhook, so all of its records are delivered.
-    const cursor = existing ?? {
-      source,
-      nextOffset: this.#store.sharedOffsetOf(source) ?? 0,
-      endOffset: null,
-      isDetached: false,
-    }
+    const nextOffset = this.#store.sharedOffsetOf(source) ?? 0
+    const cursor = existing ?? { source, nextOffset, endOffset: null, isDetached: false }
     const position = existing === undefined ? cursor.nextOffset : this.#store.positionOf(existing)
     const progress = new PartitionProgress(dispatcher, name, topic, cursor, position)
     if (existing !== undefined) dispatcher.restore(progress, existing.unfinished)
@@ -428,16 +406,9 @@ export class WebhookWorker implements ServiceWorker {
   }
 
   #scansOf({ source, topic, position }: PartitionProgress): PartitionScanManager {
-    const key = partitionKey(source)
-    const existing = this.#scans.get(key)
-    if (existing !== undefined) return existing
-    const scans = new PartitionScanManager(
-      this.#scanDependencies,
-      source,
-      topic,
-      this.#store.sharedOffsetOf(source) ?? position,
-    )
-    this.#scans.set(key, scans)
-    return scans
+    return getOrCreate(this.#scans, partitionKey(source), () => {
+      const offset = this.#store.sharedOffsetOf(source) ?? position
+      return new PartitionScanManager(this.#scanDependencies, source, topic, offset)
+    })
   }
 }

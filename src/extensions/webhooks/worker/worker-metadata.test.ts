@@ -18,14 +18,14 @@ const source = { topicId, partition: 1 }
 /** A webhook with a cursor in partition 1 of `orders`. */
 function createFixture() {
   const machine = new WebhookMachine()
-  const submit = async (command: WebhookCommand) => {
+  const submit = (command: WebhookCommand) => {
     const { events, replies = [] } = machine.decide(command, 1, fakeServiceContext(0, source))
     for (const event of events) machine.apply(event)
-    return replies[0]!.reply
+    return { decided: replies[0]!.reply, committed: Promise.resolve() }
   }
   const definition = { url: 'https://example.com/', topics: ['orders'] }
   const starts = [{ source, offset: 5, isAtEnd: false }]
-  void submit({ kind: 'put', id: 'hook', definition, secret: null, starts })
+  submit({ kind: 'put', id: 'hook', definition, secret: null, starts })
   return { machine, submit }
 }
 

@@ -61,7 +61,7 @@ function workerOf(
   return new WebhookWorker(store, {
     saturatedTopics: () => new Set(),
     isOutboxFull: () => false,
-    submit: () => new Promise(() => {}),
+    submit: () => ({ decided: undefined, committed: new Promise(() => {}) }),
     access: UNRESTRICTED_ACCESS,
     sourceTopics: {
       find: (name) => (name === TOPIC ? { topicId: SOURCE.topicId, partitionCount: 1 } : null),

@@ -1,7 +1,8 @@
 import type { CounterEvent } from '../counter-event.ts'
 import type { CounterLimitError, MemoryReservations } from '../memory-reservations.ts'
 import type { NamespaceState } from '../namespace-state.ts'
-import { EXPIRATION_BYTES, type ExpirationEntry } from './counter-expiration.ts'
+import { StagedMap } from '../staged-map.ts'
+import { EXPIRATION_BYTES } from './counter-expiration.ts'
 
 /** Stages the updates to counter expiration times for one batch of counter operations. */
 export class ExpirationChanges {
@@ -10,7 +11,7 @@ export class ExpirationChanges {
    * The staged expiration times in Unix milliseconds, by namespace and counter name. Infinity marks a removed
    * expiration.
    */
-  readonly #staged = new Map<string, Map<string, number>>()
+  readonly #staged = new StagedMap<number>()
 
   constructor(memory: MemoryReservations) {
     this.#memory = memory
@@ -38,21 +39,15 @@ export class ExpirationChanges {
       const rejection = this.#memory.reserve(namespace, EXPIRATION_BYTES)
       if (rejection !== null) return rejection
     }
-    this.#set(namespace, name, expiresAtMs)
+    this.#staged.in(namespace).set(name, expiresAtMs)
     return null
   }
 
   /** Removes a counter's expiration time. Returns false if it had none. */
   persist(namespace: string, stored: NamespaceState | undefined, name: string): boolean {
     if (this.expirationMsOf(namespace, stored, name) === Number.POSITIVE_INFINITY) return false
-    this.#set(namespace, name, Number.POSITIVE_INFINITY)
+    this.#staged.in(namespace).set(name, Number.POSITIVE_INFINITY)
     return true
-  }
-
-  #set(namespace: string, name: string, expiresAtMs: number): void {
-    const byName = this.#staged.get(namespace)
-    if (byName === undefined) this.#staged.set(namespace, new Map([[name, expiresAtMs]]))
-    else byName.set(name, expiresAtMs)
   }
 
   /**
@@ -60,9 +55,7 @@ export class ExpirationChanges {
    * values.
    */
   *events(): Generator<CounterEvent, void, undefined> {
-    for (const [namespace, byName] of this.#staged) {
-      const expirations: ExpirationEntry[] = [...byName]
-      yield { kind: 'expirations', namespace, expirations }
-    }
+    for (const [namespace, byName] of this.#staged)
+      yield { kind: 'expirations', namespace, expirations: [...byName] }
   }
 }

@@ -1,11 +1,9 @@
+import { chunksOf } from '../../../../base/collections.ts'
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import type { TimerQueue } from '../../../../state-machine/timers/timer-queue.ts'
-import type { CounterEvent } from '../counter-event.ts'
-import type { NamespaceState } from '../namespace-state.ts'
+import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from '../counter-event.ts'
+import type { NamespaceState, Namespaces } from '../namespace-state.ts'
 import { EXPIRATION_BYTES, type ExpirationEntry, type ExpirationTimer } from './counter-expiration.ts'
-
-/** The maximum number of counters in one checkpoint event. */
-const CHECKPOINT_ENTRIES_MAX = 100
 
 /**
  * Deletes counters at their expiration times. Clients often extend an expiration, so a counter keeps its
@@ -61,7 +59,7 @@ export class ExpirationScheduler {
    * Returns a timer's name, built from its counter and expiration time, or undefined if the timer is
    * obsolete.
    */
-  timerName(id: number, namespaces: Pick<ReadonlyMap<string, NamespaceState>, 'get'>): string | undefined {
+  timerName(id: number, namespaces: Namespaces): string | undefined {
     const timer = this.#timers.get(id)
     if (timer === undefined) return undefined
     const { namespace, name } = timer
@@ -72,11 +70,7 @@ export class ExpirationScheduler {
    * Handles a fired timer. Returns the deletion event if the counter has expired, and otherwise reschedules
    * the timer.
    */
-  onTimer(
-    id: number,
-    namespaces: Pick<ReadonlyMap<string, NamespaceState>, 'get'>,
-    { wallMs }: ServiceContext,
-  ): readonly CounterEvent[] {
+  onTimer(id: number, namespaces: Namespaces, { wallMs }: ServiceContext): readonly CounterEvent[] {
     const timer = this.#timers.get(id)
     if (timer === undefined) return []
     const { namespace, name } = timer
@@ -89,13 +83,9 @@ export class ExpirationScheduler {
 
   /** Yields the checkpoint events that restore the expiration times of a namespace's counters. */
   *checkpoint(namespace: string, { expirations }: NamespaceState): Generator<CounterEvent, void, undefined> {
-    let entries: ExpirationEntry[] = []
-    for (const [name, { expiresAtMs }] of expirations.checkpointEntries()) {
-      entries.push([name, expiresAtMs])
-      if (entries.length < CHECKPOINT_ENTRIES_MAX) continue
+    for (const chunk of chunksOf(expirations.checkpointEntries(), CHECKPOINT_ENTRIES_MAX)) {
+      const entries = chunk.map(([name, { expiresAtMs }]): ExpirationEntry => [name, expiresAtMs])
       yield { kind: 'expirations', namespace, expirations: entries }
-      entries = []
     }
-    if (entries.length > 0) yield { kind: 'expirations', namespace, expirations: entries }
   }
 }

@@ -1,8 +1,10 @@
+import { getOrCreate } from '../../../../base/collections.ts'
 import type { Int64 } from '../../../../base/int64.ts'
 import type { ServiceContext, TopicPositions } from '../../../../state-machine/service/service-machine.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { MemoryReservations } from '../memory-reservations.ts'
 import type { NamespaceState } from '../namespace-state.ts'
+import { StagedMap } from '../staged-map.ts'
 import {
   type CounterHistory,
   type HistoryPeriod,
@@ -33,7 +35,7 @@ export class HistoryChanges {
   readonly #memory: MemoryReservations
   #newPeriodBytes = 0
   /** The staged histories by namespace and counter name. Null marks a deleted counter. */
-  readonly #staged = new Map<string, Map<string, StagedHistory | null>>()
+  readonly #staged = new StagedMap<StagedHistory | null>()
   readonly #positions = new Map<string, TopicPositions | null>()
 
   /** @param isDirect True for client requests, false for topic records. */
@@ -48,7 +50,7 @@ export class HistoryChanges {
    * a new counter.
    */
   add(namespace: string, stored: NamespaceState, name: string, by: Int64, before: Int64 | undefined): void {
-    const byName = this.#stagedIn(namespace)
+    const byName = this.#staged.in(namespace)
     const staged =
       byName.get(name) ??
       this.#startStaging(namespace, stored, byName.has(name) ? undefined : name, before ?? 0)
@@ -83,30 +85,18 @@ export class HistoryChanges {
 
   #createPeriod(namespace: string, { settings }: NamespaceState, value: Int64): HistoryPeriod {
     const sinceS = Math.floor(this.#context.wallMs / 1_000)
-    if (!this.#positions.has(namespace)) this.#positions.set(namespace, this.#context.positionsOf(namespace))
-    return {
-      sinceS,
-      revision: settings!.historyRevision,
-      value,
-      from: this.#positions.get(namespace)!,
-      directSum: 0,
-    }
+    const from = getOrCreate(this.#positions, namespace, () => this.#context.positionsOf(namespace))
+    return { sinceS, revision: settings!.historyRevision, value, from, directSum: 0 }
   }
 
   /** Replaces the history of a reset counter with a new period that starts at 0. */
   reset(namespace: string, stored: NamespaceState, name: string): void {
     const next = this.#createPeriod(namespace, stored, 0)
-    this.#stagedIn(namespace).set(name, { history: [next], isReplaced: true, added: 0 })
+    this.#staged.in(namespace).set(name, { history: [next], isReplaced: true, added: 0 })
   }
 
   delete(namespace: string, _stored: NamespaceState, name: string): void {
-    this.#stagedIn(namespace).set(name, null)
-  }
-
-  #stagedIn(namespace: string): Map<string, StagedHistory | null> {
-    const byName = this.#staged.get(namespace) ?? new Map<string, StagedHistory | null>()
-    this.#staged.set(namespace, byName)
-    return byName
+    this.#staged.in(namespace).set(name, null)
   }
 
   /**

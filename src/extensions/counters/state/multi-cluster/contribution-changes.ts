@@ -1,6 +1,7 @@
 import type { Int64 } from '../../../../base/int64.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { NamespaceState } from '../namespace-state.ts'
+import { StagedMap } from '../staged-map.ts'
 import {
   addToContribution,
   type Contribution,
@@ -10,6 +11,9 @@ import {
   NO_CONTRIBUTIONS,
   resetContributions,
 } from './contributions.ts'
+
+/** Merges another cluster's contribution to a counter. Repeated or late merges are harmless. */
+export type ContributionMerge = Readonly<{ kind: 'merge'; name: string; origin: string; part: Contribution }>
 
 /** The staged per-cluster contributions of one counter. */
 interface StagedContributions {
@@ -23,7 +27,7 @@ export class ContributionChanges {
   /** The epoch for local contributions that start in this batch. */
   readonly #epoch: number
   /** The staged contributions by namespace and counter name. Null marks a deleted counter. */
-  readonly #staged = new Map<string, Map<string, StagedContributions | null>>()
+  readonly #staged = new StagedMap<StagedContributions | null>()
 
   constructor(epoch: number) {
     this.#epoch = epoch
@@ -39,20 +43,15 @@ export class ContributionChanges {
     const staged = this.#find(namespace, stored, name)
     if (staged === null || staged.parts.own === null) return
     const own = addToContribution(staged.parts.own, by)
-    this.#staged.get(namespace)!.set(name, { parts: { ...staged.parts, own }, isReplaced: staged.isReplaced })
+    this.#staged.in(namespace).set(name, { parts: { ...staged.parts, own }, isReplaced: staged.isReplaced })
   }
 
   /**
    * Computes the result of merging another cluster's contribution, without staging it; call `set` to do so.
    * `growthBytes` is the extra memory needed. See `importContribution`.
    */
-  previewMerge(
-    namespace: string,
-    stored: NamespaceState | undefined,
-    name: string,
-    origin: string,
-    part: Contribution,
-  ) {
+  previewMerge(namespace: string, stored: NamespaceState | undefined, change: ContributionMerge) {
+    const { name, origin, part } = change
     const before = this.#find(namespace, stored, name)?.parts
     const merged = importContribution(before ?? NO_CONTRIBUTIONS, origin, part)
     const growthBytes =
@@ -61,7 +60,7 @@ export class ContributionChanges {
   }
 
   set(namespace: string, name: string, parts: Contributions): void {
-    this.#staged.get(namespace)!.set(name, { parts, isReplaced: true })
+    this.#staged.in(namespace).set(name, { parts, isReplaced: true })
   }
 
   /** Resets the per-cluster contributions of a counter that was reset to 0. */
@@ -70,15 +69,12 @@ export class ContributionChanges {
     if (staged !== null) this.set(namespace, name, resetContributions(staged.parts, this.#epoch))
   }
 
-  delete(namespace: string, stored: NamespaceState | undefined, name: string): void {
-    this.#find(namespace, stored, name)
-    this.#staged.get(namespace)!.set(name, null)
+  delete(namespace: string, _stored: NamespaceState | undefined, name: string): void {
+    this.#staged.in(namespace).set(name, null)
   }
 
   #find(namespace: string, stored: NamespaceState | undefined, name: string): StagedContributions | null {
-    const byName = this.#staged.get(namespace) ?? new Map<string, StagedContributions | null>()
-    this.#staged.set(namespace, byName)
-    const staged = byName.get(name)
+    const staged = this.#staged.in(namespace).get(name)
     if (staged !== undefined) return staged
     const parts = stored?.parts.get(name)
     return parts === undefined ? null : { parts, isReplaced: false }

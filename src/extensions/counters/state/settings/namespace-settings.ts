@@ -102,27 +102,18 @@ export interface SettingsRecord {
 }
 
 /** The in-memory settings of a counter namespace, with durations parsed into seconds. */
-export class ActiveSettings {
+export interface ActiveSettings extends SettingsRecord {
   readonly config: NamespaceSettings
-  readonly revision: number
-  readonly ttlSinceS: number
-  readonly historyRevision: number
-  readonly owner: Owner | undefined
   /** The idle time in seconds after which a counter is deleted, or null for no limit. */
   readonly ttlS: number | null
   /** The history retention time in seconds, or null if no history is recorded. */
   readonly historyRetentionS: number | null
+}
 
-  constructor(
-    config: NamespaceSettings,
-    { revision, ttlSinceS, historyRevision, owner }: Omit<SettingsRecord, 'config'>,
-  ) {
-    this.config = config
-    this.owner = owner
-    this.revision = revision
-    this.ttlSinceS = ttlSinceS
-    this.historyRevision = historyRevision
-    this.ttlS = parseSeconds(config.ttl)
-    this.historyRetentionS = parseSeconds(config.history_retention)
-  }
+/** Returns the in-memory form of stored namespace settings, or null if the record deletes them. */
+export function activateSettings(record: SettingsRecord): ActiveSettings | null {
+  const { config, revision, ttlSinceS, historyRevision, owner } = record
+  if (config === null) return null
+  const [ttlS, historyRetentionS] = [parseSeconds(config.ttl), parseSeconds(config.history_retention)]
+  return { config, revision, ttlSinceS, historyRevision, owner, ttlS, historyRetentionS }
 }

@@ -1,10 +1,14 @@
 import type { MemoryPool } from '../../../../state-machine/service/memory-account.ts'
-import type { ServiceContext, ServiceDecision } from '../../../../state-machine/service/service-machine.ts'
+import {
+  replyWith,
+  type ServiceContext,
+  type ServiceDecision,
+} from '../../../../state-machine/service/service-machine.ts'
 import { validateVersionCondition } from '../../../api/version-condition.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import { expiryTimer } from '../expiration/idle-expiry.ts'
-import type { NamespaceState } from '../namespace-state.ts'
-import { ActiveSettings, expiryDenial } from './namespace-settings.ts'
+import type { NamespaceState, Namespaces } from '../namespace-state.ts'
+import { type ActiveSettings, activateSettings, expiryDenial } from './namespace-settings.ts'
 import type {
   ExpireIdleCommand,
   SettingsCommand,
@@ -36,7 +40,7 @@ export class CounterSettingsStore {
   onConfigured: () => void = () => {}
   /** The namespaces that have settings. */
   readonly #names = new Set<string>()
-  readonly #namespaces: Pick<ReadonlyMap<string, NamespaceState>, 'get'>
+  readonly #namespaces: Namespaces
   readonly #memory: MemoryPool
   /** The revision of the latest settings change. */
   #revision = 0
@@ -46,7 +50,7 @@ export class CounterSettingsStore {
    */
   #lastDeletion: ConfiguredEvent | null = null
 
-  constructor(namespaces: Pick<ReadonlyMap<string, NamespaceState>, 'get'>, memory: MemoryPool) {
+  constructor(namespaces: Namespaces, memory: MemoryPool) {
     this.#memory = memory
     this.#namespaces = namespaces
   }
@@ -54,10 +58,7 @@ export class CounterSettingsStore {
   decide(command: SettingsCommand, requestId: number, context: ServiceContext): Decision {
     const { namespace } = command
     const before = this.#namespaces.get(namespace)?.settings ?? null
-    const reply = (reply: SettingsReply): Decision => ({
-      events: [],
-      replies: [{ requestId, reply: { settings: reply } }],
-    })
+    const reply = (settings: SettingsReply): Decision => replyWith(requestId, { settings })
     if (command.kind === 'settings') {
       const denial = before && expiryDenial(namespace, before, context.denialOf)
       return reply({ before, revision: before?.revision ?? 0, ...(denial !== null && { denial }) })
@@ -81,7 +82,7 @@ export class CounterSettingsStore {
       historyRevision:
         before !== null && before.historyRetentionS !== null ? before.historyRevision : revision,
     }
-    const settings = config === null ? null : new ActiveSettings(config, { revision, ...since })
+    const settings = activateSettings({ config, revision, ...since })
     return {
       events: [{ kind: 'configured', namespace, revision, config, ...since, ...(owner && { owner }) }],
       replies: reply({ before, revision }).replies!,
@@ -143,7 +144,7 @@ export class CounterSettingsStore {
     if (revision < (stored.settings?.revision ?? 0)) return
     if (stored.settings !== null) this.#memory.of(stored.settings.owner?.name).add(-SETTINGS_BYTES)
     if (config !== null) this.#memory.of(event.owner?.name).add(SETTINGS_BYTES)
-    stored.settings = config === null ? null : new ActiveSettings(config, event)
+    stored.settings = activateSettings(event)
     if (config === null) this.#names.delete(event.namespace)
     else this.#names.add(event.namespace)
   }
@@ -151,16 +152,8 @@ export class CounterSettingsStore {
   /** Yields the checkpoint event that restores a namespace's settings. */
   *checkpoint(namespace: string, { settings }: NamespaceState): Generator<CounterEvent, void, undefined> {
     if (settings === null) return
-    const { config, revision, ttlSinceS, historyRevision, owner } = settings
-    yield {
-      kind: 'configured',
-      namespace,
-      revision,
-      config,
-      ttlSinceS,
-      historyRevision,
-      ...(owner && { owner }),
-    }
+    const { ttlS: _ttlS, historyRetentionS: _retentionS, owner, ...record } = settings
+    yield { kind: 'configured', namespace, ...record, ...(owner && { owner }) }
   }
 
   /** Yields the checkpoint event that preserves the latest deletion of namespace settings. */

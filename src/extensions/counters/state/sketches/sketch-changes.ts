@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../../base/collections.ts'
 import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
 import type { Sketch } from '../../../../base/sketch/sketch.ts'
 import type { CounterLimitError, MemoryReservations } from '../memory-reservations.ts'
@@ -106,22 +107,16 @@ export class SketchChanges {
 
   #stagedCounter(namespace: string, name: string): StagedCounter {
     const id = `${namespace} ${name}`
-    const existing = this.#counters.get(id)
-    if (existing !== undefined) return existing
-    const counter = { namespace, name, isCleared: false, staged: new Map<SketchKind, StagedSketch>() }
-    this.#counters.set(id, counter)
-    return counter
+    return getOrCreate(this.#counters, id, () => ({ namespace, name, isCleared: false, staged: new Map() }))
   }
 
   #stagedSketch(namespace: string, name: string, kind: SketchKind): StagedSketch {
     const { isCleared, staged: byKind } = this.#stagedCounter(namespace, name)
-    const staged = byKind.get(kind)
-    if (staged !== undefined) return staged
-    const stored = isCleared ? undefined : this.#sketches.find(kind, namespace, name)
-    const sketch = stored ?? decodeSketch(kind, EMPTY_SKETCH)
-    const created = { sketch, isStored: stored !== undefined, updates: new Map<SketchKey, number>() }
-    byKind.set(kind, created)
-    return created
+    return getOrCreate(byKind, kind, () => {
+      const stored = isCleared ? undefined : this.#sketches.find(kind, namespace, name)
+      const sketch = stored ?? decodeSketch(kind, EMPTY_SKETCH)
+      return { sketch, isStored: stored !== undefined, updates: new Map() }
+    })
   }
 
   /**

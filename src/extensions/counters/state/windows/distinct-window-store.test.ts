@@ -6,13 +6,19 @@ import { fakeServiceContext } from '../../../../../test/support/fakes/service-co
 import { elementHash } from '../../../../base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
 import { SlidingHyperLogLog } from '../../../../base/sketch/sliding-hyperloglog.ts'
+import type { DistinctWindowEvent } from '../auxiliary-event.ts'
 import type { CounterChange } from '../counter-change-batch.ts'
 import { type CounterEvent, counterCodec } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
 import { NamespaceState } from '../namespace-state.ts'
 import type { SketchUpdate } from '../sketches/sketch-changes.ts'
-import { DistinctWindowChanges } from './distinct-window-changes.ts'
-import { DISTINCT_WINDOW_BASE_BYTES, DistinctWindowStore } from './distinct-window-store.ts'
+import {
+  applyDistinctWindowEvent,
+  DISTINCT_WINDOW_BASE_BYTES,
+  DistinctWindowChanges,
+  distinctElementsSince,
+  removeDistinctWindow,
+} from './distinct-window-store.ts'
 
 const START_S = 20_000 * 86_400
 
@@ -161,12 +167,11 @@ describe('windowed distinct counts', () => {
 
 it('clears a windowed sketch when memory runs out, and reports the new start time', () => {
   const namespace = new NamespaceState()
-  const recents = new DistinctWindowStore()
   const add = (freeBytes: number, elements: number): readonly string[] => {
     const changes = new DistinctWindowChanges(START_S * 1_000, reservationsWith(freeBytes))
     for (let index = 0; index < elements; index++) changes.add('web', namespace, visit('a', index))
     const events = [...changes.events()]
-    for (const event of events) recents.apply(event as Parameters<DistinctWindowStore['apply']>[0], namespace)
+    for (const event of events) applyDistinctWindowEvent(event as DistinctWindowEvent, namespace)
     return events.map(({ kind }) => kind)
   }
   expect(add(1_000 + DISTINCT_WINDOW_BASE_BYTES, 100)).toEqual(['seen'])
@@ -176,7 +181,7 @@ it('clears a windowed sketch when memory runs out, and reports the new start tim
   expect(add(1_000, 100)).toEqual([])
   expect(add(1_000, 201)).toEqual(['distinct-window'])
   expect(namespace.memory.usedBytes - DISTINCT_WINDOW_BASE_BYTES).toBe(new SlidingHyperLogLog().byteLength)
-  expect(recents.since(namespace, 'a', 0).sinceS).toBe(START_S + 1)
-  recents.remove(namespace, 'a')
+  expect(distinctElementsSince(namespace, 'a', 0).sinceS).toBe(START_S + 1)
+  removeDistinctWindow(namespace, 'a')
   expect(namespace.memory.usedBytes).toBe(0)
 })

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { reservationsWith } from '../../../../../test/support/fakes/memory-limits.ts'
 import { NamespaceState } from '../namespace-state.ts'
-import { ActiveSettings } from '../settings/namespace-settings.ts'
+import { activateSettings } from '../settings/namespace-settings.ts'
 import { CalendarCache, WindowChanges } from './window-changes.ts'
 import { WindowSums } from './window-sums.ts'
 
@@ -11,10 +11,12 @@ import { WindowSums } from './window-sums.ts'
  */
 function eventsWithMemory(freeBytes: number, growthBytes = 0): readonly string[] {
   const namespace = new NamespaceState()
-  namespace.settings = new ActiveSettings(
-    { windows: true },
-    { revision: 1, ttlSinceS: 0, historyRevision: 0 },
-  )
+  namespace.settings = activateSettings({
+    config: { windows: true },
+    revision: 1,
+    ttlSinceS: 0,
+    historyRevision: 0,
+  })
   namespace.windowSums.set('known', new WindowSums([0]))
   const changes = new WindowChanges(new CalendarCache(), 0, reservationsWith(freeBytes, growthBytes))
   for (const name of ['known', 'new']) changes.add('web', namespace, name, 1, 0, false)

@@ -1,8 +1,10 @@
+import { getOrCreate } from '../../../../base/collections.ts'
 import { addInt64, type Int64 } from '../../../../base/int64.ts'
 import { type CalendarDays, calendarDays } from '../../../../base/rate/calendar-days.ts'
 import type { CounterEvent, WindowIncrement } from '../counter-event.ts'
 import type { MemoryReservations } from '../memory-reservations.ts'
 import type { NamespaceState } from '../namespace-state.ts'
+import { StagedMap } from '../staged-map.ts'
 import { WINDOW_INCREMENT_BYTES_MAX, WINDOW_SUMS_BASE_BYTES } from './window-sums.ts'
 
 /** Caches the calendar of day boundaries for each time zone in use. */
@@ -10,9 +12,7 @@ export class CalendarCache {
   readonly #days = new Map<string | null, CalendarDays>()
 
   daysIn(zone: string | null): CalendarDays {
-    const days = this.#days.get(zone) ?? calendarDays(zone)
-    this.#days.set(zone, days)
-    return days
+    return getOrCreate(this.#days, zone, () => calendarDays(zone))
   }
 }
 
@@ -39,7 +39,7 @@ export class WindowChanges {
   readonly #nowS: number
   readonly #memory: MemoryReservations
   /** The staged changes by namespace and counter name. */
-  readonly #staged = new Map<string, Map<string, StagedWindow | RemovalReason>>()
+  readonly #staged = new StagedMap<StagedWindow | RemovalReason>()
 
   constructor(calendars: CalendarCache, nowMs: number, memory: MemoryReservations) {
     this.#calendars = calendars
@@ -59,7 +59,7 @@ export class WindowChanges {
     atMs: number,
     isNew: boolean,
   ): void {
-    const byName = this.#stagedIn(namespace)
+    const byName = this.#staged.in(namespace)
     const before = byName.get(name)
     const staged =
       typeof before === 'object'
@@ -82,28 +82,18 @@ export class WindowChanges {
     isRemoved: boolean,
   ): StagedWindow | null {
     const sums = isRemoved ? undefined : windowSums.get(name)
+    const increments = new Map<number, WindowIncrement>()
     if (sums !== undefined)
-      return {
-        startS: null,
-        isClockRewound: sums.isAheadOf(this.#nowS),
-        zone: sums.zone,
-        increments: new Map(),
-      }
+      return { startS: null, isClockRewound: sums.isAheadOf(this.#nowS), zone: sums.zone, increments }
     if (settings?.config.windows !== true || this.#memory.reserve(namespace, WINDOW_SUMS_BASE_BYTES) !== null)
       return null
     const startS = isNew ? 0 : this.#nowS
-    return { startS, isClockRewound: false, zone: settings.config.zone ?? null, increments: new Map() }
+    return { startS, isClockRewound: false, zone: settings.config.zone ?? null, increments }
   }
 
   /** Discards the staged time-window changes of a deleted counter. */
   delete(namespace: string, name: string): void {
-    this.#stagedIn(namespace).set(name, 'deleted')
-  }
-
-  #stagedIn(namespace: string): Map<string, StagedWindow | RemovalReason> {
-    const byName = this.#staged.get(namespace) ?? new Map<string, StagedWindow | RemovalReason>()
-    this.#staged.set(namespace, byName)
-    return byName
+    this.#staged.in(namespace).set(name, 'deleted')
   }
 
   /**

@@ -3,10 +3,9 @@ import { expectCheckpointEquivalence } from '../../../../../test/support/checker
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { SchedulerFixture } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
 import type { OverlapPolicy, ScheduleDefinition } from '../../definition.ts'
-import type { SchedulerEvent, SchedulerReply } from '../commands.ts'
+import type { SchedulerEvent, SchedulerReply, WorkCommand } from '../commands.ts'
 import { SchedulerMachine } from '../scheduler-machine.ts'
 import type { Run } from './run-store.ts'
-import type { WorkCommand } from './worker-commands.ts'
 
 const NOON = Date.UTC(2026, 11, 24, 12)
 const MINUTE = 60_000

@@ -1,27 +1,34 @@
-import type { ServiceContext, ServiceDecision } from '../../../../state-machine/service/service-machine.ts'
+import { backoffMs } from '../../../../base/timing.ts'
+import {
+  NO_CHANGE,
+  replyWith,
+  type ServiceContext,
+  type ServiceDecision,
+} from '../../../../state-machine/service/service-machine.ts'
 import {
   END_OF_ITERATION,
   type RequestReply,
   type TimerChange,
 } from '../../../../state-machine/state-machine.ts'
 import type { ScheduleDefinition } from '../../definition.ts'
+import type { RunLeaseRequest, WorkCommand, WorkReply } from '../commands.ts'
 import type { NamedTimers } from '../named-timers.ts'
 import type { ScheduleStore, StoredSchedule } from '../schedules/schedule-store.ts'
 import { applyOverlapPolicy, nextBufferedRun } from './overlap-policy.ts'
-import { runDeadLetterEffect, scheduleDenialReason, topicEffect, unlessBlocked } from './run-output.ts'
+import { runDeadLetterEffect, runEffect, scheduleDenialReason } from './run-output.ts'
 import { runRecord } from './run-record.ts'
 import {
   type FiredRun,
   INITIAL_WORK_STATE,
   isActiveRun,
   type RunEvent,
+  type RunState,
   type RunStore,
   runBytes,
   runWakeTimeMs,
   scheduleIdOfRun,
   type WorkerRun,
 } from './run-store.ts'
-import type { RunLeaseRequest, WorkCommand, WorkReply } from './worker-commands.ts'
 
 /** The maximum number of waiting workers per worker group. */
 const WAITERS_MAX = 1_000
@@ -35,10 +42,11 @@ const TRACKED_GRANTS_MAX = 10_000
 const DEFAULT_ATTEMPTS = 3
 /** The lease duration for an unfinished run whose schedule now has a topic target without `lease_ms`. */
 const DEFAULT_LEASE_MS = 30_000
-/** The delay before retrying a run whose target is not writable. */
-const BLOCKED_RETRY_MS = 1_000
 const DEFAULT_RETRY_MS = 10_000
 const DEFAULT_RETRY_MS_MAX = 3_600_000
+
+/** The delay before retrying a run that could not start, such as for a missing topic or a full queue. */
+export const BLOCKED_RETRY_MS = 1_000
 
 type Decision = ServiceDecision<WorkCommand, RunEvent, WorkReply>
 
@@ -47,8 +55,6 @@ interface Waiter {
   readonly request: RunLeaseRequest
   readonly requestId: number
 }
-
-const EMPTY_DECISION: Decision = { events: [] }
 
 /**
  * Leases schedule runs to workers and handles retries and deadlines. A lease is in the log before the worker
@@ -104,7 +110,7 @@ export class RunLeases {
         return this.#withdraw(command.worker, command.leaseRequestId, requestId)
       case 'wait-timeout': {
         const waiter = this.#removeWaiter(command.worker, command.leaseRequestId)
-        return waiter === undefined ? EMPTY_DECISION : replyOnly(waiter.requestId, { kind: 'no-run' })
+        return waiter === undefined ? NO_CHANGE : replyWith(waiter.requestId, { kind: 'no-run' })
       }
       case 'offer':
         return this.#assignRuns(command.worker)
@@ -113,11 +119,11 @@ export class RunLeases {
         const {
           error = 'the lease expired because the worker did not renew it while processing the schedule run',
         } = command
-        return run === undefined ? EMPTY_DECISION : this.#failAttempt(run, error, context)
+        return run === undefined ? NO_CHANGE : this.#failAttempt(run, error, context)
       }
     }
     const run = this.#findLeasedRun(command)
-    if (run === undefined) return replyOnly(requestId, { kind: 'lease-lost' })
+    if (run === undefined) return replyWith(requestId, { kind: 'lease-lost' })
     this.#grantedRequests.delete(run.id)
     // The renewal is logged for failover: a new leader that has the event starts its lease timer no earlier
     // than the renewal.
@@ -142,17 +148,12 @@ export class RunLeases {
     if (wakeMs > context.wallMs) {
       // The clock has stepped back.
       this.#timers.reschedule(wakeMs, timerId)
-      return EMPTY_DECISION
+      return NO_CHANGE
     }
     const { deadlineMs } = run.work
-    if (deadlineMs !== null && deadlineMs <= context.wallMs)
-      return this.#finishRun(
-        run,
-        run.work.isCancelled ? 'cancelled' : 'failed',
-        'the schedule run exceeded its deadline',
-        context,
-      )
-    return this.#dispatch(run, context)
+    if (deadlineMs === null || deadlineMs > context.wallMs) return this.#dispatch(run, context)
+    const state = run.work.isCancelled ? 'cancelled' : 'failed'
+    return this.#finishRun(run, state, 'the schedule run exceeded its deadline', context)
   }
 
   /**
@@ -184,13 +185,7 @@ export class RunLeases {
     return fits ? error : [...error.slice(0, SHORT_ERROR_LENGTH)].join('')
   }
 
-  #findLeasedRun({
-    runId,
-    token,
-  }: {
-    readonly runId: string
-    readonly token: number
-  }): WorkerRun | undefined {
+  #findLeasedRun({ runId, token }: Extract<WorkCommand, { token: number }>): WorkerRun | undefined {
     const run = this.#runs.getWorkerRun(runId)
     return run?.state === 'running' && run.work.token === token ? run : undefined
   }
@@ -198,7 +193,7 @@ export class RunLeases {
   #take(request: RunLeaseRequest, waitMs: number, requestId: number): Decision {
     const { worker, id } = request
     const waiting = this.#waiting.get(worker) ?? []
-    if (waiting.length >= WAITERS_MAX) return replyOnly(requestId, { kind: 'too-many-workers' })
+    if (waiting.length >= WAITERS_MAX) return replyWith(requestId, { kind: 'too-many-workers' })
     this.#waiting.set(worker, [...waiting, { request, requestId }])
     const decision = this.#assignRuns(worker)
     if (!this.#waiting.get(worker)?.some((waiter) => waiter.request.id === id)) return decision
@@ -225,39 +220,32 @@ export class RunLeases {
   /** Leases available runs to the waiting workers of a group, in arrival order. */
   #assignRuns(worker: string): Decision {
     const waiting = this.#waiting.get(worker) ?? []
-    const decision = {
-      events: [] as RunEvent[],
-      replies: [] as RequestReply<WorkReply>[],
-      timers: [] as Timer[],
-    }
+    const events: RunEvent[] = []
+    const replies: RequestReply<WorkReply>[] = []
+    const timers: Timer[] = []
     let count = 0
     for (const run of this.#runs.availableTo(worker)) {
       const waiter = waiting[count]
       if (waiter === undefined) break
       count++
       const { owner, leaseMs, id } = waiter.request
-      const { attempt } = run.work
       const token = this.#runs.lastToken + count
-      const leased: WorkerRun = {
-        ...run,
-        state: 'running',
-        work: { ...run.work, attempt: attempt + 1, token, owner, leaseMs },
-      }
+      const leased = withState(run, 'running', { attempt: run.work.attempt + 1, token, owner, leaseMs })
       const { target } = this.#schedules.get(scheduleIdOfRun(run.id))!.definition
       if (this.#grantedRequests.size === TRACKED_GRANTS_MAX)
         this.#grantedRequests.delete(this.#grantedRequests.keys().next().value!)
       this.#grantedRequests.set(run.id, id)
-      decision.events.push(runUpdatedEvent(leased))
-      decision.replies.push({ requestId: waiter.requestId, reply: { kind: 'leased', run: leased, target } })
-      decision.timers.push(leaseTimer(leased), { key: `wait ${id}`, delayMs: null })
+      events.push(runUpdatedEvent(leased))
+      replies.push({ requestId: waiter.requestId, reply: { kind: 'leased', run: leased, target } })
+      timers.push(leaseTimer(leased), { key: `wait ${id}`, delayMs: null })
     }
     if (count === waiting.length) this.#waiting.delete(worker)
     else this.#waiting.set(worker, waiting.slice(count))
-    return decision
+    return { events, replies, timers }
   }
 
   #withdraw(worker: string, leaseRequestId: string, requestId: number): Decision {
-    const decision = replyOnly(requestId, { kind: 'no-run' })
+    const decision = replyWith(requestId, { kind: 'no-run' })
     const waiter = this.#removeWaiter(worker, leaseRequestId)
     if (waiter !== undefined)
       return {
@@ -268,13 +256,8 @@ export class RunLeases {
     const run = runId === undefined ? undefined : this.#runs.getWorkerRun(runId)
     if (run?.state !== 'running') return decision
     this.#grantedRequests.delete(run.id)
-    const { attempt } = run.work
-    const released: WorkerRun = { ...run, state: 'available', work: { ...run.work, attempt: attempt - 1 } }
-    return {
-      ...decision,
-      events: [runUpdatedEvent(released)],
-      timers: [cancelLeaseTimer(run), ...this.#offerTimers(worker)],
-    }
+    const events = [runUpdatedEvent(withState(run, 'available', { attempt: run.work.attempt - 1 }))]
+    return { ...decision, events, timers: [cancelLeaseTimer(run), ...this.#offerTimers(worker)] }
   }
 
   /**
@@ -290,7 +273,7 @@ export class RunLeases {
     if (attempt >= attempts || (deadlineMs !== null && retryMs >= deadlineMs))
       return this.#finishRun(run, 'failed', error, context)
     this.#grantedRequests.delete(run.id)
-    const retrying: WorkerRun = { ...run, state: 'retrying', work: { ...run.work, retryMs, error } }
+    const retrying = withState(run, 'retrying', { retryMs, error })
     return { events: [runUpdatedEvent(retrying)], timers: [cancelLeaseTimer(run)] }
   }
 
@@ -304,14 +287,9 @@ export class RunLeases {
     this.#grantedRequests.delete(run.id)
     const schedule = scheduleIdOfRun(run.id)
     const stored = this.#schedules.get(schedule)!
-    const work = { ...run.work, retryMs: null, endedMs: context.wallMs, error }
     const next = nextBufferedRun(this.#runs.runsOf(schedule).filter(({ id }) => id !== run.id))
-    const {
-      events,
-      timers = [],
-      effects = [],
-    } = next === undefined ? EMPTY_DECISION : this.#activate(next, context)
-    const finished: WorkerRun = { ...run, state, work }
+    const { events, timers = [], effects = [] } = next ? this.#activate(next, context) : NO_CHANGE
+    const finished = withState(run, state, { retryMs: null, endedMs: context.wallMs, error })
     const deadLetter = state === 'failed' ? runDeadLetterEffect(stored, finished, context) : null
     return {
       events: [runUpdatedEvent(finished), ...events],
@@ -339,17 +317,13 @@ export class RunLeases {
     const denial = scheduleDenialReason(stored, context.denialOf)
     if (topic === undefined && denial === null)
       return {
-        events: [runUpdatedEvent({ ...run, state: 'available', work })],
+        events: [runUpdatedEvent(withState(run, 'available', work))],
         timers: this.#offerTimers(worker),
       }
     const [attempt, token] = [work.attempt + 1, this.#runs.lastToken + 1]
     const leaseHeaders = { 'run-attempt': String(attempt), 'run-token': String(token) }
-    const effect =
-      denial ??
-      unlessBlocked(
-        topicEffect(topic!, runRecord(target, schedule, run, leaseHeaders), stored.owner, context),
-        context,
-      )
+    const record = runRecord(target, schedule, run, leaseHeaders)
+    const effect = denial ?? runEffect(stored, record, context)
     if (typeof effect === 'string') {
       const retrying = { ...work, retryMs: context.wallMs + BLOCKED_RETRY_MS, error: effect }
       return { events: [runUpdatedEvent({ ...run, state: 'retrying', work: retrying })] }
@@ -373,11 +347,7 @@ type Timer = TimerChange<WorkCommand>
 /** Returns the exponential backoff after the failed attempt with this number. */
 function retryDelayMs(attempt: number, retry: ScheduleDefinition['retry'] = {}): number {
   const { delay_ms: delayMs = DEFAULT_RETRY_MS, delay_max_ms: delayMsMax = DEFAULT_RETRY_MS_MAX } = retry
-  return Math.min(delayMs * 2 ** Math.max(0, attempt - 1), Math.max(delayMs, delayMsMax))
-}
-
-function replyOnly(requestId: number, reply: WorkReply): Decision {
-  return { events: [], replies: [{ requestId, reply }] }
+  return backoffMs(Math.max(0, attempt - 1), delayMs, Math.max(delayMs, delayMsMax))
 }
 
 /** Adds a reply that contains the run as `decision` updates it. */
@@ -399,4 +369,8 @@ function leaseTimer({ id, work: { leaseMs, token } }: WorkerRun): Timer {
 
 function cancelLeaseTimer({ id }: WorkerRun): Timer {
   return { key: `lease ${id}`, delayMs: null }
+}
+
+function withState(run: WorkerRun, state: RunState, change: Partial<WorkerRun['work']>): WorkerRun {
+  return { ...run, state, work: { ...run.work, ...change } }
 }

@@ -33,6 +33,8 @@ const WEBHOOK_CALLS_PLACEHOLDER = { topicId: 'millrace-calls-1' as Uuid, partiti
  * blocks few others.
  */
 const PLACEHOLDER_PARTITION_COUNT = 1_000
+/** Stands in for a run when a schedule's target is only checked. */
+const PROBE_RUN = { id: '', scheduledMs: 0, firedMs: 0 }
 
 /** Returns why a schedule may not run, or null if its owner has all permissions that it needs. */
 export function scheduleDenialReason(
@@ -70,16 +72,6 @@ export const OUTBOX_FULL_REASON =
   "the target partition is unavailable or too slow, and its share or the owner's share of the outbox is full"
 
 /**
- * Returns the effect (a pending record write) unchanged, or the reason to postpone it if the outbox is full
- * for its target.
- */
-export function unlessBlocked(effect: Effect | string, context: ServiceContext): Effect | string {
-  return typeof effect === 'object' && context.isBlocked(effect.target, effect.user)
-    ? OUTBOX_FULL_REASON
-    : effect
-}
-
-/**
  * Returns the effect (outbox entry) that sends a run's record to its target topic or webhook, or the reason
  * why the run must wait.
  */
@@ -89,10 +81,14 @@ export function runEffect(
   context: ServiceContext,
 ): Effect | string {
   const { topic } = definition.target
-  if (topic !== undefined) return unlessBlocked(topicEffect(topic, record, owner, context), context)
-  const route = context.routeOf(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR)
-  const target = typeof route === 'object' ? route : WEBHOOK_CALLS_PLACEHOLDER
-  return unlessBlocked({ target, records: [record], user: owner?.name }, context)
+  let effect: Effect | string
+  if (topic === undefined) {
+    const route = context.routeOf(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR)
+    const target = typeof route === 'object' ? route : WEBHOOK_CALLS_PLACEHOLDER
+    effect = { target, records: [record], user: owner?.name }
+  } else effect = topicEffect(topic, record, owner, context)
+  const isBlocked = typeof effect === 'object' && context.isBlocked(effect.target, effect.user)
+  return isBlocked ? OUTBOX_FULL_REASON : effect
 }
 
 /** Returns why a schedule cannot write to its target topic or dead-letter topic, or null if it can. */
@@ -101,14 +97,12 @@ export function checkTargetTopics(
   context: ServiceContext,
 ): string | null {
   const { target, dead_letter: deadLetterTopic } = definition
-  const record = runRecord(target, id, { id: '', scheduledMs: 0, firedMs: 0 })
+  const record = runRecord(target, id, PROBE_RUN)
   const effect = target.topic === undefined ? null : topicEffect(target.topic, record, owner, context)
   if (typeof effect === 'string') return effect
+  if (deadLetterTopic === undefined) return null
   // A dead letter always has a key.
-  const routed =
-    deadLetterTopic === undefined
-      ? null
-      : topicEffect(deadLetterTopic, { ...record, key: Buffer.from(id) }, owner, context)
+  const routed = topicEffect(deadLetterTopic, { ...record, key: Buffer.from(id) }, owner, context)
   return typeof routed === 'string' ? routed : null
 }
 
@@ -165,10 +159,6 @@ function outboxBlockedReason(named: NamedSchedule, context: ServiceContext): str
   const { target } = named.definition
   if (isDeadLetterOutboxFull(named, context)) return OUTBOX_FULL_REASON
   if (target.worker !== undefined) return null
-  const effect = runEffect(
-    named,
-    runRecord(target, named.id, { id: '', scheduledMs: 0, firedMs: 0 }),
-    context,
-  )
+  const effect = runEffect(named, runRecord(target, named.id, PROBE_RUN), context)
   return effect === OUTBOX_FULL_REASON ? OUTBOX_FULL_REASON : null
 }

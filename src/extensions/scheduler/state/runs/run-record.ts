@@ -1,5 +1,5 @@
-import type { RecordHeader } from '../../../../protocol/records.ts'
-import type { EffectRecord } from '../../../../state-machine/service/service-machine.ts'
+import { getOrCreate } from '../../../../base/collections.ts'
+import { type EffectRecord, textHeader } from '../../../../state-machine/service/service-machine.ts'
 import { SCHEDULE_ID } from '../../../formats/delay-headers.ts'
 import { WEBHOOK_ENDPOINT_HEADER, WEBHOOK_ID_HEADER } from '../../../formats/webhook-calls.ts'
 import type { ScheduleTarget } from '../../definition.ts'
@@ -30,12 +30,8 @@ const CACHED_TIMES_MAX = 100
 export function createCachedTimeFormatter(): (ms: number) => string {
   const cache = new Map<number, string>()
   return (ms) => {
-    const cached = cache.get(ms)
-    if (cached !== undefined) return cached
-    if (cache.size === CACHED_TIMES_MAX) cache.clear()
-    const text = formatRunTime(ms)
-    cache.set(ms, text)
-    return text
+    if (cache.size > CACHED_TIMES_MAX) cache.clear()
+    return getOrCreate(cache, ms, () => formatRunTime(ms))
   }
 }
 
@@ -51,22 +47,24 @@ export function runRecord(
   formatTime = formatRunTime,
 ): EffectRecord {
   const headers = [
-    headerOf(SCHEDULE_ID, scheduleId),
-    headerOf('run-id', id),
-    headerOf('scheduled-for', formatTime(scheduledMs)),
-    headerOf('fired-at', formatTime(firedMs)),
+    textHeader(SCHEDULE_ID, scheduleId),
+    textHeader('run-id', id),
+    textHeader('scheduled-for', formatTime(scheduledMs)),
+    textHeader('fired-at', formatTime(firedMs)),
   ]
   if (webhook !== undefined)
     headers.push(
-      headerOf(WEBHOOK_ID_HEADER, webhookMessageId(id)),
-      headerOf(WEBHOOK_ENDPOINT_HEADER, webhook),
+      textHeader(WEBHOOK_ID_HEADER, webhookMessageId(id)),
+      textHeader(WEBHOOK_ENDPOINT_HEADER, webhook),
     )
-  for (const name in extraHeaders) headers.push(headerOf(name, extraHeaders[name]!))
+  for (const name in extraHeaders) headers.push(textHeader(name, extraHeaders[name]!))
+  const custom = Object.entries(customHeaders ?? {})
+    .filter(([name]) => !headers.some((header) => header.key === name))
+    .map(([name, text]) => textHeader(name, text))
   return {
     key: key === null ? null : Buffer.from(key),
     value: value === null ? null : Buffer.from(value),
-    headers:
-      customHeaders === undefined ? headers : [...nonConflictingHeaders(customHeaders, headers), ...headers],
+    headers: custom.length === 0 ? headers : [...custom, ...headers],
   }
 }
 
@@ -76,20 +74,6 @@ export function runRecord(
  */
 function webhookMessageId(runId: string): string {
   return runId.replaceAll('.', '~')
-}
-
-function headerOf(key: string, text: string): RecordHeader {
-  return { key, value: Buffer.from(text) }
-}
-
-/** Returns the custom headers whose names do not occur in `runHeaders`. */
-function nonConflictingHeaders(
-  customHeaders: Readonly<Record<string, string>>,
-  runHeaders: readonly RecordHeader[],
-): RecordHeader[] {
-  return Object.entries(customHeaders)
-    .filter(([name]) => !runHeaders.some(({ key }) => key === name))
-    .map(([name, text]) => headerOf(name, text))
 }
 
 /**

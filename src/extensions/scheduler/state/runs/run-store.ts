@@ -1,3 +1,4 @@
+import { getOrCreate, sumBy } from '../../../../base/collections.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { NamedTimers } from '../named-timers.ts'
 import { SortedStringSet } from '../sorted-string-set.ts'
@@ -105,12 +106,7 @@ interface RunList {
   readonly byteLength: number
 }
 
-const EMPTY_RUN_LIST: RunList = {
-  runs: [],
-  latestMs: Number.NEGATIVE_INFINITY,
-  pinnedCount: 0,
-  byteLength: 0,
-}
+const EMPTY_RUN_LIST: RunList = createRunList([])
 
 /** The in-memory store of each schedule's unfinished runs and most recently finished runs. */
 export class RunStore {
@@ -222,11 +218,8 @@ export class RunStore {
     if (surplus <= 0) return
     const retained =
       pinnedCount === 0 ? runs.slice(surplus) : runs.filter((run) => isPinned(run) || --surplus < 0)
-    this.#runs.set(schedule, {
-      ...list,
-      runs: retained,
-      byteLength: list.byteLength === 0 ? 0 : totalBytes(retained),
-    })
+    const byteLength = list.byteLength === 0 ? 0 : sumBy(retained, runBytes)
+    this.#runs.set(schedule, { ...list, runs: retained, byteLength })
   }
 
   /** Removes the runs of a deleted schedule. */
@@ -256,9 +249,8 @@ export class RunStore {
       if (queue.isEmpty) this.#available.delete(activeBefore.work.worker)
     }
     if (activeAfter?.state === 'available') {
-      const queue = this.#available.get(activeAfter.work.worker) ?? new SortedStringSet()
+      const queue = getOrCreate(this.#available, activeAfter.work.worker, () => new SortedStringSet())
       queue.add(queueKeyOf(activeAfter))
-      this.#available.set(activeAfter.work.worker, queue)
     }
     const [oldMs, wakeMs] = [before, after].map((run) => (run ? runWakeTimeMs(run) : null))
     if (oldMs === wakeMs) return
@@ -273,18 +265,6 @@ export class RunStore {
 /** Returns the estimated memory of a worker run including its timers, or 0 for any other run. */
 export function runBytes({ id, work }: Run): number {
   return work === undefined ? 0 : 700 + 2 * (id.length + work.owner.length + (work.error?.length ?? 0))
-}
-
-function totalBytes(runs: readonly Run[]): number {
-  return runs.reduce((bytes, run) => bytes + runBytes(run), 0)
-}
-
-/**
- * Returns whether two values are states of the same run. Compares the times first, which is faster than
- * comparing IDs with a common prefix.
- */
-function isSameRun(a: Run, b: Run): boolean {
-  return a.scheduledMs === b.scheduledMs && a.id === b.id
 }
 
 /** Returns whether a run is unfinished. */
@@ -335,17 +315,12 @@ function isUnindexed(run: Run | null): boolean {
 
 /** Returns the index of a run in the list, regardless of its state, or -1 if the run is new. */
 function indexIn({ runs, latestMs }: RunList, run: Run): number {
-  return run.scheduledMs > latestMs ? -1 : runs.findIndex((candidate) => isSameRun(candidate, run))
+  if (run.scheduledMs > latestMs) return -1
+  // Comparing the times first is faster than comparing IDs with a common prefix.
+  return runs.findIndex(({ scheduledMs, id }) => scheduledMs === run.scheduledMs && id === run.id)
 }
 
 function createRunList(runs: readonly Run[]): RunList {
-  return {
-    runs,
-    latestMs: runs.reduce(
-      (latest, { scheduledMs }) => Math.max(latest, scheduledMs),
-      Number.NEGATIVE_INFINITY,
-    ),
-    pinnedCount: runs.filter(isPinned).length,
-    byteLength: totalBytes(runs),
-  }
+  const latestMs = runs.reduce((latest, run) => Math.max(latest, run.scheduledMs), Number.NEGATIVE_INFINITY)
+  return { runs, latestMs, pinnedCount: runs.filter(isPinned).length, byteLength: sumBy(runs, runBytes) }
 }

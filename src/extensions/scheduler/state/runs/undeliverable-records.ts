@@ -1,12 +1,14 @@
 import { type Actor, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
-import type {
-  Effect,
-  EffectRecord,
-  ServiceContext,
+import {
+  type Effect,
+  type EffectRecord,
+  NO_CHANGE,
+  type ServiceContext,
+  timerOnly,
 } from '../../../../state-machine/service/service-machine.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../formats/webhook-calls.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'
-import { EMPTY_DECISION, type SchedulerDecision } from '../decision.ts'
+import type { SchedulerDecision } from '../decision.ts'
 import type { ScheduleStore } from '../schedules/schedule-store.ts'
 import { isRunHistoryRecord, type RunHistory } from './run-history.ts'
 import { runDeadLetterEffect, topicEffect } from './run-output.ts'
@@ -39,7 +41,7 @@ export function handleUndeliverableRecord(
   const { target, dead_letter: deadLetterTopic } = stored?.definition ?? { target: {} }
   if (isDeadLetter(record))
     return deadLetterTopic === undefined
-      ? EMPTY_DECISION
+      ? NO_CHANGE
       : routeOrCreateTopic(deadLetterTopic, record, stored?.owner, context)
   const effect =
     target.topic === undefined
@@ -49,19 +51,15 @@ export function handleUndeliverableRecord(
   const error = `failed to write the schedule run's record: ${effect}`
   if (token !== null) {
     const { state, work: currentWork } = stores.runs.getWorkerRun(run.id) ?? {}
-    if (state !== 'running' || currentWork?.token !== token) return EMPTY_DECISION
+    if (state !== 'running' || currentWork?.token !== token) return NO_CHANGE
     // Fail this attempt. The schedule's retry policy decides whether another follows.
     const work = { kind: 'expire', runId: run.id, token, error } as const
-    return {
-      events: [],
-      timers: [{ key: `lease ${run.id}`, delayMs: 0, command: { kind: 'work', work } }],
-    }
+    return timerOnly({ key: `lease ${run.id}`, delayMs: 0, command: { kind: 'work', work } })
   }
   const work = { ...INITIAL_WORK_STATE, attempt: 1, endedMs: context.wallMs, error }
   // Dependent schedules already treat this run as finished, and are not notified again.
   const failed: WorkerRun = { ...stores.runs.get(run.id), ...run, state: 'failed', work }
-  if (stored === undefined)
-    return stores.history.recordRuns([{ schedule, run: failed }], EMPTY_DECISION, context)
+  if (stored === undefined) return stores.history.recordRuns([{ schedule, run: failed }], NO_CHANGE, context)
   const deadLetter = runDeadLetterEffect(stored, failed, context)
   const decision: SchedulerDecision = {
     events: [{ kind: 'run-updated', schedule, run: failed }],

@@ -1,9 +1,8 @@
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import { dueTime } from '../../cron/next-run.ts'
 import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
-import type { MisfireSettings } from '../../definition.ts'
-import { type FiredRange, nextUnfiredRun } from './fired-ranges.ts'
-import type { StoredSchedule } from './schedule-store.ts'
+import { nextUnfiredRun } from './fired-ranges.ts'
+import type { ScheduleProgress, StoredSchedule } from './schedule-store.ts'
 
 /**
  * The maximum number of a schedule's missed runs that are counted individually. If there are more, at most
@@ -19,17 +18,6 @@ const COUNTED_PER_ITERATION_MAX = 1_000
 const DEFAULT_CATCH_UP_MAX = 100
 /** The default of `misfire.window_ms`, one year. The `window` policy skips missed runs that are older. */
 const DEFAULT_WINDOW_MS = 365 * 86_400_000
-
-/** The time range in which a schedule missed runs. Times are Unix milliseconds. */
-interface MissedRange {
-  /** Apart from `firstMs`, only scheduled times after this time count as missed. */
-  readonly sinceMs: number
-  /** The time of the first missed run. It need not match the schedule's current pattern. */
-  readonly firstMs: number
-  readonly nowMs: number
-  /** The ranges of scheduled times that have already fired. */
-  readonly firedRanges: readonly FiredRange[]
-}
 
 /** The result of applying a schedule's misfire policy to its missed runs. */
 export interface MisfireResolution {
@@ -47,9 +35,8 @@ export interface MisfireResolution {
  */
 class MissedRunCounter {
   readonly #schedule: ParsedSchedule
-  readonly #sinceMs: number
   readonly #nowMs: number
-  readonly #firedRanges: readonly FiredRange[]
+  readonly #progress: ScheduleProgress
   readonly #catchUpMax: number
   readonly #oldestMs: number
   #count = 0
@@ -59,23 +46,16 @@ class MissedRunCounter {
   #candidates: number[] = []
   #next: number | null
 
-  constructor(
-    schedule: ParsedSchedule,
-    misfire: MisfireSettings,
-    { sinceMs, firstMs, nowMs, firedRanges }: MissedRange,
-  ) {
-    const {
-      policy = 'fire_once',
-      window_ms: windowMs = DEFAULT_WINDOW_MS,
-      max = DEFAULT_CATCH_UP_MAX,
-    } = misfire
+  /** `progress.nextMs` is the first missed run. It need not match the schedule's current pattern. */
+  constructor(schedule: ParsedSchedule, { definition, progress }: StoredSchedule, nowMs: number) {
+    const { policy = 'fire_once', max = DEFAULT_CATCH_UP_MAX } = definition.misfire ?? {}
+    const windowMs = definition.misfire?.window_ms ?? DEFAULT_WINDOW_MS
     this.#schedule = schedule
-    this.#sinceMs = sinceMs
+    this.#progress = progress
     this.#nowMs = nowMs
-    this.#firedRanges = firedRanges
     this.#catchUpMax = policy === 'skip' ? 0 : policy === 'fire_once' ? 1 : max
     this.#oldestMs = policy === 'window' ? nowMs - windowMs : Number.NEGATIVE_INFINITY
-    this.#next = firstMs
+    this.#next = progress.nextMs
   }
 
   /** The number of missed runs counted so far. */
@@ -103,7 +83,7 @@ class MissedRunCounter {
           return this.#resolution(newest)
         }
       }
-      this.#next = this.#nextAfter(Math.max(last, this.#sinceMs))
+      this.#next = this.#nextAfter(Math.max(last, this.#progress.sinceMs))
     }
     this.#candidates = this.#newestCandidates()
     return this.#resolution(last)
@@ -114,7 +94,7 @@ class MissedRunCounter {
   }
 
   #nextAfter(atMs: number): number | null {
-    return nextUnfiredRun(this.#schedule, this.#firedRanges, atMs)
+    return nextUnfiredRun(this.#schedule, this.#progress.firedRanges ?? [], atMs)
   }
 
   #isDue(atMs: number): boolean {
@@ -129,7 +109,7 @@ class MissedRunCounter {
 
   /** Returns the scheduled time of the latest due run, using binary search. */
   #lastDue(fromMs: number): number {
-    let [foundMs, endMs] = [Math.max(fromMs, this.#sinceMs), this.#nowMs]
+    let [foundMs, endMs] = [Math.max(fromMs, this.#progress.sinceMs), this.#nowMs]
     while (endMs - foundMs > 1) {
       const middleMs = Math.floor((foundMs + endMs) / 2)
       const next = this.#nextAfter(middleMs)
@@ -160,15 +140,7 @@ export class MisfireResolver {
     context: ServiceContext,
   ): MisfireResolution | null {
     if (this.#budget.context !== context) this.#budget = { context, remaining: COUNTED_PER_ITERATION_MAX }
-    const { definition, progress } = stored
-    const counter =
-      this.#counters.get(stored) ??
-      new MissedRunCounter(schedule, definition.misfire ?? {}, {
-        firstMs: progress.nextMs!,
-        sinceMs: progress.sinceMs,
-        nowMs: context.wallMs,
-        firedRanges: progress.firedRanges ?? [],
-      })
+    const counter = this.#counters.get(stored) ?? new MissedRunCounter(schedule, stored, context.wallMs)
     const before = counter.counted
     const resolution = counter.count(this.#budget.remaining)
     this.#budget.remaining -= counter.counted - before

@@ -33,11 +33,8 @@ export class ParsedScheduleCache {
     const { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude = [], start } = named.definition
     if ([pattern, ...exclude].some((text) => HASHED_VALUE.test(text))) return null
     const timing = JSON.stringify([pattern, dialect, zone, dst, jitterMs, exclude, start, named.endMs])
-    let schedule = this.#byTiming.get(timing)
-    if (schedule === undefined) {
-      schedule = this.#parse(named)
-      this.#byTiming.set(timing, schedule)
-    }
+    const schedule = this.#byTiming.get(timing) ?? this.#parse(named)
+    this.#byTiming.set(timing, schedule)
     return { ...schedule, name: named.id }
   }
 

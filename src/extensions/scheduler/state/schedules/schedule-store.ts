@@ -1,4 +1,5 @@
 import { textBytes } from '../../../../base/byte-account.ts'
+import type { PageRequest } from '../../../../base/page-collector.ts'
 import type { MemoryPool } from '../../../../state-machine/service/memory-account.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { NamedSchedule } from '../../definition.ts'
@@ -112,13 +113,6 @@ const OVERHEAD_BYTES = 4_500
 /** A page of the schedule list ends with the schedule that takes it past this size. */
 const PAGE_BYTES_MAX = 2 * 1024 * 1024
 
-/** Selects the first `limit` schedules whose names start with `prefix` and sort after `after`. */
-export interface SchedulePageRequest {
-  readonly prefix: string
-  readonly after: string
-  readonly limit: number
-}
-
 interface Entry {
   readonly schedule: StoredSchedule
   readonly byteLength: number
@@ -166,10 +160,7 @@ export class ScheduleStore {
    * Returns one page of schedules and whether more follow. A page of large schedules can have fewer than
    * `limit` entries.
    */
-  page({ prefix, after, limit }: SchedulePageRequest): {
-    readonly found: StoredSchedule[]
-    readonly hasMore: boolean
-  } {
+  page({ prefix, after, limit }: PageRequest): { found: StoredSchedule[]; hasMore: boolean } {
     const found: StoredSchedule[] = []
     let byteLength = 0
     for (const name of this.#names.from(after > prefix ? after : prefix)) {

@@ -1,5 +1,4 @@
 import type { CheckableLimit } from '../checks/evaluate-check.ts'
-import { DescriptorMatcher } from '../rules/descriptor-matcher.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
 import type { KeySyncResult, KeyUsageReport } from '../state/usage-sync.ts'
 
@@ -29,28 +28,4 @@ export interface LocalEvaluator extends CheckableLimit {
   applySyncResult(report: KeyUsageReport, result: KeySyncResult, sentMs: number, nowMs: number): void
   /** Releases the evaluator's memory charge. */
   close(): void
-}
-
-/** A rate limit whose rule this broker has fetched from the leader. */
-export class CachedLimit {
-  readonly rule: LimitRule
-  /** Null for a `strict` limit, which only the leader evaluates. */
-  readonly evaluator: LocalEvaluator | null
-  readonly #matcher: DescriptorMatcher
-
-  constructor(rule: LimitRule, evaluator: LocalEvaluator | null) {
-    this.rule = rule
-    this.evaluator = evaluator
-    this.#matcher = new DescriptorMatcher(rule.match)
-  }
-
-  /** The number of values stored locally per key, used to estimate the work of a check. */
-  get width(): number {
-    return this.evaluator?.width ?? 0
-  }
-
-  /** Returns the key under which the limit counts these request attributes, or null if they do not match. */
-  keyOf(descriptor: Readonly<Record<string, string>>): string | null {
-    return this.#matcher.keyOf(descriptor)
-  }
 }

@@ -1,0 +1,161 @@
+import { getOrCreate } from '../../../base/collections.ts'
+import { AMOUNT_MAX } from '../../../base/rate/limit-definition.ts'
+import type { LimitResult } from '../../../base/rate/meter.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import {
+  type RespCall,
+  type RespCommand,
+  type RespLine,
+  type RespValue,
+  respError,
+} from '../../api/resp-command.ts'
+import type { CheckResult } from '../checks/evaluate-check.ts'
+import type { LimitCheck } from '../checks/limit-check.ts'
+import { limiterUnavailableMessage } from '../http/problems.ts'
+import type { LimitChecker } from '../local/limit-checker.ts'
+import { isLimitKey, isLimitName, LIMIT_NAME_REQUIREMENT } from '../rules/limit-rule.ts'
+import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
+import type { ThrottleCheck } from '../state/throttle-check.ts'
+import { RequestBatcher } from './request-batcher.ts'
+
+const INVALID_COST_ERROR = respError(`ERR the rate limit cost must be an integer from 0 to ${AMOUNT_MAX}`)
+
+/**
+ * Returns the RESP command LIMIT.CHECK, which checks a key against a stored rate limit. It replies in the
+ * format of CL.THROTTLE.
+ */
+export function limitCheckCommand(limits: LimitChecker): RespCommand {
+  /** The open batches of this event loop iteration, by domain. */
+  const batches = new Map<string, RequestBatcher<LimitCheck, RespValue>>()
+  const createBatch = (domain: string) =>
+    new RequestBatcher<LimitCheck, RespValue>(async (checks) => {
+      batches.delete(domain)
+      const reply = await limits.check(domain, checks, null)
+      if (isRejected(reply)) return (index) => noLimitReply(limits.allowsOnError(domain, checks[index]!))
+      return (index) => toReply(reply.results[index]!)
+    })
+
+  return {
+    name: 'LIMIT.CHECK',
+    usage: 'name key [cost]',
+    summary: 'Checks a key against a stored rate limit (name or domain/name) and consumes quota if allowed',
+    requires: (call) => [{ operation: 'write', type: 'limit', name: splitLimitName(call)[0]! }],
+    handle(call) {
+      const [domain, name, ...rest] = splitLimitName(call)
+      if (rest.length > 0 || !isLimitName(domain) || !isLimitName(name))
+        return respError(
+          `ERR invalid rate limit name: use name or domain/name, where each part must ${LIMIT_NAME_REQUIREMENT}`,
+        )
+      const key = parseKeyArgument(call, 1)
+      if (key === null) return INVALID_LIMIT_KEY_ERROR
+      const cost = call.count === 3 ? call.integer(2) : 1
+      if (cost === null || cost < 0 || cost > AMOUNT_MAX) return INVALID_COST_ERROR
+      const target = { kind: 'levels', levels: [{ name, key }] } as const
+      const batch = getOrCreate(batches, domain, () => createBatch(domain))
+      return batch.submit({ target, cost, priority: null, action: { kind: 'check' } }, call)
+    },
+  }
+}
+
+/**
+ * Splits the first argument into domain and limit name. A third element means that the argument has too many
+ * slashes.
+ */
+function splitLimitName(call: RespCall): readonly string[] {
+  const parts = call.text(0).split('/', 3)
+  return parts.length === 1 ? ['default', ...parts] : parts
+}
+
+function toReply(result: CheckResult): RespValue {
+  if ('error' in result)
+    return result.allowed === undefined ? respError(`ERR ${result.error}`) : noLimitReply(result.allowed)
+  return result.rule === null ? noLimitReply(result.allowed) : limitReply(result.rule.limit, result)
+}
+
+/** Builds the reply for a check that was not evaluated against any limit. */
+function noLimitReply(allowed: boolean): RespValue {
+  return limitReply(0, { allowed, remaining: 0, retryAfterMs: Number.POSITIVE_INFINITY, resetMs: 0 })
+}
+
+/** The rate limit domain that stores CL.THROTTLE usage. */
+const DOMAIN = 'resp'
+const PERIOD_SECONDS_MAX = 366 * 24 * 3600
+const INVALID_NUMBERS_ERROR = respError(
+  `ERR CL.THROTTLE max_burst and quantity must be integers from 0 to ${AMOUNT_MAX - 1}, count from 1 to ${AMOUNT_MAX - 1}, and period from 1 to ${PERIOD_SECONDS_MAX} seconds`,
+)
+
+/** Returns redis-cell's CL.THROTTLE command, a rate limit check whose arguments define the limit. */
+export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>): RespCommand {
+  const batch = new RequestBatcher<ThrottleCheck, RespValue>(async (checks) => {
+    const reply = await port.submit(DOMAIN, { kind: 'throttle', domain: DOMAIN, checks })
+    if (isRejected(reply)) return () => limiterUnavailableError(reply)
+    if ('capacityError' in reply) return () => respError(`ERR ${reply.capacityError}`)
+    if (!('throttleResults' in reply)) return () => limiterUnavailableError({ rejected: 'unavailable' })
+    return (index) => {
+      const result = reply.throttleResults[index]!
+      return limitReply(checks[index]!.burst, { ...result, resetMs: result.refillMs })
+    }
+  })
+  return {
+    name: 'CL.THROTTLE',
+    usage: 'key max_burst count period [quantity]',
+    summary:
+      'Rate-limits a key to count requests per period seconds, with bursts of max_burst extra requests',
+    requires: () => [{ operation: 'write', type: 'limit', name: DOMAIN }],
+    handle(call) {
+      const parsed = parseThrottleCheck(call)
+      return 'sign' in parsed ? parsed : batch.submit(parsed, call)
+    },
+  }
+}
+
+function parseThrottleCheck(call: RespCall): ThrottleCheck | RespLine {
+  const key = parseKeyArgument(call, 0)
+  if (key === null) return INVALID_LIMIT_KEY_ERROR
+  const [maxBurst, limit, periodSeconds] = [call.integer(1), call.integer(2), call.integer(3)]
+  const cost = call.count === 5 ? call.integer(4) : 1
+  if (!isAmount(maxBurst) || !isAmount(limit) || !isAmount(periodSeconds) || !isAmount(cost))
+    return INVALID_NUMBERS_ERROR
+  if (limit === 0 || periodSeconds === 0 || periodSeconds > PERIOD_SECONDS_MAX) return INVALID_NUMBERS_ERROR
+  return { key, limit, windowMs: 1000 * periodSeconds, burst: maxBurst + 1, cost }
+}
+
+function isAmount(value: number | null): value is number {
+  return value !== null && value >= 0 && value < AMOUNT_MAX
+}
+
+const INVALID_LIMIT_KEY_ERROR = respError(
+  'ERR the rate limit key must be a UTF-8 string of at most 256 characters',
+)
+
+/** Returns the rate limit key in a RESP argument, or null if the key is too long or not valid UTF-8. */
+function parseKeyArgument(call: RespCall, index: number): string | null {
+  const key = call.text(index)
+  if (!isLimitKey(key)) return null
+  // Invalid UTF-8 decodes to U+FFFD, which would make different keys collide.
+  return key.includes('\ufffd') && !Buffer.from(key).equals(call.bytes(index)) ? null : key
+}
+
+/**
+ * Builds a reply in redis-cell's format, an array of five integers:
+ * - 0 if allowed, otherwise 1
+ * - the limit
+ * - the remaining units
+ * - seconds until a retry can succeed, or -1 if the check was allowed or never can be
+ * - seconds until the limit resets
+ */
+function limitReply(limit: number, { allowed, remaining, retryAfterMs, resetMs }: LimitResult): RespValue {
+  const retryAfter = allowed || retryAfterMs === Number.POSITIVE_INFINITY ? -1 : ceilSeconds(retryAfterMs)
+  return [allowed ? 0 : 1, limit, remaining, retryAfter, ceilSeconds(resetMs)]
+}
+
+/** Converts to seconds, rounding up so that clients do not retry too early. */
+function ceilSeconds(ms: number): number {
+  return Math.ceil(ms / 1000)
+}
+
+/** Builds the TRYAGAIN error that Redis clients receive when the rate limiter is unavailable. */
+function limiterUnavailableError(rejected: Rejected): RespLine {
+  return respError(`TRYAGAIN ${limiterUnavailableMessage(rejected)}`)
+}
