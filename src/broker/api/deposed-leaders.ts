@@ -13,7 +13,7 @@ export async function findDeposedLeaders(
   const deposed = new Set<Partition>()
   const confirmations: Promise<void>[] = []
   for (const partition of new Set(partitions)) {
-    if (partition === undefined || !partition.replica.consensus.isLeading) continue
+    if (partition === undefined || !partition.replica.consensus.isRaftLeader) continue
     const confirmation = partition.replica.confirmLeadership()?.then((isLeading) => {
       if (!isLeading) deposed.add(partition)
     })

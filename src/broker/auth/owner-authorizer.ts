@@ -106,9 +106,9 @@ export class OwnerAuthorizer {
 
   #updateFencedTopic(name: string): void {
     const topic = this.#options.metadata.image.topics.get(name)
-    const isFenced = topic !== undefined && requiresFence(topic.configs)
-    if (isFenced === this.#fencedTopics.has(name)) return
-    if (isFenced) this.#fencedTopics.add(name)
+    const requiresToken = topic !== undefined && requiresFence(topic.configs)
+    if (requiresToken === this.#fencedTopics.has(name)) return
+    if (requiresToken) this.#fencedTopics.add(name)
     else this.#fencedTopics.delete(name)
     this.#version++
     if (this.#canPause) return

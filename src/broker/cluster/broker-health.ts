@@ -52,7 +52,7 @@ export class BrokerHealth {
       laggingReplicas(registry, environment),
       this.#hanging.find(),
     ])
-    const isController = registry.privatePartition(METADATA_TOPIC)!.replica.isActiveLeader
+    const isController = registry.privatePartition(METADATA_TOPIC)!.replica.isReadyLeader
     const conflict = claims?.conflict ?? null
     const missing = missingReplicas(registry, metadata.image)
     const corrupt = [...registry.partitions()].filter(isCorrupt).map(nameOf)

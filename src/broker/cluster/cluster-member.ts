@@ -214,7 +214,7 @@ export class ClusterMember {
         loader.resume()
       }
     }
-    if (partition.replica.isActiveLeader) loader.pause()
+    if (partition.replica.isReadyLeader) loader.pause()
     else onLeadershipChange(false)
     const unsubscribe = registry.onLeadership((changedPartition, isLeader) => {
       if (changedPartition === partition) onLeadershipChange(isLeader)
@@ -425,7 +425,7 @@ export class ClusterMember {
     const { environment, options } = this.#context
     const log = registry.privatePartition(METADATA_TOPIC)
     const metadata = this.#metadata
-    if (log?.replica.isActiveLeader !== true || metadata === null) return
+    if (log?.replica.isReadyLeader !== true || metadata === null) return
     await handOverLeaderships([log], environment, PARTITION_HANDOVER_TIMEOUT_MS, this.#canLead)
     // This command is a no-op. Its response shows that the next controller is active.
     const { brokerEpoch } = metadata

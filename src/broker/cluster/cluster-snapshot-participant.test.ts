@@ -9,7 +9,7 @@ const fakePartition = (index: number, isLeadershipConfirmed: boolean) => ({
   index,
   log: { startOffset: 2, compactedTo: 5 },
   replica: {
-    isActiveLeader: true,
+    isReadyLeader: true,
     leaderEpoch: 3,
     consensus: { commit: { offset: 7 } },
     confirmLeadership: async () => isLeadershipConfirmed,

@@ -98,12 +98,10 @@ export class ClusterSnapshotParticipant {
    * call. Each range therefore includes every record that was acknowledged or read before the call.
    */
   async committedRanges(): Promise<CommittedPartitionRange[]> {
-    const partitions = [...this.#options.registry.partitions()].filter(
-      ({ replica }) => replica.isActiveLeader,
-    )
+    const partitions = [...this.#options.registry.partitions()].filter(({ replica }) => replica.isReadyLeader)
     const confirmed = await Promise.all(partitions.map(({ replica }) => replica.confirmLeadership() ?? true))
     return partitions
-      .filter(({ replica }, index) => confirmed[index] && replica.isActiveLeader)
+      .filter(({ replica }, index) => confirmed[index] && replica.isReadyLeader)
       .map(({ topicId, index, log, replica }) => {
         // Followers alone can form the quorum, so the commit offset may be ahead of the local writes.
         const endOffset = replica.consensus.commit.offset

@@ -11,8 +11,8 @@ export function broadcastCommits(partition: Partition, network: ReplicaNetwork):
   let lastSentOffset = 0
   return replica.onCommit(() => {
     const { consensus } = replica
-    const { commit, self, term, isLeading, followers } = consensus
-    if (!isLeading || commit.offset === lastSentOffset) return
+    const { commit, self, term, isRaftLeader, followers } = consensus
+    if (!isRaftLeader || commit.offset === lastSentOffset) return
     lastSentOffset = commit.offset
     const heartbeat = { type: 'heartbeat' as const, from: self, term, commit, startOffset: log.startOffset }
     for (const to of followers) network.send(consensus, { ...heartbeat, to })

@@ -46,7 +46,7 @@ export class ControllerLogReader {
    */
   async #readLocal(offset: number): Promise<LogSlice | null> {
     const { log, replica } = this.#partition
-    if (!replica.isActiveLeader) return null
+    if (!replica.isReadyLeader) return null
     const fromOffset = Math.max(offset, log.startOffset)
     if (fromOffset >= replica.highWatermark)
       return { fromOffset, endOffset: fromOffset, bytes: Buffer.alloc(0) }

@@ -137,7 +137,7 @@ export class DiskHealthReconciler {
     })
     const { environment } = this.#context
     await handOverLeaderships(partitions, environment, HANDOVER_TIMEOUT_MS, (node) => healthy.has(node))
-    for (const { replica } of partitions) if (replica.consensus.isLeading) replica.resignOnDiskFailure()
+    for (const { replica } of partitions) if (replica.consensus.isRaftLeader) replica.resignOnDiskFailure()
   }
 }
 

@@ -96,7 +96,7 @@ export class HangingTransactions {
 }
 
 function oldestOpenTransaction(partition: Partition): OpenTransaction[] {
-  const open = partition.replica.isActiveLeader ? partition.producers.oldestOpenTransaction() : null
+  const open = partition.replica.isReadyLeader ? partition.producers.oldestOpenTransaction() : null
   return open === null
     ? []
     : [{ partition, producerId: open.producerId, firstOffset: open.transactionFirstOffset }]

@@ -64,7 +64,7 @@ function planTransfer(
 ): LeadershipTransfer | null {
   const { brokers, topicsById } = image
   const successor = topicsById.get(topicId)?.partitions[index]?.replicaIds[0]
-  if (successor === undefined || successor === replica.consensus.self || !replica.isActiveLeader) return null
+  if (successor === undefined || successor === replica.consensus.self || !replica.isReadyLeader) return null
   const node = nodeOfReplica(successor)
   const canLead = brokers.get(node)?.isFenced === false && !brokerStatesOf(image).has(node)
   return canLead ? { topicId, index, successor } : null

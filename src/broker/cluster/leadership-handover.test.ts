@@ -13,8 +13,8 @@ describe('leadership handover at shutdown', () => {
     await group.settle()
     environment.advance(10)
     await done
-    expect(first!.partition!.replica.isActiveLeader).toBe(false)
-    expect(third!.partition!.replica.isActiveLeader).toBe(true)
+    expect(first!.partition!.replica.isReadyLeader).toBe(false)
+    expect(third!.partition!.replica.isReadyLeader).toBe(true)
   })
 
   it('returns immediately if all other brokers are also stopping', async () => {
@@ -22,7 +22,7 @@ describe('leadership handover at shutdown', () => {
     const [first] = group.replicas
     await group.elect(first!)
     await handOverLeaderships([first!.partition!], new ManualEnvironment(), 5_000, () => false)
-    expect(first!.partition!.replica.isActiveLeader).toBe(true)
+    expect(first!.partition!.replica.isReadyLeader).toBe(true)
   })
 
   it('picks another successor if the first one does not take over', async () => {
@@ -47,7 +47,7 @@ describe('leadership handover at shutdown', () => {
       environment.advance(100)
     }
     await done
-    expect(third!.partition!.replica.isActiveLeader).toBe(true)
+    expect(third!.partition!.replica.isReadyLeader).toBe(true)
   })
 })
 

@@ -26,7 +26,8 @@ export async function handOverLeaderships(
    * The monotonic time at which each replica's leadership transfer started, or null if it has not started.
    */
   const pending = new Map<Consensus, number | null>()
-  for (const { replica } of partitions) if (replica.consensus.isLeading) pending.set(replica.consensus, null)
+  for (const { replica } of partitions)
+    if (replica.consensus.isRaftLeader) pending.set(replica.consensus, null)
   const isEligible = (voter: ReplicaId): boolean => canLead(nodeOfReplica(voter))
   const deadlineMs = environment.monotonicMs() + timeoutMs
   for (;;) {

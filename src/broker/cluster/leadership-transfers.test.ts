@@ -48,7 +48,7 @@ describe('leadership transfer', () => {
   it('moves leadership to an in-sync replica', async () => {
     const { group, successor, environment, pass } = await createFixture()
     expect(await whenSettled(group, environment, pass('2'))).toEqual(['transferred'])
-    expect(successor.partition!.replica.isActiveLeader).toBe(true)
+    expect(successor.partition!.replica.isReadyLeader).toBe(true)
     expect(await pass('3')).toEqual(['retry'])
   })
 
@@ -62,7 +62,7 @@ describe('leadership transfer', () => {
     await group.settle()
     expect(leader.partition!.replica.highWatermark).toBe(1)
     expect(await pass('2')).toEqual(['ineligible'])
-    expect(leader.partition!.replica.isActiveLeader).toBe(true)
+    expect(leader.partition!.replica.isReadyLeader).toBe(true)
   })
 
   it('keeps the current leader if the successor does not catch up', async () => {
@@ -111,7 +111,7 @@ describe('leadership transfer', () => {
       await group.settle()
       environment.advance(10)
       await group.settle()
-      return successor.partition!.replica.isActiveLeader
+      return successor.partition!.replica.isReadyLeader
     }
     expect(await runBalancer()).toBe(false)
     broker.isFenced = false

@@ -99,7 +99,7 @@ export class LeadershipTransfers {
 
   async #transfer({ topicId, index, successor }: LeadershipTransfer): Promise<TransferOutcome> {
     const partition = this.#registry.getById(topicId, index)
-    if (partition === undefined || !partition.replica.consensus.isLeading) return 'retry'
+    if (partition === undefined || !partition.replica.consensus.isRaftLeader) return 'retry'
     if (successor === partition.replica.consensus.self) return 'already-leader'
     if (!this.#isEligible(partition, successor)) return 'ineligible'
     const { consensus } = partition.replica

@@ -84,8 +84,8 @@ async function settle(group: ReplicaGroup): Promise<void> {
   for (const { partition } of group.replicas) {
     if (partition === null) continue
     const { log, replica } = partition
-    const { isLeading, self, term, commit, voters } = replica.consensus
-    if (!isLeading) continue
+    const { isRaftLeader, self, term, commit, voters } = replica.consensus
+    if (!isRaftLeader) continue
     const heartbeat = { type: 'heartbeat' as const, from: self, term, commit, startOffset: log.startOffset }
     for (const to of voters.current) if (to !== self) group.deliver({ ...heartbeat, to })
   }
@@ -112,7 +112,7 @@ async function electSuccessor(group: ReplicaGroup, brokers: readonly TestBroker[
     await group.elect(brokers[tries % 2]!.replica)
     for (const { replica } of brokers) replica.partition!.replica.consensus.tick()
     await group.settle()
-    const next = brokers.find(({ replica }) => replica.partition!.replica.isActiveLeader)
+    const next = brokers.find(({ replica }) => replica.partition!.replica.isReadyLeader)
     if (next !== undefined) {
       await next.lead()
       return next

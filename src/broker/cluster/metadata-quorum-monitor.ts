@@ -56,8 +56,8 @@ export class MetadataQuorumMonitor {
    */
   isIsolatedFrom(brokers: Iterable<number>): boolean {
     const peers = this.#peers
-    const { leader, isLeading } = this.#partition.replica.consensus
-    if (peers === null || isLeading || (leader !== null && peers.isConnected(nodeOfReplica(leader))))
+    const { leader, isRaftLeader } = this.#partition.replica.consensus
+    if (peers === null || isRaftLeader || (leader !== null && peers.isConnected(nodeOfReplica(leader))))
       return false
     const nodes = [...brokers]
     return 2 * (1 + nodes.filter((node) => peers.isConnected(node)).length) <= nodes.length
@@ -83,8 +83,8 @@ export class MetadataQuorumMonitor {
   }
 
   #sampleFollowers(peers: PeerNetwork): void {
-    const { consensus, isActiveLeader } = this.#partition.replica
-    if (!isActiveLeader) return
+    const { consensus, isReadyLeader } = this.#partition.replica
+    if (!isReadyLeader) return
     if (consensus.term !== this.#term) this.#times.clear()
     this.#term = consensus.term
     const nowMs = this.#environment.wallMs()
@@ -100,8 +100,8 @@ export class MetadataQuorumMonitor {
 
   #localState(): QuorumState | null {
     const { log, replica } = this.#partition
-    const { consensus, highWatermark, leaderEpoch, isActiveLeader } = replica
-    if (!isActiveLeader) return null
+    const { consensus, highWatermark, leaderEpoch, isReadyLeader } = replica
+    if (!isReadyLeader) return null
     const nowMs = this.#environment.wallMs()
     const { current } = consensus.voters
     const stateOf = (id: ReplicaId): QuorumReplica => {

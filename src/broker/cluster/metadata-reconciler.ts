@@ -47,7 +47,7 @@ export class MetadataReconciler {
 
   async #check(): Promise<void> {
     const { brokers } = this.#context.metadata.image
-    if (!this.#partition.replica.isActiveLeader || brokers.size < 2) {
+    if (!this.#partition.replica.isReadyLeader || brokers.size < 2) {
       this.#lastContactMs.clear()
       return
     }
@@ -59,9 +59,9 @@ export class MetadataReconciler {
   }
 
   #reconcileQuorum(): void {
-    const { consensus, isActiveLeader } = this.#partition.replica
+    const { consensus, isReadyLeader } = this.#partition.replica
     const { image } = this.#context.metadata
-    if (!isActiveLeader || image.brokers.size < 2) return
+    if (!isReadyLeader || image.brokers.size < 2) return
     const observers = [...image.brokers.values()].map(metadataReplicaOf)
     this.#voterReconciler.reconcile(consensus, this.#voterHandover.desiredVoters(), { observers })
   }

@@ -33,7 +33,7 @@ export class MetadataVoterHandover {
     this.#consensus = consensus
     this.#stoppingBrokers = stoppingBrokers
     this.#context.peers.serve(REQUEST, anyValue, async () => {
-      if (this.#consensus.isLeading) return this.#areStoppingVotersNeeded()
+      if (this.#consensus.isRaftLeader) return this.#areStoppingVotersNeeded()
       throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
     })
   }
@@ -84,10 +84,10 @@ export class MetadataVoterHandover {
    * responds.
    */
   async #queryVoteNeeded(): Promise<boolean | null> {
-    const { self, leader, voters, isLeading } = this.#consensus
+    const { self, leader, voters, isRaftLeader } = this.#consensus
     const isLast = ![...this.#context.metadata.image.brokers.keys()].some(this.#isStaying)
     if (isLast || !allVoters(voters).includes(self)) return false
-    if (isLeading) return this.#areStoppingVotersNeeded()
+    if (isRaftLeader) return this.#areStoppingVotersNeeded()
     if (leader === null) return null
     const isNeeded = await tryRequest(
       this.#context.peers,

@@ -62,7 +62,7 @@ export class PartitionReconciler {
 
   #trackAllLeaders(): void {
     for (const partition of this.#context.registry.partitions())
-      if (partition.replica.isActiveLeader && !this.#reported.has(partition))
+      if (partition.replica.isReadyLeader && !this.#reported.has(partition))
         this.#onLeadershipGained(partition)
   }
 
@@ -118,7 +118,7 @@ export class PartitionReconciler {
 
   #startReassignment(topic: TopicImage, index: number): void {
     const partition = this.#context.registry.getById(topic.id, index)
-    if (partition?.replica.isActiveLeader) this.#reassigning.add(partition)
+    if (partition?.replica.isReadyLeader) this.#reassigning.add(partition)
   }
 
   #check(): void {

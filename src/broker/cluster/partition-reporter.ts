@@ -66,7 +66,7 @@ export class PartitionReporter {
     for (const [partition] of batch) this.#pending.delete(partition)
     const { brokerEpoch, image } = this.#metadata
     const partitions = batch.flatMap(([partition, { resignedEpoch }]) => {
-      if (partition.replica.isActiveLeader) return [reportOf(partition)]
+      if (partition.replica.isReadyLeader) return [reportOf(partition)]
       return resignedEpoch === null ? [] : leaderlessReportOf(partition, resignedEpoch, image)
     })
     if (partitions.length === 0 || this.#isClosed) return true

@@ -80,7 +80,7 @@ it('a leader that is no longer a voter confirms its leadership with the only rem
   const { replication, replica } = createLeader()
   const consensus = Object.assign(replica, {
     voters: { current: ['2'], old: null },
-    isLeading: true,
+    isRaftLeader: true,
     self: '1',
   })
   expect(replication.confirmLeadership(consensus as unknown as Consensus)).not.toBeNull()

@@ -130,7 +130,7 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
   confirmLeadership(replica: Consensus): Promise<boolean> | null {
     const { current, old } = replica.voters
     const isSoleVoter = old === null && current.length === 1 && current[0] === replica.self
-    if (isSoleVoter && replica.isLeading) return null
+    if (isSoleVoter && replica.isRaftLeader) return null
     return new Promise((resolve) => this.#heartbeats.confirmLeadership(replica, resolve))
   }
 

@@ -92,8 +92,7 @@ export class StateMachineTopic implements InternalTopic {
     for (let index = 0; index < (this.partitionCount() ?? 0); index++) {
       const partition = this.#components.registry.get(this.#topic, index)
       // Start all loads before awaiting any of them.
-      if (partition?.replica.isActiveLeader)
-        loads.push(host.lead(index, new StateMachinePartition(partition)))
+      if (partition?.replica.isReadyLeader) loads.push(host.lead(index, new StateMachinePartition(partition)))
     }
     await Promise.all(loads)
   }
@@ -122,7 +121,7 @@ export class StateMachineTopic implements InternalTopic {
     if (partitionImage === undefined) return false
     // A topic appears in the metadata before its local logs are created.
     if (partitionImage.leader === this.#components.registry.nodeId)
-      return this.#components.registry.get(this.#topic, partition)?.replica.isActiveLeader !== true
+      return this.#components.registry.get(this.#topic, partition)?.replica.isReadyLeader !== true
     return partitionImage.leader === -1 && partitionImage.minor === -1
   }
 

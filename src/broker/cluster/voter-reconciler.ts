@@ -27,7 +27,7 @@ export class VoterReconciler {
     desired: readonly ReplicaId[],
     { observers = [], canVote = () => true, isCurrent = true }: ReconcileOptions = {},
   ): boolean {
-    if (!replica.isLeading) return true
+    if (!replica.isRaftLeader) return true
     const { current, old } = replica.voters
     const learners = [...desired, ...observers].filter((id) => !current.includes(id) && id !== replica.self)
     const followers = new Set([...allVoters(replica.voters), ...learners])

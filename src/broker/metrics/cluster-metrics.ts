@@ -22,11 +22,11 @@ export function replicationMetrics(
     return total
   }
   const isUnderReplicated = (partition: Partition): boolean => {
-    const { isActiveLeader, inSync, consensus } = partition.replica
+    const { isReadyLeader, inSync, consensus } = partition.replica
     const assigned = assignedCount(partition)
     // The metadata log has no assignment and keeps no in-sync list.
     return (
-      isActiveLeader && assigned > 0 && inSync.length < Math.max(assigned, consensus.voters.current.length)
+      isReadyLeader && assigned > 0 && inSync.length < Math.max(assigned, consensus.voters.current.length)
     )
   }
   return [

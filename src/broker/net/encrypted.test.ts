@@ -8,9 +8,9 @@ const { authority, server } = await tlsMaterial()
 const options = tlsOptions(inlineStore(server))
 fixtureDefaults.encryption = {
   async open(environment) {
-    const gate = await TlsTerminator.open({ name: 'SSL', options, environment, logger: silentLogger })
-    gate.close()
-    return gate
+    const terminator = await TlsTerminator.open({ name: 'SSL', options, environment, logger: silentLogger })
+    terminator.close()
+    return terminator
   },
   client: { ca: authority.certificate },
 }

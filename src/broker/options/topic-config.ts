@@ -27,7 +27,7 @@ export interface TopicConfig extends TopicOptionFields, SourceConfig {
    * Whether a record with a distributed lock's fencing token is rejected once a later lock holder has
    * written. See `FencingTokenValidator`.
    */
-  readonly isFenced: boolean
+  readonly checksFencingTokens: boolean
   /**
    * Whether compaction or lock fencing decompresses batches again, each within one event loop iteration. Such
    * topics have a lower limit on the decompressed batch size.
@@ -70,14 +70,14 @@ export function topicConfigOf(
   const policies = value('cleanup.policy')
   // A change to the broker's default policy must not compact a topic whose service forbids compaction.
   const isCompacted = policies.includes('compact') && sources.every((option) => !option.compactionError)
-  const isFenced = value('fence.enable') || value('fence.required')
+  const checksFencingTokens = value('fence.enable') || value('fence.required')
   return {
     ...(Object.fromEntries(fields) as TopicOptionFields),
     sourceValues: sourceValuesOf(overrides),
     serviceRules: recordRulesFor(sources),
     requiresKeys: isCompacted,
-    isFenced,
-    decompressesBatches: isCompacted || isFenced,
+    checksFencingTokens,
+    decompressesBatches: isCompacted || checksFencingTokens,
     isCompacted,
     hasDeletePolicy: policies.includes('delete'),
     hasBeenSource: hasBeenSource(overrides),

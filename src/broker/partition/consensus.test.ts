@@ -159,7 +159,7 @@ describe('partition replication', () => {
     expect(consensus.matchOf('2')!.offset).toBeLessThan(recordCount)
     group.stop(second!, false)
     await group.settle()
-    const leader = others.find(({ partition }) => partition!.replica.isActiveLeader)
+    const leader = others.find(({ partition }) => partition!.replica.isReadyLeader)
     expect(leader?.partition?.replica.highWatermark).toBe(recordCount)
   })
 

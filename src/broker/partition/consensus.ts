@@ -191,7 +191,7 @@ export class Consensus implements LocalReplica {
   }
 
   /** Whether this replica is the Raft leader, even if it has not yet committed an entry in its term. */
-  get isLeading(): boolean {
+  get isRaftLeader(): boolean {
     const { role } = this.group
     return role === 'elected' || role === 'leader' || role === 'resigning'
   }
@@ -265,7 +265,7 @@ export class Consensus implements LocalReplica {
    * nothing, because both sides would only repeat their positions.
    */
   #hasFollowerDiverged({ term, position }: AppendAck): boolean {
-    if (!this.isLeading || term !== this.term) return false
+    if (!this.isRaftLeader || term !== this.term) return false
     const { marks, startOffset, endOffset } = this.#options.log
     return position.offset > startOffset && !marks.contains(position, endOffset)
   }
@@ -320,7 +320,7 @@ export class Consensus implements LocalReplica {
    * replica is not the leader.
    */
   bestSuccessor(isEligible: (voter: ReplicaId) => boolean): ReplicaId | null {
-    if (!this.isLeading) return null
+    if (!this.isRaftLeader) return null
     const candidates = this.voters.current.filter((voter) => voter !== this.self && isEligible(voter))
     return mostUpToDate(candidates, (voter) => this.matchOf(voter))
   }

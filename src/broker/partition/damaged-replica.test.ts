@@ -31,7 +31,7 @@ it('a replica that loses power before journaling its term drops the records of t
   await group.elect(first!)
   first!.partition!.replica.consensus.tick()
   await group.settle()
-  expect(first!.partition!.replica.isActiveLeader).toBe(true)
+  expect(first!.partition!.replica.isReadyLeader).toBe(true)
 })
 
 it('a log whose start offset is inside a torn batch recovers as empty and catches up', async () => {
@@ -109,7 +109,7 @@ it('a damaged replica that was once the only voter is rebuilt from the leader, e
     group.stop(first!, false)
   }
   await group.start(first!)
-  expect(first!.partition!.replica.isServingAsLeader).toBe(false)
+  expect(first!.partition!.replica.isLeaderForClients).toBe(false)
   second!.partition!.replica.consensus.reportUnreachable('1')
   await group.settle()
   expect((await readAll(first!.partition!.log)).equals(await readAll(second!.partition!.log))).toBe(true)

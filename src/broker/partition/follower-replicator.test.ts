@@ -30,7 +30,7 @@ describe('FollowerReplicator', () => {
     second!.partition!.replica.consensus.reportUnreachable('1')
     await group.settle()
     await group.elect(first!)
-    expect(first!.partition!.replica.isActiveLeader).toBe(true)
+    expect(first!.partition!.replica.isReadyLeader).toBe(true)
     finishRead()
     await group.settle()
     const bytes = await readAll(first!.partition!.log)

@@ -10,7 +10,7 @@ export type LogStartScope = 'quorum' | 'in-sync'
 interface ReplicaState {
   readonly consensus: Consensus
   readonly inSync: readonly ReplicaId[]
-  readonly isActiveLeader: boolean
+  readonly isReadyLeader: boolean
 }
 
 /**
@@ -34,9 +34,9 @@ export class LeaderLogStart {
    */
   get reportedOffset(): number {
     const { startOffset, replica } = this.#log
-    const { consensus, isActiveLeader } = this.#replica
-    if (!consensus.isLeading || !replica.hasOtherVoters) return startOffset
-    if (!isActiveLeader) return -1
+    const { consensus, isReadyLeader } = this.#replica
+    if (!consensus.isRaftLeader || !replica.hasOtherVoters) return startOffset
+    if (!isReadyLeader) return -1
     if (this.#reportedOffset < startOffset)
       this.#reportedOffset = Math.max(this.#reportedOffset, this.#replicatedOffset('quorum'))
     return this.#reportedOffset
@@ -46,7 +46,7 @@ export class LeaderLogStart {
   async whenReplicated(scope: LogStartScope, deadlineMs: number): Promise<number> {
     const { startOffset, replica } = this.#log
     if (!replica.hasOtherVoters) return 0
-    if (!this.#replica.consensus.isLeading) return ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+    if (!this.#replica.consensus.isRaftLeader) return ERROR_CODES.NOT_LEADER_OR_FOLLOWER
     if (this.#replicatedOffset(scope) >= startOffset) return 0
     this.#waiters ??= { quorum: new OffsetWaiters(), 'in-sync': new OffsetWaiters() }
     const waiters = this.#waiters[scope]
@@ -58,14 +58,14 @@ export class LeaderLogStart {
    * Raft group.
    */
   update(): void {
-    const { consensus, isActiveLeader } = this.#replica
-    if (isActiveLeader && this.#leaderTerm !== consensus.term) {
+    const { consensus, isReadyLeader } = this.#replica
+    if (isReadyLeader && this.#leaderTerm !== consensus.term) {
       // The previous leader may have reported anything up to the start that this replica has just adopted.
       this.#leaderTerm = consensus.term
       this.#reportedOffset = this.#log.startOffset
     }
     const waiters = this.#waiters
-    if (waiters === null || !consensus.isLeading) return
+    if (waiters === null || !consensus.isRaftLeader) return
     waiters.quorum.advance(this.#replicatedOffset('quorum'))
     waiters['in-sync'].advance(this.#replicatedOffset('in-sync'))
     if (waiters.quorum.count + waiters['in-sync'].count === 0) this.#waiters = null

@@ -118,7 +118,7 @@ export class LocalTopics {
     const partition = this.#registry.getById(topicId, index)
     if (partition === undefined) return null
     const { isDamagedSoleReplica, consensus } = partition.replica
-    return isDamagedSoleReplica || consensus.isLeading ? consensus.term : null
+    return isDamagedSoleReplica || consensus.isRaftLeader ? consensus.term : null
   }
 
   /** Returns whether the local log of a partition has corrupt or missing records. */

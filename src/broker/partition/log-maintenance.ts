@@ -83,7 +83,7 @@ export class LogMaintenance {
     try {
       // Only a leader moves the log start offset. A follower deletes the segments below the start that it has
       // adopted.
-      const firstNeededOffset = partition.replica.isActiveLeader
+      const firstNeededOffset = partition.replica.isReadyLeader
         ? await this.#options.firstNeededOffset(partition)
         : log.startOffset
       const { startOffset } = log

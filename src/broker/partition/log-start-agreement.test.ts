@@ -59,14 +59,14 @@ test('a replica that missed a deletion serves no deleted record as leader after 
   const partition = c.partition!
   const served: unknown[] = []
   const read = (): void => {
-    if (!partition.replica.isServingAsLeader) return
+    if (!partition.replica.isLeaderForClients) return
     const result = partition.read(0, 1000, 'uncommitted', true)
     if (result instanceof Promise || result.source.byteLength > 0) served.push(result)
   }
   group.onSend = read
   partition.replica.onCommit(read)
   await group.electWithout(c, a)
-  expect([partition.replica.isActiveLeader, partition.log.startOffset, served]).toEqual([true, 8, []])
+  expect([partition.replica.isReadyLeader, partition.log.startOffset, served]).toEqual([true, 8, []])
 })
 
 test('a voter change does not complete until the new majority has the log start offset', async () => {

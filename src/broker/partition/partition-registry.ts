@@ -90,7 +90,7 @@ export class PartitionRegistry {
   readonly #producers = new Map<string, ProducerStateManager>()
   /** The replicas that may have waiting requests to time out. Idle replicas are removed lazily. */
   readonly #replicasWithWaiters = new Set<Replica>()
-  readonly #leadershipListeners = new Set<(partition: Partition, isLeading: boolean) => void>()
+  readonly #leadershipListeners = new Set<(partition: Partition, isLeader: boolean) => void>()
   /** The broker's own logs, such as the metadata log, which clients cannot access by name. */
   readonly #privatePartitions: Partition[] = []
   #directory: DataDirectory | null = null
@@ -186,7 +186,7 @@ export class PartitionRegistry {
    * Calls `listener` whenever this broker gains or loses the leadership of a partition. Returns a function
    * that unsubscribes.
    */
-  onLeadership(listener: (partition: Partition, isLeading: boolean) => void): () => void {
+  onLeadership(listener: (partition: Partition, isLeader: boolean) => void): () => void {
     this.#leadershipListeners.add(listener)
     return () => void this.#leadershipListeners.delete(listener)
   }
@@ -453,9 +453,9 @@ export class PartitionRegistry {
       onDamage: (path) => this.damageReports.report(partition, path),
       rebuild: () => this.rebuildReplica(partition),
       tokensOf: (lock) => this.#services()?.tokensOf(lock) ?? Promise.resolve(null),
-      onLeadershipChanged: (isLeading) => {
+      onLeadershipChanged: (isLeader) => {
         // Listeners are notified only once the partition can be looked up.
-        if (topic.partitions[index] === partition) this.#notifyLeadership(partition, isLeading)
+        if (topic.partitions[index] === partition) this.#notifyLeadership(partition, isLeader)
       },
     })
     return partition
@@ -477,7 +477,7 @@ export class PartitionRegistry {
     const canRebuild = (): boolean =>
       topic?.partitions[index] === partition &&
       (log.appendRejection() === null || log.appendRejection() === 'damaged') &&
-      !(topic.isDeleted || consensus.isLeading || log.replica.isTruncating)
+      !(topic.isDeleted || consensus.isRaftLeader || log.replica.isTruncating)
     // The caller may be inside a call into the Raft group.
     await Promise.resolve()
     if (!canRebuild()) return false
@@ -528,13 +528,13 @@ export class PartitionRegistry {
       topic.partitions[partition.index] = partition
       partition.configure(topic.config)
       if (topic.isDeleted) partition.replica.markDeleted()
-      else if (partition.replica.isActiveLeader) this.#notifyLeadership(partition, true)
+      else if (partition.replica.isReadyLeader) this.#notifyLeadership(partition, true)
     }
     this.#logger.debug('opened partitions', { count: intact.length })
   }
 
-  #notifyLeadership(partition: Partition, isLeading: boolean): void {
-    for (const listener of this.#leadershipListeners) listener(partition, isLeading)
+  #notifyLeadership(partition: Partition, isLeader: boolean): void {
+    for (const listener of this.#leadershipListeners) listener(partition, isLeader)
   }
 }
 

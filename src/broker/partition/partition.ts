@@ -222,7 +222,7 @@ export class Partition {
       const producerResult = this.#checkProducer(batch, admission)
       if (producerResult !== null) return producerResult
     }
-    if (config.isFenced) {
+    if (config.checksFencingTokens) {
       this.#tokenValidator ??= new FencingTokenValidator(this.#tokensOf, this.#environment)
       const tokenRejection = this.#tokenValidator.validate(batch, config, this.replica.leaderEpoch)
       if (tokenRejection !== null) return tokenRejection
@@ -310,7 +310,7 @@ export class Partition {
     if (offset >= this.replica.highWatermark && this.replica.isDamagedSoleReplica)
       return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     if (offset > this.log.endOffset)
-      return failedRead(this.replica.isServingAsLeader ? undefined : ERROR_CODES.OFFSET_NOT_AVAILABLE)
+      return failedRead(this.replica.isLeaderForClients ? undefined : ERROR_CODES.OFFSET_NOT_AVAILABLE)
     const isReadCommitted = isolation === 'committed'
     // During a truncation, the open and aborted transactions are unknown.
     if (isReadCommitted && this.log.replica.isTruncating) return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
@@ -416,7 +416,7 @@ export class Partition {
     // A replica that was reset during the read may not have reached this offset again.
     if ('outOfRange' in read)
       return failedRead(
-        offset < this.log.startOffset || this.replica.isServingAsLeader
+        offset < this.log.startOffset || this.replica.isLeaderForClients
           ? undefined
           : ERROR_CODES.OFFSET_NOT_AVAILABLE,
       )

@@ -40,7 +40,7 @@ export interface ReplicaOptions extends RaftOptions {
   /** Called when this replica is elected leader, before it accepts the first batch. */
   onElected: () => void
   /** Called when this replica has committed its term as leader, and when it loses the leadership. */
-  onLeadershipChanged: (isLeading: boolean) => void
+  onLeadershipChanged: (isLeader: boolean) => void
   producers: ProducerStateManager
   /**
    * The replica adds itself to this set when a request starts waiting. The set's owner must then call
@@ -74,8 +74,8 @@ export class Replica {
   #highWatermark: number
   #lastStableOffset: number
   #isDeleted = false
-  #wasLeading = false
-  #wasActiveLeader = false
+  #wasRaftLeader = false
+  #wasReadyLeader = false
   /**
    * The bytes below the high watermark that an open transaction still hides from delayed read_committed
    * fetches.
@@ -159,14 +159,14 @@ export class Replica {
    * term, or a damaged sole replica.
    */
   get isHighWatermarkCurrent(): boolean {
-    return this.isActiveLeader || this.isDamagedSoleReplica
+    return this.isReadyLeader || this.isDamagedSoleReplica
   }
 
   /**
    * Whether this replica is the leader and has committed an entry in its own term, so that it can act on the
    * log's contents.
    */
-  get isActiveLeader(): boolean {
+  get isReadyLeader(): boolean {
     const { role } = this.consensus
     return role === 'leader' || role === 'resigning'
   }
@@ -205,7 +205,7 @@ export class Replica {
    * code (KIP-320, E10).
    */
   checkLeader(epoch: number): number {
-    return this.#check(epoch, this.isServingAsLeader)
+    return this.#check(epoch, this.isLeaderForClients)
   }
 
   /**
@@ -213,12 +213,12 @@ export class Replica {
    * so that the consumer does not fall behind.
    */
   checkReader(epoch: number): number {
-    return this.#check(epoch, this.isServingAsLeader || this.consensus.leader !== null)
+    return this.#check(epoch, this.isLeaderForClients || this.consensus.leader !== null)
   }
 
   /** Whether this replica serves clients as the leader: it is the Raft leader, or a damaged sole replica. */
-  get isServingAsLeader(): boolean {
-    return this.consensus.isLeading || this.isDamagedSoleReplica
+  get isLeaderForClients(): boolean {
+    return this.consensus.isRaftLeader || this.isDamagedSoleReplica
   }
 
   #check(epoch: number, canServe: boolean): number {
@@ -390,7 +390,7 @@ export class Replica {
   }
 
   #resign(errorCode: number): void {
-    this.#wasLeading = false
+    this.#wasRaftLeader = false
     if (errorCode === ERROR_CODES.KAFKA_STORAGE_ERROR) this.consensus.stepDownToSuccessor()
     else this.consensus.stepDown()
     this.#failWaiters(errorCode)
@@ -434,15 +434,15 @@ export class Replica {
    * was lost.
    */
   #onRaftChanged(): void {
-    const { commit, isLeading } = this.consensus
+    const { commit, isRaftLeader } = this.consensus
     this.#logStart.update()
     // A follower can learn that records are committed before it has written them.
     const committedEnd = Math.min(commit.offset, this.#log.writtenEndOffset)
     if (committedEnd > this.#highWatermark) this.#commitTo(committedEnd)
     if (this.#isrWaiters.count > 0) this.#isrWaiters.advance(this.#minIsrEndOffset())
-    if (isLeading !== this.#wasLeading) {
-      this.#wasLeading = isLeading
-      if (isLeading) {
+    if (isRaftLeader !== this.#wasRaftLeader) {
+      this.#wasRaftLeader = isRaftLeader
+      if (isRaftLeader) {
         this.#options.onElected()
         this.updateInSync(Number.POSITIVE_INFINITY)
       } else this.#failWaiters(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
@@ -451,11 +451,11 @@ export class Replica {
   }
 
   #notifyLeadership(): void {
-    const { isActiveLeader } = this
-    if (isActiveLeader === this.#wasActiveLeader) return
-    this.#wasActiveLeader = isActiveLeader
-    if (isActiveLeader) this.wakeReaders()
-    this.#options.onLeadershipChanged(isActiveLeader)
+    const { isReadyLeader } = this
+    if (isReadyLeader === this.#wasReadyLeader) return
+    this.#wasReadyLeader = isReadyLeader
+    if (isReadyLeader) this.wakeReaders()
+    this.#options.onLeadershipChanged(isReadyLeader)
   }
 
   #commitTo(offset: number): void {

@@ -11,7 +11,7 @@ it('followers that use their reserved disk space let a new leader commit its ter
   group.produce(first, 'truncated')
   await group.electWithout(second, first)
   const { replica, log } = second.partition!
-  expect([replica.isActiveLeader, replica.highWatermark]).toEqual([true, 1])
+  expect([replica.isReadyLeader, replica.highWatermark]).toEqual([true, 1])
   group.produce(second, 'waiting')
   replica.consensus.reportUnreachable('1')
   await group.settle()

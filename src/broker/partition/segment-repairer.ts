@@ -88,9 +88,9 @@ export class SegmentRepairer {
       sourcesOf: (partition) => options.remoteReplicas.sourcesOf(partition, false).map(({ read }) => read),
       onReopened: (partition) => this.addCorruptSegments(partition),
     })
-    options.registry.onLeadership((partition, isLeading) => {
+    options.registry.onLeadership((partition, isLeader) => {
       // Deferred, because the listener runs inside the Raft group's callback.
-      if (isLeading && partition.log.corruptRanges.count > 0)
+      if (isLeader && partition.log.corruptRanges.count > 0)
         queueMicrotask(() => this.addCorruptSegments(partition))
     })
   }
@@ -214,14 +214,14 @@ export class SegmentRepairer {
   async #transferLeadership(partition: Partition): Promise<void> {
     const { log, topic, index, replica } = partition
     const nowMs = this.#environment.monotonicMs()
-    if (!replica.isActiveLeader || nowMs < (this.#nextTransferMs.get(partition) ?? nowMs)) return
+    if (!replica.isReadyLeader || nowMs < (this.#nextTransferMs.get(partition) ?? nowMs)) return
     const ranges = log.corruptRanges.overlapping(log.startOffset, log.highWatermark)
     if (ranges.length === 0) return
     this.#nextTransferMs.set(partition, nowMs + ELECTION_WAIT_MS)
     for (const { node, read } of this.#remoteReplicas.sourcesOf(partition)) {
-      if (!(await canServe(read, ranges, log)) || this.#isClosed || !replica.isActiveLeader) continue
+      if (!(await canServe(read, ranges, log)) || this.#isClosed || !replica.isReadyLeader) continue
       await this.#remoteReplicas.transferLeadership(partition, node)
-      if (replica.consensus.isLeading) continue
+      if (replica.consensus.isRaftLeader) continue
       this.#logger.warn('handed over the leadership of a corrupt log', { topic, partition: index, to: node })
       return
     }
@@ -242,7 +242,7 @@ export class SegmentRepairer {
     damaged.committedEnd = highWatermark
     damaged.committedSinceMs = nowMs
     if (replica.consensus.leader === null) log.replica.setUnreadableOffset(null)
-    if (hasMoved || !replica.consensus.isLeading || from >= endOffset) return
+    if (hasMoved || !replica.consensus.isRaftLeader || from >= endOffset) return
     this.#logger.error(
       'uncommitted records are corrupt; stepping down as leader so that another replica takes over, possibly without those records',
       { topic, partition: index, from, endOffset },
@@ -260,7 +260,7 @@ export class SegmentRepairer {
     const { consensus } = replica
     // The partition was deleted meanwhile, or is one of the broker's private logs.
     if (this.#registry.get(topic, index) !== partition) return true
-    if (consensus.isLeading) {
+    if (consensus.isRaftLeader) {
       const sources = this.#remoteReplicas.sourcesOf(partition)
       const intactFlags = await Promise.all(sources.map(({ read }) => this.#isIntact(read, log)))
       if (!intactFlags.includes(true)) return false
@@ -269,7 +269,7 @@ export class SegmentRepairer {
     for (let waitedMs = 0; consensus.leader === null && waitedMs < ELECTION_WAIT_MS; waitedMs += PAUSE_MS)
       await this.#pause()
     const [leaderSource] = this.#remoteReplicas.sourcesOf(partition)
-    if (consensus.isLeading || consensus.leader === null || leaderSource === undefined) return false
+    if (consensus.isRaftLeader || consensus.leader === null || leaderSource === undefined) return false
     if (!(await this.#isIntact(leaderSource.read, log))) return false
     const { endOffset } = log
     if (!(await this.#registry.rebuildReplica(partition))) return false

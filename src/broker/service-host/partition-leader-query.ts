@@ -40,7 +40,7 @@ export function registerLeaderQuery<Body, Result>(
   handler: (partition: Partition, body: Body) => Promise<Result | null>,
 ): PartitionLeaderQuery<Body, Result> {
   const handleLocally = async (partition: Partition | undefined, body: Body) =>
-    partition?.replica.isActiveLeader === true ? handler(partition, body) : null
+    partition?.replica.isReadyLeader === true ? handler(partition, body) : null
   calls?.serve(name, schema, (topic, index, body) => handleLocally(registry.get(topic, index), body))
   return async ({ topicId, partition }, body) => {
     const topic = metadata.image.topicsById.get(topicId)?.name

@@ -20,7 +20,7 @@ function findIn(topicId: Uuid, replica: { lastStableOffset: number; isConfirmed:
     topicId,
     index: 0,
     log: { startOffset: 5, endOffset: 9, sizeBytes: 100 },
-    replica: { ...replica, isActiveLeader: true, confirmLeadership: async () => replica.isConfirmed },
+    replica: { ...replica, isReadyLeader: true, confirmLeadership: async () => replica.isConfirmed },
   }
   const registry = {
     get: () => partition,

@@ -43,7 +43,7 @@ export function registerSourceQueries(
     longPoll: register('source-next-page', async (partition, offset) => {
       const { replica } = partition
       if (replica.lastStableOffset <= offset) await waitForRecords(partition, offset, environment)
-      return replica.isActiveLeader ? readPage(partition, offset, readers) : null
+      return replica.isReadyLeader ? readPage(partition, offset, readers) : null
     }),
   }
 }
@@ -75,7 +75,7 @@ function waitForRecords({ replica }: Partition, offset: number, environment: Env
     }
     const timer = environment.setTimer(LONG_POLL_TIMEOUT_MS, finish)
     const unsubscribe = replica.onCommit(() => {
-      if (replica.lastStableOffset > offset || !replica.isActiveLeader) finish()
+      if (replica.lastStableOffset > offset || !replica.isReadyLeader) finish()
     })
   })
 }

@@ -7,7 +7,7 @@ import { SourceReadLimits } from './source-read-limits.ts'
 
 test('a retry from an earlier leader epoch does not mark a source as drained', async () => {
   const environment = new ManualEnvironment()
-  const replica = { isActiveLeader: true, leaderEpoch: 1 }
+  const replica = { isReadyLeader: true, leaderEpoch: 1 }
   const attempts: (number | null)[] = []
   const storeLimit = async ({ untilOffset }: SourceLimit) => attempts.push(untilOffset) > 1
   // The topic is no longer a source, so a new leadership starts without a reader.

@@ -64,11 +64,7 @@ export class SourceReadLimits {
     if (isRunning) return
     const source = { topicId: partition.topicId, partition: partition.index }
     let retryCount = 0
-    while (
-      !this.#isClosed &&
-      replica.isActiveLeader &&
-      replica.leaderEpoch === this.#storing.get(partition)
-    ) {
+    while (!this.#isClosed && replica.isReadyLeader && replica.leaderEpoch === this.#storing.get(partition)) {
       const untilOffset = this.#readers.limitOf(partition)
       if (!(await this.#service.storeLimit({ source, untilOffset })))
         await sleep(this.#dependencies.environment, backoffMs(retryCount++, 10, RETRY_MS))
@@ -109,7 +105,7 @@ export class SourceReadLimits {
       for (const { source, untilOffset } of limits ?? []) {
         const partition = registry.getById(source.topicId, source.partition)
         const endOffset = partition === undefined ? undefined : batch.get(partition)
-        if (endOffset === undefined || !partition?.replica.isActiveLeader || this.#isClosed) continue
+        if (endOffset === undefined || !partition?.replica.isReadyLeader || this.#isClosed) continue
         if (this.#readers.limitOf(partition) === null)
           this.#readers.drain(partition, Math.min(untilOffset!, endOffset))
       }

@@ -24,7 +24,7 @@ it('starts one source partition reader per event loop iteration', async () => {
     topicId,
     index,
     log: { startOffset: 0 },
-    replica: { lastStableOffset: 0, onCommit: () => () => {}, isActiveLeader: true },
+    replica: { lastStableOffset: 0, onCommit: () => () => {}, isReadyLeader: true },
   })
   const environment = new ManualEnvironment()
   const registry = { partitions: () => [0, 1, 2, 3, 4].map(partitionOf), onLeadership: () => () => {} }

@@ -74,7 +74,7 @@ export class SourceReaderManager {
         if (change.kind === 'snapshot-loaded') this.#reconcileLedPartitions()
         if (change.kind !== 'topic-configs-changed') return
         for (const partition of registry.partitions())
-          if (partition.topicId === change.topic.id && partition.replica.isActiveLeader)
+          if (partition.topicId === change.topic.id && partition.replica.isReadyLeader)
             this.#applyTopicConfig(partition)
       }),
     ]
@@ -86,7 +86,7 @@ export class SourceReaderManager {
 
   #reconcileLedPartitions(): void {
     for (const partition of this.#dependencies.registry.partitions())
-      if (partition.replica.isActiveLeader) this.#onBecomeLeader(partition)
+      if (partition.replica.isReadyLeader) this.#onBecomeLeader(partition)
   }
 
   close(): void {

@@ -37,7 +37,7 @@ function createFixture(responses: (number | null)[]) {
   }
   const guard = new SourceRetentionGuard(service, sources, readers, environment)
   const log = { startOffset: 0, wantedStart: 9, startOffsetAfterRetention: () => log.wantedStart }
-  const partition = { config: {}, log, replica: { isActiveLeader: true } }
+  const partition = { config: {}, log, replica: { isReadyLeader: true } }
   return {
     environment,
     queries,
@@ -87,7 +87,7 @@ it('queries the service again when records expire long after a failed query', as
 
 it('compaction queries the service on followers too, without proposing a new start offset', async () => {
   const { queries, partition, compactedTo } = createFixture([7, Number.POSITIVE_INFINITY])
-  partition.replica.isActiveLeader = false
+  partition.replica.isReadyLeader = false
   expect([await compactedTo(), await compactedTo()]).toEqual([7, Number.POSITIVE_INFINITY])
   expect(compactedTo()).toBeNull()
   expect(queries[0]).toMatchObject({ startOffset: 0, desiredStartOffset: 0 })

@@ -74,7 +74,7 @@ export class SourceRetentionGuard {
       : log.startOffsetAfterRetention(this.#environment.wallMs())
     if (isFormer && desiredStartOffset === log.startOffset) return this.#queryEarly(partition)
     if (isFormer && this.#isReleased(partition)) return null
-    return replica.isActiveLeader
+    return replica.isReadyLeader
       ? this.#queryWithBackoff(partition, desiredStartOffset, isFormer)
       : Promise.resolve(0)
   }
@@ -85,7 +85,7 @@ export class SourceRetentionGuard {
    */
   #queryEarly(partition: Partition): Promise<number> | null {
     const isCached = this.#releases.get(partition)?.config === partition.config
-    if (isCached || !partition.replica.isActiveLeader) return null
+    if (isCached || !partition.replica.isReadyLeader) return null
     return this.#queryWithBackoff(partition, partition.log.startOffset, true, this.#earlyBackoffUntilMs)
   }
 

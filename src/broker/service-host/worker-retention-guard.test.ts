@@ -14,7 +14,7 @@ function createFixture(neededOffset: number | null, { isLed = true, topic = 'ord
   return {
     log,
     from: () =>
-      guard.firstNeededOffset({ topic, log, replica: { isActiveLeader: isLed } } as unknown as Partition),
+      guard.firstNeededOffset({ topic, log, replica: { isReadyLeader: isLed } } as unknown as Partition),
   }
 }
 
@@ -47,7 +47,7 @@ it('retention keeps the records of a paused webhook until a day after it resumes
   }
   const environment = new ManualEnvironment()
   const log = { ...createFixture(10).log, isLowOnSpace: false }
-  const partition = { topic: 'orders', log, replica: { isActiveLeader: true } } as unknown as Partition
+  const partition = { topic: 'orders', log, replica: { isReadyLeader: true } } as unknown as Partition
   const guard = new WorkerRetentionGuard(service, environment, { canPause: true })
   expect(await guard.firstNeededOffset(partition)).toBe(10)
   log.isLowOnSpace = true
@@ -64,7 +64,7 @@ it('retention keeps the scheduled calls of a paused webhook', async () => {
   const partition = {
     topic: '__webhook_calls',
     log: createFixture(10).log,
-    replica: { isActiveLeader: true },
+    replica: { isReadyLeader: true },
   }
   const guard = new WorkerRetentionGuard(service, new ManualEnvironment(), { canPause: true })
   expect(await guard.firstNeededOffset(partition as unknown as Partition)).toBe(10)

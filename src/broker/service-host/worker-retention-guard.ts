@@ -55,7 +55,7 @@ export class WorkerRetentionGuard {
     const nowMs = this.#environment.wallMs()
     const desiredStartOffset = log.startOffsetAfterRetention(nowMs)
     if (desiredStartOffset === log.startOffset) return null
-    if (!replica.isActiveLeader) return Promise.resolve(0)
+    if (!replica.isReadyLeader) return Promise.resolve(0)
     const startOffsetMin = log.startOffsetAfterRetention(nowMs, RETENTION_MULTIPLIER)
     const source = { topicId, partition: index }
     const query = { source, startOffset: log.startOffset, desiredStartOffset, isFormer: true }

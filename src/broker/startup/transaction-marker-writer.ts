@@ -131,7 +131,7 @@ export class TransactionMarkerWriter implements MarkerTargets {
    * does not know yet.
    */
   async #isCurrent(partition: Partition): Promise<boolean> {
-    if (!partition.replica.isActiveLeader || !(await this.#barrier.pass())) return false
+    if (!partition.replica.isReadyLeader || !(await this.#barrier.pass())) return false
     return this.#registry.get(partition.topic, partition.index) === partition
   }
 }

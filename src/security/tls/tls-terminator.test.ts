@@ -27,10 +27,15 @@ beforeAll(async () => {
 /** Starts a TLS server that sends each client its user name and then echoes its input. */
 async function startServer(values: Partial<TlsOptionValues>, environment = new ManualEnvironment()) {
   const { logger, lines } = recordingLogger('info')
-  const gate = await TlsTerminator.open({ name: 'SSL', options: tlsOptions(values), environment, logger })
+  const terminator = await TlsTerminator.open({
+    name: 'SSL',
+    options: tlsOptions(values),
+    environment,
+    logger,
+  })
   const clients: (TlsClient | null)[] = []
   const server = createServer({ pauseOnConnect: true, noDelay: true }, (socket) =>
-    gate.handshake(socket, (client) => {
+    terminator.handshake(socket, (client) => {
       clients.push(client)
       client?.socket.on('error', () => {})
       client?.socket.write(`${client.user};`)
@@ -40,7 +45,7 @@ async function startServer(values: Partial<TlsOptionValues>, environment = new M
   await once(server, 'listening')
   const { port } = server.address() as AddressInfo
   onTestFinished(() => {
-    gate.close()
+    terminator.close()
     for (const client of clients) client?.socket.destroy()
     server.close()
     expect(environment.pendingTimers).toBe(0)
@@ -52,7 +57,7 @@ async function startServer(values: Partial<TlsOptionValues>, environment = new M
     socket.on('error', () => {})
     return socket
   }
-  return { gate, environment, lines, clients, port, dial }
+  return { terminator, environment, lines, clients, port, dial }
 }
 
 function closed(socket: TLSSocket): Promise<unknown> {
@@ -217,15 +222,15 @@ it('reloads a changed certificate only if its key matches, and keeps connections
   const location = join(testDirectory(), 'server.pem')
   const store = async ({ certificate, key }: TlsMaterial['server']) => writeFile(location, certificate + key)
   await store(material.server)
-  const { dial, environment, gate, lines } = await startServer({ 'ssl.keystore.location': location })
+  const { dial, environment, terminator, lines } = await startServer({ 'ssl.keystore.location': location })
   const before = await dial()
   expect(before.getPeerCertificate().subject.CN).toBe('server')
   expect(await readText(before)).toBe('null;')
 
   const renewed = await material.issue('renewed')
   await store({ certificate: renewed.certificate, key: material.server.key })
-  expect(await gate.reload()).toBe(false)
-  expect(await gate.reload()).toBe(false)
+  expect(await terminator.reload()).toBe(false)
+  expect(await terminator.reload()).toBe(false)
   expect(lines).toEqual([expect.stringContaining('still using the previous ones')])
   const between = await dial()
   expect(between.getPeerCertificate().subject.CN).toBe('server')
@@ -247,12 +252,12 @@ it('falls back to the static certificates if the dynamically configured ones are
   const options = tlsOptions({ 'ssl.keystore.location': '/nowhere/at/all' })
   const dependencies = { name: 'SSL', options, environment: new ManualEnvironment(), logger }
   await expect(TlsTerminator.open(dependencies)).rejects.toThrow('file not found')
-  const gate = await TlsTerminator.open({ ...dependencies, fallback })
-  expect(gate.certificateExpiresMs).not.toBeNull()
+  const terminator = await TlsTerminator.open({ ...dependencies, fallback })
+  expect(terminator.certificateExpiresMs).not.toBeNull()
   expect(lines).toEqual([
     expect.stringMatching(/^ERROR failed to load the dynamically configured TLS certificates/),
   ])
-  gate.close()
+  terminator.close()
 })
 
 it('warns once a day about a certificate that expires within 30 days', async () => {
@@ -263,11 +268,11 @@ it('warns once a day about a certificate that expires within 30 days', async () 
   const linesAt = async (daysLeft: number): Promise<readonly string[]> => {
     const { logger, lines } = recordingLogger('info')
     const environment = new ManualEnvironment({ wallMs: notAfter.getTime() - daysLeft * dayMs })
-    const gate = await TlsTerminator.open({ name: 'SSL', options, environment, logger })
+    const terminator = await TlsTerminator.open({ name: 'SSL', options, environment, logger })
     environment.advance(30_000)
-    await gate.reload()
-    gate.close()
-    expect(gate.certificateExpiresMs).toBe(notAfter.getTime())
+    await terminator.reload()
+    terminator.close()
+    expect(terminator.certificateExpiresMs).toBe(notAfter.getTime())
     return lines
   }
   expect(await linesAt(31)).toEqual([])
@@ -278,12 +283,12 @@ it('warns once a day about a certificate that expires within 30 days', async () 
 })
 
 it('applies the principal mapping rules to the peer of an outgoing connection', async () => {
-  const { gate, port, clients } = await startServer({
+  const { terminator, port, clients } = await startServer({
     ...withClientAuth('required'),
     'ssl.principal.mapping.rules': 'RULE:^.*CN=(alice).*$/$1/',
   })
   // The server's own certificate matches none of its mapping rules.
-  const socket = gate.dial({ port, host: '127.0.0.1' })
+  const socket = terminator.dial({ port, host: '127.0.0.1' })
   const [error] = await once(socket, 'error')
   expect(String(error)).toContain('matches no rule in ssl.principal.mapping.rules')
   await until(() => clients.length === 1)

@@ -66,9 +66,9 @@ class RecyclingBroker {
     }))
     const topic = { name: 't', id: TOPIC_ID, replicas, internal: false, config }
     await this.#registry.open([topic])
-    const gate = { admit: async () => ({ error: 'NONE', missing: [] }) as const }
+    const verifier = { admit: async () => ({ error: 'NONE', missing: [] }) as const }
     const handlers = {
-      Produce: produceHandler(this.#registry, gate, new BatchWorkerPool(), this.environment),
+      Produce: produceHandler(this.#registry, verifier, new BatchWorkerPool(), this.environment),
     }
     this.#listener = new KafkaListener({
       name: 'PLAINTEXT',

@@ -217,7 +217,7 @@ export class RaftMonitor {
     if (LEADING.has(before.role) && role === 'follower') this.#onDeposed(replica, before)
     const event = EVENTS_BY_ROLE[role]
     if (event !== undefined) this.#onLeaderEvent(event, nodeOfReplica(self), this.#nameOf(replica))
-    if (!replica.isLeading || LEADING.has(before.role)) return
+    if (!replica.isRaftLeader || LEADING.has(before.role)) return
     states.add('an election is won')
     if (voters.old !== null) states.add('an election is won while voters change')
     const name = this.#nameOf(replica)

@@ -130,7 +130,7 @@ export class DiskSimulation {
   /** Replicates to all replicas, and sometimes makes a random subset the voters. */
   #changeVoters(): void {
     for (const { partition } of this.#group.replicas) {
-      if (partition === null || !partition.replica.consensus.isLeading) continue
+      if (partition === null || !partition.replica.consensus.isRaftLeader) continue
       const { consensus } = partition.replica
       consensus.setLearners(VOTERS)
       const voters = VOTERS.filter(() => this.#random() < 0.6)
@@ -143,7 +143,7 @@ export class DiskSimulation {
   }
 
   #applyRetention({ partition }: TestReplica): void {
-    if (partition === null || !partition.replica.consensus.isLeading) return
+    if (partition === null || !partition.replica.consensus.isRaftLeader) return
     const { startOffset, highWatermark } = partition.log
     const offset = startOffset + this.#randomInt(highWatermark - startOffset + 1)
     partition.replica.deleteBefore(offset).catch(() => {})
@@ -154,7 +154,7 @@ export class DiskSimulation {
     for (const replica of replicas) if (replica.partition === null) await this.#group.start(replica)
     for (let round = 0; round < RECOVERY_ROUNDS_MAX; round++) {
       await this.#group.settle()
-      const leader = replicas.find(({ partition }) => partition!.replica.consensus.isLeading)
+      const leader = replicas.find(({ partition }) => partition!.replica.consensus.isRaftLeader)
       if (leader === undefined) {
         const candidate = replicas[round % replicas.length]!
         await this.#group.elect(candidate)

@@ -33,8 +33,8 @@ function createLeader(isStillLeader: boolean) {
     append: () => ({ errorCode: OUT_OF_ORDER_SEQUENCE_NUMBER, message: null, recordErrors: [] }),
     read: () => failedRead(),
     replica: {
-      isActiveLeader: true,
-      isServingAsLeader: true,
+      isReadyLeader: true,
+      isLeaderForClients: true,
       isHighWatermarkCurrent: true,
       highWatermark: 5,
       leaderEpoch: 1,
@@ -58,8 +58,8 @@ function createLeader(isStillLeader: boolean) {
 
 async function produceErrorCode(isStillLeader: boolean): Promise<number> {
   const { environment, registry, context } = createLeader(isStillLeader)
-  const gate = { admit: () => Promise.reject(new Error('unexpected transactional write')) }
-  const handler = produceHandler(registry, gate, {} as BatchWorkerPool, environment)
+  const verifier = { admit: () => Promise.reject(new Error('unexpected transactional write')) }
+  const handler = produceHandler(registry, verifier, {} as BatchWorkerPool, environment)
   const records = encodeBatch({ records: [{ key: null, value: null }], producerId: 1, baseSequence: 9 })
   const topicData = [{ name: 't', topicId: ZERO_UUID, partitionData: [{ index: 0, records }] }]
   const response = await handler({ transactionalId: null, acks: -1, timeoutMs: 1000, topicData }, context)

@@ -316,7 +316,7 @@ class PendingFetch {
    * on divergence, so the report must not come from an outdated log.
    */
   async #confirmDivergence({ replica }: Partition, response: PartitionResponse): Promise<void> {
-    if (!replica.consensus.isLeading || (await replica.confirmLeadership()) !== false) return
+    if (!replica.consensus.isRaftLeader || (await replica.confirmLeadership()) !== false) return
     response.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
     response.divergingEpoch = NO_DIVERGENCE
   }
@@ -394,7 +394,7 @@ class PendingFetch {
     if (
       replicaSelector === null ||
       this.#rack === '' ||
-      !replica.isActiveLeader ||
+      !replica.isReadyLeader ||
       fetchOffset < log.startOffset
     )
       return false
@@ -414,7 +414,7 @@ class PendingFetch {
   #checkDivergence(partition: Partition, target: FetchTarget, response: PartitionResponse): boolean {
     if (target.lastFetchedEpoch < 0) return false
     // A follower that has not reached this offset yet is lagging, not diverging.
-    if (!partition.replica.isServingAsLeader && target.fetchOffset > partition.replica.highWatermark)
+    if (!partition.replica.isLeaderForClients && target.fetchOffset > partition.replica.highWatermark)
       return false
     const { epoch, endOffset } = partition.log.endOffsetForEpoch(target.lastFetchedEpoch)
     if (epoch === target.lastFetchedEpoch && endOffset >= target.fetchOffset) return false

@@ -119,7 +119,7 @@ function* leaderPartitions(
   for (const { name, partitions } of topics)
     for (const { partitionIndex, timestamp } of partitions) {
       const partition = registry.get(name, partitionIndex)
-      if (partition?.replica.isServingAsLeader && matches(timestamp)) yield partition
+      if (partition?.replica.isLeaderForClients && matches(timestamp)) yield partition
     }
 }
 

@@ -33,8 +33,8 @@ beforeEach(async () => {
     },
     currentLeader: () => (isNewLeaderKnown ? NEW_LEADER : { leaderId: -1, leaderEpoch: -1 }),
   } as unknown as PartitionRegistry
-  const gate = { admit: () => Promise.reject(new Error('unexpected transactional write')) }
-  const handler = produceHandler(registry, gate, {} as BatchWorkerPool, environment)
+  const verifier = { admit: () => Promise.reject(new Error('unexpected transactional write')) }
+  const handler = produceHandler(registry, verifier, {} as BatchWorkerPool, environment)
   const records = encodeBatch({ records: [{ key: null, value: null }] })
   const topicData = [{ name: 't', topicId: ZERO_UUID, partitionData: [{ index: 0, records }] }]
   const context = { apiVersion: 12, keepFrame: () => {}, connection: {} } as unknown as RequestContext

@@ -69,7 +69,7 @@ export class PartitionWrite implements OffsetWaiter {
     this.codec = codec
     this.#response = response
     this.#responseBuilder = responseBuilder
-    this.#leaderEpoch = partition.replica.isServingAsLeader ? partition.replica.leaderEpoch : null
+    this.#leaderEpoch = partition.replica.isLeaderForClients ? partition.replica.leaderEpoch : null
   }
 
   get isRejected(): boolean {

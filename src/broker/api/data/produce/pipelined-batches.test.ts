@@ -39,8 +39,8 @@ describe('pipelined batches of an idempotent producer', () => {
       isInternal: () => false,
       currentLeader: () => ({ leaderId: -1, leaderEpoch: -1 }),
     } as unknown as PartitionRegistry
-    const gate = { admit: () => Promise.reject(new Error('unexpected transactional write')) }
-    const handler = produceHandler(registry, gate, {} as BatchWorkerPool, new ManualEnvironment())
+    const verifier = { admit: () => Promise.reject(new Error('unexpected transactional write')) }
+    const handler = produceHandler(registry, verifier, {} as BatchWorkerPool, new ManualEnvironment())
     const records = encodeBatch({ ...batch, producerId: 1, producerEpoch: 0, baseSequence })
     const topicData = [{ name: 't', topicId: ZERO_UUID, partitionData: [{ index: 0, records }] }]
     const context = { apiVersion: 7, keepFrame: () => {} } as unknown as RequestContext

@@ -83,7 +83,7 @@ export function planProduce(
         const batch = (records as Buffer | null) ?? EMPTY_BATCH
         const codec = recompressionCodecOf(partition!, batch, apiVersion)
         needsRecompression ||= codec !== null
-        hasLockFencing ||= partition!.config.isFenced
+        hasLockFencing ||= partition!.config.checksFencingTokens
         writes.push(new PartitionWrite(partition!, batch, codec, response, responseBuilder))
       }
     }

@@ -54,7 +54,7 @@ function start(config: TopicConfig = CONFIG, { appendMs = 0, partitionCount = 5 
       return { errorCode: 0, baseOffset: 0, endOffset: 1, logAppendTimeMs: -1 }
     },
     replica: {
-      isServingAsLeader: true,
+      isLeaderForClients: true,
       whenReached: (_: unknown, _end: number, _ms: number, waiter: { onComplete(errorCode: number): void }) =>
         waiter.onComplete(0),
     },
@@ -74,8 +74,8 @@ function start(config: TopicConfig = CONFIG, { appendMs = 0, partitionCount = 5 
         failing.push(reject)
       }),
   } as unknown as BatchWorkerPool
-  const gate = { admit: () => Promise.reject(new Error('unexpected transactional write')) }
-  const handler = produceHandler(registry, gate, threads, environment)
+  const verifier = { admit: () => Promise.reject(new Error('unexpected transactional write')) }
+  const handler = produceHandler(registry, verifier, threads, environment)
   const produceWith = (acks: number, index: number, batches: readonly (Buffer | null)[]): ProduceResult => {
     const partitionData = batches.map((records, at) => ({ index: index + at, records }))
     const topicData = [{ name: 't', topicId: ZERO_UUID, partitionData }]

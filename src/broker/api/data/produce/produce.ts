@@ -25,7 +25,7 @@ const LEADER_POLL_INTERVAL_MS = 10
  */
 export function produceHandler(
   registry: PartitionRegistry,
-  gate: TransactionVerifier,
+  verifier: TransactionVerifier,
   threads: BatchWorkerPool,
   environment: Environment,
   brokersFor: BrokerEndpointLookup = () => [],
@@ -45,7 +45,7 @@ export function produceHandler(
         ? respondAfterLeaderTransfer(plan, environment)
         : plan.responseBuilder.complete()
     }
-    const appended = sequencer.enqueue(plan, ready, () => appendInOrder(plan, gate, environment))
+    const appended = sequencer.enqueue(plan, ready, () => appendInOrder(plan, verifier, environment))
     if (lease !== null)
       void Promise.allSettled([lease.granted, appended]).then(() => recompressionBudget.release())
     return appended.then(() => respondAfterLeaderTransfer(plan, environment))
@@ -72,12 +72,12 @@ async function respondAfterLeaderTransfer(
  */
 function appendInOrder(
   plan: ProducePlan,
-  gate: TransactionVerifier,
+  verifier: TransactionVerifier,
   environment: Environment,
 ): Promise<void> {
   const append = () => appendTimeSliced(plan, environment)
   const unverified = writesNeedingVerification(plan)
-  return unverified.length === 0 ? append() : verifyAndAppend(gate, plan, unverified, append)
+  return unverified.length === 0 ? append() : verifyAndAppend(verifier, plan, unverified, append)
 }
 
 async function appendTimeSliced({ writes }: ProducePlan, environment: Environment): Promise<void> {

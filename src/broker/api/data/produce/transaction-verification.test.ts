@@ -50,11 +50,11 @@ async function start() {
     write: TransactionAdmissionRequest
     respond: (admitted: TransactionAdmissionResult) => void
   }[] = []
-  const gate = {
+  const verifier = {
     admit: (write: TransactionAdmissionRequest) =>
       new Promise<TransactionAdmissionResult>((respond) => verifications.push({ write, respond })),
   }
-  const handler = produceHandler(registry, gate, new BatchWorkerPool(), new ManualEnvironment())
+  const handler = produceHandler(registry, verifier, new BatchWorkerPool(), new ManualEnvironment())
   const produce = async (sequence: number, options: { epoch?: number; version?: number } = {}) => {
     const { epoch = PRODUCER.producerEpoch, version = 11 } = options
     const records = encodeBatch({
@@ -157,7 +157,7 @@ describe('the first write of a transaction to a partition', () => {
     const late = produce(0)
     partition.replica.consensus.stepDown()
     partition.replica.consensus.campaign()
-    await until(() => partition.replica.isActiveLeader)
+    await until(() => partition.replica.isReadyLeader)
     expect(partition.admissions.count).toBe(0)
     verifications[0]!.respond(VERIFIED)
     expect(await late).toEqual(['NOT_LEADER_OR_FOLLOWER', -1])

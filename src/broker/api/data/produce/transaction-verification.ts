@@ -42,7 +42,7 @@ function beginsTransaction({ isRejected, partition, batch }: PartitionWrite): bo
  * rejects the writes that fail, then calls `append` (G11). `unverified` must not be empty.
  */
 export async function verifyAndAppend(
-  gate: TransactionVerifier,
+  verifier: TransactionVerifier,
   { apiVersion, transactionalId }: ProducePlan,
   unverified: readonly PartitionWrite[],
   append: () => Promise<void>,
@@ -58,7 +58,7 @@ export async function verifyAndAppend(
     ]),
   )
   try {
-    const { error, missing } = await gate.admit({
+    const { error, missing } = await verifier.admit({
       transactionalId: transactionalId!,
       ...producer,
       partitions: new PartitionSet(
