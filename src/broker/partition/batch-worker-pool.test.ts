@@ -162,6 +162,13 @@ describe('BatchWorkerPool', () => {
     expect(pool.isReady()).toBe(true)
   })
 
+  it('does not start a worker on every readiness check if workers die at startup', () => {
+    const { threads, pool } = createPool()
+    pool.isReady()
+    threads[0]!.emit('exit', 1)
+    expect([pool.isReady(), threads.length]).toEqual([false, 1])
+  })
+
   it('completes all pending tasks on close', async () => {
     const { pool } = createPool()
     const results = Array.from({ length: 9 }, (_, index) => pool.run({}, batchOf(`${index}`), WORK))

@@ -195,6 +195,7 @@ export class BatchWorkerPool {
     // The 'exit' event always follows, and handles the failure.
     worker.on('error', () => {})
     worker.once('exit', () => {
+      if (!thread.isReady) this.#hasSpawnFailed = true
       const index = this.#threads.indexOf(thread)
       if (index >= 0) this.#threads.splice(index, 1)
       for (const pending of thread.pending.splice(0)) settleInline(pending)
