@@ -1,22 +1,21 @@
 import { InvalidArgumentError } from 'commander'
 import { RESOURCE_TYPES, SERVICE_RESOURCES } from '../../extensions/declarations.ts'
-import type { AclBinding, AclOperation, PatternType } from '../../security/acl/acl-binding.ts'
+import type { AccessRule } from '../../sdk/http/generated/paths.ts'
+import type { AclOperation, PatternType } from '../../security/acl/acl-binding.ts'
 import {
   CLUSTER_RESOURCE_NAME,
   OPERATIONS,
   type Operation,
   type ResourceType,
 } from '../../security/model/access-control.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
+import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
-import { renderTable } from '../common/io/table.ts'
-import { parseCount } from '../common/option-parsers.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
+import { collectStrings, parseCount } from '../common/option-parsers.ts'
 
-export const ACLS_PATH = '/v1/access/rules'
 const WILDCARD = '*'
 
 interface AclResourcePattern {
@@ -28,7 +27,7 @@ interface AclResourcePattern {
 /** Values of ACL resource options such as `--topic`, keyed by commander's camelCase option names. */
 type ResourceOptions = { readonly [option: string]: unknown }
 
-interface PermissionOptions {
+interface PermissionOptions extends ResourceOptions {
   readonly allow?: readonly AclOperation[]
   readonly deny?: readonly AclOperation[]
   readonly host?: string
@@ -36,113 +35,88 @@ interface PermissionOptions {
 
 /** Implements `acl list`: lists ACLs, optionally filtered by principal or resource. */
 async function aclList(
-  context: CommandContext,
+  { io, output, http }: HttpContext,
   principal: string | undefined,
-  { count, ...options }: HttpOption & ResourceOptions & { readonly count: number },
-): Promise<number> {
-  const { io } = context
-  const http = new BrokerHttpClient(io, options)
+  options: ResourceOptions & { readonly count: number },
+): Promise<void> {
   const subject = principal === undefined ? {} : { principal: toPrincipal(principal) }
   const patterns = parseResourcePatterns(options)
-  const queries =
-    patterns.length === 0 ? [subject] : patterns.map((entry) => ({ ...subject, ...resourceQuery(entry) }))
-  const rules: AclBinding[] = []
+  const rules: AccessRule[] = []
   let hasMore = false
-  for (const query of queries) {
-    const page = await fetchPages<AclBinding>(http, ACLS_PATH, 'rules', count - rules.length, query)
-    rules.push(...page.items)
-    hasMore ||= page.hasMore
+  for (const resource of patterns.length === 0 ? [{}] : patterns.map(resourceQuery)) {
+    const result = await fetchPages('rules', options.count - rules.length, (page) =>
+      http.GET('/v1/access/rules', { params: { query: { ...subject, ...resource, ...page } } }),
+    )
+    rules.push(...result.items)
+    hasMore ||= result.hasMore
   }
-  await printAcls(context, rules)
-  if (hasMore) io.log(`showing the first ${count} ACLs; use --count to show more`)
-  return EXIT_OK
+  await output.list(rules, {
+    empty: 'no ACLs',
+    columns: [
+      { title: 'PRINCIPAL', name: true, value: (rule) => rule.principal },
+      { title: 'PERMISSION', value: (rule) => rule.permission },
+      { title: 'OPERATION', value: (rule) => rule.operation },
+      { title: 'RESOURCE', value: (rule) => rule.type },
+      { title: 'NAME', value: (rule) => rule.name + (rule.pattern === 'prefixed' ? WILDCARD : '') },
+      { title: 'HOST', value: (rule) => rule.host },
+    ],
+  })
+  if (hasMore) io.log(`showing the first ${options.count} ACLs; use --count to show more`)
 }
 
 /**
  * Builds the ACL query for a resource. A literal name also matches the prefixed and wildcard ACLs that apply
  * to it.
  */
-function resourceQuery({ type, pattern, name }: AclResourcePattern): Readonly<Record<string, string>> {
-  return { type, name, pattern: pattern === 'literal' && name !== WILDCARD ? 'match' : pattern }
+function resourceQuery({ type, pattern, name }: AclResourcePattern) {
+  return { type, name, pattern: pattern === 'literal' && name !== WILDCARD ? 'match' : pattern } as const
 }
 
-async function printAcls({ io, json }: CommandContext, rules: readonly AclBinding[]): Promise<void> {
-  if (json) for (const rule of rules) await io.out(`${JSON.stringify(rule)}\n`)
-  else if (rules.length === 0) io.log('no ACLs')
-  else {
-    const columns = ['PRINCIPAL', 'PERMISSION', 'OPERATION', 'RESOURCE', 'NAME', 'HOST'].map((title) => ({
-      title,
-      name: title === 'PRINCIPAL',
-    }))
-    const rows = rules.map(({ principal, permission, operation, type, pattern, name, host }) => [
-      ...[principal, permission, operation, type],
-      ...[pattern === 'prefixed' ? `${name}${WILDCARD}` : name, host],
-    ])
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
+/** Returns one entry for each operation in `--allow` and `--deny`. */
+function parsePermissions({ allow = [], deny = [] }: PermissionOptions) {
+  return [
+    ...allow.map((operation) => ({ operation, permission: 'allow' }) as const),
+    ...deny.map((operation) => ({ operation, permission: 'deny' }) as const),
+  ]
 }
 
 /** Implements `acl add`: creates one ACL for each combination of operation and resource. */
-async function aclAdd(
-  context: CommandContext,
-  principal: string,
-  { allow = [], deny = [], host = WILDCARD, ...options }: HttpOption & ResourceOptions & PermissionOptions,
-): Promise<number> {
-  const { io } = context
+async function aclAdd(context: HttpContext, principal: string, options: PermissionOptions): Promise<void> {
+  const { http } = context
   const patterns = parseResourcePatterns(options)
-  if (patterns.length === 0)
-    throw new CliError('specify a resource for the ACL, such as --topic NAME', EXIT_USAGE)
-  if (allow.length + deny.length === 0)
-    throw new CliError('specify the operations with --allow or --deny, such as --allow read', EXIT_USAGE)
-  const permissions = [
-    ...allow.map((operation) => ({ operation, permission: 'allow' })),
-    ...deny.map((operation) => ({ operation, permission: 'deny' })),
-  ]
-  const subject = { principal: toPrincipal(principal), host }
+  const permissions = parsePermissions(options)
+  if (patterns.length === 0) throw usageError('specify a resource for the ACL, such as --topic NAME')
+  if (permissions.length === 0)
+    throw usageError('specify the operations with --allow or --deny, such as --allow read')
+  const subject = { principal: toPrincipal(principal), host: options.host ?? WILDCARD }
   const rules = patterns.flatMap((pattern) =>
     permissions.map((entry) => ({ ...pattern, ...subject, ...entry })),
   )
-  const response = bodyOrThrow(
-    await new BrokerHttpClient(io, options).requestJson('POST', ACLS_PATH, { rules }),
-  )
-  return printChange(context, 'added', (response as { readonly rules: readonly AclBinding[] }).rules)
+  const { data } = await http.POST('/v1/access/rules', { body: { rules } })
+  await printChange(context, 'added', data.rules)
 }
 
 /** Implements `acl remove`: deletes a principal's ACLs that match the options. */
-async function aclRemove(
-  context: CommandContext,
-  principal: string,
-  { allow, deny, host, ...options }: HttpOption & ResourceOptions & PermissionOptions,
-): Promise<number> {
-  const { io } = context
-  const http = new BrokerHttpClient(io, options)
+async function aclRemove(context: HttpContext, principal: string, options: PermissionOptions): Promise<void> {
+  const { http } = context
   const patterns = parseResourcePatterns(options)
-  const permissions = [
-    ...(allow ?? []).map((operation) => ({ operation, permission: 'allow' })),
-    ...(deny ?? []).map((operation) => ({ operation, permission: 'deny' })),
-  ]
-  const subject = { principal: toPrincipal(principal), ...(host === undefined ? {} : { host }) }
-  const removed: AclBinding[] = []
+  const permissions = parsePermissions(options)
+  const subject = { principal: toPrincipal(principal), host: options.host }
+  const removed: AccessRule[] = []
   for (const pattern of patterns.length === 0 ? [{}] : patterns)
     for (const entry of permissions.length === 0 ? [{}] : permissions) {
-      const query = new URLSearchParams({ ...subject, ...pattern, ...entry })
-      const response = bodyOrThrow(await http.requestJson('DELETE', `${ACLS_PATH}?${query}`))
-      removed.push(...(response as { readonly rules: readonly AclBinding[] }).rules)
+      const query = { ...subject, ...pattern, ...entry }
+      removed.push(...(await http.DELETE('/v1/access/rules', { params: { query } })).data.rules)
     }
   if (removed.length === 0)
     throw new CliError(`no matching ACLs found for ${subject.principal}`, EXIT_NOT_FOUND)
-  return printChange(context, 'removed', removed)
+  await printChange(context, 'removed', removed)
 }
 
-async function printChange(
-  context: CommandContext,
-  verb: string,
-  rules: readonly AclBinding[],
-): Promise<number> {
-  const { io, json } = context
-  if (json) await printAcls(context, rules)
-  else io.log(`${verb} ${rules.length} ${rules.length === 1 ? 'ACL' : 'ACLs'}`)
-  return EXIT_OK
+async function printChange(context: CommandContext, verb: string, rules: AccessRule[]): Promise<void> {
+  const { io, json, output } = context
+  if (json) for (const rule of rules) await output.json(rule)
+  else io.log(`${verb} ${formatCount(rules.length, 'ACL')}`)
 }
 
 /** Adds the default `User:` prefix to a principal that has no type. */
@@ -194,10 +168,10 @@ const RESOURCE_HELP: Readonly<Record<string, string>> = {
 
 /** Adds one option for each ACL resource type, such as `--topic`, and the `--http` option. */
 export function withResourceOptions(command: CliCommand): CliCommand {
-  const collect = (text: string, previous: readonly string[] = []) => [...previous, text]
   for (const type of RESOURCE_TYPES)
     if (type === 'cluster') command.option('--cluster', 'the cluster resource')
-    else command.option(`--${type} <name>`, `${RESOURCE_HELP[type]}, PREFIX* or *; repeatable`, collect)
+    else
+      command.option(`--${type} <name>`, `${RESOURCE_HELP[type]}, PREFIX* or *; repeatable`, collectStrings)
   return withHttpOption(command)
 }
 
@@ -222,11 +196,11 @@ export function addAclCommands(program: CliCommand): void {
   withResourceOptions(group.command('list [principal]').alias('ls'))
     .description('list ACLs, optionally only those of a principal or those that apply to a resource')
     .option('--count <count>', 'maximum number of ACLs to show', parseCount, 1000)
-    .localAction(aclList)
+    .httpAction(aclList)
     .examples('millrace acl list alice', 'millrace acl list --topic orders')
   withPermissionOptions(group.command('add <principal>'))
     .description('add ACLs for a user (User:NAME) or a role (Role:NAME)')
-    .localAction(aclAdd)
+    .httpAction(aclAdd)
     .details(
       "Adds one ACL for each combination of operation and resource. A principal without a type is a user: alice means User:alice. The acl commands use the broker's HTTP API.",
       'Operations: read, write, create, delete, alter, describe, cluster-action, describe-configs, alter-configs, idempotent-write, create-tokens, describe-tokens, two-phase-commit, all.',
@@ -237,7 +211,7 @@ export function addAclCommands(program: CliCommand): void {
     )
   withPermissionOptions(group.command('remove <principal>').alias('rm'))
     .description('remove the ACLs of a user or a role: all of them, or those that match the options exactly')
-    .localAction(aclRemove)
+    .httpAction(aclRemove)
     .details('Without options, removes every ACL of the principal. Exits with code 3 if no ACL matches.')
     .examples('millrace acl remove User:alice --allow write --topic orders')
 }

@@ -5,9 +5,10 @@ import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import type { StartPosition } from '../../sdk/kafka/topic-partition.ts'
 import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
-import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
+import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { parsePosition } from '../common/time-arguments.ts'
 
@@ -43,17 +44,15 @@ const READ_COMMITTED = 1
 const POLL_TIMEOUT_MS = 500
 
 /** Implements `audit`: prints the audit log, and with `--follow` keeps printing new events. */
-async function audit({ io, json, cluster }: CliSession, options: AuditOptions): Promise<number> {
+async function audit(session: CliSession, options: AuditOptions): Promise<void> {
+  const { io, json, cluster, interruptSignal } = session
   const start = parsePosition(options.from, io.environment.wallMs())
   const [first, end] = await resolveOffsetRange(cluster, start)
   const consumer = new Consumer(cluster, { isolationLevel: READ_COMMITTED })
   consumer.assign([{ topic: AUDIT_TOPIC, partition: 0, offset: first }])
-  let isStopped = false
-  const unsubscribe = io.onInterrupt(() => {
-    isStopped = true
-  })
+  const interrupted = interruptSignal()
   try {
-    while (!isStopped && (options.follow === true || consumer.positions()[0]!.offset < end))
+    while (!interrupted.aborted && (options.follow === true || consumer.positions()[0]!.offset < end))
       for (const { value } of await consumer.poll(POLL_TIMEOUT_MS)) {
         const text = String(value)
         const record = JSON.parse(text) as AuditRecord
@@ -61,10 +60,8 @@ async function audit({ io, json, cluster }: CliSession, options: AuditOptions): 
           await io.out(`${json ? text : escapeControlChars(formatAuditRecord(record))}\n`)
       }
   } finally {
-    unsubscribe()
     consumer.close()
   }
-  return EXIT_OK
 }
 
 /** Returns the offset of `start` in the audit topic, and the topic's end offset. */
@@ -78,7 +75,6 @@ async function resolveOffsetRange(
     if (!isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
     throw new CliError(
       'this cluster has no audit log; brokers write one only when authentication or an authorizer is enabled',
-      EXIT_FAILED,
     )
   }
   const resolveOffset = async (position: StartPosition): Promise<number> => {
@@ -103,7 +99,7 @@ function formatAuditRecord(record: AuditRecord): string {
   const details = [
     ...(errors ?? []),
     ...(sampleRate === undefined ? [] : [`sampled 1 in ${sampleRate}`]),
-    ...(repeats === undefined ? [] : [`repeated ${repeats} ${repeats === 1 ? 'time' : 'times'}`]),
+    ...(repeats === undefined ? [] : [`repeated ${formatCount(repeats, 'time')}`]),
   ]
   const parts = [time, allowed === true ? 'allowed' : 'denied ', `${user}@${host}`, formatAction(record)]
   return `${parts.join('  ')}${details.length === 0 ? '' : `  (${details.join(', ')})`}`

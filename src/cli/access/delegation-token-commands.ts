@@ -5,12 +5,10 @@ import {
   listTokens,
   renewToken,
 } from '../../sdk/kafka/token-admin.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
-import { parseDuration } from '../common/time-arguments.ts'
+import { formatTimestamp, parseDurationOption } from '../common/time-arguments.ts'
 
 interface CreateOptions {
   readonly owner?: string
@@ -22,69 +20,54 @@ interface CreateOptions {
  * Implements `token create`: creates a delegation token. This is the only command that prints a token's
  * secret.
  */
-async function tokenCreate({ io, json, cluster }: CliSession, options: CreateOptions): Promise<number> {
+async function tokenCreate({ io, json, output, cluster }: CliSession, options: CreateOptions): Promise<void> {
   const { owner = null, renewer = [], lifetime } = options
-  const token = await createToken(cluster, owner, renewer, parseOptionalDuration('--lifetime', lifetime))
+  const lifetimeMs = parseDurationOption('--lifetime', lifetime, '12h or 7d', 1)
+  const token = await createToken(cluster, owner, renewer, lifetimeMs)
   const password = token.hmac.toString('base64')
-  if (json) {
-    await io.out(`${JSON.stringify({ ...tokenToJson(token), password })}\n`)
-    return EXIT_OK
-  }
+  if (json) return output.json({ ...tokenToJson(token), password })
   await io.out(`username  ${token.id}\npassword  ${password}\n`)
   io.log(
-    `this delegation token authenticates as ${token.owner} (use SCRAM with tokenauth=true); it expires at ${formatTime(token.expiresMs)} unless renewed`,
+    `this delegation token authenticates as ${token.owner} (use SCRAM with tokenauth=true); it expires at ${formatTimestamp(token.expiresMs)} unless renewed`,
   )
-  return EXIT_OK
 }
 
 /**
  * Implements `token list`: lists the delegation tokens that are visible to the caller, without their secrets.
  */
-async function tokenList({ io, json, cluster }: CliSession): Promise<number> {
-  const tokens = await listTokens(cluster)
-  if (json) {
-    for (const token of tokens) await io.out(`${JSON.stringify(tokenToJson(token))}\n`)
-    return EXIT_OK
-  }
-  if (tokens.length === 0) {
-    io.log('no delegation tokens')
-    return EXIT_OK
-  }
-  const rows = tokens.map((token) => [
-    token.id,
-    token.owner,
-    token.renewers.join(', '),
-    formatTime(token.expiresMs),
-    formatTime(token.lifetimeEndMs),
-  ])
-  const columns = [
-    { title: 'TOKEN', name: true },
-    { title: 'OWNER', name: true },
-    { title: 'RENEWERS' },
-    { title: 'EXPIRES' },
-    { title: 'RENEWABLE-UNTIL' },
-  ]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+async function tokenList({ output, cluster }: CliSession): Promise<void> {
+  await output.list(await listTokens(cluster), {
+    empty: 'no delegation tokens',
+    toJson: tokenToJson,
+    columns: [
+      { title: 'TOKEN', name: true, value: (token) => token.id },
+      { title: 'OWNER', name: true, value: (token) => token.owner },
+      { title: 'RENEWERS', value: (token) => token.renewers.join(', ') },
+      { title: 'EXPIRES', value: (token) => formatTimestamp(token.expiresMs) },
+      { title: 'RENEWABLE-UNTIL', value: (token) => formatTimestamp(token.lifetimeEndMs) },
+    ],
+  })
 }
 
 /** Implements `token renew`: extends the expiry of delegation tokens. Continues if a token does not exist. */
 async function tokenRenew(session: CliSession, ids: readonly string[], period?: string): Promise<number> {
-  const periodMs = parseOptionalDuration('--for', period)
+  const { output } = session
+  const periodMs = parseDurationOption('--for', period, '12h or 7d', 1)
   return forEachName(session, ids, async (id) => {
     const expiresMs = await renewToken(session.cluster, id, periodMs)
-    if (session.json)
-      await session.io.out(`${JSON.stringify({ token: id, expires: formatTime(expiresMs) })}\n`)
-    else session.io.log(`delegation token ${id} expires at ${formatTime(expiresMs)}`)
+    await output.status(
+      { token: id, expires: formatTimestamp(expiresMs) },
+      `delegation token ${id} expires at ${formatTimestamp(expiresMs)}`,
+    )
   })
 }
 
 /** Implements `token expire`: invalidates delegation tokens. Continues if a token does not exist. */
 async function tokenExpire(session: CliSession, ids: readonly string[]): Promise<number> {
+  const { output } = session
   return forEachName(session, ids, async (id) => {
     await expireToken(session.cluster, id)
-    if (session.json) await session.io.out(`${JSON.stringify({ token: id, expired: true })}\n`)
-    else session.io.log(`delegation token ${id} is no longer valid`)
+    await output.status({ token: id, expired: true }, `delegation token ${id} is no longer valid`)
   })
 }
 
@@ -93,23 +76,10 @@ function tokenToJson({ id, owner, renewers, issuedMs, expiresMs, lifetimeEndMs }
     token: id,
     owner,
     renewers,
-    issued: formatTime(issuedMs),
-    expires: formatTime(expiresMs),
-    renewableUntil: formatTime(lifetimeEndMs),
+    issued: formatTimestamp(issuedMs),
+    expires: formatTimestamp(expiresMs),
+    renewableUntil: formatTimestamp(lifetimeEndMs),
   }
-}
-
-function formatTime(timestampMs: number): string {
-  return new Date(timestampMs).toISOString()
-}
-
-/** Parses a positive duration option into milliseconds. Returns null if the option is absent. */
-function parseOptionalDuration(option: string, text: string | undefined): number | null {
-  if (text === undefined) return null
-  const durationMs = parseDuration(text)
-  if (durationMs === null || durationMs === 0)
-    throw new CliError(`invalid ${option} '${text}': expected a duration such as 12h or 7d`, EXIT_USAGE)
-  return durationMs
 }
 
 /** Registers the `token` command and its subcommands. */

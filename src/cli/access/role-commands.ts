@@ -1,68 +1,31 @@
-import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
-import { fetchPages, type PagedItems } from '../common/http/fetch-pages.ts'
+import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
+import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
-import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
-
-const PATH = '/v1/access/roles'
-
-interface ListOptions extends HttpOption {
-  readonly prefix: string
-  readonly count: number
-}
-
-interface RoleResponse {
-  readonly name: string
-  readonly members: readonly string[]
-}
 
 /**
  * Lists up to `count` roles whose names start with `prefix`.
  * @throws CliError if a request fails
  */
-export function listRoles(
-  http: BrokerHttpClient,
-  count: number,
-  prefix = '',
-): Promise<PagedItems<RoleResponse>> {
-  return fetchPages<RoleResponse>(http, PATH, 'roles', count, { prefix })
+export function listRoles(http: BrokerHttpClient, count: number, prefix = '') {
+  return fetchPages('roles', count, (page) =>
+    http.GET('/v1/access/roles', { params: { query: { prefix, ...page } } }),
+  )
 }
 
 /** Implements `role list`: lists roles and their members. */
-async function roleList(
-  { io, json }: CommandContext,
-  { prefix, count, ...options }: ListOptions,
-): Promise<number> {
-  const { items: roles, hasMore } = await listRoles(new BrokerHttpClient(io, options), count, prefix)
-  if (json) for (const role of roles) await io.out(`${JSON.stringify(role)}\n`)
-  else if (roles.length === 0) io.log('no roles')
-  else {
-    const columns = [{ title: 'ROLE', name: true }, { title: 'MEMBERS' }]
-    const rows = roles.map(({ name, members }) => [name, members.join(', ') || '-'])
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
+async function roleList({ io, output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
+  const { items, hasMore } = await listRoles(http, count, prefix)
+  await output.list(items, {
+    empty: 'no roles',
+    columns: [
+      { title: 'ROLE', name: true, value: (role) => role.name },
+      { title: 'MEMBERS', value: (role) => role.members.join(', ') || null },
+    ],
+  })
   if (hasMore) io.log(`showing the first ${count} roles; use --count to show more`)
-  return EXIT_OK
-}
-
-/** Sends one request for each path under the roles endpoint, and prints each result. */
-async function applyRoleChanges(
-  { io, json }: CommandContext,
-  options: HttpOption,
-  method: 'PUT' | 'DELETE',
-  changes: readonly (readonly [path: readonly string[], message: string])[],
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
-  for (const [parts, message] of changes) {
-    const path = [PATH, ...parts.map(encodeURIComponent)].join('/')
-    const response = bodyOrThrow(await http.requestJson(method, path))
-    if (json) await io.out(`${JSON.stringify(response)}\n`)
-    else io.log(message)
-  }
-  return EXIT_OK
 }
 
 /** Registers the `role` command and its subcommands. */
@@ -72,7 +35,7 @@ export function addRoleCommands(program: CliCommand): void {
     .description('list roles and their members')
     .option('--prefix <text>', 'show only roles whose names start with this prefix', '')
     .option('--count <count>', 'maximum number of roles to show', parseCount, 100)
-    .localAction(roleList)
+    .httpAction(roleList)
     .examples('millrace role list')
   for (const [verb, method, description] of [
     ['create', 'PUT', 'create roles'],
@@ -80,9 +43,12 @@ export function addRoleCommands(program: CliCommand): void {
   ] as const) {
     withHttpOption(group.command(`${verb} <role...>`))
       .description(description)
-      .localAction((context, roles: readonly string[], options: HttpOption) => {
-        const changes = roles.map((role) => [[role], `${verb}d role ${role}`] as const)
-        return applyRoleChanges(context, options, method, changes)
+      .httpAction(async ({ http, output }, roles: readonly string[]) => {
+        for (const role of roles) {
+          const request = ['/v1/access/roles/{role}', { params: { path: { role } } }] as const
+          const { data } = await (method === 'PUT' ? http.PUT(...request) : http.DELETE(...request))
+          await output.status(data, `${verb}d role ${role}`)
+        }
       })
       .examples(`millrace role ${verb} reader`)
   }
@@ -92,10 +58,15 @@ export function addRoleCommands(program: CliCommand): void {
   ] as const) {
     withHttpOption(group.command(`${verb} <role> <user...>`))
       .description(description)
-      .localAction((context, role: string, users: readonly string[], options: HttpOption) => {
-        const names = users.map((user) => user.replace(/^User:/, ''))
-        const changes = names.map((user) => [[role, 'members', user], `${user} ${message} ${role}`] as const)
-        return applyRoleChanges(context, options, method, changes)
+      .httpAction(async ({ http, output }, role: string, users: readonly string[]) => {
+        for (const user of users.map((name) => name.replace(/^User:/, ''))) {
+          const request = [
+            '/v1/access/roles/{role}/members/{user}',
+            { params: { path: { role, user } } },
+          ] as const
+          const { data } = await (method === 'PUT' ? http.PUT(...request) : http.DELETE(...request))
+          await output.status(data, `${user} ${message} ${role}`)
+        }
       })
       .examples(`millrace role ${verb} reader alice bob`)
   }

@@ -6,15 +6,15 @@ import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-er
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import type { HttpOption } from '../common/http/broker-http-client.ts'
+import type { HttpOptions } from '../common/http/broker-http-client.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
-import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
-import { renderTable } from '../common/io/table.ts'
+import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
+import { formatTimestamp } from '../common/time-arguments.ts'
 import {
   backupToJson,
   formatBackupSummary,
-  formatCount,
   formatPartialWarning,
   formatStalePartitions,
 } from './backup-format.ts'
@@ -39,17 +39,17 @@ import {
 import { addBackupRotateKeyCommand } from './rotate-key-command.ts'
 import { addBackupScheduleCommand } from './schedule-command.ts'
 
-interface CreateOptions extends RepositoryAccessOptions, HttpOption, PartialOption {
+interface CreateOptions extends RepositoryAccessOptions, HttpOptions, PartialOption {
   readonly rate?: number
   readonly wait: number
 }
 
 /** Implements `backup create`: creates one incremental backup of the cluster. */
 async function backupCreate(
-  { io, json, cluster }: CliSession,
+  { io, output, cluster }: CliSession,
   location: string,
   { rate, wait, partial = false, ...options }: CreateOptions,
-): Promise<number> {
+): Promise<void> {
   io.lowerPriority()
   const backup = await withStore(io, location, options, async (store) => {
     const lock = await lockStore(io, store, wait)
@@ -67,51 +67,45 @@ async function backupCreate(
       await lock.release()
     }
   })
-  if (json) await io.out(`${JSON.stringify(backupToJson(backup))}\n`)
-  else io.log(formatBackupSummary(backup))
+  await output.status(backupToJson(backup), formatBackupSummary(backup))
   const warning = formatPartialWarning(backup)
   if (warning !== null) io.log(warning)
-  return EXIT_OK
 }
 
 /** Implements `backup list`: lists the backups in a repository, oldest first. */
 async function backupList(
-  { io, json }: CommandContext,
+  { io, output }: CommandContext,
   location: string,
   options: RepositoryAccessOptions,
-): Promise<number> {
+): Promise<void> {
   if (!location.startsWith('s3://') && !existsSync(location))
     throw new CliError(`cannot list backups: directory ${location} does not exist`, EXIT_NOT_FOUND)
   const heads = await withRepository(io, location, options, (repository) =>
     repository.listHeaders((errorMessage) => io.log(errorMessage)),
   )
-  if (json) for (const head of heads) await io.out(`${JSON.stringify(backupToJson(head))}\n`)
-  else if (heads.length === 0) io.log('no backups')
-  else {
-    const isPartial = heads.some(({ behindCount }) => behindCount > 0)
-    const columns = [
-      { title: 'BACKUP', numeric: true },
-      { title: 'CREATED', name: true },
-      { title: 'PARTITIONS', numeric: true },
-      { title: 'NEW', numeric: true },
-      { title: 'TOTAL', numeric: true },
-      ...(isPartial ? [{ title: 'BEHIND' }] : []),
-    ]
-    const rows = heads.map((head) => [
-      ...[head.sequence, new Date(head.takenAtMs).toISOString(), head.partitionCount],
-      ...[formatBytes(head.newBytes), formatBytes(head.byteLength)],
-      ...(isPartial ? [formatStalePartitions(head)] : []),
-    ])
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
-  return EXIT_OK
+  await output.list(heads, {
+    empty: 'no backups',
+    toJson: backupToJson,
+    columns: [
+      { title: 'BACKUP', numeric: true, value: (head) => head.sequence },
+      { title: 'CREATED', name: true, value: (head) => formatTimestamp(head.takenAtMs) },
+      { title: 'PARTITIONS', numeric: true, value: (head) => head.partitionCount },
+      { title: 'NEW', numeric: true, value: (head) => formatBytes(head.newBytes) },
+      { title: 'TOTAL', numeric: true, value: (head) => formatBytes(head.byteLength) },
+      {
+        title: 'BEHIND',
+        isHidden: heads.every((head) => head.behindCount === 0),
+        value: formatStalePartitions,
+      },
+    ],
+  })
 }
 
 /**
  * Implements `backup verify`: checks all backups in a repository, and returns exit code 1 if any is corrupt.
  */
 async function backupVerify(
-  { io, json }: CommandContext,
+  { io, json, output }: CommandContext,
   location: string,
   { quick = false, ...options }: RepositoryAccessOptions & { readonly quick?: boolean },
 ): Promise<number> {
@@ -124,7 +118,7 @@ async function backupVerify(
   const { backupCount, partial, packCount, byteLength, errors } = verified
   if (backupCount === 0) throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
   const counts = { backups: backupCount, partial: partial.length, packs: packCount, bytes: byteLength }
-  if (json) await io.out(`${JSON.stringify({ ...counts, errors })}\n`)
+  if (json) await output.json({ ...counts, errors })
   else {
     for (const errorMessage of errors) io.log(errorMessage)
     const outcome = errors.length === 0 ? 'no errors' : formatCount(errors.length, 'error')
@@ -140,28 +134,24 @@ async function backupVerify(
 
 /** Implements `backup prune`: deletes the backups that the `--keep-*` options do not retain. */
 async function backupPrune(
-  { io, json }: CommandContext,
+  { io, json, output }: CommandContext,
   location: string,
   { dryRun = false, ...options }: RepositoryAccessOptions & RetentionOptions & { readonly dryRun?: boolean },
-): Promise<number> {
+): Promise<void> {
   const policy = retentionPolicyFromOptions(options)
-  const { gone: expired, byteLength } = await withRepository(io, location, options, async (repository) => {
+  const { expired, byteLength } = await withRepository(io, location, options, async (repository) => {
     const lock = await lockStore(io, repository.store, 0)
     try {
       const heads = await repository.listHeaders()
       const expired = selectBackupsToPrune(heads, policy, io.environment.wallMs())
-      return {
-        gone: expired,
-        byteLength: dryRun ? null : await repository.delete(expired, () => lock.isHeld),
-      }
+      return { expired, byteLength: dryRun ? null : await repository.delete(expired, () => lock.isHeld) }
     } finally {
       await lock.release()
     }
   })
-  if (json) for (const head of expired) await io.out(`${JSON.stringify(backupToJson(head))}\n`)
+  if (json) for (const head of expired) await output.json(backupToJson(head))
   else if (byteLength === null) io.log(`would delete ${formatCount(expired.length, 'backup')}`)
   else io.log(`deleted ${formatCount(expired.length, 'backup')} and freed ${formatBytes(byteLength)}`)
-  return EXIT_OK
 }
 
 /** Registers the `backup` command and its subcommands. */

@@ -1,13 +1,8 @@
 import type { ManifestHeader } from '../../backup/repository/manifest.ts'
-import { formatBytes } from '../common/io/progress-bar.ts'
+import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 
 const LISTED_NAMES_MAX = 10
-
-/** Formats a count with a regular noun: "1 backup", "2 backups". */
-export function formatCount(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
-}
 
 /** Converts a backup's metadata to its `--json` output. */
 export function backupToJson({ sequence, takenAtMs, clusterId, ...rest }: ManifestHeader): object {

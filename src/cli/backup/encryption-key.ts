@@ -1,6 +1,6 @@
 import { exec } from 'node:child_process'
 import { createReadStream } from 'node:fs'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 
@@ -54,9 +54,9 @@ export async function readEncryptionKey({
   keyCommand,
 }: EncryptionKeyOptions): Promise<Buffer | null> {
   if (keyFile === '' || keyCommand === '')
-    throw new CliError('the encryption key file or command must not be empty', EXIT_USAGE)
+    throw usageError('the encryption key file or command must not be empty')
   if (keyFile !== undefined && keyCommand !== undefined)
-    throw new CliError('specify either a key file or a key command, not both', EXIT_USAGE)
+    throw usageError('specify either a key file or a key command, not both')
   if (keyFile !== undefined) return parseKey(await readKeyFile(keyFile), `key file ${keyFile}`)
   return keyCommand === undefined
     ? null
@@ -71,9 +71,8 @@ function parseKey(text: string, source: string): Buffer {
   const key = text.trim()
   if (/^[0-9a-f]{64}$/i.test(key)) return Buffer.from(key, 'hex')
   if (/^[\w+/-]{43}=?$/.test(key)) return Buffer.from(key, 'base64')
-  throw new CliError(
+  throw usageError(
     `the ${source} is not an encryption key: expected 32 random bytes in base64 or hex, such as the output of 'openssl rand -base64 32'`,
-    EXIT_USAGE,
   )
 }
 
@@ -82,7 +81,7 @@ async function readKeyFile(path: string): Promise<string> {
   try {
     for await (const chunk of createReadStream(path, { encoding: 'utf8', end: TEXT_BYTES_MAX })) text += chunk
   } catch (error) {
-    throw new CliError(`cannot read the key file: ${(error as Error).message}`, EXIT_USAGE)
+    throw usageError(`cannot read the key file: ${(error as Error).message}`)
   }
   return text
 }

@@ -13,9 +13,10 @@ import { openObjectStore } from '../../backup/store/open-store.ts'
 import type { Compactions, Snapshot } from '../../sdk/http/generated/paths.ts'
 import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, type HttpOption, problemError } from '../common/http/broker-http-client.ts'
+import { BrokerHttpClient, type HttpOptions } from '../common/http/broker-http-client.ts'
+import { BrokerHttpError, hasHttpStatus } from '../common/http/broker-http-error.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseDirectory } from '../common/option-parsers.ts'
 import { type EncryptionKeyOptions, resolveRepositoryKey, withKeyOptions } from './encryption-key.ts'
@@ -26,7 +27,6 @@ export interface RepositoryAccessOptions extends EncryptionKeyOptions {
   readonly region?: string
 }
 
-const AUTH_ERROR_STATUSES: ReadonlySet<number> = new Set([401, 403])
 /** How long a command waits for the repository lock before it logs that it is waiting. */
 const LOCK_WAIT_NOTICE_MS = 1_000
 const NO_NODE_WARNING = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'
@@ -162,25 +162,22 @@ export function lockStore(
  * Creates a backup source that reads records over the Kafka protocol and requests cluster snapshots over
  * HTTP.
  */
-export function createBackupSource(io: Io, cluster: Cluster, options: HttpOption): KafkaClusterSource {
+export function createBackupSource(io: Io, cluster: Cluster, options: HttpOptions): KafkaClusterSource {
   const http = new BrokerHttpClient(io, options)
   return new KafkaClusterSource(cluster, {
     async takeSnapshot(isPartial) {
-      const response = await http.requestJson('POST', '/v1/backups/snapshots', { partial: isPartial })
-      // A retry cannot fix missing permissions, so report a usage error.
-      if (AUTH_ERROR_STATUSES.has(response.status))
-        throw new CliError(problemError(response).message, EXIT_USAGE)
-      const { partial_possible: isPartialPossible } = response.body as { readonly partial_possible?: unknown }
-      const hint =
-        !isPartial && isPartialPossible === true ? ' (use --partial to back up all other partitions)' : ''
-      if (!response.isOk) throw problemError(response, hint)
-      return snapshotFromResponse(response.body as Snapshot)
+      try {
+        const { data } = await http.POST('/v1/backups/snapshots', { body: { partial: isPartial } })
+        return snapshotFromResponse(data)
+      } catch (error) {
+        // A retry cannot fix missing permissions, so report a usage error.
+        if (hasHttpStatus(error, 401, 403)) throw usageError(error.message)
+        if (!isPartial && error instanceof BrokerHttpError && error.problem['partial_possible'] === true)
+          error.message += ' (use --partial to back up all other partitions)'
+        throw error
+      }
     },
-    async compactions() {
-      const response = await http.requestJson('GET', '/v1/backups/compactions')
-      if (!response.isOk) throw problemError(response)
-      return compactionsFromResponse(response.body as Compactions)
-    },
+    compactions: async () => compactionsFromResponse((await http.GET('/v1/backups/compactions')).data),
   })
 }
 

@@ -3,13 +3,14 @@ import { restoreBackup } from '../../backup/restore/restore.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
+import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDirectory, parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
-import { formatCount, formatPartialWarning } from './backup-format.ts'
+import { formatPartialWarning } from './backup-format.ts'
 import { type RepositoryAccessOptions, withRepository, withRepositoryArgument } from './repository-access.ts'
 
 interface RestoreOptions extends RepositoryAccessOptions {
@@ -23,10 +24,10 @@ interface RestoreOptions extends RepositoryAccessOptions {
  * before `--until`.
  */
 async function backupRestore(
-  { io, json }: CommandContext,
+  { io, json, output }: CommandContext,
   location: string,
   { data, until, nodeId, ...options }: RestoreOptions,
-): Promise<number> {
+): Promise<void> {
   const untilMs =
     until === undefined ? Number.POSITIVE_INFINITY : parseUntilMs(until, io.environment.wallMs())
   const path = resolve(data)
@@ -68,8 +69,7 @@ async function backupRestore(
       behindPartitions: behindCount,
       behind,
     }
-    await io.out(`${JSON.stringify(summary)}\n`)
-    return EXIT_OK
+    return output.json(summary)
   }
   io.log(
     `restored the backup from ${createdAt} as new cluster ${clusterId}: ${formatCount(topicCount, 'topic')}, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,
@@ -82,15 +82,13 @@ async function backupRestore(
   io.log(
     `if you use webhooks, first copy the original secrets.key to ${path}, or to the path in secrets.key.file if that is set`,
   )
-  return EXIT_OK
 }
 
 function parseUntilMs(text: string, nowMs: number): number {
   const position = parsePosition(text, nowMs, '--until')
   if (position.kind === 'timestamp') return position.timestampMs
-  throw new CliError(
+  throw usageError(
     `invalid --until '${text}': expected a time (2026-01-31T12:00:00Z) or a duration before now (1h)`,
-    EXIT_USAGE,
   )
 }
 

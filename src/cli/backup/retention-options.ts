@@ -1,5 +1,5 @@
 import type { BackupRetentionPolicy } from '../../backup/retention.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
 
@@ -38,9 +38,8 @@ export function hasRetentionOptions(options: RetentionOptions): boolean {
  */
 export function retentionPolicyFromOptions(options: RetentionOptions): BackupRetentionPolicy {
   if (!hasRetentionOptions(options))
-    throw new CliError(
+    throw usageError(
       'specify which backups to keep with at least one --keep option, such as --keep-within 2d or --keep-daily 30',
-      EXIT_USAGE,
     )
   return {
     last: options.keepLast ?? 0,

@@ -1,5 +1,5 @@
 import { keyIdOf, rotateKey } from '../../backup/repository/data-key.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { readEncryptionKey, resolveRepositoryKey } from './encryption-key.ts'
@@ -11,22 +11,22 @@ interface RotateOptions extends RepositoryAccessOptions {
 }
 
 async function backupRotateKey(
-  { io, json }: CommandContext,
+  { io, output }: CommandContext,
   location: string,
   options: RotateOptions,
-): Promise<number> {
+): Promise<void> {
   const oldKey = await resolveRepositoryKey(io, options)
-  if (oldKey === null) throw new CliError('pass the current key with --key-file or --key-command', EXIT_USAGE)
+  if (oldKey === null) throw usageError('pass the current key with --key-file or --key-command')
   const newKey = await readEncryptionKey({ keyFile: options.newKeyFile, keyCommand: options.newKeyCommand })
-  if (newKey === null)
-    throw new CliError('pass the new key with --new-key-file or --new-key-command', EXIT_USAGE)
+  if (newKey === null) throw usageError('pass the new key with --new-key-file or --new-key-command')
   await withStore(io, location, options, (store) =>
     rotateKey(store, oldKey, newKey, (count) => io.environment.randomBytes(count)),
   )
   const keyId = keyIdOf(newKey)
-  if (json) await io.out(`${JSON.stringify({ keyId })}\n`)
-  else io.log(`rotated the encryption key; the repository now requires the key with ID ${keyId}`)
-  return EXIT_OK
+  await output.status(
+    { keyId },
+    `rotated the encryption key; the repository now requires the key with ID ${keyId}`,
+  )
 }
 
 /** Registers the `backup rotate-key` command. */

@@ -4,14 +4,16 @@ import type { BackupManifest } from '../../backup/repository/manifest.ts'
 import type { Repository } from '../../backup/repository/repository.ts'
 import { type BackupRetentionPolicy, selectBackupsToPrune } from '../../backup/retention.ts'
 import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
+import { backoffMs, sleep } from '../../base/timing.ts'
 import { ClientError } from '../../sdk/kafka/client-error.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_USAGE, messageOf } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { openCluster } from '../common/connection/cli-session.ts'
-import type { HttpOption } from '../common/http/broker-http-client.ts'
+import type { HttpOptions } from '../common/http/broker-http-client.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
+import type { Output } from '../common/io/output.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { backupToJson, formatBackupAge, formatBackupSummary, formatPartialWarning } from './backup-format.ts'
 import {
@@ -33,7 +35,11 @@ import {
   withRetentionOptions,
 } from './retention-options.ts'
 
-interface BackupScheduleOptions extends RepositoryAccessOptions, HttpOption, RetentionOptions, PartialOption {
+interface BackupScheduleOptions
+  extends RepositoryAccessOptions,
+    HttpOptions,
+    RetentionOptions,
+    PartialOption {
   readonly every: number
   readonly rate?: number
   readonly metrics?: string
@@ -58,7 +64,8 @@ const RETRY_DELAY_MS_MAX = 10_000
 /** Creates backups at an interval until stopped, and retries through broker and repository outages. */
 class BackupScheduler {
   readonly #io: Io
-  readonly #json: boolean
+  readonly #output: Output
+  readonly #stopped: AbortSignal
   readonly #store: ObjectStore
   readonly #options: BackupScheduleOptions
   readonly #policy: BackupRetentionPolicy
@@ -73,30 +80,29 @@ class BackupScheduler {
   #failureCount = 0
   #hasSucceeded = false
   #lastPruneMs = Number.NEGATIVE_INFINITY
-  #isStopped = false
-  #wake: () => void = () => {}
 
-  constructor(io: Io, json: boolean, store: ObjectStore, options: BackupScheduleOptions) {
+  constructor(
+    { io, output, interruptSignal }: CommandContext,
+    store: ObjectStore,
+    options: BackupScheduleOptions,
+  ) {
     this.#io = io
-    this.#json = json
+    this.#output = output
+    this.#stopped = interruptSignal()
     this.#store = store
     this.#options = options
     this.#policy = hasRetentionOptions(options) ? retentionPolicyFromOptions(options) : DEFAULT_RETENTION
   }
 
-  stop(): void {
-    this.#isStopped = true
-    this.#wake()
-  }
-
   async run(): Promise<void> {
     const { environment } = this.#io
     try {
-      while (!this.#isStopped) {
+      while (!this.#stopped.aborted) {
         const startMs = environment.monotonicMs()
         const pauseMs = await this.#attemptBackup()
         await this.#writeMetrics()
-        await this.#sleep(startMs + pauseMs - environment.monotonicMs())
+        const delayMs = startMs + pauseMs - environment.monotonicMs()
+        if (delayMs > 0) await sleep(environment, delayMs, this.#stopped)
       }
     } finally {
       await this.#lock?.release()
@@ -116,8 +122,7 @@ class BackupScheduler {
       this.#behindCount = backup.behindCount
       this.#hasSucceeded = true
       this.#failureCount = 0
-      if (this.#json) await this.#io.out(`${JSON.stringify(backupToJson(backup))}\n`)
-      else this.#io.log(formatBackupSummary(backup))
+      await this.#output.status(backupToJson(backup), formatBackupSummary(backup))
       const warning = formatPartialWarning(backup)
       if (warning !== null) this.#io.log(warning)
       if (environment.monotonicMs() - this.#lastPruneMs >= PRUNE_INTERVAL_MS) await this.#prune(repository)
@@ -128,7 +133,7 @@ class BackupScheduler {
       const error = translateBackupError(caught)
       if (!(error instanceof CliError || error instanceof ClientError)) throw error
       if (!this.#hasSucceeded && isPermanentError(error)) throw error
-      const pauseMs = Math.min(RETRY_DELAY_MS_MAX, RETRY_DELAY_MS * 2 ** this.#failureCount)
+      const pauseMs = backoffMs(this.#failureCount, RETRY_DELAY_MS, RETRY_DELAY_MS_MAX)
       this.#failureCount++
       this.#io.log(
         `backup failed and will be retried: ${error.message}; ${formatBackupAge(this.#lastBackupMs, environment.wallMs())}`,
@@ -143,7 +148,12 @@ class BackupScheduler {
       this.#lock = null
       this.#repository = null
       // Wait indefinitely: this process may be a standby that takes over when another scheduler stops.
-      this.#lock = await lockStore(this.#io, this.#store, Number.POSITIVE_INFINITY, () => this.#isStopped)
+      this.#lock = await lockStore(
+        this.#io,
+        this.#store,
+        Number.POSITIVE_INFINITY,
+        () => this.#stopped.aborted,
+      )
     }
     if (this.#repository !== null) return this.#repository
     const repository = await openRepository(this.#io, this.#store, this.#options, true)
@@ -203,21 +213,8 @@ class BackupScheduler {
       await writeFile(`${metrics}.tmp`, `${lines.join('\n')}\n`)
       await rename(`${metrics}.tmp`, metrics)
     } catch (error) {
-      this.#io.log(
-        `cannot write the metrics file ${metrics}: ${error instanceof Error ? error.message : String(error)}`,
-      )
+      this.#io.log(`cannot write the metrics file ${metrics}: ${messageOf(error)}`)
     }
-  }
-
-  async #sleep(delayMs: number): Promise<void> {
-    if (this.#isStopped || delayMs <= 0) return
-    await new Promise<void>((resolve) => {
-      const timer = this.#io.environment.setTimer(delayMs, resolve)
-      this.#wake = () => {
-        timer.cancel()
-        resolve()
-      }
-    })
   }
 }
 
@@ -232,10 +229,11 @@ function isPermanentError(error: CliError | ClientError): boolean {
 
 /** Implements `backup schedule`: creates and prunes backups periodically until interrupted. */
 async function backupSchedule(
-  { io, json }: CommandContext,
+  context: CommandContext,
   location: string,
   options: BackupScheduleOptions,
-): Promise<number> {
+): Promise<void> {
+  const { io } = context
   io.lowerPriority()
   return withStore(io, location, options, async (store) => {
     // A standby must report a wrong key now, not when it takes over.
@@ -243,14 +241,7 @@ async function backupSchedule(
       const translated = translateBackupError(error)
       if (!(translated instanceof CliError) || isPermanentError(translated)) throw translated
     })
-    const scheduler = new BackupScheduler(io, json, store, options)
-    const unsubscribe = io.onInterrupt(() => scheduler.stop())
-    try {
-      await scheduler.run()
-      return EXIT_OK
-    } finally {
-      unsubscribe()
-    }
+    await new BackupScheduler(context, store, options).run()
   })
 }
 

@@ -1,17 +1,17 @@
 import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
 import { Consumer } from '../../sdk/kafka/consumer.ts'
-import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
 import { Producer } from '../../sdk/kafka/producer.ts'
 import { createTopic, deleteTopic, findOrAutoCreateTopic, findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
+import { acksOption } from '../common/acks-option.ts'
 import { EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
-import { renderTable } from '../common/io/table.ts'
+import { formatBytes } from '../common/io/format-quantities.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
+import { listTopicPartitions, offsetsAt } from '../common/names/resolve-partitions.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { RateThrottle } from '../common/rate-throttle.ts'
-import { acksOption } from '../records/produce-command.ts'
 import { LatencySamples } from './latency-samples.ts'
 
 /** The options of `bench`. */
@@ -46,7 +46,7 @@ const POLL_TIMEOUT_MS = 500
 
 /** Implements `bench`: produces records to a topic, consumes them, and prints throughput and latency. */
 async function bench(session: CliSession, options: BenchOptions): Promise<number> {
-  const { io, json, cluster } = session
+  const { io, json, output, cluster } = session
   const topic = options.topic ?? `millrace-bench-${io.environment.randomBytes(6).toString('hex')}`
   let stopped = false
   const unsubscribe = io.onInterrupt(() => {
@@ -67,16 +67,12 @@ async function bench(session: CliSession, options: BenchOptions): Promise<number
   } finally {
     unsubscribe()
     if (options.topic === undefined && options.keep !== true) await deleteTopic(cluster, topic)
-    else if (!json) io.log(`the benchmark records are in topic ${topic}`)
+    else output.info(`the benchmark records are in topic ${topic}`)
   }
 }
 
 async function fetchEndOffsets({ cluster }: CliSession, topic: string): Promise<Map<string, number>> {
-  const { partitions } = await findTopic(cluster, topic)
-  return resolveOffsets(
-    cluster,
-    partitions.map(({ index }) => ({ topic, partition: index, start: { kind: 'latest' as const } })),
-  )
+  return offsetsAt(cluster, await listTopicPartitions(cluster, topic), { kind: 'latest' })
 }
 
 async function produceLoad(
@@ -181,32 +177,30 @@ async function consumeLoad(
   return { phase: 'consume', records, seconds, bytes, latencies: null }
 }
 
-async function printJsonResult({ io, json }: CliSession, result: PhaseResult): Promise<void> {
+async function printJsonResult({ json, output }: CliSession, result: PhaseResult): Promise<void> {
   if (!json) return
   const { phase, records, seconds, bytes, latencies } = result
   const [p50, p95, p99, p999, max] = latencies ?? []
   const rates = { recordsPerSecond: records / seconds, megabytesPerSecond: bytes / seconds / 1e6 }
   const percentiles = latencies === null ? {} : { latencyMs: { p50, p95, p99, p999, max } }
-  await io.out(`${JSON.stringify({ phase, records, seconds, bytes, ...rates, ...percentiles })}\n`)
+  await output.json({ phase, records, seconds, bytes, ...rates, ...percentiles })
 }
 
-function formatResults({ io }: CliSession, options: BenchOptions, results: readonly PhaseResult[]): string {
+function formatResults(session: CliSession, options: BenchOptions, results: readonly PhaseResult[]): string {
+  const { output } = session
   const acks = options.acks === -1 ? 'all' : String(options.acks)
   const title = `${options.records} records of ${formatBytes(options.recordBytes)}, acks ${acks}, compression ${options.compression}\n`
-  const columns = [
-    { title: '' },
-    ...['RECORDS/S', 'MB/S', 'P50 MS', 'P95 MS', 'P99 MS', 'P99.9 MS', 'MAX MS'].map((name) => ({
+  const table = output.formatTable(results, [
+    { title: '', value: ({ phase }) => phase },
+    { title: 'RECORDS/S', numeric: true, value: ({ records, seconds }) => Math.round(records / seconds) },
+    { title: 'MB/S', numeric: true, value: ({ bytes, seconds }) => (bytes / seconds / 1e6).toFixed(1) },
+    ...['P50 MS', 'P95 MS', 'P99 MS', 'P99.9 MS', 'MAX MS'].map((name, index) => ({
       title: name,
       numeric: true,
+      value: ({ latencies }: PhaseResult) => latencies?.[index]?.toFixed(1),
     })),
-  ]
-  const rows = results.map(({ phase, records, seconds, bytes, latencies }) => [
-    phase,
-    Math.round(records / seconds),
-    (bytes / seconds / 1e6).toFixed(1),
-    ...PERCENTILES.map((_, index) => latencies?.[index]?.toFixed(1) ?? '-'),
   ])
-  return title + renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour })
+  return title + table
 }
 
 /** Registers the `bench` command. */
@@ -217,9 +211,7 @@ export function addBenchCommand(program: CliCommand): void {
     .option('--records <count>', 'number of records to produce', parseCount, 100_000)
     .option('--record-bytes <count>', 'size of each record in bytes', parseCount, 1_024)
     .option('--partitions <count>', 'number of partitions in the temporary topic', parseCount, 1)
-    .addOption(
-      acksOption('acknowledgments to wait for: a majority of the replicas, the leader only, or none'),
-    )
+    .addOption(acksOption())
     .choiceOption('--compression <codec>', 'compression codec', COMPRESSIONS, 'none')
     .option(
       '--rate <count>',

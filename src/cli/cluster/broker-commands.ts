@@ -1,6 +1,5 @@
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
-import { ClientError } from '../../sdk/kafka/client-error.ts'
 import {
   type BrokerDescription,
   describeBrokers,
@@ -10,11 +9,10 @@ import {
   unregisterBroker,
 } from '../../sdk/kafka/cluster-admin.ts'
 import { listTopics } from '../../sdk/kafka/topic-admin.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import type { CliSession } from '../common/connection/cli-session.ts'
-import { formatBytes } from '../common/io/progress-bar.ts'
-import { renderTable } from '../common/io/table.ts'
+import { type CliSession, ignoreClientError } from '../common/connection/cli-session.ts'
+import { formatBytes } from '../common/io/format-quantities.ts'
+import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import { parseNonNegative } from '../common/option-parsers.ts'
 import { addBrokerLifecycleCommands } from './broker-lifecycle-commands.ts'
 
@@ -31,74 +29,38 @@ interface BrokerSummary extends BrokerDescription {
 }
 
 /** Implements `broker list`: prints one line per broker. */
-async function brokerList(session: CliSession): Promise<number> {
-  const { io, json } = session
-  const brokers = await fetchBrokerSummaries(session)
-  if (json) {
-    for (const broker of brokers) await io.out(`${JSON.stringify(toJson(broker))}\n`)
-    return EXIT_OK
-  }
-  const rows = brokers.map((broker) => [
-    broker.brokerId,
-    `${broker.host}:${broker.port}`,
-    broker.rack ?? '-',
-    broker.leaderCount,
-    broker.replicas,
-    broker.inSync,
-    formatRoles(broker),
-  ])
-  const columns = [
-    { title: 'BROKER', numeric: true },
-    { title: 'ADDRESS', name: true },
-    { title: 'RACK' },
-    { title: 'LEADERS', numeric: true },
-    { title: 'REPLICAS', numeric: true },
-    { title: 'IN SYNC', numeric: true },
-    { title: 'ROLE' },
-  ]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+async function brokerList(session: CliSession): Promise<void> {
+  const { output } = session
+  await output.list(await fetchBrokerSummaries(session), {
+    toJson,
+    columns: [
+      { title: 'BROKER', numeric: true, value: (broker) => broker.brokerId },
+      { title: 'ADDRESS', name: true, value: (broker) => `${broker.host}:${broker.port}` },
+      { title: 'RACK', value: (broker) => broker.rack },
+      { title: 'LEADERS', numeric: true, value: (broker) => broker.leaderCount },
+      { title: 'REPLICAS', numeric: true, value: (broker) => broker.replicas },
+      { title: 'IN SYNC', numeric: true, value: (broker) => broker.inSync },
+      { title: 'ROLE', value: formatRoles },
+    ],
+  })
 }
 
 /**
  * Implements `broker describe`: prints the details and log directories of the given brokers, or of all
  * brokers.
  */
-async function brokerDescribe(session: CliSession, ids: readonly string[]): Promise<number> {
-  const { io, json } = session
+async function brokerDescribe(session: CliSession, ids: readonly string[]): Promise<void> {
+  const { output, cluster } = session
   const brokers = await fetchBrokerSummaries(session)
-  const selectedIds = ids.length === 0 ? brokers.map(({ brokerId }) => brokerId) : ids.map(parseNonNegative)
-  const missing = selectedIds.find((id) => !brokers.some(({ brokerId }) => brokerId === id))
-  if (missing !== undefined)
-    throw new CliError(
-      `broker ${missing} does not exist (broker IDs in this cluster: ${brokers.map(({ brokerId }) => brokerId).join(', ')})`,
-      EXIT_NOT_FOUND,
-    )
+  const brokerIds = brokers.map(({ brokerId }) => brokerId)
+  const selectedIds = ids.length === 0 ? brokerIds : ids.map(parseNonNegative)
+  for (const id of selectedIds) checkBrokerExists(brokerIds, id)
   for (const broker of brokers.filter(({ brokerId }) => selectedIds.includes(brokerId))) {
-    const directories = await fetchLogDirectories(session, broker)
-    if (json) {
-      const list = directories?.map(({ path, totalBytes, usableBytes }) => ({
-        path,
-        totalBytes,
-        usableBytes,
-      }))
-      await io.out(`${JSON.stringify({ ...toJson(broker), directories: list ?? null })}\n`)
-    } else await io.out(formatBroker(broker, directories))
-  }
-  return EXIT_OK
-}
-
-/** Returns a broker's log directories, or null if the broker is fenced or the request fails. */
-async function fetchLogDirectories(
-  { cluster }: CliSession,
-  broker: BrokerSummary,
-): Promise<LogDirectory[] | null> {
-  if (broker.fenced) return null
-  try {
-    return await describeLogDirectories(cluster, broker.brokerId)
-  } catch (error) {
-    if (error instanceof ClientError) return null
-    throw error
+    const directories = broker.fenced
+      ? null
+      : await describeLogDirectories(cluster, broker.brokerId).catch(ignoreClientError)
+    const list = directories?.map(({ path, totalBytes, usableBytes }) => ({ path, totalBytes, usableBytes }))
+    await output.data({ ...toJson(broker), directories: list ?? null }, formatBroker(broker, directories))
   }
 }
 
@@ -116,7 +78,7 @@ function formatBroker(broker: BrokerSummary, directories: readonly LogDirectory[
     `  replicas  ${replicas} (${inSync} in sync, leader of ${leaderCount})`,
     ...(directoryLines ?? ['  data      unknown (the broker did not respond)']),
   ]
-  return `${lines.join('\n')}\n`
+  return lines.join('\n')
 }
 
 function formatRoles({ controller, voter, fenced, state }: BrokerSummary): string {
@@ -138,7 +100,9 @@ async function fetchBrokerSummaries({ cluster }: CliSession): Promise<BrokerSumm
     listTopics(cluster),
     describeBrokerStates(cluster),
   ])
-  const voters = brokers.some(({ controller }) => controller) ? await votersOrNull(cluster) : null
+  const voters = brokers.some(({ controller }) => controller)
+    ? await describeMetadataVoters(cluster).catch(ignoreClientError)
+    : null
   const countsByBroker = new Map(
     brokers.map(({ brokerId }) => [brokerId, { leaderCount: 0, replicas: 0, inSync: 0 }]),
   )
@@ -163,19 +127,10 @@ async function fetchBrokerSummaries({ cluster }: CliSession): Promise<BrokerSumm
   })
 }
 
-function votersOrNull(cluster: CliSession['cluster']): Promise<readonly number[] | null> {
-  return describeMetadataVoters(cluster).catch((error: unknown) => {
-    if (error instanceof ClientError) return null
-    throw error
-  })
-}
-
 /** Implements `broker unregister`: removes a permanently stopped broker from the cluster metadata. */
-async function brokerUnregister({ io, json, cluster }: CliSession, id: number): Promise<number> {
+async function brokerUnregister({ output, cluster }: CliSession, id: number): Promise<void> {
   await unregisterBroker(cluster, id)
-  if (json) await io.out(`${JSON.stringify({ broker: id, unregistered: true })}\n`)
-  else io.log(`unregistered broker ${id}`)
-  return EXIT_OK
+  await output.status({ broker: id, unregistered: true }, `unregistered broker ${id}`)
 }
 
 /** Registers the `broker` command and its subcommands. */

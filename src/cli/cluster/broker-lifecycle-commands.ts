@@ -1,7 +1,7 @@
+import { sleep } from '../../base/timing.ts'
 import { planRebalance } from '../../broker/metadata/rebalance-plan.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { alterBrokerState, describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
-import { ClientError } from '../../sdk/kafka/client-error.ts'
 import {
   type BrokerDescription,
   describeBrokers,
@@ -14,11 +14,12 @@ import {
   listOngoingReassignments,
   reassign,
 } from '../../sdk/kafka/reassignments.ts'
-import { delay } from '../../sdk/kafka/retry.ts'
-import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import type { CliSession } from '../common/connection/cli-session.ts'
-import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
+import { type CliSession, ignoreClientError } from '../common/connection/cli-session.ts'
+import { formatBytes } from '../common/io/format-quantities.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
+import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import {
   formatPartitions,
   listAllPartitions,
@@ -65,10 +66,9 @@ async function findBroker(
   id: number,
 ): Promise<{ readonly broker: BrokerDescription; readonly brokers: readonly BrokerDescription[] }> {
   const { brokers } = await cluster.withRetries({}, () => describeBrokers(cluster))
-  const broker = brokers.find(({ brokerId }) => brokerId === id)
-  if (broker !== undefined) return { broker, brokers }
-  const ids = brokers.map(({ brokerId }) => brokerId).join(', ')
-  throw new CliError(`broker ${id} does not exist (broker IDs in this cluster: ${ids})`, EXIT_NOT_FOUND)
+  const ids = brokers.map(({ brokerId }) => brokerId)
+  checkBrokerExists(ids, id)
+  return { broker: brokers[ids.indexOf(id)]!, brokers }
 }
 
 /** Returns a broker and the active brokers that can take over from it. Throws CliError if there are none. */
@@ -84,10 +84,7 @@ async function findSuccessors(
     .filter(({ brokerId, fenced }) => brokerId !== id && !fenced && !states.has(brokerId))
     .map(({ brokerId }) => brokerId)
   if (successors.length === 0)
-    throw new CliError(
-      `no other active broker can take over from broker ${id}: start another broker first`,
-      EXIT_FAILED,
-    )
+    throw new CliError(`no other active broker can take over from broker ${id}: start another broker first`)
   return { broker, successors }
 }
 
@@ -102,7 +99,6 @@ async function checkDrainable(
   if (fenced && leaderless.length > 0)
     throw new CliError(
       `${partitionNames(leaderless)} cannot move without a leader, so nothing was changed: start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'`,
-      EXIT_FAILED,
     )
   const moves = await listOngoingReassignments(session.cluster)
   const stuck = partitions.filter((partition) => {
@@ -112,17 +108,17 @@ async function checkDrainable(
   if (stuck.length > 0)
     throw new CliError(
       `no other broker can take the replicas of ${partitionNames(stuck)}, so nothing was changed: add a broker first, or lower the replication factor with 'millrace partition move'`,
-      EXIT_FAILED,
     )
 }
 
 /** Warns if removing a broker leaves too few racks to survive a rack failure. */
 async function warnAboutRacks(session: CliSession, id: number): Promise<void> {
+  const { io } = session
   const { brokers } = await findBroker(session, id)
   const racksOf = (subset: readonly BrokerDescription[]) => new Set(subset.flatMap(({ rack }) => rack ?? []))
   const remaining = racksOf(brokers.filter(({ brokerId }) => brokerId !== id))
   if (racksOf(brokers).size >= RACKS_MIN && remaining.size < RACKS_MIN)
-    session.io.log(
+    io.log(
       `warning: without broker ${id}, only racks ${[...remaining].join(' and ')} remain, and the loss of one rack can stop the cluster`,
     )
 }
@@ -145,7 +141,6 @@ async function waitWithUndoHint(session: CliSession, id: number, wait: () => Pro
     const undo = brokerState === 'maintenance' ? `maintenance ${id} --disable` : `drain ${id} --cancel`
     throw new CliError(
       `${(error as CliError).message}. Broker ${id} remains in the ${brokerState} state: to undo that, run 'millrace broker ${undo}'`,
-      EXIT_FAILED,
     )
   }
 }
@@ -158,28 +153,23 @@ async function brokerMaintenance(
   session: CliSession,
   id: number,
   options: StateChangeOptions,
-): Promise<number> {
+): Promise<void> {
+  const { output } = session
   const waitMs = parseWaitMs(options.wait)
   const previousState = (await describeBrokerStates(session.cluster)).get(id)
   if (previousState === 'draining' || previousState === 'leaving')
     throw new CliError(
       `cannot change maintenance mode while broker ${id} is ${previousState}: run 'millrace broker drain ${id} --cancel' first`,
-      EXIT_FAILED,
     )
   if (options.disable === true) {
-    const exitCode = await reactivateBroker(
-      session,
-      id,
-      'is out of maintenance mode and can lead partitions again',
-    )
-    await restoreLeadership(session, id)
-    return exitCode
+    await reactivateBroker(session, id, 'is out of maintenance mode and can lead partitions again')
+    return restoreLeadership(session, id)
   }
   await findSuccessors(session, id)
   await alterBrokerState(session.cluster, id, 'maintenance')
   const unreplicated = (await replicasOn(session, id)).filter(({ replicas }) => replicas.length === 1)
-  if (unreplicated.length > 0 && !session.json)
-    session.io.log(
+  if (unreplicated.length > 0)
+    output.info(
       `broker ${id} remains the leader of partitions that have no other replica: ${partitionNames(unreplicated)}`,
     )
   const listLedPartitions = async (): Promise<readonly ResolvedPartition[]> =>
@@ -188,10 +178,8 @@ async function brokerMaintenance(
     await waitWithUndoHint(session, id, () =>
       waitUntilEmpty(session, waitMs, 'transferring leadership', listLedPartitions),
     )
-  return printState(
-    session,
-    id,
-    'maintenance',
+  return output.status(
+    { broker: id, state: 'maintenance' },
     `broker ${id} is in maintenance mode: other brokers take over as leaders until you run 'millrace broker maintenance ${id} --disable'`,
   )
 }
@@ -202,13 +190,13 @@ async function brokerDrain(
   id: number,
   brokerState: BrokerState,
   options: StateChangeOptions,
-): Promise<number> {
-  const { cluster } = session
+): Promise<void> {
+  const { json, output, cluster } = session
   const waitMs = parseWaitMs(options.wait)
   if (options.cancel === true) {
     if (waitMs !== null || options.dryRun === true)
-      throw new CliError('--cancel cannot be used with --wait or --dry-run', EXIT_USAGE)
-    const exitCode = await reactivateBroker(
+      throw usageError('--cancel cannot be used with --wait or --dry-run')
+    await reactivateBroker(
       session,
       id,
       'is active again and keeps its remaining replicas; it is no longer being drained',
@@ -219,19 +207,17 @@ async function brokerDrain(
         cluster,
         leaving.map((move) => ({ ...move, replicas: null })),
       )
-    return exitCode
+    return
   }
   if (brokerState === 'leaving' && !(await isMember(session, id)))
-    return printState(
-      session,
-      id,
-      'removed',
+    return output.status(
+      { broker: id, state: 'removed' },
       `broker ${id} is not in the cluster; it may have been removed already`,
     )
   const { broker, successors } = await findSuccessors(session, id)
   const { fenced } = broker
   await checkDrainable(session, broker, successors)
-  if (!session.json) await warnAboutRacks(session, id)
+  if (!json) await warnAboutRacks(session, id)
   if (options.dryRun === true) return printDrainEstimate(session, id, fenced)
   await alterBrokerState(cluster, id, brokerState)
   if (waitMs !== null)
@@ -246,7 +232,7 @@ async function brokerDrain(
         : 'once it is drained and you stop it, the cluster unregisters it in about 10 seconds'
       : 'pass --cancel to return it to service'
   const state = waitMs === null ? 'is moving its replicas to other brokers' : 'has no replicas left'
-  return printState(session, id, brokerState, `broker ${id} ${state}: ${next}`)
+  return output.status({ broker: id, state: brokerState }, `broker ${id} ${state}: ${next}`)
 }
 
 /**
@@ -259,9 +245,8 @@ async function waitForVoterRemoval({ cluster, io: { environment } }: CliSession,
     if (environment.monotonicMs() > deadlineMs)
       throw new CliError(
         `broker ${id} is still a voter in the metadata quorum, and no other broker has replaced it: do not stop it yet`,
-        EXIT_FAILED,
       )
-    await delay(environment, POLL_INTERVAL_MS)
+    await sleep(environment, POLL_INTERVAL_MS)
   }
 }
 
@@ -279,22 +264,14 @@ async function restoreLeadership(session: CliSession, id: number): Promise<void>
     .filter(({ replicas, leaderId }) => replicas[0] === id && leaderId !== id)
     .map(({ topic, index }) => ({ topic, partition: index }))
   if (partitions.length === 0) return
-  await electLeaders(session.cluster, partitions, 'preferred').catch((error: unknown) => {
-    if (!(error instanceof ClientError)) throw error
-  })
+  await electLeaders(session.cluster, partitions, 'preferred').catch(ignoreClientError)
 }
 
-async function reactivateBroker(session: CliSession, id: number, message: string): Promise<number> {
+async function reactivateBroker(session: CliSession, id: number, message: string): Promise<void> {
+  const { output } = session
   await findBroker(session, id)
   await alterBrokerState(session.cluster, id, null)
-  return printState(session, id, 'active', `broker ${id} ${message}`)
-}
-
-async function printState(session: CliSession, id: number, state: string, text: string): Promise<number> {
-  const { io, json } = session
-  if (json) await io.out(`${JSON.stringify({ broker: id, state })}\n`)
-  else io.log(text)
-  return EXIT_OK
+  return output.status({ broker: id, state: 'active' }, `broker ${id} ${message}`)
 }
 
 async function replicasOn(session: CliSession, id: number): Promise<readonly ResolvedPartition[]> {
@@ -302,17 +279,15 @@ async function replicasOn(session: CliSession, id: number): Promise<readonly Res
 }
 
 /** Prints how many replicas and bytes a drain would move off a broker. */
-async function printDrainEstimate(session: CliSession, id: number, isFenced: boolean): Promise<number> {
-  const { io, json, cluster } = session
+async function printDrainEstimate(session: CliSession, id: number, isFenced: boolean): Promise<void> {
+  const { output, cluster } = session
   const partitions = await replicasOn(session, id)
   const directories = isFenced ? [] : await describeLogDirectories(cluster, id)
   const bytes = directories.flatMap(({ logs }) => logs).reduce((sum, log) => sum + log.bytes, 0)
-  if (json) await io.out(`${JSON.stringify({ broker: id, replicas: partitions.length, bytes })}\n`)
-  else
-    io.log(
-      `dry run: ${partitions.length} replicas (${formatBytes(bytes)}) would move from broker ${id} to other brokers`,
-    )
-  return EXIT_OK
+  await output.status(
+    { broker: id, replicas: partitions.length, bytes },
+    `dry run: ${partitions.length} replicas (${formatBytes(bytes)}) would move from broker ${id} to other brokers`,
+  )
 }
 
 /** Explains why partitions are still on a broker, so that the user can decide whether to keep waiting. */
@@ -349,7 +324,7 @@ async function waitUntilEmpty(
     for (
       let total = 0, lastActiveMs = environment.monotonicMs();
       ;
-      await delay(environment, POLL_INTERVAL_MS)
+      await sleep(environment, POLL_INTERVAL_MS)
     ) {
       const partitions = await listRemaining()
       if (partitions.length === 0) return
@@ -363,19 +338,14 @@ async function waitUntilEmpty(
       if (moves.length > 0) lastActiveMs = nowMs
       const isStuck = drainingId !== null && nowMs - lastActiveMs > DRAIN_STALL_MS
       if (isStuck && !(await describeBrokerStates(cluster)).has(drainingId))
-        throw new CliError(
-          `the drain was cancelled by another client: broker ${drainingId} keeps ${names}`,
-          EXIT_FAILED,
-        )
+        throw new CliError(`the drain was cancelled by another client: broker ${drainingId} keeps ${names}`)
       if (isStuck)
         throw new CliError(
           `no other broker can take the replicas of ${names}: add a broker and the drain resumes, or lower the replication factor with 'millrace partition move'`,
-          EXIT_FAILED,
         )
       if (isStopped || nowMs + POLL_INTERVAL_MS > deadlineMs)
         throw new CliError(
           `stopped waiting, and the broker still has ${names}. ${explainRemaining(partitions, drainingId !== null && moves.length === 0)}`,
-          EXIT_FAILED,
         )
       const fractions = io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, moves)
       const doneCount = total - partitions.length
@@ -393,6 +363,7 @@ async function waitUntilEmpty(
  * cluster.
  */
 async function brokerAdd(session: CliSession, id: number, options: AddOptions): Promise<number> {
+  const { output } = session
   const waitMs = parseWaitMs(options.wait)
   const shouldApply = options.dryRun !== true
   if (!(await isMember(session, id)))
@@ -401,8 +372,8 @@ async function brokerAdd(session: CliSession, id: number, options: AddOptions): 
   const { brokers, partitions } = await fetchBalanceInput(session)
   const candidates = brokers.map((broker) => (broker.id === id ? { ...broker, isEligible: true } : broker))
   const plan = planRebalance(candidates, partitions, id)
-  if (plan.length === 0 && !session.json)
-    session.io.log(`nothing to move: broker ${id} already has, or is receiving, its share of replicas`)
+  if (plan.length === 0)
+    output.info(`nothing to move: broker ${id} already has, or is receiving, its share of replicas`)
   const exitCode = await applyBalancePlan(session, plan, shouldApply, options.throttle)
   if (exitCode !== EXIT_OK || !shouldApply || waitMs === null) return exitCode
   return waitForRebalance(session, plan, waitMs, options.throttle)

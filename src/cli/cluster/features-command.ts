@@ -1,10 +1,8 @@
 import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
 import { alterConfigs, describeConfigs } from '../../sdk/kafka/config-admin.ts'
 import { describeFeatures, type FeatureDescription, upgradeFeatures } from '../../sdk/kafka/feature-admin.ts'
-import { EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
 
 /** The displayed state of a feature that is already at the highest level that any broker supports. */
 export const FEATURE_FINALIZED = 'finalized'
@@ -24,21 +22,20 @@ interface FeaturesOptions {
  * finalizes new levels.
  */
 async function clusterFeatures(
-  { io, json, cluster }: CliSession,
+  { io, json, output, cluster }: CliSession,
   { upgrade = false, hold }: FeaturesOptions,
-): Promise<number> {
+): Promise<void> {
   if (hold !== undefined) {
     await alterConfigs(
       cluster,
       { kind: 'broker', name: '' },
       new Map([[AUTO_ACTIVATION_CONFIG, hold ? 'false' : null]]),
     )
-    if (!json)
-      io.log(
-        hold
-          ? "automatic finalization is off: after a rolling upgrade, finalize new feature levels with 'millrace cluster features --upgrade'"
-          : 'new feature levels will be finalized automatically one day after all brokers support them; you cannot downgrade afterwards',
-      )
+    output.info(
+      hold
+        ? "automatic finalization is off: after a rolling upgrade, finalize new feature levels with 'millrace cluster features --upgrade'"
+        : 'new feature levels will be finalized automatically one day after all brokers support them; you cannot downgrade afterwards',
+    )
   }
   const { brokers } = await describeBrokers(cluster)
   let features = await describeFeatures(cluster, brokers)
@@ -51,18 +48,21 @@ async function clusterFeatures(
     features = await describeFeatures(cluster, brokers)
   }
   if (json) {
-    for (const feature of features) await io.out(`${JSON.stringify(featureToJson(feature))}\n`)
-    return EXIT_OK
+    for (const feature of features) await output.json(featureToJson(feature))
+    return
   }
-  const rows = features.map((entry) => [entry.feature, entry.level, describeFeatureState(entry)])
-  const columns = [{ title: 'FEATURE' }, { title: 'LEVEL', numeric: true }, { title: 'STATE' }]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+  await io.out(
+    output.formatTable(features, [
+      { title: 'FEATURE', value: (entry) => entry.feature },
+      { title: 'LEVEL', numeric: true, value: (entry) => entry.level },
+      { title: 'STATE', value: describeFeatureState },
+    ]),
+  )
   const [automatic] = await describeConfigs(cluster, { kind: 'broker', name: '' }, [AUTO_ACTIVATION_CONFIG])
   if (hold === undefined && automatic?.value === 'false')
     io.log(
       "automatic finalization is off: finalize new feature levels with 'millrace cluster features --upgrade', or turn it back on with --no-hold",
     )
-  return EXIT_OK
 }
 
 /** Converts a feature's levels to `--json` output. */

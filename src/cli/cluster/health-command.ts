@@ -1,3 +1,4 @@
+import { sleep } from '../../base/timing.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { ClientError } from '../../sdk/kafka/client-error.ts'
 import {
@@ -5,16 +6,15 @@ import {
   checkClusterHealth,
   type UnwritableDisk,
 } from '../../sdk/kafka/cluster-health.ts'
-import { delay } from '../../sdk/kafka/retry.ts'
 import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
-import { CliError, EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { openCluster } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
 import { formatPartitions } from '../common/names/resolve-partitions.ts'
 import { parseCount } from '../common/option-parsers.ts'
-import { parseDuration } from '../common/time-arguments.ts'
+import { parseDurationOption } from '../common/time-arguments.ts'
 import { describeFeatureState, featureToJson } from './features-command.ts'
 
 const POLL_INTERVAL_MS = 250
@@ -31,29 +31,23 @@ interface HealthOptions {
  * timeout expires.
  */
 async function clusterHealthCheck(context: CommandContext, options: HealthOptions): Promise<number> {
-  const { io } = context
-  const waitMs = options.wait === undefined ? 0 : parseDuration(options.wait)
-  if (waitMs === null)
-    throw new CliError(`invalid --wait '${options.wait}': expected a duration such as 30s`, EXIT_USAGE)
+  const { io, interruptSignal } = context
+  const waitMs = parseDurationOption('--wait', options.wait, '30s') ?? 0
   const { environment } = io
   const brokersMin = options.brokers ?? 1
   const deadlineMs = environment.monotonicMs() + waitMs
-  let stopped = false
-  const unsubscribe = io.onInterrupt(() => {
-    stopped = true
-  })
+  const interrupted = interruptSignal()
   try {
     for (;;) {
       const result = await fetchHealth(io)
-      const isLastAttempt = stopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs
+      const isLastAttempt = interrupted.aborted || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs
       if (isLastAttempt && result instanceof Error) throw result
       if (!(result instanceof Error) && (isLastAttempt || isHealthy(result, brokersMin)))
         return await printHealth(context, result, brokersMin)
       io.setStatus('waiting for the cluster')
-      await delay(environment, POLL_INTERVAL_MS)
+      await sleep(environment, POLL_INTERVAL_MS)
     }
   } finally {
-    unsubscribe()
     io.setStatus('')
   }
 }
@@ -103,12 +97,12 @@ function liveBrokerCount({ brokers, fenced, unreachable }: ClusterHealth): numbe
 }
 
 async function printHealth(
-  { io, json }: CommandContext,
+  { io, json, output }: CommandContext,
   health: ClusterHealth,
   brokersMin: number,
 ): Promise<number> {
   const healthy = isHealthy(health, brokersMin)
-  if (json) await io.out(`${JSON.stringify({ healthy, ...healthToJson(health) })}\n`)
+  if (json) await output.json({ healthy, ...healthToJson(health) })
   else {
     const { brokers, topics, partitions } = health
     const colour = healthy ? 32 : 31
@@ -128,7 +122,7 @@ function healthToJson(health: ClusterHealth): object {
     isolated,
     duplicateAddresses,
     disks: disks.map(({ brokerId, path, state }) => ({ brokerId, path, state })),
-    brokerStates: brokerStates.map(({ brokerId, state: brokerState }) => ({ brokerId, state: brokerState })),
+    brokerStates: brokerStates.map(({ brokerId, state }) => ({ brokerId, state })),
     reassigning,
     pendingFeatures: unfinalizedFeatures.map(featureToJson),
   }
@@ -164,9 +158,7 @@ function formatFindings(health: ClusterHealth, brokersMin: number): string[] {
 /** Returns one line for each ongoing operator action: maintenance, drain, decommission or reassignment. */
 function formatOngoingOperations({ brokerStates, reassigning }: ClusterHealth): string[] {
   return [
-    ...brokerStates.map(
-      ({ brokerId, state: brokerState }) => `broker ${brokerId} ${BROKER_STATE_MESSAGES[brokerState]}`,
-    ),
+    ...brokerStates.map(({ brokerId, state }) => `broker ${brokerId} ${BROKER_STATE_MESSAGES[state]}`),
     ...partitionFinding('partitions being reassigned', reassigning),
   ]
 }

@@ -1,10 +1,9 @@
 import { describeLogDirectories, type LogDirectory } from '../../sdk/kafka/cluster-admin.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
+import { CliError, EXIT_NOT_FOUND } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { formatBytes } from '../common/io/progress-bar.ts'
-import { renderTable, type TableColumn } from '../common/io/table.ts'
-import { checkBrokerExists } from '../common/names/check-broker-exists.ts'
+import { formatBytes } from '../common/io/format-quantities.ts'
+import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import { suggestNames } from '../common/names/name-suggestions.ts'
 import { collectStrings, parseNonNegative } from '../common/option-parsers.ts'
 
@@ -29,18 +28,18 @@ interface UsageRow {
 }
 
 /** Implements `cluster logdirs`: prints free disk space and log sizes, largest first. */
-async function clusterLogDirs(session: CliSession, options: LogDirsOptions): Promise<number> {
-  const { io, json, cluster } = session
-  if (options.broker !== undefined) checkBrokerExists(cluster, options.broker)
+async function clusterLogDirs(session: CliSession, options: LogDirsOptions): Promise<void> {
+  const { io, json, output, cluster } = session
+  if (options.broker !== undefined) checkBrokerExists(cluster.nodeIds, options.broker)
   const directories = await describeLogDirectories(cluster, options.broker ?? null)
   const rows = aggregateUsage(directories, options)
   const missing = options.topic?.find((topic) => !containsTopic(directories, topic))
-  if (json) for (const row of rows) await io.out(`${JSON.stringify(rowToJson(row, options.by))}\n`)
+  if (json) for (const row of rows) await output.json(rowToJson(row, options.by))
   else {
     for (const directory of directories) await io.out(`${formatDirectory(directory)}\n`)
     if (rows.length > 0) await io.out(`\n${formatTable(session, rows, options.by, directories.length)}`)
   }
-  if (missing === undefined) return EXIT_OK
+  if (missing === undefined) return
   const suggestion = await suggestNames(cluster, { kind: 'topic', name: missing })
   throw new CliError(
     `no log directory contains topic ${missing}${suggestion === null ? '' : `: ${suggestion}`}`,
@@ -87,31 +86,22 @@ function formatDirectory({ brokerId, path, totalBytes, usableBytes, logs }: LogD
 }
 
 function formatTable(
-  { io }: CliSession,
+  { output }: CliSession,
   rows: readonly UsageRow[],
   by: LogDirsLevel,
   directoryCount: number,
 ): string {
-  const columns: readonly (TableColumn & { value: (row: UsageRow) => string | number })[] = [
-    { title: 'BROKER', numeric: true, value: ({ broker }) => broker },
-    { title: 'DIRECTORY', value: ({ directory }) => directory },
-    { title: 'TOPIC', name: true, value: ({ topic }) => topic },
-    { title: 'PARTITION', numeric: true, value: ({ partition }) => partition },
-  ]
   // With a single directory, omit the broker and directory columns. Both are printed above the table.
   const level = LEVELS.indexOf(by)
   const isSingleDirectory = level >= LEVELS.indexOf('topic') && directoryCount === 1
-  const visibleColumns = columns.slice(isSingleDirectory ? LEVELS.indexOf('topic') : 0, level + 1)
-  const countColumns = by === 'partition' ? [] : [{ title: 'PARTITIONS', numeric: true }]
-  return renderTable(
-    [...visibleColumns, ...countColumns, { title: 'SIZE', numeric: true }],
-    rows.map((row) => [
-      ...visibleColumns.map(({ value }) => value(row)),
-      ...(by === 'partition' ? [] : [row.partitions]),
-      formatBytes(row.bytes),
-    ]),
-    { columns: io.columns, colour: io.stdoutColour },
-  )
+  return output.formatTable(rows, [
+    { title: 'BROKER', numeric: true, isHidden: isSingleDirectory, value: (row) => row.broker },
+    { title: 'DIRECTORY', isHidden: isSingleDirectory || by === 'broker', value: (row) => row.directory },
+    { title: 'TOPIC', name: true, isHidden: level < LEVELS.indexOf('topic'), value: (row) => row.topic },
+    { title: 'PARTITION', numeric: true, isHidden: by !== 'partition', value: (row) => row.partition },
+    { title: 'PARTITIONS', numeric: true, isHidden: by === 'partition', value: (row) => row.partitions },
+    { title: 'SIZE', numeric: true, value: (row) => formatBytes(row.bytes) },
+  ])
 }
 
 /** Registers the `cluster logdirs` command. */

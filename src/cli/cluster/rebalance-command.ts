@@ -1,12 +1,11 @@
 import { planRebalance, type RebalanceMove } from '../../broker/metadata/rebalance-plan.ts'
-import { ClientError } from '../../sdk/kafka/client-error.ts'
 import { electLeaders } from '../../sdk/kafka/election-admin.ts'
 import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
 import { listTopics } from '../../sdk/kafka/topic-admin.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import type { CliSession } from '../common/connection/cli-session.ts'
-import { formatBytes } from '../common/io/progress-bar.ts'
+import { type CliSession, ignoreClientError } from '../common/connection/cli-session.ts'
+import { formatBytes } from '../common/io/format-quantities.ts'
 import { parseByteRate } from '../common/option-parsers.ts'
 import { cancelReassignments, parseWaitMs, startReassignments, waitForPlan } from '../common/reassignments.ts'
 import { fetchBalanceInput } from './balance-input.ts'
@@ -24,11 +23,11 @@ interface RebalanceOptions {
  * `--yes` applies the plan.
  */
 async function clusterRebalance(session: CliSession, options: RebalanceOptions): Promise<number> {
+  const { output } = session
   const shouldApply = options.yes === true
   const waitMs = parseWaitMs(options.wait)
   if (options.cancel === true) {
-    if (shouldApply || waitMs !== null)
-      throw new CliError('--cancel cannot be used with --yes or --wait', EXIT_USAGE)
+    if (shouldApply || waitMs !== null) throw usageError('--cancel cannot be used with --yes or --wait')
     const topics = (await listTopics(session.cluster)).map(({ name }) => name)
     const exitCode = await cancelReassignments(session, null)
     await clearReplicationThrottle(session.cluster, topics)
@@ -36,11 +35,11 @@ async function clusterRebalance(session: CliSession, options: RebalanceOptions):
   }
   const { brokers, partitions } = await fetchBalanceInput(session)
   const plan = planRebalance(brokers, partitions)
-  if (plan.length === 0 && !session.json) session.io.log('the cluster is already balanced')
+  if (plan.length === 0) output.info('the cluster is already balanced')
   const exitCode = await applyBalancePlan(session, plan, shouldApply, options.throttle)
   if (exitCode !== EXIT_OK || !shouldApply) {
-    if (!shouldApply && plan.length > 0 && !session.json)
-      session.io.log('dry run: pass --yes to apply this plan and rebalance the cluster')
+    if (!shouldApply && plan.length > 0)
+      output.info('dry run: pass --yes to apply this plan and rebalance the cluster')
     return exitCode
   }
   return waitMs === null ? EXIT_OK : waitForRebalance(session, plan, waitMs, options.throttle)
@@ -56,10 +55,11 @@ export async function applyBalancePlan(
   shouldApply: boolean,
   bytesPerSecond: number | undefined,
 ): Promise<number> {
+  const { output } = session
   const copiedBytes = plan.reduce((sum, move) => sum + move.copiedBytes, 0)
   const copying = plan.filter(({ before, replicas }) => replicas.some((id) => !before.includes(id)))
-  if (plan.length > 0 && !session.json)
-    session.io.log(
+  if (plan.length > 0)
+    output.info(
       `partitions to reassign: ${copying.length} (${formatBytes(copiedBytes)} to copy); preferred leader changes only: ${plan.length - copying.length}`,
     )
   if (shouldApply && bytesPerSecond !== undefined && copying.length > 0)
@@ -85,10 +85,7 @@ export async function waitForRebalance(
 ): Promise<number> {
   const exitCode = await waitForPlan(session, plan, waitMs, bytesPerSecond !== undefined)
   // Ignore failed elections, because automatic leader rebalancing retries them later.
-  if (plan.length > 0)
-    await electLeaders(session.cluster, plan, 'preferred').catch((error: unknown) => {
-      if (!(error instanceof ClientError)) throw error
-    })
+  if (plan.length > 0) await electLeaders(session.cluster, plan, 'preferred').catch(ignoreClientError)
   return exitCode
 }
 

@@ -21,3 +21,13 @@ export class CliError extends Error {
     this.exitCode = exitCode
   }
 }
+
+/** Returns a CliError for an invalid command line, with exit code 2. */
+export function usageError(message: string): CliError {
+  return new CliError(message, EXIT_USAGE)
+}
+
+/** Returns the message of a caught value, which need not be an Error. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
+}

@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { delay } from '../../sdk/kafka/retry.ts'
+import { sleep } from '../../base/timing.ts'
 
 /**
  * Spaces operations evenly at a fixed rate. After a stall, the catch-up burst is limited to one second's
@@ -21,6 +21,6 @@ export class RateThrottle {
     const nowMs = this.#environment.monotonicMs()
     const waitMs = this.#nextMs - nowMs
     this.#nextMs = Math.max(this.#nextMs, nowMs - 1_000) + this.#intervalMs
-    if (waitMs >= 1) await delay(this.#environment, waitMs)
+    if (waitMs >= 1) await sleep(this.#environment, waitMs)
   }
 }

@@ -1,4 +1,5 @@
 import { isSameSet } from '../../base/collections.ts'
+import { sleep } from '../../base/timing.ts'
 import {
   fetchReassignmentProgress,
   listOngoingReassignments,
@@ -6,14 +7,13 @@ import {
   reassign,
 } from '../../sdk/kafka/reassignments.ts'
 import { clearReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
-import { delay } from '../../sdk/kafka/retry.ts'
 import { partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
-import { CliError, EXIT_FAILED, EXIT_OK, EXIT_USAGE } from './cli-error.ts'
+import { CliError, EXIT_OK } from './cli-error.ts'
 import { type CliSession, printError } from './connection/cli-session.ts'
+import type { Column } from './io/output.ts'
 import { ProgressBar } from './io/progress-bar.ts'
-import { renderTable } from './io/table.ts'
 import { formatPartitions, listAllPartitions } from './names/resolve-partitions.ts'
-import { parseDuration } from './time-arguments.ts'
+import { parseDurationOption } from './time-arguments.ts'
 
 const POLL_INTERVAL_MS = 500
 /** Time allowed for a metadata change to reach all brokers. */
@@ -31,10 +31,7 @@ export interface PlannedReassignment extends TopicPartition {
  * @throws CliError if the value is not a duration
  */
 export function parseWaitMs(wait: string | undefined): number | null {
-  const waitMs = wait === undefined ? null : parseDuration(wait)
-  if (wait !== undefined && waitMs === null)
-    throw new CliError(`invalid --wait '${wait}': expected a duration such as 10m`, EXIT_USAGE)
-  return waitMs
+  return parseDurationOption('--wait', wait, '10m')
 }
 
 /**
@@ -42,7 +39,7 @@ export function parseWaitMs(wait: string | undefined): number | null {
  * reassignments and returns the exit code.
  */
 export async function startReassignments(
-  { io, json, cluster }: CliSession,
+  { io, json, output, cluster }: CliSession,
   plans: readonly PlannedReassignment[],
   dryRun: boolean,
 ): Promise<number> {
@@ -51,23 +48,24 @@ export async function startReassignments(
   const isRejected = ({ topic, partition }: PlannedReassignment): boolean =>
     results.some((entry) => entry.error !== null && entry.topic === topic && entry.partition === partition)
   const accepted = errors.length === 0 ? plans : plans.filter((plan) => !isRejected(plan))
-  if (json)
-    for (const { topic, partition, before, replicas } of accepted)
-      await io.out(`${JSON.stringify({ topic, partition, before, replicas, executed: !dryRun })}\n`)
-  else if (accepted.length > 0) {
-    const rows = accepted.map(({ topic, partition, before, replicas }) => [
+  await output.list(accepted, {
+    toJson: ({ topic, partition, before, replicas }) => ({
       topic,
       partition,
-      before.join(','),
-      replicas.join(','),
-    ])
-    const columns = [...PARTITION_COLUMNS, { title: 'BEFORE' }, { title: 'AFTER' }]
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
+      before,
+      replicas,
+      executed: !dryRun,
+    }),
+    columns: [
+      ...PARTITION_COLUMNS,
+      { title: 'BEFORE', value: (plan) => plan.before.join(',') },
+      { title: 'AFTER', value: (plan) => plan.replicas.join(',') },
+    ],
+  })
   const exitCodes = errors.map((error) => printError(io, json, error))
   const leaderless = accepted.filter(({ hasLeader }) => !hasLeader)
-  if (leaderless.length > 0 && !json)
-    io.log(
+  if (leaderless.length > 0)
+    output.info(
       `these partitions have no leader, so their reassignment starts only after one is elected: ${formatPartitions(leaderless)}`,
     )
   return exitCodes[0] ?? EXIT_OK
@@ -75,29 +73,23 @@ export async function startReassignments(
 
 /** Cancels the ongoing reassignments of `partitions`, or of all partitions if null. Returns the exit code. */
 export async function cancelReassignments(
-  { io, json, cluster }: CliSession,
+  { io, json, output, cluster }: CliSession,
   partitions: readonly TopicPartition[] | null,
 ): Promise<number> {
   const moves = filterReassignments(await listOngoingReassignments(cluster), partitions)
-  const results =
-    moves.length === 0
-      ? []
-      : await reassign(
-          cluster,
-          moves.map((move) => ({ ...move, replicas: null })),
-        )
+  const cancellations = moves.map((move) => ({ ...move, replicas: null }))
+  const results = moves.length === 0 ? [] : await reassign(cluster, cancellations)
   let exitCode = EXIT_OK
   for (const { topic, partition, error } of results) {
     if (error !== null) exitCode = printError(io, json, error)
-    else if (json) await io.out(`${JSON.stringify({ topic, partition, cancelled: true })}\n`)
+    else if (json) await output.json({ topic, partition, cancelled: true })
   }
   const cancelled = results.filter(({ error }) => error === null)
-  if (!json)
-    io.log(
-      cancelled.length === 0
-        ? 'no reassignments in progress'
-        : `cancelled the reassignment of ${formatPartitions(cancelled)}`,
-    )
+  output.info(
+    cancelled.length === 0
+      ? 'no reassignments in progress'
+      : `cancelled the reassignment of ${formatPartitions(cancelled)}`,
+  )
   return exitCode
 }
 
@@ -112,7 +104,7 @@ export async function waitForReassignments(
   waitMs: number,
   planned: readonly TargetAssignment[],
 ): Promise<number> {
-  const { io, json, cluster } = session
+  const { io, output, cluster } = session
   const { environment } = io
   const deadlineMs = environment.monotonicMs() + waitMs
   const progress = new ProgressBar(io, 'moving')
@@ -126,25 +118,23 @@ export async function waitForReassignments(
       total = Math.max(total, moves.length)
       const remaining = moves.length > 0 ? moves : await findMismatches(session, planned)
       if (remaining.length === 0) {
-        if (!json) io.log('reassignment complete')
+        output.info('reassignment complete')
         return EXIT_OK
       }
       if (moves.length > 0) lastActiveMs = environment.monotonicMs()
       else if (environment.monotonicMs() - lastActiveMs > METADATA_PROPAGATION_MS)
         throw new CliError(
           `the replicas of ${formatPartitions(remaining)} do not match the plan: the reassignment was cancelled or replaced by another one`,
-          EXIT_FAILED,
         )
       if (isStopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs)
         throw new CliError(
           `stopped waiting for the reassignment of ${formatPartitions(remaining)}, which continues in the background: run 'millrace partition move' to see progress, or add --cancel to cancel it`,
-          EXIT_FAILED,
         )
       const fractions = io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, moves)
       const doneCount = total - moves.length
       const copiedCount = fractions.reduce((sum, fraction) => sum + fraction, doneCount)
       progress.update(copiedCount, total, `${doneCount} of ${total} partitions`)
-      await delay(environment, POLL_INTERVAL_MS)
+      await sleep(environment, POLL_INTERVAL_MS)
     }
   } finally {
     unsubscribe()
@@ -162,7 +152,7 @@ export async function waitForPlan(
   waitMs: number,
   isThrottled: boolean,
 ): Promise<number> {
-  const { io, json, cluster } = session
+  const { output, cluster } = session
   try {
     return plan.length === 0 ? EXIT_OK : await waitForReassignments(session, plan, waitMs, plan)
   } finally {
@@ -171,8 +161,8 @@ export async function waitForPlan(
         cluster,
         plan.map(({ topic }) => topic),
       )
-      if (!json && (await listOngoingReassignments(cluster)).length > 0)
-        io.log(
+      if ((await listOngoingReassignments(cluster)).length > 0)
+        output.info(
           "the replication throttle stays in place: when all reassignments have finished, remove it with 'millrace cluster rebalance --cancel'",
         )
     }
@@ -209,7 +199,7 @@ export function filterReassignments(
 }
 
 /** The table columns that identify a partition. */
-export const PARTITION_COLUMNS = [
-  { title: 'TOPIC', name: true },
-  { title: 'PARTITION', numeric: true },
+export const PARTITION_COLUMNS: readonly Column<TopicPartition>[] = [
+  { title: 'TOPIC', name: true, value: (entry) => entry.topic },
+  { title: 'PARTITION', numeric: true, value: (entry) => entry.partition },
 ]

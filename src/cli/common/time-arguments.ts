@@ -1,5 +1,5 @@
 import type { StartPosition } from '../../sdk/kafka/topic-partition.ts'
-import { CliError, EXIT_USAGE } from './cli-error.ts'
+import { usageError } from './cli-error.ts'
 
 const UNIT_MS: Readonly<Record<string, number>> = {
   ms: 1,
@@ -54,9 +54,8 @@ export function parsePosition(input: string, nowMs: number, option = '--from'): 
     const timestampMs = Date.parse(text)
     if (!Number.isNaN(timestampMs)) return { kind: 'timestamp', timestampMs }
   }
-  throw new CliError(
+  throw usageError(
     `invalid ${option} '${input}': expected beginning, end, an offset, -5 (5 before the end), a duration ago (1h), a time (2026-01-31T12:00:00Z) or @MILLISECONDS`,
-    EXIT_USAGE,
   )
 }
 
@@ -88,4 +87,20 @@ export function splitRange(text: string): readonly [from: string, until: string]
 export function formatTimestamp(timestampMs: number): string {
   const time = new Date(timestampMs)
   return Number.isNaN(time.getTime()) ? String(timestampMs) : time.toISOString()
+}
+
+/**
+ * Parses the value of a duration option into milliseconds. Returns null if the option is absent.
+ * @throws CliError that names `option` and suggests `example` if the value is invalid or below `durationMsMin`
+ */
+export function parseDurationOption(
+  option: string,
+  text: string | undefined,
+  example: string,
+  durationMsMin = 0,
+): number | null {
+  if (text === undefined) return null
+  const durationMs = parseDuration(text)
+  if (durationMs !== null && durationMs >= durationMsMin) return durationMs
+  throw usageError(`invalid ${option} '${text}': expected a duration such as ${example}`)
 }

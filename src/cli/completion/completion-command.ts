@@ -1,5 +1,4 @@
 import { Argument } from 'commander'
-import { EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { completionScript, SHELLS, type Shell } from './completion-script.ts'
 
@@ -12,7 +11,6 @@ export function addCompletionCommand(program: CliCommand): void {
     .localAction(async ({ io, json }, shell: Shell) => {
       const script = completionScript(program, shell)
       await io.out(json ? `${JSON.stringify({ shell, script })}\n` : script)
-      return EXIT_OK
     })
     .examples(
       'millrace completion bash > /etc/bash_completion.d/millrace',

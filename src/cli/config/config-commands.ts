@@ -1,18 +1,17 @@
 import { InvalidArgumentError } from 'commander'
 import {
   alterConfigs,
+  type ConfigChange,
   type ConfigChanges,
   type ConfigKind,
   type ConfigResource,
   describeConfigs,
 } from '../../sdk/kafka/config-admin.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
-import { checkBrokerExists } from '../common/names/check-broker-exists.ts'
+import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import { parsePairs } from '../common/option-parsers.ts'
-import { configChangesToJson, formatConfigChanges } from './config-change-format.ts'
 
 /** The broker argument that selects the cluster-wide default configs. */
 const ALL_BROKERS = 'all'
@@ -27,30 +26,29 @@ async function configGet(
   resource: ConfigResource,
   names: readonly string[],
   options: { all?: boolean },
-): Promise<number> {
-  const { io, json, cluster } = session
+): Promise<void> {
+  const { output, cluster } = session
   checkResource(session, resource)
   const entries = await describeConfigs(cluster, resource, names.length > 0 ? names : null)
   const unknown = names.find((name) => !entries.some((entry) => entry.name === name))
   const visible = names.length > 0 || options.all === true ? entries : entries.filter((entry) => entry.own)
-  if (json) {
-    for (const { name, value, origin, readOnly, sensitive } of visible)
-      await io.out(
-        `${JSON.stringify({ ...resourceToJson(resource), config: name, value, source: origin, readOnly, sensitive })}\n`,
-      )
-  } else if (visible.length === 0) {
-    if (unknown === undefined) io.log('no config overrides (use --all to show defaults)')
-  } else {
-    const rows = visible.map(({ name, value, origin, sensitive }) => [
-      name,
-      sensitive ? '(hidden)' : (value ?? '-'),
-      origin,
-    ])
-    const columns = [{ title: 'CONFIG', name: true }, { title: 'VALUE' }, { title: 'SOURCE' }]
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
-  if (unknown === undefined) return EXIT_OK
-  throw unknownConfigError(resource, unknown)
+  await output.list(visible, {
+    empty: unknown === undefined ? 'no config overrides (use --all to show defaults)' : undefined,
+    toJson: ({ name, value, origin, readOnly, sensitive }) => ({
+      ...resourceToJson(resource),
+      config: name,
+      value,
+      source: origin,
+      readOnly,
+      sensitive,
+    }),
+    columns: [
+      { title: 'CONFIG', name: true, value: (entry) => entry.name },
+      { title: 'VALUE', value: (entry) => (entry.sensitive ? '(hidden)' : entry.value) },
+      { title: 'SOURCE', value: (entry) => entry.origin },
+    ],
+  })
+  if (unknown !== undefined) throw unknownConfigError(resource, unknown)
 }
 
 function unknownConfigError(resource: ConfigResource, entry: string): CliError {
@@ -69,24 +67,22 @@ export async function applyConfigChanges(
   resource: ConfigResource,
   requested: ConfigChanges,
   options: { dryRun?: boolean },
-): Promise<number> {
-  const { io, json, cluster } = session
+): Promise<void> {
+  const { io, json, output, cluster } = session
   const dryRun = options.dryRun === true
   checkResource(session, resource)
   const notSet = await findAlreadyUnset(session, resource, requested)
   const changes = new Map([...requested].filter(([name]) => !notSet.includes(name)))
   if (changes.size > 0) await alterConfigs(cluster, resource, changes, { validateOnly: dryRun })
   if (json) {
-    const configs = configChangesToJson(changes)
-    await io.out(`${JSON.stringify({ ...resourceToJson(resource), configs, executed: !dryRun })}\n`)
-    return EXIT_OK
+    const configs = Object.fromEntries(changes)
+    return output.json({ ...resourceToJson(resource), configs, executed: !dryRun })
   }
   const { kind, name } = resource
   const subject = kind === 'broker' && name === '' ? 'all brokers' : `${kind} ${name}`
   if (changes.size > 0)
     io.log(`${dryRun ? 'would change' : 'changed'} ${subject}: ${formatConfigChanges(changes)}`)
   if (notSet.length > 0) io.log(`not set on ${subject}: ${notSet.join(', ')}`)
-  return EXIT_OK
 }
 
 /** Returns the configs that `changes` unsets although the resource does not override them. */
@@ -108,7 +104,7 @@ async function findAlreadyUnset(
 }
 
 function checkResource({ cluster }: CliSession, { kind, name }: ConfigResource): void {
-  if (kind === 'broker' && name !== '') checkBrokerExists(cluster, Number(name))
+  if (kind === 'broker' && name !== '') checkBrokerExists(cluster.nodeIds, Number(name))
 }
 
 function resourceToJson(resource: ConfigResource): Record<string, string> {
@@ -123,7 +119,7 @@ function parseResource(kind: ConfigKind, name: string): ConfigResource {
   if (kind !== 'broker') return { kind, name }
   if (name === ALL_BROKERS) return { kind, name: '' }
   if (/^\d{1,10}$/.test(name)) return { kind, name }
-  throw new CliError(`invalid broker '${name}': expected a broker ID or '${ALL_BROKERS}'`, EXIT_USAGE)
+  throw usageError(`invalid broker '${name}': expected a broker ID or '${ALL_BROKERS}'`)
 }
 
 function parseKind(text: string): ConfigKind {
@@ -135,25 +131,34 @@ function parseKind(text: string): ConfigKind {
 const KIND_HELP = 'resource type: topic, broker or group'
 const NAME_HELP = `topic or group name, broker ID, or '${ALL_BROKERS}' for the cluster-wide broker defaults`
 
+/** Formats config changes as one human-readable line. */
+function formatConfigChanges(changes: ConfigChanges): string {
+  return [...changes].map(([name, change]) => formatChange(name, change)).join(', ')
+}
+
+function formatChange(name: string, change: ConfigChange): string {
+  if (change === null) return `${name} unset`
+  if (typeof change === 'string') return `${name}=${change}`
+  return 'append' in change
+    ? `${change.append} appended to ${name}`
+    : `${change.subtract} removed from ${name}`
+}
+
 /** Registers the `config` command and its subcommands. */
 export function addConfigCommands(program: CliCommand): void {
   const config = program.command('config').description('manage topic, broker and group configs')
-  config
-    .command('get')
+  const command = (name: string): CliCommand =>
+    config.command(name).argument('<type>', KIND_HELP, parseKind).argument('<name>', NAME_HELP)
+  command('get')
     .description('show the config overrides of a topic, broker or group')
-    .argument('<type>', KIND_HELP, parseKind)
-    .argument('<name>', NAME_HELP)
     .argument('[config...]', 'show these configs, even if they are not overridden')
     .option('-a, --all', 'include default and inherited values')
     .kafkaAction((session, kind: ConfigKind, name: string, entries: string[], options: { all?: boolean }) =>
       configGet(session, parseResource(kind, name), entries, options),
     )
     .examples('millrace config get topic orders', 'millrace config get broker 1 --all')
-  config
-    .command('set')
+  command('set')
     .description('set configs atomically, without a restart')
-    .argument('<type>', KIND_HELP, parseKind)
-    .argument('<name>', NAME_HELP)
     .argument('<config=value...>', 'configs to set')
     .option('--dry-run', 'validate the change without applying it')
     .kafkaAction(
@@ -163,11 +168,8 @@ export function addConfigCommands(program: CliCommand): void {
       },
     )
     .examples('millrace config set topic orders retention.ms=86400000 max.message.bytes=2000000')
-  config
-    .command('unset')
+  command('unset')
     .description('remove config overrides, restoring the defaults')
-    .argument('<type>', KIND_HELP, parseKind)
-    .argument('<name>', NAME_HELP)
     .argument('<config...>', 'configs to reset')
     .option('--dry-run', 'validate the change without applying it')
     .kafkaAction(
@@ -184,6 +186,6 @@ function parseConfigPairs(pairs: readonly string[]): readonly (readonly [string,
     return parsePairs(pairs)
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error
-    throw new CliError('invalid config argument: expected NAME=VALUE', EXIT_USAGE)
+    throw usageError('invalid config argument: expected NAME=VALUE')
   }
 }

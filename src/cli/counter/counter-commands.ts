@@ -1,115 +1,162 @@
-import { CliError, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { Counter, CounterDetails } from '../../sdk/http/generated/paths.ts'
+import { CliError } from '../common/cli-error.ts'
+import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type FencedHttpOptions,
-  type HttpOption,
-} from '../common/http/broker-http-client.ts'
+import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
-import { parseInt64Text } from '../common/option-parsers.ts'
+import { parseCount, parseInt64Text } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
-import { addCounterConfigureCommand } from './configure-command.ts'
-import { counterPath } from './counter-api.ts'
-import { addCounterListCommand } from './list-command.ts'
+import { addCounterConfigureCommand, formatNamespaceSettings } from './configure-command.ts'
+import { checkCounterName, counterPath } from './counter-path.ts'
 import { addCounterMergeCommand } from './merge-command.ts'
 import { addCounterRecountCommand } from './recount-command.ts'
 import { addCounterSketchCommands } from './sketch-commands.ts'
 
-/** A counter, as returned by the HTTP API. */
-interface CounterResponse {
-  readonly name: string
-  /** The counter's 64-bit value as a decimal string. */
-  readonly value: string
-  readonly blocked_reason?: string
-  /** The sum of the increments within the requested time window. */
-  readonly window?: { readonly value: string; readonly since_ms: number }
-}
-
-interface AddOptions extends FencedHttpOptions {
+interface AddOptions {
   readonly by: string
   readonly idempotencyKey?: string
 }
 
-interface GetOptions extends HttpOption {
-  readonly window?: string
-}
-
 /** Implements `counter add`: increments counters and prints their new values. */
 async function counterAdd(
-  context: CommandContext,
+  context: HttpContext,
   namespace: string,
   names: readonly string[],
-  { by, idempotencyKey, ...options }: AddOptions,
-): Promise<number> {
-  const { io } = context
-  const additions = names.map((name) => ({ name, by, get: true }))
-  const headers = idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey }
-  const http = new BrokerHttpClient(io, options)
-  const body = bodyOrThrow(await http.requestJson('POST', counterPath(namespace), additions, headers))
-  const { results } = body as { readonly results: readonly (CounterResponse & { readonly error?: string })[] }
-  const succeeded = results.filter(({ error }) => error === undefined)
-  await printCounters(context, succeeded)
+  { by, idempotencyKey }: AddOptions,
+): Promise<void> {
+  const { http } = context
+  checkCounterName(namespace)
+  const { data } = await http.POST('/v1/counters/{namespace}', {
+    params: { path: { namespace }, header: { 'Idempotency-Key': idempotencyKey } },
+    body: names.map((name) => ({ name, by, get: true })),
+  })
+  const results = 'results' in data ? data.results : [data]
+  for (const result of results) if (result.error === undefined) await printCounter(context, result)
   const failed = results.find(({ error }) => error !== undefined)
   if (failed !== undefined) throw new CliError(`failed to increment counter ${failed.name}: ${failed.error}`)
-  return EXIT_OK
 }
 
-/** Sends one HTTP request per counter name, in order, and prints each returned counter. */
-async function requestEach(
-  context: CommandContext,
+async function counterGet(
+  context: HttpContext,
+  namespace: string,
   names: readonly string[],
-  options: FencedHttpOptions,
-  buildRequest: (name: string) => readonly [method: string, path: string],
-): Promise<number> {
-  const { io } = context
-  const http = new BrokerHttpClient(io, options)
-  for (const name of names)
-    await printCounters(context, [
-      bodyOrThrow(await http.requestJson(...buildRequest(name))) as CounterResponse,
-    ])
-  return EXIT_OK
+  { window }: { window?: string },
+): Promise<void> {
+  const { http } = context
+  for (const name of names) {
+    const params = { path: counterPath(namespace, name), query: { window } }
+    await printCounter(context, (await http.GET('/v1/counters/{namespace}/{name}', { params })).data)
+  }
 }
 
-async function printCounters(context: CommandContext, counters: readonly CounterResponse[]): Promise<void> {
-  const { io, json } = context
-  for (const counter of counters) {
-    const { name, value, window, blocked_reason: reason } = counter
-    if (reason !== undefined)
-      io.log(`counting of the topic is paused, so ${name} may be out of date: ${reason}`)
-    const since = window === undefined ? '' : `, ${window.value} since ${formatTimestamp(window.since_ms)}`
-    await io.out(json ? `${JSON.stringify(counter)}\n` : `${name} ${value}${since}\n`)
+async function counterReset(
+  context: HttpContext,
+  namespace: string,
+  names: readonly string[],
+): Promise<void> {
+  const { http } = context
+  for (const name of names) {
+    const params = { path: counterPath(namespace, name) }
+    await printCounter(context, (await http.POST('/v1/counters/{namespace}/{name}/reset', { params })).data)
   }
+}
+
+async function counterDelete(
+  context: HttpContext,
+  namespace: string,
+  names: readonly string[],
+): Promise<void> {
+  const { http } = context
+  for (const name of names) {
+    const params = { path: counterPath(namespace, name) }
+    await printCounter(context, (await http.DELETE('/v1/counters/{namespace}/{name}', { params })).data)
+  }
+}
+
+async function printCounter({ io, output }: CommandContext, counter: Partial<CounterDetails>): Promise<void> {
+  const { name, value, window, blocked_reason: reason } = counter
+  if (reason !== undefined)
+    io.log(`counting of the topic is paused, so ${name} may be out of date: ${reason}`)
+  const since = window === undefined ? '' : `, ${window.value} since ${formatTimestamp(window.since_ms)}`
+  await output.data(counter, `${name} ${value}${since}`)
 }
 
 /** Implements `counter watch`: prints a counter's value each time it changes. */
-async function counterWatch(
-  { io, json }: CommandContext,
-  namespace: string,
-  name: string,
-  options: HttpOption,
-): Promise<number> {
-  const stop = new AbortController()
-  const unsubscribe = io.onInterrupt(() => stop.abort())
-  const http = new BrokerHttpClient(io, options)
-  try {
-    let lastValue = ''
-    for await (const event of http.events(counterPath(namespace, name, 'watch'), stop.signal)) {
-      const counter = event as CounterResponse
-      // After a reconnect, the stream repeats the current value.
-      if (counter.value === lastValue) continue
-      lastValue = counter.value
-      const atMs = io.environment.wallMs()
-      const line = json
-        ? JSON.stringify({ atMs, ...counter })
-        : `${formatTimestamp(atMs)}  ${name} ${counter.value}`
-      await io.out(`${line}\n`)
-    }
-  } finally {
-    unsubscribe()
+async function counterWatch(context: HttpContext, namespace: string, name: string): Promise<void> {
+  const { io, output, http, interruptSignal } = context
+  const params = { path: counterPath(namespace, name) }
+  const events = http.watch<Counter>(interruptSignal(), (client) =>
+    client.GET('/v1/counters/{namespace}/{name}/watch', { params, parseAs: 'stream' }),
+  )
+  let lastValue = ''
+  for await (const counter of events) {
+    // After a reconnect, the stream repeats the current value.
+    if (counter.value === lastValue) continue
+    lastValue = counter.value
+    const atMs = io.environment.wallMs()
+    await output.data({ atMs, ...counter }, `${formatTimestamp(atMs)}  ${name} ${counter.value}`)
   }
-  return EXIT_OK
+}
+
+/** Implements `counter list`: lists the counters in a namespace, or all namespaces, by name. */
+async function counterList(
+  context: HttpContext,
+  namespace: string | undefined,
+  options: ListOptions,
+): Promise<void> {
+  const { output } = context
+  const hasMore = await (namespace === undefined
+    ? printNamespaces(context, options)
+    : printNamespaceCounters(context, namespace, options))
+  if (hasMore) output.info(`showing the first ${options.count} results; increase --count to see more`)
+}
+
+/** Prints up to `count` counter namespaces, and returns whether more exist. */
+async function printNamespaces(context: HttpContext, { prefix, count }: ListOptions): Promise<boolean> {
+  const { output, http } = context
+  const { items, hasMore } = await fetchPages('namespaces', count, (page) =>
+    http.GET('/v1/counters', { params: { query: { prefix, ...page } } }),
+  )
+  await output.list(items, {
+    empty: 'no counters',
+    columns: [
+      { title: 'NAMESPACE', name: true, value: (entry) => entry.name },
+      { title: 'COUNTERS', numeric: true, value: (entry) => entry.counters },
+      { title: 'SETTINGS', value: (entry) => entry.settings && formatNamespaceSettings(entry.settings) },
+    ],
+  })
+  return hasMore
+}
+
+/** Prints up to `count` counters of a namespace, and returns whether more exist. */
+async function printNamespaceCounters(
+  { output, http }: HttpContext,
+  namespace: string,
+  { prefix, count }: ListOptions,
+): Promise<boolean> {
+  checkCounterName(namespace)
+  const { items, hasMore } = await fetchPages('counters', count, (page) =>
+    http.GET('/v1/counters/{namespace}', { params: { path: { namespace }, query: { prefix, ...page } } }),
+  )
+  await output.list(items, {
+    empty: 'no counters',
+    columns: [
+      { title: 'NAME', name: true, value: (counter) => counter.name },
+      { title: 'VALUE', numeric: true, value: (counter) => counter.value },
+    ],
+  })
+  return hasMore
+}
+
+/** Registers `counter list`. `createCommand` creates a subcommand with the group's common options. */
+function addCounterListCommand(createCommand: (usage: string) => CliCommand): void {
+  createCommand('list [namespace]')
+    .alias('ls')
+    .description('list the counters in a namespace, or list all namespaces')
+    .option('--prefix <prefix>', 'list only names that start with this prefix', '')
+    .option('--count <count>', 'maximum number of results', parseCount, 100)
+    .httpAction(counterList)
+    .examples('millrace counter list', 'millrace counter list web --prefix blog/')
 }
 
 /** Registers the `counter` command and its subcommands. */
@@ -123,7 +170,7 @@ export function addCounterCommands(program: CliCommand): void {
       '--idempotency-key <key>',
       'make retries safe: a repeated command with this key increments the counters only once',
     )
-    .localAction(counterAdd)
+    .httpAction(counterAdd)
     .examples('millrace counter add web home', 'millrace counter add stock apples --by -4')
   command('get <namespace> <name...>')
     .description('show counter values')
@@ -131,30 +178,21 @@ export function addCounterCommands(program: CliCommand): void {
       '--window <duration>',
       'also show the amount added to each counter in a recent time window, such as 5m',
     )
-    .localAction((context, namespace: string, names: string[], { window, ...options }: GetOptions) =>
-      requestEach(context, names, options, (name) => [
-        'GET',
-        `${counterPath(namespace, name)}?${new URLSearchParams(window === undefined ? {} : { window })}`,
-      ]),
-    )
+    .httpAction(counterGet)
     .examples('millrace counter get web home', 'millrace counter get web home --window 5m')
   addCounterListCommand(command)
   addCounterSketchCommands(command)
   withLockOptions(command('reset <namespace> <name...>'))
     .description('reset counters to 0 and show their previous values')
-    .localAction((context, namespace: string, names: string[], options: FencedHttpOptions) =>
-      requestEach(context, names, options, (name) => ['POST', counterPath(namespace, name, 'reset')]),
-    )
+    .httpAction(counterReset)
     .examples('millrace counter reset web home')
   withLockOptions(command('delete <namespace> <name...>'))
     .description('delete counters and show their last values')
-    .localAction((context, namespace: string, names: string[], options: FencedHttpOptions) =>
-      requestEach(context, names, options, (name) => ['DELETE', counterPath(namespace, name)]),
-    )
+    .httpAction(counterDelete)
     .examples('millrace counter delete web home')
   command('watch <namespace> <name>')
     .description("print a counter's value when it changes, at most once per second")
-    .localAction(counterWatch)
+    .httpAction(counterWatch)
     .examples('millrace counter watch web home')
   addCounterConfigureCommand(group)
   addCounterRecountCommand(group)

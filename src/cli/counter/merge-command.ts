@@ -1,34 +1,20 @@
+import type { CounterPage, CounterPart } from '../../sdk/http/generated/paths.ts'
 import type { Address } from '../../sdk/kafka/address.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type HttpOption,
-  problemError,
-} from '../common/http/broker-http-client.ts'
+import { BrokerHttpClient } from '../common/http/broker-http-client.ts'
+import { hasHttpStatus, nullIfNotFound } from '../common/http/broker-http-error.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { parseHttpBrokers } from '../common/option-parsers.ts'
-import { counterPath } from './counter-api.ts'
+import { checkCounterName, counterPath } from './counter-path.ts'
 
-interface MergeOptions extends HttpOption {
+interface MergeOptions {
   readonly from: readonly Address[]
   readonly origin: string
 }
 
-/** One page of the source cluster's counter list. */
-interface CounterPage {
-  readonly counters: readonly { readonly name: string }[]
-  readonly next: string | null
-}
-
-/** A counter's contributions by cluster. `own` is the contribution of the responding cluster. */
-interface CounterParts {
-  readonly own: { readonly epoch: number }
-}
-
-const NOT_FOUND = 404
+const PARTS_ROUTE = '/v1/counters/{namespace}/{name}/parts'
 /**
  * HTTP statuses for a contribution that is invalid, or for which the target counter has no capacity. The
  * merge continues with the other counters.
@@ -40,36 +26,36 @@ const PER_COUNTER_ERROR_STATUSES: readonly number[] = [400, 409]
  * new values.
  */
 async function counterMerge(
-  { io, json }: CommandContext,
+  { io, output, http }: HttpContext,
   namespace: string,
   names: readonly string[],
-  { from, origin, ...options }: MergeOptions,
-): Promise<number> {
+  { from, origin }: MergeOptions,
+): Promise<void> {
+  checkCounterName(namespace)
   const source = new BrokerHttpClient(io, { http: from })
-  const target = new BrokerHttpClient(io, options)
   let count = 0
   let failedCount = 0
   let isDistinctCluster = false
   for await (const name of names.length > 0 ? names : listCounterNames(source, namespace)) {
-    const path = counterPath(namespace, name, 'parts')
-    const sourceResponse = await source.requestJson('GET', path)
+    const params = { path: counterPath(namespace, name) }
+    const request = source.GET(PARTS_ROUTE, { params })
     // The counter may have been deleted since it was listed.
-    if (sourceResponse.status === NOT_FOUND && names.length === 0) continue
-    const { own } = bodyOrThrow(sourceResponse) as CounterParts
-    if (!isDistinctCluster) isDistinctCluster = await verifyDistinctCluster(target, path, own)
-    const response = await target.requestJson('POST', path, { ...own, origin })
-    if (PER_COUNTER_ERROR_STATUSES.includes(response.status)) {
-      io.log(`failed to merge counter ${name}: ${problemError(response).message}`)
+    const parts = await (names.length > 0 ? request : request.catch(nullIfNotFound))
+    if (parts === null) continue
+    const { own } = parts.data
+    if (!isDistinctCluster) isDistinctCluster = await verifyDistinctCluster(http, params.path, own)
+    try {
+      const { data } = await http.POST(PARTS_ROUTE, { params, body: { ...own, origin } })
+      await output.data(data, `${name} ${data.value}`)
+      count++
+    } catch (error) {
+      if (!hasHttpStatus(error, ...PER_COUNTER_ERROR_STATUSES)) throw error
+      io.log(`failed to merge counter ${name}: ${error.message}`)
       failedCount++
-      continue
     }
-    const merged = bodyOrThrow(response) as { readonly value: string }
-    await io.out(json ? `${JSON.stringify(merged)}\n` : `${name} ${merged.value}\n`)
-    count++
   }
   if (failedCount > 0) throw new CliError(`failed to merge ${failedCount} of ${count + failedCount} counters`)
-  if (count === 0 && !json) io.log('no counters')
-  return EXIT_OK
+  if (count === 0) output.info('no counters')
 }
 
 /**
@@ -79,24 +65,21 @@ async function counterMerge(
  */
 async function verifyDistinctCluster(
   target: BrokerHttpClient,
-  path: string,
-  { epoch }: CounterParts['own'],
+  path: { namespace: string; name: string },
+  { epoch }: CounterPart,
 ): Promise<boolean> {
-  const response = await target.requestJson('GET', path)
-  if (response.status === NOT_FOUND) return false
-  if ((bodyOrThrow(response) as CounterParts).own.epoch !== epoch) return true
-  throw new CliError(
+  const parts = await target.GET(PARTS_ROUTE, { params: { path } }).catch(nullIfNotFound)
+  if (parts === null) return false
+  if (parts.data.own.epoch !== epoch) return true
+  throw usageError(
     '--from points to this same cluster, so merging would count everything twice; give a broker of the cluster whose counters you want to merge',
-    EXIT_USAGE,
   )
 }
 
 async function* listCounterNames(source: BrokerHttpClient, namespace: string): AsyncGenerator<string> {
   for (let cursor: string | null = ''; cursor !== null; ) {
-    const query = new URLSearchParams({ cursor, limit: '1000' })
-    const page = bodyOrThrow(
-      await source.requestJson('GET', `${counterPath(namespace)}?${query}`),
-    ) as CounterPage
+    const params = { path: { namespace }, query: { cursor, limit: 1_000 } }
+    const page: CounterPage = (await source.GET('/v1/counters/{namespace}', { params })).data
     for (const { name } of page.counters) yield name
     cursor = page.next
   }
@@ -115,6 +98,6 @@ export function addCounterMergeCommand(group: CliCommand): void {
       '--origin <name>',
       'your name for the cluster to merge counters from; use the same name in every merge',
     )
-    .localAction(counterMerge)
+    .httpAction(counterMerge)
     .examples('millrace counter merge web --from berlin.example:9644 --origin berlin')
 }

@@ -1,58 +1,30 @@
-import { validateCounterName } from '../../extensions/counters/counter-name.ts'
-import { CliError, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { RecountEvent, RecountTotalsEvent } from '../../extensions/counters/http/recount-route.ts'
+import { CliError, EXIT_UNREACHABLE } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  type HttpOption,
-  problemError,
-  readServerSentEvents,
-} from '../common/http/broker-http-client.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
-
-/** The result of recomputing one counter from its history, as streamed by the broker. */
-interface RecountResult {
-  readonly name: string
-  readonly outcome: 'equal' | 'different' | 'unverified'
-  readonly value: string
-  readonly recounted?: string
-  readonly since_ms?: number
-  readonly reason?: string
-}
-
-/** The number of counters with each outcome. The broker sends it as the last event of a recount. */
-type RecountSummary = Readonly<Record<RecountResult['outcome'], number>>
-
-interface RecountOptions extends HttpOption {
-  readonly prefix?: string
-}
+import { checkCounterName } from './counter-path.ts'
 
 /**
  * Implements `counter recount`: recomputes counters from their increment history, and fails if a stored value
  * differs.
  */
 async function counterRecount(
-  { io, json }: CommandContext,
+  { output, http }: HttpContext,
   namespace: string,
   name: string | undefined,
-  { prefix, ...options }: RecountOptions,
-): Promise<number> {
-  const errorMessage = validateCounterName(namespace, name)
-  if (errorMessage !== null) throw new CliError(errorMessage, EXIT_USAGE)
-  const query = new URLSearchParams({
-    ...(name === undefined ? {} : { name }),
-    ...(prefix === undefined ? {} : { prefix }),
-  })
-  const http = new BrokerHttpClient(io, options)
-  const response = await http.request(`/v1/counter-namespaces/${namespace}/recount?${query}`)
-  if (!response.ok) throw problemError(await http.readJson(response))
-  let counts: RecountSummary | null = null
-  for await (const event of readServerSentEvents(response)) {
-    if ('name' in (event as object)) {
-      const counter = event as RecountResult
-      await io.out(`${json ? JSON.stringify(counter) : formatResult(counter)}\n`)
-    } else counts = event as RecountSummary
+  { prefix }: { prefix?: string },
+): Promise<void> {
+  checkCounterName(namespace, name)
+  const params = { path: { namespace }, query: { name, prefix } }
+  const events = http.events<RecountEvent | RecountTotalsEvent>((client) =>
+    client.GET('/v1/counter-namespaces/{namespace}/recount', { params, parseAs: 'stream' }),
+  )
+  let counts: RecountTotalsEvent | null = null
+  for await (const event of events) {
+    if ('name' in event) await output.data(event, formatResult(event))
+    else counts = event
   }
   if (counts === null)
     throw new CliError(
@@ -60,14 +32,12 @@ async function counterRecount(
       EXIT_UNREACHABLE,
     )
   const { equal, different, unverified } = counts
-  if (json) await io.out(`${JSON.stringify(counts)}\n`)
-  else await io.out(`${equal} equal, ${different} different, ${unverified} unverified\n`)
+  await output.data(counts, `${equal} equal, ${different} different, ${unverified} unverified`)
   if (different > 0)
     throw new CliError('recount found counters whose stored value differs from the recomputed value')
-  return EXIT_OK
 }
 
-function formatResult({ name, outcome, value, recounted, since_ms: sinceMs, reason }: RecountResult): string {
+function formatResult({ name, outcome, value, recounted, since_ms: sinceMs, reason }: RecountEvent): string {
   if (outcome === 'unverified') return `${name} ${value}: unverified because ${reason}`
   const since = sinceMs === undefined ? '' : `, based on increments since ${formatTimestamp(sinceMs)}`
   return outcome === 'equal'
@@ -80,6 +50,6 @@ export function addCounterRecountCommand(group: CliCommand): void {
   withHttpOption(group.command('recount <namespace> [name]'))
     .description('verify counters against their increment history; exit code 1 on a mismatch')
     .option('--prefix <prefix>', 'verify only counters whose name starts with this prefix')
-    .localAction(counterRecount)
+    .httpAction(counterRecount)
     .examples('millrace counter recount votes', 'millrace counter recount votes lunch')
 }

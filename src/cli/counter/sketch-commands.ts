@@ -1,13 +1,10 @@
-import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
-import { renderTable } from '../common/io/table.ts'
-import { parseCount } from '../common/option-parsers.ts'
+import { collectStrings, parseCount } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
-import { counterPath } from './counter-api.ts'
+import { counterPath } from './counter-path.ts'
 
-interface AddOption extends HttpOption {
+interface AddOption {
   readonly add?: readonly string[]
 }
 
@@ -24,107 +21,72 @@ interface QuantileOptions extends AddOption {
   readonly at: string
 }
 
-interface UniquesResponse {
-  readonly name: string
-  readonly uniques: number
-  /** The distinct count within the requested time window. */
-  readonly window?: { readonly uniques: number; readonly since_ms: number }
-}
-
-interface TopItemsResponse {
-  readonly top: readonly { readonly item: string; readonly count: number; readonly error: number }[]
-}
-
-interface QuantilesResponse {
-  readonly count: number
-  readonly quantiles: readonly { readonly q: number; readonly value: number | null }[]
-}
+const EMPTY_SKETCH = 'this counter has no top-k or quantile data yet; use --add to add some'
 
 /**
  * Implements `counter uniq`: estimates the number of distinct elements of each counter, or of their union.
  */
 async function counterUniq(
-  { io, json }: CommandContext,
+  { output, http }: HttpContext,
   namespace: string,
   names: readonly string[],
-  { add = [], union, window, ...options }: UniqOptions,
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
-  const pathOf = (name: string) => counterPath(namespace, name, 'uniques')
-  if (add.length > 0) for (const name of names) bodyOrThrow(await http.requestJson('POST', pathOf(name), add))
-  const [first, ...others] = names as [string, ...string[]]
-  const list = others.map(encodeURIComponent).join(',')
-  const isUnion = union === true && list !== ''
-  const query = new URLSearchParams({
-    ...(isUnion && { names: list }),
-    ...(window !== undefined && { window }),
-  })
-  for (const name of isUnion ? [first] : names) {
-    const body = bodyOrThrow(await http.requestJson('GET', `${pathOf(name)}?${query}`)) as UniquesResponse
-    const label = union === true ? 'union' : body.name
-    const since =
-      body.window === undefined
-        ? ''
-        : `, ${body.window.uniques} since ${formatTimestamp(body.window.since_ms)}`
-    await io.out(json ? `${JSON.stringify(body)}\n` : `${label} ${body.uniques}${since}\n`)
+  { add, union, window }: UniqOptions,
+): Promise<void> {
+  const route = '/v1/counters/{namespace}/{name}/uniques'
+  if (add !== undefined)
+    for (const name of names)
+      await http.POST(route, { params: { path: counterPath(namespace, name) }, body: add })
+  const others = names.slice(1).map(encodeURIComponent).join(',')
+  const isUnion = union === true && others !== ''
+  const query = { names: isUnion ? others : undefined, window }
+  for (const name of isUnion ? names.slice(0, 1) : names) {
+    const { data } = await http.GET(route, { params: { path: counterPath(namespace, name), query } })
+    const since = data.window ? `, ${data.window.uniques} since ${formatTimestamp(data.window.since_ms)}` : ''
+    await output.data(data, `${union ? 'union' : data.name} ${data.uniques}${since}`)
   }
-  return EXIT_OK
-}
-
-/**
- * Adds the `--add` values to a counter's top-k or quantile sketch, then prints the sketch as JSON or a table.
- */
-async function updateAndPrintSketch<Body extends object>(
-  { io, json }: CommandContext,
-  path: string,
-  { add, query, options }: { add: readonly unknown[]; query: Record<string, string>; options: HttpOption },
-  toRows: (body: Body) => readonly (readonly (string | number)[])[],
-  columns: Parameters<typeof renderTable>[0],
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
-  if (add.length > 0) bodyOrThrow(await http.requestJson('POST', path, add))
-  const body = bodyOrThrow(await http.requestJson('GET', `${path}?${new URLSearchParams(query)}`)) as Body
-  const rows = toRows(body)
-  if (json) await io.out(`${JSON.stringify(body)}\n`)
-  else if (rows.length === 0) io.log('this counter has no top-k or quantile data yet; use --add to add some')
-  else await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
 }
 
 /** Implements `counter top`: prints the items that were added to a counter most often. */
-function counterTop(
-  context: CommandContext,
-  path: string,
-  { add = [], count, ...options }: TopOptions,
-): Promise<number> {
-  const columns = [
-    { title: 'ITEM', name: true },
-    { title: 'COUNT', numeric: true },
-    { title: 'ERROR', numeric: true },
-  ]
-  const toRows = ({ top }: TopItemsResponse) => top.map((entry) => [entry.item, entry.count, entry.error])
-  return updateAndPrintSketch(context, path, { add, query: { k: `${count}` }, options }, toRows, columns)
+async function counterTop(
+  { json, output, http }: HttpContext,
+  namespace: string,
+  name: string,
+  { add, count }: TopOptions,
+): Promise<void> {
+  const route = '/v1/counters/{namespace}/{name}/top'
+  const path = counterPath(namespace, name)
+  if (add !== undefined) await http.POST(route, { params: { path }, body: add })
+  const { data } = await http.GET(route, { params: { path, query: { k: count } } })
+  if (json) return output.json(data)
+  await output.list(data.top, {
+    empty: EMPTY_SKETCH,
+    columns: [
+      { title: 'ITEM', name: true, value: (entry) => entry.item },
+      { title: 'COUNT', numeric: true, value: (entry) => entry.count },
+      { title: 'ERROR', numeric: true, value: (entry) => entry.error },
+    ],
+  })
 }
 
 /** Implements `counter quantile`: prints quantiles of the values that were added to a counter. */
-function counterQuantile(
-  context: CommandContext,
-  path: string,
-  { add = [], at, ...options }: QuantileOptions,
-): Promise<number> {
-  const columns = [
-    { title: 'QUANTILE', numeric: true },
-    { title: 'VALUE', numeric: true },
-  ]
-  const toRows = ({ count, quantiles }: QuantilesResponse) =>
-    count === 0 ? [] : quantiles.map(({ q, value }) => [q, value!])
-  return updateAndPrintSketch(
-    context,
-    path,
-    { add: add.map(Number), query: { q: at }, options },
-    toRows,
-    columns,
-  )
+async function counterQuantile(
+  { json, output, http }: HttpContext,
+  namespace: string,
+  name: string,
+  { add, at }: QuantileOptions,
+): Promise<void> {
+  const route = '/v1/counters/{namespace}/{name}/quantiles'
+  const path = counterPath(namespace, name)
+  if (add !== undefined) await http.POST(route, { params: { path }, body: add.map(Number) })
+  const { data } = await http.GET(route, { params: { path, query: { q: at } } })
+  if (json) return output.json(data)
+  await output.list(data.count === 0 ? [] : data.quantiles, {
+    empty: EMPTY_SKETCH,
+    columns: [
+      { title: 'QUANTILE', numeric: true, value: (quantile) => quantile.q },
+      { title: 'VALUE', numeric: true, value: (quantile) => quantile.value },
+    ],
+  })
 }
 
 /**
@@ -136,7 +98,7 @@ export function addCounterSketchCommands(createCommand: (usage: string) => CliCo
     .description('estimate the number of distinct elements added to counters')
     .option('--union', 'show one distinct count for the union of all the named counters')
     .option('--window <duration>', 'also show the distinct count for a recent time window, such as 5m')
-    .localAction(counterUniq)
+    .httpAction(counterUniq)
     .examples(
       'millrace counter uniq web home --add ann',
       'millrace counter uniq web home about --union',
@@ -145,16 +107,12 @@ export function addCounterSketchCommands(createCommand: (usage: string) => CliCo
   withAddOption(createCommand('top <namespace> <name>'), 'item')
     .description('show the most frequent items added to a counter (top-k)')
     .option('--count <count>', 'maximum number of items to show', parseCount, 10)
-    .localAction((context, namespace: string, name: string, options: TopOptions) =>
-      counterTop(context, counterPath(namespace, name, 'top'), options),
-    )
+    .httpAction(counterTop)
     .examples('millrace counter top web searches --count 3')
   withAddOption(createCommand('quantile <namespace> <name>'), 'value')
     .description('show quantiles (percentiles) of the values added to a counter')
     .option('--at <quantiles>', 'comma-separated quantiles from 0 to 1', '0.5,0.9,0.99')
-    .localAction((context, namespace: string, name: string, options: QuantileOptions) =>
-      counterQuantile(context, counterPath(namespace, name, 'quantiles'), options),
-    )
+    .httpAction(counterQuantile)
     .examples('millrace counter quantile web latency --at 0.5,0.999')
 }
 
@@ -162,6 +120,6 @@ function withAddOption(command: CliCommand, noun: string): CliCommand {
   return command.option(
     `--add <${noun}>`,
     `add this ${noun} to the counter before reading it; repeatable`,
-    (entry, previous: readonly string[] = []) => [...previous, entry],
+    collectStrings,
   )
 }

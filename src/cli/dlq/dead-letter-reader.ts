@@ -1,9 +1,9 @@
 import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import { fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import { Consumer } from '../../sdk/kafka/consumer.ts'
-import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
-import { partitionKey, type StartPosition, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { offsetsAt } from '../common/names/resolve-partitions.ts'
 import { RedrivenOffsets } from './redriven-offsets.ts'
 
 /**
@@ -46,8 +46,8 @@ export async function describeDeadLetterPartitions(
 ): Promise<DeadLetterPartition[]> {
   const partitions = Array.from({ length: partitionCount }, (_, partition) => ({ topic, partition }))
   const [starts, ends, committed] = await Promise.all([
-    resolvePosition(cluster, partitions, { kind: 'earliest' }),
-    resolvePosition(cluster, partitions, { kind: 'latest' }),
+    offsetsAt(cluster, partitions, { kind: 'earliest' }, READ_COMMITTED),
+    offsetsAt(cluster, partitions, { kind: 'latest' }, READ_COMMITTED),
     fetchCommittedOffsets(cluster, redriveGroupId(topic), partitions, requireStable),
   ])
   return partitions.map(({ partition }) => {
@@ -65,8 +65,8 @@ export async function readNewestRecords(
   count: number,
 ): Promise<ConsumedRecord[]> {
   const [starts, ends] = await Promise.all([
-    resolvePosition(cluster, partitions, { kind: 'latest', shift: -count }),
-    resolvePosition(cluster, partitions, { kind: 'latest' }),
+    offsetsAt(cluster, partitions, { kind: 'latest', shift: -count }, READ_COMMITTED),
+    offsetsAt(cluster, partitions, { kind: 'latest' }, READ_COMMITTED),
   ])
   const positions = partitions
     .map((entry) => ({ ...entry, offset: starts.get(partitionKey(entry.topic, entry.partition))! }))
@@ -107,16 +107,4 @@ export async function readUntilOffsets(
   } finally {
     consumer.close()
   }
-}
-
-function resolvePosition(
-  cluster: Cluster,
-  partitions: readonly TopicPartition[],
-  start: StartPosition,
-): Promise<Map<string, number>> {
-  return resolveOffsets(
-    cluster,
-    partitions.map((entry) => ({ ...entry, start })),
-    READ_COMMITTED,
-  )
 }

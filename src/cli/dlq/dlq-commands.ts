@@ -1,12 +1,11 @@
 import { isDeadLetter, parseDeadLetterInfo } from '../../sdk/consumer/dead-letter.ts'
 import { recordToJson } from '../../sdk/kafka/json-record.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
-import { findTopic, listTopics } from '../../sdk/kafka/topic-admin.ts'
+import { listTopics } from '../../sdk/kafka/topic-admin.ts'
 import { groupByTopic } from '../../sdk/kafka/topic-partition.ts'
-import { EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
+import { listTopicPartitions } from '../common/names/resolve-partitions.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { describeDeadLetterPartitions, readNewestRecords } from './dead-letter-reader.ts'
@@ -24,13 +23,13 @@ interface ShowOptions {
 /**
  * Implements `dlq list`: lists dead-letter topics with their record counts and most common failure reason.
  */
-async function dlqList({ io, json, cluster }: CliSession): Promise<number> {
+async function dlqList({ output, cluster }: CliSession): Promise<void> {
   const topics = (await listTopics(cluster)).filter(({ internal }) => !internal)
   const partitions = topics.flatMap(({ name, partitions: list }) =>
     list.filter(({ leaderId }) => leaderId >= 0).map(({ index }) => ({ topic: name, partition: index })),
   )
   const newest = groupByTopic(await readNewestRecords(cluster, partitions, SAMPLE_SIZE))
-  const rows: (string | number)[][] = []
+  const summaries = []
   for (const { name, partitions: list } of topics) {
     const samples = newest.get(name) ?? []
     if (!DLQ_NAME_PATTERN.test(name) && !isDeadLetter(samples.at(-1)?.headers ?? [])) continue
@@ -41,25 +40,18 @@ async function dlqList({ io, json, cluster }: CliSession): Promise<number> {
       0,
     )
     const newestAt = samples.length === 0 ? null : formatTimestamp(samples.at(-1)!.timestampMs)
-    const reasons = countReasons(samples)
-    if (json)
-      await io.out(`${JSON.stringify({ topic: name, records, pending, newest: newestAt, reasons })}\n`)
-    else rows.push([name, records, pending, newestAt ?? '-', reasons[0]?.reason ?? '-'])
+    summaries.push({ topic: name, records, pending, newest: newestAt, reasons: countReasons(samples) })
   }
-  if (json) return EXIT_OK
-  if (rows.length === 0) {
-    io.log('no dead-letter topics found')
-    return EXIT_OK
-  }
-  const columns = [
-    { title: 'TOPIC', name: true },
-    { title: 'RECORDS', numeric: true },
-    { title: 'PENDING', numeric: true },
-    { title: 'NEWEST' },
-    { title: 'REASON' },
-  ]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  await output.list(summaries, {
+    empty: 'no dead-letter topics found',
+    columns: [
+      { title: 'TOPIC', name: true, value: (summary) => summary.topic },
+      { title: 'RECORDS', numeric: true, value: (summary) => summary.records },
+      { title: 'PENDING', numeric: true, value: (summary) => summary.pending },
+      { title: 'NEWEST', value: (summary) => summary.newest },
+      { title: 'REASON', value: (summary) => summary.reasons[0]?.reason },
+    ],
+  })
 }
 
 /** Counts the failure reasons in the headers of dead-lettered records, most frequent first. */
@@ -76,46 +68,27 @@ function countReasons(samples: readonly ConsumedRecord[]): { reason: string; cou
  * Implements `dlq show`: prints the newest records of a dead-letter topic with their source and failure
  * reason.
  */
-async function dlqShow(session: CliSession, topic: string, { count }: ShowOptions): Promise<number> {
-  const { io, json, cluster } = session
-  const partitions = (await findTopic(cluster, topic)).partitions.map(({ index }) => ({
-    topic,
-    partition: index,
-  }))
+async function dlqShow(session: CliSession, topic: string, { count }: ShowOptions): Promise<void> {
+  const { output, cluster } = session
+  const partitions = await listTopicPartitions(cluster, topic)
   const records = (await readNewestRecords(cluster, partitions, count)).slice(-count)
-  if (json) {
-    for (const record of records)
-      await io.out(
-        `${JSON.stringify({ ...recordToJson(record, false), origin: parseDeadLetterInfo(record.headers) })}\n`,
-      )
-    return EXIT_OK
-  }
-  if (records.length === 0) {
-    io.log(`no records in ${topic}`)
-    return EXIT_OK
-  }
-  const rows = records.map(({ partition, offset, timestampMs, key, value, headers }) => {
-    const origin = parseDeadLetterInfo(headers)
-    const location = [origin?.topic, origin?.partition, origin?.offset].filter((part) => part !== null)
-    return [
-      `${partition}/${offset}`,
-      formatTimestamp(timestampMs),
-      origin === null ? '-' : location.join('/'),
-      origin?.reason ?? '-',
-      key?.toString() ?? '-',
-      value?.toString() ?? '-',
-    ]
+  await output.list(records, {
+    empty: `no records in ${topic}`,
+    toJson: (record) => ({ ...recordToJson(record, false), origin: parseDeadLetterInfo(record.headers) }),
+    columns: [
+      { title: 'OFFSET', name: true, value: (record) => `${record.partition}/${record.offset}` },
+      { title: 'TIME', name: true, value: (record) => formatTimestamp(record.timestampMs) },
+      { title: 'SOURCE', name: true, value: formatSource },
+      { title: 'REASON', value: (record) => parseDeadLetterInfo(record.headers)?.reason },
+      { title: 'KEY', value: (record) => record.key?.toString() },
+      { title: 'VALUE', value: (record) => record.value?.toString() },
+    ],
   })
-  const columns = [
-    { title: 'OFFSET', name: true },
-    { title: 'TIME', name: true },
-    { title: 'SOURCE', name: true },
-    { title: 'REASON' },
-    { title: 'KEY' },
-    { title: 'VALUE' },
-  ]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+}
+
+function formatSource({ headers }: ConsumedRecord): string | null {
+  const origin = parseDeadLetterInfo(headers)
+  return origin && [origin.topic, origin.partition, origin.offset].filter((part) => part !== null).join('/')
 }
 
 /** Registers the `dlq` command and its subcommands. */

@@ -1,13 +1,14 @@
 import { parseDeadLetterInfo, toRedriveRecord } from '../../sdk/consumer/dead-letter.ts'
-import { ClientError, isKafkaError } from '../../sdk/kafka/client-error.ts'
+import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import { type CommittedOffset, commitOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
 import { TransactionalProducer } from '../../sdk/kafka/transactional-producer.ts'
-import { CliError, EXIT_OK } from '../common/cli-error.ts'
+import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import type { CliSession } from '../common/connection/cli-session.ts'
+import { type CliSession, ignoreClientError } from '../common/connection/cli-session.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { RateThrottle } from '../common/rate-throttle.ts'
 import {
@@ -50,11 +51,12 @@ class Redrive {
   readonly counts = new Map<string, number>()
   /** The number of records that were skipped because their target topic is unknown. */
   unroutableCount = 0
-  isInterrupted = false
+  readonly #interrupted: AbortSignal
   #hasWritten = false
 
   constructor(session: CliSession, topic: string, options: RedriveOptions) {
     this.#session = session
+    this.#interrupted = session.interruptSignal()
     this.#topic = topic
     this.#options = options
     this.#throttle =
@@ -98,7 +100,7 @@ class Redrive {
     const batchSize = Math.min(TRANSACTION_RECORDS_MAX, this.#options.rate ?? TRANSACTION_RECORDS_MAX)
     await readUntilOffsets(this.#session.cluster, starts, ends, PARTITION_BYTES_MAX, async (records) => {
       const source = sources.find(({ partition }) => partition === records[0]!.partition)!
-      for (let first = 0; first < records.length && !this.isInterrupted; first += batchSize) {
+      for (let first = 0; first < records.length && !this.#interrupted.aborted; first += batchSize) {
         const batch = records.slice(first, first + batchSize)
         for (const { partition, offset } of batch) {
           // Mark offset gaps as done, because they hold no records to redrive.
@@ -107,9 +109,9 @@ class Redrive {
         }
         await this.#redriveBatch(source, batch)
       }
-      return !this.isInterrupted
+      return !this.#interrupted.aborted
     })
-    if (this.isInterrupted) return
+    if (this.#interrupted.aborted) return
     // Transaction markers may follow the last record.
     for (const { partition, end, redriven } of starts) redriven.add(nextOffsets.get(partition)!, end)
     if (this.#hasWritten) for (const entry of starts) await this.#retainProgress(entry)
@@ -125,7 +127,7 @@ class Redrive {
     const sends: Promise<unknown>[] = []
     const counts = new Map<string, number>()
     for (const record of records) {
-      if (this.isInterrupted) break
+      if (this.#interrupted.aborted) break
       if (redriven.has(record.offset) || !this.#matchesReason(record)) continue
       const target = toRedriveRecord(record, this.#options.to ?? null)
       if (target === null) {
@@ -152,9 +154,7 @@ class Redrive {
     const failed = (await Promise.allSettled(sends)).find((result) => result.status === 'rejected')
     if (failed !== undefined) {
       // If the abort fails, the next run or the transaction timeout aborts the transaction.
-      await producer.abort().catch((error: unknown) => {
-        if (!(error instanceof ClientError)) throw error
-      })
+      await producer.abort().catch(ignoreClientError)
       throw failed.reason
     }
     await producer.commit(redriveGroupId(source.topic), [committedOffset(source)])
@@ -188,28 +188,22 @@ function committedOffset({ topic, partition, redriven }: DeadLetterPartition): C
 }
 
 /** Implements `dlq redrive`: sends each dead-lettered record back for reprocessing, exactly once. */
-async function dlqRedrive(session: CliSession, topic: string, options: RedriveOptions): Promise<number> {
-  const { io, json } = session
+async function dlqRedrive(session: CliSession, topic: string, options: RedriveOptions): Promise<void> {
+  const { output } = session
   const redrive = new Redrive(session, topic, options)
-  const unsubscribe = io.onInterrupt(() => {
-    redrive.isInterrupted = true
-  })
-  try {
-    await redrive.run()
-  } finally {
-    unsubscribe()
-  }
+  await redrive.run()
   const { counts, unroutableCount } = redrive
   const dryRun = options.dryRun === true
   for (const [target, records] of counts)
-    if (json) await io.out(`${JSON.stringify({ topic, to: target, records, dryRun })}\n`)
-    else io.log(`${dryRun ? 'would send' : 'sent'} ${records} record${records === 1 ? '' : 's'} to ${target}`)
+    await output.status(
+      { topic, to: target, records, dryRun },
+      `${dryRun ? 'would send' : 'sent'} ${formatCount(records, 'record')} to ${target}`,
+    )
   if (unroutableCount > 0)
     throw new CliError(
-      `skipped ${unroutableCount} record${unroutableCount === 1 ? '' : 's'} in ${topic} with no header that names the source topic: choose a destination with --to and run the redrive again`,
+      `skipped ${formatCount(unroutableCount, 'record')} in ${topic} with no header that names the source topic: choose a destination with --to and run the redrive again`,
     )
-  if (counts.size === 0 && !json) io.log(`no records to redrive from ${topic}`)
-  return EXIT_OK
+  if (counts.size === 0) output.info(`no records to redrive from ${topic}`)
 }
 
 /** Registers the `dlq redrive` command. */

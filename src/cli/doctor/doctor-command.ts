@@ -2,6 +2,7 @@ import type { FileSystem } from '../../storage/files/file-system.ts'
 import { EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import {
   collectKeyValues,
@@ -37,7 +38,7 @@ const COLOURS: Readonly<Record<DiagnosisStatus, number>> = { ok: 32, warn: 33, f
  * fails.
  */
 async function doctor(
-  { io, json }: CommandContext,
+  { io, json, output }: CommandContext,
   options: DoctorOptions,
   fileSystem: FileSystem,
 ): Promise<number> {
@@ -67,14 +68,9 @@ async function doctor(
   results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs: io.environment.wallMs() }))
   results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)))
   const failedCount = results.filter(({ status }) => status === 'fail').length
-  if (json) for (const diagnosis of results) await io.out(`${JSON.stringify(toJson(diagnosis))}\n`)
+  if (json) for (const diagnosis of results) await output.json(toJson(diagnosis))
   else await io.out(results.map((diagnosis) => formatDiagnosis(io, diagnosis)).join(''))
-  if (!json)
-    io.log(
-      failedCount === 0
-        ? 'no checks failed'
-        : `${failedCount} ${failedCount === 1 ? 'check' : 'checks'} failed`,
-    )
+  output.info(failedCount === 0 ? 'no checks failed' : `${formatCount(failedCount, 'check')} failed`)
   return failedCount === 0 ? EXIT_OK : EXIT_FAILED
 }
 

@@ -14,7 +14,8 @@ import type { FileSystem } from '../../storage/files/file-system.ts'
 import { bindFlock } from '../../storage/files/flock.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { loadJournal } from '../../storage/journal/journal-loader.ts'
-import { formatBytes } from '../common/io/progress-bar.ts'
+import { messageOf } from '../common/cli-error.ts'
+import { formatBytes } from '../common/io/format-quantities.ts'
 
 /**
  * The outcome of a `millrace doctor` check. `warn` means that the setup works but could be improved. `fail`
@@ -92,7 +93,7 @@ export function checkAddons(load: PackageLoader = require): Diagnosis[] {
     try {
       probe(load)
     } catch (error) {
-      const [reason] = (error instanceof Error ? error.message : String(error)).split('\n')
+      const [reason] = messageOf(error).split('\n')
       missing.push({
         check: 'addons',
         status,
@@ -340,7 +341,7 @@ async function probeDisk(
     }
   } catch (error) {
     return {
-      diagnosis: { check, status: 'fail', message: error instanceof Error ? error.message : String(error) },
+      diagnosis: { check, status: 'fail', message: messageOf(error) },
       fileMs: null,
     }
   } finally {

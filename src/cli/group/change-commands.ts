@@ -1,6 +1,6 @@
 import { deleteOffsets, fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import { deleteGroup, describeGroup } from '../../sdk/kafka/group-admin.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
+import { CliError, EXIT_NOT_FOUND } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
@@ -13,10 +13,10 @@ import { addGroupResetCommand } from './reset-offsets-command.ts'
  * deleted.
  */
 async function groupDelete(session: CliSession, names: readonly string[]): Promise<number> {
+  const { output } = session
   return forEachName(session, names, async (name) => {
     await deleteGroup(session.cluster, name)
-    if (session.json) await session.io.out(`${JSON.stringify({ group: name, deleted: true })}\n`)
-    else session.io.log(`deleted group ${name}`)
+    await output.status({ group: name, deleted: true }, `deleted group ${name}`)
   })
 }
 
@@ -30,10 +30,10 @@ interface DeleteOffsetsOptions {
  * Implements `group delete-offsets`: deletes a consumer group's committed offsets for the selected topics.
  */
 async function groupDeleteOffsets(
-  { io, json, cluster }: CliSession,
+  { output, cluster }: CliSession,
   groupId: string,
   options: DeleteOffsetsOptions,
-): Promise<number> {
+): Promise<void> {
   const selections = parseTopicSelections(options.topic, options.partition)
   // Throws if the group does not exist.
   await describeGroup(cluster, groupId)
@@ -47,10 +47,10 @@ async function groupDeleteOffsets(
     )
   await deleteOffsets(cluster, groupId, offsets)
   for (const { topic, partition, offset } of offsets)
-    if (json)
-      await io.out(`${JSON.stringify({ group: groupId, topic, partition, before: offset, deleted: true })}\n`)
-    else io.log(`deleted committed offset ${offset} of group ${groupId} for ${topic} [${partition}]`)
-  return EXIT_OK
+    await output.status(
+      { group: groupId, topic, partition, before: offset, deleted: true },
+      `deleted committed offset ${offset} of group ${groupId} for ${topic} [${partition}]`,
+    )
 }
 
 /** Registers `group reset-offsets`, `delete` and `delete-offsets`. */

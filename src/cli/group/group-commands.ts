@@ -1,8 +1,8 @@
 import { describeGroup, type GroupDescription, listGroups } from '../../sdk/kafka/group-admin.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { groupByTopic } from '../../sdk/kafka/topic-partition.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
 import { forEachName, REGEX_HELP } from '../common/names/name-arguments.ts'
 import { matchingNames } from '../common/names/name-selection.ts'
 import { collectStrings } from '../common/option-parsers.ts'
@@ -10,31 +10,28 @@ import { addGroupChangeCommands } from './change-commands.ts'
 import { formatOffsetFile } from './offset-file.ts'
 
 /** Implements `group list`: lists consumer groups with their state and type, optionally filtered by state. */
-async function groupList(session: CliSession, options: { state?: readonly string[] }): Promise<number> {
-  const { io } = session
+async function groupList(session: CliSession, options: { state?: readonly string[] }): Promise<void> {
+  const { output } = session
   const states = options.state?.map((state) => state.toLowerCase())
   for (const state of options.state ?? []) checkState(state)
   const groups = (await listGroups(session.cluster)).filter(
     ({ state }) => states === undefined || states.includes(state.toLowerCase()),
   )
-  if (session.json) {
-    for (const { groupId, state, type, protocolType } of groups)
-      await io.out(`${JSON.stringify({ group: groupId, state, type, protocol: protocolType })}\n`)
-    return EXIT_OK
-  }
-  if (groups.length === 0) {
-    io.log('no groups')
-    return EXIT_OK
-  }
-  const rows = groups.map(({ groupId, state, type, protocolType }) => [groupId, state, type, protocolType])
-  const columns = [
-    { title: 'GROUP', name: true },
-    { title: 'STATE' },
-    { title: 'TYPE' },
-    { title: 'PROTOCOL' },
-  ]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  await output.list(groups, {
+    empty: 'no groups',
+    toJson: ({ groupId, state, type, protocolType }) => ({
+      group: groupId,
+      state,
+      type,
+      protocol: protocolType,
+    }),
+    columns: [
+      { title: 'GROUP', name: true, value: (group) => group.groupId },
+      { title: 'STATE', value: (group) => group.state },
+      { title: 'TYPE', value: (group) => group.type },
+      { title: 'PROTOCOL', value: (group) => group.protocolType },
+    ],
+  })
 }
 
 /** The options of `group describe`. */
@@ -59,7 +56,7 @@ const STATES = [
 
 function checkState(requested: string): void {
   if (!STATES.some((state) => state.toLowerCase() === requested.toLowerCase()))
-    throw new CliError(`unknown group state '${requested}': expected one of ${STATES.join(', ')}`, EXIT_USAGE)
+    throw usageError(`unknown group state '${requested}': expected one of ${STATES.join(', ')}`)
 }
 
 /**
@@ -71,21 +68,21 @@ async function groupDescribe(
   args: readonly string[],
   options: GroupDescribeOptions,
 ): Promise<number> {
-  const { io, json, cluster } = session
+  const { io, json, output, cluster } = session
   const viewCount = [options.summary, options.byTopic, options.commits].filter((view) => view === true).length
-  if (viewCount > 1) throw new CliError('use only one of --summary, --by-topic or --commits', EXIT_USAGE)
+  if (viewCount > 1) throw usageError('use only one of --summary, --by-topic or --commits')
   const names = await resolveGroupNames(session, args, options)
   if (options.commits === true && names.length !== 1)
-    throw new CliError('--commits requires exactly one group, whose committed offsets it prints', EXIT_USAGE)
+    throw usageError('--commits requires exactly one group, whose committed offsets it prints')
   const groups: GroupDescription[] = []
   const exitCode = await forEachName(session, names, async (name) => {
     const group = await describeGroup(cluster, name)
     groups.push(group)
-    if (json) await io.out(`${JSON.stringify(groupToJson(group))}\n`)
+    if (json) await output.json(groupToJson(group))
     else if (options.commits === true) await io.out(formatCommittedOffsets(group))
     else if (viewCount === 0) await io.out(`${groups.length === 1 ? '' : '\n'}${formatGroup(session, group)}`)
   })
-  if (names.length === 0 && !json) io.log('no groups')
+  if (names.length === 0) output.info('no groups')
   if (json || groups.length === 0) return exitCode
   if (options.summary === true) await io.out(formatSummaryTable(session, groups))
   if (options.byTopic === true) await io.out(formatTopicTable(session, groups))
@@ -110,37 +107,31 @@ function formatCommittedOffsets({ progress }: GroupDescription): string {
   )
 }
 
-function formatSummaryTable({ io }: CliSession, groups: readonly GroupDescription[]): string {
-  const rows = groups.map(({ groupId, state, type, members, progress }) => [
-    groupId,
-    state,
-    type,
-    members.length,
-    new Set(progress.map(({ topic }) => topic)).size,
-    totalLag(progress),
+function formatSummaryTable({ output }: CliSession, groups: readonly GroupDescription[]): string {
+  return output.formatTable(groups, [
+    { title: 'GROUP', name: true, value: (group) => group.groupId },
+    { title: 'STATE', value: (group) => group.state },
+    { title: 'TYPE', value: (group) => group.type },
+    { title: 'MEMBERS', numeric: true, value: (group) => group.members.length },
+    {
+      title: 'TOPICS',
+      numeric: true,
+      value: (group) => new Set(group.progress.map(({ topic }) => topic)).size,
+    },
+    { title: 'LAG', numeric: true, value: (group) => totalLag(group.progress) },
   ])
-  const columns = [
-    { title: 'GROUP', name: true },
-    { title: 'STATE' },
-    { title: 'TYPE' },
-    ...['MEMBERS', 'TOPICS', 'LAG'].map((title) => ({ title, numeric: true })),
-  ]
-  return renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour })
 }
 
-function formatTopicTable({ io }: CliSession, groups: readonly GroupDescription[]): string {
+function formatTopicTable({ output }: CliSession, groups: readonly GroupDescription[]): string {
   const rows = groups.flatMap(({ groupId, progress }) =>
-    [...new Set(progress.map(({ topic }) => topic))].map((topic) => {
-      const partitions = progress.filter((entry) => entry.topic === topic)
-      return [groupId, topic, partitions.length, totalLag(partitions)]
-    }),
+    Array.from(groupByTopic(progress), ([topic, partitions]) => ({ groupId, topic, partitions })),
   )
-  const columns = [
-    { title: 'GROUP', name: true },
-    { title: 'TOPIC', name: true },
-    ...['PARTITIONS', 'LAG'].map((title) => ({ title, numeric: true })),
-  ]
-  return renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour })
+  return output.formatTable(rows, [
+    { title: 'GROUP', name: true, value: (row) => row.groupId },
+    { title: 'TOPIC', name: true, value: (row) => row.topic },
+    { title: 'PARTITIONS', numeric: true, value: (row) => row.partitions.length },
+    { title: 'LAG', numeric: true, value: (row) => totalLag(row.partitions) },
+  ])
 }
 
 function totalLag(progress: GroupDescription['progress']): number {
@@ -151,51 +142,29 @@ function groupToJson({ groupId, ...rest }: GroupDescription): object {
   return { group: groupId, ...rest }
 }
 
-function formatGroup(session: CliSession, group: GroupDescription): string {
-  const { columns, stdoutColour: colour } = session.io
-  const name = colour ? `\x1b[1m${group.groupId}\x1b[22m` : group.groupId
+function formatGroup({ output }: CliSession, group: GroupDescription): string {
+  const name = output.bold(group.groupId)
   const assignor = group.assignor === '' ? '' : `, assignor ${group.assignor}`
   const lag = totalLag(group.progress)
   const hasStaticMembers = group.members.some(({ instanceId }) => instanceId !== null)
   let text = `${name}  ${group.state}, ${group.type}${assignor}, members ${group.members.length}, lag ${lag}\n`
   if (group.members.length > 0)
-    text += `\n${renderTable(
-      [
-        { title: 'MEMBER' },
-        ...(hasStaticMembers ? [{ title: 'INSTANCE', name: true }] : []),
-        { title: 'CLIENT' },
-        { title: 'HOST' },
-        { title: 'PARTITIONS', numeric: true },
-      ],
-      group.members.map((member) => [
-        member.memberId,
-        ...(hasStaticMembers ? [member.instanceId ?? '-'] : []),
-        member.clientId,
-        member.clientHost,
-        member.assignment.length,
-      ]),
-      { columns, colour },
-    )}`
+    text += `\n${output.formatTable(group.members, [
+      { title: 'MEMBER', value: (member) => member.memberId },
+      { title: 'INSTANCE', isHidden: !hasStaticMembers, name: true, value: (member) => member.instanceId },
+      { title: 'CLIENT', value: (member) => member.clientId },
+      { title: 'HOST', value: (member) => member.clientHost },
+      { title: 'PARTITIONS', numeric: true, value: (member) => member.assignment.length },
+    ])}`
   if (group.progress.length > 0)
-    text += `\n${renderTable(
-      [
-        { title: 'TOPIC', name: true },
-        { title: 'PARTITION', numeric: true },
-        { title: 'COMMITTED', numeric: true },
-        { title: 'END', numeric: true },
-        { title: 'LAG', numeric: true },
-        { title: 'MEMBER' },
-      ],
-      group.progress.map(({ topic, partition, committed, end, lag: partitionLag, memberId }) => [
-        topic,
-        partition,
-        committed ?? '-',
-        end ?? '-',
-        partitionLag ?? '-',
-        memberId ?? '-',
-      ]),
-      { columns, colour },
-    )}`
+    text += `\n${output.formatTable(group.progress, [
+      { title: 'TOPIC', name: true, value: (entry) => entry.topic },
+      { title: 'PARTITION', numeric: true, value: (entry) => entry.partition },
+      { title: 'COMMITTED', numeric: true, value: (entry) => entry.committed },
+      { title: 'END', numeric: true, value: (entry) => entry.end },
+      { title: 'LAG', numeric: true, value: (entry) => entry.lag },
+      { title: 'MEMBER', value: (entry) => entry.memberId },
+    ])}`
   return text
 }
 

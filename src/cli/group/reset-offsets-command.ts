@@ -2,19 +2,20 @@ import { readFileSync } from 'node:fs'
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import { commitOffsets, fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import { describeGroup } from '../../sdk/kafka/group-admin.ts'
-import { resolveOffsets, type StartOffsetQuery } from '../../sdk/kafka/offset-lookup.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { POSITION_HELP } from '../common/help-text.ts'
-import { renderTable } from '../common/io/table.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
+import { fileReadError } from '../common/io/read-file.ts'
 import {
   isPartitionSelected,
   parseTopicSelections,
   type TopicSelection,
 } from '../common/names/name-selection.ts'
+import { offsetsAt } from '../common/names/resolve-partitions.ts'
 import { collectStrings, parseInteger, parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
 import { type OffsetFileEntry, parseOffsetFile } from './offset-file.ts'
@@ -40,14 +41,11 @@ interface OffsetReset extends TopicPartition {
  * Implements `group reset-offsets`: prints a consumer group's new offset for each partition. `--execute`
  * commits the offsets.
  */
-async function groupResetOffsets(
-  session: CliSession,
-  groupId: string,
-  options: ResetOptions,
-): Promise<number> {
+async function groupResetOffsets(session: CliSession, groupId: string, options: ResetOptions): Promise<void> {
+  const { io, json, output } = session
   const { to, shiftBy, toGroup, toFile } = options
   if ([to, shiftBy, toGroup, toFile].filter((value) => value !== undefined).length !== 1)
-    throw new CliError('specify exactly one of --to, --shift-by, --to-group or --to-file', EXIT_USAGE)
+    throw usageError('specify exactly one of --to, --shift-by, --to-group or --to-file')
   const selections = parseTopicSelections(options.topic, options.partition)
   const executed = options.execute === true
   await checkGroupInactive(
@@ -62,37 +60,22 @@ async function groupResetOffsets(
       groupId,
       resets.map(({ topic, partition, after }) => ({ topic, partition, offset: after })),
     )
-  await printResets(session, groupId, resets, executed)
-  return EXIT_OK
-}
-
-async function printResets(
-  { io, json }: CliSession,
-  groupId: string,
-  resets: readonly OffsetReset[],
-  executed: boolean,
-): Promise<void> {
-  if (json) {
-    for (const { topic, partition, before, after, end } of resets)
-      await io.out(
-        `${JSON.stringify({ group: groupId, topic, partition, before, after, end, lag: end - after, executed })}\n`,
-      )
-    return
-  }
-  const rows = resets.map(({ topic, partition, before, after, end }) => [
-    topic,
-    partition,
-    before ?? '-',
-    after,
-    end,
-    end - after,
-  ])
-  const columns = [
-    { title: 'TOPIC', name: true },
-    ...['PARTITION', 'COMMITTED', 'NEW', 'END', 'LAG'].map((title) => ({ title, numeric: true })),
-  ]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  io.log(executed ? `reset the offsets of group ${groupId}` : 'dry run: pass --execute to reset the offsets')
+  const rows = resets.map((reset) => ({ group: groupId, ...reset, lag: reset.end - reset.after, executed }))
+  if (json) for (const row of rows) await output.json(row)
+  else
+    await io.out(
+      output.formatTable(rows, [
+        { title: 'TOPIC', name: true, value: (row) => row.topic },
+        { title: 'PARTITION', numeric: true, value: (row) => row.partition },
+        { title: 'COMMITTED', numeric: true, value: (row) => row.before },
+        { title: 'NEW', numeric: true, value: (row) => row.after },
+        { title: 'END', numeric: true, value: (row) => row.end },
+        { title: 'LAG', numeric: true, value: (row) => row.lag },
+      ]),
+    )
+  output.info(
+    executed ? `reset the offsets of group ${groupId}` : 'dry run: pass --execute to reset the offsets',
+  )
 }
 
 /**
@@ -105,7 +88,7 @@ async function checkGroupInactive(session: CliSession, groupId: string, canCreat
     const { members } = await describeGroup(cluster, groupId)
     if (members.length > 0)
       throw new CliError(
-        `cannot reset offsets while group ${groupId} has ${members.length} active member${members.length === 1 ? '' : 's'}: stop its consumers first`,
+        `cannot reset offsets while group ${groupId} has ${formatCount(members.length, 'active member')}: stop its consumers first`,
       )
   } catch (error) {
     if (!isKafkaError(error, 'GROUP_ID_NOT_FOUND') || !canCreate) throw error
@@ -124,11 +107,7 @@ async function planResets(
     committed.map(({ topic, partition, offset }) => [partitionKey(topic, partition), offset]),
   )
   const targets = await resolveTargetOffsets(session, groupId, options, selections, committed)
-  const resolveAt = (kind: 'earliest' | 'latest'): Promise<Map<string, number>> =>
-    resolveOffsets(
-      cluster,
-      targets.map(({ topic, partition }) => ({ topic, partition, start: { kind } })),
-    )
+  const resolveAt = (kind: 'earliest' | 'latest') => offsetsAt(cluster, targets, { kind })
   const [starts, ends] = await Promise.all([resolveAt('earliest'), resolveAt('latest')])
   return targets.map(({ topic, partition, offset }) => {
     const key = partitionKey(topic, partition)
@@ -146,6 +125,7 @@ async function resolveTargetOffsets(
   selections: readonly TopicSelection[] | null,
   committed: readonly OffsetFileEntry[],
 ): Promise<OffsetFileEntry[]> {
+  const { io } = session
   const { to, shiftBy, toGroup, toFile } = options
   if (toGroup !== undefined || toFile !== undefined) {
     const sourceOffsets =
@@ -164,9 +144,8 @@ async function resolveTargetOffsets(
       .filter(({ topic, partition }) => selectedKeys.has(partitionKey(topic, partition)))
       .map(({ topic, partition, offset }) => ({ topic, partition, offset: offset + shiftBy }))
   }
-  const start = parsePosition(to!, session.io.environment.wallMs(), '--to')
-  const queries = partitions.map((entry): StartOffsetQuery => ({ ...entry, start }))
-  const offsets = await resolveOffsets(session.cluster, queries)
+  const start = parsePosition(to!, io.environment.wallMs(), '--to')
+  const offsets = await offsetsAt(session.cluster, partitions, start)
   return partitions.map(({ topic, partition }) => {
     return { topic, partition, offset: offsets.get(partitionKey(topic, partition))! }
   })
@@ -195,7 +174,7 @@ async function selectedPartitions(
       selection.topic === topic ? (selection.partitions ?? []) : [],
     )
     const missing = requested.find((partition) => partition >= partitions.length)
-    if (missing !== undefined) throw new CliError(`topic ${topic} has no partition ${missing}`, EXIT_USAGE)
+    if (missing !== undefined) throw usageError(`topic ${topic} has no partition ${missing}`)
     for (const { index } of partitions)
       if (isPartitionSelected(selections, topic, index)) selected.push({ topic, partition: index })
   }
@@ -206,9 +185,7 @@ function readOffsets(path: string): OffsetFileEntry[] {
   try {
     return parseOffsetFile(readFileSync(path, 'utf8'), path)
   } catch (error) {
-    if (error instanceof CliError) throw error
-    const { code, message } = error as NodeJS.ErrnoException
-    throw new CliError(code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`)
+    throw error instanceof CliError ? error : fileReadError(path, error)
   }
 }
 

@@ -1,11 +1,12 @@
 import type { LimitAction } from '../../extensions/rate-limiter/checks/limit-check.ts'
 import { isLimitName } from '../../extensions/rate-limiter/rules/limit-rule.ts'
-import { CliError, EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { CheckResult } from '../../sdk/http/generated/paths.ts'
+import { CliError, EXIT_FAILED, EXIT_OK, usageError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectKeyValues, parseNonNegative } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
-import { type DomainOptions, type LimitCheckResponse, LimitsClient } from './limits-client.ts'
+import { type DomainOptions, LimitsClient } from './limits-client.ts'
 
 /** The values of `--action`, which change a key's rate limit usage instead of checking it. */
 const ACTIONS = [
@@ -31,24 +32,22 @@ interface CheckOptions extends DomainOptions {
  * the keys' usage instead.
  */
 async function limitCheck(
-  { io, json }: CommandContext,
+  { output, http }: HttpContext,
   args: readonly string[],
   options: CheckOptions,
 ): Promise<number> {
   const { descriptor, cost, priority, action, for: duration, lease } = options
   if ((args.length === 0) === (descriptor === undefined))
-    throw new CliError(
+    throw usageError(
       'specify the rate limits to check, either as NAME or NAME=KEY arguments or with --descriptor ATTRIBUTE=VALUE (not both)',
-      EXIT_USAGE,
     )
   const target = descriptor === undefined ? { levels: args.map(parseLimitAndKey) } : { descriptor }
   const check = { ...target, cost, priority, action, for: duration, lease }
-  const response = await new LimitsClient(io, options).check(check).catch((error: unknown) => {
+  const response = await new LimitsClient(http, options).check(check).catch((error: unknown) => {
     throw withKeyHint(error, args)
   })
   const isCheck = action === undefined
-  if (json) await io.out(`${JSON.stringify(response)}\n`)
-  else await io.out(`${isCheck ? formatCheckResult(response) : formatRemaining(response)}\n`)
+  await output.data(response, isCheck ? formatCheckResult(response) : formatRemaining(response))
   return response.allowed || !isCheck ? EXIT_OK : EXIT_FAILED
 }
 
@@ -66,15 +65,18 @@ function parseLimitAndKey(text: string): { readonly name: string; readonly key?:
   const equals = text.indexOf('=')
   const name = equals < 0 ? text : text.slice(0, equals)
   if (!isLimitName(name))
-    throw new CliError(
-      `invalid rate limit name '${name}': use NAME or NAME=KEY, such as login=ann`,
-      EXIT_USAGE,
-    )
+    throw usageError(`invalid rate limit name '${name}': use NAME or NAME=KEY, such as login=ann`)
   return equals < 0 ? { name } : { name, key: text.slice(equals + 1) }
 }
 
-function formatCheckResult(response: LimitCheckResponse): string {
-  const { allowed, error, lease, rejected_by: rejectedBy = [], retry_after_ms: retryAfterMs } = response
+function formatCheckResult(response: CheckResult): string {
+  const {
+    allowed,
+    error,
+    lease,
+    rejected_by: rejectedBy = [],
+    retry_after_ms: retryAfterMs = null,
+  } = response
   if (error !== undefined)
     return `${allowed ? 'allowed' : 'rejected'} by the on_error fallback because the rate limiter is unavailable: ${error}`
   if (allowed) return `allowed: ${formatRemaining(response)}${lease === undefined ? '' : `\nlease: ${lease}`}`
@@ -85,7 +87,7 @@ function formatCheckResult(response: LimitCheckResponse): string {
   return `rejected by ${rejectedBy.join(' and ')}: ${formatRemaining(response)}; ${retryHint}`
 }
 
-function formatRemaining({ name, limit, remaining }: LimitCheckResponse): string {
+function formatRemaining({ name, limit, remaining }: CheckResult): string {
   return name === null ? 'no rate limit applies' : `${remaining} of ${limit} remaining in ${name}`
 }
 
@@ -113,7 +115,7 @@ export function defineLimitCheckCommand(command: CliCommand): void {
       '--lease <lease>',
       'with --action release: the lease ID that `limit check` printed when it took a slot of a concurrency limit',
     )
-    .localAction(limitCheck)
+    .httpAction(limitCheck)
     .examples(
       'millrace limit check login=ann',
       'millrace limit check all per-user=ann --cost 5',

@@ -1,10 +1,11 @@
-import { readFile } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { LimitRule } from '../../extensions/rate-limiter/rules/limit-rule.ts'
-import { CliError, EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { Limit } from '../../sdk/http/generated/paths.ts'
+import { CliError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
+import { readInputFile } from '../common/io/read-file.ts'
 import type { EnvoyImportOptions, LocatedRule } from './envoy-config.ts'
 import { type DomainOptions, formatLimitFields, LimitsClient } from './limits-client.ts'
 
@@ -32,40 +33,28 @@ const PRESERVED_FIELDS = ['events', 'on_error', 'keys']
  * Implements `limit import`: synchronizes each domain's imported rate limits with envoyproxy/ratelimit
  * configuration files.
  */
-async function limitImport(
-  { io, json }: CommandContext,
-  names: string[],
-  options: ImportOptions,
-): Promise<number> {
-  const files = await Promise.all(names.map(async (name) => ({ name, text: await readText(name) })))
+async function limitImport(context: HttpContext, names: string[], options: ImportOptions): Promise<void> {
+  const { io, output, http } = context
+  const files = await Promise.all(
+    names.map(async (name) => ({ name, text: String(await readInputFile(name)) })),
+  )
   // Imported lazily, because no other command needs the YAML parser.
   const { convertEnvoyConfig } = await import('./envoy-config.ts')
   const domains = convertEnvoyConfig(files, options)
   const changes: LimitChange[] = []
   for (const [domain, rules] of domains)
-    changes.push(...(await diffLimits(io, new LimitsClient(io, { ...options, domain }), domain, rules)))
+    changes.push(...(await diffLimits(io, new LimitsClient(http, { domain }), domain, rules)))
   if (options.dryRun !== true) await applyAll(changes)
   for (const { domain, name, before, after } of changes) {
     const action = after === undefined ? 'delete' : before === undefined ? 'create' : 'replace'
     const verb = options.dryRun === true ? `would ${action}` : `${action}d`
-    if (json) await io.out(`${JSON.stringify({ action, domain, ...(after ?? before) })}\n`)
-    else
-      io.log(
-        `${verb} rate limit ${name}: ${after ? formatLimitFields(after).join(', ') : 'no longer in the file'}`,
-      )
+    await output.status(
+      { action, domain, ...(after ?? before) },
+      `${verb} rate limit ${name}: ${after ? formatLimitFields(after).join(', ') : 'no longer in the file'}`,
+    )
   }
-  if (json) return EXIT_OK
   for (const [domain, { length }] of domains)
-    io.log(`${length} imported ${length === 1 ? 'rate limit' : 'rate limits'} in domain ${domain}`)
-  return EXIT_OK
-}
-
-async function readText(file: string): Promise<string> {
-  try {
-    return await readFile(file, 'utf8')
-  } catch (error) {
-    throw new CliError(`cannot read ${file}: ${error instanceof Error ? error.message : String(error)}`)
-  }
+    output.info(`${length} imported ${length === 1 ? 'rate limit' : 'rate limits'} in domain ${domain}`)
 }
 
 /** Returns the changes that make a domain's imported rate limits match `rules`. */
@@ -76,7 +65,7 @@ async function diffLimits(
   rules: readonly LocatedRule[],
 ): Promise<readonly LimitChange[]> {
   const current = new Map((await client.list()).map((limit) => [limit.name, limit]))
-  const toRule = (limit: LimitRule) => pick(limit, [...FILE_FIELDS, ...PRESERVED_FIELDS]) as LimitRule
+  const toRule = (limit: Limit) => pick(limit, [...FILE_FIELDS, ...PRESERVED_FIELDS]) as LimitRule
   const changes: LimitChange[] = []
   for (const { rule, location } of rules) {
     const { name } = rule
@@ -141,7 +130,7 @@ export function defineLimitImportCommand(command: CliCommand): void {
       'where a * is a wildcard in your version of envoyproxy/ratelimit',
       ['trailing', 'anywhere'],
     )
-    .localAction(limitImport)
+    .httpAction(limitImport)
     .details(
       'Pass all files of a domain in one command. Previously imported limits that are not in the files are deleted.',
     )

@@ -1,64 +1,45 @@
-import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { LimitWithCounts } from '../../sdk/http/generated/paths.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
-import { renderTable } from '../common/io/table.ts'
+import { parseCount } from '../common/option-parsers.ts'
+import { formatDuration } from '../common/time-arguments.ts'
 import { defineLimitCheckCommand } from './check-command.ts'
 import { defineLimitImportCommand } from './import-command.ts'
 import { type LimitRuleOptions, limitRuleFromOptions, withRuleOptions } from './limit-options.ts'
-import { type DomainOptions, formatLimitFields, type LimitResponse, LimitsClient } from './limits-client.ts'
+import { type DomainOptions, formatLimitFields, LimitsClient } from './limits-client.ts'
 import { addLimitSimulateCommand } from './simulate-command.ts'
-import { defineLimitTopCommand } from './top-command.ts'
 import { defineLimitWatchCommand } from './watch-command.ts'
 
 /** Implements `limit set`: creates or replaces a rate limit. */
 async function limitSet(
-  { io, json }: CommandContext,
+  { output, http }: HttpContext,
   name: string,
   options: LimitRuleOptions & DomainOptions,
-): Promise<number> {
+): Promise<void> {
   const rule = limitRuleFromOptions(name, options)
-  const outcome = await new LimitsClient(io, options).set(rule)
-  if (json) await io.out(`${JSON.stringify(rule)}\n`)
-  else io.log(`${outcome} rate limit ${name}: ${formatLimitFields(rule).join(', ')}`)
-  return EXIT_OK
+  const outcome = await new LimitsClient(http, options).set(rule)
+  await output.status(rule, `${outcome} rate limit ${name}: ${formatLimitFields(rule).join(', ')}`)
 }
 
 /** Implements `limit list`: lists rate limits with their allowed and rejected counts. */
-async function limitList({ io, json }: CommandContext, options: DomainOptions): Promise<number> {
-  const limits = await new LimitsClient(io, options).list()
-  if (json) {
-    for (const limit of limits) await io.out(`${JSON.stringify(limit)}\n`)
-    return EXIT_OK
-  }
-  if (limits.length === 0) {
-    io.log('no rate limits')
-    return EXIT_OK
-  }
-  const columns = [
-    { title: 'NAME', name: true },
-    { title: 'LIMIT', numeric: true },
-    { title: 'WINDOW' },
-    { title: 'ALGORITHM' },
-    { title: 'ALLOWED', numeric: true },
-    { title: 'REJECTED', numeric: true },
-    { title: 'SHADOW', numeric: true },
-    { title: 'KEYS', numeric: true },
-  ]
-  const rows = limits.map(({ name, limit, window = '-', algorithm = 'token_bucket', counts }) => [
-    name,
-    limit,
-    window,
-    algorithm,
-    counts.allowed,
-    counts.rejected,
-    counts.shadow,
-    counts.keys,
-  ])
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
+async function limitList({ output, http }: HttpContext, options: DomainOptions): Promise<void> {
+  const limits = await new LimitsClient(http, options).list()
+  await output.list(limits, {
+    empty: 'no rate limits',
+    columns: [
+      { title: 'NAME', name: true, value: (limit) => limit.name },
+      { title: 'LIMIT', numeric: true, value: (limit) => limit.limit },
+      { title: 'WINDOW', value: (limit) => limit.window },
+      { title: 'ALGORITHM', value: (limit) => limit.algorithm ?? 'token_bucket' },
+      { title: 'ALLOWED', numeric: true, value: (limit) => limit.counts.allowed },
+      { title: 'REJECTED', numeric: true, value: (limit) => limit.counts.rejected },
+      { title: 'SHADOW', numeric: true, value: (limit) => limit.counts.shadow },
+      { title: 'KEYS', numeric: true, value: (limit) => limit.counts.keys },
+    ],
+  })
   for (const { name, blocked_reason: reason } of limits)
-    if (reason !== undefined) io.log(`the events of limit ${name} are paused: ${reason}`)
-  return EXIT_OK
+    if (reason !== undefined) output.info(`the events of limit ${name} are paused: ${reason}`)
 }
 
 /**
@@ -66,54 +47,84 @@ async function limitList({ io, json }: CommandContext, options: DomainOptions): 
  * limits.
  */
 async function limitDescribe(
-  { io, json }: CommandContext,
+  { output, http }: HttpContext,
   names: readonly string[],
   options: DomainOptions,
-): Promise<number> {
-  const client = new LimitsClient(io, options)
-  const limits =
-    names.length === 0 ? await client.list() : await mapSequentially(names, (name) => client.get(name))
-  for (const limit of limits) await io.out(json ? `${JSON.stringify(limit)}\n` : formatLimit(limit))
-  if (limits.length === 0 && !json) io.log('no rate limits')
-  return EXIT_OK
+): Promise<void> {
+  const client = new LimitsClient(http, options)
+  const limits = names.length === 0 ? [...(await client.list())] : []
+  for (const name of names) limits.push(await client.get(name))
+  for (const limit of limits) await output.data(limit, formatLimit(limit))
+  if (limits.length === 0) output.info('no rate limits')
 }
 
 /** Implements `limit delete`: deletes rate limits and their recorded usage. */
 async function limitDelete(
-  { io, json }: CommandContext,
+  { output, http }: HttpContext,
   names: readonly string[],
   options: DomainOptions,
-): Promise<number> {
-  const client = new LimitsClient(io, options)
+): Promise<void> {
+  const client = new LimitsClient(http, options)
   for (const name of names) {
     const limit = await client.delete(name)
-    if (json) await io.out(`${JSON.stringify(limit)}\n`)
-    else io.log(`deleted rate limit ${name}`)
+    await output.status(limit, `deleted rate limit ${name}`)
   }
-  return EXIT_OK
 }
 
-async function mapSequentially<T>(
-  names: readonly string[],
-  request: (name: string) => Promise<T>,
-): Promise<readonly T[]> {
-  const results: T[] = []
-  for (const name of names) results.push(await request(name))
-  return results
-}
-
-function formatLimit({ counts, owner, blocked_reason: reason, ...rule }: LimitResponse): string {
-  const { allowed, near: suggestion, rejected, shadow, keys, evicted } = counts
+function formatLimit({ counts, owner, blocked_reason: reason, ...rule }: LimitWithCounts): string {
+  const { allowed, near, rejected, shadow, keys, evicted } = counts
   const lines = [
     rule.name,
     ...formatLimitFields(rule).map((field) => `  ${field}`),
     ...(owner === undefined ? [] : [`  owner ${owner}`]),
     ...(reason === undefined ? [] : [`  events paused: ${reason}`]),
-    `  allowed ${allowed} (${suggestion} with less than 20% of the limit remaining)`,
+    `  allowed ${allowed} (${near} with less than 20% of the limit remaining)`,
     `  rejected ${rejected}${rule.shadow === true ? ` (shadow mode: would have rejected ${shadow})` : ''}`,
     `  tracked keys ${keys}${evicted === 0 ? '' : ` (${evicted} evicted)`}`,
   ]
-  return `${lines.join('\n')}\n`
+  return lines.join('\n')
+}
+
+/** The options of `limit top`. */
+interface TopOptions extends DomainOptions {
+  readonly by: 'used' | 'rejected'
+  readonly top: number
+}
+
+/**
+ * Implements `limit top`: prints a rate limit's keys with the highest recent usage or the most rejections.
+ */
+async function limitTop({ output, http }: HttpContext, name: string, options: TopOptions): Promise<void> {
+  const { period_ms: periodMs, keys: allKeys } = await new LimitsClient(http, options).top(name, options.by)
+  const keys = allKeys.slice(0, options.top)
+  await output.list(keys, {
+    columns: [
+      { title: 'KEY', name: true, value: (entry) => entry.key || null },
+      { title: 'USED', numeric: true, value: (entry) => entry.used },
+      { title: 'REJECTED', numeric: true, value: (entry) => entry.rejected },
+    ],
+  })
+  const period = formatDuration(Math.round(periodMs / 1_000) * 1_000)
+  output.info(
+    keys.length === 0
+      ? `no requests were ${options.by === 'used' ? 'allowed' : 'rejected'} in the last ${period} by this rate limit`
+      : `rate limit totals for the last ${period}`,
+  )
+}
+
+/** Defines the options, help and action of `limit top` on a subcommand that the caller created. */
+function defineLimitTopCommand(command: CliCommand): void {
+  command
+    .description('show the busiest keys of a rate limit in the last 1 to 2 minutes')
+    .choiceOption(
+      '--by <metric>',
+      'sort rate limit keys by units allowed (used) or units rejected',
+      ['used', 'rejected'],
+      'used',
+    )
+    .option('--top <count>', 'number of rate limit keys to show, at most 400', parseCount, 20)
+    .httpAction(limitTop)
+    .examples('millrace limit top login', 'millrace limit top login --by rejected')
 }
 
 /** Registers the `limit` command and its subcommands. */
@@ -126,7 +137,7 @@ export function addLimitCommands(program: CliCommand): void {
     )
   withRuleOptions(command('set <name>'))
     .description('create or replace a rate limit')
-    .localAction(limitSet)
+    .httpAction(limitSet)
     .examples(
       'millrace limit set login --limit 3 --window 1m',
       'millrace limit set exports --limit 100 --window day --algorithm fixed_window --zone Europe/Berlin',
@@ -135,15 +146,15 @@ export function addLimitCommands(program: CliCommand): void {
   command('list')
     .alias('ls')
     .description('list rate limits with their allowed and rejected request counts')
-    .localAction(limitList)
+    .httpAction(limitList)
     .examples('millrace limit list')
   command('describe [name...]')
     .description('show the definition and statistics of rate limits')
-    .localAction(limitDescribe)
+    .httpAction(limitDescribe)
     .examples('millrace limit describe login')
   command('delete <name...>')
     .description('delete rate limits and their recorded usage')
-    .localAction(limitDelete)
+    .httpAction(limitDelete)
     .examples('millrace limit delete login')
   defineLimitCheckCommand(command('check [name=key...]'))
   defineLimitTopCommand(command('top <name>'))

@@ -5,7 +5,7 @@ import {
   type LimitRule,
   parseLimitRule,
 } from '../../extensions/rate-limiter/rules/limit-rule.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectKeyValues, parseNonNegative } from '../common/option-parsers.ts'
 
@@ -101,7 +101,7 @@ export function limitRuleFromOptions(name: string, options: LimitRuleOptions): L
   const rate = { algorithm, limit, window, burst, zone, parts, rounding, keys, lease }
   const entries = Object.entries({ ...rate, match, replaces, shares, shadow, events, on_error, mode, sync })
   const rule = parseLimitRule(name, Object.fromEntries(entries.filter(([, value]) => value !== undefined)))
-  if (typeof rule === 'string') throw new CliError(rule, EXIT_USAGE)
+  if (typeof rule === 'string') throw usageError(rule)
   return rule
 }
 

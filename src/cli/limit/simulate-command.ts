@@ -1,11 +1,10 @@
 import { InvalidArgumentError } from 'commander'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import type { Io } from '../common/io/io.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
-import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatTimestamp, parsePosition } from '../common/time-arguments.ts'
 import { type LimitRateOptions, limitRuleFromOptions, withRateOptions } from './limit-options.ts'
@@ -27,63 +26,41 @@ interface SimulateOptions extends LimitRateOptions {
  * Implements `limit simulate`: replays a topic's records against a rate limit and prints the keys that would
  * have been rejected.
  */
-async function limitSimulate(session: CliSession, topic: string, options: SimulateOptions): Promise<number> {
-  const { io, json, cluster } = session
+async function limitSimulate(session: CliSession, topic: string, options: SimulateOptions): Promise<void> {
+  const { io, json, output, cluster, interruptSignal } = session
   const { by = extractRecordKey, top } = options
   if (options.algorithm === 'concurrency')
-    throw new CliError(
+    throw usageError(
       'cannot simulate a concurrency limit because records do not show how long each request took; choose another --algorithm',
-      EXIT_USAGE,
     )
   const definition = limitRuleFromOptions('simulated', options)
   const nowMs = io.environment.wallMs()
   const from = parsePosition(options.from, nowMs)
   const until = parsePosition(options.until, nowMs, '--until')
   const simulator = new LimitSimulator(definition, io.environment.random())
-  await replayRecords(io, readTopicHistory(cluster, topic, from, until), (record) =>
-    simulator.check(by(record), record.timestampMs),
-  )
-  const { checked, rejected, rejectedKeyCount } = simulator
-  const keys = simulator.mostRejected(top)
-  if (json) {
-    await io.out(
-      `${JSON.stringify({ topic, records: checked, rejected, rejectedKeys: rejectedKeyCount, keys })}\n`,
-    )
-    return EXIT_OK
-  }
-  const rows = keys.map((row) => [row.key === '' ? '-' : row.key, row.rejected, formatTimestamp(row.firstMs)])
-  const columns = [{ title: 'KEY', name: true }, { title: 'REJECTED', numeric: true }, { title: 'FIRST' }]
-  if (rows.length > 0)
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  const keySummary =
-    rejected === 0 ? '' : `, from ${rejectedKeyCount} ${rejectedKeyCount === 1 ? 'key' : 'keys'}`
-  io.log(`the rate limit would have rejected ${rejected} of ${checked} records${keySummary}`)
-  return EXIT_OK
-}
-
-/** Passes each record to `onRecord` until the history ends or the user interrupts. */
-async function replayRecords(
-  io: Io,
-  history: AsyncIterable<readonly ConsumedRecord[]>,
-  onRecord: (record: ConsumedRecord) => void,
-): Promise<void> {
   const progress = new ProgressBar(io, 'reading')
-  let isStopped = false
-  const unsubscribe = io.onInterrupt(() => {
-    isStopped = true
-  })
-  let count = 0
+  const interrupted = interruptSignal()
   try {
-    for await (const records of history) {
-      for (const record of records) onRecord(record)
-      count += records.length
-      progress.update(count, null, `${count} records`)
-      if (isStopped) break
+    for await (const records of readTopicHistory(cluster, topic, from, until)) {
+      for (const record of records) simulator.check(by(record), record.timestampMs)
+      progress.update(simulator.checked, null, `${simulator.checked} records`)
+      if (interrupted.aborted) break
     }
   } finally {
-    unsubscribe()
     progress.clear()
   }
+  const { checked, rejected, rejectedKeyCount } = simulator
+  const keys = simulator.mostRejected(top)
+  if (json) return output.json({ topic, records: checked, rejected, rejectedKeys: rejectedKeyCount, keys })
+  await output.list(keys, {
+    columns: [
+      { title: 'KEY', name: true, value: (entry) => entry.key || null },
+      { title: 'REJECTED', numeric: true, value: (entry) => entry.rejected },
+      { title: 'FIRST', value: (entry) => formatTimestamp(entry.firstMs) },
+    ],
+  })
+  const keySummary = rejected === 0 ? '' : `, from ${formatCount(rejectedKeyCount, 'key')}`
+  io.log(`the rate limit would have rejected ${rejected} of ${checked} records${keySummary}`)
 }
 
 function extractRecordKey({ key }: ConsumedRecord): string {

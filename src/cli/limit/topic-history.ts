@@ -1,9 +1,8 @@
 import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import { Consumer } from '../../sdk/kafka/consumer.ts'
-import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
-import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey, type StartPosition, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { listTopicPartitions, offsetsAt } from '../common/names/resolve-partitions.ts'
 
 const READ_COMMITTED = 1
 const POLL_TIMEOUT_MS = 500
@@ -18,22 +17,17 @@ export async function* readTopicHistory(
   from: StartPosition,
   until: StartPosition,
 ): AsyncGenerator<readonly ConsumedRecord[], void, undefined> {
-  const { partitions } = await findTopic(cluster, topic)
-  const resolve = (start: StartPosition) =>
-    resolveOffsets(
-      cluster,
-      partitions.map(({ index }) => ({ topic, partition: index, start })),
-      READ_COMMITTED,
-    )
+  const partitions = await listTopicPartitions(cluster, topic)
+  const resolve = (start: StartPosition) => offsetsAt(cluster, partitions, start, READ_COMMITTED)
   const [starts, stops, ends] = await Promise.all([
     resolve(from),
     resolve(until),
     resolve({ kind: 'latest' }),
   ])
-  const cursors = partitions.map(({ index }) => {
-    const key = partitionKey(topic, index)
+  const cursors = partitions.map(({ partition }) => {
+    const key = partitionKey(topic, partition)
     const end = Math.min(stops.get(key)!, ends.get(key)!)
-    return new PartitionCursor(cluster, { topic, partition: index, offset: starts.get(key)!, end })
+    return new PartitionCursor(cluster, { topic, partition, offset: starts.get(key)!, end })
   })
   try {
     await Promise.all(cursors.map((cursor) => cursor.refill()))

@@ -1,9 +1,9 @@
-import type { LimitCounts } from '../../extensions/rate-limiter/state/leader-limit.ts'
-import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { LimitCounts, LimitWithCounts } from '../../sdk/http/generated/paths.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
-import { type DomainOptions, LimitsClient } from './limits-client.ts'
+import type { DomainOptions } from './limits-client.ts'
 
 const OUTCOMES = ['allowed', 'near', 'rejected', 'shadow'] as const
 
@@ -11,28 +11,24 @@ const OUTCOMES = ['allowed', 'near', 'rejected', 'shadow'] as const
 type CountDelta = Readonly<Record<(typeof OUTCOMES)[number], number>>
 
 /** Implements `limit watch`: prints each rate limit's check outcomes once per second until interrupted. */
-async function limitWatch({ io, json }: CommandContext, options: DomainOptions): Promise<number> {
-  const stop = new AbortController()
-  const unsubscribe = io.onInterrupt(() => stop.abort())
+async function limitWatch(context: HttpContext, { domain }: DomainOptions): Promise<void> {
+  const { io, output, http, interruptSignal } = context
+  const events = http.watch<{ limits: Pick<LimitWithCounts, 'name' | 'counts'>[] }>(
+    interruptSignal(),
+    (client) => client.GET('/v1/limits/watch', { params: { query: { domain } }, parseAs: 'stream' }),
+  )
   let previous: ReadonlyMap<string, LimitCounts> | null = null
-  try {
-    for await (const limits of new LimitsClient(io, options).watch(stop.signal)) {
-      const atMs = io.environment.wallMs()
-      if (previous === null)
-        io.log(`watching ${limits.length} ${limits.length === 1 ? 'rate limit' : 'rate limits'}`)
-      else
-        for (const { name, counts } of limits) {
-          const delta = diffCounts(counts, previous.get(name))
-          if (OUTCOMES.every((kind) => delta[kind] === 0)) continue
-          const line = json ? JSON.stringify({ atMs, name, ...delta }) : formatDelta(atMs, name, delta)
-          await io.out(`${line}\n`)
-        }
-      previous = new Map(limits.map(({ name, counts }) => [name, counts]))
-    }
-  } finally {
-    unsubscribe()
+  for await (const { limits } of events) {
+    const atMs = io.environment.wallMs()
+    if (previous === null) io.log(`watching ${formatCount(limits.length, 'rate limit')}`)
+    else
+      for (const { name, counts } of limits) {
+        const delta = diffCounts(counts, previous.get(name))
+        if (OUTCOMES.every((kind) => delta[kind] === 0)) continue
+        await output.data({ atMs, name, ...delta }, formatDelta(atMs, name, delta))
+      }
+    previous = new Map(limits.map(({ name, counts }) => [name, counts]))
   }
-  return EXIT_OK
 }
 
 /**
@@ -59,6 +55,6 @@ function formatDelta(atMs: number, name: string, delta: CountDelta): string {
 export function defineLimitWatchCommand(command: CliCommand): void {
   command
     .description('print the number of allowed and rejected rate limit checks every second')
-    .localAction(limitWatch)
+    .httpAction(limitWatch)
     .examples('millrace limit watch')
 }

@@ -1,7 +1,7 @@
 import { withLock } from '../../sdk/http/client.ts'
 import { CliError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { runChildProcess } from '../common/run-child-process.ts'
 import { type LockAcquireOptions, withAcquireOptions, withLockClient } from './lock-api.ts'
@@ -14,12 +14,13 @@ const GRACE_FRACTION = 1 / 8
  * lost. Returns the program's exit code.
  */
 function lockRun(
-  io: Io,
+  context: HttpContext,
   name: string,
   args: readonly string[],
   options: LockAcquireOptions,
 ): Promise<number> {
-  return withLockClient(io, name, options, (client, lockOptions) =>
+  const { io } = context
+  return withLockClient(context, name, options, (client, lockOptions) =>
     withLock(client, name, lockOptions, async ({ token, lost }) => {
       const variables = { MILLRACE_LOCK_TOKEN: String(token) }
       const graceMs = options.ttl * GRACE_FRACTION
@@ -45,9 +46,7 @@ export function defineLockRunCommand(command: CliCommand): void {
     .argument('<command...>', 'the program to run and its arguments, after --')
     .description('run a program while holding a lock; terminate it if the lock is lost')
     .option('--wait <duration>', 'maximum time to wait for the lock (default: no limit)', parseDurationMs)
-    .localAction(({ io }, name: string, args: string[], options: LockAcquireOptions) =>
-      lockRun(io, name, args, options),
-    )
+    .httpAction(lockRun)
     .details(
       'Waits for the lock, renews it while the program runs, and releases it when the program exits. The program receives the fencing token in MILLRACE_LOCK_TOKEN. The exit code is that of the program.',
       'If the lock is lost, or cannot be renewed for three quarters of --ttl, the program and its children receive SIGTERM, then SIGKILL after another eighth of --ttl. The exit code is then 1.',

@@ -22,7 +22,7 @@ import type { DumpedBatch } from '../../storage/inspection/batch-dump.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 
 /** Reads a record batch header into the fields that docs/reference/cli.md documents for `log dump`. */
-export function readBatchFields({ buffer, position, filePosition, isValid }: DumpedBatch): BatchFields {
+export function readBatchFields({ buffer, position, filePosition, isValid }: DumpedBatch) {
   return {
     position: filePosition,
     bytes: batchBytes(buffer, position),
@@ -46,26 +46,7 @@ export function readBatchFields({ buffer, position, filePosition, isValid }: Dum
 }
 
 /** The fields of a batch in the output of `log dump`. */
-interface BatchFields {
-  readonly position: number
-  readonly bytes: number
-  readonly baseOffset: number
-  readonly lastOffset: number
-  readonly records: number
-  readonly leaderEpoch: number
-  readonly producerId: number
-  readonly producerEpoch: number
-  readonly baseSequence: number
-  readonly lastSequence: number
-  readonly compression: string | number
-  readonly transactional: boolean
-  readonly control: boolean
-  readonly logAppendTime: boolean
-  readonly baseTimestamp: number
-  readonly maxTimestamp: number
-  readonly crc: number
-  readonly valid: boolean
-}
+type BatchFields = ReturnType<typeof readBatchFields>
 
 /** Formats a record batch header as one line. Omits the producer and compression if the batch has none. */
 export function formatBatchLine(batch: BatchFields): string {

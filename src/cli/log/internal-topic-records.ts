@@ -8,7 +8,6 @@ import { MalformedError } from '../../protocol/reader.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
 import { bytesToJson } from '../../sdk/kafka/json-record.ts'
 import type { EventCodec } from '../../state-machine/state-machine.ts'
-import { withDumpFieldNames } from './dump-field-names.ts'
 
 /** The record codec of each internal topic. */
 const CODECS: Readonly<Record<string, EventCodec<unknown>>> = {
@@ -66,7 +65,5 @@ function toJsonValue(value: unknown, name: string): unknown {
   if (Buffer.isBuffer(value)) return bytesToJson(value, false)
   if (value instanceof Map) return [...value].map((entry) => toJsonValue(entry, ''))
   if (Array.isArray(value)) return value.map((element) => toJsonValue(element, ''))
-  return Object.fromEntries(
-    Object.entries(withDumpFieldNames(value)).map(([key, member]) => [key, toJsonValue(member, key)]),
-  )
+  return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, toJsonValue(member, key)]))
 }

@@ -18,10 +18,11 @@ import { checkLog, type LogCheckReport } from '../../storage/inspection/log-chec
 import { applyRepair, collectRepairs, savedDataPath } from '../../storage/inspection/log-repair.ts'
 import { planLossyRepairs } from '../../storage/inspection/lossy-repair.ts'
 import { recordUnsafeRecovery } from '../../storage/inspection/unsafe-recovery-history.ts'
-import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
-import { formatBytes, ProgressBar } from '../common/io/progress-bar.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseCount, parseOffset } from '../common/option-parsers.ts'
 import { type DumpOptions, logDump } from './log-dump.ts'
 import { readLeaderEpochs } from './read-leader-epochs.ts'
@@ -159,7 +160,7 @@ async function acceptLosses(
   if (count + missingCount === 0) io.log('no records are missing, so --accept-loss has no effect')
   else if (!shouldApply)
     io.log(
-      `dry run: ${count} ${count === 1 ? 'offset' : 'offsets'} would be left permanently empty by --accept-loss. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
+      `dry run: ${formatCount(count, 'offset')} would be left permanently empty by --accept-loss. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
     )
   if (hasOtherReplicas && !shouldApply) io.log(RESTORE_FROM_REPLICA_HINT)
   return count + missingCount
@@ -270,9 +271,8 @@ function selectReplicasToRecover(
     (a, b) => a - b,
   )
   if (lost === undefined && otherBrokers.length > 2)
-    throw new CliError(
+    throw usageError(
       `brokers ${otherBrokers.join(', ')} also have replicas of these partitions: specify which of them are permanently lost with 'millrace unsafe-recover --lost-brokers'`,
-      EXIT_USAGE,
     )
   return replicated.filter(({ topic, partition, endOffset, group }) => {
     if (lost !== undefined && !losesQuorumWithout(group, lost)) return false
@@ -358,7 +358,7 @@ async function printReport(io: Io, json: boolean, report: LogCheckReport): Promi
   for (const finding of findings) await io.out(`${formatFinding(io, finding)}\n`)
   const { partitions, segments, batches, records, bytes } = counts
   await io.out(
-    `${partitions} partition${partitions === 1 ? '' : 's'}, ${segments} segment${segments === 1 ? '' : 's'}, ${batches} batches, ${records} records, ${formatBytes(bytes)}: ${summarizeFindings(report)}\n`,
+    `${formatCount(partitions, 'partition')}, ${formatCount(segments, 'segment')}, ${batches} batches, ${records} records, ${formatBytes(bytes)}: ${summarizeFindings(report)}\n`,
   )
   if (hasDamagedJournal(report)) io.log(`the journal cannot be repaired: ${CORRUPT_JOURNAL_ADVICE}`)
 }
@@ -423,7 +423,7 @@ function translateStorageError(error: unknown): unknown {
     case 'missing':
       return new CliError(error.message, EXIT_NOT_FOUND)
     case 'mismatch':
-      return new CliError(error.message, EXIT_USAGE)
+      return usageError(error.message)
     case 'locked':
       return new CliError(
         `the data directory is locked: ${error.message}; stop that process first ('millrace log dump' works while a broker is running)`,

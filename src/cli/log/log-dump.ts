@@ -19,7 +19,6 @@ import { readProducerSnapshot } from '../../storage/producers/producer-snapshot.
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
 import { escapeControlChars } from '../common/io/table.ts'
-import { withDumpFieldNames } from './dump-field-names.ts'
 import {
   dumpedRecordToJson,
   formatBatchLine,
@@ -164,7 +163,7 @@ function journalEntries(bytes: Buffer): Record<string, unknown>[] {
     frame = decodeJournalFrame(bytes, position)
   ) {
     const { type, ref, ...rest } = frame.record
-    const body = withDumpFieldNames(rest)
+    const body: Record<string, unknown> = rest
     if (frame.record.type === 'create') body['topicId'] = uuidToString(frame.record.topicId)
     lines.push({ lsn: frame.lsn, filePosition: position, synced: frame.syncedLsn, group: ref, type, ...body })
     position += frame.byteLength
@@ -179,7 +178,7 @@ function snapshotEntries(bytes: Buffer): Record<string, unknown>[] {
   return [...snapshot.groups.values()].map(({ ref, topicId, marks, ...rest }) => ({
     group: ref,
     lsn: snapshot.lsn,
-    ...withDumpFieldNames(rest),
+    ...rest,
     topicId: uuidToString(topicId),
     marks: marks.list(),
     segments: Object.fromEntries(rest.segments),

@@ -1,5 +1,6 @@
 import type { RecoveredTransactionOutcome } from '../../storage/inspection/transaction-outcomes.ts'
 import type { TransactionPart } from '../../storage/inspection/transaction-scanner.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 
 const REASONS: Readonly<Record<RecoveredTransactionOutcome, string>> = {
@@ -34,7 +35,7 @@ export async function reportTransaction(
     return
   }
   const verb = `${done ? 'treated' : 'would treat'} as ${isCommitted ? 'committed' : 'aborted'}`
-  const records = `${recordCount} ${recordCount === 1 ? 'record' : 'records'} of producer ${producerId}`
+  const records = `${formatCount(recordCount, 'record')} of producer ${producerId}`
   const location = `at offsets ${firstOffset} to ${lastOffset} of ${topic} [${partition}]`
   await io.out(`${verb}: ${records} ${location} (${REASONS[outcome]})\n`)
 }

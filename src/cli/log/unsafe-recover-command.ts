@@ -1,5 +1,5 @@
 import type { FileSystem } from '../../storage/files/file-system.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
 import { collectIntegers, parseDirectory } from '../common/option-parsers.ts'
@@ -33,7 +33,7 @@ export async function unsafeRecover(
   const paths = partitions.map((arg) => {
     const [, topic, index] = /^([^/]+):(\d+)$/.exec(arg) ?? []
     if (topic === undefined)
-      throw new CliError(`invalid partition '${arg}': expected TOPIC:PARTITION, such as orders:0`, EXIT_USAGE)
+      throw usageError(`invalid partition '${arg}': expected TOPIC:PARTITION, such as orders:0`)
     return `${root}/${topic}-${index}`
   })
   for (const [index, path] of paths.entries())

@@ -6,10 +6,9 @@ import {
   type OngoingReassignment,
 } from '../../sdk/kafka/reassignments.ts'
 import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
 import {
   listAllPartitions,
   type ResolvedPartition,
@@ -45,13 +44,9 @@ async function partitionMove(
   const { to, from, cancel, wait } = options
   const waitMs = parseWaitMs(wait)
   const isChange = to !== undefined || from !== undefined
-  if (cancel === true && isChange)
-    throw new CliError('--cancel cannot be used with --to or --from', EXIT_USAGE)
+  if (cancel === true && isChange) throw usageError('--cancel cannot be used with --to or --from')
   if (args.length === 0 && to !== undefined && from === undefined)
-    throw new CliError(
-      'specify the partitions to move as TOPIC or TOPIC:PARTITION, such as orders:0',
-      EXIT_USAGE,
-    )
+    throw usageError('specify the partitions to move as TOPIC or TOPIC:PARTITION, such as orders:0')
   const selected =
     args.length === 0 ? null : (await Promise.all(args.map((arg) => resolvePartitions(session, arg)))).flat()
   const partitions = selected?.map(({ topic, index }) => ({ topic, partition: index })) ?? null
@@ -60,7 +55,8 @@ async function partitionMove(
   const exitCode = isChange ? await changeReplicas(session, planned, options) : EXIT_OK
   if (exitCode !== EXIT_OK || options.dryRun === true) return exitCode
   if (waitMs !== null) return waitForReassignments(session, partitions, waitMs, planned)
-  return isChange ? EXIT_OK : printReassignments(session, partitions)
+  if (!isChange) await printReassignments(session, partitions)
+  return EXIT_OK
 }
 
 async function changeReplicas(
@@ -68,10 +64,10 @@ async function changeReplicas(
   planned: readonly PlannedReassignment[],
   options: MoveOptions,
 ): Promise<number> {
+  const { output } = session
   const plans = planned.filter(({ before, replicas }) => before.join() !== replicas.join())
   const exitCode = await startReassignments(session, plans, options.dryRun === true)
-  if (plans.length === 0 && !session.json)
-    session.io.log('nothing to move: the replicas are already assigned as requested')
+  if (plans.length === 0) output.info('nothing to move: the replicas are already assigned as requested')
   return exitCode
 }
 
@@ -150,31 +146,30 @@ function rotateReplicas(ids: readonly number[], index: number): readonly number[
 }
 
 async function printReassignments(
-  { io, json, cluster }: CliSession,
+  { output, cluster }: CliSession,
   selected: readonly TopicPartition[] | null,
-): Promise<number> {
+): Promise<void> {
   const moves = filterReassignments(await listOngoingReassignments(cluster), selected)
   const fractions = await fetchReassignmentProgress(cluster, moves)
-  if (json) {
-    for (const [index, { topic, partition, replicas, adding, removing }] of moves.entries())
-      await io.out(
-        `${JSON.stringify({ topic, partition, replicas, adding, removing, copied: fractions[index] })}\n`,
-      )
-    return EXIT_OK
-  }
-  if (moves.length === 0) {
-    io.log('no reassignments in progress')
-    return EXIT_OK
-  }
   const rows = moves.map(({ topic, partition, replicas, adding, removing }, index) => {
-    const retained = replicas.filter((id) => !adding.includes(id) && !removing.includes(id))
-    const lists = [retained, removing, adding].map((ids) => ids.join(',') || '-')
-    return [topic, partition, ...lists, adding.length === 0 ? '-' : `${Math.floor(fractions[index]! * 100)}%`]
+    return { topic, partition, replicas, adding, removing, copied: fractions[index]! }
   })
-  const titles = ['KEEPING', 'REMOVING', 'ADDING'].map((title) => ({ title }))
-  const columns = [...PARTITION_COLUMNS, ...titles, { title: 'COPIED', numeric: true }]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  const retained = ({ replicas, adding, removing }: OngoingReassignment) =>
+    replicas.filter((id) => !adding.includes(id) && !removing.includes(id))
+  await output.list(rows, {
+    empty: 'no reassignments in progress',
+    columns: [
+      ...PARTITION_COLUMNS,
+      { title: 'KEEPING', value: (move) => retained(move).join(',') || null },
+      { title: 'REMOVING', value: (move) => move.removing.join(',') || null },
+      { title: 'ADDING', value: (move) => move.adding.join(',') || null },
+      {
+        title: 'COPIED',
+        numeric: true,
+        value: (move) => (move.adding.length === 0 ? null : `${Math.floor(move.copied * 100)}%`),
+      },
+    ],
+  })
 }
 
 /** Registers the `partition move` command. */

@@ -4,9 +4,10 @@ import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { listAllPartitions, resolvePartitions, targetReplicas } from '../common/names/resolve-partitions.ts'
 import { parseNonNegative } from '../common/option-parsers.ts'
+import { PARTITION_COLUMNS } from '../common/reassignments.ts'
 import { addPartitionMoveCommand } from './move-command.ts'
 import { addPartitionReassignCommand } from './reassign-command.ts'
 
@@ -14,44 +15,28 @@ import { addPartitionReassignCommand } from './reassign-command.ts'
  * Implements `partition describe`: prints the leader and replicas of the given partitions, or of all
  * partitions.
  */
-async function partitionDescribe(session: CliSession, args: readonly string[]): Promise<number> {
-  const { io, json } = session
+async function partitionDescribe(session: CliSession, args: readonly string[]): Promise<void> {
+  const { output } = session
   const resolved = await Promise.all(args.map((arg) => resolvePartitions(session, arg)))
   const partitions = args.length === 0 ? await listAllPartitions(session, false) : resolved.flat()
-  if (json) {
-    for (const { topic, index, leaderId, leaderEpoch, replicas, inSync } of partitions) {
-      const fields = { topic, partition: index, leader: leaderId < 0 ? null : leaderId, leaderEpoch }
-      await io.out(`${JSON.stringify({ ...fields, replicas, inSync })}\n`)
-    }
-    return EXIT_OK
-  }
-  if (partitions.length === 0) {
-    io.log('no partitions')
-    return EXIT_OK
-  }
-  const rows = partitions.map(({ topic, index, leaderId, leaderEpoch, replicas, inSync }) => [
-    topic,
-    index,
-    leaderId < 0 ? 'none' : leaderId,
-    leaderEpoch,
-    replicas.join(','),
-    inSync.join(','),
-  ])
-  const columns = [
-    { title: 'TOPIC', name: true },
-    { title: 'PARTITION', numeric: true },
-    { title: 'LEADER', numeric: true },
-    { title: 'EPOCH', numeric: true },
-    { title: 'REPLICAS' },
-    { title: 'IN SYNC' },
-  ]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  const rows = partitions.map(({ topic, index, leaderId, leaderEpoch, replicas, inSync }) => {
+    return { topic, partition: index, leader: leaderId < 0 ? null : leaderId, leaderEpoch, replicas, inSync }
+  })
+  await output.list(rows, {
+    empty: 'no partitions',
+    columns: [
+      ...PARTITION_COLUMNS,
+      { title: 'LEADER', numeric: true, value: (row) => row.leader ?? 'none' },
+      { title: 'EPOCH', numeric: true, value: (row) => row.leaderEpoch },
+      { title: 'REPLICAS', value: (row) => row.replicas.join(',') },
+      { title: 'IN SYNC', value: (row) => row.inSync.join(',') },
+    ],
+  })
 }
 
 /** Implements `partition transfer`: makes broker `to` the preferred leader and elects it. */
-async function partitionTransfer(session: CliSession, arg: string, to: number): Promise<number> {
-  const { io, json, cluster } = session
+async function partitionTransfer(session: CliSession, arg: string, to: number): Promise<void> {
+  const { io, json, output, cluster } = session
   const moves = await listOngoingReassignments(cluster)
   for (const metadata of await resolvePartitions(session, arg)) {
     const { topic, index: partition, leaderId } = metadata
@@ -71,14 +56,10 @@ async function partitionTransfer(session: CliSession, arg: string, to: number): 
       if (replicas[0] !== to) await setReplicaOrder(replicas)
       throw election.error
     }
-    if (json)
-      await io.out(
-        `${JSON.stringify({ topic, partition, leader: to, before: leaderId < 0 ? null : leaderId })}\n`,
-      )
+    if (json) await output.json({ topic, partition, leader: to, before: leaderId < 0 ? null : leaderId })
     else if (leaderId === to) io.log(`broker ${to} is already the leader of ${topic} [${partition}]`)
     else io.log(`broker ${to} is now the leader and preferred leader of ${topic} [${partition}]`)
   }
-  return EXIT_OK
 }
 
 /**
@@ -90,7 +71,7 @@ async function partitionElect(
   args: readonly string[],
   { unclean }: { unclean?: boolean },
 ): Promise<number> {
-  const { io, json, cluster } = session
+  const { io, json, output, cluster } = session
   const type: ElectionType = unclean === true ? 'unclean' : 'preferred'
   const resolved = await Promise.all(args.map((arg) => resolvePartitions(session, arg)))
   const selected = resolved.flat().map(({ topic, index }): TopicPartition => ({ topic, partition: index }))
@@ -98,14 +79,14 @@ async function partitionElect(
   let exitCode = EXIT_OK
   for (const { topic, partition, changed, error } of elections) {
     if (error !== null) exitCode = printError(io, json, error)
-    else if (json) await io.out(`${JSON.stringify({ topic, partition, changed })}\n`)
+    else if (json) await output.json({ topic, partition, changed })
   }
   const count = elections.filter(({ changed }) => changed).length
-  if (!json && exitCode === EXIT_OK)
-    io.log(
+  if (exitCode === EXIT_OK)
+    output.info(
       count === 0
         ? 'no leader elections were needed'
-        : `elected a new leader for ${count} partition${count === 1 ? '' : 's'}`,
+        : `elected a new leader for ${formatCount(count, 'partition')}`,
     )
   return exitCode
 }

@@ -3,7 +3,7 @@ import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
 import { listOngoingReassignments, reassign } from '../../sdk/kafka/reassignments.ts'
 import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
-import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import {
@@ -49,9 +49,9 @@ async function partitionReassign(
 ): Promise<number> {
   const { file, generate, execute, verify, cancel } = options
   if ([generate, execute, verify, cancel].filter((flag) => flag === true).length !== 1)
-    throw new CliError('specify exactly one of --generate, --execute, --verify or --cancel', EXIT_USAGE)
+    throw usageError('specify exactly one of --generate, --execute, --verify or --cancel')
   if (generate === true) return generatePlan(session, topics, options)
-  if (file === undefined) throw new CliError('specify the reassignment plan with --file', EXIT_USAGE)
+  if (file === undefined) throw usageError('specify the reassignment plan with --file')
   const plan = await readReassignmentFile(file)
   if (cancel === true) {
     const exitCode = await cancelReassignments(session, plan)
@@ -96,7 +96,7 @@ async function executePlan(
   plan: readonly ReassignmentEntry[],
   options: ReassignOptions,
 ): Promise<number> {
-  const { io, json, cluster } = session
+  const { io, json, output, cluster } = session
   const waitMs = parseWaitMs(options.wait)
   const current = await fetchCurrentAssignment(session, plan)
   await io.out(formatReassignmentFile(current))
@@ -111,10 +111,9 @@ async function executePlan(
     await clearReplicationThrottle(cluster, topicsOf(plan))
   if (exitCodes.length > 0) return exitCodes[0]!
   if (waitMs === null) {
-    if (!json)
-      io.log(
-        'reassignment started: save the previous assignment (printed on stdout) to roll back, and check progress with --verify',
-      )
+    output.info(
+      'reassignment started: save the previous assignment (printed on stdout) to roll back, and check progress with --verify',
+    )
     return EXIT_OK
   }
   return waitForPlan(session, plan, waitMs, options.throttle !== undefined)
@@ -125,7 +124,7 @@ async function executePlan(
  * reassignments is in progress.
  */
 async function verifyPlan(session: CliSession, plan: readonly ReassignmentEntry[]): Promise<number> {
-  const { io, json, cluster } = session
+  const { io, json, output, cluster } = session
   const moving = filterReassignments(await listOngoingReassignments(cluster), plan)
   const current = await fetchCurrentAssignment(session, plan)
   const isMismatch = ({ replicas }: ReassignmentEntry, index: number): boolean =>
@@ -141,7 +140,7 @@ async function verifyPlan(session: CliSession, plan: readonly ReassignmentEntry[
           : isMismatch(entry, index)
             ? 'mismatch'
             : 'done'
-      await io.out(`${JSON.stringify({ topic, partition, state })}\n`)
+      await output.json({ topic, partition, state })
     }
   } else {
     if (moving.length > 0) io.log(`reassignment in progress: ${formatPartitions(moving)}`)
@@ -161,9 +160,10 @@ async function generatePlan(
   names: readonly string[],
   { file, brokers: ids }: ReassignOptions,
 ): Promise<number> {
+  const { io } = session
   const topics = file === undefined ? names : [...names, ...(await readTopicsFile(file))]
   if (topics.length === 0 || ids === undefined)
-    throw new CliError('--generate requires --brokers, and topics as arguments or in --file', EXIT_USAGE)
+    throw usageError('--generate requires --brokers, and topics as arguments or in --file')
   const { brokers } = await describeBrokers(session.cluster)
   const unknown = ids.find((id) => !brokers.some(({ brokerId }) => brokerId === id))
   if (unknown !== undefined) throw new CliError(`broker ${unknown} does not exist`, EXIT_NOT_FOUND)
@@ -179,13 +179,12 @@ async function generatePlan(
   const plan = current.map((entry): ReassignmentEntry => {
     const retained = entry.replicas.filter((id) => ids.includes(id))
     if (entry.replicas.length > ids.length)
-      throw new CliError(
+      throw usageError(
         `cannot generate a plan: ${entry.topic} [${entry.partition}] has ${entry.replicas.length} replicas, but --brokers lists only ${ids.length}`,
-        EXIT_USAGE,
       )
     return { ...entry, replicas: placement.place(retained, entry.replicas.length) }
   })
-  await session.io.out(formatReassignmentFile(plan))
+  await io.out(formatReassignmentFile(plan))
   return EXIT_OK
 }
 

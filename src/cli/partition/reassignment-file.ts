@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
-import { CliError, EXIT_FAILED, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, messageOf, usageError } from '../common/cli-error.ts'
 
 /**
  * A partition's replica assignment in a kafka-reassign-partitions.sh plan file. The first replica is the
@@ -22,7 +22,7 @@ export async function readReassignmentFile(path: string): Promise<ReassignmentEn
   const parsed = (await readJson(path)) as { readonly partitions?: unknown } | null
   const partitions = parsed?.partitions
   if (!Array.isArray(partitions))
-    throw new CliError(`${path} is not a reassignment plan: the "partitions" array is missing`, EXIT_USAGE)
+    throw usageError(`${path} is not a reassignment plan: the "partitions" array is missing`)
   const plan = partitions.map((entry: Partial<Record<string, unknown>> | null, index) => {
     const { topic, partition, replicas } = entry ?? {}
     if (
@@ -32,15 +32,14 @@ export async function readReassignmentFile(path: string): Promise<ReassignmentEn
       replicas.every(isNonNegativeInt32)
     )
       return { topic, partition, replicas }
-    throw new CliError(
+    throw usageError(
       `${path}: entry ${index + 1} of "partitions" needs "topic" (a name), "partition" (a number) and "replicas" (a list of broker IDs)`,
-      EXIT_USAGE,
     )
   })
   const seen = new Set<string>()
   for (const { topic, partition } of plan) {
     const name = `${topic} [${partition}]`
-    if (seen.has(name)) throw new CliError(`${path} lists partition ${name} more than once`, EXIT_USAGE)
+    if (seen.has(name)) throw usageError(`${path} lists partition ${name} more than once`)
     seen.add(name)
   }
   return plan
@@ -61,13 +60,13 @@ export async function readTopicsFile(path: string): Promise<string[]> {
   const topics = Array.isArray(parsed?.topics) ? parsed.topics : []
   const names = topics.map((entry: { readonly topic?: unknown } | null) => entry?.topic)
   if (names.length > 0 && names.every((name) => typeof name === 'string')) return names
-  throw new CliError(`${path} is not a topic list: expected {"topics": [{"topic": "NAME"}]}`, EXIT_USAGE)
+  throw usageError(`${path} is not a topic list: expected {"topics": [{"topic": "NAME"}]}`)
 }
 
 async function readJson(path: string): Promise<unknown> {
   try {
     return JSON.parse(await readFile(path, 'utf8'))
   } catch (error) {
-    throw new CliError(`cannot read ${path}: ${error instanceof Error ? error.message : error}`, EXIT_FAILED)
+    throw new CliError(`cannot read ${path}: ${messageOf(error)}`)
   }
 }

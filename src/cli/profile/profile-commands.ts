@@ -3,9 +3,10 @@ import { rm } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { InvalidArgumentError } from 'commander'
-import { CliError, EXIT_OK } from '../common/cli-error.ts'
+import { HttpProblemError } from '../../sdk/http/client.ts'
+import { CliError, EXIT_OK, messageOf } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, type HttpOption } from '../common/http/broker-http-client.ts'
+import { BrokerHttpClient, type HttpOptions } from '../common/http/broker-http-client.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 
@@ -25,7 +26,7 @@ const PROFILES = {
 } as const
 export type ProfileName = keyof typeof PROFILES
 
-interface ProfileOptions extends HttpOption {
+interface ProfileOptions extends HttpOptions {
   readonly seconds?: number
   readonly output?: string
 }
@@ -41,27 +42,22 @@ export async function captureProfile(
   const broker = new BrokerHttpClient(io, options)
   const seconds = options.seconds ?? 10
   const output = options.output ?? `millrace.${extension}`
-  const query = hasDuration ? `?seconds=${seconds}` : ''
   io.setStatus(hasDuration ? `profiling for ${seconds} s` : 'taking a heap snapshot')
   try {
-    const response = await broker.request(`/debug/profile/${name}${query}`)
-    if (response.status !== 200 || response.body === null)
-      throw new CliError(
-        `the broker at ${broker.address} rejected the profile request: ${await formatProblem(response)}`,
-      )
+    const { response } = await (name === 'heap-snapshot'
+      ? broker.sdk.GET('/debug/profile/heap-snapshot', { parseAs: 'stream' })
+      : broker.sdk.GET(`/debug/profile/${name}`, { params: { query: { seconds } }, parseAs: 'stream' }))
     await saveProfile(response, output)
+  } catch (error) {
+    if (!(error instanceof HttpProblemError)) throw error
+    const isJson = error.response.headers.get('content-type')?.includes('json')
+    const reason = isJson ? error.message : `HTTP status ${error.status}`
+    throw new CliError(`the broker at ${broker.address} rejected the profile request: ${reason}`)
   } finally {
     io.setStatus('')
   }
   await io.out(json ? `${JSON.stringify({ profile: name, file: output })}\n` : `${output}\n`)
   return EXIT_OK
-}
-
-async function formatProblem(response: Response): Promise<string> {
-  const problem: unknown = await response.json().catch(() => null)
-  if (typeof problem !== 'object' || problem === null) return `HTTP status ${response.status}`
-  const { title, detail } = problem as { readonly title?: unknown; readonly detail?: unknown }
-  return `${String(title)}: ${String(detail)}`
 }
 
 /** Streams a profile to a file. Deletes the file on failure, because a partial profile is unusable. */
@@ -70,7 +66,7 @@ async function saveProfile(response: Response, output: string): Promise<void> {
     await pipeline(Readable.from(response.body!), createWriteStream(output))
   } catch (error) {
     await rm(output, { force: true })
-    throw new CliError(`cannot write ${output}: ${error instanceof Error ? error.message : String(error)}`)
+    throw new CliError(`cannot write ${output}: ${messageOf(error)}`)
   }
 }
 

@@ -8,10 +8,9 @@ import {
 import { appliedQuota, quotaLevels } from '../../broker/net/quotas/quota-levels.ts'
 import { alterQuotas, describeQuotas } from '../../sdk/kafka/quota-admin.ts'
 import { ANONYMOUS } from '../../security/model/access-control.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
 import { parsePairs } from '../common/option-parsers.ts'
 
 type EntityNames = ReadonlyMap<QuotaEntityType, string | null>
@@ -40,83 +39,66 @@ const NONE = 'none'
 const KINDS_HELP = 'user, client-id or ip'
 
 interface SetOptions {
+  readonly name?: EntityArguments
+  readonly default?: EntityArguments
   readonly dryRun?: boolean
   readonly cluster?: boolean
 }
 
 /** Implements `quota set`: atomically sets or removes the quotas of a user, client ID or IP address. */
-async function quotaSet(
-  { io, json, cluster }: CliSession,
-  pairs: readonly string[],
-  {
-    name: names,
-    dryRun = false,
-    cluster: isClusterWide = false,
-  }: SetOptions & { readonly name: EntityNames },
-): Promise<number> {
+async function quotaSet(session: CliSession, pairs: readonly string[], options: SetOptions): Promise<void> {
+  const { output, cluster } = session
+  const { dryRun = false, cluster: isClusterWide } = options
+  const names = toEntityNames([...(options.name ?? []), ...(options.default ?? [])])
   if (names.size === 0)
-    throw new CliError(
+    throw usageError(
       'specify which clients the quota applies to with --name or --default, such as --name client-id=loader',
-      EXIT_USAGE,
     )
   const quotas = isClusterWide ? toClusterQuotas(parseQuotas(pairs)) : parseQuotas(pairs)
   checkQuotas(names, quotas)
   await alterQuotas(cluster, names, quotas, { validateOnly: dryRun })
-  if (json) {
-    const change = {
-      clients: Object.fromEntries(names),
-      quotas: Object.fromEntries(quotas),
-      executed: !dryRun,
-    }
-    await io.out(`${JSON.stringify(change)}\n`)
-  } else {
-    const changes = Array.from(quotas, ([quota, value]) => `${quota}=${value ?? NONE}`).join(', ')
-    io.log(`${dryRun ? 'would change' : 'changed'} the quotas of ${formatEntity(names)}: ${changes}`)
-  }
-  return EXIT_OK
+  const changes = Array.from(quotas, ([quota, value]) => `${quota}=${value ?? NONE}`).join(', ')
+  await output.status(
+    { clients: Object.fromEntries(names), quotas: Object.fromEntries(quotas), executed: !dryRun },
+    `${dryRun ? 'would change' : 'changed'} the quotas of ${formatEntity(names)}: ${changes}`,
+  )
 }
 
 /** Implements `quota list`: lists all configured client quotas. */
-async function quotaList({ io, json, cluster }: CliSession): Promise<number> {
+async function quotaList({ json, output, cluster }: CliSession): Promise<void> {
   const entries = await describeQuotas(cluster)
   if (json) {
     for (const { names, quotas } of entries)
-      await io.out(
-        `${JSON.stringify({ clients: Object.fromEntries(names), quotas: Object.fromEntries(quotas) })}\n`,
-      )
-    return EXIT_OK
-  }
-  if (entries.length === 0) {
-    io.log('no quotas')
-    return EXIT_OK
+      await output.json({ clients: Object.fromEntries(names), quotas: Object.fromEntries(quotas) })
+    return
   }
   const rows = entries.flatMap(({ names, quotas }) =>
-    Array.from(quotas, ([quota, value]) => [formatEntity(names), quota, value]),
+    [...quotas].map(([quota, value]) => ({ names, quota, value })),
   )
-  const columns = [{ title: 'ENTITY', name: true }, { title: 'QUOTA' }, { title: 'VALUE', numeric: true }]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  await output.list(rows, {
+    empty: 'no quotas',
+    columns: [
+      { title: 'ENTITY', name: true, value: (row) => formatEntity(row.names) },
+      { title: 'QUOTA', value: (row) => row.quota },
+      { title: 'VALUE', numeric: true, value: (row) => row.value },
+    ],
+  })
 }
 
 /**
  * Implements `quota describe`: prints a client's effective quotas and the entity on which each is configured.
  */
-async function quotaDescribe({ io, json, cluster }: CliSession, names: EntityNames): Promise<number> {
+async function quotaDescribe({ output, cluster }: CliSession, names: EntityNames): Promise<void> {
   const entries = await describeQuotas(cluster)
-  const applied = effectiveQuotas(names, entries)
-  if (json) {
-    for (const { quota, value, entity } of applied)
-      await io.out(`${JSON.stringify({ quota, value, from: Object.fromEntries(entity) })}\n`)
-    return EXIT_OK
-  }
-  if (applied.length === 0) {
-    io.log('no quota applies to this client')
-    return EXIT_OK
-  }
-  const rows = applied.map(({ quota, value, entity }) => [quota, value, formatEntity(entity)])
-  const columns = [{ title: 'QUOTA', name: true }, { title: 'VALUE', numeric: true }, { title: 'SOURCE' }]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  await output.list(effectiveQuotas(names, entries), {
+    empty: 'no quota applies to this client',
+    toJson: ({ quota, value, entity }) => ({ quota, value, from: Object.fromEntries(entity) }),
+    columns: [
+      { title: 'QUOTA', name: true, value: (applied) => applied.quota },
+      { title: 'VALUE', numeric: true, value: (applied) => applied.value },
+      { title: 'SOURCE', value: (applied) => formatEntity(applied.entity) },
+    ],
+  })
 }
 
 interface EffectiveQuota {
@@ -159,16 +141,15 @@ function parseQuotas(pairs: readonly string[]): ReadonlyMap<string, number | nul
       parsePairs(pairs).map(([quota, text]) => {
         const value = text === NONE ? null : Number(text)
         if (text.trim() === '' || Number.isNaN(value))
-          throw new CliError(
+          throw usageError(
             `invalid value '${text}' for ${quota}: expected a number without a unit, or ${NONE}`,
-            EXIT_USAGE,
           )
         return [quota, value]
       }),
     )
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error
-    throw new CliError(`expected QUOTA=NUMBER to set a quota, or QUOTA=${NONE} to remove it`, EXIT_USAGE)
+    throw usageError(`expected QUOTA=NUMBER to set a quota, or QUOTA=${NONE} to remove it`)
   }
 }
 
@@ -182,10 +163,7 @@ function toClusterQuotas(quotas: ReadonlyMap<string, number | null>): ReadonlyMa
     Array.from(quotas, ([quota, value]) => {
       const name = CLUSTER_QUOTA_NAMES.get(quota)
       if (name === undefined)
-        throw new CliError(
-          `${quota} cannot be set cluster-wide; --cluster supports only ${validNames}`,
-          EXIT_USAGE,
-        )
+        throw usageError(`${quota} cannot be set cluster-wide; --cluster supports only ${validNames}`)
       return [name, value]
     }),
   )
@@ -212,7 +190,7 @@ function checkQuotas(names: EntityNames, quotas: ReadonlyMap<string, number | nu
     const hint = isOtherCategory
       ? `this quota applies to ${otherCategory} (use ${ENTITY_OPTION_HINTS[otherCategory]})`
       : `expected one of ${validNames.join(', ')}`
-    throw new CliError(`${quota} is not a valid quota for ${category}: ${hint}`, EXIT_USAGE)
+    throw usageError(`${quota} is not a valid quota for ${category}: ${hint}`)
   }
 }
 
@@ -237,10 +215,7 @@ function toEntityNames(args: EntityArguments): EntityNames {
   const names = new Map<QuotaEntityType, string | null>()
   for (const [kind, name] of args) {
     if (names.has(kind))
-      throw new CliError(
-        `${kind} was specified twice; give only one --name or --default per entity type`,
-        EXIT_USAGE,
-      )
+      throw usageError(`${kind} was specified twice; give only one --name or --default per entity type`)
     names.set(kind, name)
   }
   return names
@@ -273,16 +248,7 @@ export function addQuotaCommands(program: CliCommand): void {
     )
     .option('--cluster', 'enforce the byte rate quota across all brokers combined instead of per broker')
     .option('--dry-run', 'validate the change without applying it')
-    .kafkaAction(
-      (
-        session,
-        pairs: string[],
-        options: SetOptions & { name?: EntityArguments; default?: EntityArguments },
-      ) => {
-        const name = toEntityNames([...(options.name ?? []), ...(options.default ?? [])])
-        return quotaSet(session, pairs, { ...options, name })
-      },
-    )
+    .kafkaAction(quotaSet)
     .details(
       'Quotas for users and client IDs: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate. Quota for IP addresses: connection_creation_rate.',
       'The change is atomic: if one quota is invalid, none is applied.',

@@ -1,21 +1,23 @@
-import { InvalidArgumentError, Option } from 'commander'
+import { Option } from 'commander'
 import { Consumer } from '../../sdk/kafka/consumer.ts'
 import { GroupConsumer } from '../../sdk/kafka/group-consumer.ts'
 import { recordToJson } from '../../sdk/kafka/json-record.ts'
-import { type IsolationLevel, resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
+import type { IsolationLevel } from '../../sdk/kafka/offset-lookup.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey, type StartPosition, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { unknownPartitionMessage } from '../../sdk/kafka/unknown-partition-message.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { CONSUME_HELP } from '../common/help-text.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
+import { offsetsAt } from '../common/names/resolve-partitions.ts'
 import { collectIntegers, collectPairs, parseCount } from '../common/option-parsers.ts'
 import { parsePosition, splitRange } from '../common/time-arguments.ts'
 import { createConsumeFilter } from './consume-filter.ts'
+import { formatOptionParser } from './format-string.ts'
 import { compileOutputFormat } from './output-format.ts'
 
 /** The options of `consume`. */
@@ -51,19 +53,12 @@ interface RecordSource {
 /**
  * Implements `consume`: prints records until interrupted, or until `--count` or the end position is reached.
  */
-async function consume(
-  session: CliSession,
-  args: readonly string[],
-  options: ConsumeOptions,
-): Promise<number> {
+async function consume(session: CliSession, args: readonly string[], options: ConsumeOptions): Promise<void> {
   const { io, json } = session
   const nowMs = io.environment.wallMs()
   const { start, until } = parseRange(options, nowMs)
   if (options.group !== undefined && options.partition !== undefined)
-    throw new CliError(
-      '--partition cannot be used with --group, because the group assigns partitions',
-      EXIT_USAGE,
-    )
+    throw usageError('--partition cannot be used with --group, because the group assigns partitions')
   const filter = createConsumeFilter(options)
   const print = json ? jsonPrinter(options.base64 === true) : compileOutputFormat(options.format)
   const isolationLevel: IsolationLevel = options.readUncommitted === true ? 0 : 1
@@ -75,7 +70,7 @@ async function consume(
     options.group === undefined
       ? await openStandaloneSource(session, partitions, start, isolationLevel, ends, until === null)
       : openGroupSource(session, options.group, topics, start, isolationLevel)
-  if (source === null) return EXIT_OK
+  if (source === null) return
   const countMax = options.count ?? Number.POSITIVE_INFINITY
   return printAll(session, source, { print, filter, countMax, ends })
 }
@@ -90,15 +85,13 @@ function parseRange(
 ): { start: StartPosition; until: StartPosition | null } {
   const range = splitRange(from)
   const endOptionCount = [range !== null, until !== undefined, exitAtEnd === true].filter(Boolean).length
-  if (endOptionCount > 1)
-    throw new CliError('use only one of --until, --exit-at-end or a range in --from', EXIT_USAGE)
+  if (endOptionCount > 1) throw usageError('use only one of --until, --exit-at-end or a range in --from')
   const [first, last] = range ?? [from, until]
   const start = parsePosition(first, nowMs)
   const end = last === undefined ? null : parsePosition(last, nowMs, range === null ? '--until' : '--from')
   if (start.kind === 'offset' && end?.kind === 'offset' && end.offset <= start.offset)
-    throw new CliError(
+    throw usageError(
       `the offset range is empty: the end ${end.offset} (exclusive) must be greater than the start ${start.offset}`,
-      EXIT_USAGE,
     )
   return { start, until: end }
 }
@@ -111,7 +104,7 @@ interface PrintOptions {
   readonly ends: ReadonlyMap<string, number> | null
 }
 
-async function printAll({ io }: CliSession, source: RecordSource, options: PrintOptions): Promise<number> {
+async function printAll({ io }: CliSession, source: RecordSource, options: PrintOptions): Promise<void> {
   const { print, filter, countMax, ends } = options
   const progress = new ProgressBar(io, 'reading')
   let readCount = 0
@@ -144,7 +137,6 @@ async function printAll({ io }: CliSession, source: RecordSource, options: Print
     progress.clear()
     await source.close()
   }
-  return EXIT_OK
 }
 
 function markUnprinted({ unprinted }: RecordSource, record: ConsumedRecord | undefined): void {
@@ -189,7 +181,7 @@ async function selectPartitions(
     const metadata = await findTopic(cluster, topic)
     const missing = indexes?.find((index) => metadata.partitions[index] === undefined)
     if (missing !== undefined)
-      throw new CliError(unknownPartitionMessage(topic, metadata.partitions.length, missing), EXIT_USAGE)
+      throw usageError(unknownPartitionMessage(topic, metadata.partitions.length, missing))
     for (const { index } of metadata.partitions)
       if (indexes === undefined || indexes.includes(index)) partitions.push({ topic, partition: index })
   }
@@ -206,14 +198,8 @@ async function resolveEndOffsets(
   stop: StartPosition,
   isolationLevel: IsolationLevel,
 ): Promise<Map<string, number>> {
-  const resolveAt = (start: StartPosition): Promise<Map<string, number>> =>
-    resolveOffsets(
-      cluster,
-      partitions.map((partition) => ({ ...partition, start })),
-      isolationLevel,
-    )
-  if (stop.kind !== 'offset') return resolveAt(stop)
-  const ends = await resolveAt({ kind: 'latest' })
+  if (stop.kind !== 'offset') return offsetsAt(cluster, partitions, stop, isolationLevel)
+  const ends = await offsetsAt(cluster, partitions, { kind: 'latest' }, isolationLevel)
   for (const [key, end] of ends) ends.set(key, Math.min(end, stop.offset))
   return ends
 }
@@ -234,11 +220,7 @@ async function openStandaloneSource(
   isExact: boolean,
 ): Promise<RecordSource | null> {
   const { cluster } = session
-  const offsets = await resolveOffsets(
-    cluster,
-    partitions.map((entry) => ({ ...entry, start })),
-    isolationLevel,
-  )
+  const offsets = await offsetsAt(cluster, partitions, start, isolationLevel)
   const nonEmpty = partitions.filter(({ topic, partition }) => {
     const key = partitionKey(topic, partition)
     return ends === null || offsets.get(key)! < ends.get(key)!
@@ -278,8 +260,7 @@ async function checkStartOffset(
   partitions: readonly TopicPartition[],
   offset: number,
 ): Promise<void> {
-  const latest = partitions.map((entry) => ({ ...entry, start: { kind: 'latest' } as const }))
-  const ends = await resolveOffsets(cluster, latest)
+  const ends = await offsetsAt(cluster, partitions, { kind: 'latest' })
   const endOf = ({ topic, partition }: TopicPartition): number => ends.get(partitionKey(topic, partition))!
   const longest = partitions.reduce((a, b) => (endOf(b) > endOf(a) ? b : a))
   if (endOf(longest) < offset) {
@@ -320,16 +301,6 @@ function openGroupSource(
   return toRecordSource(consumer, unprinted)
 }
 
-function parseFormat(text: string): string {
-  try {
-    compileOutputFormat(text)
-    return text
-  } catch (error) {
-    if (error instanceof CliError) throw new InvalidArgumentError(error.message)
-    throw error
-  }
-}
-
 /** Registers the `consume` command. */
 export function addConsumeCommand(program: CliCommand): void {
   program
@@ -366,7 +337,7 @@ export function addConsumeCommand(program: CliCommand): void {
         '-f, --format <text>',
         'output format for each record, with % tokens such as %k and %v (see below)',
       )
-        .argParser(parseFormat)
+        .argParser(formatOptionParser(compileOutputFormat))
         .default('%v\\n', '%v\\n'),
     )
     .option('--base64', 'with --json, always encode keys, values and header values as base64')

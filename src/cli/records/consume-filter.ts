@@ -1,5 +1,5 @@
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { messageOf, usageError } from '../common/cli-error.ts'
 
 /** Tests a record key, value or header value against a search pattern. Null never matches. */
 type BytesFilter = (bytes: Buffer | null) => boolean
@@ -42,9 +42,6 @@ function createBytesFilter(text: string, option: string): BytesFilter {
     const expression = new RegExp(pattern, flags)
     return (bytes) => bytes !== null && expression.test(bytes.toString('utf8'))
   } catch (error) {
-    throw new CliError(
-      `invalid ${option} pattern: ${error instanceof Error ? error.message : String(error)}`,
-      EXIT_USAGE,
-    )
+    throw usageError(`invalid ${option} pattern: ${messageOf(error)}`)
   }
 }

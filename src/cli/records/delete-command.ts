@@ -1,13 +1,11 @@
-import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
 import { deleteRecords } from '../../sdk/kafka/partition-admin.ts'
-import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
 import { unknownPartitionMessage } from '../../sdk/kafka/unknown-partition-message.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { POSITION_HELP } from '../common/help-text.ts'
-import { renderTable } from '../common/io/table.ts'
+import { listTopicPartitions, offsetsAt } from '../common/names/resolve-partitions.ts'
 import { parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
 
@@ -23,39 +21,27 @@ interface RecordsDeleteOptions {
  * deletes them.
  */
 async function recordsDelete(
-  { io, json, cluster }: CliSession,
+  { io, output, cluster }: CliSession,
   topic: string,
   options: RecordsDeleteOptions,
-): Promise<number> {
+): Promise<void> {
   const before = parsePosition(options.before, io.environment.wallMs(), '--before')
   if (before.kind === 'earliest')
-    throw new CliError(
-      '--before beginning would delete no records: specify end, an offset or a time',
-      EXIT_USAGE,
-    )
-  const { partitions: allPartitions } = await findTopic(cluster, topic)
-  const partitions = allPartitions.filter(
-    ({ index }) => options.partition === undefined || index === options.partition,
-  )
+    throw usageError('--before beginning would delete no records: specify end, an offset or a time')
+  const allPartitions = await listTopicPartitions(cluster, topic)
+  const partitions = allPartitions.filter(({ partition }) => partition === (options.partition ?? partition))
   if (options.partition !== undefined && partitions.length === 0)
-    throw new CliError(unknownPartitionMessage(topic, allPartitions.length, options.partition), EXIT_USAGE)
-  const resolveAt = (
-    start: Parameters<typeof resolveOffsets>[1][number]['start'],
-  ): Promise<Map<string, number>> =>
-    resolveOffsets(
-      cluster,
-      partitions.map(({ index }) => ({ topic, partition: index, start })),
-    )
+    throw usageError(unknownPartitionMessage(topic, allPartitions.length, options.partition))
   const [starts, targets, ends] = await Promise.all([
-    resolveAt({ kind: 'earliest' }),
-    resolveAt(before),
-    resolveAt({ kind: 'latest' }),
+    offsetsAt(cluster, partitions, { kind: 'earliest' }),
+    offsetsAt(cluster, partitions, before),
+    offsetsAt(cluster, partitions, { kind: 'latest' }),
   ])
-  const plan = partitions.map(({ index }) => {
-    const key = partitionKey(topic, index)
+  const plan = partitions.map(({ partition }) => {
+    const key = partitionKey(topic, partition)
     const start = starts.get(key)!
     const end = ends.get(key)!
-    return { partition: index, start, newStart: Math.min(end, Math.max(start, targets.get(key)!)), end }
+    return { partition, start, newStart: Math.min(end, Math.max(start, targets.get(key)!)), end }
   })
   const deletions = plan.filter(({ start, newStart }) => newStart > start)
   if (options.execute === true)
@@ -64,29 +50,21 @@ async function recordsDelete(
       deletions.map(({ partition, newStart }) => ({ topic, partition, offset: newStart })),
     )
   const executed = options.execute === true
-  if (json) {
-    for (const { partition, start, newStart, end } of plan)
-      await io.out(`${JSON.stringify({ topic, partition, start, newStart, end, executed })}\n`)
-    return EXIT_OK
-  }
-  const columns = ['PARTITION', 'START', 'NEW START', 'END', 'DELETED'].map((title) => ({
-    title,
-    numeric: true,
-  }))
-  const rows = plan.map(({ partition, start, newStart, end }) => [
-    partition,
-    start,
-    newStart,
-    end,
-    newStart - start,
-  ])
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  io.log(
+  await output.list(plan, {
+    toJson: (entry) => ({ topic, ...entry, executed }),
+    columns: [
+      { title: 'PARTITION', numeric: true, value: (entry) => entry.partition },
+      { title: 'START', numeric: true, value: (entry) => entry.start },
+      { title: 'NEW START', numeric: true, value: (entry) => entry.newStart },
+      { title: 'END', numeric: true, value: (entry) => entry.end },
+      { title: 'DELETED', numeric: true, value: (entry) => entry.newStart - entry.start },
+    ],
+  })
+  output.info(
     executed
       ? `deleted records from topic ${topic}`
       : 'dry run: pass --execute to delete these records permanently',
   )
-  return EXIT_OK
 }
 
 /** Registers the `records` command and its subcommands. */

@@ -1,4 +1,5 @@
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { InvalidArgumentError } from 'commander'
+import { CliError, usageError } from '../common/cli-error.ts'
 
 /** Text encodings for binary record keys and values. */
 const ENCODINGS = ['hex', 'base64'] as const
@@ -50,5 +51,17 @@ export function parseFormatString(format: string, tokens: string): FormatPart[] 
 
 function unknownTokenError(name: string, tokens: string): CliError {
   const validTokens = [...tokens].map((token) => `%${token}`).join(' ')
-  return new CliError(`unknown token '%${name}' in --format: valid tokens are ${validTokens} %%`, EXIT_USAGE)
+  return usageError(`unknown token '%${name}' in --format: valid tokens are ${validTokens} %%`)
+}
+
+/** Returns a parser for the `--format` option that accepts the strings for which `compile` does not throw. */
+export function formatOptionParser(compile: (format: string) => unknown): (text: string) => string {
+  return (text) => {
+    try {
+      compile(text)
+      return text
+    } catch (error) {
+      throw error instanceof CliError ? new InvalidArgumentError(error.message) : error
+    }
+  }
 }

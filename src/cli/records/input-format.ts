@@ -1,5 +1,6 @@
+import { recordFromJson } from '../../sdk/kafka/json-record.ts'
 import type { OutgoingRecord, RecordHeader } from '../../sdk/kafka/record.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import { type BinaryEncoding, type FormatPart, parseFormatString } from './format-string.ts'
 
 const TOKENS = 'kvpTh'
@@ -49,13 +50,12 @@ function toFields(parts: readonly FormatPart[]): Field[] {
     if (Buffer.isBuffer(part)) continue
     const next = parts[index + 1]
     if (next !== undefined && !Buffer.isBuffer(next))
-      throw new CliError(`--format needs a separator between %${part.token} and %${next.token}`, EXIT_USAGE)
+      throw usageError(`--format needs a separator between %${part.token} and %${next.token}`)
     if (fields.some(({ token }) => token === part.token))
-      throw new CliError(`--format contains %${part.token} more than once`, EXIT_USAGE)
+      throw usageError(`--format contains %${part.token} more than once`)
     fields.push({ ...part, delimiter: next ?? null })
   }
-  if (fields.length === 0)
-    throw new CliError('--format must contain at least one of %k %v %p %T %h', EXIT_USAGE)
+  if (fields.length === 0) throw usageError('--format must contain at least one of %k %v %p %T %h')
   return fields
 }
 
@@ -80,4 +80,21 @@ function parseHeaders(text: string, fail: (reason: string) => never): RecordHead
     if (equals <= 0) return fail(`has an invalid header '${pair}': expected name=value`)
     return { key: pair.slice(0, equals), value: Buffer.from(pair.slice(equals + 1)) }
   })
+}
+
+/**
+ * Parses a record from a line in the format of `consume --json`.
+ * @throws CliError with the line number if the line is invalid
+ */
+export function parseJsonRecordLine(line: Buffer, lineNumber: number): OutgoingRecord {
+  const fail = (reason: string): never => {
+    throw new CliError(`input line ${lineNumber} ${reason}`)
+  }
+  let parsed: unknown
+  try {
+    parsed = JSON.parse(line.toString('utf8'))
+  } catch {
+    fail('is not valid JSON')
+  }
+  return recordFromJson(parsed, fail)
 }

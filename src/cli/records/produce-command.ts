@@ -1,21 +1,23 @@
 import { createReadStream } from 'node:fs'
-import { InvalidArgumentError, Option } from 'commander'
 import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import { Producer, type ProducerOptions } from '../../sdk/kafka/producer.ts'
 import type { OutgoingRecord, ProduceReceipt, RecordHeader } from '../../sdk/kafka/record.ts'
 import { findOrAutoCreateTopic, findTopic } from '../../sdk/kafka/topic-admin.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { acksOption } from '../common/acks-option.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import { PRODUCE_HELP } from '../common/help-text.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
+import { fileReadError } from '../common/io/read-file.ts'
 import { LINE_BYTES_MAX, splitLines } from '../common/io/split-lines.ts'
 import { suggestNames } from '../common/names/name-suggestions.ts'
 import { collectPairs, collectStrings, parseCount, parseNonNegative } from '../common/option-parsers.ts'
 import { RateThrottle } from '../common/rate-throttle.ts'
-import { compileInputFormat } from './input-format.ts'
-import { parseJsonRecordLine } from './json-record-line.ts'
+import { formatOptionParser } from './format-string.ts'
+import { compileInputFormat, parseJsonRecordLine } from './input-format.ts'
 
 /** The options of `produce`. */
 interface ProduceOptions {
@@ -102,16 +104,13 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
 
 function checkOptions({ fromJson, key, keySeparator, format, singleRecord }: ProduceOptions): void {
   if (key !== undefined && keySeparator !== undefined)
-    throw new CliError('--key cannot be used with --key-separator', EXIT_USAGE)
+    throw usageError('--key cannot be used with --key-separator')
   if (fromJson === true && (key !== undefined || keySeparator !== undefined))
-    throw new CliError('--from-json cannot be used with --key or --key-separator', EXIT_USAGE)
+    throw usageError('--from-json cannot be used with --key or --key-separator')
   if (format !== undefined && (fromJson === true || keySeparator !== undefined))
-    throw new CliError('--format cannot be used with --from-json or --key-separator', EXIT_USAGE)
+    throw usageError('--format cannot be used with --from-json or --key-separator')
   if (singleRecord === true && (fromJson === true || keySeparator !== undefined || format !== undefined))
-    throw new CliError(
-      '--single-record cannot be used with --from-json, --format or --key-separator',
-      EXIT_USAGE,
-    )
+    throw usageError('--single-record cannot be used with --from-json, --format or --key-separator')
 }
 
 /**
@@ -201,7 +200,7 @@ class TargetTopic {
       if (json) io.log(JSON.stringify({ topic, partitions: partitions.length, created: true }))
       else
         io.log(
-          `auto-created topic ${topic} with ${partitions.length} partition${partitions.length === 1 ? '' : 's'}${suggestion === null ? '' : ` (${suggestion})`}`,
+          `auto-created topic ${topic} with ${formatCount(partitions.length, 'partition')}${suggestion === null ? '' : ` (${suggestion})`}`,
         )
     } catch (error) {
       if (!isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
@@ -264,8 +263,7 @@ async function* fileChunks(path: string): AsyncGenerator<Buffer> {
   try {
     for await (const chunk of createReadStream(path)) yield chunk as Buffer
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    throw new CliError(code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`)
+    throw fileReadError(path, error)
   }
 }
 
@@ -346,7 +344,7 @@ class SendTracker {
 
   summary(): string[] {
     const { total } = this
-    const lines = [`produced ${total} record${total === 1 ? '' : 's'} to ${this.#topic}`]
+    const lines = [`produced ${formatCount(total, 'record')} to ${this.#topic}`]
     for (const [partition, { count, first, last }] of [...this.#ranges].sort(([a], [b]) => a - b)) {
       const offsets =
         first < 0 ? 'offsets unknown' : first === last ? `offset ${first}` : `offsets ${first} to ${last}`
@@ -369,28 +367,6 @@ class SendTracker {
   }
 }
 
-function parseFormat(text: string): string {
-  try {
-    compileInputFormat(text)
-    return text
-  } catch (error) {
-    if (error instanceof CliError) throw new InvalidArgumentError(error.message)
-    throw error
-  }
-}
-
-/** Creates the `--acks` option of `produce` and `bench`. */
-export function acksOption(description: string): Option {
-  return new Option('--acks <all|1|0>', description).argParser(parseAcks).default(-1, 'all')
-}
-
-function parseAcks(text: string): -1 | 0 | 1 {
-  if (text === 'all' || text === '-1') return -1
-  if (text === '0') return 0
-  if (text === '1') return 1
-  throw new InvalidArgumentError('expected all, 1 or 0.')
-}
-
 /** Registers the `produce` command. */
 export function addProduceCommand(program: CliCommand): void {
   const command: CliCommand = program
@@ -403,16 +379,18 @@ export function addProduceCommand(program: CliCommand): void {
     )
     .option('-k, --key <text>', 'key for every record')
     .option('--from-json', 'read each line as a JSON record, in the format of consume --json')
-    .option('-f, --format <text>', 'parse each line with this pattern (see below)', parseFormat)
+    .option(
+      '-f, --format <text>',
+      'parse each line with this pattern (see below)',
+      formatOptionParser(compileInputFormat),
+    )
     .option('-H, --header <name=value>', 'add this header to every record; repeatable', collectPairs)
     .option(
       '-p, --partition <number>',
       'partition for every record (default: by key hash; sticky without a key)',
       parseNonNegative,
     )
-    .addOption(
-      acksOption('acknowledgments to wait for: a majority of the replicas, the leader only, or none'),
-    )
+    .addOption(acksOption())
     .choiceOption('-z, --compression <codec>', 'compression codec', COMPRESSIONS, 'none')
     .option(
       '--no-idempotent',
@@ -426,9 +404,8 @@ export function addProduceCommand(program: CliCommand): void {
     .kafkaAction(async (session, topic: string, options: ProduceOptions) => {
       const [, ...extraArgs] = command.args
       if (extraArgs.length > 0)
-        throw new CliError(
+        throw usageError(
           `produce reads records from stdin, not from arguments: echo '${extraArgs.join(' ')}' | millrace produce ${topic}`,
-          EXIT_USAGE,
         )
       return produce(session, topic, options)
     })

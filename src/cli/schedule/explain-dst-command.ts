@@ -10,10 +10,9 @@ import {
   type DstMode,
   type ParsedSchedule,
 } from '../../extensions/scheduler/cron/parsed-schedule.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { type ScheduleTimingOptions, scheduleFromOptions, withPatternOptions } from './schedule-options.ts'
 import {
@@ -36,60 +35,53 @@ interface ExplainOptions extends ScheduleTimingOptions {
  * handles a cron pattern's affected runs.
  */
 async function scheduleExplain(
-  { io, json }: CommandContext,
+  { io, output }: CommandContext,
   pattern: string,
   { year: requestedYear, ...options }: ExplainOptions,
-): Promise<number> {
+): Promise<void> {
   const schedule = scheduleFromOptions(pattern, options)
   const { zone, timetable } = schedule
   if (timetable.kind !== 'cron') {
     io.log(`${pattern} does not use local time, so daylight saving time does not affect it`)
-    return EXIT_OK
+    return
   }
   const year = requestedYear ?? Number(formatLocalTime(zone, io.environment.wallMs()).slice(0, 4))
   if (year < YEAR_MIN || year > YEAR_MAX)
-    throw new CliError(`--year must be between ${YEAR_MIN} and ${YEAR_MAX}, got ${year}`, EXIT_USAGE)
+    throw usageError(`--year must be between ${YEAR_MIN} and ${YEAR_MAX}, got ${year}`)
   const yearStartMs = (calendarYear: number) =>
     zone.toEarliestUtc(Date.UTC(calendarYear, 0, 1) / 1_000) * 1_000
   const changes = clockChanges(zone, yearStartMs(year) - 1_000, yearStartMs(year + 1) - 1)
-  const rows: string[][] = []
-  for (const change of changes) {
-    const affected = affectedLocalTimes(schedule, change)
-    const runs = DST_MODES.map((dst) => [dst, runsAround(schedule, dst, change)] as const)
-    if (json) {
-      const { atS, fromWallS, toWallS } = change
-      const runsByMode = runs.map(([dst, times]) => [dst, times.map((time) => formatLocalTime(zone, time))])
-      const [from, to, times] = [
-        formatWallTime(fromWallS),
-        formatWallTime(toWallS),
-        affected.map(formatWallTime),
-      ]
-      await io.out(
-        `${JSON.stringify({ utc: formatUtcTime(atS * 1_000), from, to, times, ...Object.fromEntries(runsByMode) })}\n`,
-      )
-    }
-    const cells = runs.map(([, times]) =>
-      affected.length === 0 ? 'unaffected' : formatRuns(zone, change, times),
-    )
-    const date = formatWallTime(change.fromWallS).slice(0, 10)
-    rows.push([
-      date,
-      formatClockChange(change),
-      abbreviateList(affected.map(formatTimeOfDay)) || '-',
-      ...cells,
-    ])
-  }
-  if (json) return EXIT_OK
-  if (rows.length === 0)
-    io.log(
-      `time zone ${zone.name} has no clock changes in ${year}${zone.name === 'UTC' ? '; use --zone to choose another time zone' : ''}`,
-    )
-  else {
-    const titles = ['DATE', 'CLOCK CHANGE', 'AFFECTED TIMES', ...DST_MODES.map((dst) => dst.toUpperCase())]
-    const columns = titles.map((title, index) => ({ title, name: index === 0 }))
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
-  return EXIT_OK
+  const affectedTimes = (change: ClockChange) => affectedLocalTimes(schedule, change)
+  await output.list(changes, {
+    empty: `time zone ${zone.name} has no clock changes in ${year}${zone.name === 'UTC' ? '; use --zone to choose another time zone' : ''}`,
+    toJson: (change) => ({
+      utc: formatUtcTime(change.atS * 1_000),
+      from: formatWallTime(change.fromWallS),
+      to: formatWallTime(change.toWallS),
+      times: affectedTimes(change).map(formatWallTime),
+      ...Object.fromEntries(
+        DST_MODES.map((dst) => [
+          dst,
+          runsAround(schedule, dst, change).map((ms) => formatLocalTime(zone, ms)),
+        ]),
+      ),
+    }),
+    columns: [
+      { title: 'DATE', name: true, value: (change) => formatWallTime(change.fromWallS).slice(0, 10) },
+      { title: 'CLOCK CHANGE', value: formatClockChange },
+      {
+        title: 'AFFECTED TIMES',
+        value: (change) => abbreviateList(affectedTimes(change).map(formatTimeOfDay)) || null,
+      },
+      ...DST_MODES.map((dst) => ({
+        title: dst.toUpperCase(),
+        value: (change: ClockChange) =>
+          affectedTimes(change).length === 0
+            ? 'unaffected'
+            : formatRuns(zone, change, runsAround(schedule, dst, change)),
+      })),
+    ],
+  })
 }
 
 /**

@@ -1,145 +1,80 @@
 import { RUN_STATES } from '../../extensions/scheduler/state/runs/run-store.ts'
-import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { Run, Schedule } from '../../sdk/http/generated/paths.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
-import { fetchPages } from '../common/http/fetch-pages.ts'
-import { renderTable } from '../common/io/table.ts'
+import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { parseCount } from '../common/option-parsers.ts'
-import { formatNextRun, type ScheduleResponse, schedulePath } from './schedule-api.ts'
+import { formatNextRun } from './time-format.ts'
 
 const ZONE_PREFIX = /^\s*(?:CRON_)?TZ=(\S+)/
 
-interface ListOptions extends HttpOption {
-  readonly prefix: string
-  readonly count: number
-}
-
-interface NextOptions extends HttpOption {
-  readonly count: number
-}
-
 /** Implements `schedule list`: lists cron schedules by name. */
-async function scheduleList(
-  { io, json }: CommandContext,
-  { prefix, count, ...options }: ListOptions,
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
-  const { items: schedules, hasMore } = await fetchPages<ScheduleResponse>(
-    http,
-    '/v1/schedules',
-    'schedules',
-    count,
-    { prefix },
+async function scheduleList(context: HttpContext, { prefix, count }: ListOptions): Promise<void> {
+  const { io, output, http } = context
+  const { items, hasMore } = await fetchPages('schedules', count, (page) =>
+    http.GET('/v1/schedules', { params: { query: { prefix, ...page } } }),
   )
-  if (json) for (const schedule of schedules) await io.out(`${JSON.stringify(schedule)}\n`)
-  else if (schedules.length === 0) io.log('no schedules')
-  else {
-    const columns = [
-      { title: 'NAME', name: true },
-      { title: 'PATTERN' },
-      { title: 'ZONE' },
-      { title: 'TARGET' },
-      { title: 'RUNS', numeric: true },
-      { title: 'MISSED', numeric: true },
-      { title: 'NEXT' },
-    ]
-    const rows = schedules.map((schedule) => {
-      const { id, pattern, zone = ZONE_PREFIX.exec(pattern)?.[1] ?? 'UTC', target, state } = schedule
-      return [
-        id,
-        pattern,
-        zone,
-        target.topic ?? target.worker ?? `webhook ${target.webhook}`,
-        state.runs,
-        state.missed,
-        formatNextRun(schedule),
-      ]
-    })
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
+  await output.list(items, {
+    empty: 'no schedules',
+    columns: [
+      { title: 'NAME', name: true, value: (schedule) => schedule.id },
+      { title: 'PATTERN', value: (schedule) => schedule.pattern },
+      { title: 'ZONE', value: ({ zone, pattern }) => zone ?? ZONE_PREFIX.exec(pattern)?.[1] ?? 'UTC' },
+      {
+        title: 'TARGET',
+        value: ({ target }) => target.topic ?? target.worker ?? `webhook ${target.webhook}`,
+      },
+      { title: 'RUNS', numeric: true, value: (schedule) => schedule.state.runs },
+      { title: 'MISSED', numeric: true, value: (schedule) => schedule.state.missed },
+      { title: 'NEXT', value: formatNextRun },
+    ],
+  })
   if (hasMore) io.log(`showing the first ${count} schedules; use --count to show more`)
-  return EXIT_OK
 }
 
 /** Implements `schedule get`: prints the definition and state of schedules. */
-async function scheduleGet(
-  { io, json }: CommandContext,
-  ids: readonly string[],
-  options: HttpOption,
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
+async function scheduleGet({ output, http }: HttpContext, ids: readonly string[]): Promise<void> {
   for (const id of ids) {
-    const schedule = bodyOrThrow(await http.requestJson('GET', schedulePath(id))) as ScheduleResponse
-    await io.out(json ? `${JSON.stringify(schedule)}\n` : formatSchedule(schedule))
+    const { data } = await http.GET('/v1/schedules/{id}', { params: { path: { id } } })
+    await output.data(data, formatSchedule(data))
   }
-  return EXIT_OK
 }
 
-function formatSchedule({ id, state, ...definition }: ScheduleResponse): string {
+function formatSchedule({ id, state, ...definition }: Schedule): string {
   const lines = Object.entries({ ...definition, ...state }).map(
     ([name, value]) => `  ${name} ${typeof value === 'string' ? value : JSON.stringify(value)}`,
   )
-  return `${[id, ...lines].join('\n')}\n`
+  return [id, ...lines].join('\n')
 }
 
 /** Implements `schedule next`: prints a schedule's upcoming run times. */
-async function scheduleNext(
-  { io, json }: CommandContext,
-  id: string,
-  { count, ...options }: NextOptions,
-): Promise<number> {
-  const path = schedulePath(id, `/preview?n=${count}`)
-  const { runs } = bodyOrThrow(await new BrokerHttpClient(io, options).requestJson('GET', path)) as {
-    readonly runs: readonly { readonly due: string }[]
-  }
-  for (const run of runs) await io.out(`${json ? JSON.stringify(run) : run.due}\n`)
-  if (runs.length === 0 && !json) io.log(`schedule ${id} has no upcoming runs`)
-  return EXIT_OK
-}
-
-/** One run of a schedule, as returned by the HTTP API. */
-interface RunResponse {
-  readonly schedule_id: string
-  readonly scheduled_for: string
-  readonly fired_at: string
-  readonly state: string
-  readonly error: string | null
-}
-
-interface RunsOptions extends NextOptions {
-  readonly state?: string
+async function scheduleNext(context: HttpContext, id: string, { count }: { count: number }): Promise<void> {
+  const { output, http } = context
+  const params = { path: { id }, query: { n: count } }
+  const { runs } = (await http.GET('/v1/schedules/{id}/preview', { params })).data
+  for (const run of runs) await output.data(run, run.due)
+  if (runs.length === 0) output.info(`schedule ${id} has no upcoming runs`)
 }
 
 /** Implements `schedule runs`: lists the recent runs of one schedule, or of all schedules. */
 async function scheduleRuns(
-  { io, json }: CommandContext,
+  { output, http }: HttpContext,
   schedule: string | undefined,
-  { count, state, ...options }: RunsOptions,
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
-  const filters = { schedule: schedule ?? '', ...(state === undefined ? {} : { state }) }
-  const { items: runs } = await fetchPages<RunResponse>(http, '/v1/runs', 'runs', count, filters)
-  if (json) for (const run of runs) await io.out(`${JSON.stringify(run)}\n`)
-  else if (runs.length === 0) io.log('no schedule runs')
-  else {
-    const columns = [
-      { title: 'SCHEDULE', name: true },
-      { title: 'SCHEDULED-FOR' },
-      { title: 'FIRED-AT' },
-      { title: 'STATE' },
-      { title: 'ERROR' },
-    ]
-    const rows = runs.map((run) => [
-      run.schedule_id,
-      run.scheduled_for,
-      run.fired_at,
-      run.state,
-      run.error ?? '',
-    ])
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
-  return EXIT_OK
+  { count, state }: { count: number; state?: Run['state'] },
+): Promise<void> {
+  const { items } = await fetchPages('runs', count, (page) =>
+    http.GET('/v1/runs', { params: { query: { schedule: schedule ?? '', state, ...page } } }),
+  )
+  await output.list(items, {
+    empty: 'no schedule runs',
+    columns: [
+      { title: 'SCHEDULE', name: true, value: (run) => run.schedule_id },
+      { title: 'SCHEDULED-FOR', value: (run) => run.scheduled_for },
+      { title: 'FIRED-AT', value: (run) => run.fired_at },
+      { title: 'STATE', value: (run) => run.state },
+      { title: 'ERROR', value: (run) => run.error ?? '' },
+    ],
+  })
 }
 
 /**
@@ -152,21 +87,21 @@ export function addScheduleListCommands(createCommand: (usage: string) => CliCom
     .description('list schedules')
     .option('--prefix <text>', 'list only schedules whose name starts with this prefix', '')
     .option('--count <count>', 'maximum number of schedules to list', parseCount, 100)
-    .localAction(scheduleList)
+    .httpAction(scheduleList)
     .examples('millrace schedule list')
   createCommand('get <name...>')
     .description('show the definition and state of schedules')
-    .localAction(scheduleGet)
+    .httpAction(scheduleGet)
     .examples('millrace schedule get report')
   createCommand('next <name>')
     .description('show the next run times of an existing schedule')
     .option('--count <count>', 'number of upcoming run times to show', parseCount, 10)
-    .localAction(scheduleNext)
+    .httpAction(scheduleNext)
     .examples('millrace schedule next report --count 3')
   createCommand('runs [name]')
     .description('list the recent and unfinished runs of one schedule or of all schedules')
     .option('--count <count>', 'maximum number of schedule runs to list', parseCount, 100)
     .choiceOption('--state <state>', 'list only schedule runs in this state', RUN_STATES)
-    .localAction(scheduleRuns)
+    .httpAction(scheduleRuns)
     .examples('millrace schedule runs report')
 }

@@ -6,10 +6,8 @@ import {
   nextRun,
 } from '../../extensions/scheduler/cron/next-run.ts'
 import type { ParsedSchedule } from '../../extensions/scheduler/cron/parsed-schedule.ts'
-import { EXIT_OK } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { renderTable } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import {
   parseZonedTime,
@@ -39,44 +37,37 @@ interface PreviewOptions extends ScheduleTimingOptions {
  * them.
  */
 async function schedulePreview(
-  { io, json }: CommandContext,
+  { io, json, output }: CommandContext,
   pattern: string,
   { count = COUNT_DEFAULT, from, ...options }: PreviewOptions,
-): Promise<number> {
+): Promise<void> {
   const schedule = scheduleFromOptions(pattern, options)
   const { zone, jitterMs } = schedule
-  const rows: string[][] = []
+  const rows: { atMs: number; utc: string; due: string | undefined; notes: string[] }[] = []
   let lastMs = (from === undefined ? io.environment.wallMs() : parseZonedTime(from, zone, '--from')) - 1
   while (rows.length < count) {
     const next = nextRun(schedule, lastMs)
     if (next === null) break
     const notes = describeDstEffects(schedule, lastMs, next)
-    const due = jitterMs === 0 ? [] : [formatUtcTime(dueTime(schedule, next))]
-    if (json) {
-      const line = {
-        local: formatLocalTime(zone, next),
-        utc: formatUtcTime(next),
-        ...(due.length > 0 ? { due: due[0] } : {}),
-        notes,
-      }
-      await io.out(`${JSON.stringify(line)}\n`)
-    }
-    rows.push([formatWeekdayTime(zone, next), formatUtcTime(next), ...due, notes.join('; ')])
+    const due = jitterMs === 0 ? undefined : formatUtcTime(dueTime(schedule, next))
+    rows.push({ atMs: next, utc: formatUtcTime(next), due, notes })
     lastMs = next
   }
-  if (json) return EXIT_OK
-  const titles = ['LOCAL', 'UTC', ...(jitterMs === 0 ? [] : ['DUE']), 'NOTE'].map((title) => ({
-    title,
-    name: title !== 'NOTE',
-  }))
-  if (rows.length > 0)
-    await io.out(renderTable(titles, rows, { columns: io.columns, colour: io.stdoutColour }))
+  await output.list(rows, {
+    toJson: ({ atMs, ...row }) => ({ local: formatLocalTime(zone, atMs), ...row }),
+    columns: [
+      { title: 'LOCAL', name: true, value: (row) => formatWeekdayTime(zone, row.atMs) },
+      { title: 'UTC', name: true, value: (row) => row.utc },
+      { title: 'DUE', isHidden: jitterMs === 0, name: true, value: (row) => row.due },
+      { title: 'NOTE', value: (row) => row.notes.join('; ') },
+    ],
+  })
+  if (json) return
   if (schedule.timetable.kind === 'manual') io.log('a @manually schedule runs only when it is triggered')
   else if (rows.length < count)
     io.log(
       rows.length === 0 ? 'the cron pattern has no upcoming runs' : 'the cron pattern has no further runs',
     )
-  return EXIT_OK
 }
 
 /**

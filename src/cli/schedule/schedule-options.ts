@@ -8,10 +8,10 @@ import {
   ScheduleError,
 } from '../../extensions/scheduler/cron/parsed-schedule.ts'
 import { TimeZoneCache } from '../../extensions/scheduler/cron/time-zone-cache.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectStrings, parseCount } from '../common/option-parsers.ts'
-import { parseDuration } from '../common/time-arguments.ts'
+import { parseDurationOption } from '../common/time-arguments.ts'
 
 /** Command-line options that, together with the cron pattern, determine when a schedule runs. */
 export interface ScheduleTimingOptions {
@@ -73,10 +73,7 @@ export function scheduleFromOptions(pattern: string, options: ScheduleTimingOpti
   const zones = new TimeZoneCache()
   const settings = { dialect, zone, dst, name }
   const baseSchedule = parseOrThrow(pattern, settings, zones)
-  const { jitter = '0s' } = options
-  const jitterMs = parseDuration(jitter)
-  if (jitterMs === null)
-    throw new CliError(`invalid --jitter '${jitter}': expected a duration such as 30s or 5m`, EXIT_USAGE)
+  const jitterMs = parseDurationOption('--jitter', options.jitter, '30s or 5m') ?? 0
   const startMs =
     options.start === undefined ? undefined : parseZonedTime(options.start, baseSchedule.zone, '--start')
   const endMs =
@@ -93,10 +90,7 @@ export function parseZonedTime(text: string, zone: TimeZone, option: string): nu
     /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?)?(Z|[+-]\d\d:\d\d)?$/.exec(text) ?? []
   const ms = Date.parse(`${date}${time.replace(' ', 'T')}${offset ?? 'Z'}`)
   if (Number.isNaN(ms))
-    throw new CliError(
-      `invalid ${option} '${text}': expected a time such as 2026-03-28 or 2026-03-28T12:00Z`,
-      EXIT_USAGE,
-    )
+    throw usageError(`invalid ${option} '${text}': expected a time such as 2026-03-28 or 2026-03-28T12:00Z`)
   return offset === undefined ? zone.toEarliestUtc(Math.floor(ms / 1_000)) * 1_000 : ms
 }
 
@@ -105,5 +99,5 @@ function parseOrThrow(pattern: string, settings: ScheduleSettings, zones: TimeZo
   if (!(schedule instanceof ScheduleError)) return schedule
   const { message, position } = schedule
   const location = position === null ? '' : ` (at character ${position + 1} of '${pattern}')`
-  throw new CliError(`${message}${location}`, EXIT_USAGE)
+  throw usageError(`${message}${location}`)
 }

@@ -1,20 +1,21 @@
-import { readFile } from 'node:fs/promises'
 import {
   MISFIRE_POLICIES,
   type MisfireSettings,
   OVERLAP_POLICIES,
   type OverlapPolicy,
-  type ScheduleDefinition,
 } from '../../extensions/scheduler/definition.ts'
 import {
   DEPENDENCY_OUTCOMES,
   type DependencyOutcome,
   type ScheduleDependencies,
 } from '../../extensions/scheduler/state/dag/dependencies.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { Schedule, ScheduleBatchItem } from '../../sdk/http/generated/paths.ts'
+import type { RequestInput } from '../../sdk/http/http-client.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, type FencedHttpOptions } from '../common/http/broker-http-client.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
+import { readInputFile } from '../common/io/read-file.ts'
 import {
   collectKeyValues,
   collectStrings,
@@ -22,8 +23,6 @@ import {
   parseDurationMs,
   parseNonNegative,
 } from '../common/option-parsers.ts'
-import { parseDuration } from '../common/time-arguments.ts'
-import { formatNextRun, putSchedules, type ScheduleResponse } from './schedule-api.ts'
 import {
   parseZonedTime,
   type ScheduleTimingOptions,
@@ -31,8 +30,9 @@ import {
   withTimingOptions,
   withZoneOption,
 } from './schedule-options.ts'
+import { formatNextRun } from './time-format.ts'
 
-interface SetOptions extends Omit<ScheduleTimingOptions, 'name'>, FencedHttpOptions {
+interface SetOptions extends Omit<ScheduleTimingOptions, 'name'> {
   readonly topic?: string
   readonly webhook?: string
   readonly worker?: string
@@ -59,75 +59,56 @@ const BATCH_BYTES_MAX = 500_000
 
 /** Implements `schedule set`: creates or replaces a cron schedule. */
 async function scheduleSet(
-  { io, json }: CommandContext,
+  { output, http }: HttpContext,
   id: string,
-  pattern: string,
+  words: string[],
   options: SetOptions,
-): Promise<number> {
-  const definition = buildDefinition(id, pattern, options)
-  const [saved] = await putSchedules(new BrokerHttpClient(io, options), [{ id, ...definition }])
-  if (json) await io.out(`${JSON.stringify(saved)}\n`)
-  else
-    io.log(
-      `saved schedule ${id}, next run: ${formatNextRun(saved!)}${hasNoFutureRuns(saved!) ? ' (all of its run times are in the past)' : ''}`,
-    )
-  return EXIT_OK
+): Promise<void> {
+  // A schedule that runs after other schedules needs no cron pattern.
+  const pattern = words.length === 0 && options.after !== undefined ? '@manually' : words.join(' ')
+  const body = { schedules: [buildDefinition(id, pattern, options)] }
+  const saved = (await http.POST('/v1/schedules', { body })).data.schedules[0]!
+  const hint = hasNoFutureRuns(saved) ? ' (all of its run times are in the past)' : ''
+  await output.status(saved, `saved schedule ${id}, next run: ${formatNextRun(saved)}${hint}`)
 }
 
 /** Returns whether a time-based schedule has no run times left. Always false for `@manually` schedules. */
-function hasNoFutureRuns(saved: ScheduleResponse): boolean {
+function hasNoFutureRuns(saved: Schedule): boolean {
   return formatNextRun(saved) === 'never' && !saved.pattern.endsWith('@manually')
 }
 
-function buildDefinition(id: string, pattern: string, options: SetOptions): ScheduleDefinition {
-  const {
-    zone,
-    dst,
-    jitter,
-    exclude,
-    start,
-    end,
-    limit,
-    topic,
-    webhook,
-    worker,
-    key,
-    value,
-    header: headers,
-  } = options
+function buildDefinition(id: string, pattern: string, options: SetOptions): RequestInput<ScheduleBatchItem> {
+  const { zone, dst, jitter, exclude, start, end, limit, topic, webhook, worker, key, value } = options
   if ([topic, webhook, worker].filter((target) => target !== undefined).length !== 1)
-    throw new CliError(
-      'a schedule needs exactly one target: specify --topic, --webhook or --worker',
-      EXIT_USAGE,
-    )
+    throw usageError('a schedule needs exactly one target: specify --topic, --webhook or --worker')
   const timetable = scheduleFromOptions(pattern, { ...options, name: id })
   const toIsoTime = (text: string | undefined, option: string) =>
     text === undefined ? undefined : new Date(parseZonedTime(text, timetable.zone, option)).toISOString()
-  const misfire = definedFields({
+  const misfire = unlessEmpty({
     policy: options.misfire,
     window_ms: options.misfireWindow,
     max: options.misfireMax,
   })
-  const definition = definedFields({
+  return {
+    id,
     pattern,
     dialect: options.dialect,
     zone,
     dst,
-    jitter_ms: jitter === undefined ? undefined : parseDuration(jitter),
+    jitter_ms: jitter === undefined ? undefined : parseDurationMs(jitter),
     exclude,
     start: toIsoTime(start, '--start'),
     end: toIsoTime(end, '--end'),
     limit,
     misfire,
-    target: definedFields({ topic, webhook, worker, lease_ms: options.lease, key, value, headers }),
+    target: { topic, webhook, worker, lease_ms: options.lease, key, value, headers: options.header },
     overlap: options.overlap,
     priority: options.priority,
-    retry: definedFields({ attempts: options.attempts, delay_ms: options.retryDelay }),
+    retry: unlessEmpty({ attempts: options.attempts, delay_ms: options.retryDelay }),
     deadline_ms: options.deadline,
     dead_letter: options.deadLetter,
     depends_on: parseDependencies(options),
-  })
-  return definition as unknown as ScheduleDefinition
+  }
 }
 
 /**
@@ -138,32 +119,25 @@ function parseDependencies(options: SetOptions): ScheduleDependencies | undefine
   const all = options.after?.map((text) => {
     const [id, on] = text.split(':') as [string, ...DependencyOutcome[]]
     if (on !== undefined && !DEPENDENCY_OUTCOMES.includes(on))
-      throw new CliError(
+      throw usageError(
         `invalid outcome '${on}' in --after ${text}: expected one of ${DEPENDENCY_OUTCOMES.join(', ')}`,
-        EXIT_USAGE,
       )
     return { id, ...(on === undefined ? {} : { on }) }
   })
   return all && (options.any === true ? { any: all } : { all })
 }
 
-/** Returns an object without its undefined properties, or undefined if no property remains. */
-function definedFields(fields: Readonly<Record<string, unknown>>): object | undefined {
-  const entries = Object.entries(fields).filter(([, value]) => value !== undefined)
-  return entries.length === 0 ? undefined : Object.fromEntries(entries)
+/** Returns `fields`, or undefined if all of its properties are undefined. */
+function unlessEmpty<Fields extends object>(fields: Fields): Fields | undefined {
+  return Object.values(fields).some((value) => value !== undefined) ? fields : undefined
 }
 
 /**
  * Implements `schedule import`: creates or replaces schedules from a file in the format of `schedule list
  * --json`.
  */
-async function scheduleImport(
-  { io, json }: CommandContext,
-  file: string,
-  options: FencedHttpOptions,
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
-  const exported = (await readText(file))
+async function scheduleImport({ io, json, output, http }: HttpContext, file: string): Promise<void> {
+  const exported = String(await readInputFile(file))
     .split('\n')
     .filter((line) => line.trim() !== '')
     .map((line, index) => parseJsonLine(line, `line ${index + 1} of ${file}`))
@@ -181,30 +155,22 @@ async function scheduleImport(
       (end === from || byteLength < BATCH_BYTES_MAX)
     )
       byteLength += lines[end++]!.length
-    const saved = await putSchedules(http, schedules.slice(from, end))
-    if (json) for (const schedule of saved) await io.out(`${JSON.stringify(schedule)}\n`)
+    const { data } = await http.POST('/v1/schedules', { body: { schedules: schedules.slice(from, end) } })
+    if (json) for (const schedule of data.schedules) await output.json(schedule)
     from = end
   }
-  if (!json) io.log(`imported ${lines.length} ${lines.length === 1 ? 'schedule' : 'schedules'}`)
-  return EXIT_OK
+  output.info(`imported ${formatCount(lines.length, 'schedule')}`)
 }
 
 /** Returns whether an exported schedule had finished. A broker would reject it, or run it again. */
-function wasFinished({ state, pattern }: Partial<ScheduleResponse>): boolean {
+function wasFinished({ state, pattern }: Partial<Schedule>): boolean {
   return state?.next === null && !state.paused && !/@manually\s*$/i.test(String(pattern))
 }
 
-async function readText(file: string): Promise<string> {
+/** Parses an exported schedule. The broker validates its fields. */
+function parseJsonLine(line: string, location: string): Schedule {
   try {
-    return await readFile(file, 'utf8')
-  } catch (error) {
-    throw new CliError(`cannot read ${file}: ${error instanceof Error ? error.message : String(error)}`)
-  }
-}
-
-function parseJsonLine(line: string, location: string): object {
-  try {
-    const value: unknown = JSON.parse(line)
+    const value: Schedule | null = JSON.parse(line)
     if (typeof value === 'object' && value !== null) return value
   } catch {
     // Invalid JSON is reported below.
@@ -281,11 +247,7 @@ export function defineScheduleSetCommand(command: CliCommand): void {
       collectStrings,
     )
     .option('--any', 'run as soon as any one of the --after schedules finishes, instead of waiting for all')
-    .localAction((context, id: string, args: string[], options: SetOptions) => {
-      // A schedule that runs after other schedules needs no cron pattern.
-      const pattern = args.length === 0 && options.after !== undefined ? '@manually' : args.join(' ')
-      return scheduleSet(context, id, pattern, options)
-    })
+    .httpAction(scheduleSet)
     .details(
       "The schedule's pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.",
       "Specify exactly one of --topic, --webhook and --worker as the schedule's target. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker or --lease.",
@@ -302,7 +264,7 @@ export function defineScheduleSetCommand(command: CliCommand): void {
 export function defineScheduleImportCommand(command: CliCommand): void {
   command
     .description('create or replace schedules from a JSON Lines file, as printed by `schedule list --json`')
-    .localAction(scheduleImport)
+    .httpAction(scheduleImport)
     .details(
       'Schedules are imported in batches of up to 200. Each batch is atomic; the file as a whole is not.',
     )

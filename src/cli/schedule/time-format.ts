@@ -1,5 +1,6 @@
 import type { TimeZone } from '../../base/time-zone.ts'
 import type { ClockChange } from '../../extensions/scheduler/cron/next-run.ts'
+import type { Schedule } from '../../sdk/http/generated/paths.ts'
 
 const WEEKDAYS = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat'] as const
 
@@ -55,4 +56,11 @@ export function formatWallTime(wallS: number): string {
 export function abbreviateList(texts: readonly string[]): string {
   if (texts.length <= 4) return texts.join(', ')
   return `${texts.slice(0, 2).join(', ')} … ${texts.at(-1)} (${texts.length})`
+}
+
+/** Returns a schedule's next run time, or a short reason why it has none. */
+export function formatNextRun({ state, depends_on: dependencies }: Schedule): string {
+  if (state.blocked_reason !== null) return `blocked: ${state.blocked_reason}`
+  if (state.paused) return 'paused'
+  return state.next ?? (dependencies === undefined ? 'never' : 'after its dependencies')
 }

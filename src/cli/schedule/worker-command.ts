@@ -2,34 +2,27 @@ import { hostname } from 'node:os'
 import { Option } from 'commander'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { HttpClient } from '../../sdk/http/client.ts'
+import type { Run, TakeRunResponse } from '../../sdk/http/generated/paths.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type HttpOption,
-  type JsonResponse,
-} from '../common/http/broker-http-client.ts'
+import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
+import { BrokerHttpError } from '../common/http/broker-http-error.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
 import { runChildProcess } from '../common/run-child-process.ts'
 
-interface WorkerOptions extends HttpOption {
+interface WorkerOptions {
   readonly run: string
   readonly lease: number
   readonly count: number
 }
 
 /** A schedule run that the broker has leased to this worker. */
-interface LeasedRun {
-  readonly run_id: string
-  readonly schedule_id: string
-  readonly scheduled_for: string
-  readonly attempt: number
-  readonly token: number
-  readonly value: string | null
-}
+type WorkerRun = NonNullable<TakeRunResponse['run']>
+
+/** The body of a successful response, an error response, or null if no broker is currently available. */
+type RequestOutcome<Data> = Data | BrokerHttpError | null
 
 const LONG_POLL_MS = 10_000
 /** Timeout for a request that renews, completes or fails a run. */
@@ -49,27 +42,16 @@ const GRACE_FRACTION = 1 / 8
  * Implements `schedule worker`: executes a shell command for each schedule run that is queued for a worker
  * name.
  */
-async function scheduleWorker(
-  { io, json }: CommandContext,
-  name: string,
-  { run: shellCommand, lease, count, ...options }: WorkerOptions,
-): Promise<number> {
-  const stop = new AbortController()
-  const unsubscribe = io.onInterrupt(() => stop.abort())
-  const worker = new ShellWorker(io, new BrokerHttpClient(io, options), lease, stop.signal)
-  if (!json) io.log(`worker ${name} is waiting for scheduled runs`)
-  try {
-    for (let runCount = 0; runCount < count; runCount++) {
-      const run = await worker.acquireRun(name)
-      if (run === null) break
-      const state = await worker.execute(run, shellCommand)
-      if (json) await io.out(`${JSON.stringify({ run_id: run.run_id, state })}\n`)
-      else io.log(`${run.run_id} ${state}`)
-    }
-  } finally {
-    unsubscribe()
+async function scheduleWorker(context: HttpContext, name: string, options: WorkerOptions): Promise<void> {
+  const { io, output, http, interruptSignal } = context
+  const worker = new ShellWorker(io, http, options.lease, interruptSignal())
+  output.info(`worker ${name} is waiting for scheduled runs`)
+  for (let runCount = 0; runCount < options.count; runCount++) {
+    const run = await worker.acquireRun(name)
+    if (run === null) break
+    const state = await worker.execute(run, options.run)
+    await output.status({ run_id: run.run_id, state }, `${run.run_id} ${state}`)
   }
-  return EXIT_OK
 }
 
 /**
@@ -98,8 +80,8 @@ class ShellWorker {
    * Long-polls for the next schedule run. Returns null if interrupted.
    * @throws CliError if no broker is reachable on the first request, or if the request is rejected
    */
-  async acquireRun(worker: string): Promise<LeasedRun | null> {
-    const path = `/v1/workers/${encodeURIComponent(worker)}/take`
+  async acquireRun(worker: string): Promise<WorkerRun | null> {
+    const params = { path: { worker } }
     const body = { owner: hostname(), lease_ms: this.#leaseMs, wait_ms: LONG_POLL_MS }
     while (!this.#stopped.aborted) {
       const timeout = new AbortController()
@@ -107,15 +89,15 @@ class ShellWorker {
       const timer = this.#io.environment.setTimer(LONG_POLL_MS + REQUEST_TIMEOUT_MS, abort)
       // With `AbortSignal.any`, Node.js 20 would retain memory for every past poll.
       this.#stopped.addEventListener('abort', abort)
-      const response = await this.#post(path, body, timeout.signal)
+      const response = await this.#send(
+        (client) => client.POST('/v1/workers/{worker}/take', { params, body }),
+        timeout.signal,
+      )
       this.#stopped.removeEventListener('abort', abort)
       timer.cancel()
-      if (response === null) {
-        if (!this.#stopped.aborted) await this.#backOff()
-        continue
-      }
-      const { run } = bodyOrThrow(response) as { readonly run: LeasedRun | null }
-      if (run !== null) return run
+      if (response instanceof BrokerHttpError) throw response
+      if (response === null) await sleep(this.#io.environment, RETRY_DELAY_MS, this.#stopped)
+      else if (response.run !== null) return response.run
     }
     return null
   }
@@ -124,10 +106,12 @@ class ShellWorker {
    * Executes the shell command for a run and reports the outcome to the broker. Returns the run's new state,
    * or `lost` if the lease was lost.
    */
-  async execute(run: LeasedRun, shellCommand: string): Promise<string> {
-    const path = `/v1/runs/${encodeURIComponent(run.run_id)}`
+  async execute(run: WorkerRun, shellCommand: string): Promise<string> {
+    const params = { path: { run_id: run.run_id } }
     const fencing = { token: run.token }
-    const renewer = new LeaseRenewer(this.#io, this.#leaseMs, () => this.#post(`${path}/renew`, fencing))
+    const renewer = new LeaseRenewer(this.#io, this.#leaseMs, () =>
+      this.#send((client) => client.POST('/v1/runs/{run_id}/renew', { params, body: fencing })),
+    )
     try {
       const code = await runChildProcess(this.#io, {
         command: shellCommand,
@@ -144,44 +128,41 @@ class ShellWorker {
         graceMs: this.#leaseMs * GRACE_FRACTION,
       })
       const isSuccess = code === 0 && !renewer.lost.aborted
-      const report = isSuccess ? fencing : { ...fencing, error: `exit code ${code}` }
+      const report = (client: HttpClient) =>
+        isSuccess
+          ? client.POST('/v1/runs/{run_id}/complete', { params, body: fencing })
+          : client.POST('/v1/runs/{run_id}/fail', {
+              params,
+              body: { ...fencing, error: `exit code ${code}` },
+            })
       // Keep trying to report the outcome for as long as the lease is held.
       for (;;) {
-        const response = await this.#post(`${path}/${isSuccess ? 'complete' : 'fail'}`, report)
-        if (response === null && renewer.isHeld) await this.#backOff()
-        else if (response === null || response.status === 409) return 'lost'
-        else return (bodyOrThrow(response) as { readonly state: string }).state
+        const response = await this.#send(report)
+        if (response === null) {
+          if (!renewer.isHeld) return 'lost'
+          await sleep(this.#io.environment, RETRY_DELAY_MS)
+        } else if (!(response instanceof BrokerHttpError)) return response.state
+        else if (response.status === 409) return 'lost'
+        else throw response
       }
     } finally {
       renewer.close()
     }
   }
 
-  /** Sends a JSON POST request. Returns null if no broker is currently available. */
-  async #post(
-    path: string,
-    body: object,
+  async #send<Data>(
+    request: (client: HttpClient) => Promise<{ readonly data: Data }>,
     signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-  ): Promise<JsonResponse | null> {
+  ): Promise<RequestOutcome<Data>> {
     try {
-      const headers = { 'content-type': 'application/json' }
-      const response = await this.#http.request(path, {
-        method: 'POST',
-        headers,
-        body: JSON.stringify(body),
-        signal,
-      })
-      const result = await this.#http.readJson(response)
+      const { data } = await request(this.#http.withSignal(signal))
       this.#hasConnected = true
-      return result.status === 503 ? null : result
+      return data
     } catch (error) {
+      this.#hasConnected ||= error instanceof BrokerHttpError
       if (!this.#hasConnected && !signal.aborted) throw error
-      return null
+      return error instanceof BrokerHttpError && error.status !== 503 ? error : null
     }
-  }
-
-  #backOff(): Promise<void> {
-    return sleep(this.#io.environment, RETRY_DELAY_MS)
   }
 }
 
@@ -192,13 +173,13 @@ class ShellWorker {
 class LeaseRenewer {
   readonly #environment: Environment
   readonly #leaseMs: number
-  readonly #renew: () => Promise<JsonResponse | null>
+  readonly #renew: () => Promise<RequestOutcome<Run>>
   readonly #lost = new AbortController()
   #renewedMs: number
   #timer: Timer
   #isClosed = false
 
-  constructor({ environment }: Io, leaseMs: number, renew: () => Promise<JsonResponse | null>) {
+  constructor({ environment }: Io, leaseMs: number, renew: () => Promise<RequestOutcome<Run>>) {
     this.#environment = environment
     this.#leaseMs = leaseMs
     this.#renew = renew
@@ -229,9 +210,9 @@ class LeaseRenewer {
     const sentMs = this.#environment.monotonicMs()
     const response = await this.#renew()
     if (this.#isClosed) return
-    if (response?.isOk === true) this.#renewedMs = sentMs
-    const isStopping = response?.isOk === true && (response.body as { readonly stopping: boolean }).stopping
-    if (isStopping || response?.status === 409 || !this.isHeld) this.#lost.abort()
+    const isRenewed = response !== null && !(response instanceof BrokerHttpError)
+    if (isRenewed) this.#renewedMs = sentMs
+    if ((isRenewed ? response.stopping : response?.status === 409) || !this.isHeld) this.#lost.abort()
     else this.#timer = this.#scheduleRenewal()
   }
 }
@@ -257,7 +238,7 @@ export function defineScheduleWorkerCommand(command: CliCommand): void {
         .argParser(parseCount)
         .default(Number.POSITIVE_INFINITY, 'no limit'),
     )
-    .localAction(scheduleWorker)
+    .httpAction(scheduleWorker)
     .details(
       'The worker executes one schedule run at a time. Start it on several hosts to share the work. If the shell command exits with code 0, the run is complete; any other exit code fails the attempt.',
       "The worker's shell command receives MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN in its environment.",

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
 
 /** Maximum password length that a broker accepts, in characters. */
@@ -18,9 +18,9 @@ export function randomPassword({ environment }: Io): string {
  */
 export async function readNewPassword(io: Io, path: string | undefined): Promise<string> {
   const password = path === undefined ? await readFromStdin(io) : readPasswordFile(path)
-  if (password === '') throw new CliError('the password must not be empty', EXIT_USAGE)
+  if (password === '') throw usageError('the password must not be empty')
   if (password.length > PASSWORD_LENGTH_MAX)
-    throw new CliError(`the password must be at most ${PASSWORD_LENGTH_MAX} characters long`, EXIT_USAGE)
+    throw usageError(`the password must be at most ${PASSWORD_LENGTH_MAX} characters long`)
   return password
 }
 
@@ -34,8 +34,7 @@ async function readFromStdin(io: Io): Promise<string> {
     return firstLine(Buffer.from(text, 'latin1').toString())
   }
   const [password, confirmation] = await io.promptSecrets(['Password: ', 'Confirm password: '])
-  if (confirmation !== password)
-    throw new CliError('the passwords do not match; nothing was changed', EXIT_USAGE)
+  if (confirmation !== password) throw usageError('the passwords do not match; nothing was changed')
   return password!
 }
 
@@ -43,7 +42,7 @@ function readPasswordFile(path: string): string {
   try {
     return firstLine(readFileSync(path, 'utf8'))
   } catch (error) {
-    throw new CliError(`cannot read the password file: ${(error as Error).message}`, EXIT_USAGE)
+    throw usageError(`cannot read the password file: ${(error as Error).message}`)
   }
 }
 

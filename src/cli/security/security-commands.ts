@@ -4,15 +4,15 @@ import { InvalidArgumentError } from 'commander'
 import { parseProperties } from '../../broker/options/properties.ts'
 import { parseJaasOptions } from '../../security/model/jaas-options.ts'
 import { formatKeyFile, SECRETS_KEY_BYTES, SECRETS_KEY_NAME } from '../../security/model/keyring.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import { usageError } from '../common/cli-error.ts'
+import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { ensureBrokerCertificate, readBrokerHosts } from './broker-certificates.ts'
 import { renderClientConfigFiles } from './client-config-files.ts'
 import { randomPassword } from './password-input.ts'
-import { addRotateClusterKeyCommand } from './rotate-cluster-key-command.ts'
 import { SecretFiles } from './secret-files.ts'
 import {
   adminClientSettings,
@@ -36,17 +36,16 @@ interface InitOptions {
  * and its admin clients.
  */
 async function securityInit(
-  { io, json }: CommandContext,
+  { io, json, output }: CommandContext,
   { dir, host = [], broker: nodeId }: InitOptions,
-): Promise<number> {
+): Promise<void> {
   const files = new SecretFiles(dir)
   const hosts = host.length > 0 ? host : readBrokerHosts(files, nodeId)
   const broker: SecureBrokerSpec = { nodeId, hosts }
   const settings = parseProperties(files.read('broker.properties') ?? '')
   if (nodeId > 1 && settings.size === 0)
-    throw new CliError(
+    throw usageError(
       `cannot add a broker: ${files.directory} has no broker.properties for the first broker (node 1); run 'millrace security init' without --broker first`,
-      EXIT_USAGE,
     )
   await ensureBrokerCertificate(io, files, broker, host)
   const bootstrapUsers = await ensureAdmin(io, files, broker, settings.get('security.bootstrap.users'))
@@ -59,12 +58,10 @@ async function securityInit(
     brokerFileName(nodeId, 'properties'),
     renderBrokerProperties({ directory, broker, bootstrapUsers, join }),
   )
-  for (const path of files.writtenPaths)
-    await io.out(json ? `${JSON.stringify({ file: path })}\n` : `${path}\n`)
+  for (const path of files.writtenPaths) await output.data({ file: path }, path)
   if (files.writtenPaths.length === 0)
     io.log('all certificates and config files already exist; nothing was changed')
   else if (!json) printNextSteps(io, files, broker)
-  return EXIT_OK
 }
 
 /**
@@ -104,6 +101,22 @@ function collectHosts(text: string, previous: readonly string[] = []): readonly 
   if (!/^[\w.-]+$/.test(text) && isIP(text) === 0)
     throw new InvalidArgumentError('expected a host name or an IP address.')
   return [...previous, text]
+}
+
+async function rotateClusterKey({ output, http }: HttpContext): Promise<void> {
+  const { data } = await http.POST('/v1/cluster-key/rotate')
+  await output.status(data, 'rotated the cluster key')
+}
+
+/** Registers the `security rotate-cluster-key` command. */
+function addRotateClusterKeyCommand(security: CliCommand): void {
+  withHttpOption(security.command('rotate-cluster-key'))
+    .description("replace the key with which brokers log in to each other's Kafka listeners")
+    .httpAction(rotateClusterKey)
+    .details(
+      'Needs alter permission on the cluster. Brokers keep running, and sessions that used the old key end. A broker that is unreachable accepts the old key until it reconnects.',
+    )
+    .examples('millrace security rotate-cluster-key')
 }
 
 /** Registers the `security` command and its subcommands. */

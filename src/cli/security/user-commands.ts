@@ -3,10 +3,9 @@ import { SCRAM_MECHANISMS, type ScramMechanism } from '../../protocol/scram/keys
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import { describeUserMechanisms, describeUsers, setPassword } from '../../sdk/kafka/user-admin.ts'
-import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
+import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
 import { randomPassword, readNewPassword } from './password-input.ts'
 import { writeUserConfigFiles } from './user-config-files.ts'
 import { addUserDeleteCommand } from './user-delete-command.ts'
@@ -18,24 +17,16 @@ interface PasswordOptions {
 }
 
 /** Implements `user add`: creates a user with credentials for all password mechanisms. */
-async function userAdd(session: CliSession, name: string, options: PasswordOptions): Promise<number> {
+async function userAdd(session: CliSession, name: string, options: PasswordOptions): Promise<void> {
   if (await userExists(session.cluster, name))
-    throw new CliError(
-      `user ${name} already exists; use 'millrace user passwd' to change the password`,
-      EXIT_FAILED,
-    )
-  return await printResult(
-    session,
-    name,
-    'added',
-    await assignPassword(session, name, SCRAM_MECHANISMS, options),
-  )
+    throw new CliError(`user ${name} already exists; use 'millrace user passwd' to change the password`)
+  await printResult(session, name, 'added', await assignPassword(session, name, SCRAM_MECHANISMS, options))
 }
 
 /** Implements `user passwd`: replaces a user's password and keeps the user's SCRAM mechanisms. */
-async function userPasswd(session: CliSession, name: string, options: PasswordOptions): Promise<number> {
+async function userPasswd(session: CliSession, name: string, options: PasswordOptions): Promise<void> {
   const mechanisms = await describeUserMechanisms(session.cluster, name)
-  return await printResult(session, name, 'changed', await assignPassword(session, name, mechanisms, options))
+  await printResult(session, name, 'changed', await assignPassword(session, name, mechanisms, options))
 }
 
 /**
@@ -65,22 +56,17 @@ async function assignPassword(
 }
 
 /** Implements `user list`: lists all users that have SCRAM credentials. */
-async function userList({ io, json, cluster }: CliSession): Promise<number> {
+async function userList({ output, cluster }: CliSession): Promise<void> {
   const users = await describeUsers(cluster, null)
   users.sort((a, b) => (a.name < b.name ? -1 : 1))
-  if (json) {
-    for (const { name, iterations } of users)
-      await io.out(`${JSON.stringify({ user: name, iterations: Object.fromEntries(iterations) })}\n`)
-    return EXIT_OK
-  }
-  if (users.length === 0) {
-    io.log('no users')
-    return EXIT_OK
-  }
-  const rows = users.map(({ name, iterations }) => [name, [...iterations.keys()].join(', ')])
-  const columns = [{ title: 'USER', name: true }, { title: 'MECHANISMS' }]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  await output.list(users, {
+    empty: 'no users',
+    toJson: ({ name, iterations }) => ({ user: name, iterations: Object.fromEntries(iterations) }),
+    columns: [
+      { title: 'USER', name: true, value: (user) => user.name },
+      { title: 'MECHANISMS', value: (user) => [...user.iterations.keys()].join(', ') },
+    ],
+  })
 }
 
 async function userExists(cluster: Cluster, name: string): Promise<boolean> {
@@ -94,19 +80,17 @@ async function userExists(cluster: Cluster, name: string): Promise<boolean> {
 }
 
 async function printResult(
-  { io, json }: CliSession,
+  { io, json, output }: CliSession,
   user: string,
   outcome: 'added' | 'changed',
   files: readonly string[],
-): Promise<number> {
+): Promise<void> {
   if (json) {
     const fileFields = files.length === 0 ? {} : { files }
-    await io.out(`${JSON.stringify({ user, [outcome]: true, ...fileFields })}\n`)
-    return EXIT_OK
+    return output.json({ user, [outcome]: true, ...fileFields })
   }
   for (const path of files) await io.out(`${path}\n`)
   io.log(outcome === 'changed' ? `changed the password of user ${user}` : `${outcome} user ${user}`)
-  return EXIT_OK
 }
 
 function withPasswordOptions(command: CliCommand): CliCommand {

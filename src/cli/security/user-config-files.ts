@@ -1,6 +1,6 @@
 import type { ScramMechanism } from '../../protocol/scram/keys.ts'
 import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { loadCommandConfig } from '../common/connection/command-config.ts'
 import { renderClientConfigFiles } from './client-config-files.ts'
@@ -33,14 +33,12 @@ export async function writeUserConfigFiles(
   const { ssl, sasl } = security
   const ca = typeof ssl === 'object' && typeof ssl.ca === 'string' ? ssl.ca.match(CERTIFICATE) : null
   if (ca === null || sasl === undefined)
-    throw new CliError(
+    throw usageError(
       "cannot write client config files: --files requires a --command-config file with security.protocol=SASL_SSL and a CA certificate, such as the client.properties from 'millrace security init'",
-      EXIT_USAGE,
     )
   if (!SAFE_USER_NAME.test(user))
-    throw new CliError(
+    throw usageError(
       `invalid user name '${user}': with --files (generated client config files), a name can contain only letters, digits and . _ - + @`,
-      EXIT_USAGE,
     )
   const { brokers } = await describeBrokers(cluster)
   const [{ host }] = brokers as [(typeof brokers)[0]]

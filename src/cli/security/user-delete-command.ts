@@ -2,10 +2,8 @@ import { hasAcls } from '../../sdk/kafka/acl-admin.ts'
 import { ClientError, isKafkaError } from '../../sdk/kafka/client-error.ts'
 import { describeQuotas } from '../../sdk/kafka/quota-admin.ts'
 import { deletePasswords, describeUserMechanisms } from '../../sdk/kafka/user-admin.ts'
-import type { AclBinding } from '../../security/acl/acl-binding.ts'
-import { ACLS_PATH } from '../access/acl-commands.ts'
 import { listRoles } from '../access/role-commands.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { loadCommandConfig } from '../common/connection/command-config.ts'
@@ -18,17 +16,15 @@ import { forEachName } from '../common/names/name-arguments.ts'
  * @throws CliError before deleting any user if the list includes the logged-in user
  */
 async function userDelete(session: CliSession, names: readonly string[]): Promise<number> {
-  const { io, json, cluster } = session
+  const { io, output, cluster } = session
   const { sasl } = loadCommandConfig(io).security
   if (sasl !== undefined && 'username' in sasl && names.includes(sasl.username))
-    throw new CliError(
+    throw usageError(
       `cannot delete ${sasl.username} while you are logged in as that user, because it could lock you out; log in as another user`,
-      EXIT_USAGE,
     )
   return forEachName(session, names, async (name) => {
     await deletePasswords(cluster, name, await describeUserMechanisms(cluster, name))
-    if (json) await io.out(`${JSON.stringify({ user: name, deleted: true })}\n`)
-    else io.log(`deleted user ${name}`)
+    await output.status({ user: name, deleted: true }, `deleted user ${name}`)
     await printLeftovers(session, name)
   })
 }
@@ -80,11 +76,12 @@ async function* findLeftovers({ io, cluster }: CliSession, user: string): AsyncG
   if (hasKafkaAcls) yield leftoverAcls
   // Roles, and ACLs for rate limits, counters and other services, are not visible through the Kafka protocol.
   const http = new BrokerHttpClient(io, {})
-  if (
-    !hasKafkaAcls &&
-    (await fetchPages<AclBinding>(http, ACLS_PATH, 'rules', 1, { principal })).items.length > 0
-  )
-    yield leftoverAcls
+  if (!hasKafkaAcls) {
+    const { items } = await fetchPages('rules', 1, (page) =>
+      http.GET('/v1/access/rules', { params: { query: { principal, ...page } } }),
+    )
+    if (items.length > 0) yield leftoverAcls
+  }
   const { items: roles } = await listRoles(http, Number.POSITIVE_INFINITY)
   for (const { name, members } of roles)
     if (members.includes(user))

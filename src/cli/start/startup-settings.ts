@@ -10,6 +10,7 @@ import { parsePropertyEntries } from '../../broker/options/properties.ts'
 import { type Address, formatAddress } from '../../sdk/kafka/address.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
+import { fileReadError } from '../common/io/read-file.ts'
 import { HTTP_DEFAULT } from '../common/option-parsers.ts'
 import type { OptionalListeners } from './start-broker.ts'
 
@@ -167,11 +168,7 @@ function readProperties(path: string): ReturnType<typeof parsePropertyEntries> {
     return parsePropertyEntries(readFileSync(path, 'utf8'))
   } catch (error) {
     if (error instanceof OptionsError) throw new CliError(`${path}: ${error.message}`, EXIT_USAGE)
-    const { code, message } = error as NodeJS.ErrnoException
-    throw new CliError(
-      code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`,
-      EXIT_USAGE,
-    )
+    throw fileReadError(path, error, EXIT_USAGE)
   }
 }
 

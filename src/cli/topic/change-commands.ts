@@ -1,7 +1,7 @@
 import type { ConfigChange } from '../../sdk/kafka/config-admin.ts'
 import { addPartitions } from '../../sdk/kafka/partition-admin.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
@@ -35,8 +35,7 @@ async function topicAlter(
 function collectChanges(options: TopicAlterOptions): Map<string, ConfigChange> {
   const changes = new Map<string, ConfigChange>()
   const add = (name: string, change: ConfigChange): void => {
-    if (changes.has(name))
-      throw new CliError(`config ${name} is changed more than once in this command`, EXIT_USAGE)
+    if (changes.has(name)) throw usageError(`config ${name} is changed more than once in this command`)
     changes.set(name, change)
   }
   for (const [name, value] of Object.entries(options.set ?? {})) add(name, value)
@@ -44,7 +43,7 @@ function collectChanges(options: TopicAlterOptions): Map<string, ConfigChange> {
   for (const [name, append] of Object.entries(options.append ?? {})) add(name, { append })
   for (const [name, subtract] of Object.entries(options.subtract ?? {})) add(name, { subtract })
   if (changes.size > 0) return changes
-  throw new CliError('no changes specified: use --set NAME=VALUE or --unset NAME', EXIT_USAGE)
+  throw usageError('no changes specified: use --set NAME=VALUE or --unset NAME')
 }
 
 /** The options of `topic add-partitions`. */
@@ -63,23 +62,19 @@ async function topicAddPartitions(
   names: readonly string[],
   options: AddPartitionsOptions,
 ): Promise<number> {
-  const { io, json, cluster } = session
+  const { output, cluster } = session
   const { to, num } = options
   if ((to === undefined) === (num === undefined))
-    throw new CliError(
-      'specify either --to (the new partition count) or --num (how many partitions to add)',
-      EXIT_USAGE,
-    )
+    throw usageError('specify either --to (the new partition count) or --num (how many partitions to add)')
   const dryRun = options.dryRun === true
   return forEachName(session, names, async (name) => {
     const before = (await findTopic(cluster, name)).partitions.length
     const partitions = to ?? before + num!
     await addPartitions(cluster, name, partitions, { validateOnly: dryRun })
-    if (json) await io.out(`${JSON.stringify({ topic: name, before, partitions, executed: !dryRun })}\n`)
-    else
-      io.log(
-        `${dryRun ? 'would increase' : 'increased'} topic ${name} from ${before} to ${partitions} partitions (existing keys may map to different partitions)`,
-      )
+    await output.status(
+      { topic: name, before, partitions, executed: !dryRun },
+      `${dryRun ? 'would increase' : 'increased'} topic ${name} from ${before} to ${partitions} partitions (existing keys may map to different partitions)`,
+    )
   })
 }
 

@@ -1,5 +1,4 @@
 import { isKafkaError } from '../../sdk/kafka/client-error.ts'
-import type { TopicMetadata } from '../../sdk/kafka/metadata-cache.ts'
 import {
   createTopic,
   deleteTopic,
@@ -9,11 +8,9 @@ import {
   type TopicDescription,
 } from '../../sdk/kafka/topic-admin.ts'
 import type { TopicSpecification } from '../../sdk/kafka/topic-specification.ts'
-import { EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import type { Io } from '../common/io/io.ts'
-import { renderTable } from '../common/io/table.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { forEachName, REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
 import { collectKeyValues, parseCount } from '../common/option-parsers.ts'
 import { addTopicChangeCommands } from './change-commands.ts'
@@ -36,6 +33,7 @@ async function topicCreate(
   names: readonly string[],
   options: TopicCreateOptions,
 ): Promise<number> {
+  const { io } = session
   const { partitions, replicationFactor, config } = options
   return forEachName(session, names, async (name) => {
     const replicas = replicationFactor === undefined ? {} : { replicationFactor }
@@ -47,7 +45,7 @@ async function topicCreate(
     }
     const partitionCount = await createAndReport(session, spec, options).catch((error) => {
       if (isKafkaError(error, 'TOPIC_ALREADY_EXISTS'))
-        session.io.log(
+        io.log(
           `pass --if-not-exists to keep the existing topic ${name} and create only ${name}.delay, the topic that holds its delayed records`,
         )
       throw error
@@ -74,6 +72,7 @@ async function createDelayTopic(
   target: string,
   options: TopicCreateOptions,
 ): Promise<void> {
+  const { io } = session
   try {
     await createAndReport(session, delayTopic, { ...options, ifNotExists: false })
   } catch (error) {
@@ -81,7 +80,7 @@ async function createDelayTopic(
     const { configs } = await describeTopic(session.cluster, delayTopic.name)
     if (configs['delayed.target'] !== target) {
       const fixCommand = `millrace config set topic ${delayTopic.name} delayed.target=${target}`
-      session.io.log(
+      io.log(
         `topic ${delayTopic.name} exists but is not a delay topic for ${target}: to make it one, run '${fixCommand}'. Its records are then delivered to ${target} when they are due`,
       )
       throw error
@@ -95,7 +94,7 @@ async function createDelayTopic(
  * it.
  */
 async function createAndReport(
-  { io, json, cluster }: CliSession,
+  { io, json, output, cluster }: CliSession,
   specification: TopicSpecification,
   { ifNotExists, dryRun }: TopicCreateOptions,
 ): Promise<number> {
@@ -104,10 +103,7 @@ async function createAndReport(
   try {
     const created = await createTopic(cluster, specification, { validateOnly })
     const { partitions, replicationFactor } = created
-    if (json)
-      await io.out(
-        `${JSON.stringify({ topic: name, partitions, replicationFactor, created: !validateOnly })}\n`,
-      )
+    if (json) await output.json({ topic: name, partitions, replicationFactor, created: !validateOnly })
     else {
       const verb = validateOnly ? 'would create' : 'created'
       io.log(`${verb} topic ${name}${formatLayout(partitions, replicationFactor)}`)
@@ -121,11 +117,10 @@ async function createAndReport(
     if (ifNotExists !== true || !isKafkaError(error, 'TOPIC_ALREADY_EXISTS')) throw error
     const { partitions } = await findTopic(cluster, name)
     const replicationFactor = partitions[0]?.replicas.length ?? 0
-    if (json)
-      await io.out(
-        `${JSON.stringify({ topic: name, partitions: partitions.length, replicationFactor, created: false })}\n`,
-      )
-    else io.log(`topic ${name} already exists${formatLayout(partitions.length, replicationFactor)}`)
+    await output.status(
+      { topic: name, partitions: partitions.length, replicationFactor, created: false },
+      `topic ${name} already exists${formatLayout(partitions.length, replicationFactor)}`,
+    )
     return partitions.length
   }
 }
@@ -133,10 +128,6 @@ async function createAndReport(
 function formatLayout(partitions: number, replicationFactor: number): string {
   if (partitions < 0) return ''
   return `: ${formatCount(partitions, 'partition')}, replication factor ${replicationFactor}`
-}
-
-function formatCount(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`
 }
 
 /** The options of `topic list`. */
@@ -153,8 +144,8 @@ async function topicList(
   session: CliSession,
   args: readonly string[],
   options: TopicListOptions,
-): Promise<number> {
-  const { io } = session
+): Promise<void> {
+  const { output } = session
   const allTopics = await listTopics(session.cluster)
   const selected =
     args.length === 0
@@ -162,29 +153,19 @@ async function topicList(
       : await resolveTopicNames(session, args, options)
   const topics = allTopics.filter(({ name }) => selected.includes(name))
   const missing = selected.find((arg) => !allTopics.some(({ name }) => name === arg))
-  if (session.json) {
-    for (const { name, partitions, internal } of topics)
-      await io.out(
-        `${JSON.stringify({ topic: name, partitions: partitions.length, replicationFactor: partitions[0]?.replicas.length ?? 0, internal })}\n`,
-      )
-  } else if (topics.length > 0) await io.out(formatTopicTable(io, topics))
-  else if (missing === undefined) io.log('no topics')
+  const rows = topics.map(({ name, partitions, internal }) => {
+    const replicationFactor = partitions[0]?.replicas.length ?? 0
+    return { topic: name, partitions: partitions.length, replicationFactor, internal }
+  })
+  await output.list(rows, {
+    empty: missing === undefined ? 'no topics' : undefined,
+    columns: [
+      { title: 'TOPIC', name: true, value: (row) => row.topic },
+      { title: 'PARTITIONS', numeric: true, value: (row) => row.partitions },
+      { title: 'REPLICAS', numeric: true, value: (row) => row.replicationFactor },
+    ],
+  })
   if (missing !== undefined) await findTopic(session.cluster, missing)
-  return EXIT_OK
-}
-
-function formatTopicTable({ columns, stdoutColour }: Io, topics: readonly TopicMetadata[]): string {
-  const rows = topics.map(({ name, partitions }) => [
-    name,
-    partitions.length,
-    partitions[0]?.replicas.length ?? 0,
-  ])
-  const header = [
-    { title: 'TOPIC', name: true },
-    { title: 'PARTITIONS', numeric: true },
-    { title: 'REPLICAS', numeric: true },
-  ]
-  return renderTable(header, rows, { columns, colour: stdoutColour })
 }
 
 /**
@@ -196,13 +177,14 @@ async function topicDescribe(
   args: readonly string[],
   options: { regex?: boolean },
 ): Promise<number> {
+  const { io, json, output } = session
   const selected =
     args.length > 0 ? await resolveTopicNames(session, args, options) : await listUserTopics(session)
-  if (selected.length === 0) session.io.log('no topics')
+  if (selected.length === 0) io.log('no topics')
   return forEachName(session, selected, async (name, index) => {
     const topic = await describeTopic(session.cluster, name)
-    if (session.json) await session.io.out(`${JSON.stringify(topicToJson(topic))}\n`)
-    else await session.io.out(`${index > 0 ? '\n' : ''}${formatTopic(session, topic)}`)
+    if (json) await output.json(topicToJson(topic))
+    else await io.out(`${index > 0 ? '\n' : ''}${formatTopic(session, topic)}`)
   })
 }
 
@@ -230,28 +212,17 @@ function topicToJson(topic: TopicDescription): object {
   }
 }
 
-function formatTopic({ io }: CliSession, topic: TopicDescription): string {
+function formatTopic({ output }: CliSession, topic: TopicDescription): string {
   const configs = Object.entries(topic.configs).map(([name, value]) => `${name}=${value ?? '(hidden)'}`)
-  const name = io.stdoutColour ? `\x1b[1m${topic.name}\x1b[22m` : topic.name
-  const table = renderTable(
-    [
-      { title: 'PARTITION', numeric: true },
-      { title: 'LEADER', numeric: true },
-      { title: 'START', numeric: true },
-      { title: 'END', numeric: true },
-      { title: 'REPLICAS' },
-      { title: 'IN SYNC' },
-    ],
-    topic.partitions.map(({ partition, leaderId, replicas, inSync, start, end }) => [
-      partition,
-      leaderId < 0 ? 'none' : leaderId,
-      start ?? '-',
-      end ?? '-',
-      replicas.join(','),
-      inSync.join(','),
-    ]),
-    { columns: io.columns, colour: io.stdoutColour },
-  )
+  const name = output.bold(topic.name)
+  const table = output.formatTable(topic.partitions, [
+    { title: 'PARTITION', numeric: true, value: (entry) => entry.partition },
+    { title: 'LEADER', numeric: true, value: (entry) => (entry.leaderId < 0 ? 'none' : entry.leaderId) },
+    { title: 'START', numeric: true, value: (entry) => entry.start },
+    { title: 'END', numeric: true, value: (entry) => entry.end },
+    { title: 'REPLICAS', value: (entry) => entry.replicas.join(',') },
+    { title: 'IN SYNC', value: (entry) => entry.inSync.join(',') },
+  ])
   const configLine =
     configs.length === 0 ? 'configuration: all defaults' : `configuration: ${configs.join(' ')}`
   return `${name}  id ${topic.id}${topic.internal ? '  internal' : ''}\n${configLine}\n${table}`
@@ -272,17 +243,17 @@ async function topicDelete(
   args: readonly string[],
   options: TopicDeleteOptions,
 ): Promise<number> {
-  const { io, json, cluster } = session
+  const { io, json, output, cluster } = session
   const executed = options.regex !== true || options.execute === true
   const names = await resolveTopicNames(session, args, options)
   const exitCode = await forEachName(session, names, async (name) => {
     if (executed) await deleteTopic(cluster, name)
-    if (json) await io.out(`${JSON.stringify({ topic: name, deleted: executed })}\n`)
+    if (json) await output.json({ topic: name, deleted: executed })
     else if (executed) io.log(`deleted topic ${name}`)
     else await io.out(`${name}\n`)
   })
-  if (!executed && !json)
-    io.log(`dry run: pass --execute to delete ${formatCount(names.length, 'topic')} permanently`)
+  if (!executed)
+    output.info(`dry run: pass --execute to delete ${formatCount(names.length, 'topic')} permanently`)
   return exitCode
 }
 

@@ -6,12 +6,11 @@ import {
   fenceProducer,
   listTransactions,
 } from '../../sdk/kafka/transaction-admin.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { renderTable } from '../common/io/table.ts'
 import { collectStrings, parseNonNegative, parseOffset } from '../common/option-parsers.ts'
-import { formatDuration, parseDuration } from '../common/time-arguments.ts'
+import { formatDuration, formatTimestamp, parseDurationOption } from '../common/time-arguments.ts'
 
 /** The options of `transaction list`. */
 interface TransactionListOptions {
@@ -20,54 +19,47 @@ interface TransactionListOptions {
 }
 
 /** Implements `transaction list`: lists transactional IDs with their producers and states. */
-async function transactionList(session: CliSession, options: TransactionListOptions): Promise<number> {
-  const { io, json, cluster } = session
-  const openLongerThanMs = options.openFor === undefined ? null : parseDuration(options.openFor)
-  if (options.openFor !== undefined && openLongerThanMs === null)
-    throw new CliError(`invalid --open-for '${options.openFor}': expected a duration such as 15m`, EXIT_USAGE)
+async function transactionList(session: CliSession, options: TransactionListOptions): Promise<void> {
+  const { output, cluster } = session
+  const openLongerThanMs = parseDurationOption('--open-for', options.openFor, '15m')
   const transactions = await listTransactions(cluster, {
     states: options.state ?? [],
     ...(openLongerThanMs === null ? {} : { openLongerThanMs }),
   })
-  if (json) {
-    for (const { transactionalId, producerId, state, coordinatorId } of transactions)
-      await io.out(
-        `${JSON.stringify({ transaction: transactionalId, producerId, state, coordinator: coordinatorId })}\n`,
-      )
-    return EXIT_OK
-  }
-  if (transactions.length === 0) {
-    io.log('no transactions')
-    return EXIT_OK
-  }
-  const rows = transactions.map(({ transactionalId, producerId, state, coordinatorId }) => [
-    transactionalId,
-    state,
-    producerId,
-    coordinatorId,
-  ])
-  const columns = [
-    { title: 'TRANSACTION', name: true },
-    { title: 'STATE' },
-    { title: 'PRODUCER', numeric: true },
-    { title: 'COORDINATOR', numeric: true },
-  ]
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  await output.list(transactions, {
+    empty: 'no transactions',
+    toJson: ({ transactionalId, producerId, state, coordinatorId }) => ({
+      transaction: transactionalId,
+      producerId,
+      state,
+      coordinator: coordinatorId,
+    }),
+    columns: [
+      { title: 'TRANSACTION', name: true, value: (entry) => entry.transactionalId },
+      { title: 'STATE', value: (entry) => entry.state },
+      { title: 'PRODUCER', numeric: true, value: (entry) => entry.producerId },
+      { title: 'COORDINATOR', numeric: true, value: (entry) => entry.coordinatorId },
+    ],
+  })
 }
 
 /** Implements `transaction describe`: prints the state, producer and partitions of one transactional ID. */
-async function transactionDescribe(session: CliSession, transactionalId: string): Promise<number> {
-  const { io, json, cluster } = session
+async function transactionDescribe(session: CliSession, transactionalId: string): Promise<void> {
+  const { io, json, output, cluster } = session
   const transaction = await describeTransaction(cluster, transactionalId)
   const { state, producerId, producerEpoch, coordinatorId, timeoutMs, startMs, partitions } = transaction
-  if (json) {
-    await io.out(
-      `${JSON.stringify({ transaction: transactionalId, state, producerId, producerEpoch, coordinator: coordinatorId, timeoutMs, startMs, partitions })}\n`,
-    )
-    return EXIT_OK
-  }
-  const name = io.stdoutColour ? `\x1b[1m${transactionalId}\x1b[22m` : transactionalId
+  if (json)
+    return output.json({
+      transaction: transactionalId,
+      state,
+      producerId,
+      producerEpoch,
+      coordinator: coordinatorId,
+      timeoutMs,
+      startMs,
+      partitions,
+    })
+  const name = output.bold(transactionalId)
   const openSince =
     startMs === null
       ? 'not open'
@@ -75,11 +67,12 @@ async function transactionDescribe(session: CliSession, transactionalId: string)
   await io.out(
     `${name}  ${state}, ${openSince}\nproducer ${producerId}, epoch ${producerEpoch}, coordinator ${coordinatorId}, timeout ${formatDuration(timeoutMs)}\n`,
   )
-  if (partitions.length === 0) return EXIT_OK
-  const rows = partitions.map(({ topic, partition }) => [topic, partition])
-  const columns = [{ title: 'TOPIC' }, { title: 'PARTITION', numeric: true }]
-  await io.out(`\n${renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour })}`)
-  return EXIT_OK
+  if (partitions.length === 0) return
+  const table = output.formatTable(partitions, [
+    { title: 'TOPIC', value: (entry) => entry.topic },
+    { title: 'PARTITION', numeric: true, value: (entry) => entry.partition },
+  ])
+  await io.out(`\n${table}`)
 }
 
 /**
@@ -87,16 +80,15 @@ async function transactionDescribe(session: CliSession, transactionalId: string)
  * transactions.
  */
 async function transactionProducers(
-  { io, json, cluster }: CliSession,
+  { output, cluster }: CliSession,
   topic: string,
   options: { partition?: number; open?: boolean },
-): Promise<number> {
+): Promise<void> {
   const { partitions } = await findTopic(cluster, topic)
   const selected = partitions.filter(
     ({ index }) => options.partition === undefined || index === options.partition,
   )
-  if (selected.length === 0)
-    throw new CliError(`topic ${topic} has no partition ${options.partition}`, EXIT_USAGE)
+  if (selected.length === 0) throw usageError(`topic ${topic} has no partition ${options.partition}`)
   const byPartition = await Promise.all(
     selected.map(async ({ index: partition }) =>
       (await describeProducers(cluster, { topic, partition })).map((producer) => ({
@@ -108,28 +100,22 @@ async function transactionProducers(
   const producers = byPartition
     .flat()
     .filter(({ transactionStart }) => options.open !== true || transactionStart !== null)
-  if (json) {
-    for (const producer of producers) await io.out(`${JSON.stringify({ topic, ...producer })}\n`)
-    return EXIT_OK
-  }
-  if (producers.length === 0) {
-    io.log('no producers')
-    return EXIT_OK
-  }
-  const columns = [
-    ...['PARTITION', 'PRODUCER', 'EPOCH', 'SEQUENCE', 'TXN START'].map((title) => ({ title, numeric: true })),
-    { title: 'LAST WRITE' },
-  ]
-  const rows = producers.map((producer) => [
-    producer.partition,
-    producer.producerId,
-    producer.producerEpoch,
-    producer.lastSequence,
-    producer.transactionStart ?? '-',
-    producer.lastTimestampMs < 0 ? '-' : new Date(producer.lastTimestampMs).toISOString(),
-  ])
-  await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  return EXIT_OK
+  await output.list(producers, {
+    empty: 'no producers',
+    toJson: (producer) => ({ topic, ...producer }),
+    columns: [
+      { title: 'PARTITION', numeric: true, value: (producer) => producer.partition },
+      { title: 'PRODUCER', numeric: true, value: (producer) => producer.producerId },
+      { title: 'EPOCH', numeric: true, value: (producer) => producer.producerEpoch },
+      { title: 'SEQUENCE', numeric: true, value: (producer) => producer.lastSequence },
+      { title: 'TXN START', numeric: true, value: (producer) => producer.transactionStart },
+      {
+        title: 'LAST WRITE',
+        value: (producer) =>
+          producer.lastTimestampMs < 0 ? null : formatTimestamp(producer.lastTimestampMs),
+      },
+    ],
+  })
 }
 
 /** The options of `transaction abort`. */
@@ -147,41 +133,34 @@ async function transactionAbort(
   session: CliSession,
   transactionalId: string | undefined,
   options: TransactionAbortOptions,
-): Promise<number> {
-  const { io, json, cluster } = session
+): Promise<void> {
+  const { output, cluster } = session
   const { topic, partition, startOffset } = options
   const locationOptionCount = [topic, partition, startOffset].filter((value) => value !== undefined).length
   if (
     (transactionalId === undefined) === (locationOptionCount === 0) ||
     (locationOptionCount !== 0 && locationOptionCount !== 3)
   )
-    throw new CliError(
-      'specify either a transactional ID, or all of --topic, --partition and --start-offset',
-      EXIT_USAGE,
-    )
+    throw usageError('specify either a transactional ID, or all of --topic, --partition and --start-offset')
   if (transactionalId !== undefined) return abortById(session, transactionalId)
   const location = { topic: topic!, partition: partition!, startOffset: startOffset! }
   const { producerId, producerEpoch } = await abortHangingTransaction(cluster, location)
-  if (json) await io.out(`${JSON.stringify({ ...location, producerId, producerEpoch, aborted: true })}\n`)
-  else
-    io.log(
-      `aborted the transaction of producer ${producerId} that started at offset ${startOffset} in ${topic} [${partition}]`,
-    )
-  return EXIT_OK
+  await output.status(
+    { ...location, producerId, producerEpoch, aborted: true },
+    `aborted the transaction of producer ${producerId} that started at offset ${startOffset} in ${topic} [${partition}]`,
+  )
 }
 
-async function abortById({ io, json, cluster }: CliSession, transactionalId: string): Promise<number> {
+async function abortById({ output, cluster }: CliSession, transactionalId: string): Promise<void> {
   const { state } = await describeTransaction(cluster, transactionalId)
   const isOpen = state === 'Ongoing'
   if (isOpen) await fenceProducer(cluster, transactionalId)
-  if (json) await io.out(`${JSON.stringify({ transaction: transactionalId, state, aborted: isOpen })}\n`)
-  else
-    io.log(
-      isOpen
-        ? `aborted transaction ${transactionalId}; its producer is fenced and must be restarted`
-        : `nothing to abort: transaction ${transactionalId} is not open (${state})`,
-    )
-  return EXIT_OK
+  await output.status(
+    { transaction: transactionalId, state, aborted: isOpen },
+    isOpen
+      ? `aborted transaction ${transactionalId}; its producer is fenced and must be restarted`
+      : `nothing to abort: transaction ${transactionalId} is not open (${state})`,
+  )
 }
 
 /** Registers the `transaction` command and its subcommands. */

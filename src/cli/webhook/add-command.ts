@@ -1,13 +1,14 @@
-import { readFile } from 'node:fs/promises'
 import { InvalidArgumentError } from 'commander'
 import { ORDERINGS } from '../../extensions/webhooks/definition.ts'
 import { WEBHOOK_MODES } from '../../extensions/webhooks/message/settings.ts'
 import { RETRY_PROFILES } from '../../extensions/webhooks/worker/retry-policy.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { NewWebhook, WebhookRetry } from '../../sdk/http/generated/paths.ts'
+import type { RequestInput } from '../../sdk/http/http-client.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, bodyOrThrow, type FencedHttpOptions } from '../common/http/broker-http-client.ts'
 import type { Io } from '../common/io/io.ts'
+import { readInputFile } from '../common/io/read-file.ts'
 import {
   collectKeyValues,
   collectPairs,
@@ -15,48 +16,45 @@ import {
   parseCount,
   parseDurationMs,
 } from '../common/option-parsers.ts'
-import { describeBlockedWebhook, omitUndefined, type WebhookResponse, webhookPath } from './webhook-api.ts'
+import { describeBlockedWebhook } from './webhook-api.ts'
 
-interface AddOptions extends FencedHttpOptions {
+interface AddOptions {
   readonly file?: string
   readonly topic?: readonly string[]
   readonly eventType?: readonly string[]
   readonly match?: readonly (readonly [string, string])[]
-  readonly mode?: string
+  readonly mode?: NewWebhook['mode']
   readonly envelope?: true
   readonly header?: Readonly<Record<string, string>>
   readonly secret?: string
-  readonly ordering?: string
+  readonly ordering?: NewWebhook['ordering']
   readonly concurrency?: number
   readonly rate?: { readonly limit: number; readonly window: string }
   readonly timeout?: number
-  readonly retry?: string
+  readonly retry?: WebhookRetry['profile']
   readonly deadLetter?: string
   readonly fromBeginning?: true
 }
 
 /** Implements `webhook add`: creates or replaces a webhook. */
 async function webhookAdd(
-  { io, json }: CommandContext,
+  { io, json, output, http }: HttpContext,
   id: string,
   url: string | undefined,
   options: AddOptions,
-): Promise<number> {
-  const definition = {
+): Promise<void> {
+  const flags = Object.entries(buildDefinition(url, options)).filter(([, value]) => value !== undefined)
+  const definition: Partial<NewWebhook> = {
     ...(options.file === undefined ? {} : await readDefinitionFile(options.file)),
-    ...buildDefinition(url, options),
+    ...Object.fromEntries(flags),
   }
-  for (const [field, message] of [
-    ['url', 'missing webhook URL: run millrace webhook add <name> <url>'],
-    ['topics', 'missing source topic for the webhook: pass --topic <name>'],
-  ] as const)
-    if (!(field in definition)) throw new CliError(message, EXIT_USAGE)
-  const response = await new BrokerHttpClient(io, options).requestJson('PUT', webhookPath(id), definition)
-  const webhook = bodyOrThrow(response) as WebhookResponse
-  if (json) {
-    await io.out(`${JSON.stringify(webhook)}\n`)
-    return EXIT_OK
-  }
+  if (definition.url === undefined)
+    throw usageError('missing webhook URL: run millrace webhook add <name> <url>')
+  if (definition.topics === undefined)
+    throw usageError('missing source topic for the webhook: pass --topic <name>')
+  const body = { ...definition, url: definition.url, topics: definition.topics }
+  const { data: webhook, response } = await http.PUT('/v1/webhooks/{id}', { params: { path: { id } }, body })
+  if (json) return output.json(webhook)
   const isNew = response.status === 201
   io.log(
     `${isNew ? 'created' : 'updated'} webhook ${id}: delivers ${webhook.topics.join(', ')} to ${webhook.url}`,
@@ -67,7 +65,6 @@ async function webhookAdd(
     io.log(`topic ${topic} does not exist yet; webhook delivery starts when it is created`)
   // Do not echo a secret that the user supplied.
   if (webhook.secret !== undefined && !('secret' in definition)) await printSigningSecret(io, webhook.secret)
-  return EXIT_OK
 }
 
 /** Prints a webhook signing secret, with a reminder that it cannot be retrieved again. */
@@ -78,10 +75,10 @@ export async function printSigningSecret(io: Io, secret: string): Promise<void> 
   await io.out(`${secret}\n`)
 }
 
-function buildDefinition(url: string | undefined, options: AddOptions): object {
+function buildDefinition(url: string | undefined, options: AddOptions): RequestInput<Partial<NewWebhook>> {
   const { match, rate } = options
   const headers = [...new Set(match?.map(([header]) => header))]
-  return omitUndefined({
+  return {
     url,
     topics: options.topic,
     event_types: options.eventType,
@@ -102,16 +99,11 @@ function buildDefinition(url: string | undefined, options: AddOptions): object {
     retry: options.retry && { profile: options.retry },
     dead_letter: options.deadLetter,
     starts_at: options.fromBeginning && 'earliest',
-  })
+  }
 }
 
 async function readDefinitionFile(file: string): Promise<object> {
-  let text: string
-  try {
-    text = await readFile(file, 'utf8')
-  } catch (error) {
-    throw new CliError(`cannot read ${file}: ${error instanceof Error ? error.message : String(error)}`)
-  }
+  const text = String(await readInputFile(file))
   try {
     const value: unknown = JSON.parse(text)
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value
@@ -179,7 +171,7 @@ export function defineWebhookAddCommand(command: CliCommand): void {
     )
     .option('--from-beginning', "also deliver the records that are already in the webhook's topics")
     .option('--file <path>', 'read the webhook definition from a JSON file; flags override it')
-    .localAction(webhookAdd)
+    .httpAction(webhookAdd)
     .details(
       'The command replaces the whole webhook definition, so settings that you omit return to their defaults. A generated signing secret is printed only once.',
       'Some webhook settings have no flag. Pass them with --file, in the format that "millrace webhook describe --json" prints.',

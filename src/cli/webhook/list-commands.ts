@@ -1,58 +1,34 @@
 import { NON_ATTEMPT_EVENT_TYPES } from '../../extensions/webhooks/http/attempt-log.ts'
 import { ATTEMPT_STATES } from '../../extensions/webhooks/worker/attempt-record.ts'
-import { EXIT_OK } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { Webhook, WebhookAttempt } from '../../sdk/http/generated/paths.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpClient, bodyOrThrow, type HttpOption } from '../common/http/broker-http-client.ts'
-import { fetchPages } from '../common/http/fetch-pages.ts'
-import { renderTable } from '../common/io/table.ts'
+import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
-import { omitUndefined, parseTimeOption, type WebhookResponse, webhookPath } from './webhook-api.ts'
-
-interface ListOptions extends HttpOption {
-  readonly prefix: string
-  readonly count: number
-}
+import { parseTimeOption } from './webhook-api.ts'
 
 /** Implements `webhook list`: lists webhooks by name, with their delivery status. */
-async function webhookList(
-  { io, json }: CommandContext,
-  { prefix, count, ...options }: ListOptions,
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
-  const { items: webhooks, hasMore } = await fetchPages<WebhookResponse>(
-    http,
-    '/v1/webhooks',
-    'webhooks',
-    count,
-    {
-      prefix,
-    },
+async function webhookList({ io, output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
+  const { items, hasMore } = await fetchPages('webhooks', count, (page) =>
+    http.GET('/v1/webhooks', { params: { query: { prefix, ...page } } }),
   )
-  if (json) for (const webhook of webhooks) await io.out(`${JSON.stringify(webhook)}\n`)
-  else if (webhooks.length === 0) io.log('no webhooks found')
-  else {
-    const columns = [
-      { title: 'NAME', name: true },
-      { title: 'TOPICS' },
-      { title: 'URL' },
-      { title: 'STATUS' },
-      { title: 'WAITING', numeric: true },
-      { title: 'DELIVERED', numeric: true },
-      { title: 'FAILED', numeric: true },
-    ]
-    const rows = webhooks.map((webhook) => {
-      const { id, url, topics, state } = webhook
-      return [id, topics.join(','), url, formatStatus(webhook), state.waiting, state.delivered, state.failed]
-    })
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
+  await output.list(items, {
+    empty: 'no webhooks found',
+    columns: [
+      { title: 'NAME', name: true, value: (webhook) => webhook.id },
+      { title: 'TOPICS', value: (webhook) => webhook.topics.join(',') },
+      { title: 'URL', value: (webhook) => webhook.url },
+      { title: 'STATUS', value: formatStatus },
+      { title: 'WAITING', numeric: true, value: (webhook) => webhook.state.waiting },
+      { title: 'DELIVERED', numeric: true, value: (webhook) => webhook.state.delivered },
+      { title: 'FAILED', numeric: true, value: (webhook) => webhook.state.failed },
+    ],
+  })
   if (hasMore) io.log(`showing the first ${count} webhooks; raise --count to see more`)
-  return EXIT_OK
 }
 
-function formatStatus({ state }: WebhookResponse): string {
+function formatStatus({ state }: Webhook): string {
   if (state.reason === 'unauthorized') return `paused (${state.blocked_reason})`
   if (state.reason === 'secrets_unavailable') return 'paused (its secrets cannot be decrypted)'
   if (state.status === 'disabled') return `disabled (${state.reason})`
@@ -60,20 +36,14 @@ function formatStatus({ state }: WebhookResponse): string {
 }
 
 /** Implements `webhook describe`: prints the definition and delivery state of webhooks. */
-async function webhookDescribe(
-  { io, json }: CommandContext,
-  ids: readonly string[],
-  options: HttpOption,
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
+async function webhookDescribe({ output, http }: HttpContext, ids: readonly string[]): Promise<void> {
   for (const id of ids) {
-    const webhook = bodyOrThrow(await http.requestJson('GET', webhookPath(id))) as WebhookResponse
-    await io.out(json ? `${JSON.stringify(webhook)}\n` : formatWebhook(webhook))
+    const { data } = await http.GET('/v1/webhooks/{id}', { params: { path: { id } } })
+    await output.data(data, formatWebhook(data))
   }
-  return EXIT_OK
 }
 
-function formatWebhook({ id, state, secrets, tls, ...definition }: WebhookResponse): string {
+function formatWebhook({ id, state, secrets, tls, ...definition }: Webhook): string {
   const secretSummaries = secrets.map(({ ends_with: end, until, public_key: key }) =>
     [
       `…${end}`,
@@ -85,7 +55,7 @@ function formatWebhook({ id, state, secrets, tls, ...definition }: WebhookRespon
   const lines = Object.entries(fields)
     .filter(([, value]) => value !== null && value !== undefined && String(value) !== '')
     .map(([name, value]) => `  ${name} ${formatValue(value)}`)
-  return `${[id, ...lines].join('\n')}\n`
+  return [id, ...lines].join('\n')
 }
 
 function formatValue(value: unknown): string {
@@ -94,79 +64,50 @@ function formatValue(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
-/** A webhook delivery attempt or related event, as returned by the HTTP API. */
-interface AttemptResponse {
-  readonly type: string
-  readonly at: string
-  readonly topic?: string
-  readonly partition?: number
-  readonly offset?: number
-  readonly message?: string
-  readonly attempt?: number
-  readonly state?: string
-  readonly status?: number
-  readonly error?: string
-  readonly duration_ms?: number
-  readonly count?: number
-  readonly reason?: string
-}
-
-interface AttemptsOptions extends HttpOption {
-  readonly state?: string
+interface AttemptsOptions {
+  readonly state?: (typeof ATTEMPT_STATES | typeof NON_ATTEMPT_EVENT_TYPES)[number]
   readonly message?: string
   readonly since?: string
   readonly count: number
 }
 
 /** Implements `webhook attempts`: lists a webhook's most recent delivery attempts. */
-async function webhookAttempts(
-  { io, json }: CommandContext,
-  id: string,
-  { state, message, since, count, ...options }: AttemptsOptions,
-): Promise<number> {
-  const http = new BrokerHttpClient(io, options)
-  const sinceText = since && parseTimeOption(since, '--since', io.environment.wallMs())
-  const filters = omitUndefined({ state, message, since: sinceText }) as Record<string, string>
-  const { items: attempts } = await fetchPages<AttemptResponse>(
-    http,
-    webhookPath(id, '/attempts'),
-    'attempts',
-    count,
-    filters,
+async function webhookAttempts(context: HttpContext, id: string, options: AttemptsOptions): Promise<void> {
+  const { io, json, output, http } = context
+  const { state, message, count } = options
+  const since = options.since && parseTimeOption(options.since, '--since', io.environment.wallMs())
+  const { items } = await fetchPages('attempts', count, (page) =>
+    http.GET('/v1/webhooks/{id}/attempts', {
+      params: { path: { id }, query: { state, message, since, ...page } },
+    }),
   )
-  if (json) for (const attempt of attempts) await io.out(`${JSON.stringify(attempt)}\n`)
-  else if (attempts.length === 0) io.log('no delivery attempts found for the webhook')
-  else {
-    const columns = [
-      { title: 'TIME' },
-      { title: 'MESSAGE', name: true },
-      { title: 'SOURCE' },
-      { title: 'ATTEMPT', numeric: true },
-      { title: 'STATE' },
-      { title: 'RESPONSE' },
-      { title: 'DURATION', numeric: true },
-    ]
-    const rows = attempts.map(toRow)
-    await io.out(renderTable(columns, rows, { columns: io.columns, colour: io.stdoutColour }))
-  }
-  return EXIT_OK
+  if (json) for (const attempt of items) await output.json(attempt)
+  else
+    await output.list(items.map(toRow), {
+      empty: 'no delivery attempts found for the webhook',
+      columns: [
+        { title: 'TIME', value: (row) => row.at },
+        { title: 'MESSAGE', name: true, value: (row) => row.message },
+        { title: 'SOURCE', value: (row) => row.source },
+        { title: 'ATTEMPT', numeric: true, value: (row) => row.attempt },
+        { title: 'STATE', value: (row) => row.state },
+        { title: 'RESPONSE', value: (row) => row.response },
+        { title: 'DURATION', numeric: true, value: (row) => row.duration },
+      ],
+    })
 }
 
-function toRow(attempt: AttemptResponse): readonly (string | number)[] {
-  const { at, topic, partition, offset, count, state, reason } = attempt
-  if (attempt.type === 'breaker') return [at, '-', '-', '-', `circuit breaker ${state}`, '-', '-']
-  if (attempt.type === 'disabled') return [at, '-', '-', '-', 'disabled', reason ?? '-', '-']
-  if (attempt.type === 'missed')
-    return [at, '-', `${topic}/${partition}`, '-', 'missed', `${count} deleted before delivery`, '-']
-  return [
-    at,
-    attempt.message ?? '-',
-    `${topic}/${partition}@${offset}`,
-    attempt.attempt ?? 1,
-    state ?? '-',
-    attempt.status ?? attempt.error ?? '-',
-    formatDuration(attempt.duration_ms ?? 0),
-  ]
+/** Returns the table cells that apply to a delivery attempt or related event. */
+function toRow(event: WebhookAttempt) {
+  const { type, at, message, attempt = 1, state } = event
+  const source = `${event.topic}/${event.partition}`
+  if (type === 'breaker') return { at, state: `circuit breaker ${state}` }
+  if (type === 'disabled') return { at, state: type, response: event.reason }
+  if (type === 'missed')
+    return { at, source, state: type, response: `${event.count} deleted before delivery` }
+  const response = event.status ?? event.error
+  const duration = formatDuration(event.duration_ms ?? 0)
+  return { at, message, source: `${source}@${event.offset}`, attempt, state, response, duration }
 }
 
 /**
@@ -179,14 +120,14 @@ export function addWebhookListCommands(createCommand: (usage: string) => CliComm
     .description('list webhooks')
     .option('--prefix <text>', 'list only webhooks whose name starts with this prefix', '')
     .option('--count <count>', 'maximum number of webhooks to list', parseCount, 100)
-    .localAction(webhookList)
+    .httpAction(webhookList)
     .details(
       'The DELIVERED and FAILED counts restart from zero when the broker that delivers the webhook changes or restarts.',
     )
     .examples('millrace webhook list')
   createCommand('describe <name...>')
     .description('show the definition and delivery status of webhooks')
-    .localAction(webhookDescribe)
+    .httpAction(webhookDescribe)
     .examples('millrace webhook describe shop')
   createCommand('attempts <name>')
     .description("list a webhook's delivery attempts, newest first")
@@ -200,7 +141,7 @@ export function addWebhookListCommands(createCommand: (usage: string) => CliComm
       'list only webhook delivery attempts since this timestamp, or since a duration ago such as 1h',
     )
     .option('--count <count>', 'maximum number of webhook delivery attempts to list', parseCount, 20)
-    .localAction(webhookAttempts)
+    .httpAction(webhookAttempts)
     .details(
       "A webhook delivery attempt is delivered, failed (will be retried), throttled (postponed), gone (410 response) or dead (dead-lettered). The other events are missed (records were deleted before delivery), breaker (the webhook's circuit breaker opened or closed) and disabled.",
       "With --json, each delivery attempt includes the start of the receiver's response body.",

@@ -1,9 +1,10 @@
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { InvalidArgumentError } from 'commander'
-import { CliError, EXIT_OK } from '../common/cli-error.ts'
+import { CliError, messageOf } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { collectStrings, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
@@ -23,7 +24,8 @@ const PORT_DEFAULT = 9700
 const HOST = '127.0.0.1'
 
 /** Implements `webhook listen`: runs a local test receiver and prints one line per webhook delivery. */
-async function webhookListen({ io, json }: CommandContext, options: ListenOptions): Promise<number> {
+async function webhookListen(context: CommandContext, options: ListenOptions): Promise<void> {
+  const { io, output, interruptSignal } = context
   const { port, secret: secrets = [], status, failRate, delay: delayMs, forward = null } = options
   const counts = { deliveries: 0, duplicates: 0, rejected: 0, failed: 0 }
   const onDelivery = (delivery: HandledDelivery): void => {
@@ -31,7 +33,7 @@ async function webhookListen({ io, json }: CommandContext, options: ListenOption
     if (delivery.times > 1) counts.duplicates++
     if (delivery.problem !== null) counts.rejected++
     else if (delivery.status >= 300) counts.failed++
-    void io.out(`${json ? JSON.stringify(delivery) : formatDelivery(delivery, secrets.length > 0)}\n`)
+    void output.data(delivery, formatDelivery(delivery, secrets.length > 0))
   }
   // Imported lazily, because no other command needs this HTTP server.
   const { WebhookReceiver } = await import('./webhook-receiver.ts')
@@ -41,24 +43,18 @@ async function webhookListen({ io, json }: CommandContext, options: ListenOption
     onDelivery,
   )
   const server = receiver.createServer()
-  let stop: () => void = () => {}
-  const stopped = new Promise<void>((resolve) => {
-    stop = resolve
-  })
-  const unsubscribe = io.onInterrupt(stop)
+  const stopped = once(interruptSignal(), 'abort')
   try {
     server.listen(port, HOST)
     await once(server, 'listening').catch((error: unknown) => {
-      const reason = error instanceof Error ? error.message : String(error)
+      const reason = messageOf(error)
       throw new CliError(`cannot start the webhook receiver: ${reason}; choose another port with --port`)
     })
     io.log(`listening on http://${HOST}:${(server.address() as AddressInfo).port}`)
     if (secrets.length === 0) io.log('webhook signatures are not verified; pass --secret to verify them')
     await stopped
     io.log(formatSummary(counts))
-    return EXIT_OK
   } finally {
-    unsubscribe()
     server.close()
     server.closeAllConnections()
   }
@@ -68,19 +64,14 @@ function formatDelivery(delivery: HandledDelivery, hasSecrets: boolean): string 
   const { atMs, status, id, type, bytes, signedBy, problem, times } = delivery
   const details = [
     ...(type === null ? [] : [escapeControlChars(type)]),
-    `${bytes} ${bytes === 1 ? 'byte' : 'bytes'}`,
+    formatCount(bytes, 'byte'),
     ...(times > 1 ? [`duplicate (received ${times} times)`] : []),
     ...(hasSecrets ? [problem === null ? `verified (${signedBy})` : `REJECTED: ${problem}`] : []),
   ]
   return `${formatTimestamp(atMs)}  ${status}  ${id === null ? '-' : escapeControlChars(id)}  ${details.join(', ')}`
 }
 
-function formatSummary(counts: {
-  readonly deliveries: number
-  readonly duplicates: number
-  readonly rejected: number
-  readonly failed: number
-}): string {
+function formatSummary(counts: Record<'deliveries' | 'duplicates' | 'rejected' | 'failed', number>): string {
   const { deliveries, duplicates, rejected, failed } = counts
   const parts = [
     `${deliveries} ${deliveries === 1 ? 'delivery' : 'deliveries'}`,

@@ -10,7 +10,7 @@ import {
   formatSigningSecret,
   validateSigningSecret,
 } from '../../extensions/webhooks/message/signing-secret.ts'
-import { CliError, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectPairs, collectStrings } from '../common/option-parsers.ts'
@@ -29,17 +29,17 @@ const SECRET_BYTES = 32
 
 /** Implements `webhook preview`: prints the HTTP request that a webhook would send for a record. */
 async function webhookPreview(
-  { io, json }: CommandContext,
+  { io, json, output }: CommandContext,
   value: string | undefined,
   { mode, envelope = false, secret, topic, key, header = [] }: PreviewOptions,
-): Promise<number> {
+): Promise<void> {
   const settings: MessageSettings = envelope ? { mode, body: 'envelope' } : { mode }
   const secrets =
     secret ?? (mode === 'raw' ? [] : [formatSigningSecret(io.environment.randomBytes(SECRET_BYTES))])
   const errorMessage =
     validateMessageSettings(settings) ??
     secrets.map((item) => validateSigningSecret(item, mode)).find((item) => item !== null)
-  if (errorMessage) throw new CliError(errorMessage, EXIT_USAGE)
+  if (errorMessage) throw usageError(errorMessage)
   const headers = header.map(([name, text]) => ({ key: name, value: Buffer.from(text) }))
   const timestampMs = io.environment.wallMs()
   const [partition, offset] = [0, 0]
@@ -57,12 +57,11 @@ async function webhookPreview(
   if (secret === undefined && secrets[0] !== undefined)
     io.log(`the sample webhook request is signed with a generated secret: ${secrets[0]}`)
   const body = request.body.toString()
-  if (json) await io.out(`${JSON.stringify({ headers: request.headers, body })}\n`)
+  if (json) await output.json({ headers: request.headers, body })
   else {
     const lines = Object.entries(request.headers).map(([name, text]) => `${name}: ${text}\n`)
     await io.out(`${lines.join('')}\n${body}${body === '' ? '' : '\n'}`)
   }
-  return EXIT_OK
 }
 
 /** Registers the `webhook preview` command. */

@@ -1,20 +1,17 @@
 import type { SendErrorCode } from '../../base/http-sender.ts'
-import { CliError, EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../common/cli-error.ts'
-import type { CommandContext } from '../common/command-context.ts'
+import type { WebhookReplay } from '../../sdk/http/generated/paths.ts'
+import type { RequestInput } from '../../sdk/http/http-client.ts'
+import { EXIT_FAILED, EXIT_OK, usageError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import {
-  BrokerHttpClient,
-  bodyOrThrow,
-  type FencedHttpOptions,
-  type HttpOption,
-} from '../common/http/broker-http-client.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { collectStrings, parseNonNegative, parseOffset } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
-import { omitUndefined, parseTimeOption, webhookPath } from './webhook-api.ts'
+import { parseTimeOption } from './webhook-api.ts'
 
-const SEND_ERROR_MESSAGES: Readonly<Record<SendErrorCode, string>> = {
+const SEND_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   blocked: 'SSRF protection blocked the webhook URL; see egress.allowed.networks',
   dns_error: "the webhook receiver's host name could not be resolved",
   connection_refused: 'the webhook receiver refused the connection',
@@ -25,9 +22,9 @@ const SEND_ERROR_MESSAGES: Readonly<Record<SendErrorCode, string>> = {
     "the webhook receiver's certificate is not trusted, or it requires a client certificate; check the webhook's tls settings",
   overloaded: 'the broker has too many open connections and did not send the webhook request; try again',
   network_error: 'the connection to the webhook receiver failed',
-}
+} satisfies Record<SendErrorCode, string>
 
-interface TestOptions extends HttpOption {
+interface TestOptions {
   readonly eventType?: string
   readonly body?: string
 }
@@ -37,22 +34,14 @@ interface TestOptions extends HttpOption {
  * delivery fails.
  */
 async function webhookTest(
-  { io, json }: CommandContext,
+  { io, json, output, http }: HttpContext,
   id: string,
-  { eventType, body, ...options }: TestOptions,
+  { eventType, body }: TestOptions,
 ): Promise<number> {
-  const request = omitUndefined({ event_type: eventType, body })
-  const attempt = bodyOrThrow(
-    await new BrokerHttpClient(io, options).requestJson('POST', webhookPath(id, '/test'), request),
-  ) as {
-    readonly state: string
-    readonly status?: number
-    readonly response?: string
-    readonly error?: SendErrorCode
-    readonly duration_ms: number
-  }
+  const request = { params: { path: { id } }, body: { event_type: eventType, body } }
+  const { data: attempt } = await http.POST('/v1/webhooks/{id}/test', request)
   const { state, status, response = '', error } = attempt
-  if (json) await io.out(`${JSON.stringify(attempt)}\n`)
+  if (json) await output.json(attempt)
   else {
     const outcome =
       error === undefined
@@ -64,7 +53,7 @@ async function webhookTest(
   return state === 'delivered' ? EXIT_OK : EXIT_FAILED
 }
 
-interface ReplayOptions extends FencedHttpOptions {
+interface ReplayOptions {
   readonly since?: string
   readonly until?: string
   readonly topic?: string
@@ -76,18 +65,17 @@ interface ReplayOptions extends FencedHttpOptions {
 }
 
 /** Implements `webhook replay`: delivers past records to a webhook again. */
-async function webhookReplay(context: CommandContext, id: string, options: ReplayOptions): Promise<number> {
-  const { io, json } = context
+async function webhookReplay(context: HttpContext, id: string, options: ReplayOptions): Promise<void> {
+  const { io, json, output, http } = context
   const { since, until, topic, partition, fromOffset, untilOffset, failed, message } = options
   if (since === undefined && fromOffset === undefined && !failed && message === undefined)
-    throw new CliError(
+    throw usageError(
       'specify which records to replay to the webhook: pass --since, --from-offset, --failed or --message',
-      EXIT_USAGE,
     )
   if ((fromOffset ?? untilOffset) !== undefined && (topic === undefined || partition === undefined))
-    throw new CliError('--from-offset and --until-offset require --topic and --partition', EXIT_USAGE)
+    throw usageError('--from-offset and --until-offset require --topic and --partition')
   const nowMs = io.environment.wallMs()
-  const request = omitUndefined({
+  const body: RequestInput<WebhookReplay> = {
     topic,
     partition,
     since: since && parseTimeOption(since, '--since', nowMs),
@@ -96,19 +84,13 @@ async function webhookReplay(context: CommandContext, id: string, options: Repla
     until_offset: untilOffset,
     status: failed && 'failed',
     messages: message,
-  })
-  const response = bodyOrThrow(
-    await new BrokerHttpClient(io, options).requestJson('POST', webhookPath(id, '/replay'), request),
-  ) as { readonly offsets: number }
-  if (json) await io.out(`${JSON.stringify(response)}\n`)
-  else if (response.offsets === 0) io.log('no records to replay to the webhook')
-  else if (failed || message !== undefined)
-    io.log(`replaying ${response.offsets} record${response.offsets === 1 ? '' : 's'} to webhook ${id}`)
-  else
-    io.log(
-      `replaying up to ${response.offsets} record${response.offsets === 1 ? '' : 's'} to webhook ${id}; its filters still apply, so fewer may be delivered`,
-    )
-  return EXIT_OK
+  }
+  const { data } = await http.POST('/v1/webhooks/{id}/replay', { params: { path: { id } }, body })
+  const summary = `${formatCount(data.offsets, 'record')} to webhook ${id}`
+  if (json) await output.json(data)
+  else if (data.offsets === 0) io.log('no records to replay to the webhook')
+  else if (failed || message !== undefined) io.log(`replaying ${summary}`)
+  else io.log(`replaying up to ${summary}; its filters still apply, so fewer may be delivered`)
 }
 
 /** Registers `webhook test` and `webhook replay`. */
@@ -117,7 +99,7 @@ export function addWebhookSendCommands(group: CliCommand): void {
     .description('send a test event to a webhook and show the response; exit with 1 if delivery fails')
     .option('--event-type <type>', 'event type of the test event (default: test)')
     .option('--body <text>', 'record value to send (default: a sample event)')
-    .localAction(webhookTest)
+    .httpAction(webhookTest)
     .examples('millrace webhook test shop')
   withLockOptions(withHttpOption(group.command('replay <name>')))
     .description('deliver records to a webhook again, with their original message IDs')
@@ -140,7 +122,7 @@ export function addWebhookSendCommands(group: CliCommand): void {
     )
     .option('--from-offset <offset>', 'first offset to replay', parseOffset)
     .option('--until-offset <offset>', 'stop the replay before this offset', parseOffset)
-    .localAction(webhookReplay)
+    .httpAction(webhookReplay)
     .examples(
       'millrace webhook replay shop --failed --since 1d',
       'millrace webhook replay shop --since 2026-12-24T18:00:00Z --until 2026-12-24T19:00:00Z',

@@ -1,9 +1,9 @@
-import { readFile } from 'node:fs/promises'
+import { buffer } from 'node:stream/consumers'
 import { InvalidArgumentError } from 'commander'
-import { CliError, EXIT_OK } from '../common/cli-error.ts'
+import { CliError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
+import { readInputFile } from '../common/io/read-file.ts'
 import { collectStrings, parseDurationMs } from '../common/option-parsers.ts'
 import { verifyDelivery } from './verify-delivery.ts'
 
@@ -19,32 +19,16 @@ interface VerifyOptions {
 const TOLERANCE_MS = 5 * 60_000
 
 /** Implements `webhook verify`: verifies the signature of a captured webhook request. */
-async function webhookVerify({ io, json }: CommandContext, options: VerifyOptions): Promise<number> {
+async function webhookVerify({ io, output }: CommandContext, options: VerifyOptions): Promise<void> {
   const { secret, header = {}, tolerance = TOLERANCE_MS } = options
   const headers = {
-    ...(options.headers === undefined ? {} : parseHeaders((await readBytes(options.headers)).toString())),
+    ...(options.headers === undefined ? {} : parseHeaders((await readInputFile(options.headers)).toString())),
     ...header,
   }
-  const body = options.body === undefined ? await readStdin(io) : await readBytes(options.body)
+  const body = options.body === undefined ? await buffer(io.input()) : await readInputFile(options.body)
   const { signedBy, problem } = verifyDelivery({ headers, body }, secret, io.environment.wallMs(), tolerance)
   if (problem !== null) throw new CliError(problem)
-  if (json) await io.out(`${JSON.stringify({ signedBy })}\n`)
-  else io.log(`the webhook signature in the ${signedBy} header is valid`)
-  return EXIT_OK
-}
-
-async function readStdin(io: Io): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  for await (const chunk of io.input()) chunks.push(chunk)
-  return Buffer.concat(chunks)
-}
-
-async function readBytes(path: string): Promise<Buffer> {
-  try {
-    return await readFile(path)
-  } catch (error) {
-    throw new CliError(`cannot read ${path}: ${error instanceof Error ? error.message : String(error)}`)
-  }
+  await output.status({ signedBy }, `the webhook signature in the ${signedBy} header is valid`)
 }
 
 /**

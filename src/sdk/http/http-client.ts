@@ -18,10 +18,24 @@ type Operation<Path extends keyof Paths, Verb extends Method> = Extract<
   Record<string | number, unknown>
 >
 
+/** A request type that also accepts readonly arrays, and `undefined` for optional fields, which are not sent. */
+export type RequestInput<Value> = Value extends readonly (infer Item)[]
+  ? readonly RequestInput<Item>[]
+  : Value extends object
+    ? {
+        readonly [Key in keyof Value]:
+          | RequestInput<Value[Key]>
+          | (undefined extends Value[Key] ? undefined : never)
+      }
+    : Value
+
+type WithRequestInput<Options> = {
+  [Key in keyof Options]: Key extends 'params' | 'body' ? RequestInput<Options[Key]> : Options[Key]
+}
+
 /** The parameters, body and options of a request. `parseAs` selects how the response body is parsed. */
-type Init<Path extends keyof Paths, Verb extends Method, As extends ParseAs> = Omit<
-  NonNullable<MaybeOptionalInit<Paths[Path], Verb>>,
-  'parseAs'
+type Init<Path extends keyof Paths, Verb extends Method, As extends ParseAs> = WithRequestInput<
+  Omit<NonNullable<MaybeOptionalInit<Paths[Path], Verb>>, 'parseAs'>
 > & { readonly parseAs?: As }
 
 /** Sends a request. The types of the parameters, body and response are inferred from the path. */

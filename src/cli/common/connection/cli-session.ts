@@ -9,7 +9,14 @@ import {
 } from '../../../sdk/kafka/client-error.ts'
 import { Cluster } from '../../../sdk/kafka/cluster.ts'
 import { StallTracker } from '../../../sdk/kafka/stall-tracker.ts'
-import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE, EXIT_USAGE } from '../cli-error.ts'
+import {
+  CliError,
+  EXIT_FAILED,
+  EXIT_NOT_FOUND,
+  EXIT_UNREACHABLE,
+  EXIT_USAGE,
+  usageError,
+} from '../cli-error.ts'
 import type { CommandContext } from '../command-context.ts'
 import type { Io } from '../io/io.ts'
 import { NOT_FOUND_ERRORS, withNameSuggestions } from '../names/name-suggestions.ts'
@@ -80,10 +87,7 @@ export async function openCluster(io: Io, waitReasons = new StallTracker(io.envi
   const text = io.variables[BOOTSTRAP_ENV] ?? config.bootstrap ?? BOOTSTRAP_DEFAULT
   const bootstrap = parseBootstrap(text, KAFKA_PORT)
   if (bootstrap === null)
-    throw new CliError(
-      `invalid bootstrap address '${text}': expected HOST:PORT, or a comma-separated list`,
-      EXIT_USAGE,
-    )
+    throw usageError(`invalid bootstrap address '${text}': expected HOST:PORT, or a comma-separated list`)
   try {
     return await Cluster.open({
       bootstrap,
@@ -100,4 +104,10 @@ export async function openCluster(io: Io, waitReasons = new StallTracker(io.envi
         : "start a broker with 'millrace start', or pass its address with --bootstrap HOST:PORT"
     throw new CliError(`cannot reach a broker: ${error.message} (${hint})`, EXIT_UNREACHABLE)
   }
+}
+
+/** A rejection handler for an optional Kafka request: returns null for a ClientError, and rethrows others. */
+export function ignoreClientError(error: unknown): null {
+  if (error instanceof ClientError) return null
+  throw error
 }

@@ -162,7 +162,7 @@ describe('HTTP requests with a command config file', () => {
   it('use TLS and the SASL credentials', async () => {
     const { url, received } = await serve()
     const io = ioWith(`${SECURE}\n${NO_HOSTNAME_CHECK}\nhttp.url=https://${url}`, { 'ca.pem': AUTHORITY })
-    expect(await new BrokerHttpClient(io, {}).requestJson('GET', '/')).toMatchObject({ isOk: true })
+    expect(await new BrokerHttpClient(io, {}).GET('/v1/locks')).toMatchObject({ response: { ok: true } })
     expect(received).toEqual([`Basic ${Buffer.from('alice:secret').toString('base64')}`])
   })
 
@@ -183,14 +183,14 @@ describe('HTTP requests with a command config file', () => {
     const io = ioWith(`${SECURE}\n${NO_HOSTNAME_CHECK}\nhttp.url=${url}\nhttp.api.key=k1`, {
       'ca.pem': AUTHORITY,
     })
-    await new BrokerHttpClient(io, {}).requestJson('GET', '/')
+    await new BrokerHttpClient(io, {}).GET('/v1/locks')
     expect(received).toEqual(['Bearer k1'])
   })
 
   it('are not sent if the certificate is for a different host', async () => {
     const { url, received } = await serve()
     const io = ioWith(`${SECURE}\nhttp.url=${url}`, { 'ca.pem': AUTHORITY })
-    await expect(new BrokerHttpClient(io, {}).requestJson('GET', '/')).rejects.toThrow(
+    await expect(new BrokerHttpClient(io, {}).GET('/v1/locks')).rejects.toThrow(
       `${url}: the broker's certificate is for a different host (DNS:receiver.example)`,
     )
     expect(received).toEqual([])

@@ -10,8 +10,9 @@ import type {
   TlsOptions,
 } from '../../../sdk/kafka/client-security.ts'
 import { parseJaasOptions } from '../../../security/model/jaas-options.ts'
-import { CliError, EXIT_USAGE } from '../cli-error.ts'
+import { EXIT_USAGE, usageError } from '../cli-error.ts'
 import type { Io } from '../io/io.ts'
+import { fileReadError } from '../io/read-file.ts'
 import { loadClientKeyStore, loadClientTrustStore } from './key-stores.ts'
 import { unknownSettingWarnings } from './known-client-settings.ts'
 
@@ -61,7 +62,7 @@ export function loadCommandConfig(io: Io): CommandConfig {
     warnedCommands.add(io)
     return parseCommandConfig(new Map(properties.map(({ name, value }) => [name, value])))
   } catch (error) {
-    if (error instanceof OptionsError) throw new CliError(`${path}: ${error.message}`, EXIT_USAGE)
+    if (error instanceof OptionsError) throw usageError(`${path}: ${error.message}`)
     throw error
   }
 }
@@ -149,7 +150,7 @@ function parseOauthOptions(properties: ReadonlyMap<string, string>): SaslOptions
       try {
         return { value: (await readFile(path, 'utf8')).trim() }
       } catch (error) {
-        throw new CliError(`cannot read the OAuth token file: ${(error as Error).message}`, EXIT_USAGE)
+        throw usageError(`cannot read the OAuth token file: ${(error as Error).message}`)
       }
     },
   }
@@ -163,10 +164,6 @@ function readBytes(path: string): Buffer {
   try {
     return readFileSync(path)
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    throw new CliError(
-      code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`,
-      EXIT_USAGE,
-    )
+    throw fileReadError(path, error, EXIT_USAGE)
   }
 }

@@ -1,4 +1,4 @@
-import type { Timer } from '../../../base/environment.ts'
+import { PeriodicTask } from '../../../base/timing.ts'
 import type { StallTracker } from '../../../sdk/kafka/stall-tracker.ts'
 import type { Io } from '../io/io.ts'
 
@@ -14,7 +14,6 @@ export function reportWaitReasons(io: Io, json: boolean, waitReasons: StallTrack
   const { environment } = io
   const reported = new Set<string>()
   let hasReported = false
-  let timer: Timer | null = null
   const printReason = (text: string): void =>
     io.log(json ? JSON.stringify({ waiting: text }) : `waiting: ${text}`)
   const poll = (): void => {
@@ -28,8 +27,7 @@ export function reportWaitReasons(io: Io, json: boolean, waitReasons: StallTrack
       if (!reported.has(reason.text)) printReason(reason.text)
       reported.add(reason.text)
     }
-    timer = environment.setTimer(POLL_INTERVAL_MS, poll)
   }
-  timer = environment.setTimer(POLL_INTERVAL_MS, poll)
-  return () => timer?.cancel()
+  const task = new PeriodicTask(environment, POLL_INTERVAL_MS, poll).start()
+  return () => task.close()
 }

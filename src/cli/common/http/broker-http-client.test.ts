@@ -42,14 +42,12 @@ it('sends the request to the first reachable broker', async () => {
   await new Promise((resolve) => servers.pop()!.close(resolve))
   const healthy = await serve((_request, response) => response.end('{}'))
   const http = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(`${stopped},http://${healthy}`) })
-  expect(await http.requestJson('GET', '/')).toEqual({
-    status: 200,
-    isOk: true,
-    body: {},
-    sentCredentials: false,
+  expect(await http.GET('/v1/locks')).toEqual({
+    data: {},
+    response: expect.objectContaining({ status: 200 }),
   })
   const unreachable = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(`${stopped},${stopped}`) })
-  await expect(unreachable.request('/')).rejects.toThrow(
+  await expect(unreachable.GET('/v1/locks')).rejects.toThrow(
     `cannot reach the broker's HTTP API at ${stopped} or ${stopped} (`,
   )
 })
@@ -62,10 +60,10 @@ it('skips a broker whose liveness check hangs', async () => {
   const http = new BrokerHttpClient(new FakeIo(environment), {
     http: parseHttpBrokers(`${hanging},${healthy}`),
   })
-  const response = http.requestJson('PUT', '/v1/locks/a', {})
+  const response = http.PUT('/v1/locks/{name}', { params: { path: { name: 'a' } }, body: {} })
   await until(() => received.length > 0)
   environment.advance(2_000)
-  expect(await response).toMatchObject({ isOk: true })
+  expect(await response).toMatchObject({ response: { ok: true } })
   expect(received).toEqual(['/health/live'])
 })
 
@@ -73,9 +71,9 @@ it('switches to another broker after a request times out', async () => {
   const hanging = await serve(() => {})
   const healthy = await serve((_request, response) => response.end('{}'))
   const http = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(`${hanging},${healthy}`) })
-  const late = http.request('/', { signal: AbortSignal.timeout(0) })
+  const late = http.withSignal(AbortSignal.timeout(0)).GET('/v1/locks')
   await expect(late).rejects.toThrow(`the HTTP request to the broker at ${hanging} timed out`)
-  expect((await http.request('/')).ok).toBe(true)
+  expect((await http.GET('/v1/locks')).response.ok).toBe(true)
 })
 
 it('resumes an interrupted event stream on any broker until it gets a 404', async () => {
@@ -93,7 +91,10 @@ it('resumes an interrupted event stream on any broker until it gets a 404', asyn
   const http = new BrokerHttpClient(new FakeIo(environment), { http: parseHttpBrokers(`${first},${second}`) })
   const events: unknown[] = []
   const watch = async (): Promise<void> => {
-    for await (const event of http.events('/', new AbortController().signal)) events.push(event)
+    const stream = http.watch(new AbortController().signal, (client) =>
+      client.GET('/v1/limits/watch', { parseAs: 'stream' }),
+    )
+    for await (const event of stream) events.push(event)
   }
   await expect(advanceUntilSettled(environment, watch())).rejects.toThrow('it is gone')
   expect(events).toEqual([1, 4, 5])

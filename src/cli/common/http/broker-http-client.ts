@@ -1,28 +1,29 @@
 import { InvalidArgumentError } from 'commander'
 import { sleep } from '../../../base/timing.ts'
+import { createClient, type HttpClient } from '../../../sdk/http/client.ts'
 import { formatAddress, parseBootstrap } from '../../../sdk/kafka/address.ts'
 import { SecurityError } from '../../../sdk/kafka/client-error.ts'
 import { toConnectionError } from '../../../sdk/kafka/socket.ts'
-import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE, EXIT_USAGE } from '../cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_UNREACHABLE, usageError } from '../cli-error.ts'
 import { BOOTSTRAP_ENV, loadCommandConfig, securityHint } from '../connection/command-config.ts'
 import type { Io } from '../io/io.ts'
 import { splitLines } from '../io/split-lines.ts'
 import { type BrokerHttpAddress, HTTP_DEFAULT, parseHttpBrokers } from '../option-parsers.ts'
+import { BrokerHttpError } from './broker-http-error.ts'
 import { HttpTransport } from './http-transport.ts'
 
-/** The `--http` option of commands that call a broker's HTTP API. */
-export interface HttpOption {
-  readonly http?: readonly BrokerHttpAddress[]
-}
-
 /**
- * Options of commands that make changes over HTTP. With `lock` and `token`, the broker rejects the change if
- * the fencing token is stale.
+ * The command-line options that the HTTP client applies. With `lock` and `token`, the broker rejects a change
+ * if the fencing token is stale.
  */
-export interface FencedHttpOptions extends HttpOption {
+export interface HttpOptions {
+  readonly http?: readonly BrokerHttpAddress[]
   readonly lock?: string
   readonly token?: number
 }
+
+/** Opens a stream of server-sent events with `client`. The request must set `parseAs: 'stream'`. */
+type StreamRequest = (client: HttpClient) => Promise<{ readonly response: Response }>
 
 /** Timeout for a JSON request to a broker. */
 const REQUEST_TIMEOUT_MS = 30_000
@@ -43,24 +44,39 @@ const CONNECT_ERROR_CODES: ReadonlySet<unknown> = new Set([
 ])
 /** The error code that `fetch` reports when the server closes the connection. */
 const SOCKET_CLOSED_CODE = 'UND_ERR_SOCKET'
-const NOT_AUTHENTICATED = 401
-const EXIT_CODES: Readonly<Record<number, number>> = { 400: EXIT_USAGE, 404: EXIT_NOT_FOUND }
 
 /**
  * The CLI's client for the broker HTTP API. Uses the first responding address from `--http`, MILLRACE_HTTP,
  * the command config file or the default.
+ *
+ * `GET`, `PUT`, `POST` and `DELETE` time out after 30 s. They reject with a BrokerHttpError for an error
+ * response, and with a CliError if no broker returns JSON.
  */
-export class BrokerHttpClient {
+export class BrokerHttpClient implements HttpClient {
+  readonly #json = this.#createClient((request) =>
+    this.#sendJson(request, AbortSignal.timeout(REQUEST_TIMEOUT_MS)),
+  )
+  readonly GET = this.#json.GET
+  readonly PUT = this.#json.PUT
+  readonly POST = this.#json.POST
+  readonly DELETE = this.#json.DELETE
+  /** A client that behaves as the SDK's own: it has no timeout, and rejects with `HttpProblemError`. */
+  readonly sdk = this.#createClient((request) =>
+    this.#send(request, request.signal).catch((error: unknown) => {
+      request.signal.throwIfAborted()
+      throw error
+    }),
+  )
   readonly #io: Io
   readonly #transport: HttpTransport
   readonly #brokers: readonly BrokerHttpAddress[]
-  /** Lock name and fencing token, sent with every JSON request other than GET. */
+  /** Lock name and fencing token, sent with every request other than GET. */
   readonly #fencingHeaders: Readonly<Record<string, string>>
   #brokerIndex = 0
   /** Whether the selected broker has responded, so that it needs no liveness probe. */
   #hasResponded = false
 
-  constructor(io: Io, { http, lock, token }: FencedHttpOptions) {
+  constructor(io: Io, { http, lock, token }: HttpOptions) {
     this.#io = io
     this.#fencingHeaders = {
       // In the acl and apikey commands, --lock is a list of resources and not a fence.
@@ -82,6 +98,16 @@ export class BrokerHttpClient {
     return formatAddress(this.#brokers[this.#brokerIndex]!)
   }
 
+  /** Returns a client whose requests are cancelled by `signal` instead of the default timeout. */
+  withSignal(signal: AbortSignal): HttpClient {
+    return this.#createClient((request) => this.#sendJson(request, signal))
+  }
+
+  #createClient(fetch: (request: Request) => Promise<Response>): HttpClient {
+    // `#send` replaces the placeholder host with the selected broker.
+    return createClient('http://broker', { fetch })
+  }
+
   #fetch(path: string, request: RequestInit): Promise<Response> {
     const { scheme = this.#transport.scheme } = this.#brokers[this.#brokerIndex]!
     return this.#transport.fetch(`${scheme}://${this.address}${path}`, request)
@@ -91,13 +117,20 @@ export class BrokerHttpClient {
    * Sends an HTTP request, and fails over to the next broker if no connection can be opened.
    * @throws CliError if no broker is reachable or the request times out
    */
-  async request(path: string, request: RequestInit = {}): Promise<Response> {
+  async #send(request: Request, signal: AbortSignal | null): Promise<Response> {
+    const { pathname, search } = new URL(request.url)
+    const { method } = request
+    const headers = {
+      ...Object.fromEntries(request.headers),
+      ...(method === 'GET' ? {} : this.#fencingHeaders),
+    }
+    const body = request.body === null ? null : await request.text()
     for (let attempt = 1; ; attempt++) {
       if (!this.#hasResponded) await this.#selectLiveBroker()
       const { address } = this
       const broker = this.#brokers[this.#brokerIndex]!
       try {
-        const response = await this.#fetch(path, request)
+        const response = await this.#fetch(pathname + search, { method, headers, body, signal })
         this.#hasResponded = true
         return response
       } catch (error) {
@@ -163,13 +196,11 @@ export class BrokerHttpClient {
    * @throws CliError if the first request fails, the resource no longer exists, or reconnecting fails for 30
    * s
    */
-  async *events(path: string, signal: AbortSignal): AsyncGenerator<unknown> {
+  async *watch<Event>(signal: AbortSignal, request: StreamRequest): AsyncGenerator<Event> {
     const { environment } = this.#io
     for (let disconnectedMs: number | null = null; !signal.aborted; ) {
       try {
-        const response = await this.request(path, { signal })
-        if (!response.ok) throw problemError(await this.readJson(response))
-        yield* readServerSentEvents(response)
+        yield* this.events<Event>(request, signal)
         disconnectedMs = environment.monotonicMs()
       } catch (error) {
         if (signal.aborted) return
@@ -186,71 +217,34 @@ export class BrokerHttpClient {
   }
 
   /**
-   * Sends a request with an optional JSON body and parses the JSON response, whatever its status.
-   * @throws CliError if no broker returns JSON
+   * Yields the JSON data of server-sent events until the stream ends or the connection breaks. The caller
+   * names the `Event` type, because OpenAPI 3.1 describes an event stream only as a string.
    */
-  async requestJson(
-    method: string,
-    path: string,
-    body?: object,
-    headers: Readonly<Record<string, string>> = {},
-  ): Promise<JsonResponse> {
-    const response = await this.request(path, {
-      method,
-      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-      headers: {
-        ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-        ...(method === 'GET' ? {} : this.#fencingHeaders),
-        ...headers,
-      },
-      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+  async *events<Event>(request: StreamRequest, signal: AbortSignal | null = null): AsyncGenerator<Event> {
+    const client = this.#createClient(async (sent) => {
+      const response = await this.#send(sent, signal)
+      return response.ok ? response : this.#checkJson(response)
     })
-    return this.readJson(response)
+    for await (const line of splitLines(readBodyChunks((await request(client)).response))) {
+      const [, data] = /^data: (.*)$/.exec(line.toString()) ?? []
+      if (data !== undefined) yield JSON.parse(data)
+    }
   }
 
-  /**
-   * Parses a response body as JSON.
-   * @throws CliError if the body is not a JSON object
-   */
-  async readJson(response: Response): Promise<JsonResponse> {
+  async #sendJson(request: Request, signal: AbortSignal): Promise<Response> {
+    return this.#checkJson(await this.#send(request, signal))
+  }
+
+  /** Reads a response in full and returns a copy. Throws unless the status is 2xx and the body is JSON. */
+  async #checkJson(response: Response): Promise<Response> {
     const body: unknown = await response.json().catch(() => null)
     if (typeof body !== 'object' || body === null)
       throw new CliError(
         `the HTTP server at ${this.address} did not return JSON: check that it is a Millrace broker`,
       )
-    return {
-      status: response.status,
-      isOk: response.ok,
-      body,
-      sentCredentials: this.#transport.hasCredentials,
-    }
-  }
-}
-
-/** An HTTP response with its parsed JSON body. */
-export interface JsonResponse {
-  readonly status: number
-  readonly isOk: boolean
-  readonly body: object
-  /** Whether the request carried credentials. */
-  readonly sentCredentials?: boolean
-}
-
-/** Converts an RFC 9457 problem response to a CliError. `hint` is appended to the problem's detail text. */
-export function problemError({ status, body, sentCredentials }: JsonResponse, hint = ''): CliError {
-  const { detail = `HTTP status ${status}` } = body as { readonly detail?: unknown }
-  const fix = sentCredentials
-    ? 'the broker rejected the credentials in the --command-config file'
-    : 'pass credentials with --command-config FILE'
-  const loginHint = status === NOT_AUTHENTICATED ? ` (${fix})` : ''
-  return new CliError(`${String(detail)}${loginHint}${hint}`, EXIT_CODES[status] ?? EXIT_FAILED)
-}
-
-/** Yields the JSON data of each server-sent event until the stream ends or the connection breaks. */
-export async function* readServerSentEvents(response: Response): AsyncGenerator<unknown> {
-  for await (const line of splitLines(readBodyChunks(response))) {
-    const [, data] = /^data: (.*)$/.exec(line.toString()) ?? []
-    if (data !== undefined) yield JSON.parse(data)
+    const { ok, status, headers } = response
+    if (!ok) throw new BrokerHttpError(status, { ...body }, this.#transport.hasCredentials)
+    return Response.json(body, { status, headers })
   }
 }
 
@@ -280,15 +274,6 @@ function parseConfiguredBrokers(text: string): readonly BrokerHttpAddress[] {
     return parseHttpBrokers(text)
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error
-    throw new CliError(`invalid MILLRACE_HTTP value '${text}': ${error.message}`, EXIT_USAGE)
+    throw usageError(`invalid MILLRACE_HTTP value '${text}': ${error.message}`)
   }
-}
-
-/**
- * Returns the body of a successful HTTP response.
- * @throws CliError with the broker's message if the status is not 2xx
- */
-export function bodyOrThrow(response: JsonResponse): object {
-  if (response.isOk) return response.body
-  throw problemError(response)
 }

@@ -1,35 +1,28 @@
-import type { BrokerHttpClient } from './broker-http-client.ts'
-import { bodyOrThrow } from './broker-http-client.ts'
-
 const PAGE_SIZE_MAX = 1_000
 
-/** The items fetched from a paginated HTTP endpoint, and whether more exist. */
-export interface PagedItems<Item> {
-  readonly items: readonly Item[]
-  readonly hasMore: boolean
+/** The `--prefix` and `--count` options of the commands that list resources by name. */
+export interface ListOptions {
+  readonly prefix: string
+  readonly count: number
 }
+
+type PageOf<Field extends string> = Record<Field, unknown[]> & { readonly next: string | null }
 
 /**
  * Fetches up to `count` items from a cursor-paginated HTTP endpoint. `itemsField` names the array in each
- * page, and `query` holds the filters.
- * @throws CliError if a request fails
+ * page. `lastPage` is undefined only if `count` is 0.
  */
-export async function fetchPages<Item>(
-  http: BrokerHttpClient,
-  path: string,
-  itemsField: string,
+export async function fetchPages<Field extends string, Page extends PageOf<Field>>(
+  itemsField: Field,
   count: number,
-  query: Readonly<Record<string, string>> = {},
-): Promise<PagedItems<Item>> {
-  const items: Item[] = []
-  let cursor: string | null = ''
-  while (cursor !== null && items.length < count) {
-    const limit = String(Math.min(PAGE_SIZE_MAX, count - items.length))
-    const page = bodyOrThrow(
-      await http.requestJson('GET', `${path}?${new URLSearchParams({ ...query, cursor, limit })}`),
-    ) as { readonly next: string | null } & Readonly<Record<string, readonly Item[]>>
-    items.push(...page[itemsField]!)
-    cursor = page.next
+  fetchPage: (query: { cursor: string; limit: number }) => Promise<{ readonly data: Page }>,
+): Promise<{ items: Page[Field][number][]; hasMore: boolean; lastPage: Page | undefined }> {
+  const items: Page[Field][number][] = []
+  let lastPage: Page | undefined
+  while (lastPage?.next !== null && items.length < count) {
+    const limit = Math.min(PAGE_SIZE_MAX, count - items.length)
+    lastPage = (await fetchPage({ cursor: lastPage?.next ?? '', limit })).data
+    items.push(...lastPage[itemsField])
   }
-  return { items: items.slice(0, count), hasMore: cursor !== null }
+  return { items: items.slice(0, count), hasMore: lastPage?.next !== null, lastPage }
 }

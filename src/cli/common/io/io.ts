@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import type { Readable, Writable } from 'node:stream'
 import { type Environment, systemEnvironment } from '../../../base/environment.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { EXIT_FAILED } from '../cli-error.ts'
 import { lowerPriority } from './lower-priority.ts'
 import { promptSecrets } from './prompt-secrets.ts'
@@ -150,13 +151,7 @@ async function writeAll(stream: OutputStream, data: string | Buffer): Promise<vo
 
 async function waitForDrain(stream: OutputStream, timeoutMs: number): Promise<void> {
   if (stream.writableLength === 0 || stream.destroyed) return
-  await new Promise<void>((resolve) => {
-    const timer = setTimeout(resolve, timeoutMs)
-    stream.write('', () => {
-      clearTimeout(timer)
-      resolve()
-    })
-  })
+  await withTimeout(systemEnvironment, timeoutMs, new Promise((resolve) => stream.write('', resolve)), null)
 }
 
 async function* readChunks(stream: Readable): AsyncGenerator<Buffer> {

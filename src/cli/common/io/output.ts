@@ -3,6 +3,7 @@ import { renderTable, type TableColumn } from './table.ts'
 
 /** A table column together with the function that computes its cells. A missing value is shown as `-`. */
 export interface Column<Item> extends TableColumn {
+  readonly isHidden?: boolean
   value(item: Item): string | number | null | undefined
 }
 
@@ -55,8 +56,9 @@ export class Output {
 
   /** Returns a table with one row per item that fits the terminal and ends with a newline. */
   formatTable<Item>(items: readonly Item[], columns: readonly Column<Item>[]): string {
-    const rows = items.map((item) => columns.map((column) => column.value(item) ?? '-'))
-    return renderTable(columns, rows, { columns: this.#io.columns, colour: this.#io.stdoutColour })
+    const visible = columns.filter(({ isHidden }) => !isHidden)
+    const rows = items.map((item) => visible.map((column) => column.value(item) ?? '-'))
+    return renderTable(visible, rows, { columns: this.#io.columns, colour: this.#io.stdoutColour })
   }
 
   /** Returns `text` in bold if stdout supports colour. */

@@ -1,6 +1,6 @@
 import { isKafkaError } from '../../../sdk/kafka/client-error.ts'
 import { listTopics } from '../../../sdk/kafka/topic-admin.ts'
-import { EXIT_NOT_FOUND, EXIT_OK } from '../cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../cli-error.ts'
 import { type CliSession, printError } from '../connection/cli-session.ts'
 import { matchingNames } from './name-selection.ts'
 import { withNameSuggestions } from './name-suggestions.ts'
@@ -42,4 +42,16 @@ export async function forEachName(
     }
   }
   return exitCode
+}
+
+/**
+ * Throws CliError if the cluster has no broker with this ID, so that a command fails at once instead of
+ * waiting for that broker.
+ */
+export function checkBrokerExists(brokerIds: readonly number[], id: number): void {
+  if (!brokerIds.includes(id))
+    throw new CliError(
+      `broker ${id} does not exist (broker IDs in this cluster: ${brokerIds.join(', ')})`,
+      EXIT_NOT_FOUND,
+    )
 }

@@ -1,4 +1,4 @@
-import { CliError, EXIT_NOT_FOUND, EXIT_USAGE } from '../cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, messageOf, usageError } from '../cli-error.ts'
 
 /**
  * Returns the candidates that fully match at least one regular expression, in their original order.
@@ -19,7 +19,7 @@ function compileAnchored(text: string): RegExp {
   try {
     return new RegExp(`^(?:${text})$`)
   } catch (error) {
-    throw new CliError(error instanceof Error ? error.message : String(error), EXIT_USAGE)
+    throw usageError(messageOf(error))
   }
 }
 
@@ -41,7 +41,7 @@ export function parseTopicSelection(text: string): TopicSelection {
     list === '' ||
     (list !== undefined && !/^\d{1,9}(,\d{1,9})*$/.test(list))
   )
-    throw new CliError(`invalid --topic '${text}': expected NAME or NAME:PARTITION,PARTITION`, EXIT_USAGE)
+    throw usageError(`invalid --topic '${text}': expected NAME or NAME:PARTITION,PARTITION`)
   return { topic, partitions: list === undefined ? null : list.split(',').map(Number) }
 }
 
@@ -54,7 +54,7 @@ export function parseTopicSelections(
   partition: number | undefined,
 ): TopicSelection[] | null {
   if (partition !== undefined && texts?.length !== 1)
-    throw new CliError('--partition requires exactly one --topic', EXIT_USAGE)
+    throw usageError('--partition requires exactly one --topic')
   const selections = texts?.map(parseTopicSelection) ?? null
   if (partition === undefined || selections === null) return selections
   return selections.map(({ topic, partitions }) => ({

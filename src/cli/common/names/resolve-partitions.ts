@@ -1,10 +1,12 @@
 import { isKafkaError } from '../../../sdk/kafka/client-error.ts'
+import type { Cluster } from '../../../sdk/kafka/cluster.ts'
 import type { TopicMetadata } from '../../../sdk/kafka/metadata-cache.ts'
+import { type IsolationLevel, resolveOffsets } from '../../../sdk/kafka/offset-lookup.ts'
 import type { OngoingReassignment } from '../../../sdk/kafka/reassignments.ts'
 import { findTopic, listTopics } from '../../../sdk/kafka/topic-admin.ts'
-import type { TopicPartition } from '../../../sdk/kafka/topic-partition.ts'
+import type { StartPosition, TopicPartition } from '../../../sdk/kafka/topic-partition.ts'
 import { unknownPartitionMessage } from '../../../sdk/kafka/unknown-partition-message.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_USAGE } from '../cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, usageError } from '../cli-error.ts'
 import type { CliSession } from '../connection/cli-session.ts'
 
 /** Maximum number of partitions to name in one message. */
@@ -20,7 +22,7 @@ export type ResolvedPartition = TopicMetadata['partitions'][number] & { readonly
 export async function resolvePartitions({ cluster }: CliSession, arg: string): Promise<ResolvedPartition[]> {
   const [, topic, index] = /^(.+?)(?::(\d{1,9}))?$/.exec(arg) ?? []
   if (topic === undefined || topic.endsWith(':'))
-    throw new CliError(`invalid partition '${arg}': expected TOPIC:PARTITION, such as orders:0`, EXIT_USAGE)
+    throw usageError(`invalid partition '${arg}': expected TOPIC:PARTITION, such as orders:0`)
   const { partitions } = await findTopic(cluster, topic).catch((error: unknown) => {
     if (!/^\d+$/.test(arg) || !isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
     throw new CliError(
@@ -61,4 +63,20 @@ export function formatPartitions(partitions: readonly TopicPartition[]): string 
   const more =
     partitions.length > LISTED_NAMES_MAX ? `, and ${partitions.length - LISTED_NAMES_MAX} more` : ''
   return `${names.join(', ')}${more}`
+}
+
+/** Returns the partitions of one topic. Throws KafkaError if the topic does not exist. */
+export async function listTopicPartitions(cluster: Cluster, topic: string): Promise<TopicPartition[]> {
+  return (await findTopic(cluster, topic)).partitions.map(({ index }) => ({ topic, partition: index }))
+}
+
+/** Returns the offset of one position in each of the partitions, by `partitionKey`. */
+export function offsetsAt(
+  cluster: Cluster,
+  partitions: readonly TopicPartition[],
+  start: StartPosition,
+  isolationLevel?: IsolationLevel,
+): Promise<Map<string, number>> {
+  const queries = partitions.map(({ topic, partition }) => ({ topic, partition, start }))
+  return resolveOffsets(cluster, queries, isolationLevel)
 }

@@ -122,7 +122,7 @@ async function* recountEvents(
   snapshots: readonly RecountInput[],
   releaseSlot: () => void,
 ): AsyncGenerator<ServerSentEvent | null> {
-  const counts = { equal: 0, different: 0, unverified: 0 }
+  const counts: RecountTotalsEvent = { equal: 0, different: 0, unverified: 0 }
   let id = 0
   try {
     const { sourceTopics: topics, environment } = port
@@ -145,12 +145,15 @@ async function* recountEvents(
   yield { id: `${id}`, data: counts }
 }
 
-function outcomeOf({ unverifiedReason, value, recounted }: RecountResult) {
+function outcomeOf({ unverifiedReason, value, recounted }: RecountResult): RecountOutcome {
   if (unverifiedReason !== null) return 'unverified'
   return value === recounted ? 'equal' : 'different'
 }
 
-function resultBody({ name, value, recounted, sinceS, unverifiedReason }: RecountResult, outcome: string) {
+function resultBody(
+  { name, value, recounted, sinceS, unverifiedReason }: RecountResult,
+  outcome: RecountOutcome,
+) {
   return {
     name,
     outcome,
@@ -160,3 +163,11 @@ function resultBody({ name, value, recounted, sinceS, unverifiedReason }: Recoun
     ...(unverifiedReason === null ? {} : { reason: unverifiedReason }),
   }
 }
+
+type RecountOutcome = 'equal' | 'different' | 'unverified'
+
+/** The server-sent event with the result of recomputing one counter from its history. */
+export type RecountEvent = ReturnType<typeof resultBody>
+
+/** The last server-sent event of a recount: the number of counters with each outcome. */
+export type RecountTotalsEvent = Record<RecountOutcome, number>

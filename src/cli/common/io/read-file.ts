@@ -1,0 +1,20 @@
+import { readFile } from 'node:fs/promises'
+import { CliError, messageOf } from '../cli-error.ts'
+
+/** Reads a file that the user named on the command line. Throws CliError if the read fails. */
+export async function readInputFile(path: string): Promise<Buffer> {
+  try {
+    return await readFile(path)
+  } catch (error) {
+    throw new CliError(`cannot read ${path}: ${messageOf(error)}`)
+  }
+}
+
+/** Converts the error of a failed file read to a CliError. A missing file gets a short message. */
+export function fileReadError(path: string, error: unknown, exitCode?: number): CliError {
+  const { code, message } = error as NodeJS.ErrnoException
+  return new CliError(
+    code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`,
+    exitCode,
+  )
+}
