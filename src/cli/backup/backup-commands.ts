@@ -6,7 +6,6 @@ import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-er
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import type { HttpOptions } from '../common/http/broker-http-client.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
@@ -19,10 +18,10 @@ import {
   formatStalePartitions,
 } from './backup-format.ts'
 import {
+  type BackupOptions,
   createBackupSource,
   lockStore,
   openRepository,
-  type PartialOption,
   parseBackupRate,
   type RepositoryAccessOptions,
   withPartialOption,
@@ -39,8 +38,7 @@ import {
 import { addBackupRotateKeyCommand } from './rotate-key-command.ts'
 import { addBackupScheduleCommand } from './schedule-command.ts'
 
-interface CreateOptions extends RepositoryAccessOptions, HttpOptions, PartialOption {
-  readonly rate?: number
+interface CreateOptions extends BackupOptions {
   readonly wait: number
 }
 

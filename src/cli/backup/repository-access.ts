@@ -32,9 +32,10 @@ const LOCK_WAIT_NOTICE_MS = 1_000
 const NO_NODE_WARNING = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'
 const UNITS: Readonly<Record<string, number>> = { '': 1, k: 1e3, M: 1e6, G: 1e9 }
 
-/** The `--partial` option of the commands that create backups. */
-export interface PartialOption {
+/** The options that `backup create` and `backup schedule` share. */
+export interface BackupOptions extends RepositoryAccessOptions, HttpOptions {
   readonly partial?: boolean
+  readonly rate?: number
 }
 
 /** Adds `--partial`, which lets a backup succeed despite offline or unreadable partitions. */

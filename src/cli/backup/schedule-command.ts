@@ -10,19 +10,17 @@ import { CliError, EXIT_NOT_FOUND, EXIT_USAGE, messageOf } from '../common/cli-e
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { openCluster } from '../common/connection/cli-session.ts'
-import type { HttpOptions } from '../common/http/broker-http-client.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import type { Output } from '../common/io/output.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { backupToJson, formatBackupAge, formatBackupSummary, formatPartialWarning } from './backup-format.ts'
 import {
+  type BackupOptions,
   createBackupSource,
   lockStore,
   openRepository,
-  type PartialOption,
   parseBackupRate,
-  type RepositoryAccessOptions,
   translateBackupError,
   withPartialOption,
   withRepositoryArgument,
@@ -35,13 +33,8 @@ import {
   withRetentionOptions,
 } from './retention-options.ts'
 
-interface BackupScheduleOptions
-  extends RepositoryAccessOptions,
-    HttpOptions,
-    RetentionOptions,
-    PartialOption {
+interface BackupScheduleOptions extends BackupOptions, RetentionOptions {
   readonly every: number
-  readonly rate?: number
   readonly metrics?: string
 }
 

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
+import type { Timer } from '../../base/environment.ts'
 import { CliError } from './cli-error.ts'
 import type { Io } from './io/io.ts'
 
@@ -21,7 +22,7 @@ interface ChildProcessOptions {
 
 /**
  * Runs a child process and returns its exit code. The child gets its own process group, so termination also
- * reaches its descendants.
+ * reaches its descendants. If `lost` is already aborted, starts nothing and returns the exit code for SIGTERM.
  * @throws CliError if the program cannot be started
  */
 export async function runChildProcess(
@@ -29,6 +30,7 @@ export async function runChildProcess(
   { command, variables, input, stopped, lost, graceMs }: ChildProcessOptions,
 ): Promise<number> {
   stopped.throwIfAborted()
+  if (lost.aborted) return 128 + constants.signals.SIGTERM
   const child = spawnDetached(command, { ...io.variables, ...variables }, input)
   const kill = (signal: NodeJS.Signals): void => {
     try {
@@ -38,9 +40,10 @@ export async function runChildProcess(
     }
   }
   const terminate = (): void => kill('SIGTERM')
+  let killTimer: Timer | undefined
   const terminateThenKill = (): void => {
     terminate()
-    io.environment.setTimer(graceMs, () => kill('SIGKILL'))
+    killTimer = io.environment.setTimer(graceMs, () => kill('SIGKILL'))
   }
   stopped.addEventListener('abort', terminate)
   lost.addEventListener('abort', terminateThenKill)
@@ -52,6 +55,7 @@ export async function runChildProcess(
     if (lost.aborted) kill('SIGKILL')
     return code ?? 128 + constants.signals[signal!]
   } finally {
+    killTimer?.cancel()
     stopped.removeEventListener('abort', terminate)
     lost.removeEventListener('abort', terminateThenKill)
   }

@@ -248,22 +248,16 @@ export async function checkDataDirectory(
     () => true,
     () => false,
   )
-  if (exists && !statSync(path).isDirectory()) {
-    results.push({
-      check: 'data directory',
-      status: 'fail',
-      message: `${path} is not a directory: choose another data directory with --data`,
-    })
-    return [...results, checkClock(environment.wallMs(), null)]
-  }
-  if (!writable) {
-    results.push({
-      check: 'data directory',
-      status: 'fail',
-      message: `no permission to write to ${directory}: change its owner, or choose another data directory with --data`,
-    })
-    return [...results, checkClock(environment.wallMs(), null)]
-  }
+  const unusable = (message: string): Diagnosis[] => [
+    { check: 'data directory', status: 'fail', message },
+    checkClock(environment.wallMs(), null),
+  ]
+  if (exists && !statSync(path).isDirectory())
+    return unusable(`${path} is not a directory: choose another data directory with --data`)
+  if (!writable)
+    return unusable(
+      `no permission to write to ${directory}: change its owner, or choose another data directory with --data`,
+    )
   results.push({ check: 'data directory', status: 'ok', message: exists ? path : `${path} will be created` })
   results.push(...(await checkDiskSpace(directory)))
   const probe = await probeDisk(directory, environment)

@@ -5,11 +5,10 @@ import { isLoopback } from '../../broker/options/host-and-port.ts'
 import { insecureListeners } from '../../broker/options/insecure-listeners.ts'
 import { brokerOptionDefinitionOf } from '../../broker/options/listener-options.ts'
 import { NON_KAFKA_LISTENERS } from '../../broker/options/listeners.ts'
+import { CERTIFICATE_RENEWAL_DAYS } from '../security/broker-certificates.ts'
 import type { Diagnosis } from './host-checks.ts'
 
 const DAY_MS = 86_400_000
-/** A certificate is due for renewal this many days before it expires. */
-export const CERTIFICATE_RENEWAL_DAYS = 30
 /** File mode bits that grant access to users other than the owner. */
 const NON_OWNER_BITS = 0o077
 const CHECK = 'security'

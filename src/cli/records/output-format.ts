@@ -1,16 +1,12 @@
+import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { type BinaryEncoding, parseFormatString } from './format-string.ts'
 
 /** The record fields that a `consume --format` string can print. */
-interface PrintedRecord {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-  readonly timestampMs: number
-  readonly key: Buffer | null
-  readonly value: Buffer | null
-  readonly headers: readonly { readonly key: string; readonly value: Buffer | null }[]
-}
+type PrintedRecord = Pick<
+  ConsumedRecord,
+  'topic' | 'partition' | 'offset' | 'timestampMs' | 'key' | 'value' | 'headers'
+>
 
 type Part = Buffer | TokenFormatter
 
@@ -34,7 +30,8 @@ const TOKENS: Readonly<Record<string, TokenFormatter>> = {
  * - %t, %p, %o: topic, partition, offset
  * - %k, %v (or %s): key, value; append `{hex}` or `{base64}` to encode them
  * - %K, %S: key and value size in bytes, or -1 if null
- * - %h: headers as `name=value,…`\n- %T, %d: timestamp in ms, and in ISO 8601
+ * - %h: headers as `name=value,…`
+ * - %T, %d: timestamp in ms, and in ISO 8601
  * - %i: number of printed records, including this one
  * - %%, `\n`, `\r`, `\t`, `\0`, `\\`, `\xHH`: escapes
  */

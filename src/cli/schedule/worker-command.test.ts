@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { FakeIo } from '../../../test/support/fakes/fake-io.ts'
-import { advanceUntilSettled } from '../../../test/support/runtime/wait.ts'
+import { advanceUntilSettled, until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { scheduler } from '../../extensions/scheduler/service.ts'
 import { runCli } from '../program.ts'
@@ -56,6 +56,29 @@ describe('millrace schedule worker', () => {
     const waiting = startWorker('busy', 'exit 0')
     waiting.io.interrupt()
     expect(await waiting.exitCode).toBe(0)
+  })
+
+  it('stops the program after three quarters of the lease if a renewal hangs', async () => {
+    const requests: string[] = []
+    const server = createServer((request, response) => {
+      const kind = request.url!.split('/').at(-1)!
+      requests.push(kind)
+      if (kind === 'renew') response.on('close', () => requests.push('renewal timed out'))
+      else
+        response.end(
+          JSON.stringify(kind === 'take' ? { run: { run_id: 'a@b', token: 1 } } : { state: 'retrying' }),
+        )
+    })
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    const { environment, exitCode } = startWorker('a', 'sleep 1000', url)
+    await until(() => requests.includes('take'))
+    await until(() => requests.includes('renew'), { environment, stepMs: 100 })
+    // The renewal of the 30 s lease was sent after 10 s.
+    environment.advance(12_500)
+    expect(await exitCode).toBe(0)
+    expect(requests).toEqual(['take', 'renew', 'fail'])
+    server.close().closeAllConnections()
   })
 
   it('retries during a broker outage, but fails if no broker is reachable at startup', async () => {

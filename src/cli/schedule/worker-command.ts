@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
 import { Option } from 'commander'
 import type { Environment, Timer } from '../../base/environment.ts'
-import { sleep } from '../../base/timing.ts'
+import { PeriodicTask, sleep } from '../../base/timing.ts'
 import type { HttpClient } from '../../sdk/http/client.ts'
 import type { Run, TakeRunResponse } from '../../sdk/http/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
@@ -175,16 +175,18 @@ class LeaseRenewer {
   readonly #leaseMs: number
   readonly #renew: () => Promise<RequestOutcome<Run>>
   readonly #lost = new AbortController()
-  #renewedMs: number
-  #timer: Timer
-  #isClosed = false
+  #heldUntilMs = 0
+  readonly #renewals: PeriodicTask
+  /** Aborts `lost` when the lease runs out, even while a renewal is still waiting for its response. */
+  #expiry: Timer
 
   constructor({ environment }: Io, leaseMs: number, renew: () => Promise<RequestOutcome<Run>>) {
     this.#environment = environment
     this.#leaseMs = leaseMs
     this.#renew = renew
-    this.#renewedMs = environment.monotonicMs()
-    this.#timer = this.#scheduleRenewal()
+    this.#expiry = this.#extendFrom(environment.monotonicMs())
+    this.#renewals = new PeriodicTask(environment, leaseMs * RENEW_FRACTION, () => this.#renewOrAbort())
+    this.#renewals.start()
   }
 
   /** Aborts when the run's child process must be terminated. */
@@ -194,26 +196,36 @@ class LeaseRenewer {
 
   /** Whether this worker still holds the lease, based on the time of the last successful renewal. */
   get isHeld(): boolean {
-    return this.#environment.monotonicMs() - this.#renewedMs < this.#leaseMs * LOST_FRACTION
+    return this.#environment.monotonicMs() < this.#heldUntilMs
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#timer.cancel()
+    this.#renewals.close()
+    this.#expiry.cancel()
   }
 
-  #scheduleRenewal(): Timer {
-    return this.#environment.setTimer(this.#leaseMs * RENEW_FRACTION, () => void this.#renewOrAbort())
+  #markLost(): void {
+    this.close()
+    this.#lost.abort()
+  }
+
+  #extendFrom(leaseStartMs: number): Timer {
+    this.#heldUntilMs = leaseStartMs + this.#leaseMs * LOST_FRACTION
+    const delayMs = Math.max(0, this.#heldUntilMs - this.#environment.monotonicMs())
+    return this.#environment.setTimer(delayMs, () => this.#markLost())
   }
 
   async #renewOrAbort(): Promise<void> {
     const sentMs = this.#environment.monotonicMs()
     const response = await this.#renew()
-    if (this.#isClosed) return
-    const isRenewed = response !== null && !(response instanceof BrokerHttpError)
-    if (isRenewed) this.#renewedMs = sentMs
-    if ((isRenewed ? response.stopping : response?.status === 409) || !this.isHeld) this.#lost.abort()
-    else this.#timer = this.#scheduleRenewal()
+    if (this.#renewals.isClosed || response === null) return
+    if (response instanceof BrokerHttpError) {
+      if (response.status === 409) this.#markLost()
+      return
+    }
+    this.#expiry.cancel()
+    this.#expiry = this.#extendFrom(sentMs)
+    if (response.stopping) this.#markLost()
   }
 }
 

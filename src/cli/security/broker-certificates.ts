@@ -6,12 +6,13 @@ import { parseHostAndPort } from '../../broker/options/host-and-port.ts'
 import { parseProperties } from '../../broker/options/properties.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
-import { CERTIFICATE_RENEWAL_DAYS } from '../doctor/security-checks.ts'
 import type { CertificateWithKey } from './certificates.ts'
 import type { SecretFiles } from './secret-files.ts'
 import { brokerFileName, type SecureBrokerSpec } from './secure-broker-config.ts'
 
 const DAY_MS = 86_400_000
+/** A certificate is due for renewal this many days before it expires. */
+export const CERTIFICATE_RENEWAL_DAYS = 30
 const CA_VALIDITY_DAYS = 3_650
 /**
  * Validity of a broker certificate. Some clients reject certificates that are valid for more than 825 days.

@@ -115,6 +115,17 @@ describe('millrace start', () => {
     expect(withHttp.io.outText).toContain('http://127.0.0.1:4712/health/ready')
   })
 
+  it('prints https URLs if the HTTP listener uses TLS', async () => {
+    const set = {
+      'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SSL',
+      'ssl.keystore.type': 'PEM',
+      'ssl.keystore.location': 'broker.pem',
+    }
+    const { io } = startFake(false, { overrides: { set }, http: { host: '127.0.0.1', port: 4712 } })
+    await until(() => io.outText !== '')
+    expect(io.outText).toContain('https://127.0.0.1:4712/docs')
+  })
+
   it('prints the durability guarantee of acks=all', async () => {
     const bannerWith = async (set: Record<string, string>) => {
       const { io } = startFake(false, { overrides: { set } })

@@ -19,7 +19,7 @@ export function formatStartupBanner(io: Io, broker: RunningBroker, options: Brok
   const command = commandName(io.variables)
   const rows: readonly (readonly [name: string, value: string])[] = [
     ['Kafka', broker.listeners.map(formatAddress).join(', ')],
-    ['HTTP', describeHttp(broker, dim)],
+    ['HTTP', describeHttp(broker, options, dim)],
     ...rateLimitListenerRows(options),
     ['data', broker.dataDirectory],
     ['durability', describeDurability(options)],
@@ -52,9 +52,14 @@ function commandName(variables: Io['variables']): string {
   return variables['npm_package_name'] === 'millrace' ? './millrace' : 'npx millrace'
 }
 
-function describeHttp({ http }: RunningBroker, dim: (text: string) => string): string {
+function describeHttp(
+  { http }: RunningBroker,
+  options: BrokerOptions,
+  dim: (text: string) => string,
+): string {
   if (http === null) return `off ${dim('(enable it with --http HOST:PORT)')}`
-  const url = `http://${formatAddress(connectableAddress(http))}`
+  const scheme = options.protocolOf('HTTP').endsWith('SSL') ? 'https' : 'http'
+  const url = `${scheme}://${formatAddress(connectableAddress(http))}`
   return `${url}/docs, ${url}/health/ready, ${url}/metrics`
 }
 

@@ -7,7 +7,6 @@ import type { RequestInput } from '../../sdk/http/http-client.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
 import { readInputFile } from '../common/io/read-file.ts'
 import {
   collectKeyValues,
@@ -16,7 +15,7 @@ import {
   parseCount,
   parseDurationMs,
 } from '../common/option-parsers.ts'
-import { describeBlockedWebhook } from './webhook-api.ts'
+import { describeBlockedWebhook, printSigningSecret } from './webhook-api.ts'
 
 interface AddOptions {
   readonly file?: string
@@ -65,14 +64,6 @@ async function webhookAdd(
     io.log(`topic ${topic} does not exist yet; webhook delivery starts when it is created`)
   // Do not echo a secret that the user supplied.
   if (webhook.secret !== undefined && !('secret' in definition)) await printSigningSecret(io, webhook.secret)
-}
-
-/** Prints a webhook signing secret, with a reminder that it cannot be retrieved again. */
-export async function printSigningSecret(io: Io, secret: string): Promise<void> {
-  io.log(
-    'save this signing secret now; webhook receivers need it to verify requests, and it is not shown again',
-  )
-  await io.out(`${secret}\n`)
 }
 
 function buildDefinition(url: string | undefined, options: AddOptions): RequestInput<Partial<NewWebhook>> {

@@ -1,5 +1,6 @@
 import type { Webhook } from '../../sdk/http/generated/paths.ts'
 import { usageError } from '../common/cli-error.ts'
+import type { Io } from '../common/io/io.ts'
 import { parsePosition } from '../common/time-arguments.ts'
 
 /**
@@ -23,4 +24,12 @@ export function parseTimeOption(text: string, option: string, nowMs: number): st
   throw usageError(
     `invalid ${option} value '${text}': use a duration ago (1h) or a timestamp (2026-01-31T12:00:00Z)`,
   )
+}
+
+/** Prints a webhook signing secret, with a reminder that it cannot be retrieved again. */
+export async function printSigningSecret(io: Io, secret: string): Promise<void> {
+  io.log(
+    'save this signing secret now; webhook receivers need it to verify requests, and it is not shown again',
+  )
+  await io.out(`${secret}\n`)
 }

@@ -56,10 +56,10 @@ export class BrokerHttpClient implements HttpClient {
   readonly #json = this.#createClient((request) =>
     this.#sendJson(request, AbortSignal.timeout(REQUEST_TIMEOUT_MS)),
   )
-  readonly GET = this.#json.GET
-  readonly PUT = this.#json.PUT
-  readonly POST = this.#json.POST
-  readonly DELETE = this.#json.DELETE
+  readonly GET: HttpClient['GET'] = this.#json.GET
+  readonly PUT: HttpClient['PUT'] = this.#json.PUT
+  readonly POST: HttpClient['POST'] = this.#json.POST
+  readonly DELETE: HttpClient['DELETE'] = this.#json.DELETE
   /** A client that behaves as the SDK's own: it has no timeout, and rejects with `HttpProblemError`. */
   readonly sdk = this.#createClient((request) =>
     this.#send(request, request.signal).catch((error: unknown) => {

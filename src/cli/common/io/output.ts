@@ -48,7 +48,10 @@ export class Output {
   }
 
   /** Prints items as a table, or with `--json` as one line each. */
-  async list<Item>(items: readonly Item[], { empty, toJson, columns }: ListFormat<Item>): Promise<void> {
+  async list<Item>(
+    items: readonly Item[],
+    { empty, toJson, columns }: ListFormat<NoInfer<Item>>,
+  ): Promise<void> {
     if (this.#isJson) for (const item of items) await this.json(toJson?.(item) ?? item)
     else if (items.length > 0) await this.#io.out(this.formatTable(items, columns))
     else if (empty !== undefined) this.#io.log(empty)
