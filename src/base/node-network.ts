@@ -1,4 +1,11 @@
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import {
+  type AddressInfo,
+  connect,
+  createServer,
+  type ListenOptions,
+  type Server,
+  type Socket,
+} from 'node:net'
 import { type DirectReader, enableDirectRead, onreadOption } from './direct-read.ts'
 import type { MutualEncryption } from './encryption.ts'
 import type { ConnectionReader, Network, NetworkConnection, NetworkListener } from './network.ts'
@@ -58,17 +65,10 @@ async function listenTcp(
   onSocket: (accepted: Socket) => void,
 ): Promise<NetworkListener> {
   const server = createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, onSocket)
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject)
-    server.listen({ host, port }, () => {
-      server.off('error', reject)
-      // Ignore accept errors such as EMFILE. Accepting resumes when file descriptors are available.
-      server.on('error', () => {})
-      resolve()
-    })
-  })
+  // Ignore accept errors such as EMFILE. Accepting resumes when file descriptors are available.
+  await listenOn(server, { host, port }, () => {})
   return {
-    port: (server.address() as AddressInfo).port,
+    port: boundPort(server),
     // Do not wait for the close event, which fires only after all connections have closed.
     close: async () => void server.close(),
   }
@@ -202,4 +202,20 @@ class SocketConnection implements NetworkConnection, DirectReader {
     this.#isClosed = true
     this.#reader.onClose(this.#error)
   }
+}
+
+/** Starts listening, or rejects with the operating system's error. Later errors go to `onAcceptError`. */
+export function listenOn(server: Server, options: ListenOptions, onAcceptError: (error: Error) => void) {
+  return new Promise<void>((resolve, reject) => {
+    server.once('error', reject)
+    server.listen(options, () => {
+      server.off('error', reject).on('error', onAcceptError)
+      resolve()
+    })
+  })
+}
+
+/** Returns the TCP port of a server, or 0 if it is not listening. */
+export function boundPort(server: Server): number {
+  return (server.address() as AddressInfo | null)?.port ?? 0
 }

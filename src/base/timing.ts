@@ -2,8 +2,15 @@ import type { Environment, Timer } from './environment.ts'
 
 type Timers = Pick<Environment, 'setTimer'>
 
+/** The part of `AbortSignal` that `sleep` uses. */
+interface AbortSource {
+  readonly aborted: boolean
+  addEventListener(type: 'abort', listener: () => void): void
+  removeEventListener(type: 'abort', listener: () => void): void
+}
+
 /** Resolves after `delayMs`, or as soon as `signal` is aborted. Never rejects. */
-export function sleep(timers: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
+export function sleep(timers: Timers, delayMs: number, signal?: AbortSource): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve()
     const wake = (): void => {

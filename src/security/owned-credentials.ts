@@ -1,5 +1,10 @@
 import type { Principal, StoredCredential } from './model/access-control.ts'
-import type { SecurityEntry, SecurityEntryChange, SecurityStore } from './security-store.ts'
+import {
+  entryRemovals,
+  type SecurityEntry,
+  type SecurityEntryChange,
+  type SecurityStore,
+} from './security-store.ts'
 
 /**
  * The limits on one user's API keys or delegation tokens: the number of entries, and the total characters in
@@ -63,13 +68,7 @@ export function ownedCredentialRemovals(
   owners: ReadonlySet<string>,
 ): readonly SecurityEntryChange[] {
   if (owners.size === 0) return []
-  return OWNED_TABLES.flatMap((table) =>
-    Array.from(store.entries(table))
-      .filter(([, entry]) => owners.has(entry.get('owner') ?? '') || owners.has(entry.get('requester') ?? ''))
-      .map(([name, entry]) => ({
-        table,
-        name,
-        fields: Array.from(entry.keys(), (field) => [field, null] as const),
-      })),
-  )
+  const isOwned = (entry: SecurityEntry) =>
+    owners.has(entry.get('owner') ?? '') || owners.has(entry.get('requester') ?? '')
+  return OWNED_TABLES.flatMap((table) => entryRemovals(store, table, isOwned))
 }

@@ -42,3 +42,28 @@ export interface SecurityStore {
   /** Calls `listener` after every change to an entry, regardless of which broker requested it. */
   subscribe(listener: (table: SecurityTable, name: string) => void): void
 }
+
+/**
+ * Waits until this broker has applied all earlier writes to the security tables, by writing a marker and
+ * waiting for it. Resolves to null on success, or to an error message.
+ * @param nonce A marker value that has never been used before.
+ */
+export async function syncSecurityStore(store: SecurityStore, nonce: string): Promise<string | null> {
+  return changeEntry(store, { table: 'cluster-key', name: 'mark', fields: [['mark', nonce]] })
+}
+
+/** Applies one change. Resolves to null on success, or to an error message. */
+export async function changeEntry(store: SecurityStore, change: SecurityEntryChange): Promise<string | null> {
+  return (await store.change([change]))[0] ?? null
+}
+
+/** Returns the changes that delete the matching entries of a table, with all of their fields. */
+export function entryRemovals(
+  store: SecurityStore,
+  table: SecurityTable,
+  matches: (entry: SecurityEntry, name: string) => boolean,
+): SecurityEntryChange[] {
+  return [...store.entries(table)]
+    .filter(([name, entry]) => matches(entry, name))
+    .map(([name, entry]) => ({ table, name, fields: Array.from(entry.keys(), (field) => [field, null]) }))
+}

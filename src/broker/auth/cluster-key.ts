@@ -1,8 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { sleep } from '../../base/timing.ts'
-import type { SecurityStore } from '../../security/security-store.ts'
-import { syncSecurityStore } from '../../security/sync-security-store.ts'
+import { changeEntry, type SecurityStore, syncSecurityStore } from '../../security/security-store.ts'
 
 const KEY_NAME = 'key'
 /**
@@ -57,8 +56,7 @@ export class ClusterKey {
       [KEY_NAME, this.#randomBase64(KEY_BYTES)],
       [DECOY_FIELD, decoy],
     ] as const
-    const [error = null] = await this.#store.change([{ table: 'cluster-key', name: KEY_NAME, fields }])
-    return error
+    return changeEntry(this.#store, { table: 'cluster-key', name: KEY_NAME, fields })
   }
 
   #readField(name: string): string | undefined {
@@ -86,10 +84,7 @@ export class ClusterKey {
   async #createIfMissing(): Promise<string | null> {
     if (this.bytes !== null) return null
     const text = this.#randomBase64(KEY_BYTES)
-    const [error = null] = await this.#store.change([
-      { table: 'cluster-key', name: KEY_NAME, fields: [[KEY_NAME, text]] },
-    ])
-    return error
+    return changeEntry(this.#store, { table: 'cluster-key', name: KEY_NAME, fields: [[KEY_NAME, text]] })
   }
 
   #randomBase64(byteCount: number): string {

@@ -1,8 +1,8 @@
 import type { CertificateWithKey } from '../../base/encryption.ts'
-import { ConnectionError, KafkaError } from '../../sdk/kafka/client-error.ts'
+import { ConnectionError, throwOnError } from '../../sdk/kafka/client-error.ts'
 import type { TlsOptions } from '../../sdk/kafka/client-security.ts'
 import type { Connection } from '../../sdk/kafka/connection.ts'
-import type { ClientAuthenticator, ClusterAccess } from '../../sdk/kafka/sasl-client.ts'
+import type { ClusterAccess } from '../../sdk/kafka/sasl-client.ts'
 import {
   CLUSTER_MECHANISM,
   NONCE_BYTES,
@@ -13,40 +13,24 @@ import {
  * The client side of the SASL exchange in which a broker authenticates with the cluster key, to itself or to
  * another broker. Later requests on the connection run under the broker's identity.
  */
-class ClusterKeyLogin implements ClientAuthenticator {
-  readonly #key: () => Buffer
-  readonly #randomBytes: (count: number) => Buffer
-
-  constructor(key: () => Buffer, randomBytes: (count: number) => Buffer) {
-    this.#key = key
-    this.#randomBytes = randomBytes
-  }
-
-  async authenticate(connection: Connection): Promise<void> {
-    const isLogin = true
-    const handshake = await connection.request('SaslHandshake', { mechanism: CLUSTER_MECHANISM }, { isLogin })
-    if (handshake.errorCode !== 0) throw new KafkaError(handshake.errorCode, 'authenticate as a broker')
-    const nonce = this.#randomBytes(NONCE_BYTES)
-    const { authBytes: challenge } = await connection.request(
-      'SaslAuthenticate',
-      { authBytes: nonce },
-      { isLogin },
-    )
-    const proof = respondToClusterChallenge(
-      { key: this.#key(), binding: connection.channelBinding },
-      nonce,
-      challenge,
-    )
-    // Retriable, because two brokers briefly have different keys during a rotation.
-    if (proof === null)
-      throw new ConnectionError(
-        connection.address,
-        'the server failed to prove that it has the cluster key',
-        { sent: false },
-      )
-    const { errorCode } = await connection.request('SaslAuthenticate', { authBytes: proof }, { isLogin })
-    if (errorCode !== 0) throw new KafkaError(errorCode, 'authenticate as a broker')
-  }
+async function logInAsBroker(connection: Connection, { key, randomBytes }: InternalClientCredentials) {
+  const options = { isLogin: true }
+  const send = (authBytes: Buffer) => connection.request('SaslAuthenticate', { authBytes }, options)
+  const handshake = await connection.request('SaslHandshake', { mechanism: CLUSTER_MECHANISM }, options)
+  throwOnError(handshake.errorCode, 'authenticate as a broker')
+  const nonce = randomBytes(NONCE_BYTES)
+  const { authBytes: challenge } = await send(nonce)
+  const proof = respondToClusterChallenge(
+    { key: key(), binding: connection.channelBinding },
+    nonce,
+    challenge,
+  )
+  // Retriable, because two brokers briefly have different keys during a rotation.
+  if (proof === null)
+    throw new ConnectionError(connection.address, 'the server failed to prove that it has the cluster key', {
+      sent: false,
+    })
+  throwOnError((await send(proof)).errorCode, 'authenticate as a broker')
 }
 
 interface InternalClientCredentials {
@@ -66,12 +50,9 @@ interface InternalClientCredentials {
  * The login authenticates the server and is bound to the TLS channel, so the client needs neither a trusted
  * CA nor hostname verification.
  */
-export function createInternalClientAuth({
-  key,
-  certificate,
-  randomBytes,
-}: InternalClientCredentials): ClusterAccess {
-  const login = new ClusterKeyLogin(key, randomBytes)
+export function createInternalClientAuth(credentials: InternalClientCredentials): ClusterAccess {
+  const { certificate } = credentials
+  const login = { authenticate: (connection: Connection) => logInAsBroker(connection, credentials) }
   if (certificate === null) return { ssl: false, login }
   const ssl: TlsOptions = {
     rejectUnauthorized: false,

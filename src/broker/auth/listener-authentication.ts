@@ -1,4 +1,5 @@
 import { OptionsError } from '../../base/options.ts'
+import { sleep } from '../../base/timing.ts'
 import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
 import type { ApiKeys } from '../../security/api-keys/api-keys.ts'
 import type { Authenticator } from '../../security/model/access-control.ts'
@@ -81,15 +82,10 @@ export class ListenerAuthentication {
       passwords: users,
       apiKeys: this.#credentials.apiKeys,
       tokens: hasJwksUrl ? createListenerJwtValidator(options, listener, this.#settings) : null,
-      onRejected: (clientHost, user) =>
-        new Promise((resolve) => {
-          const delayMs = this.#recorder.recordEndpointFailure(
-            listener,
-            clientHost,
-            loggableUserName(user, users),
-          )
-          environment.setTimer(delayMs, resolve)
-        }),
+      onRejected: (clientHost, user) => {
+        const name = loggableUserName(user, users)
+        return sleep(environment, this.#recorder.recordEndpointFailure(listener, clientHost, name))
+      },
     })
   }
 

@@ -1,3 +1,4 @@
+import { chunksOf } from '../../base/collections.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
   SECURITY_TABLES,
@@ -36,8 +37,8 @@ export class MetadataSecurityStore implements SecurityStore {
 
   async change(changes: readonly SecurityEntryChange[]): Promise<readonly (string | null)[]> {
     const errors: (string | null)[] = []
-    for (let from = 0; from < changes.length; from += ENTRIES_PER_COMMAND_MAX)
-      errors.push(...(await this.#submit(changes.slice(from, from + ENTRIES_PER_COMMAND_MAX))))
+    for (const chunk of chunksOf(changes, ENTRIES_PER_COMMAND_MAX))
+      errors.push(...(await this.#submit(chunk)))
     // Wait for the change to propagate: a client may immediately use its new password, token or permission on
     // another broker.
     if (errors.includes(null)) await this.#metadata.waitForPropagation()

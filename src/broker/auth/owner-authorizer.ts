@@ -1,4 +1,5 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
 import {
   ANONYMOUS,
@@ -75,12 +76,14 @@ export class OwnerAuthorizer {
   #version = 0
   /** The monotonic time until which the local ACLs count as current, or null if they may be stale. */
   #currentUntilMs: number | null = null
-  #timer: Timer | null = null
-  #isClosed = false
+  readonly #confirmations: PeriodicTask
+  #confirmDelayMs = RETRY_MS
 
   constructor(options: OwnerAuthorizerOptions) {
     const { authorizer, tables } = options.security
     this.#options = options
+    const confirm = () => this.#confirmAclsCurrent()
+    this.#confirmations = new PeriodicTask(options.environment, () => this.#confirmDelayMs, confirm)
     this.#authorizer = authorizer?.unaudited ?? authorizer
     this.#canPause = authorizer !== null
     this.#refreshFencedTopics()
@@ -96,7 +99,7 @@ export class OwnerAuthorizer {
     tables.subscribe((table) => {
       if (table === 'rules' || table === 'role' || table === 'user') this.#version++
     })
-    void this.#confirmAclsCurrent()
+    void confirm().then(() => this.#confirmations.start())
   }
 
   #refreshFencedTopics(): void {
@@ -158,8 +161,7 @@ export class OwnerAuthorizer {
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
+    this.#confirmations.close()
   }
 
   /**
@@ -226,15 +228,10 @@ export class OwnerAuthorizer {
     const { environment, metadata } = this.#options
     const startMs = environment.monotonicMs()
     const isCurrent = await metadata.barrier.pass()
-    if (this.#isClosed) return
-    if (isCurrent) {
-      if (this.#currentUntilMs === null) this.#version++
-      this.#currentUntilMs = startMs + STALE_MS_MAX
-    }
-    this.#timer = environment.setTimer(
-      isCurrent ? CONFIRM_INTERVAL_MS : RETRY_MS,
-      () => void this.#confirmAclsCurrent(),
-    )
+    this.#confirmDelayMs = isCurrent ? CONFIRM_INTERVAL_MS : RETRY_MS
+    if (!isCurrent || this.#confirmations.isClosed) return
+    if (this.#currentUntilMs === null) this.#version++
+    this.#currentUntilMs = startMs + STALE_MS_MAX
   }
 }
 

@@ -1,5 +1,5 @@
-import type { Timer } from '../../base/environment.ts'
 import { OptionsError } from '../../base/options.ts'
+import { backoffMs, PeriodicTask } from '../../base/timing.ts'
 import {
   formatKeyFile,
   Keyring,
@@ -60,9 +60,8 @@ export class SecretsKeyManager {
   #readError: string | null = null
   #writeError: string | null = null
   #loggedError: string | null = null
-  #retryMs = RETRY_MS_MIN
-  #timer: Timer | null = null
-  #isClosed = false
+  #retryCount = 0
+  readonly #retries: PeriodicTask
 
   private constructor(settings: BrokerSettings, metadata: MetadataNode, peers: PeerNetwork | null) {
     const { options, fileSystem = nodeFileSystem } = settings
@@ -70,6 +69,8 @@ export class SecretsKeyManager {
     this.#fileSystem = fileSystem
     this.#metadata = metadata
     this.#peers = peers
+    const nextDelayMs = () => backoffMs(this.#retryCount++, RETRY_MS_MIN, RETRY_MS_MAX)
+    this.#retries = new PeriodicTask(settings.environment, nextDelayMs, () => this.#synchronize())
     this.#path = options.get('secrets.key.file') ?? `${options.dataDirectory}/${SECRETS_KEY_NAME}`
   }
 
@@ -87,7 +88,7 @@ export class SecretsKeyManager {
     await manager.#readKeyFile()
     if (manager.#readError !== null && settings.options.get('secrets.key.file') !== null)
       throw new OptionsError([`secrets.key.file: ${manager.#readError}`])
-    metadata.onClose(() => manager.#close())
+    metadata.onClose(() => manager.#retries.close())
     metadata.subscribe(({ kind }) => {
       if (kind === 'broker-unregistered') manager.#updateStatus()
     })
@@ -105,11 +106,6 @@ export class SecretsKeyManager {
    */
   get problem(): string | null {
     return this.keyring.unavailableReason ?? this.#readError ?? this.#writeError
-  }
-
-  #close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
   }
 
   get #otherBrokers(): number[] {
@@ -136,15 +132,14 @@ export class SecretsKeyManager {
     const hasKey = this.#keys.length > 0
     const queriedBrokers = this.#otherBrokers.filter((id) => !hasKey || !this.#peerKeyIds.has(id))
     const responses = await Promise.all(queriedBrokers.map((id) => this.#request(id)))
-    if (this.#isClosed) return
+    if (this.#retries.isClosed) return
     if (!hasKey) await this.#obtainKey(queriedBrokers, responses)
     else if (this.#writeError !== null) await this.#writeKeyFile(this.#keys)
-    if (this.#isClosed) return
+    if (this.#retries.isClosed) return
     this.#updateStatus()
     const isCompared = this.#otherBrokers.every((id) => this.#peerKeyIds.has(id))
-    if (this.#keys.length > 0 && this.#writeError === null && isCompared) return
-    this.#timer = this.#settings.environment.setTimer(this.#retryMs, () => void this.#synchronize())
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX)
+    if (this.#keys.length > 0 && this.#writeError === null && isCompared) this.#retries.stop()
+    else this.#retries.start()
   }
 
   async #request(id: number): Promise<KeyResponse | null> {
@@ -164,7 +159,7 @@ export class SecretsKeyManager {
   ): Promise<void> {
     const { environment, logger, options } = this.#settings
     // The operator may have supplied the file since the last attempt.
-    if (this.#retryMs > RETRY_MS_MIN) await this.#readKeyFile()
+    if (this.#retryCount > 0) await this.#readKeyFile()
     if (this.#keys.length > 0) return
     const received = parseKeyFile(responses.find((response) => response?.file != null)?.file ?? '')
     if (received !== null) {
@@ -227,8 +222,8 @@ export class SecretsKeyManager {
     this.keyring.unavailableReason = this.#keys.length === 0 ? this.#missingKeyError() : this.#mismatchError()
     const { problem } = this
     // It is normal for a new broker to be briefly without a key.
-    if (this.#keys.length === 0 && this.#retryMs < RETRY_MS_MAX && !this.#readError && !this.#writeError)
-      return
+    const isNew = backoffMs(this.#retryCount, RETRY_MS_MIN, RETRY_MS_MAX) < RETRY_MS_MAX
+    if (this.#keys.length === 0 && isNew && !this.#readError && !this.#writeError) return
     if (problem !== null && problem !== this.#loggedError)
       this.#settings.logger.error('the secrets key is missing or unusable', { reason: problem })
     this.#loggedError = problem

@@ -1,21 +1,56 @@
 import type { Socket } from 'node:net'
 import { AssertionError } from '../../base/assert.ts'
+import type { ByteAccount } from '../../base/byte-account.ts'
 import type { ByteBudget } from '../../base/byte-budget.ts'
 import { type DirectReader, enableDirectRead } from '../../base/direct-read.ts'
-import type { Timer } from '../../base/environment.ts'
+import type { Environment, Timer } from '../../base/environment.ts'
 import type { ItemHandle } from '../../base/handle-set.ts'
+import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields, type LogFields } from '../../base/logger.ts'
 import { FrameSplitter, type FrameStep } from '../../protocol/frame-splitter.ts'
 import { ClientConnectionInfo } from './client-connection-info.ts'
 import { detectForeignProtocol } from './detect-foreign-protocol.ts'
-import type { KafkaConnectionContext } from './kafka-connection-context.ts'
+import type { FileRegionSender } from './file-region-sender.ts'
+import type { FrameBufferPool } from './frame-buffer-pool.ts'
 import { type ExchangeOwner, KafkaExchange } from './kafka-exchange.ts'
 import { ReadBufferSelector } from './read-buffer-selector.ts'
+import type { RequestDispatcher } from './request-dispatcher.ts'
 import { requestBytesMax, UNCHECKED_BYTES_MAX } from './request-limits.ts'
-import { SASL_REQUEST_BYTES_MAX, SaslServerAuthenticator } from './sasl-server-authenticator.ts'
+import {
+  SASL_REQUEST_BYTES_MAX,
+  SaslServerAuthenticator,
+  type SaslServerOptions,
+} from './sasl-server-authenticator.ts'
 import { releaseParts, SocketResponseWriter } from './socket-response-writer.ts'
+import type { TrafficCounters } from './traffic-counters.ts'
 import { stallMsMax, TransferRateMonitor } from './transfer-rate-monitor.ts'
-import type { EvictableConnection } from './unread-response-limiter.ts'
+import type { EvictableConnection, UnreadResponseLimiter } from './unread-response-limiter.ts'
+
+/** The dependencies and limits shared by all connections of one Kafka listener. */
+export interface KafkaConnectionContext {
+  readonly listenerName: string
+  readonly dispatcher: RequestDispatcher
+  /** Limits the bytes of requests in memory. */
+  readonly budget: ByteBudget
+  /**
+   * A separate request memory budget for unauthenticated clients, so that they cannot starve other clients.
+   */
+  readonly unauthenticatedBudget: ByteBudget
+  /** Tracks the memory retained by parked requests, such as long polls. */
+  readonly waiting: ByteAccount
+  readonly unread: UnreadResponseLimiter
+  readonly memory: FrameBufferPool
+  readonly traffic: TrafficCounters
+  /** Whether sockets read directly into the buffers of `memory`, if Node supports it. */
+  readonly readsDirectly: boolean
+  readonly sender: FileRegionSender
+  readonly environment: Environment
+  readonly log: LogThrottle
+  readonly frameBytesMax: number
+  /** The SASL configuration, or null if the listener does not use SASL. */
+  readonly login: SaslServerOptions | null
+  readonly idleMsMax: number
+}
 
 const SIZE_BYTES = 4
 /** The maximum number of pipelined Produce requests per connection. */
@@ -167,7 +202,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
 
   evict(): void {
     const { unreadBytes } = this
-    this.#closeWithWarning('memory limit for responses that clients have not read was reached', {
+    this.closeWithWarning('memory limit for responses that clients have not read was reached', {
       unreadBytes,
     })
   }
@@ -177,19 +212,9 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     return this.#socket.bytesRead > 0
   }
 
-  /** Closes the connection because the client sent no data after connecting. */
-  closeOnFirstByteTimeout(): void {
-    this.#closeWithWarning('client sent no data after connecting', {})
-  }
-
   /** Whether the client has authenticated. Always true if the listener does not require SASL. */
   get isAuthenticated(): boolean {
     return this.#authenticator?.isAuthenticated !== false
-  }
-
-  /** Closes the connection because the client did not authenticate in time. */
-  closeOnAuthenticationTimeout(): void {
-    this.#closeWithWarning('client did not authenticate in time', {})
   }
 
   /**
@@ -209,7 +234,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     const inactiveMs = nowMs - this.#lastActivityMs
     if (unsentBytes > 0) {
       if (inactiveMs >= stallMsMax(false))
-        this.#closeWithWarning('client stopped reading responses', { unsentBytes })
+        this.closeWithWarning('client stopped reading responses', { unsentBytes })
     } else if (this.#muteTimer !== null && this.#exchanges.length === 0) {
       // A muted socket is not read, so a disconnect would go unnoticed.
       this.#closeIfIdle(inactiveMs)
@@ -217,7 +242,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
       this.#lastActivityMs = nowMs
     } else if (!this.#splitter.isAtBoundary) {
       if (inactiveMs >= stallMsMax(this.#isHoldingContendedMemory))
-        this.#closeWithWarning('client stalled in the middle of a request', {})
+        this.closeWithWarning('client stalled in the middle of a request')
     } else if (this.#exchanges.length > 0) {
       this.#lastActivityMs = nowMs
     } else this.#closeIfIdle(inactiveMs)
@@ -245,9 +270,9 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
       nowMs,
       false,
     )
-    if (isSendingSlowly) this.#closeWithWarning('client is sending a request too slowly', {})
+    if (isSendingSlowly) this.closeWithWarning('client is sending a request too slowly')
     else if (isReadingSlowly)
-      this.#closeWithWarning('client is reading responses too slowly', { unsentBytes: pendingBytes })
+      this.closeWithWarning('client is reading responses too slowly', { unsentBytes: pendingBytes })
   }
 
   onCharged({ isUnauthenticated }: KafkaExchange, bytes: number): void {
@@ -414,14 +439,14 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
   #checkRequestSize(size: number): boolean {
     if (!this.isAuthenticated) {
       if (size <= SASL_REQUEST_BYTES_MAX) return true
-      this.#closeWithWarning('request too large for an unauthenticated client', { size })
+      this.closeWithWarning('request too large for an unauthenticated client', { size })
       return false
     }
     const apiKey = this.#splitter.peekInt16()
     if (apiKey === null) return false
     const sizeMax = requestBytesMax(apiKey)
     if (size <= sizeMax) return true
-    this.#closeWithWarning('request too large for its API', { apiKey, size, sizeMax })
+    this.closeWithWarning('request too large for its API', { apiKey, size, sizeMax })
     return false
   }
 
@@ -486,11 +511,12 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
 
   #rejectInvalidSize(size: number): void {
     const protocol = detectForeignProtocol(size)
-    if (protocol === null) this.#closeWithWarning('invalid request size', { size })
-    else this.#closeWithWarning(`${protocol} on the Kafka port`, {})
+    if (protocol === null) this.closeWithWarning('invalid request size', { size })
+    else this.closeWithWarning(`${protocol} on the Kafka port`)
   }
 
-  #closeWithWarning(reason: string, fields: LogFields): void {
+  /** Logs the reason and closes the connection immediately. */
+  closeWithWarning(reason: string, fields: LogFields = {}): void {
     this.#context.log.log('warn', `${reason}: closing the connection`, { ...this.info.logFields, ...fields })
     this.destroy()
   }

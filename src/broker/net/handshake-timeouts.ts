@@ -1,5 +1,6 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 import { HandleSet, type ItemHandle } from '../../base/handle-set.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 
 const CHECK_INTERVAL_MS = 1000
 
@@ -23,7 +24,7 @@ export class HandshakeTimeouts<Connection> {
   readonly #isComplete: (connection: Connection) => boolean
   readonly #onTimeout: (connection: Connection) => void
   readonly #pending = new HandleSet<PendingHandshake<Connection>>()
-  #timer: Timer | null = null
+  readonly #checks: PeriodicTask
 
   /** A `timeoutMs` of 0 disables the timeout. `onTimeout` must lead to a call of `remove`. */
   constructor(
@@ -36,12 +37,13 @@ export class HandshakeTimeouts<Connection> {
     this.#timeoutMs = timeoutMs
     this.#isComplete = isComplete
     this.#onTimeout = onTimeout
+    this.#checks = new PeriodicTask(environment, CHECK_INTERVAL_MS, this.#check)
   }
 
   /** Starts tracking a connection. Returns a handle for `remove`, or null if the timeout is disabled. */
   add(connection: Connection): ItemHandle<PendingHandshake<Connection>> | null {
     if (this.#timeoutMs === 0) return null
-    this.#timer ??= this.#environment.setTimer(CHECK_INTERVAL_MS, this.#check)
+    this.#checks.start()
     return this.#pending.add({ connection, sinceMs: this.#environment.monotonicMs(), isOverdue: false })
   }
 
@@ -61,12 +63,10 @@ export class HandshakeTimeouts<Connection> {
   }
 
   close(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#checks.stop()
   }
 
   readonly #check = (): void => {
-    this.#timer = null
     const nowMs = this.#environment.monotonicMs()
     for (const slot of this.#pending.handles()) {
       const handshake = slot.item!
@@ -75,6 +75,6 @@ export class HandshakeTimeouts<Connection> {
       else if (handshake.isOverdue) this.#onTimeout(handshake.connection)
       else handshake.isOverdue = true
     }
-    if (this.#pending.size > 0) this.#timer = this.#environment.setTimer(CHECK_INTERVAL_MS, this.#check)
+    if (this.#pending.size === 0) this.#checks.stop()
   }
 }

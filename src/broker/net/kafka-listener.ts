@@ -3,18 +3,19 @@ import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { type CertificateWithKey, certificatePrincipal, type Encryption } from '../../base/encryption.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 import { HandleSet } from '../../base/handle-set.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
+import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { FRAME_BYTES_MAX } from '../../protocol/frame-splitter.ts'
 import type { AcceptRateLimiter } from './accept-rate-limiter.ts'
-import { Connection } from './connection.ts'
+import { Connection, type KafkaConnectionContext } from './connection.ts'
 import type { FileRegionSender } from './file-region-sender.ts'
 import { FrameBufferPool } from './frame-buffer-pool.ts'
 import { HandshakeTimeouts } from './handshake-timeouts.ts'
-import type { KafkaConnectionContext } from './kafka-connection-context.ts'
 import type { RequestDispatcher } from './request-dispatcher.ts'
 import type { SaslServerOptions } from './sasl-server-authenticator.ts'
 import { TrafficCounters } from './traffic-counters.ts'
@@ -114,7 +115,7 @@ export class KafkaListener {
   readonly #firstByteTimeouts: HandshakeTimeouts<Connection>
   /** Tracks the connections that may not have authenticated yet. */
   readonly #authenticationTimeouts: HandshakeTimeouts<Connection>
-  #sweepTimer: Timer | null = null
+  readonly #sweep: PeriodicTask
   #isClosing = false
   /**
    * The number of connections rejected since file descriptors ran out, or null if descriptors are available.
@@ -158,14 +159,14 @@ export class KafkaListener {
       (connection) => connection.hasReceivedData,
       (connection) => {
         this.firstByteTimeoutCount++
-        connection.closeOnFirstByteTimeout()
+        connection.closeWithWarning('client sent no data after connecting')
       },
     )
     this.#authenticationTimeouts = new HandshakeTimeouts(
       options.environment,
       AUTHENTICATION_TIMEOUT_MS,
       (connection) => connection.isAuthenticated,
-      (connection) => connection.closeOnAuthenticationTimeout(),
+      (connection) => connection.closeWithWarning('client did not authenticate in time'),
     )
     this.#server = createServer({
       allowHalfOpen: true,
@@ -174,6 +175,10 @@ export class KafkaListener {
       pauseOnConnect: true,
     })
     this.#server.on('connection', (socket) => this.#accept(socket))
+    this.#sweep = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => {
+      const nowMs = options.environment.monotonicMs()
+      for (const connection of this.#connections) connection.checkProgress(nowMs)
+    })
   }
 
   get name(): string {
@@ -214,24 +219,16 @@ export class KafkaListener {
 
   /** The bound port, or 0 before `listen` and after `close`. */
   get port(): number {
-    const address = this.#server.address()
-    return address === null || typeof address === 'string' ? 0 : address.port
+    return boundPort(this.#server)
   }
 
   /** Resolves when clients can connect. Rejects with the operating system's error, such as EADDRINUSE. */
   async listen(): Promise<void> {
     const { host, port, backlog = BACKLOG } = this.#options
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', reject)
-      this.#server.listen({ host, port, backlog }, () => {
-        this.#server.off('error', reject)
-        resolve()
-      })
-    })
-    this.#server.on('error', (error) =>
+    await listenOn(this.#server, { host, port, backlog }, (error) =>
       this.#log.log('error', 'failed to accept a connection', { reason: error.message }),
     )
-    this.#scheduleSweep()
+    this.#sweep.start()
   }
 
   /**
@@ -241,7 +238,7 @@ export class KafkaListener {
    */
   async close(timeoutMs: number): Promise<void> {
     this.#isClosing = true
-    this.#sweepTimer?.cancel()
+    this.#sweep.close()
     this.#firstByteTimeouts.close()
     this.#options.encryption?.close()
     this.#authenticationTimeouts.close()
@@ -410,15 +407,6 @@ export class KafkaListener {
       rejected: this.#descriptorRejectionCount,
     })
     this.#descriptorRejectionCount = null
-  }
-
-  #scheduleSweep(): void {
-    const { environment } = this.#options
-    this.#sweepTimer = environment.setTimer(SWEEP_INTERVAL_MS, () => {
-      const nowMs = environment.monotonicMs()
-      for (const connection of this.#connections) connection.checkProgress(nowMs)
-      this.#scheduleSweep()
-    })
   }
 }
 

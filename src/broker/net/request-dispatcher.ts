@@ -27,7 +27,7 @@ import {
   type RequestContext,
 } from './handler.ts'
 import type { KafkaExchange } from './kafka-exchange.ts'
-import { NO_QUOTAS, type RequestQuotas } from './quotas/request-quotas.ts'
+import type { ClientQuotas } from './quotas/client-quotas.ts'
 import { ELEMENT_BYTES, requestElementsMax, UNCHARGED_ELEMENTS_MAX } from './request-limits.ts'
 
 /**
@@ -46,6 +46,8 @@ export interface ApiCounters {
    */
   readonly durations: Histogram | null
 }
+
+export type RequestQuotas = Pick<ClientQuotas, 'isActive' | 'recordRequestTime' | 'recordAndGetThrottleMs'>
 
 interface DispatcherOptions<Served extends ApiName> {
   readonly handlers: HandlersFor<Served>
@@ -93,8 +95,7 @@ export function createDispatcher<Served extends ApiName>(
       guard === undefined ? handler : (request, context) => guard(request, context, handler)
     entries.push({ api, handler: guarded, elementsMax, counters: createCounters(name, isTimed) })
   }
-  const log = new LogThrottle(options.logger, options.environment)
-  return new RequestDispatcher(entries, options.environment, log, options.quotas ?? NO_QUOTAS)
+  return new RequestDispatcher(entries, options)
 }
 
 /** Decodes Kafka requests, calls the handler of their API and encodes the responses. */
@@ -104,19 +105,14 @@ export class RequestDispatcher {
   readonly #entries: (ApiEntry | undefined)[] = []
   readonly #environment: Environment
   readonly #log: LogThrottle
-  readonly #quotas: RequestQuotas
+  readonly #quotas: RequestQuotas | undefined
 
-  constructor(
-    entries: readonly ApiEntry[],
-    environment: Environment,
-    log: LogThrottle,
-    quotas: RequestQuotas,
-  ) {
+  constructor(entries: readonly ApiEntry[], { environment, logger, quotas }: DispatcherOptions<never>) {
     for (const entry of entries) this.#entries[entry.api.key] = entry
     this.served = new ServedApis(entries.map((entry) => entry.api.name))
     this.counters = entries.map((entry) => entry.counters)
     this.#environment = environment
-    this.#log = log
+    this.#log = new LogThrottle(logger, environment)
     this.#quotas = quotas
   }
 
@@ -144,20 +140,20 @@ export class RequestDispatcher {
     const reader = new Reader(frame)
     const header = this.#readHeader(exchange, reader)
     if (header === null) return
-    exchange.apiVersion = header.apiVersion
-    exchange.clientId = header.clientId
-    exchange.correlationId = header.correlationId
-    const api = this.served.find(header.apiKey, header.apiVersion)
+    const { apiKey, apiVersion, clientId, correlationId } = header
+    exchange.apiVersion = apiVersion
+    exchange.clientId = clientId
+    exchange.correlationId = correlationId
+    const api = this.served.find(apiKey, apiVersion)
     if (api === undefined) {
-      if (header.apiKey === API_VERSIONS.key)
-        exchange.respond(unsupportedApiVersionsResponse(header.correlationId))
-      else this.#rejectUnsupported(exchange, header)
+      if (apiKey === API_VERSIONS.key) exchange.respond(unsupportedApiVersionsResponse(correlationId))
+      else this.#logAndClose(exchange, 'unsupported request', { apiKey, apiVersion, clientId })
       return
     }
-    const entry = this.#entries[header.apiKey]!
+    const entry = this.#entries[apiKey]!
     entry.counters.requests++
     if (entry.counters.durations !== null) exchange.startedMs = this.#environment.monotonicMs()
-    if (this.#quotas.isActive) exchange.requestBytes = frame.length
+    if (this.#quotas?.isActive) exchange.requestBytes = frame.length
     this.#handle(exchange, entry, reader)
   }
 
@@ -169,14 +165,6 @@ export class RequestDispatcher {
       this.#logAndClose(exchange, 'malformed request header', { reason: error.message })
       return null
     }
-  }
-
-  #rejectUnsupported(exchange: KafkaExchange, header: RequestHeader): void {
-    this.#logAndClose(exchange, 'unsupported request', {
-      apiKey: header.apiKey,
-      apiVersion: header.apiVersion,
-      clientId: header.clientId,
-    })
   }
 
   #handle(exchange: KafkaExchange, entry: ApiEntry, reader: Reader): void {
@@ -206,7 +194,7 @@ export class RequestDispatcher {
   /** Charges the event loop time since `startMs` to the client's request quota, if quotas are active. */
   #recordRequestTime(exchange: KafkaExchange, { api }: ApiEntry, startMs: number): void {
     if (exchange.requestBytes > 0)
-      this.#quotas.recordRequestTime(exchange, api.name, this.#environment.monotonicMs() - startMs)
+      this.#quotas?.recordRequestTime(exchange, api.name, this.#environment.monotonicMs() - startMs)
   }
 
   /**
@@ -214,7 +202,7 @@ export class RequestDispatcher {
    */
   #throttle(exchange: KafkaExchange, { api }: ApiEntry): number {
     if (exchange.requestBytes === 0) return 0
-    const throttleMs = this.#quotas.recordAndGetThrottleMs(exchange, api.name, exchange.requestBytes)
+    const throttleMs = this.#quotas?.recordAndGetThrottleMs(exchange, api.name, exchange.requestBytes) ?? 0
     exchange.muteAfterResponse(throttleMs)
     return throttleMs
   }

@@ -1,6 +1,6 @@
+import { unknownPartitionMessage } from '../../sdk/kafka/client-error.ts'
 import { deleteRecords } from '../../sdk/kafka/partition-admin.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
-import { unknownPartitionMessage } from '../../sdk/kafka/unknown-partition-message.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

@@ -1,19 +1,14 @@
 import type { ByteAccount } from '../../base/byte-account.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { UserQuotas } from '../../broker/model/user-traffic.ts'
 import type { FairQueueScheduler } from './fair-queue.ts'
 
 /** The limits of the HTTP, Redis and gRPC listeners, under the names of their broker configs. */
-export interface AdmissionLimits {
-  readonly 'endpoint.max.connections.per.user': number
-  readonly 'endpoint.max.unauthenticated.connections': number
-  readonly 'endpoint.request.memory.max.bytes': number
-  readonly 'http.max.waiting.requests': number
-  readonly 'http.max.waiting.requests.per.user': number
-}
+export type AdmissionLimits = Readonly<typeof DEFAULT_ADMISSION_LIMITS>
 
 /** The default connection, memory and long-poll limits of the HTTP, Redis and gRPC listeners. */
-export const DEFAULT_ADMISSION_LIMITS: AdmissionLimits = {
+export const DEFAULT_ADMISSION_LIMITS = {
   'endpoint.max.connections.per.user': 2 ** 31 - 1,
   'endpoint.max.unauthenticated.connections': 2_048,
   'endpoint.request.memory.max.bytes': 64 * 1024 * 1024,
@@ -98,10 +93,7 @@ export class AdmissionControl implements FairQueueScheduler {
   addUnauthenticated(slot: EvictableConnection): void {
     const limit = 'endpoint.max.unauthenticated.connections'
     if (this.#unauthenticatedCount >= this.limits[limit]) this.evictionCandidate()?.evict(limit)
-    this.#unauthenticatedByHost.set(
-      slot.host,
-      (this.#unauthenticatedByHost.get(slot.host) ?? new Set()).add(slot),
-    )
+    getOrCreate(this.#unauthenticatedByHost, slot.host, () => new Set()).add(slot)
     this.#unauthenticatedCount++
   }
 

@@ -145,15 +145,6 @@ function interruptible<Result>(
 ): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     waiters.add(resolve)
-    work.then(
-      (result) => {
-        waiters.delete(resolve)
-        resolve(result)
-      },
-      (error: unknown) => {
-        waiters.delete(resolve)
-        reject(error)
-      },
-    )
+    void work.then(resolve, reject).then(() => waiters.delete(resolve))
   })
 }

@@ -1,8 +1,10 @@
 import { ByteAccount } from '../../base/byte-account.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
+import type { Encryption } from '../../base/encryption.ts'
 import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { ListenerAuth } from '../../security/model/permissions.ts'
 import {
   AdmissionControl,
   type EndpointState,
@@ -26,6 +28,18 @@ export interface EndpointOptions {
    * no quotas.
    */
   readonly admission?: AdmissionControl | undefined
+}
+
+/** The options that the Redis and gRPC listeners have in common. */
+export interface SocketListenerOptions extends EndpointOptions {
+  readonly host: string
+  /** The port to listen on, or 0 for any free port. */
+  readonly port: number
+  /** The maximum number of authenticated connections. */
+  readonly connectionsMax?: number
+  readonly security: ListenerAuth
+  /** The TLS layer, which is closed with the listener. If null or omitted, connections are plaintext. */
+  readonly encryption?: Encryption | null
 }
 
 interface EndpointLimits {

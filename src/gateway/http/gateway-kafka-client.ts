@@ -6,17 +6,17 @@ import {
   InvalidOperationError,
   isKafkaError,
   type KafkaError,
+  unknownPartitionMessage,
 } from '../../sdk/kafka/client-error.ts'
 import { Cluster } from '../../sdk/kafka/cluster.ts'
-import type { TopicMetadata } from '../../sdk/kafka/metadata-cache.ts'
 import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
 import { Producer } from '../../sdk/kafka/producer.ts'
 import type { OutgoingRecord, ProduceReceipt } from '../../sdk/kafka/record.ts'
 import type { RetryPolicy } from '../../sdk/kafka/retry.ts'
 import type { ClusterAccess } from '../../sdk/kafka/sasl-client.ts'
 import { findOrAutoCreateTopic } from '../../sdk/kafka/topic-admin.ts'
+import type { TopicMetadata } from '../../sdk/kafka/topic-metadata.ts'
 import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
-import { unknownPartitionMessage } from '../../sdk/kafka/unknown-partition-message.ts'
 import type { FetchedRecordPage, ReadPositions } from './record-page.ts'
 import { type PageLimits, RecordReader } from './record-reader.ts'
 

@@ -1,14 +1,14 @@
 import { createServer, type Server, type Socket } from 'node:net'
-import type { Encryption, TlsClient } from '../../base/encryption.ts'
-import type { Timer } from '../../base/environment.ts'
+import type { TlsClient } from '../../base/encryption.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
+import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import type { RespCommand } from '../../extensions/api/resp-command.ts'
 import { ANONYMOUS } from '../../security/model/access-control.ts'
-import type { ListenerAuth } from '../../security/model/permissions.ts'
 import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import type { ClientSlot } from '../admission/client-slot.ts'
-import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
+import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { CommandReader } from './command-reader.ts'
 import { CONNECTION_COMMANDS, serverInfo } from './connection-commands.ts'
 import { introspectionCommand } from './introspection-command.ts'
@@ -16,19 +16,11 @@ import { RespCommandTable, type RespServerCommand } from './resp-command-table.t
 import { RespConnection, type RespConnectionContext } from './resp-connection.ts'
 import { TRANSACTION_COMMANDS } from './transaction-commands.ts'
 
-interface RespListenerOptions extends EndpointOptions {
-  readonly host: string
-  /** The port to listen on, or 0 for any free port. */
-  readonly port: number
+interface RespListenerOptions extends SocketListenerOptions {
   /** The Redis commands provided by the built-in services. */
   readonly commands: readonly RespCommand[]
-  /** The maximum number of authenticated connections. */
-  readonly connectionsMax?: number
   /** The maximum number of commands that await their result. One user can have half of them. */
   readonly pendingCommandsMax?: number
-  readonly security: ListenerAuth
-  /** The TLS layer, which is closed with the listener. If null or omitted, connections are plaintext. */
-  readonly encryption?: Encryption | null
 }
 
 /** The default connection limit, the same as in Redis. */
@@ -53,7 +45,7 @@ export class RespListener {
   readonly #endpoint: Endpoint
   readonly #startMs: number
   #lastId = 0
-  #sweepTimer: Timer | null = null
+  readonly #sweep: PeriodicTask
   #onAllClosed: () => void = () => {}
 
   private constructor(options: RespListenerOptions) {
@@ -91,6 +83,10 @@ export class RespListener {
       pauseOnConnect: true,
     })
     this.#server.on('connection', (socket) => this.#accept(socket))
+    this.#sweep = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => {
+      const nowMs = options.environment.monotonicMs()
+      for (const connection of this.#connections) connection.checkProgress(nowMs)
+    })
   }
 
   /** Starts listening. Rejects with the operating system's error, such as EADDRINUSE. */
@@ -98,24 +94,16 @@ export class RespListener {
     const listener = new RespListener(options)
     const { host, port } = options
     const server = listener.#server
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject)
-      server.listen({ host, port, backlog: LISTEN_BACKLOG }, () => {
-        server.off('error', reject)
-        resolve()
-      })
-    })
-    server.on('error', ({ message }) =>
+    await listenOn(server, { host, port, backlog: LISTEN_BACKLOG }, ({ message }) =>
       listener.#context.log.log('error', 'failed to accept a Redis connection', { reason: message }),
     )
-    listener.#scheduleSweep()
+    listener.#sweep.start()
     return listener
   }
 
   /** The port that the listener is bound to. */
   get port(): number {
-    const address = this.#server.address()
-    return address === null || typeof address === 'string' ? 0 : address.port
+    return boundPort(this.#server)
   }
 
   /**
@@ -123,7 +111,7 @@ export class RespListener {
    * `timeoutMs`.
    */
   async close(timeoutMs: number): Promise<void> {
-    this.#sweepTimer?.cancel()
+    this.#sweep.close()
     this.#options.encryption?.close()
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()))
     for (const connection of [...this.#connections]) connection.end()
@@ -167,14 +155,6 @@ export class RespListener {
       if (this.#connections.size === 0) this.#onAllClosed()
     })
     this.#connections.add(connection)
-  }
-
-  #scheduleSweep(): void {
-    const { environment } = this.#options
-    this.#sweepTimer = environment.setTimer(SWEEP_INTERVAL_MS, () => {
-      for (const connection of [...this.#connections]) connection.checkProgress(environment.monotonicMs())
-      this.#scheduleSweep()
-    })
   }
 
   #infoCommand(): RespServerCommand {

@@ -10,8 +10,9 @@ import {
   status,
 } from '@grpc/grpc-js'
 import { AssertionError } from '../../base/assert.ts'
-import type { Encryption, TlsClient } from '../../base/encryption.ts'
+import type { TlsClient } from '../../base/encryption.ts'
 import { errorFields } from '../../base/logger.ts'
+import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import type { GrpcMethod } from '../../extensions/api/grpc-method.ts'
 import { ANONYMOUS, type Caller, type Principal } from '../../security/model/access-control.ts'
@@ -20,24 +21,15 @@ import {
   ALLOW_ALL_CHECK,
   createPermissionCheck,
   findMissingPermission,
-  type ListenerAuth,
   permissionDeniedMessage,
 } from '../../security/model/permissions.ts'
 import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
-import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
+import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
 
-interface RlsListenerOptions extends EndpointOptions {
-  readonly host: string
-  /** The port to listen on, or 0 for any free port. */
-  readonly port: number
+interface RlsListenerOptions extends SocketListenerOptions {
   readonly methods: readonly GrpcMethod[]
-  /** The maximum number of authenticated connections. */
-  readonly connectionsMax?: number
-  readonly security: ListenerAuth
-  /** The TLS layer, which is closed with the listener. If null or omitted, connections are plaintext. */
-  readonly encryption?: Encryption | null
 }
 
 interface Connection {
@@ -110,14 +102,7 @@ export class RlsListener {
     const listener = new RlsListener(options)
     const { host, port, logger } = options
     const server = listener.#server
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject)
-      server.listen({ host, port, backlog: LISTEN_BACKLOG }, () => {
-        server.off('error', reject)
-        resolve()
-      })
-    })
-    server.on('error', (error) =>
+    await listenOn(server, { host, port, backlog: LISTEN_BACKLOG }, (error) =>
       logger.error('failed to accept a gRPC connection', { reason: error.message }),
     )
     return listener
@@ -125,8 +110,7 @@ export class RlsListener {
 
   /** The port that the listener is bound to. */
   get port(): number {
-    const address = this.#server.address()
-    return address === null || typeof address === 'string' ? 0 : address.port
+    return boundPort(this.#server)
   }
 
   /**

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import { errorFields, type Logger } from '../../base/logger.ts'
+import { sleep } from '../../base/timing.ts'
 import { parseBootstrap } from '../kafka/address.ts'
 import { ClientError, InvalidOperationError, isKafkaError } from '../kafka/client-error.ts'
 import type { ClientSecurity } from '../kafka/client-security.ts'
@@ -7,9 +8,8 @@ import { Cluster } from '../kafka/cluster.ts'
 import { GroupConsumer } from '../kafka/group-consumer.ts'
 import { Producer } from '../kafka/producer.ts'
 import type { ConsumedRecord, OutgoingRecord } from '../kafka/record.ts'
-import { delay } from '../kafka/retry.ts'
 import { createTopic, findTopic } from '../kafka/topic-admin.ts'
-import { partitionKey, type TopicPartition } from '../kafka/topic-partition.ts'
+import { type PartitionOffset, partitionKey } from '../kafka/topic-partition.ts'
 import type { TopicSpecification } from '../kafka/topic-specification.ts'
 import type { GroupClient, GroupSubscription } from './group-client.ts'
 
@@ -32,7 +32,7 @@ export class BuiltInClient implements GroupClient {
   readonly #producer: Producer
   readonly #logger: Logger
   readonly #deliveries = new Map<string, ActiveDelivery>()
-  readonly #unprocessedOffsets = new Map<string, TopicPartition & { offset: number }>()
+  readonly #unprocessedOffsets = new Map<string, PartitionOffset>()
   #consumer: GroupConsumer | null = null
   #pollLoop: Promise<void> = Promise.resolve()
   #isClosed = false
@@ -126,7 +126,7 @@ export class BuiltInClient implements GroupClient {
         if (!(error instanceof ClientError)) throw error
         if (this.#isClosed) return
         this.#logger.warn('consumer failed to read records; retrying', errorFields(error))
-        await delay(environment, ERROR_BACKOFF_MS)
+        await sleep(environment, ERROR_BACKOFF_MS)
       }
   }
 

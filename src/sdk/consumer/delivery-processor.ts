@@ -1,14 +1,14 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { errorFields, type Logger } from '../../base/logger.ts'
+import { sleep, withTimeout } from '../../base/timing.ts'
 import type { ConsumedRecord } from '../kafka/record.ts'
 import { backoff, DEFAULT_RETRY_POLICY } from '../kafka/retry.ts'
-import { ActivityTracker } from './activity-tracker.ts'
 import type { Delivery } from './group-client.ts'
 import type { Handler } from './handler.ts'
 import type { RetryDelays } from './retry-delays.ts'
 import { type RecordWithHistory, restoreOriginalRecord } from './retry-record.ts'
-import { SharedSignal } from './shared-signal.ts'
 
 /** Stores records whose handler failed. Both methods resolve when the record is durable. */
 export interface FailureSink {
@@ -85,11 +85,10 @@ export class DeliveryProcessor {
       running.push(this.#processQueue(queue, slot, context))
     }
     activity.end()
-    const finished = new AbortController()
-    const settled = Promise.all(running).then(() => finished.abort())
-    await sleepUnlessAborted(environment, Number.POSITIVE_INFINITY, stopSignal, finished.signal)
-    if (!finished.signal.aborted) await sleepUnlessAborted(environment, GRACE_MS, finished.signal)
-    if (finished.signal.aborted) return settled
+    const finished = Promise.all(running)
+    const stopped = new Promise<void>((resolve) => stopSignal.addEventListener('abort', resolve))
+    if (!stopSignal.aborted) await Promise.race([finished, stopped])
+    if ((await withTimeout(environment, GRACE_MS, finished, null)) !== null) return
     abandon.abort()
     // Free the slots, so that a hung handler cannot block later deliveries.
     for (const slot of slots) slot.release()
@@ -142,7 +141,7 @@ export class DeliveryProcessor {
         return this.#writeWithRetries(() => failureSink.deadLetter(failed, error), context)
       if (order === 'none')
         return this.#writeWithRetries(() => this.#scheduleRetry(failed, error, delayMs), context)
-      await activity.wait(sleepUnlessAborted(environment, delayMs, stopSignal))
+      await activity.wait(sleep(environment, delayMs, stopSignal))
     }
   }
 
@@ -206,7 +205,7 @@ export class DeliveryProcessor {
         )
         if (stopSignal.aborted) return false
         const backoffMs = backoff(DEFAULT_RETRY_POLICY, attempts, environment.random())
-        await activity.wait(sleepUnlessAborted(environment, backoffMs, stopSignal))
+        await activity.wait(sleep(environment, backoffMs, stopSignal))
       }
     }
   }
@@ -274,14 +273,7 @@ class OffsetTracker {
 
 /** Groups records by key, preserving their order. Each record without a key forms its own group. */
 function groupByKey(records: readonly ConsumedRecord[]): ConsumedRecord[][] {
-  const queues = new Map<string | ConsumedRecord, ConsumedRecord[]>()
-  for (const consumed of records) {
-    const name = consumed.key === null ? consumed : consumed.key.toString('latin1')
-    const queue = queues.get(name)
-    if (queue === undefined) queues.set(name, [consumed])
-    else queue.push(consumed)
-  }
-  return [...queues.values()]
+  return [...groupBy(records, (record) => record.key?.toString('latin1') ?? record).values()]
 }
 
 /**
@@ -320,20 +312,68 @@ function isNonRetriable(error: unknown): boolean {
   return error instanceof Error && 'retriable' in error && error.retriable === false
 }
 
-/** Resolves after `delayMs`, or as soon as one of the signals aborts. */
-function sleepUnlessAborted(
-  environment: Environment,
-  delayMs: number,
-  ...signals: readonly (AbortSignal | SharedSignal)[]
-): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = delayMs === Number.POSITIVE_INFINITY ? null : environment.setTimer(delayMs, () => end())
-    const end = (): void => {
-      timer?.cancel()
-      for (const signal of signals) signal.removeEventListener('abort', end)
-      resolve()
-    }
-    for (const signal of signals) signal.addEventListener('abort', end)
-    if (signals.some(({ aborted }) => aborted)) end()
-  })
+/**
+ * Wraps an `AbortSignal` to allow a listener per record. Node warns of a leak if one signal has more than ten
+ * listeners.
+ */
+class SharedSignal {
+  readonly #signal: AbortSignal
+  readonly #listeners = new Set<() => void>()
+
+  constructor(signal: AbortSignal) {
+    this.#signal = signal
+    signal.addEventListener('abort', () => {
+      for (const listener of [...this.#listeners]) listener()
+    })
+  }
+
+  get aborted(): boolean {
+    return this.#signal.aborted
+  }
+
+  addEventListener(_type: 'abort', listener: () => void): void {
+    this.#listeners.add(listener)
+  }
+
+  removeEventListener(_type: 'abort', listener: () => void): void {
+    this.#listeners.delete(listener)
+  }
+}
+
+/**
+ * Counts the active tasks that process a batch of consumed records. Pauses the batch when all remaining tasks
+ * are waiting for a retry delay, and resumes it before any task continues.
+ */
+class ActivityTracker {
+  readonly #delivery: Delivery
+  /** The number of active tasks, plus one until all tasks have started. */
+  #activeCount = 1
+  #waitingCount = 0
+  #resume: (() => Promise<void>) | null = null
+  #resumed: Promise<void> | undefined
+
+  constructor(delivery: Delivery) {
+    this.#delivery = delivery
+  }
+
+  begin(): void {
+    this.#activeCount++
+  }
+
+  end(): void {
+    this.#activeCount--
+    if (this.#activeCount === 0 && this.#waitingCount > 0) this.#resume = this.#delivery.pause?.() ?? null
+  }
+
+  /** Marks the calling task as waiting until `delay` resolves, then resumes the batch if it was paused. */
+  async wait(delay: Promise<void>): Promise<void> {
+    this.#waitingCount++
+    this.end()
+    await delay
+    this.#waitingCount--
+    this.#activeCount++
+    if (this.#resume !== null) this.#resumed = this.#resume()
+    this.#resume = null
+    await this.#resumed
+  }
 }

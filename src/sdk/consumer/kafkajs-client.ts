@@ -1,8 +1,8 @@
 import type { Environment } from '../../base/environment.ts'
 import { errorFields, type Logger } from '../../base/logger.ts'
+import { sleep } from '../../base/timing.ts'
 import { partitionOfKey } from '../kafka/partitioner.ts'
 import type { OutgoingRecord, RecordHeader } from '../kafka/record.ts'
-import { delay } from '../kafka/retry.ts'
 import { partitionKey } from '../kafka/topic-partition.ts'
 import type { TopicSpecification } from '../kafka/topic-specification.ts'
 import type { GroupClient, GroupSubscription } from './group-client.ts'
@@ -146,7 +146,7 @@ export class KafkajsClient implements GroupClient {
         try {
           await batch.heartbeat()
           await batch.commitOffsetsIfNecessary()
-          await delay(this.#environment, HEARTBEAT_INTERVAL_MS)
+          await sleep(this.#environment, HEARTBEAT_INTERVAL_MS)
         } catch (error) {
           failure = error
           delivery.stop()

@@ -91,7 +91,7 @@ export class EmbeddedBroker {
     try {
       const brokerOptions = BrokerOptions.from({
         'log.dirs': location.path,
-        listeners: `PLAINTEXT://${host.includes(':') ? `[${host}]` : host}:${port}`,
+        listeners: `PLAINTEXT://${formatHostAndPort({ host, port })}`,
         ...(location.isEphemeral ? EPHEMERAL_SETTINGS : {}),
         ...Object.fromEntries(Object.entries(settings).map(([name, value]) => [name, String(value)])),
       })
@@ -114,14 +114,13 @@ export class EmbeddedBroker {
 
   /** The bootstrap address for Kafka clients, as `host:port`. */
   get bootstrap(): string {
-    return `${this.host.includes(':') ? `[${this.host}]` : this.host}:${this.port}`
+    return formatHostAndPort(this)
   }
 
   /** The URL of the HTTP API, or null unless `http.listener` is set. Use `127.0.0.1:0` for a free port. */
   get httpUrl(): string | null {
     const address = this.#broker.http
-    if (address === null) return null
-    return `http://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`
+    return address && `http://${formatHostAndPort(address)}`
   }
 
   /**

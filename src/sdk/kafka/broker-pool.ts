@@ -1,8 +1,8 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Address } from './address.ts'
 import { ConnectionError, TimeoutError } from './client-error.ts'
 import type { Connection } from './connection.ts'
-import { raceConnections } from './race-connections.ts'
 
 /**
  * Selects one of several connections to the same broker. A broker responds in order on each connection, so
@@ -22,7 +22,6 @@ export class BrokerPool {
   readonly #environment: Environment
   readonly #addresses = new Map<number, Address>()
   readonly #connections = new Map<string, Promise<Connection>>()
-  #bootstrapConnection: Promise<Connection> | null = null
   /** The index in `nodeIds` of the broker that `anyConnection` tries first. */
   #firstIndex = 0
   #lastFirstIndex = 0
@@ -71,16 +70,7 @@ export class BrokerPool {
           sent: false,
         },
       )
-    const key = `${nodeId}/${channel}`
-    let opening = this.#connections.get(key)
-    if (opening === undefined) {
-      opening = this.#openAdvertised(nodeId, address)
-      this.#connections.set(key, opening)
-      this.#evictOnClose(opening, () => {
-        if (this.#connections.get(key) === opening) this.#connections.delete(key)
-      })
-    }
-    return opening
+    return this.#pooled(`${nodeId}/${channel}`, () => this.#openAdvertised(nodeId, address))
   }
 
   /**
@@ -111,20 +101,12 @@ export class BrokerPool {
    * advertised one.
    */
   bootstrapConnection(): Promise<Connection> {
-    if (this.#bootstrapConnection === null) {
-      const opening = this.#openBootstrap()
-      this.#bootstrapConnection = opening
-      this.#evictOnClose(opening, () => {
-        if (this.#bootstrapConnection === opening) this.#bootstrapConnection = null
-      })
-    }
-    return this.#bootstrapConnection
+    return this.#pooled('bootstrap', () => this.#openBootstrap())
   }
 
   /** Closes all connections and prevents new ones. */
   close(): void {
     this.#isClosed = true
-    if (this.#bootstrapConnection !== null) closeWhenOpen(this.#bootstrapConnection)
     for (const [key, connection] of this.#connections) this.#drop(key, connection)
   }
 
@@ -167,19 +149,68 @@ export class BrokerPool {
     return connection
   }
 
-  #evictOnClose(opening: Promise<Connection>, evict: () => void): void {
-    opening.then((connection) => connection.onClose(evict), evict)
+  /** Returns the connection for `key`, and opens it if needed. A closed connection leaves the pool. */
+  #pooled(key: string, open: () => Promise<Connection>): Promise<Connection> {
+    return getOrCreate(this.#connections, key, () => {
+      const opening = open()
+      const evict = (): void => {
+        if (this.#connections.get(key) === opening) this.#connections.delete(key)
+      }
+      opening.then((connection) => connection.onClose(evict), evict)
+      return opening
+    })
   }
 
   #drop(key: string, connection: Promise<Connection>): void {
     this.#connections.delete(key)
-    closeWhenOpen(connection)
+    connection.then(
+      (opened) => opened.close(),
+      () => {},
+    )
   }
 }
 
-function closeWhenOpen(opening: Promise<Connection>): void {
-  opening.then(
-    (connection) => connection.close(),
-    () => {},
-  )
+/**
+ * The delay before the next broker is tried in parallel, because a hung broker accepts connections but never
+ * responds.
+ */
+const HEAD_START_MS = 2000
+
+/**
+ * Starts staggered connection attempts in order, and resolves to the first that succeeds. Connections that
+ * succeed later are passed to `onUnused`. Rejects with the last error if all fail, or immediately on any
+ * error other than `ConnectionError`.
+ */
+function raceConnections(
+  attempts: readonly (() => Promise<Connection>)[],
+  environment: Environment,
+  onUnused: (connection: Connection) => void = () => {},
+): Promise<Connection> {
+  return new Promise((resolve, reject) => {
+    let startedCount = 0
+    let failedCount = 0
+    let isSettled = false
+    const tryNext = (): void => {
+      const attempt = attempts[startedCount]
+      if (attempt === undefined || isSettled) return
+      startedCount++
+      const timer = environment.setTimer(HEAD_START_MS, tryNext)
+      attempt().then(
+        (connection) => {
+          timer.cancel()
+          if (isSettled) onUnused(connection)
+          isSettled = true
+          resolve(connection)
+        },
+        (error: unknown) => {
+          timer.cancel()
+          failedCount++
+          isSettled ||= failedCount === attempts.length || !(error instanceof ConnectionError)
+          if (isSettled) reject(error)
+          else tryNext()
+        },
+      )
+    }
+    tryNext()
+  })
 }

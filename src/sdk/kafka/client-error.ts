@@ -28,7 +28,7 @@ export class KafkaError extends ClientError {
   constructor(
     code: number,
     operation: string,
-    details: { brokerMessage?: string | null; subject?: ErrorSubject; hint?: string } = {},
+    details: { brokerMessage?: string | null; subject?: ErrorSubject | null; hint?: string } = {},
   ) {
     const { brokerMessage = null, subject = null, hint } = details
     const name = errorName(code)
@@ -43,11 +43,8 @@ export class KafkaError extends ClientError {
 
   /** Returns a copy of this error whose message suggests a different fix. */
   withHint(hint: string): KafkaError {
-    return new KafkaError(this.code, this.#operation, {
-      brokerMessage: this.#brokerMessage,
-      ...(this.subject === null ? {} : { subject: this.subject }),
-      hint,
-    })
+    const { code, subject } = this
+    return new KafkaError(code, this.#operation, { brokerMessage: this.#brokerMessage, subject, hint })
   }
 }
 
@@ -132,10 +129,9 @@ export function throwOnError(
   code: number,
   operation: string,
   brokerMessage: string | null = null,
-  subject?: ErrorSubject,
+  subject: ErrorSubject | null = null,
 ): void {
-  if (code !== 0)
-    throw new KafkaError(code, operation, { brokerMessage, ...(subject === undefined ? {} : { subject }) })
+  if (code !== 0) throw new KafkaError(code, operation, { brokerMessage, subject })
 }
 
 /**
@@ -143,6 +139,17 @@ export function throwOnError(
  */
 export function isKafkaError(error: unknown, ...names: readonly string[]): error is KafkaError {
   return error instanceof KafkaError && (names.length === 0 || names.includes(error.name))
+}
+
+/** Returns the error for a response without an expected entry, such as `topic orders`. */
+export function missingEntryError(description: string): InvalidResponseError {
+  return new InvalidResponseError(`the broker's response is missing ${description}`)
+}
+
+/** A `catch` callback that turns a `ClientError` into null, and rethrows any other error. */
+export function ignoreClientError(error: unknown): null {
+  if (error instanceof ClientError) return null
+  throw error
 }
 
 interface ErrorHelp {
@@ -324,4 +331,10 @@ function formatErrorMessage(
   if (reason === undefined) return `cannot ${operation}: ${name} [${code}]`
   const hint = customHint ?? help?.hint
   return `cannot ${operation}: ${reason}${hint === undefined ? '' : `; ${hint}`} (${name})`
+}
+
+/** Returns the error message for a partition number that is out of range for a topic. */
+export function unknownPartitionMessage(topic: string, partitionCount: number, partition: number): string {
+  const validRange = partitionCount === 1 ? 'only partition 0' : `partitions 0 to ${partitionCount - 1}`
+  return `partition ${partition} does not exist: topic ${topic} has ${validRange}`
 }

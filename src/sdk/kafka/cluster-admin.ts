@@ -1,12 +1,5 @@
-import {
-  type DescribeLogDirsResponse,
-  defaultDescribeLogDirsRequest,
-} from '../../protocol/generated/log-dirs.ts'
-import {
-  type DescribeClusterResponse,
-  defaultDescribeClusterRequest,
-  defaultMetadataRequest,
-} from '../../protocol/generated/metadata.ts'
+import type { DescribeLogDirsResponse } from '../../protocol/generated/log-dirs.ts'
+import type { DescribeClusterResponse } from '../../protocol/generated/metadata.ts'
 import { throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import type { Connection } from './connection.ts'
@@ -78,7 +71,7 @@ type BrokerList = Pick<DescribeClusterResponse, 'clusterId' | 'controllerId'> & 
 
 async function listViaDescribeCluster(connection: Connection): Promise<BrokerList> {
   const includeFencedBrokers = connection.versionOf('DescribeCluster') >= FENCED_SINCE
-  const request = { ...defaultDescribeClusterRequest(), includeFencedBrokers }
+  const request = { includeFencedBrokers }
   const response = await connection.request('DescribeCluster', request)
   throwOnError(response.errorCode, 'describe the cluster', response.errorMessage)
   const brokers = response.brokers.map(({ brokerId, host, port, rack, isFenced }) => {
@@ -89,7 +82,7 @@ async function listViaDescribeCluster(connection: Connection): Promise<BrokerLis
 
 /** Lists the brokers with a Metadata request. This is the fallback if DescribeCluster is not supported. */
 async function listViaMetadata(connection: Connection): Promise<BrokerList> {
-  const response = await connection.request('Metadata', { ...defaultMetadataRequest(), topics: [] })
+  const response = await connection.request('Metadata', { topics: [] })
   throwOnError(response.errorCode, 'describe the cluster')
   const brokers = response.brokers.map(({ nodeId: brokerId, host, port, rack }) => {
     return { brokerId, host, port, rack, fenced: false }
@@ -132,7 +125,7 @@ export async function describeLogDirectories(
   const responses = await Promise.all(
     nodeIds.map((nodeId) =>
       cluster.withRetries({}, async () => {
-        const body = { ...defaultDescribeLogDirsRequest(), topics: null }
+        const body = { topics: null }
         const response = await cluster.sendToNode(nodeId, 'DescribeLogDirs', body)
         throwOnError(response.errorCode, `describe the log directories of broker ${nodeId}`)
         return response.results.map((result) => {

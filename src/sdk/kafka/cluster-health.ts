@@ -1,15 +1,15 @@
+import { groupBy } from '../../base/collections.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../../broker/model/health-report.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { defaultDescribeLogDirsRequest } from '../../protocol/generated/log-dirs.ts'
-import { defaultMetadataRequest } from '../../protocol/generated/metadata.ts'
+import { formatAddress } from './address.ts'
 import { describeBrokerStates } from './broker-state-admin.ts'
-import { ClientError } from './client-error.ts'
+import { ClientError, ignoreClientError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { type BrokerDescription, describeBrokers } from './cluster-admin.ts'
 import { describeConfigs } from './config-admin.ts'
 import { describeFeatures, type FeatureDescription } from './feature-admin.ts'
-import { listOngoingReassignments, type OngoingReassignment } from './reassignments.ts'
+import { listOngoingReassignments } from './reassignments.ts'
 import { partitionKey, type TopicPartition } from './topic-partition.ts'
 
 /** A log directory that cannot accept records, because its disk is full or has failed. */
@@ -77,7 +77,10 @@ export async function checkClusterHealth(cluster: Cluster): Promise<ClusterHealt
     }),
   )
   const [reassignments, brokerStates] = await Promise.all([
-    tryListReassignments(cluster),
+    // A missing controller is reported separately.
+    listOngoingReassignments(cluster)
+      .catch(ignoreClientError)
+      .then((ongoing) => ongoing ?? []),
     describeBrokerStates(cluster),
   ])
   const addingCounts = new Map(
@@ -136,44 +139,20 @@ async function fetchHealthReport(cluster: Cluster, brokerId: number): Promise<Pa
   }
 }
 
-/**
- * Returns the ongoing reassignments, or an empty list if the request fails. A missing controller is reported
- * separately.
- */
-async function tryListReassignments(cluster: Cluster): Promise<OngoingReassignment[]> {
-  try {
-    return await listOngoingReassignments(cluster)
-  } catch (error) {
-    if (error instanceof ClientError) return []
-    throw error
-  }
-}
-
 function findDuplicateAddresses(brokers: readonly BrokerDescription[]): number[][] {
-  const byAddress = new Map<string, number[]>()
-  for (const { brokerId, host, port } of brokers) {
-    const ids = byAddress.get(`${host}:${port}`)
-    if (ids === undefined) byAddress.set(`${host}:${port}`, [brokerId])
-    else ids.push(brokerId)
-  }
-  return [...byAddress.values()].filter((ids) => ids.length > 1)
+  const groups = [...groupBy(brokers, formatAddress).values()]
+  return groups.filter((group) => group.length > 1).map((group) => group.map(({ brokerId }) => brokerId))
 }
 
 /** Returns a broker's full or failed log directories, or an empty list if the request fails. */
 async function findUnwritableDisks(cluster: Cluster, brokerId: number): Promise<UnwritableDisk[]> {
-  try {
-    const { results } = await cluster.sendToNode(brokerId, 'DescribeLogDirs', {
-      ...defaultDescribeLogDirsRequest(),
-      topics: [],
-    })
-    return results.flatMap(({ errorCode, logDir, usableBytes }): UnwritableDisk[] => {
-      if (errorCode === ERROR_CODES.KAFKA_STORAGE_ERROR) return [{ brokerId, path: logDir, state: 'failed' }]
-      return errorCode === 0 && usableBytes === 0 ? [{ brokerId, path: logDir, state: 'full' }] : []
-    })
-  } catch (error) {
-    if (error instanceof ClientError) return []
-    throw error
-  }
+  const response = await cluster
+    .sendToNode(brokerId, 'DescribeLogDirs', { topics: [] })
+    .catch(ignoreClientError)
+  return (response?.results ?? []).flatMap(({ errorCode, logDir, usableBytes }): UnwritableDisk[] => {
+    if (errorCode === ERROR_CODES.KAFKA_STORAGE_ERROR) return [{ brokerId, path: logDir, state: 'failed' }]
+    return errorCode === 0 && usableBytes === 0 ? [{ brokerId, path: logDir, state: 'full' }] : []
+  })
 }
 
 /**
@@ -181,19 +160,9 @@ async function findUnwritableDisks(cluster: Cluster, brokerId: number): Promise<
  * fails.
  */
 async function fetchMembershipView(cluster: Cluster, brokerId: number): Promise<string | null> {
-  try {
-    const { brokers } = await cluster.sendToNode(brokerId, 'Metadata', {
-      ...defaultMetadataRequest(),
-      topics: [],
-    })
-    return brokers
-      .map(({ nodeId }) => nodeId)
-      .sort((a, b) => a - b)
-      .join()
-  } catch (error) {
-    if (error instanceof ClientError) return null
-    throw error
-  }
+  const response = await cluster.sendToNode(brokerId, 'Metadata', { topics: [] }).catch(ignoreClientError)
+  const ids = response?.brokers.map(({ nodeId }) => nodeId)
+  return ids?.sort((a, b) => a - b).join() ?? null
 }
 
 /** Returns the IDs of brokers whose view of the cluster membership differs from the most common view. */

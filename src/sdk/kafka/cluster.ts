@@ -1,26 +1,26 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
-import type { ApiName, IncomingResponseOf, OutgoingRequestOf } from '../../protocol/api.ts'
-import { defaultFindCoordinatorRequest } from '../../protocol/generated/groups.ts'
-import {
-  defaultMetadataRequest,
-  defaultMetadataRequestTopic,
-  type MetadataResponse,
-} from '../../protocol/generated/metadata.ts'
+import type { ApiName, IncomingResponseOf } from '../../protocol/api.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { defaultMetadataRequestTopic, type MetadataResponse } from '../../protocol/generated/metadata.ts'
 import type { Address } from './address.ts'
 import { BrokerPool, type ConnectionChannel } from './broker-pool.ts'
 import {
   ClientError,
   ConnectionError,
   InvalidResponseError,
+  KafkaError,
+  missingEntryError,
   TimeoutError,
   throwOnError,
 } from './client-error.ts'
 import type { ClientSecurity } from './client-security.ts'
-import type { Connection, ConnectionOptions, RequestOptions } from './connection.ts'
-import { type Leader, MetadataCache, type TopicMetadata, toTopicMetadata } from './metadata-cache.ts'
+import type { Connection, RequestFields, RequestOptions } from './connection.ts'
 import { DEFAULT_RETRY_POLICY, type RetryPolicy, withRetries } from './retry.ts'
 import { type ClientAuthenticator, SaslClient } from './sasl-client.ts'
 import { StallTracker } from './stall-tracker.ts'
+import { type Leader, type TopicMetadata, toTopicMetadata } from './topic-metadata.ts'
+import type { TopicPartition } from './topic-partition.ts'
 import { openNegotiated } from './version-negotiation.ts'
 
 /** Connection options for `Cluster.open`. */
@@ -43,6 +43,12 @@ interface ClusterOptions extends ClientSecurity {
   /** Records what the client is waiting for. Default: a new tracker. */
   readonly stalls?: StallTracker
 }
+
+/** A group or a transactional ID, each of which has a coordinator. */
+type CoordinatorKey = { readonly groupId: string } | { readonly transactionalId: string }
+/** The topics, group or transactional ID whose cached brokers a failed request may have used. */
+type RetrySubject = { topics?: Iterable<string>; groupId?: string; transactionalId?: string }
+type SendOptions = RequestOptions & { channel?: ConnectionChannel }
 
 /** Kafka errors that indicate that the cached topic metadata is stale. */
 const STALE_METADATA_ERRORS = new Set([
@@ -73,7 +79,7 @@ export class Cluster {
   /** The pending requests and retries that this client is waiting for. */
   readonly stalls: StallTracker
   readonly #pool: BrokerPool
-  readonly #topics: MetadataCache
+  readonly #topics = new Map<string, Promise<TopicMetadata>>()
   readonly #retryPolicy: RetryPolicy
   readonly #localBroker: ClusterOptions['localBroker']
   readonly #coordinators = new Map<string, Promise<number>>()
@@ -86,12 +92,13 @@ export class Cluster {
     this.#retryPolicy = options.retry ?? DEFAULT_RETRY_POLICY
     this.#localBroker = options.localBroker
     this.stalls = options.stalls ?? new StallTracker(options.environment)
-    const { sasl, environment } = options
+    const { sasl, ssl = false, environment, clientId = 'millrace' } = options
+    const { connectTimeoutMs = 10_000, requestTimeoutMs = 30_000 } = options
+    const shared = { ssl, environment, clientId, connectTimeoutMs, requestTimeoutMs, stalls: this.stalls }
     const login = options.login ?? (sasl === undefined ? null : new SaslClient(sasl, environment))
     this.#pool = new BrokerPool(options.bootstrap, options.environment, (address) =>
-      openNegotiated(connectionOptions(options, address, this.stalls), login),
+      openNegotiated({ ...shared, address }, login),
     )
-    this.#topics = new MetadataCache((topic) => this.#loadTopic(topic))
   }
 
   /**
@@ -122,7 +129,7 @@ export class Cluster {
   /** Sends a request to any reachable broker. */
   async sendToAny<Name extends ApiName>(
     api: Name,
-    body: OutgoingRequestOf<Name>,
+    body: RequestFields<Name>,
   ): Promise<IncomingResponseOf<Name>> {
     return (await this.#pool.anyConnection()).request(api, body)
   }
@@ -139,8 +146,8 @@ export class Cluster {
   async sendToNode<Name extends ApiName>(
     nodeId: number,
     api: Name,
-    body: OutgoingRequestOf<Name>,
-    options: RequestOptions & { channel?: ConnectionChannel } = {},
+    body: RequestFields<Name>,
+    options: SendOptions = {},
   ): Promise<IncomingResponseOf<Name>> {
     return (await this.#pool.connection(nodeId, options.channel)).request(api, body, options)
   }
@@ -151,7 +158,7 @@ export class Cluster {
    */
   async sendToController<Name extends ApiName>(
     api: Name,
-    body: OutgoingRequestOf<Name>,
+    body: RequestFields<Name>,
   ): Promise<IncomingResponseOf<Name>> {
     if (!this.nodeIds.includes(this.#controllerId)) return this.sendToAny(api, body)
     try {
@@ -164,6 +171,18 @@ export class Cluster {
     }
   }
 
+  /** Sends a request to the coordinator of a group or transactional ID. */
+  async sendToCoordinator<Name extends ApiName>(
+    key: CoordinatorKey,
+    api: Name,
+    body: RequestFields<Name>,
+    options?: SendOptions,
+  ): Promise<IncomingResponseOf<Name>> {
+    const lookup =
+      'groupId' in key ? this.coordinator(key.groupId) : this.transactionCoordinator(key.transactionalId)
+    return this.sendToNode(await lookup, api, body, options)
+  }
+
   /** Returns a connection to a broker, for callers that need more than `sendToNode`, such as API versions. */
   connection(nodeId: number, channel: ConnectionChannel): Promise<Connection> {
     return this.#pool.connection(nodeId, channel)
@@ -174,20 +193,35 @@ export class Cluster {
    * @throws KafkaError if the topic does not exist or access is denied
    */
   topic(name: string): Promise<TopicMetadata> {
-    return this.#topics.topic(name)
+    return cachedLookup(this.#topics, name, () => this.#loadTopic(name))
   }
 
   /**
    * Returns a partition's leader, from cached metadata if possible.
    * @throws KafkaError if the partition does not exist or has no leader
    */
-  leader(topic: string, partition: number): Promise<Leader> {
-    return this.#topics.leader(topic, partition)
+  async leader(topic: string, partition: number): Promise<Leader> {
+    const found = (await this.topic(topic)).partitions[partition]
+    const operation = `find the leader of ${topic} [${partition}]`
+    if (found === undefined) throw new KafkaError(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, operation)
+    if (found.leaderId >= 0) return { nodeId: found.leaderId, epoch: found.leaderEpoch }
+    this.invalidateTopic(topic)
+    throw new KafkaError(ERROR_CODES.LEADER_NOT_AVAILABLE, operation)
+  }
+
+  /** Groups partitions by the broker ID of their leader. Throws as `leader` does. */
+  async groupByLeader<Entry extends TopicPartition>(
+    entries: readonly Entry[],
+  ): Promise<Map<number, Entry[]>> {
+    const byNode = new Map<number, Entry[]>()
+    for (const entry of entries)
+      getOrCreate(byNode, (await this.leader(entry.topic, entry.partition)).nodeId, () => []).push(entry)
+    return byNode
   }
 
   /** Removes a topic's stale metadata from the cache. */
   invalidateTopic(topic: string): void {
-    this.#topics.invalidate(topic)
+    this.#topics.delete(topic)
   }
 
   /**
@@ -207,12 +241,7 @@ export class Cluster {
    * @throws KafkaError if the lookup fails
    */
   coordinator(groupId: string): Promise<number> {
-    const cached = this.#coordinators.get(groupId)
-    if (cached !== undefined) return cached
-    const lookup = this.#findCoordinator(groupId, KEY_TYPE_GROUP)
-    this.#coordinators.set(groupId, lookup)
-    lookup.catch(() => this.#coordinators.delete(groupId))
-    return lookup
+    return cachedLookup(this.#coordinators, groupId, () => this.#findCoordinator(groupId, KEY_TYPE_GROUP))
   }
 
   /**
@@ -221,12 +250,8 @@ export class Cluster {
    */
   transactionCoordinator(transactionalId: string): Promise<number> {
     const key = `${TRANSACTION_KEY_PREFIX}${transactionalId}`
-    const cached = this.#coordinators.get(key)
-    if (cached !== undefined) return cached
-    const lookup = this.#findCoordinator(transactionalId, KEY_TYPE_TRANSACTION)
-    this.#coordinators.set(key, lookup)
-    lookup.catch(() => this.#coordinators.delete(key))
-    return lookup
+    const find = () => this.#findCoordinator(transactionalId, KEY_TYPE_TRANSACTION)
+    return cachedLookup(this.#coordinators, key, find)
   }
 
   /** Removes a group's stale coordinator from the cache. */
@@ -239,7 +264,7 @@ export class Cluster {
    * invalidates the cached leaders and coordinators of `subject` if the error shows that they are stale.
    */
   withRetries<T>(
-    subject: { topics?: Iterable<string>; groupId?: string; transactionalId?: string },
+    subject: RetrySubject,
     attempt: () => Promise<T>,
     policy: RetryPolicy = this.#retryPolicy,
   ): Promise<T> {
@@ -275,10 +300,7 @@ export class Cluster {
     this.#pool.close()
   }
 
-  #invalidateAfterError(
-    error: ClientError,
-    subject: { topics?: Iterable<string>; groupId?: string; transactionalId?: string },
-  ): void {
+  #invalidateAfterError(error: ClientError, subject: RetrySubject): void {
     const isUnreachable = error instanceof ConnectionError || error instanceof TimeoutError
     if (isUnreachable || STALE_METADATA_ERRORS.has(error.name))
       for (const topic of subject.topics ?? []) this.invalidateTopic(topic)
@@ -302,7 +324,6 @@ export class Cluster {
     allowAutoTopicCreation = false,
   ): Promise<MetadataResponse> {
     const response = await connection.request('Metadata', {
-      ...defaultMetadataRequest(),
       topics: names === null ? null : names.map((name) => ({ ...defaultMetadataRequestTopic(), name })),
       allowAutoTopicCreation,
     })
@@ -324,32 +345,26 @@ export class Cluster {
     const connection = await this.#pool.anyConnection()
     const isBatched = connection.versionOf('FindCoordinator') >= 4
     const response = await connection.request('FindCoordinator', {
-      ...defaultFindCoordinatorRequest(),
       key: isBatched ? '' : key,
       keyType,
       coordinatorKeys: isBatched ? [key] : [],
     })
     const subject = `${keyType === KEY_TYPE_GROUP ? 'group' : 'transaction'} ${key}`
     const found = isBatched ? response.coordinators.find((entry) => entry.key === key) : response
-    if (found === undefined) throw new InvalidResponseError(`the broker's response is missing ${subject}`)
+    if (found === undefined) throw missingEntryError(subject)
     throwOnError(found.errorCode, `find the coordinator of ${subject}`, found.errorMessage)
     if (!this.nodeIds.includes(found.nodeId)) await this.#fetchMetadata(connection, [])
     return found.nodeId
   }
 }
 
-function connectionOptions(
-  options: ClusterOptions,
-  address: Address,
-  stalls: StallTracker,
-): ConnectionOptions {
-  return {
-    stalls,
-    address,
-    clientId: options.clientId ?? 'millrace',
-    environment: options.environment,
-    connectTimeoutMs: options.connectTimeoutMs ?? 10_000,
-    requestTimeoutMs: options.requestTimeoutMs ?? 30_000,
-    ssl: options.ssl ?? false,
-  }
+/** Returns the cached lookup for `key`, or starts one. Concurrent callers share it. Failures are not cached. */
+function cachedLookup<Value>(cache: Map<string, Promise<Value>>, key: string, load: () => Promise<Value>) {
+  return getOrCreate(cache, key, () => {
+    const loading = load()
+    loading.catch(() => {
+      if (cache.get(key) === loading) cache.delete(key)
+    })
+    return loading
+  })
 }

@@ -1,15 +1,9 @@
-import {
-  defaultOffsetCommitRequest,
-  defaultOffsetCommitRequestTopic,
-  defaultOffsetCommitRequestTopicPartition,
-  defaultOffsetDeleteRequest,
-  defaultOffsetFetchRequest,
-  defaultOffsetFetchRequestGroup,
-  defaultOffsetFetchRequestGroupTopic,
-} from '../../protocol/generated/offsets.ts'
+import { ZERO_UUID } from '../../base/uuid.ts'
+import type { TxnOffsetCommitResponse } from '../../protocol/generated/index.ts'
+import { defaultOffsetFetchRequestGroup } from '../../protocol/generated/offsets.ts'
 import { throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import { groupByTopic, type TopicPartition } from './topic-partition.ts'
+import { groupByTopic, indexesByTopic, type PartitionOffset, type TopicPartition } from './topic-partition.ts'
 
 /** A group's committed offset in a partition: the offset of the next record to process. */
 export interface CommittedOffset extends TopicPartition {
@@ -34,6 +28,7 @@ const COMMIT_BY_NAME_VERSION_MAX = 9
 /** The last OffsetCommit version with a retention time field. */
 const COMMIT_RETENTION_VERSION_MAX = 4
 const FETCH_BY_NAME_VERSION_MAX = 9
+const REQUIRE_STABLE_SINCE = 7
 const BATCHED_FETCH_SINCE = 8
 
 /**
@@ -48,30 +43,22 @@ export async function fetchCommittedOffsets(
 ): Promise<CommittedOffset[]> {
   return cluster.withRetries({ groupId }, async () => {
     const connection = await cluster.connection(await cluster.coordinator(groupId), 'main')
-    const isBatched = connection.versionOf('OffsetFetch', FETCH_BY_NAME_VERSION_MAX) >= BATCHED_FETCH_SINCE
+    const version = connection.versionOf('OffsetFetch', FETCH_BY_NAME_VERSION_MAX)
+    const isBatched = version >= BATCHED_FETCH_SINCE
     const topics =
-      partitions === null
-        ? null
-        : [...groupByTopic(partitions)].map(([name, list]) => ({
-            name,
-            partitionIndexes: list.map(({ partition }) => partition),
-          }))
-    const group = {
-      ...defaultOffsetFetchRequestGroup(),
-      groupId,
-      topics: topics?.map((topic) => ({ ...defaultOffsetFetchRequestGroupTopic(), ...topic })) ?? null,
+      partitions &&
+      indexesByTopic(partitions).map(({ topic, partitions }) => ({
+        name: topic,
+        topicId: ZERO_UUID,
+        partitionIndexes: partitions,
+      }))
+    const request = {
+      ...(isBatched
+        ? { groups: [{ ...defaultOffsetFetchRequestGroup(), groupId, topics }] }
+        : { groupId, topics }),
+      requireStable: requireStable && version >= REQUIRE_STABLE_SINCE,
     }
-    const response = await connection.request(
-      'OffsetFetch',
-      {
-        ...defaultOffsetFetchRequest(),
-        groupId: isBatched ? '' : groupId,
-        topics: isBatched ? [] : topics,
-        groups: isBatched ? [group] : [],
-        requireStable: requireStable && connection.versionOf('OffsetFetch', FETCH_BY_NAME_VERSION_MAX) >= 7,
-      },
-      { versionMax: FETCH_BY_NAME_VERSION_MAX },
-    )
+    const response = await connection.request('OffsetFetch', request, { versionMax: version })
     const found = isBatched ? response.groups.find((entry) => entry.groupId === groupId) : response
     throwOnError(found?.errorCode ?? 0, `read the offsets of group ${groupId}`)
     const offsets: CommittedOffset[] = []
@@ -104,37 +91,43 @@ export async function commitOffsets(
   retentionMs?: number,
 ): Promise<void> {
   if (offsets.length === 0) return
-  await cluster.withRetries({ groupId }, async () => {
-    const response = await cluster.sendToNode(
-      await cluster.coordinator(groupId),
-      'OffsetCommit',
-      {
-        ...defaultOffsetCommitRequest(),
-        groupId,
-        generationIdOrMemberEpoch: committer.generation,
-        memberId: committer.memberId,
-        groupInstanceId: committer.instanceId,
-        retentionTimeMs: retentionMs ?? -1,
-        topics: [...groupByTopic(offsets)].map(([name, list]) => ({
-          ...defaultOffsetCommitRequestTopic(),
-          name,
-          partitions: list.map(({ partition, offset, metadata }) => ({
-            ...defaultOffsetCommitRequestTopicPartition(),
-            partitionIndex: partition,
-            committedOffset: offset,
-            committedMetadata: metadata ?? '',
-          })),
-        })),
-      },
-      {
-        channel: `group:${groupId}`,
-        versionMax: retentionMs === undefined ? COMMIT_BY_NAME_VERSION_MAX : COMMIT_RETENTION_VERSION_MAX,
-      },
-    )
-    for (const { name, partitions } of response.topics)
-      for (const { partitionIndex, errorCode } of partitions)
-        throwOnError(errorCode, `commit the offset of group ${groupId} in ${name} [${partitionIndex}]`)
-  })
+  const request = {
+    groupId,
+    generationIdOrMemberEpoch: committer.generation,
+    memberId: committer.memberId,
+    groupInstanceId: committer.instanceId,
+    retentionTimeMs: retentionMs ?? -1,
+    topics: toCommitTopics(offsets),
+  }
+  const versionMax = retentionMs === undefined ? COMMIT_BY_NAME_VERSION_MAX : COMMIT_RETENTION_VERSION_MAX
+  const options = { channel: `group:${groupId}`, versionMax } as const
+  await cluster.withRetries({ groupId }, async () =>
+    checkCommitResponse(
+      groupId,
+      await cluster.sendToCoordinator({ groupId }, 'OffsetCommit', request, options),
+    ),
+  )
+}
+
+/** Builds the topics of an OffsetCommit or TxnOffsetCommit request. */
+export function toCommitTopics(offsets: readonly (PartitionOffset & { metadata?: string })[]) {
+  return [...groupByTopic(offsets)].map(([name, list]) => ({
+    name,
+    topicId: ZERO_UUID,
+    partitions: list.map(({ partition, offset, metadata = '' }) => ({
+      partitionIndex: partition,
+      committedOffset: offset,
+      committedLeaderEpoch: -1,
+      committedMetadata: metadata,
+    })),
+  }))
+}
+
+/** Throws the first partition error of an OffsetCommit or TxnOffsetCommit response. */
+export function checkCommitResponse(groupId: string, { topics }: TxnOffsetCommitResponse): void {
+  for (const { name, partitions } of topics)
+    for (const { partitionIndex, errorCode } of partitions)
+      throwOnError(errorCode, `commit the offset of group ${groupId} in ${name} [${partitionIndex}]`)
 }
 
 /**
@@ -148,8 +141,7 @@ export async function deleteOffsets(
   partitions: readonly TopicPartition[],
 ): Promise<void> {
   await cluster.withRetries({ groupId }, async () => {
-    const response = await cluster.sendToNode(await cluster.coordinator(groupId), 'OffsetDelete', {
-      ...defaultOffsetDeleteRequest(),
+    const response = await cluster.sendToCoordinator({ groupId }, 'OffsetDelete', {
       groupId,
       topics: [...groupByTopic(partitions)].map(([name, list]) => ({
         name,

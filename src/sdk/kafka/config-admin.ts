@@ -1,10 +1,5 @@
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import {
-  defaultDescribeConfigsRequest,
-  defaultDescribeConfigsRequestResource,
-  defaultIncrementalAlterConfigsRequest,
-} from '../../protocol/generated/configs.ts'
-import { InvalidResponseError, throwOnError } from './client-error.ts'
+import { type ApiError, ERROR_CODES } from '../../protocol/error-codes.ts'
+import { missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 
 /** The kinds of resources that have a configuration. */
@@ -73,17 +68,16 @@ export async function describeConfigs(
   resource: ConfigResource,
   names: readonly string[] | null = null,
 ): Promise<ConfigEntry[]> {
-  const body = {
-    ...defaultDescribeConfigsRequest(),
-    resources: [
-      {
-        ...defaultDescribeConfigsRequestResource(),
-        resourceType: RESOURCE_TYPE[resource.kind],
-        resourceName: resource.name,
-        configurationKeys: names === null ? null : [...names],
-      },
-    ],
-  }
+  return (await fetchConfigs(cluster, resource, names)).sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+/** Like `describeConfigs`, but keeps the broker's order. */
+export async function fetchConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  names: readonly string[] | null,
+) {
+  const body = { resources: [{ ...resourceFields(resource), configurationKeys: names && [...names] }] }
   const result = await cluster.withRetries({}, async () => {
     const nodeId = targetBrokerId(resource)
     const response = await (nodeId === null
@@ -92,12 +86,10 @@ export async function describeConfigs(
     return response.results[0]
   })
   checkResult(result, resource, 'read')
-  return result!.configs
-    .map(({ name, value, configSource, readOnly, isSensitive }) => {
-      const origin = ORIGINS[configSource] ?? 'unknown'
-      return { name, value, origin, own: isSetOnResource(resource, origin), readOnly, sensitive: isSensitive }
-    })
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
+  return result!.configs.map(({ name, value, configSource, readOnly, isSensitive }) => {
+    const origin = ORIGINS[configSource] ?? 'unknown'
+    return { name, value, origin, own: isSetOnResource(resource, origin), readOnly, sensitive: isSensitive }
+  })
 }
 
 /**
@@ -111,17 +103,9 @@ export async function alterConfigs(
   changes: ConfigChanges,
   options: { validateOnly?: boolean; viaController?: boolean } = {},
 ): Promise<void> {
-  const body = {
-    ...defaultIncrementalAlterConfigsRequest(),
-    validateOnly: options.validateOnly === true,
-    resources: [
-      {
-        resourceType: RESOURCE_TYPE[resource.kind],
-        resourceName: resource.name,
-        configs: [...changes].map(([name, change]) => ({ name, ...operationOf(change) })),
-      },
-    ],
-  }
+  const configs = [...changes].map(([name, change]) => ({ name, ...operationOf(change) }))
+  const resources = [{ ...resourceFields(resource), configs }]
+  const body = { validateOnly: options.validateOnly === true, resources }
   const result = await cluster.withRetries({}, async () => {
     const nodeId = options.viaController === true ? null : targetBrokerId(resource)
     const response = await (nodeId === null
@@ -146,22 +130,10 @@ function operationOf(change: ConfigChange): { value: string | null; configOperat
  * Throws if a config result is missing or has an error. Call it outside the retry loop so that an unknown
  * topic fails immediately.
  */
-function checkResult(
-  result: { readonly errorCode: number; readonly errorMessage: string | null } | undefined,
-  resource: ConfigResource,
-  verb: 'read' | 'change',
-): void {
-  if (result === undefined)
-    throw new InvalidResponseError(`the broker's response is missing ${formatResource(resource)}`)
-  throwOnError(
-    result.errorCode,
-    `${verb} the configuration of ${formatResource(resource)}`,
-    result.errorMessage,
-    {
-      kind: resource.kind,
-      name: resource.name,
-    },
-  )
+function checkResult(result: ApiError | undefined, resource: ConfigResource, verb: 'read' | 'change'): void {
+  if (result === undefined) throw missingEntryError(formatResource(resource))
+  const operation = `${verb} the configuration of ${formatResource(resource)}`
+  throwOnError(result.errorCode, operation, result.errorMessage, resource)
 }
 
 /** Returns the ID of the broker that must handle a per-broker config request, or null for other resources. */
@@ -176,4 +148,8 @@ function isSetOnResource({ kind, name }: ConfigResource, origin: ConfigOrigin): 
 
 function formatResource({ kind, name }: ConfigResource): string {
   return kind === 'broker' && name === '' ? 'all brokers' : `${kind} ${name}`
+}
+
+function resourceFields({ kind, name }: ConfigResource) {
+  return { resourceType: RESOURCE_TYPE[kind], resourceName: name }
 }

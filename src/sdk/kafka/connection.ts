@@ -38,6 +38,9 @@ export interface ConnectionOptions extends SocketOptions {
   readonly requestTimeoutMs: number
 }
 
+/** The fields of a request. Omitted top-level fields have their schema defaults. */
+export type RequestFields<Name extends ApiName> = Partial<OutgoingRequestOf<Name>>
+
 /** Options for a single Kafka request. */
 export interface RequestOptions {
   readonly timeoutMs?: number
@@ -184,7 +187,7 @@ export class Connection {
    */
   request<Name extends ApiName>(
     api: Name,
-    body: OutgoingRequestOf<Name>,
+    body: RequestFields<Name>,
     options: RequestOptions = {},
   ): Promise<IncomingResponseOf<Name>> {
     const version = this.versionOf(api, options.versionMax)
@@ -204,7 +207,7 @@ export class Connection {
   requestRaw<Name extends ApiName, Result>(
     api: Name,
     version: number,
-    body: OutgoingRequestOf<Name>,
+    body: RequestFields<Name>,
     decode: (frame: Buffer, correlationId: number) => Result,
     options: RequestOptions = {},
   ): Promise<Result> {
@@ -250,7 +253,7 @@ export class Connection {
    */
   async sendOneWay<Name extends ApiName>(
     api: Name,
-    body: OutgoingRequestOf<Name>,
+    body: RequestFields<Name>,
     options: RequestOptions = {},
   ): Promise<void> {
     const frame = this.#encode(api, this.versionOf(api, options.versionMax), this.#nextCorrelationId(), body)
@@ -278,11 +281,12 @@ export class Connection {
     api: Name,
     version: number,
     correlationId: number,
-    body: OutgoingRequestOf<Name>,
+    body: RequestFields<Name>,
   ): EncodedFrame {
     try {
       const table = API_TABLE[api] as Api<Name>
-      return encodeRequest(table, version, correlationId, this.#options.clientId, body)
+      const request = { ...table.defaultRequest(), ...body }
+      return encodeRequest(table, version, correlationId, this.#options.clientId, request)
     } catch (error) {
       if (error instanceof UnwritableError)
         throw new UnsupportedError(`${error.message}; the broker supports no newer version of ${api}`, {

@@ -9,7 +9,7 @@ import {
 import { MalformedError, Reader } from '../../protocol/reader.ts'
 import { encodeVersioned, readVersionPrefix } from '../../protocol/version-prefix.ts'
 import { InvalidResponseError } from './client-error.ts'
-import { groupByTopic, type TopicPartition } from './topic-partition.ts'
+import { flattenTopics, indexesByTopic, type TopicPartition } from './topic-partition.ts'
 
 /** The JoinGroup protocol type of consumer groups. */
 export const CONSUMER_PROTOCOL = 'consumer'
@@ -39,10 +39,7 @@ export function decodeSubscription(bytes: Buffer): string[] {
 
 /** Encodes a member's partition assignment for the group leader's SyncGroup request. */
 export function encodeAssignment(partitions: readonly TopicPartition[]): Buffer {
-  const assignedPartitions = [...groupByTopic(partitions)].map(([topic, list]) => ({
-    topic,
-    partitions: list.map(({ partition }) => partition),
-  }))
+  const assignedPartitions = indexesByTopic(partitions)
   const assignment = { ...defaultConsumerProtocolAssignment(), assignedPartitions }
   return encodeVersioned(writeConsumerProtocolAssignment, ENCODE_VERSION, assignment)
 }
@@ -54,9 +51,7 @@ export function encodeAssignment(partitions: readonly TopicPartition[]): Buffer 
 export function decodeAssignment(bytes: Buffer): TopicPartition[] {
   if (bytes.length === 0) return []
   const { assignedPartitions } = decode(readConsumerProtocolAssignment, bytes, 'assignment')
-  return assignedPartitions.flatMap(({ topic, partitions }) =>
-    partitions.map((partition) => ({ topic, partition })),
-  )
+  return flattenTopics(assignedPartitions)
 }
 
 function decode<Value>(

@@ -1,6 +1,13 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { ClientError, InvalidResponseError, KafkaError, throwOnError } from './client-error.ts'
+import {
+  ClientError,
+  InvalidResponseError,
+  KafkaError,
+  missingEntryError,
+  throwOnError,
+} from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import {
   type FetchEntry,
@@ -14,7 +21,7 @@ import { decodeFetched, usesZstd } from './fetched-records.ts'
 import { type IsolationLevel, resolveOffsets } from './offset-lookup.ts'
 import type { ConsumedRecord } from './record.ts'
 import { backoff, DEFAULT_RETRY_POLICY } from './retry.ts'
-import { partitionKey, type TopicPartition } from './topic-partition.ts'
+import { type PartitionOffset, partitionKey, type TopicPartition } from './topic-partition.ts'
 
 /** Fetch and retry options for `Consumer`. */
 export interface ConsumerOptions {
@@ -83,7 +90,7 @@ export class Consumer {
   }
 
   /** Replaces the assigned partitions and their offsets. Discards all buffered records. */
-  assign(partitions: readonly (TopicPartition & { offset: number })[]): void {
+  assign(partitions: readonly PartitionOffset[]): void {
     this.#clearAssignment()
     this.#failure = null
     for (const { topic, partition, offset } of partitions)
@@ -125,7 +132,7 @@ export class Consumer {
    * Returns the next offset of each assigned partition, past the records that `poll` has returned and any
    * transaction markers and gaps.
    */
-  positions(): (TopicPartition & { offset: number })[] {
+  positions(): PartitionOffset[] {
     return [...this.#partitions.values()].map(({ topic, partition, offset }) => ({
       topic,
       partition,
@@ -227,7 +234,7 @@ export class Consumer {
       try {
         const { nodeId } = await this.#cluster.leader(state.topic, state.partition)
         if (this.#busyNodes.has(nodeId) || this.#hasBufferedFrom(nodeId)) state.isBusy = false
-        else byNode.set(nodeId, [...(byNode.get(nodeId) ?? []), state])
+        else getOrCreate(byNode, nodeId, () => []).push(state)
       } catch (error) {
         this.#handleFailure(state, error)
       }
@@ -275,10 +282,7 @@ export class Consumer {
   #handleOutcome(state: PartitionFetchState, nodeId: number, outcome: FetchOutcome | undefined): void {
     const { topic, partition } = state
     if (outcome === undefined) {
-      this.#handleFailure(
-        state,
-        new InvalidResponseError(`the broker's response is missing ${topic} [${partition}]`),
-      )
+      this.#handleFailure(state, missingEntryError(`${topic} [${partition}]`))
     } else if (
       outcome.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE &&
       this.#options.offsetReset !== 'fail'

@@ -1,11 +1,10 @@
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { defaultElectLeadersRequest, type ElectLeadersResponse } from '../../protocol/generated/topics.ts'
+import type { ElectLeadersResponse } from '../../protocol/generated/topics.ts'
 import { KafkaError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import { sendAtMostOnce } from './topic-admin.ts'
-import { groupByTopic, type TopicPartition } from './topic-partition.ts'
+import { sendAtMostOnce } from './send-at-most-once.ts'
+import { indexesByTopic, type TopicPartition } from './topic-partition.ts'
 
-const TIMEOUT_MS = 30_000
 const ELECTION_TYPES = { preferred: 0, unclean: 1 } as const
 
 /**
@@ -30,24 +29,11 @@ export async function electLeaders(
   partitions: readonly TopicPartition[] | null,
   type: ElectionType,
 ): Promise<ElectionResult[]> {
-  const topicPartitions =
-    partitions === null
-      ? null
-      : [...groupByTopic(partitions)].map(([topic, list]) => ({
-          topic,
-          partitions: list.map(({ partition }) => partition),
-        }))
-  const response = await sendAtMostOnce(
-    cluster,
-    () =>
-      cluster.sendToController('ElectLeaders', {
-        ...defaultElectLeadersRequest(),
-        electionType: ELECTION_TYPES[type],
-        topicPartitions,
-        timeoutMs: TIMEOUT_MS,
-      }),
-    ({ errorCode }) => [errorCode],
-  )
+  const topicPartitions = partitions && indexesByTopic(partitions)
+  const response = await sendAtMostOnce(cluster, 'ElectLeaders', {
+    electionType: ELECTION_TYPES[type],
+    topicPartitions,
+  })
   throwOnError(response.errorCode, 'elect leaders')
   for (const topic of new Set(partitions?.map((entry) => entry.topic))) cluster.invalidateTopic(topic)
   return toElectionResults(response)

@@ -1,5 +1,4 @@
-import { defaultApiVersionsRequest, defaultUpdateFeaturesRequest } from '../../protocol/generated/index.ts'
-import { ClientError, throwOnError } from './client-error.ts'
+import { ignoreClientError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import type { BrokerDescription } from './cluster-admin.ts'
 
@@ -33,7 +32,7 @@ export async function describeFeatures(
       broker,
       max: supported.get(feature) ?? 0,
     }))
-    const level = Math.max(...reports.map(({ finalised }) => finalised.get(feature) ?? 0))
+    const level = Math.max(...reports.map(({ finalized }) => finalized.get(feature) ?? 0))
     return {
       feature,
       level,
@@ -45,20 +44,13 @@ export async function describeFeatures(
 
 async function fetchBrokerFeatures(cluster: Cluster, broker: number) {
   const software = { clientSoftwareName: 'millrace', clientSoftwareVersion: '1' }
-  try {
-    const response = await cluster.sendToNode(broker, 'ApiVersions', {
-      ...defaultApiVersionsRequest(),
-      ...software,
-    })
-    const { supportedFeatures, finalizedFeatures } = response
-    return {
-      broker,
-      supported: new Map(supportedFeatures.map(({ name, maxVersion }) => [name, maxVersion])),
-      finalised: new Map(finalizedFeatures.map(({ name, maxVersionLevel }) => [name, maxVersionLevel])),
-    }
-  } catch (error) {
-    if (error instanceof ClientError) return null
-    throw error
+  const response = await cluster.sendToNode(broker, 'ApiVersions', software).catch(ignoreClientError)
+  if (response === null) return null
+  const { supportedFeatures, finalizedFeatures } = response
+  return {
+    broker,
+    supported: new Map(supportedFeatures.map(({ name, maxVersion }) => [name, maxVersion])),
+    finalized: new Map(finalizedFeatures.map(({ name, maxVersionLevel }) => [name, maxVersionLevel])),
   }
 }
 
@@ -73,9 +65,6 @@ export async function upgradeFeatures(cluster: Cluster, levels: ReadonlyMap<stri
     allowDowngrade: false,
     upgradeType: UPGRADE,
   }))
-  const response = await cluster.sendToController('UpdateFeatures', {
-    ...defaultUpdateFeaturesRequest(),
-    featureUpdates,
-  })
+  const response = await cluster.sendToController('UpdateFeatures', { featureUpdates })
   throwOnError(response.errorCode, 'upgrade features', response.errorMessage)
 }

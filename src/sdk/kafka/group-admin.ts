@@ -1,15 +1,7 @@
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import {
-  type ConsumerGroupDescribeResponseGroup,
-  defaultConsumerGroupDescribeRequest,
-} from '../../protocol/generated/consumer-groups.ts'
-import {
-  type DescribeGroupsResponseGroup,
-  defaultDeleteGroupsRequest,
-  defaultDescribeGroupsRequest,
-  defaultListGroupsRequest,
-} from '../../protocol/generated/groups.ts'
-import { ClientError, InvalidResponseError, throwOnError } from './client-error.ts'
+import type { ConsumerGroupDescribeResponseGroup } from '../../protocol/generated/consumer-groups.ts'
+import type { DescribeGroupsResponseGroup } from '../../protocol/generated/groups.ts'
+import { ignoreClientError, missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchCommittedOffsets } from './committed-offsets.ts'
 import { CONSUMER_PROTOCOL, decodeAssignment } from './consumer-protocol.ts'
@@ -62,7 +54,7 @@ export async function listGroups(cluster: Cluster): Promise<GroupListing[]> {
   const responses = await Promise.all(
     cluster.nodeIds.map((nodeId) =>
       cluster.withRetries({}, async () => {
-        const response = await cluster.sendToNode(nodeId, 'ListGroups', defaultListGroupsRequest())
+        const response = await cluster.sendToNode(nodeId, 'ListGroups', {})
         throwOnError(response.errorCode, 'list groups')
         return response.groups
       }),
@@ -95,11 +87,10 @@ export async function describeGroup(cluster: Cluster, groupId: string): Promise<
  */
 export async function deleteGroup(cluster: Cluster, groupId: string): Promise<void> {
   await cluster.withRetries({ groupId }, async () => {
-    const body = { ...defaultDeleteGroupsRequest(), groupsNames: [groupId] }
-    const response = await cluster.sendToNode(await cluster.coordinator(groupId), 'DeleteGroups', body)
+    const body = { groupsNames: [groupId] }
+    const response = await cluster.sendToCoordinator({ groupId }, 'DeleteGroups', body)
     const result = response.results.find((entry) => entry.groupId === groupId)
-    if (result === undefined)
-      throw new InvalidResponseError(`the broker's response is missing group ${groupId}`)
+    if (result === undefined) throw missingEntryError(`group ${groupId}`)
     throwOnError(result.errorCode, `delete group ${groupId}`, null, { kind: 'group', name: groupId })
   })
 }
@@ -114,14 +105,11 @@ async function describeConsumerGroup(cluster: Cluster, groupId: string): Promise
   return cluster.withRetries({ groupId }, async () => {
     const connection = await cluster.connection(await cluster.coordinator(groupId), 'main')
     if (!connection.supports('ConsumerGroupDescribe')) return null
-    const body = { ...defaultConsumerGroupDescribeRequest(), groupIds: [groupId] }
+    const body = { groupIds: [groupId] }
     const response = await connection.request('ConsumerGroupDescribe', body)
     const group = response.groups.find((entry) => entry.groupId === groupId)
     if (group === undefined || group.errorCode === ERROR_CODES.GROUP_ID_NOT_FOUND) return null
-    throwOnError(group.errorCode, `describe group ${groupId}`, group.errorMessage, {
-      kind: 'group',
-      name: groupId,
-    })
+    throwOnDescribeError(groupId, group.errorCode, group.errorMessage)
     return fromConsumerGroup(group)
   })
 }
@@ -146,20 +134,12 @@ function fromConsumerGroup(group: ConsumerGroupDescribeResponseGroup): GroupMemb
 
 async function describeClassicGroup(cluster: Cluster, groupId: string): Promise<GroupMembership> {
   return cluster.withRetries({ groupId }, async () => {
-    const body = { ...defaultDescribeGroupsRequest(), groups: [groupId] }
-    const response = await cluster.sendToNode(await cluster.coordinator(groupId), 'DescribeGroups', body)
+    const body = { groups: [groupId] }
+    const response = await cluster.sendToCoordinator({ groupId }, 'DescribeGroups', body)
     const group = response.groups.find((entry) => entry.groupId === groupId)
-    if (group === undefined)
-      throw new InvalidResponseError(`the broker's response is missing group ${groupId}`)
-    throwOnError(group.errorCode, `describe group ${groupId}`, group.errorMessage, {
-      kind: 'group',
-      name: groupId,
-    })
-    if (group.groupState === 'Dead')
-      throwOnError(ERROR_CODES.GROUP_ID_NOT_FOUND, `describe group ${groupId}`, null, {
-        kind: 'group',
-        name: groupId,
-      })
+    if (group === undefined) throw missingEntryError(`group ${groupId}`)
+    throwOnDescribeError(groupId, group.errorCode, group.errorMessage)
+    if (group.groupState === 'Dead') throwOnDescribeError(groupId, ERROR_CODES.GROUP_ID_NOT_FOUND, null)
     return fromClassicGroup(group)
   })
 }
@@ -228,10 +208,9 @@ async function fetchEndOffsets(
   const queries = partitions
     .filter(({ topic, partition }) => withLeader.has(partitionKey(topic, partition)))
     .map(({ topic, partition }) => ({ topic, partition, start: { kind: 'latest' as const } }))
-  try {
-    return await resolveOffsets(cluster, queries)
-  } catch (error) {
-    if (error instanceof ClientError) return new Map()
-    throw error
-  }
+  return (await resolveOffsets(cluster, queries).catch(ignoreClientError)) ?? new Map()
+}
+
+function throwOnDescribeError(name: string, errorCode: number, message: string | null): void {
+  throwOnError(errorCode, `describe group ${name}`, message, { kind: 'group', name })
 }

@@ -1,12 +1,17 @@
-import type { Timer } from '../../base/environment.ts'
-import { ClientError, isKafkaError } from './client-error.ts'
+import { PeriodicTask } from '../../base/timing.ts'
+import { ignoreClientError, isKafkaError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { commitOffsets, fetchCommittedOffsets } from './committed-offsets.ts'
 import { Consumer, type ConsumerOptions } from './consumer.ts'
 import { GroupMember, type GroupMemberOptions, type MembershipStatus } from './group-member.ts'
 import { resolveOffsets } from './offset-lookup.ts'
 import type { ConsumedRecord } from './record.ts'
-import { partitionKey, type StartPosition, type TopicPartition } from './topic-partition.ts'
+import {
+  type PartitionOffset,
+  partitionKey,
+  type StartPosition,
+  type TopicPartition,
+} from './topic-partition.ts'
 
 /** Options for `GroupConsumer`. */
 export interface GroupConsumerOptions extends GroupMemberOptions {
@@ -26,7 +31,7 @@ export interface GroupConsumerOptions extends GroupMemberOptions {
    * Returns the first unprocessed offset of each partition that the caller is still processing after a later
    * `poll`. Commits do not advance past these offsets.
    */
-  readonly unprocessedOffsets?: () => Iterable<TopicPartition & { offset: number }>
+  readonly unprocessedOffsets?: () => Iterable<PartitionOffset>
 }
 
 const POLL_SLICE_MS = 200
@@ -43,8 +48,8 @@ export class GroupConsumer {
   readonly #consumer: Consumer
   readonly #commitIntervalMs: number | null
   #status: MembershipStatus | 'new' = 'new'
-  #heartbeatTimer: Timer | null = null
-  #processedOffsets = new Map<string, TopicPartition & { offset: number }>()
+  #heartbeats: PeriodicTask | null = null
+  #processedOffsets = new Map<string, PartitionOffset>()
   #lastCommitMs = 0
   #isClosed = false
 
@@ -77,9 +82,8 @@ export class GroupConsumer {
   /** Triggers a rebalance at the next `poll`, for example to get newly added partitions assigned. */
   rejoin(): void {
     if (this.#status !== 'stable') return
-    // Clearing the timer also discards the stale result of an in-flight heartbeat.
-    this.#heartbeatTimer?.cancel()
-    this.#heartbeatTimer = null
+    // Closing the task also discards the stale result of an in-flight heartbeat.
+    this.#heartbeats?.close()
     this.#status = 'rebalancing'
   }
 
@@ -94,7 +98,7 @@ export class GroupConsumer {
   }
 
   /** Returns the next offset of each assigned partition, past the records that `poll` has returned. */
-  positions(): (TopicPartition & { offset: number })[] {
+  positions(): PartitionOffset[] {
     return this.#consumer.positions()
   }
 
@@ -112,14 +116,11 @@ export class GroupConsumer {
    * partitions whose last polled records were only partly processed. Does not close the `Cluster`.
    * @throws ClientError if the commit fails
    */
-  async close(processedOffsets: readonly (TopicPartition & { offset: number })[] = []): Promise<void> {
+  async close(processedOffsets: readonly PartitionOffset[] = []): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#heartbeatTimer?.cancel()
-    this.#updateProcessedOffsets()
-    for (const position of processedOffsets)
-      if (this.#processedOffsets.has(partitionKey(position.topic, position.partition)))
-        this.#processedOffsets.set(partitionKey(position.topic, position.partition), position)
+    this.#heartbeats?.close()
+    this.#updateProcessedOffsets(processedOffsets)
     this.#consumer.close()
     try {
       if (this.#commitIntervalMs !== null && this.#status === 'stable') await this.#commit()
@@ -129,8 +130,7 @@ export class GroupConsumer {
   }
 
   async #join(): Promise<void> {
-    this.#heartbeatTimer?.cancel()
-    this.#heartbeatTimer = null
+    this.#heartbeats?.close()
     if (this.#status !== 'new') await this.#options.onRebalance?.()
     if (this.#status === 'rebalancing' && this.#commitIntervalMs !== null) {
       this.#updateProcessedOffsets()
@@ -142,13 +142,11 @@ export class GroupConsumer {
     this.#consumer.assign(offsets)
     this.#status = 'stable'
     this.#lastCommitMs = this.#cluster.environment.monotonicMs()
-    this.#scheduleHeartbeat()
+    this.#startHeartbeats()
     this.#options.onAssigned?.(partitions)
   }
 
-  async #startingOffsets(
-    partitions: readonly TopicPartition[],
-  ): Promise<(TopicPartition & { offset: number })[]> {
+  async #startingOffsets(partitions: readonly TopicPartition[]): Promise<PartitionOffset[]> {
     if (partitions.length === 0) return []
     const committed = await fetchCommittedOffsets(this.#cluster, this.#options.groupId, partitions)
     const committedOffsets = new Map(
@@ -170,10 +168,10 @@ export class GroupConsumer {
     })
   }
 
-  #updateProcessedOffsets(): void {
+  #updateProcessedOffsets(overrides: readonly PartitionOffset[] = []): void {
     for (const position of this.#consumer.positions())
       this.#processedOffsets.set(partitionKey(position.topic, position.partition), position)
-    for (const position of this.#options.unprocessedOffsets?.() ?? []) {
+    for (const position of [...(this.#options.unprocessedOffsets?.() ?? []), ...overrides]) {
       const key = partitionKey(position.topic, position.partition)
       if (this.#processedOffsets.has(key)) this.#processedOffsets.set(key, position)
     }
@@ -201,30 +199,15 @@ export class GroupConsumer {
     )
   }
 
-  #scheduleHeartbeat(): void {
-    const intervalMs = this.#options.heartbeatIntervalMs ?? 3_000
-    this.#heartbeatTimer = this.#cluster.environment.setTimer(intervalMs, () => void this.#sendHeartbeat())
+  /** Sends heartbeats until the member must rejoin. After an error, the coordinator is looked up again. */
+  #startHeartbeats(): void {
+    const { heartbeatIntervalMs = 3_000, groupId } = this.#options
+    const task = new PeriodicTask(this.#cluster.environment, heartbeatIntervalMs, async () => {
+      const status = await this.#member.heartbeat().catch(ignoreClientError)
+      if (status === null) this.#cluster.invalidateCoordinator(groupId)
+      else if (!task.isClosed) this.#status = status
+      if (this.#isClosed || this.#status !== 'stable') task.close()
+    })
+    this.#heartbeats = task.start()
   }
-
-  /**
-   * Sends a heartbeat and schedules the next one, unless the member must rejoin. After an error, the
-   * coordinator is looked up again.
-   */
-  async #sendHeartbeat(): Promise<void> {
-    const timer = this.#heartbeatTimer
-    let status: MembershipStatus = 'stable'
-    try {
-      status = await this.#member.heartbeat()
-    } catch (error) {
-      if (!(error instanceof ClientError)) throw error
-      this.#cluster.invalidateCoordinator(this.#options.groupId)
-    }
-    if (this.#isClosed || this.#heartbeatTimer !== timer) return
-    this.#status = status
-    if (status === 'stable') this.#scheduleHeartbeat()
-  }
-}
-
-function ignoreClientError(error: unknown): void {
-  if (!(error instanceof ClientError)) throw error
 }

@@ -1,16 +1,10 @@
-import type { ApiName, IncomingResponseOf, OutgoingRequestOf } from '../../protocol/api.ts'
+import type { IncomingResponseOf } from '../../protocol/api.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import {
-  defaultHeartbeatRequest,
-  defaultJoinGroupRequest,
-  defaultLeaveGroupRequest,
-  defaultLeaveGroupRequestMember,
-  defaultSyncGroupRequest,
-  type JoinGroupResponse,
-} from '../../protocol/generated/groups.ts'
+import type { JoinGroupResponse } from '../../protocol/generated/groups.ts'
 import { isKafkaError, KafkaError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import type { Committer } from './committed-offsets.ts'
+import type { RequestFields } from './connection.ts'
 import {
   CONSUMER_PROTOCOL,
   decodeAssignment,
@@ -19,8 +13,8 @@ import {
   encodeSubscription,
   RANGE_ASSIGNOR,
 } from './consumer-protocol.ts'
-import { toTopicMetadata } from './metadata-cache.ts'
 import { assignRange } from './range-assignor.ts'
+import { toTopicMetadata } from './topic-metadata.ts'
 import type { TopicPartition } from './topic-partition.ts'
 
 /** Options for joining a consumer group. */
@@ -102,13 +96,7 @@ export class GroupMember {
    * @throws ClientError if the coordinator is unavailable
    */
   async heartbeat(): Promise<MembershipStatus> {
-    const response = await this.#sendToCoordinator('Heartbeat', {
-      ...defaultHeartbeatRequest(),
-      groupId: this.groupId,
-      generationId: this.#generation,
-      memberId: this.#memberId,
-      groupInstanceId: this.#instanceId,
-    })
+    const response = await this.#sendToCoordinator('Heartbeat', { generationId: this.#generation })
     switch (response.errorCode) {
       case ERROR_CODES.NONE:
         return 'stable'
@@ -134,18 +122,13 @@ export class GroupMember {
    */
   async leave(): Promise<void> {
     if (this.#memberId === '' || this.#instanceId !== null) return
-    const member = {
-      ...defaultLeaveGroupRequestMember(),
-      memberId: this.#memberId,
-      reason: 'the consumer was closed',
-    }
+    const member = { memberId: this.#memberId, groupInstanceId: null, reason: 'the consumer was closed' }
     const connection = await this.#cluster.connection(
       await this.#cluster.coordinator(this.groupId),
       this.#channel,
     )
     const isBatched = connection.versionOf('LeaveGroup') >= 3
     const response = await connection.request('LeaveGroup', {
-      ...defaultLeaveGroupRequest(),
       groupId: this.groupId,
       memberId: isBatched ? '' : this.#memberId,
       members: isBatched ? [member] : [],
@@ -161,12 +144,8 @@ export class GroupMember {
 
   async #join(): Promise<JoinGroupResponse> {
     const body = {
-      ...defaultJoinGroupRequest(),
-      groupId: this.groupId,
       sessionTimeoutMs: this.#sessionTimeoutMs,
       rebalanceTimeoutMs: this.#rebalanceTimeoutMs,
-      memberId: this.#memberId,
-      groupInstanceId: this.#instanceId,
       protocolType: CONSUMER_PROTOCOL,
       protocols: [{ name: RANGE_ASSIGNOR, metadata: encodeSubscription(this.#topics) }],
     }
@@ -184,11 +163,8 @@ export class GroupMember {
     const response = await this.#sendToCoordinator(
       'SyncGroup',
       {
-        ...defaultSyncGroupRequest(),
-        groupId: this.groupId,
         generationId: joinResponse.generationId,
         memberId: joinResponse.memberId,
-        groupInstanceId: this.#instanceId,
         protocolType: CONSUMER_PROTOCOL,
         protocolName: joinResponse.protocolName,
         assignments: isAssignor ? await this.#assign(joinResponse) : [],
@@ -215,12 +191,14 @@ export class GroupMember {
     }))
   }
 
-  async #sendToCoordinator<Name extends ApiName>(
+  /** Sends a request that identifies this member. */
+  #sendToCoordinator<Name extends 'JoinGroup' | 'SyncGroup' | 'Heartbeat'>(
     api: Name,
-    body: OutgoingRequestOf<Name>,
+    body: RequestFields<Name>,
     timeoutMs?: number,
   ): Promise<IncomingResponseOf<Name>> {
     const options = { channel: this.#channel, ...(timeoutMs === undefined ? {} : { timeoutMs }) }
-    return this.#cluster.sendToNode(await this.#cluster.coordinator(this.groupId), api, body, options)
+    const member = { groupId: this.groupId, memberId: this.#memberId, groupInstanceId: this.#instanceId }
+    return this.#cluster.sendToCoordinator(member, api, { ...member, ...body }, options)
   }
 }

@@ -1,16 +1,8 @@
 import { jsonText } from '../../base/json-text.ts'
-import type { OutgoingRecord, RecordHeader } from './record.ts'
+import type { ConsumedRecord, OutgoingRecord, RecordHeader } from './record.ts'
 
 /** The record fields that appear in JSON output. */
-interface SerializableRecord {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-  readonly timestampMs: number
-  readonly key: Buffer | null
-  readonly value: Buffer | null
-  readonly headers: readonly RecordHeader[]
-}
+type SerializableRecord = Omit<ConsumedRecord, 'leaderEpoch'>
 
 /** Throws a validation error. `reason` completes a sentence about the record, for example 'has no value'. */
 type Fail = (reason: string) => never

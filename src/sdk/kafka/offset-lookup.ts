@@ -1,9 +1,8 @@
 import {
-  defaultListOffsetsRequest,
   defaultListOffsetsRequestTopicPartition,
   type ListOffsetsResponse,
 } from '../../protocol/generated/produce-fetch.ts'
-import { InvalidResponseError, throwOnError } from './client-error.ts'
+import { missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { groupByTopic, partitionKey, type StartPosition, type TopicPartition } from './topic-partition.ts'
 
@@ -40,14 +39,22 @@ export async function resolveOffsets(
   await queryLeaders(cluster, lookups, isolationLevel, offsets)
   const pastEnd = lookups.filter(({ topic, partition }) => offsets.get(partitionKey(topic, partition)) === -1)
   for (const { topic, partition } of pastEnd) offsets.delete(partitionKey(topic, partition))
-  if (pastEnd.length > 0)
-    await queryLeaders(
-      cluster,
-      pastEnd.map((query) => ({ ...query, timestamp: LATEST })),
-      isolationLevel,
-      offsets,
-    )
+  const endLookups = pastEnd.map((query) => ({ ...query, timestamp: LATEST }))
+  await queryLeaders(cluster, endLookups, isolationLevel, offsets)
   return offsets
+}
+
+/** Resolves to the earliest and the latest offsets of partitions, each keyed by `partitionKey`. */
+export function resolveOffsetRanges(
+  cluster: Cluster,
+  partitions: readonly TopicPartition[],
+  isolation?: IsolationLevel,
+) {
+  const resolve = (start: StartPosition) => {
+    const queries = partitions.map((partition) => ({ ...partition, start }))
+    return resolveOffsets(cluster, queries, isolation)
+  }
+  return Promise.all([resolve({ kind: 'earliest' }), resolve({ kind: 'latest' })])
 }
 
 function shiftOf(start: StartPosition): number {
@@ -61,13 +68,7 @@ async function resolveShifted(
 ): Promise<Map<string, number>> {
   const offsets = new Map<string, number>()
   if (queries.length === 0) return offsets
-  const resolveBounds = (kind: 'earliest' | 'latest'): Promise<Map<string, number>> =>
-    resolveOffsets(
-      cluster,
-      queries.map(({ topic, partition }) => ({ topic, partition, start: { kind } })),
-      isolationLevel,
-    )
-  const [starts, ends] = await Promise.all([resolveBounds('earliest'), resolveBounds('latest')])
+  const [starts, ends] = await resolveOffsetRanges(cluster, queries, isolationLevel)
   for (const { topic, partition, start } of queries) {
     const key = partitionKey(topic, partition)
     const from = starts.get(key)!
@@ -96,13 +97,7 @@ async function queryLeaders(
   let unresolved = queries
   const topics = new Set(queries.map(({ topic }) => topic))
   await cluster.withRetries({ topics }, async () => {
-    const byNode = new Map<number, TimestampQuery[]>()
-    for (const query of unresolved) {
-      const { nodeId } = await cluster.leader(query.topic, query.partition)
-      const list = byNode.get(nodeId)
-      if (list === undefined) byNode.set(nodeId, [query])
-      else list.push(query)
-    }
+    const byNode = await cluster.groupByLeader(unresolved)
     const requests = [...byNode].map(async ([nodeId, list]) =>
       collectOffsets(await sendListOffsets(cluster, nodeId, list, isolationLevel), offsets),
     )
@@ -110,9 +105,7 @@ async function queryLeaders(
     unresolved = unresolved.filter(({ topic, partition }) => !offsets.has(partitionKey(topic, partition)))
     if (failed !== undefined) throw failed.reason
     if (unresolved.length > 0)
-      throw new InvalidResponseError(
-        `the broker's response is missing ${unresolved[0]!.topic} [${unresolved[0]!.partition}]`,
-      )
+      throw missingEntryError(`${unresolved[0]!.topic} [${unresolved[0]!.partition}]`)
   })
 }
 
@@ -123,7 +116,6 @@ function sendListOffsets(
   isolationLevel: IsolationLevel,
 ): Promise<ListOffsetsResponse> {
   return cluster.sendToNode(nodeId, 'ListOffsets', {
-    ...defaultListOffsetsRequest(),
     replicaId: -1,
     isolationLevel,
     timeoutMs: REQUEST_TIMEOUT_MS,

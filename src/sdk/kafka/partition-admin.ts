@@ -1,12 +1,7 @@
-import { defaultDeleteRecordsRequest } from '../../protocol/generated/produce-fetch.ts'
-import {
-  defaultCreatePartitionsRequest,
-  defaultCreatePartitionsRequestTopic,
-} from '../../protocol/generated/topics.ts'
-import { InvalidResponseError, throwOnError } from './client-error.ts'
+import { missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import { sendAtMostOnce } from './topic-admin.ts'
-import { groupByTopic, type TopicPartition } from './topic-partition.ts'
+import { sendAtMostOnce } from './send-at-most-once.ts'
+import { groupByTopic, type PartitionOffset } from './topic-partition.ts'
 
 const TIMEOUT_MS = 30_000
 
@@ -20,19 +15,12 @@ export async function addPartitions(
   count: number,
   options: { validateOnly?: boolean } = {},
 ): Promise<void> {
-  const response = await sendAtMostOnce(
-    cluster,
-    () =>
-      cluster.sendToController('CreatePartitions', {
-        ...defaultCreatePartitionsRequest(),
-        topics: [{ ...defaultCreatePartitionsRequestTopic(), name, count, assignments: null }],
-        timeoutMs: TIMEOUT_MS,
-        validateOnly: options.validateOnly === true,
-      }),
-    (response) => response.results.map((topic) => topic.errorCode),
-  )
+  const response = await sendAtMostOnce(cluster, 'CreatePartitions', {
+    topics: [{ name, count, assignments: null }],
+    validateOnly: options.validateOnly === true,
+  })
   const result = response.results.find((topic) => topic.name === name)
-  if (result === undefined) throw new InvalidResponseError(`the broker's response is missing topic ${name}`)
+  if (result === undefined) throw missingEntryError(`topic ${name}`)
   throwOnError(result.errorCode, `add partitions to topic ${name}`, result.errorMessage, {
     kind: 'topic',
     name,
@@ -40,24 +28,18 @@ export async function addPartitions(
   cluster.invalidateTopic(name)
 }
 
-/** A partition's requested or resulting log start offset. */
-interface LogStart extends TopicPartition {
-  readonly offset: number
-}
-
 /**
  * Permanently deletes the records before an offset in each partition. Returns the new log start offsets.
  * @throws KafkaError, with OFFSET_OUT_OF_RANGE if an offset is past the end, or POLICY_VIOLATION for a
  * compact-only topic
  */
-export async function deleteRecords(cluster: Cluster, targets: readonly LogStart[]): Promise<LogStart[]> {
+export async function deleteRecords(
+  cluster: Cluster,
+  targets: readonly PartitionOffset[],
+): Promise<PartitionOffset[]> {
   const topics = new Set(targets.map(({ topic }) => topic))
   return cluster.withRetries({ topics }, async () => {
-    const byNode = new Map<number, LogStart[]>()
-    for (const entry of targets) {
-      const { nodeId } = await cluster.leader(entry.topic, entry.partition)
-      byNode.set(nodeId, [...(byNode.get(nodeId) ?? []), entry])
-    }
+    const byNode = await cluster.groupByLeader(targets)
     const responses = [...byNode].map(([nodeId, entries]) => deleteRecordsOnBroker(cluster, nodeId, entries))
     return (await Promise.all(responses)).flat()
   })
@@ -66,10 +48,9 @@ export async function deleteRecords(cluster: Cluster, targets: readonly LogStart
 async function deleteRecordsOnBroker(
   cluster: Cluster,
   nodeId: number,
-  entries: readonly LogStart[],
-): Promise<LogStart[]> {
+  entries: readonly PartitionOffset[],
+): Promise<PartitionOffset[]> {
   const response = await cluster.sendToNode(nodeId, 'DeleteRecords', {
-    ...defaultDeleteRecordsRequest(),
     timeoutMs: TIMEOUT_MS,
     topics: [...groupByTopic(entries)].map(([name, list]) => ({
       name,

@@ -1,19 +1,19 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { Timer } from '../../base/environment.ts'
 import { isDecompressionError, loadCompression } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { defaultInitProducerIdRequest } from '../../protocol/generated/transactions.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import {
   ClientError,
   InvalidOperationError,
-  InvalidResponseError,
   KafkaError,
+  missingEntryError,
   throwOnError,
+  unknownPartitionMessage,
 } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import type { TopicMetadata } from './metadata-cache.ts'
 import { PartitionBatchQueue } from './partition-batch-queue.ts'
 import { partitionOfKey, StickyPartitioner } from './partitioner.ts'
 import {
@@ -26,8 +26,8 @@ import {
 import { estimateRecordBytes, type ProducerBatch, type ProducerIdentity } from './producer-batch.ts'
 import type { OutgoingRecord, ProduceReceipt } from './record.ts'
 import { backoff, DEFAULT_RETRY_POLICY } from './retry.ts'
+import type { TopicMetadata } from './topic-metadata.ts'
 import { partitionKey, type TopicPartition } from './topic-partition.ts'
-import { unknownPartitionMessage } from './unknown-partition-message.ts'
 
 /** The transaction state and hook that `TransactionalProducer` provides to its `Producer`. */
 interface ProducerTransactions {
@@ -206,11 +206,7 @@ export class Producer {
 
   #queueFor(topic: string, partition: number): PartitionBatchQueue {
     const key = partitionKey(topic, partition)
-    const existing = this.#queues.get(key)
-    if (existing !== undefined) return existing
-    const queue = new PartitionBatchQueue(topic, partition)
-    this.#queues.set(key, queue)
-    return queue
+    return getOrCreate(this.#queues, key, () => new PartitionBatchQueue(topic, partition))
   }
 
   #reserveMemory(bytes: number): Promise<void> | undefined {
@@ -265,7 +261,7 @@ export class Producer {
       this.#stickyPartitioner.onBatchClosed(queue.topic, queue.partition)
       try {
         const { nodeId } = await this.#cluster.leader(queue.topic, queue.partition)
-        byNode.set(nodeId, [...(byNode.get(nodeId) ?? []), queue])
+        getOrCreate(byNode, nodeId, () => []).push(queue)
       } catch (error) {
         this.#retryOrFail(queue, batch, asError(error))
       }
@@ -321,11 +317,7 @@ export class Producer {
     const batch = queue.first!
     const operation = `write to ${queue.topic} [${queue.partition}]`
     if (outcome === undefined) {
-      this.#retryOrFail(
-        queue,
-        batch,
-        new InvalidResponseError(`the broker's response is missing ${queue.topic} [${queue.partition}]`),
-      )
+      this.#retryOrFail(queue, batch, missingEntryError(`${queue.topic} [${queue.partition}]`))
       return
     }
     const { errorCode, errorMessage, baseOffset, appendTimeMs } = outcome
@@ -374,7 +366,6 @@ export class Producer {
     if (this.#identity === null) {
       const request = this.#cluster.withRetries({}, async () => {
         const response = await this.#cluster.sendToAny('InitProducerId', {
-          ...defaultInitProducerIdRequest(),
           transactionalId: null,
           transactionTimeoutMs: this.#options.requestTimeoutMs,
         })

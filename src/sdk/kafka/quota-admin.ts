@@ -1,4 +1,4 @@
-import { InvalidResponseError, throwOnError } from './client-error.ts'
+import { missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 
 /**
@@ -43,8 +43,7 @@ export async function alterQuotas(
   const body = { entries: [{ entity, ops }], validateOnly: options.validateOnly === true }
   await cluster.withRetries({}, async () => {
     const [result] = (await cluster.sendToController('AlterClientQuotas', body)).entries
-    if (result === undefined)
-      throw new InvalidResponseError("the broker's response is missing the result of the quota change")
+    if (result === undefined) throw missingEntryError('the result of the quota change')
     throwOnError(result.errorCode, 'change quotas', result.errorMessage)
   })
 }

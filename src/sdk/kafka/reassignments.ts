@@ -1,11 +1,7 @@
-import {
-  defaultAlterPartitionReassignmentsRequest,
-  defaultListPartitionReassignmentsRequest,
-} from '../../protocol/generated/topics.ts'
-import { ClientError, KafkaError, throwOnError } from './client-error.ts'
+import { ignoreClientError, KafkaError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import { sendAtMostOnce } from './topic-admin.ts'
-import { groupByTopic, partitionKey, type TopicPartition } from './topic-partition.ts'
+import { sendAtMostOnce } from './send-at-most-once.ts'
+import { groupByTopic, indexesByTopic, partitionKey, type TopicPartition } from './topic-partition.ts'
 
 const TIMEOUT_MS = 30_000
 
@@ -72,12 +68,7 @@ async function sendReassignments(
       replicas: replicas === null ? null : [...replicas],
     })),
   }))
-  const request = { ...defaultAlterPartitionReassignmentsRequest(), timeoutMs: TIMEOUT_MS, topics }
-  const response = await sendAtMostOnce(
-    cluster,
-    () => cluster.sendToController('AlterPartitionReassignments', request),
-    ({ errorCode }) => [errorCode],
-  )
+  const response = await sendAtMostOnce(cluster, 'AlterPartitionReassignments', { topics })
   throwOnError(response.errorCode, 'reassign partitions', response.errorMessage)
   return response.responses.flatMap(({ name: topic, partitions }) => {
     cluster.invalidateTopic(topic)
@@ -95,7 +86,7 @@ async function sendReassignments(
 
 /** Lists all partition reassignments that are in progress. */
 export function listOngoingReassignments(cluster: Cluster): Promise<OngoingReassignment[]> {
-  const request = { ...defaultListPartitionReassignmentsRequest(), timeoutMs: TIMEOUT_MS, topics: null }
+  const request = { timeoutMs: TIMEOUT_MS, topics: null }
   return cluster.withRetries({}, async () => {
     const response = await cluster.sendToController('ListPartitionReassignments', request)
     throwOnError(response.errorCode, 'list partition reassignments', response.errorMessage)
@@ -116,27 +107,19 @@ export async function fetchReassignmentProgress(
   reassignments: readonly OngoingReassignment[],
 ): Promise<number[]> {
   const sizes = new Map<number, Map<string, number>>()
-  const topics = [...groupByTopic(reassignments)].map(([topic, list]) => ({
-    topic,
-    partitions: list.map(({ partition }) => partition),
-  }))
+  const topics = indexesByTopic(reassignments)
   const fetchSizes = async (nodeId: number): Promise<void> => {
-    try {
-      const { results } = await cluster.sendToNode(nodeId, 'DescribeLogDirs', { topics })
-      const entries = results.flatMap((directory) =>
-        directory.topics.flatMap(({ name, partitions }) =>
-          partitions.map((entry) => [partitionKey(name, entry.partitionIndex), entry.partitionSize] as const),
-        ),
-      )
-      sizes.set(nodeId, new Map(entries))
-    } catch (error) {
-      if (!(error instanceof ClientError)) throw error
-    }
+    const { results } = await cluster.sendToNode(nodeId, 'DescribeLogDirs', { topics })
+    const entries = results.flatMap((directory) =>
+      directory.topics.flatMap(({ name, partitions }) =>
+        partitions.map((entry) => [partitionKey(name, entry.partitionIndex), entry.partitionSize] as const),
+      ),
+    )
+    sizes.set(nodeId, new Map(entries))
   }
   const isInMetadata = (nodeId: number): boolean => cluster.nodeIds.includes(nodeId)
-  await Promise.all(
-    [...new Set(reassignments.flatMap(({ replicas }) => replicas))].filter(isInMetadata).map(fetchSizes),
-  )
+  const nodeIds = [...new Set(reassignments.flatMap(({ replicas }) => replicas))].filter(isInMetadata)
+  await Promise.all(nodeIds.map((nodeId) => fetchSizes(nodeId).catch(ignoreClientError)))
   return reassignments.map(({ topic, partition, replicas, adding }) => {
     const bytesOn = (nodeId: number): number => sizes.get(nodeId)?.get(partitionKey(topic, partition)) ?? 0
     const totalBytes = Math.max(...replicas.filter((id) => !adding.includes(id)).map(bytesOn), 0)

@@ -2,7 +2,7 @@ import { isKafkaError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { alterConfigs, type ConfigChange } from './config-admin.ts'
 import { listOngoingReassignments } from './reassignments.ts'
-import type { TopicPartition } from './topic-partition.ts'
+import { groupByTopic, type TopicPartition } from './topic-partition.ts'
 
 const RATE_CONFIGS = ['leader.replication.throttled.rate', 'follower.replication.throttled.rate'] as const
 const LEADER_REPLICAS_CONFIG = 'leader.replication.throttled.replicas'
@@ -24,19 +24,15 @@ export async function setReplicationThrottle(
   reassignments: readonly ThrottledReassignment[],
   bytesPerSecond: number,
 ): Promise<void> {
-  const replicasByTopic = new Map<
-    string,
-    { readonly leaders: Set<string>; readonly followers: Set<string> }
-  >()
-  for (const { topic, partition, before, replicas } of reassignments) {
-    const throttled = replicasByTopic.get(topic) ?? { leaders: new Set(), followers: new Set() }
-    replicasByTopic.set(topic, throttled)
-    for (const id of before) throttled.leaders.add(`${partition}:${id}`)
-    for (const id of replicas) if (!before.includes(id)) throttled.followers.add(`${partition}:${id}`)
-  }
   const rates = new Map(RATE_CONFIGS.map((name) => [name, String(bytesPerSecond)]))
   await alterAllBrokers(cluster, rates)
-  for (const [topic, { leaders, followers }] of replicasByTopic) {
+  for (const [topic, moves] of groupByTopic(reassignments)) {
+    const leaders = new Set<string>()
+    const followers = new Set<string>()
+    for (const { partition, before, replicas } of moves) {
+      for (const id of before) leaders.add(`${partition}:${id}`)
+      for (const id of replicas) if (!before.includes(id)) followers.add(`${partition}:${id}`)
+    }
     const changes = new Map([
       [LEADER_REPLICAS_CONFIG, [...leaders].join(',')],
       [FOLLOWER_REPLICAS_CONFIG, [...followers].join(',')],

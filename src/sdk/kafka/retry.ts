@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { sleep } from '../../base/timing.ts'
+import { backoffMs, sleep } from '../../base/timing.ts'
 import { ClientError } from './client-error.ts'
 
 /** The timeout and exponential backoff for retries. */
@@ -30,7 +30,7 @@ export async function withRetries<T>(
       if (!(error instanceof ClientError) || !error.retriable || isStopped()) throw error
       const waitMs = backoff(policy, retryCount, environment.random())
       if (environment.monotonicMs() + waitMs > deadlineMs) throw error
-      await delay(environment, waitMs)
+      await sleep(environment, waitMs)
     }
   }
 }
@@ -40,11 +40,5 @@ export async function withRetries<T>(
  * `random`, in [0, 1), scales it to between 50% and 100%.
  */
 export function backoff(policy: RetryPolicy, retryCount: number, random: number): number {
-  const fullMs = Math.min(policy.backoffMsMax, policy.backoffMs * 2 ** Math.min(retryCount, 20))
-  return fullMs * (0.5 + random / 2)
-}
-
-/** Resolves after `delayMs`. */
-export function delay(environment: Environment, delayMs: number): Promise<void> {
-  return sleep(environment, delayMs)
+  return backoffMs(retryCount, policy.backoffMs, policy.backoffMsMax, random)
 }

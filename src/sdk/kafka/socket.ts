@@ -140,29 +140,19 @@ export function toConnectionError(
 ): ConnectionError {
   const { code = '' } = error
   const details = { sent, cause: error }
+  const tlsError = (reason: string, isPermanent = true) =>
+    new SecurityError(address, reason, { ...details, isPermanent })
   const tlsMessage = TLS_ERROR_MESSAGES[code]
-  if (tlsMessage !== undefined)
-    return new SecurityError(address, tlsMessage, { ...details, isPermanent: true })
+  if (tlsMessage !== undefined) return tlsError(tlsMessage)
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return new SecurityError(
-      address,
-      `the broker's certificate is for a different host (${subjectAltNames(error)})`,
-      {
-        ...details,
-        isPermanent: true,
-      },
-    )
+    return tlsError(`the broker's certificate is for a different host (${subjectAltNames(error)})`)
   if (code.startsWith('ERR_SSL_') || code.startsWith('ERR_OSSL_'))
-    return new SecurityError(address, `TLS failed: ${error.message}`, { ...details, isPermanent: true })
+    return tlsError(`TLS failed: ${error.message}`)
   // This is Node's message for a socket that closed during the TLS handshake.
   if (code === 'ECONNRESET' && error.message.includes('before secure TLS connection'))
-    return new SecurityError(
-      address,
+    return tlsError(
       'the broker closed the connection during the TLS handshake: this listener may not use TLS',
-      {
-        ...details,
-        isPermanent: false,
-      },
+      false,
     )
   return new ConnectionError(address, socketErrorMessage(error), details)
 }

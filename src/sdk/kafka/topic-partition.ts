@@ -1,3 +1,5 @@
+import { groupBy } from '../../base/collections.ts'
+
 /** One partition of one topic. */
 export interface TopicPartition {
   readonly topic: string
@@ -24,11 +26,22 @@ export function partitionKey(topic: string, partition: number): string {
  * Groups entries by topic, as most Kafka requests require. Topics keep the order of their first appearance.
  */
 export function groupByTopic<T extends TopicPartition>(entries: Iterable<T>): Map<string, T[]> {
-  const topics = new Map<string, T[]>()
-  for (const entry of entries) {
-    const list = topics.get(entry.topic)
-    if (list === undefined) topics.set(entry.topic, [entry])
-    else list.push(entry)
-  }
-  return topics
+  return groupBy(entries, ({ topic }) => topic)
+}
+
+/** Converts partitions to one entry per topic with its partition indexes. The inverse of `flattenTopics`. */
+export function indexesByTopic(entries: Iterable<TopicPartition>): { topic: string; partitions: number[] }[] {
+  return Array.from(groupByTopic(entries), ([topic, list]) => ({
+    topic,
+    partitions: list.map(({ partition }) => partition),
+  }))
+}
+
+export function flattenTopics(topics: readonly { topic: string; partitions: number[] }[]): TopicPartition[] {
+  return topics.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
+}
+
+/** An offset in one partition. */
+export interface PartitionOffset extends TopicPartition {
+  readonly offset: number
 }

@@ -1,15 +1,8 @@
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import {
-  defaultDescribeProducersRequest,
-  defaultDescribeTransactionsRequest,
-  defaultInitProducerIdRequest,
-  defaultListTransactionsRequest,
-  defaultWriteTxnMarkersRequest,
-} from '../../protocol/generated/transactions.ts'
-import { InvalidOperationError, InvalidResponseError, KafkaError, throwOnError } from './client-error.ts'
+import { InvalidOperationError, missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
+import type { ProducerIdentity } from './producer-batch.ts'
 import { findTopic } from './topic-admin.ts'
-import type { TopicPartition } from './topic-partition.ts'
+import { flattenTopics, type TopicPartition } from './topic-partition.ts'
 
 /** An entry of a ListTransactions response, with the broker ID of its coordinator. */
 interface TransactionListing {
@@ -50,7 +43,6 @@ export async function listTransactions(
             `broker ${coordinatorId} is too old to filter transactions by duration`,
           )
         const response = await connection.request('ListTransactions', {
-          ...defaultListTransactionsRequest(),
           stateFilters: [...(filter.states ?? [])],
           durationFilter: filter.openLongerThanMs ?? -1,
         })
@@ -83,12 +75,10 @@ export async function describeTransaction(
   return cluster.withRetries({ transactionalId }, async () => {
     const coordinatorId = await cluster.transactionCoordinator(transactionalId)
     const response = await cluster.sendToNode(coordinatorId, 'DescribeTransactions', {
-      ...defaultDescribeTransactionsRequest(),
       transactionalIds: [transactionalId],
     })
     const found = response.transactionStates.find((entry) => entry.transactionalId === transactionalId)
-    if (found === undefined)
-      throw new InvalidResponseError(`the broker's response is missing transactional id ${transactionalId}`)
+    if (found === undefined) throw missingEntryError(`transactional id ${transactionalId}`)
     throwOnError(found.errorCode, `describe transaction ${transactionalId}`, null, {
       kind: 'transaction',
       name: transactionalId,
@@ -101,9 +91,7 @@ export async function describeTransaction(
       state: found.transactionState,
       timeoutMs: found.transactionTimeoutMs,
       startMs: found.transactionStartTimeMs < 0 ? null : found.transactionStartTimeMs,
-      partitions: found.topics.flatMap(({ topic, partitions }) =>
-        partitions.map((partition) => ({ topic, partition })),
-      ),
+      partitions: flattenTopics(found.topics),
     }
   })
 }
@@ -113,13 +101,21 @@ export async function describeTransaction(
  * fenceProducers). Creates the ID if it does not exist.
  */
 export async function fenceProducer(cluster: Cluster, transactionalId: string): Promise<void> {
-  await cluster.withRetries({ transactionalId }, async () => {
-    const response = await cluster.sendToNode(
-      await cluster.transactionCoordinator(transactionalId),
-      'InitProducerId',
-      { ...defaultInitProducerIdRequest(), transactionalId, transactionTimeoutMs: FENCING_TIMEOUT_MS },
-    )
-    throwOnError(response.errorCode, `fence the producer of transaction ${transactionalId}`)
+  await initTransactionalId(cluster, transactionalId, FENCING_TIMEOUT_MS, 'fence the producer of transaction')
+}
+
+/** Gets the next producer epoch of a transactional ID. `operation` precedes the ID in an error message. */
+export function initTransactionalId(
+  cluster: Cluster,
+  transactionalId: string,
+  transactionTimeoutMs: number,
+  operation: string,
+): Promise<ProducerIdentity> {
+  return cluster.withRetries({ transactionalId }, async () => {
+    const request = { transactionalId, transactionTimeoutMs }
+    const response = await cluster.sendToCoordinator({ transactionalId }, 'InitProducerId', request)
+    throwOnError(response.errorCode, `${operation} ${transactionalId}`)
+    return { producerId: response.producerId, producerEpoch: response.producerEpoch }
   })
 }
 
@@ -149,12 +145,10 @@ export async function describeProducers(
   return cluster.withRetries({ topics: [topic] }, async () => {
     const { nodeId } = await cluster.leader(topic, partition)
     const response = await cluster.sendToNode(nodeId, 'DescribeProducers', {
-      ...defaultDescribeProducersRequest(),
       topics: [{ name: topic, partitionIndexes: [partition] }],
     })
     const found = response.topics.find(({ name }) => name === topic)?.partitions[0]
-    if (found === undefined)
-      throw new InvalidResponseError(`the broker's response is missing ${topic} [${partition}]`)
+    if (found === undefined) throw missingEntryError(`${topic} [${partition}]`)
     throwOnError(found.errorCode, `list the producers of ${topic} [${partition}]`, found.errorMessage)
     return found.activeProducers.map((producer) => ({
       producerId: producer.producerId,
@@ -187,7 +181,6 @@ export async function abortHangingTransaction(
   const { nodeId } = await cluster.leader(topic, partition)
   const { producerId, producerEpoch, coordinatorEpoch } = producer
   const response = await cluster.sendToNode(nodeId, 'WriteTxnMarkers', {
-    ...defaultWriteTxnMarkersRequest(),
     markers: [
       {
         producerId,
@@ -200,11 +193,7 @@ export async function abortHangingTransaction(
     ],
   })
   const result = response.markers[0]?.topics[0]?.partitions[0]
-  if (result === undefined)
-    throw new InvalidResponseError(`the broker's response is missing ${topic} [${partition}]`)
-  if (result.errorCode === ERROR_CODES.NONE) return producer
-  throw new KafkaError(
-    result.errorCode,
-    `abort the transaction at offset ${startOffset} of ${topic} [${partition}]`,
-  )
+  if (result === undefined) throw missingEntryError(`${topic} [${partition}]`)
+  throwOnError(result.errorCode, `abort the transaction at offset ${startOffset} of ${topic} [${partition}]`)
+  return producer
 }

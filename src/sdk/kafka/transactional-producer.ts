@@ -1,19 +1,12 @@
-import {
-  defaultAddOffsetsToTxnRequest,
-  defaultAddPartitionsToTxnRequest,
-  defaultEndTxnRequest,
-  defaultInitProducerIdRequest,
-  defaultTxnOffsetCommitRequest,
-  defaultTxnOffsetCommitRequestTopic,
-  defaultTxnOffsetCommitRequestTopicPartition,
-} from '../../protocol/generated/transactions.ts'
 import { throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import type { CommittedOffset } from './committed-offsets.ts'
+import { type CommittedOffset, checkCommitResponse, toCommitTopics } from './committed-offsets.ts'
+import type { RequestFields } from './connection.ts'
 import { Producer } from './producer.ts'
 import type { ProducerIdentity } from './producer-batch.ts'
 import type { OutgoingRecord, ProduceReceipt } from './record.ts'
-import { groupByTopic, partitionKey, type TopicPartition } from './topic-partition.ts'
+import { indexesByTopic, partitionKey, type TopicPartition } from './topic-partition.ts'
+import { initTransactionalId } from './transaction-admin.ts'
 
 /**
  * The last API versions in which the producer adds partitions and offsets to a transaction explicitly (before
@@ -62,13 +55,12 @@ export class TransactionalProducer {
     transactionalId: string,
     timeoutMs: number,
   ): Promise<TransactionalProducer> {
-    const identity = await cluster.withRetries({ transactionalId }, async () => {
-      const coordinator = await cluster.transactionCoordinator(transactionalId)
-      const request = { ...defaultInitProducerIdRequest(), transactionalId, transactionTimeoutMs: timeoutMs }
-      const response = await cluster.sendToNode(coordinator, 'InitProducerId', request)
-      throwOnError(response.errorCode, `initialize transactional id ${transactionalId}`)
-      return { producerId: response.producerId, producerEpoch: response.producerEpoch }
-    })
+    const identity = await initTransactionalId(
+      cluster,
+      transactionalId,
+      timeoutMs,
+      'initialize transactional id',
+    )
     return new TransactionalProducer(cluster, transactionalId, identity, timeoutMs)
   }
 
@@ -83,7 +75,7 @@ export class TransactionalProducer {
    */
   async commit(groupId: string, offsets: readonly CommittedOffset[]): Promise<void> {
     await this.#producer.flush()
-    await this.#sendToCoordinator('AddOffsetsToTxn', { ...defaultAddOffsetsToTxnRequest(), groupId })
+    await this.#sendToCoordinator('AddOffsetsToTxn', { groupId })
     await this.#sendOffsets(groupId, offsets)
     await this.#endTransaction(true)
   }
@@ -108,16 +100,12 @@ export class TransactionalProducer {
     )
     if (added.length === 0) return
     const transactionalId = this.#transactionalId
-    const topics = [...groupByTopic(added)].map(([name, list]) => ({
-      name,
-      partitions: list.map(({ partition }) => partition),
-    }))
+    const topics = indexesByTopic(added).map(({ topic, partitions }) => ({ name: topic, partitions }))
     await this.#cluster.withRetries({ transactionalId }, async () => {
-      const response = await this.#cluster.sendToNode(
-        await this.#cluster.transactionCoordinator(transactionalId),
+      const response = await this.#cluster.sendToCoordinator(
+        { transactionalId },
         'AddPartitionsToTxn',
         {
-          ...defaultAddPartitionsToTxnRequest(),
           v3AndBelowTransactionalId: transactionalId,
           v3AndBelowProducerId: this.#identity.producerId,
           v3AndBelowProducerEpoch: this.#identity.producerEpoch,
@@ -134,48 +122,29 @@ export class TransactionalProducer {
 
   async #sendOffsets(groupId: string, offsets: readonly CommittedOffset[]): Promise<void> {
     const request = {
-      ...defaultTxnOffsetCommitRequest(),
       ...this.#identity,
       transactionalId: this.#transactionalId,
       groupId,
-      topics: [...groupByTopic(offsets)].map(([name, list]) => ({
-        ...defaultTxnOffsetCommitRequestTopic(),
-        name,
-        partitions: list.map(({ partition, offset, metadata }) => ({
-          ...defaultTxnOffsetCommitRequestTopicPartition(),
-          partitionIndex: partition,
-          committedOffset: offset,
-          committedMetadata: metadata,
-        })),
-      })),
+      topics: toCommitTopics(offsets),
     }
+    const options = { versionMax: VERSION_MAX.TxnOffsetCommit }
     await this.#cluster.withRetries({ groupId }, async () => {
-      const coordinator = await this.#cluster.coordinator(groupId)
-      const response = await this.#cluster.sendToNode(coordinator, 'TxnOffsetCommit', request, {
-        versionMax: VERSION_MAX.TxnOffsetCommit,
-      })
-      for (const { name, partitions } of response.topics)
-        for (const { partitionIndex, errorCode } of partitions)
-          throwOnError(errorCode, `commit the offset of group ${groupId} in ${name} [${partitionIndex}]`)
+      const response = await this.#cluster.sendToCoordinator({ groupId }, 'TxnOffsetCommit', request, options)
+      checkCommitResponse(groupId, response)
     })
   }
 
   async #endTransaction(committed: boolean): Promise<void> {
-    await this.#sendToCoordinator('EndTxn', { ...defaultEndTxnRequest(), committed })
+    await this.#sendToCoordinator('EndTxn', { committed })
     this.#partitions.clear()
   }
 
   /** Sends a request to the transaction coordinator, with retries. */
-  #sendToCoordinator(
-    ...[api, body]:
-      | [api: 'AddOffsetsToTxn', body: ReturnType<typeof defaultAddOffsetsToTxnRequest>]
-      | [api: 'EndTxn', body: ReturnType<typeof defaultEndTxnRequest>]
-  ): Promise<void> {
+  #sendToCoordinator(api: 'AddOffsetsToTxn' | 'EndTxn', body: RequestFields<typeof api>): Promise<void> {
     const transactionalId = this.#transactionalId
     const request = { ...body, ...this.#identity, transactionalId }
     return this.#cluster.withRetries({ transactionalId }, async () => {
-      const coordinator = await this.#cluster.transactionCoordinator(transactionalId)
-      const response = await this.#cluster.sendToNode(coordinator, api, request, {
+      const response = await this.#cluster.sendToCoordinator({ transactionalId }, api, request, {
         versionMax: VERSION_MAX[api],
       })
       throwOnError(response.errorCode, `${api === 'EndTxn' ? 'end' : 'continue'} a transaction`)

@@ -1,10 +1,11 @@
+import type { AlterUserScramCredentialsRequestUpsertion } from '../../protocol/generated/index.ts'
 import {
   SCRAM_ITERATIONS_MIN,
   SCRAM_MECHANISMS,
   type ScramMechanism,
   saltPassword,
 } from '../../protocol/scram/keys.ts'
-import { InvalidResponseError, throwOnError } from './client-error.ts'
+import { missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 
 /** A SCRAM user, with the hash iteration count for each mechanism that has a credential. */
@@ -47,8 +48,7 @@ export async function describeUserMechanisms(
   user: string,
 ): Promise<readonly ScramMechanism[]> {
   const [described] = await describeUsers(cluster, [user])
-  if (described === undefined)
-    throw new InvalidResponseError("the broker's response is missing the requested user")
+  if (described === undefined) throw missingEntryError('the requested user')
   return [...described.iterations.keys()]
 }
 
@@ -92,11 +92,7 @@ async function alterCredential(
   name: string,
   mechanism: ScramMechanism,
   operation: string,
-  upsertion: {
-    readonly iterations: number
-    readonly salt: Buffer
-    readonly saltedPassword: Buffer
-  } | null,
+  upsertion: Omit<AlterUserScramCredentialsRequestUpsertion, 'name' | 'mechanism'> | null,
 ): Promise<void> {
   const credential = { name, mechanism: SCRAM_MECHANISMS.indexOf(mechanism) + 1 }
   const body = {
@@ -105,8 +101,7 @@ async function alterCredential(
   }
   await cluster.withRetries({}, async () => {
     const [result] = (await cluster.sendToController('AlterUserScramCredentials', body)).results
-    if (result === undefined)
-      throw new InvalidResponseError("the broker's response is missing the requested user")
+    if (result === undefined) throw missingEntryError('the requested user')
     throwOnError(result.errorCode, operation, result.errorMessage, { kind: 'user', name })
   })
 }

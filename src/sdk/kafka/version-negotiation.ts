@@ -17,7 +17,7 @@ export async function openNegotiated(
   options: ConnectionOptions,
   login: ClientAuthenticator | null = null,
 ): Promise<Connection> {
-  const connection = await openWithVersions(options)
+  const connection = await openWithVersions(options, API_TABLE.ApiVersions.versionMax)
   try {
     await login?.authenticate(connection)
     return connection
@@ -32,20 +32,15 @@ export async function openNegotiated(
  * broker responds in version 0 with the range that it supports (KIP-511). If it disconnects instead, the
  * client reconnects and uses version 0.
  */
-async function openWithVersions(options: ConnectionOptions): Promise<Connection> {
+async function openWithVersions(options: ConnectionOptions, version: number): Promise<Connection> {
   const connection = await Connection.open(options)
   try {
-    await negotiate(connection, API_TABLE.ApiVersions.versionMax)
+    await negotiate(connection, version)
     return connection
   } catch (error) {
     connection.close()
-    if (!(error instanceof ConnectionError)) throw error
-    const fallback = await Connection.open(options)
-    await negotiate(fallback, 0).catch((failure: unknown) => {
-      fallback.close()
-      throw failure
-    })
-    return fallback
+    if (version === 0 || !(error instanceof ConnectionError)) throw error
+    return openWithVersions(options, 0)
   }
 }
 

@@ -3,6 +3,9 @@ import { PatternAcls, principalOfUser, WILDCARD_PRINCIPAL } from './pattern-acls
 import { extendPrefixHash, PrefixTable } from './prefix-table.ts'
 import { ACL_ALLOWED, ACL_DENIED, ACL_NONE, type AclGrant } from './principal-acls.ts'
 
+/** A user's role principals, such as `Role:writer`, or null if the user has none. */
+type Roles = readonly string[] | null
+
 /** The ACLs of one resource type, indexed by resource name and by principal. */
 export class AclIndex {
   readonly #literals = new Map<string, PatternAcls>()
@@ -35,13 +38,7 @@ export class AclIndex {
    * Evaluates all ACLs that apply to a resource, and returns their combined `ACL_*` result flags. Stops at
    * the first deny.
    */
-  evaluate(
-    name: string,
-    user: string,
-    roles: readonly string[] | null,
-    host: string,
-    operationBit: number,
-  ): number {
+  evaluate(name: string, user: string, roles: Roles, host: string, operationBit: number): number {
     const result = this.evaluateExact(name, user, roles, host, operationBit)
     return (result & ACL_DENIED) !== 0
       ? result
@@ -49,13 +46,7 @@ export class AclIndex {
   }
 
   /** Evaluates only the ACLs with exactly this resource name, and returns their `ACL_*` result flags. */
-  evaluateExact(
-    name: string,
-    user: string,
-    roles: readonly string[] | null,
-    host: string,
-    operationBit: number,
-  ): number {
+  evaluateExact(name: string, user: string, roles: Roles, host: string, operationBit: number): number {
     const acls = name === ACL_WILDCARD ? undefined : this.#literals.get(name)
     return acls === undefined ? ACL_NONE : acls.evaluate(user, roles, host, operationBit)
   }
@@ -67,7 +58,7 @@ export class AclIndex {
   #evaluateWildcardAndPrefixes(
     name: string,
     user: string,
-    roles: readonly string[] | null,
+    roles: Roles,
     host: string,
     operationBit: number,
   ): number {
@@ -90,7 +81,7 @@ export class AclIndex {
    */
   allowsAny(
     user: string,
-    roles: readonly string[] | null,
+    roles: Roles,
     host: string,
     operationBit: number,
     isAllowedIfNoAcl: boolean,

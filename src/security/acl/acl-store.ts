@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { PageCollector } from '../../base/page-collector.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -79,9 +80,7 @@ export class AclStore {
     const fieldsByEntry = new Map<string, Map<string, string | null>>()
     const names = acls.map((acl) => {
       const name = aclEntryName(acl)
-      const fields = fieldsByEntry.get(name) ?? new Map()
-      fieldsByEntry.set(name, fields)
-      fields.set(aclFieldName(acl), isAdd ? '' : null)
+      getOrCreate(fieldsByEntry, name, () => new Map()).set(aclFieldName(acl), isAdd ? '' : null)
       return name
     })
     const changes = Array.from(fieldsByEntry, ([name, fields]) => ({
@@ -112,13 +111,8 @@ export class AclStore {
   }
 
   /** Returns the entries to scan: at most one if the filter identifies an entry exactly, otherwise all. */
-  #candidates({
-    types,
-    pattern,
-    name,
-    principal,
-    host,
-  }: AclBindingFilter): Iterable<[string, SecurityEntry]> {
+  #candidates(filter: AclBindingFilter): Iterable<[string, SecurityEntry]> {
+    const { types, pattern, name, principal, host } = filter
     const entries = this.#store.entries('rules')
     const [type, ...otherTypes] = types
     if (type === undefined) return []

@@ -2,7 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import { PageCollector, type PageRequest } from '../../base/page-collector.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
-import type { SecurityStore } from '../security-store.ts'
+import { changeEntry, type SecurityStore } from '../security-store.ts'
 import type { AclStore } from './acl-store.ts'
 import {
   memberEntryName,
@@ -64,18 +64,12 @@ export class RoleStore {
     // An earlier role of this name may have been granted to a user while it was being deleted.
     const revokeError = await this.#revokeFromAll(role)
     if (revokeError !== null) return revokeError
-    const [error = null] = await this.#store.change([
-      { table: 'role', name: roleEntryName(role), fields: [[EXISTS_FIELD, '']] },
-    ])
-    return error
+    return this.#setField(roleEntryName(role), EXISTS_FIELD, '')
   }
 
   /** Grants a role to a user or revokes it. Resolves to null on success, or to an error message. */
   async setMembership(role: string, user: string, isMember: boolean): Promise<string | null> {
-    const [error = null] = await this.#store.change([
-      { table: 'role', name: memberEntryName(user), fields: [[role, isMember ? '' : null]] },
-    ])
-    return error
+    return this.#setField(memberEntryName(user), role, isMember ? '' : null)
   }
 
   /**
@@ -88,10 +82,11 @@ export class RoleStore {
     const aclErrors = await this.#acls.change(acls ?? [], false)
     const error = [revokeError, ...aclErrors].find((result) => result !== null)
     if (error !== undefined) return error
-    const [deleteError = null] = await this.#store.change([
-      { table: 'role', name: roleEntryName(role), fields: [[EXISTS_FIELD, null]] },
-    ])
-    return deleteError
+    return this.#setField(roleEntryName(role), EXISTS_FIELD, null)
+  }
+
+  #setField(name: string, field: string, value: string | null): Promise<string | null> {
+    return changeEntry(this.#store, { table: 'role', name, fields: [[field, value]] })
   }
 
   /** Revokes a role from all of its members. Resolves to null on success, or to an error message. */

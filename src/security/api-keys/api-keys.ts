@@ -4,7 +4,7 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Principal } from '../model/access-control.ts'
 import type { ScopeRule } from '../model/owner.ts'
 import { inheritedLimits, isWithinOwnerLimits } from '../owned-credentials.ts'
-import type { SecurityEntry, SecurityStore } from '../security-store.ts'
+import { entryRemovals, type SecurityEntry, type SecurityStore } from '../security-store.ts'
 import { createApiKeyScope } from './key-scope.ts'
 
 /** The prefix of every API key, which lets secret scanners recognize leaked keys. */
@@ -48,7 +48,7 @@ export class ApiKeys {
     // Revoke a deleted user's keys. Otherwise they would be valid for a later user with the same name.
     store.subscribe((table, name) => {
       if (table === 'user' && !store.entries('user').has(name))
-        void this.#revokeMatching((key) => key.owner === name)
+        void this.#revokeMatching((entry) => entry.get('owner') === name)
     })
   }
 
@@ -116,7 +116,7 @@ export class ApiKeys {
     const errors = await this.#creationQueue.run(async () => {
       const hasCapacity = (): boolean => isWithinOwnerLimits(this.#store.entries(TABLE), owner, change)
       if (!hasCapacity())
-        await this.#revokeMatching((existing) => existing.owner === owner && isExpired(existing, createdMs))
+        await this.#revokeMatching((entry) => entry.get('owner') === owner && isExpired(entry, createdMs))
       return hasCapacity() ? this.#store.change([change]) : null
     })
     if (errors === null) return null
@@ -126,33 +126,19 @@ export class ApiKeys {
 
   /** Revokes a key on all brokers. Resolves to null on success, or to an error message. */
   revoke(id: string): Promise<string | null> {
-    return this.#revokeMatching((key) => key.id === id)
+    return this.#revokeMatching((_entry, hash) => idOf(hash) === id)
   }
 
   /** Returns the stored entry for a key hash, or null if the key is unknown or expired. */
   #validEntry(hash: string): SecurityEntry | null {
     const entry = this.#store.entries(TABLE).get(hash)
-    if (entry === undefined) return null
-    const expiresMs = expiryOf(entry)
-    return expiresMs !== null && expiresMs <= this.#environment.wallMs() ? null : entry
+    return entry === undefined || isExpired(entry, this.#environment.wallMs()) ? null : entry
   }
 
-  async #revokeMatching(matches: (key: ApiKey) => boolean): Promise<string | null> {
-    const ids = new Set(
-      this.list()
-        .filter(matches)
-        .map(({ id }) => id),
-    )
-    if (ids.size === 0) return null
-    const entries = [...this.#store.entries(TABLE)].filter(([hash]) => ids.has(idOf(hash)))
-    const errors = await this.#store.change(
-      entries.map(([name, entry]) => ({
-        table: TABLE,
-        name,
-        fields: [...entry.keys()].map((field) => [field, null]),
-      })),
-    )
-    return errors.find((error) => error !== null) ?? null
+  async #revokeMatching(matches: (entry: SecurityEntry, hash: string) => boolean): Promise<string | null> {
+    const removals = entryRemovals(this.#store, TABLE, matches)
+    if (removals.length === 0) return null
+    return (await this.#store.change(removals)).find((error) => error !== null) ?? null
   }
 }
 
@@ -165,8 +151,8 @@ function attributesOf(entry: SecurityEntry): ApiKeyAttributes {
   }
 }
 
-function isExpired({ expiresMs }: ApiKey, nowMs: number): boolean {
-  return expiresMs !== null && expiresMs <= nowMs
+function isExpired(entry: SecurityEntry, nowMs: number): boolean {
+  return (expiryOf(entry) ?? Number.POSITIVE_INFINITY) <= nowMs
 }
 
 function expiryOf(entry: SecurityEntry): number | null {

@@ -1,3 +1,5 @@
+import { getOrCreate } from '../../base/collections.ts'
+
 /** Counts authentication and authorization results since broker startup, for metrics. */
 export class AccessCounters {
   allowed = 0
@@ -8,11 +10,7 @@ export class AccessCounters {
   readonly logins = new Map<string, { accepted: number; rejected: number }>()
 
   countLogin(mechanism: string, isAccepted: boolean): void {
-    let counts = this.logins.get(mechanism)
-    if (counts === undefined) {
-      counts = { accepted: 0, rejected: 0 }
-      this.logins.set(mechanism, counts)
-    }
+    const counts = getOrCreate(this.logins, mechanism, () => ({ accepted: 0, rejected: 0 }))
     if (isAccepted) counts.accepted++
     else counts.rejected++
   }

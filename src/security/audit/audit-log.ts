@@ -1,5 +1,6 @@
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { withTimeout } from '../../base/timing.ts'
 import { BROKER_PRINCIPAL, type Operation, type ResourceType } from '../model/access-control.ts'
 import type { AccessCounters } from './access-counters.ts'
 import {
@@ -169,13 +170,7 @@ export class AuditLog {
     this.#flushRepeatCounts()
     this.#isClosed = true
     this.#flushTimer?.cancel()
-    const { environment } = this.#options
-    let timer: Timer | null = null
-    const timeout = new Promise<void>((resolve) => {
-      timer = environment.setTimer(CLOSE_MS_MAX, resolve)
-    })
-    await Promise.race([timeout, this.#writeAll()])
-    timer!.cancel()
+    await withTimeout(this.#options.environment, CLOSE_MS_MAX, this.#writeAll(), undefined)
   }
 
   get #hasPending(): boolean {

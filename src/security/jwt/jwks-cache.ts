@@ -1,6 +1,7 @@
 import type { CompactJWSHeaderParameters, CryptoKey, FlattenedJWSInput, LocalJWKSet } from 'jose'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { backoffMs } from '../../base/timing.ts'
 import type { JwksSource } from './jwks-source.ts'
 
 /** The JWKS refresh and retry intervals, from Kafka's `sasl.oauthbearer.jwks.endpoint.*` configs. */
@@ -83,7 +84,7 @@ export class JwksCache {
       this.#failures = 0
       this.#nextRefreshMs = this.#environment.monotonicMs() + refreshMs
     } catch (error) {
-      const waitMs = Math.min(retryMsMax, retryMs * 2 ** this.#failures++)
+      const waitMs = backoffMs(this.#failures++, retryMs, retryMsMax)
       this.#nextRefreshMs = this.#environment.monotonicMs() + waitMs
       this.#logger.warn("failed to load the identity provider's signing keys (JWKS)", {
         reason: error instanceof Error ? error.message : String(error),

@@ -1,6 +1,11 @@
 import type { JwtValidator } from '../jwt/jwt-validator.ts'
-import type { SaslExchange, SaslMechanism, SaslStep } from './mechanism.ts'
-import { invalidCredentials, saslRejection } from './rejections.ts'
+import {
+  invalidCredentials,
+  type SaslExchange,
+  type SaslMechanism,
+  type SaslStep,
+  saslRejection,
+} from './mechanism.ts'
 
 /** The parsed initial client response of SASL/OAUTHBEARER. */
 interface TokenMessage {

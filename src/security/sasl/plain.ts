@@ -1,5 +1,12 @@
-import type { SaslClientInfo, SaslExchange, SaslMechanism, SaslSession, SaslStep } from './mechanism.ts'
-import { AUTHORIZATION_ID_MISMATCH, saslRejection } from './rejections.ts'
+import {
+  AUTHORIZATION_ID_MISMATCH,
+  type SaslClientInfo,
+  type SaslExchange,
+  type SaslMechanism,
+  type SaslSession,
+  type SaslStep,
+  saslRejection,
+} from './mechanism.ts'
 
 /** Verifies plaintext passwords and creates sessions for the authenticated users. */
 export interface PasswordAuthenticator {

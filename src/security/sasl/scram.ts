@@ -10,24 +10,18 @@ import {
   parseClientFinal,
   parseClientFirst,
 } from '../../protocol/scram/messages.ts'
-import type { SaslExchange, SaslMechanism, SaslSession, SaslStep } from './mechanism.ts'
-import { AUTHORIZATION_ID_MISMATCH, invalidCredentials } from './rejections.ts'
+import type { UserAccounts } from '../users/user-accounts.ts'
+import {
+  AUTHORIZATION_ID_MISMATCH,
+  invalidCredentials,
+  type SaslExchange,
+  type SaslMechanism,
+  type SaslSession,
+  type SaslStep,
+} from './mechanism.ts'
 
 /** Provides the stored SCRAM credentials of users. */
-interface ScramUsers {
-  /**
-   * Creates the session for a client that has just proved that it knows the user's password for this
-   * mechanism.
-   */
-  scramSession(user: string, mechanism: ScramMechanism): SaslSession
-  /**
-   * Returns the user's SCRAM keys. For an unknown user, returns deterministic fake keys that match no
-   * password.
-   */
-  keysOrDecoy(user: string, mechanism: ScramMechanism): ScramKeys
-  /** Returns whether these are still the user's SCRAM keys. */
-  isCurrent(user: string, mechanism: ScramMechanism, keys: ScramKeys): boolean
-}
+type ScramUsers = Pick<UserAccounts, 'scramSession' | 'keysOrDecoy' | 'isCurrent'>
 
 /** The data needed to authenticate a client with a delegation token (KIP-48). */
 export interface TokenCredential {

@@ -10,10 +10,11 @@ import {
   type TLSSocket,
 } from 'node:tls'
 import type { CertificateWithKey, MutualEncryption, TlsClient } from '../../base/encryption.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { distinguishedNameOf, PrincipalMapper } from './principal-mapper.ts'
 import { TlsError, type TlsOptions } from './tls-options.ts'
 import { loadTlsStores, type TlsStores } from './tls-stores.ts'
@@ -88,7 +89,7 @@ export class TlsTerminator implements MutualEncryption {
   #closingSocket: Socket | null = null
   #stores: TlsStores
   #outboundContext: SecureContext | null = null
-  #timer: Timer | null = null
+  readonly #reloads: PeriodicTask
   /** The last reload error that was logged, used to suppress duplicates. */
   #lastReloadError = ''
   #lastExpiryWarningMs = Number.NEGATIVE_INFINITY
@@ -114,7 +115,9 @@ export class TlsTerminator implements MutualEncryption {
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) =>
       this.#onHandshakeError(error, socket),
     )
-    this.#scheduleReload()
+    // The task does not wait for the reload, so that one hung read does not end the polling.
+    const poll = () => void this.reload().then(() => this.#warnIfExpiring())
+    this.#reloads = new PeriodicTask(options.environment, RELOAD_INTERVAL_MS, poll).start()
   }
 
   /**
@@ -214,7 +217,7 @@ export class TlsTerminator implements MutualEncryption {
   }
 
   close(): void {
-    this.#timer?.cancel()
+    this.#reloads.close()
     for (const { accepted } of this.#handshakes.values()) accepted.destroy()
   }
 
@@ -224,13 +227,6 @@ export class TlsTerminator implements MutualEncryption {
     // Delete the entry now, because more connections can arrive before 'close' fires.
     this.#handshakes.delete(address)
     accepted.destroy()
-  }
-
-  #scheduleReload(): void {
-    this.#timer = this.#options.environment.setTimer(RELOAD_INTERVAL_MS, () => {
-      this.#scheduleReload()
-      void this.reload().then(() => this.#warnIfExpiring())
-    })
   }
 
   #certificateFields(): { readonly subject?: string; readonly expires?: string } {

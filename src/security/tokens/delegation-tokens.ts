@@ -1,6 +1,7 @@
 import { createHash, createHmac } from 'node:crypto'
-import { type Environment, expiryMs, type Timer } from '../../base/environment.ts'
+import { type Environment, expiryMs } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import {
   deriveScramKeys,
@@ -12,7 +13,12 @@ import {
 import type { Principal } from '../model/access-control.ts'
 import { inheritedLimits, isWithinOwnerLimits } from '../owned-credentials.ts'
 import type { TokenCredential } from '../sasl/scram.ts'
-import type { SecurityEntry, SecurityEntryChange, SecurityStore } from '../security-store.ts'
+import {
+  entryRemovals,
+  type SecurityEntry,
+  type SecurityEntryChange,
+  type SecurityStore,
+} from '../security-store.ts'
 import { decodeScramKeys } from '../users/scram-keys-codec.ts'
 import {
   type DelegationToken,
@@ -37,10 +43,7 @@ interface TokenSettings {
 }
 
 /** The parameters for creating a delegation token. */
-interface CreateTokenRequest {
-  readonly owner: string
-  readonly requester: string
-  readonly renewers: readonly string[]
+interface CreateTokenRequest extends Pick<DelegationToken, 'owner' | 'requester' | 'renewers'> {
   /** The requested maximum lifetime. Zero or less selects the configured maximum. */
   readonly lifetimeMs: number
 }
@@ -79,7 +82,7 @@ export class DelegationTokens {
    * must not exceed the per-user limit.
    */
   readonly #creationQueue = new SerialQueue()
-  #sweepTimer: Timer
+  readonly #sweep: PeriodicTask
 
   constructor(store: SecurityStore, settings: TokenSettings, environment: Environment) {
     this.#store = store
@@ -93,11 +96,14 @@ export class DelegationTokens {
       else if (table === 'user' && !store.entries('user').has(name))
         this.#removeMatching((entry) => entry.get('owner') === name)
     })
-    this.#sweepTimer = this.#scheduleSweep()
+    this.#sweep = new PeriodicTask(environment, settings.sweepIntervalMs, () => {
+      const cutoffMs = expiryMs(environment) - EXPIRED_RETENTION_MS
+      this.#removeMatching((entry) => expiresMsOf(entry) < cutoffMs)
+    }).start()
   }
 
   close(): void {
-    this.#sweepTimer.cancel()
+    this.#sweep.close()
   }
 
   /** Yields all stored tokens, including expired tokens that have not been removed yet. */
@@ -207,12 +213,8 @@ export class DelegationTokens {
   async #deriveKeys(id: string, mechanism: ScramMechanism): Promise<ScramKeys> {
     const salt = this.#environment.randomBytes(SALT_BYTES)
     const password = this.hmacOf(id).toString('base64')
-    return deriveScramKeys(
-      mechanism,
-      await saltPassword(mechanism, password, salt, SCRAM_ITERATIONS_MIN),
-      salt,
-      SCRAM_ITERATIONS_MIN,
-    )
+    const salted = await saltPassword(mechanism, password, salt, SCRAM_ITERATIONS_MIN)
+    return deriveScramKeys(mechanism, salted, salt, SCRAM_ITERATIONS_MIN)
   }
 
   #updateIndex(id: string): void {
@@ -221,20 +223,12 @@ export class DelegationTokens {
     else this.#idsByHmacHash.delete(hash)
   }
 
-  #scheduleSweep(): Timer {
-    return this.#environment.setTimer(this.#settings.sweepIntervalMs, () => {
-      this.#sweepTimer = this.#scheduleSweep()
-      const cutoffMs = expiryMs(this.#environment) - EXPIRED_RETENTION_MS
-      this.#removeMatching((entry) => expiresMsOf(entry) < cutoffMs)
-    })
-  }
-
   /**
    * Deletes the matching tokens in the background. Every broker does this; repeated deletions have no effect.
    */
   #removeMatching(matches: (entry: SecurityEntry) => boolean): void {
-    const matching = [...this.#store.entries('delegation-token')].filter(([, entry]) => matches(entry))
-    if (matching.length > 0) void this.#store.change(matching.map(([id, entry]) => tokenRemoval(id, entry)))
+    const removals = entryRemovals(this.#store, 'delegation-token', matches)
+    if (removals.length > 0) void this.#store.change(removals)
   }
 }
 

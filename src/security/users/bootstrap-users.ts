@@ -1,6 +1,5 @@
 import { isScramMechanism, type ScramKeys, type ScramMechanism } from '../../protocol/scram/keys.ts'
-import type { SecurityStore } from '../security-store.ts'
-import { syncSecurityStore } from '../sync-security-store.ts'
+import { changeEntry, type SecurityStore, syncSecurityStore } from '../security-store.ts'
 import { decodeScramKeys, encodeScramKeys } from './scram-keys-codec.ts'
 import type { UserAccounts, UserChange } from './user-accounts.ts'
 
@@ -59,10 +58,11 @@ export async function ensureBootstrapUsers(
   const changeError = outcomes.find((outcome) => outcome !== null)
   if (changeError !== undefined) return changeError
   // Write the marker last, so that bootstrapping is retried if the broker crashes before this point.
-  const [error = null] = await store.change([
-    { table: 'cluster-key', name: BOOTSTRAP_MARKER, fields: [[BOOTSTRAP_MARKER, 'yes']] },
-  ])
-  return error
+  return changeEntry(store, {
+    table: 'cluster-key',
+    name: BOOTSTRAP_MARKER,
+    fields: [[BOOTSTRAP_MARKER, 'yes']],
+  })
 }
 
 function decodeUserName(name: string): string | null {

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import { parseIpAddress } from '../../base/ip-network.ts'
+import { backoffMs } from '../../base/timing.ts'
 
 /** The number of failed logins from one address that get only the normal delay. */
 const FREE_FAILURES_MAX = 10
@@ -49,7 +50,7 @@ export class FailedLoginThrottle {
     const excessFailures = Math.ceil((resetMs - nowMs) / DECAY_INTERVAL_MS) - FREE_FAILURES_MAX
     return excessFailures <= 0
       ? delayMs
-      : Math.max(delayMs, Math.min(DELAY_MS_MAX, BASE_DELAY_MS * 2 ** excessFailures))
+      : Math.max(delayMs, backoffMs(excessFailures, BASE_DELAY_MS, DELAY_MS_MAX))
   }
 }
 

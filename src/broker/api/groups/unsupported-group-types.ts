@@ -15,12 +15,6 @@ import {
 import type { Handlers } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 
-/**
- * The Kafka APIs for the group types that are not supported: KIP-848 consumer groups, share groups and
- * streams groups.
- */
-export type UnsupportedGroupApi = keyof typeof unsupportedGroupHandlers
-
 type GroupType = 'consumer' | 'share' | 'streams'
 
 /**

@@ -14,7 +14,6 @@ import {
   type QuotaTable,
   quotaLevels,
 } from './quota-levels.ts'
-import type { RequestQuotas } from './request-quotas.ts'
 import { ThrottleCounters } from './throttle-counters.ts'
 
 /** One percent of request_percentage allows this much event loop time per second. */
@@ -89,7 +88,8 @@ interface ClientQuotaOptions {
  * until the deficit is refilled. The response is sent first and carries the throttle time (KIP-219); then the
  * connection is muted.
  */
-export class ClientQuotas implements RequestQuotas {
+export class ClientQuotas {
+  /** Whether any quota is configured. If false, callers can skip charging requests. */
   isActive = false
   readonly throttles = new ThrottleCounters()
   readonly cluster: ClusterQuotaTracker
@@ -122,12 +122,14 @@ export class ClientQuotas implements RequestQuotas {
     this.cluster.onQuotasChanged()
   }
 
+  /** Charges the event loop time spent on a request (KIP-124). */
   recordRequestTime(request: RequestContext, api: ApiName, ms: number): void {
     if (EXEMPT_APIS.has(api)) return
     const quota = this.#quotaOf(request, 'request_percentage')
     quota?.bucket.charge(ms, this.#environment.monotonicMs(), this.#options.windowSeconds * 1000)
   }
 
+  /** Charges a request just before its response is sent, and returns the client's throttle time in ms. */
   recordAndGetThrottleMs(request: RequestContext, api: ApiName, requestBytes: number): number {
     if (EXEMPT_APIS.has(api)) return 0
     const requestThrottleMs = this.#currentThrottleMs(this.#quotaOf(request, 'request_percentage'))

@@ -1,5 +1,7 @@
-import type { Environment, Timer } from '../../../base/environment.ts'
+import { getOrCreate } from '../../../base/collections.ts'
+import type { Environment } from '../../../base/environment.ts'
 import type { BucketSize } from '../../../base/rate/token-bucket.ts'
+import { PeriodicTask } from '../../../base/timing.ts'
 import { type BucketUsage, type ClusterBucketOwner, ClusterQuotaBucket } from './cluster-quota-bucket.ts'
 import { QuotaBuckets } from './quota-buckets.ts'
 
@@ -70,7 +72,8 @@ export class ClusterQuotaTracker implements ClusterBucketOwner {
   #configVersion = 0
   #lastRoundMs = 0
   #lastActivityMs = 0
-  #timer: Timer | null = null
+  readonly #rounds: PeriodicTask
+  #isIdle = true
 
   /** `sizeOf` returns a bucket's size under the current quotas, or null if the quota does not exist. */
   constructor(
@@ -81,6 +84,7 @@ export class ClusterQuotaTracker implements ClusterBucketOwner {
     this.#environment = environment
     this.#peers = peers
     this.#sizeOf = sizeOf
+    this.#rounds = new PeriodicTask(environment, REPORT_INTERVAL_MS, this.#runRound)
     this.#buckets = new QuotaBuckets((size, key) => new ClusterQuotaBucket(key, ++this.#epoch, size, this))
   }
 
@@ -127,7 +131,7 @@ export class ClusterQuotaTracker implements ClusterBucketOwner {
 
   /** Stops reporting. The tracker must not be used afterwards. */
   close(): void {
-    this.#timer?.cancel()
+    this.#rounds.close()
   }
 
   /**
@@ -136,10 +140,11 @@ export class ClusterQuotaTracker implements ClusterBucketOwner {
    */
   #startReporting(nowMs: number, usedMs: number): void {
     this.#lastActivityMs = nowMs
-    if (this.#timer !== null) return
+    if (!this.#isIdle) return
+    this.#isIdle = false
     this.chargeFromMs = usedMs
     this.#lastRoundMs = nowMs
-    this.#timer = this.#environment.setTimer(REPORT_INTERVAL_MS, this.#runRound)
+    this.#rounds.start()
   }
 
   readonly #runRound = (): void => {
@@ -148,8 +153,8 @@ export class ClusterQuotaTracker implements ClusterBucketOwner {
     this.#lastRoundMs = nowMs
     const usages = this.#takeUsages(nowMs)
     if (usages.length > 0) for (const node of this.#peers.nodes) void this.#sendReport(node, usages, nowMs)
-    const isIdle = this.#unreported.size === 0 && nowMs - this.#lastActivityMs >= IDLE_TIMEOUT_MS
-    this.#timer = isIdle ? null : this.#environment.setTimer(REPORT_INTERVAL_MS, this.#runRound)
+    this.#isIdle = this.#unreported.size === 0 && nowMs - this.#lastActivityMs >= IDLE_TIMEOUT_MS
+    if (this.#isIdle) this.#rounds.stop()
   }
 
   #takeUsages(nowMs: number): readonly BucketUsage[] {
@@ -165,11 +170,7 @@ export class ClusterQuotaTracker implements ClusterBucketOwner {
   }
 
   async #sendReport(node: number, usages: readonly BucketUsage[], nowMs: number): Promise<void> {
-    let peer = this.#peerStates.get(node)
-    if (peer === undefined) {
-      peer = { unreachableSinceMs: Number.NEGATIVE_INFINITY }
-      this.#peerStates.set(node, peer)
-    }
+    const peer = getOrCreate(this.#peerStates, node, () => ({ unreachableSinceMs: Number.NEGATIVE_INFINITY }))
     const { unreachableSinceMs } = peer
     const isReset = unreachableSinceMs !== null && nowMs - unreachableSinceMs >= RESET_AFTER_MS
     try {

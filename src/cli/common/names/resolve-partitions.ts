@@ -1,11 +1,10 @@
-import { isKafkaError } from '../../../sdk/kafka/client-error.ts'
+import { isKafkaError, unknownPartitionMessage } from '../../../sdk/kafka/client-error.ts'
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import type { TopicMetadata } from '../../../sdk/kafka/metadata-cache.ts'
 import { type IsolationLevel, resolveOffsets } from '../../../sdk/kafka/offset-lookup.ts'
 import type { OngoingReassignment } from '../../../sdk/kafka/reassignments.ts'
 import { findTopic, listTopics } from '../../../sdk/kafka/topic-admin.ts'
+import type { TopicMetadata } from '../../../sdk/kafka/topic-metadata.ts'
 import type { StartPosition, TopicPartition } from '../../../sdk/kafka/topic-partition.ts'
-import { unknownPartitionMessage } from '../../../sdk/kafka/unknown-partition-message.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../cli-error.ts'
 import type { CliSession } from '../connection/cli-session.ts'
 
