@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
 import { StorageError } from '../files/storage-error.ts'
 import type { LogContext } from '../log/log-context.ts'
@@ -10,16 +9,16 @@ import type { LogContext } from '../log/log-context.ts'
 export class PartitionOperationTracker {
   readonly #context: LogContext
   readonly #inFlight = new Set<Promise<number>>()
-  readonly #closing = new AbortController()
+  /** One controller per retry loop, which `close` aborts to end its delay. */
+  readonly #retries = new Set<AbortController>()
+  #isClosing = false
 
   constructor(context: LogContext) {
     this.#context = context
-    // Thousands of deletions may be waiting to retry.
-    setMaxListeners(0, this.#closing.signal)
   }
 
   get isClosing(): boolean {
-    return this.#closing.signal.aborted
+    return this.#isClosing
   }
 
   /** @throws StorageError if the data directory is closing. */
@@ -44,16 +43,21 @@ export class PartitionOperationTracker {
    */
   async retryOnExhaustion(step: () => Promise<void>, path: string): Promise<void> {
     const { environment, health } = this.#context
+    const retry = new AbortController()
+    this.#retries.add(retry)
     try {
-      await retryOnExhaustion(environment, step, () => this.isClosing, this.#closing.signal)
+      await retryOnExhaustion(environment, step, () => this.isClosing, retry.signal)
     } catch (error) {
       throw health.failUnlessExhausted(error, path)
+    } finally {
+      this.#retries.delete(retry)
     }
   }
 
   /** Stops retries and new operations, and waits for the operations in progress. */
   async close(): Promise<void> {
-    this.#closing.abort()
+    this.#isClosing = true
+    for (const retry of this.#retries) retry.abort()
     await Promise.allSettled(this.#inFlight)
   }
 }

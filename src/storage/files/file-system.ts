@@ -170,7 +170,7 @@ export async function unlinkIfExists(fileSystem: FileSystem, path: string): Prom
 }
 
 /** The contents to write to a file: a buffer, or a callback that fills the empty file. */
-export type FileContent = Buffer | ((file: OpenFile) => Promise<void>)
+type FileContent = Buffer | ((file: OpenFile) => Promise<void>)
 
 /**
  * Replaces a file so that a crash leaves either the old or the new contents. Writes and fsyncs `<name>.tmp`,
