@@ -250,10 +250,10 @@ export const EDGES: readonly Edge[] = [
   },
   {
     files: ['src/protocol/compression*.ts'],
-    modules: ['node:module', 'node:zlib'],
+    modules: ['node:module', 'node:util', 'node:zlib'],
   },
   { files: ['src/protocol/crc32c.ts'], modules: ['node:module'] },
-  { files: ['src/protocol/scram/keys.ts'], modules: ['node:crypto'] },
+  { files: ['src/protocol/scram/keys.ts'], modules: ['node:crypto', 'node:util'] },
   {
     files: ['src/security/jwt/jwks-source.ts'],
     modules: ['node:fs', 'node:http', 'node:https', 'node:stream', 'node:url'],

@@ -5,13 +5,13 @@ import { type FileSystem, type OpenFile, wrapFile, wrapFileSystem } from './file
 import { asStorageError, type StorageErrorKind } from './storage-error.ts'
 
 /** The file category in disk metrics: log segments, the Raft journal, or any other file. */
-export type FileKind = 'log' | 'journal' | 'other'
+type FileKind = 'log' | 'journal' | 'other'
 
 const FILE_KINDS: readonly FileKind[] = ['log', 'journal', 'other']
 const BUFFER_COUNT_BUCKETS: readonly number[] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024]
 
 /** Write and fsync metrics for one category of files. Durations are in milliseconds. */
-export class FileMetrics {
+class FileMetrics {
   readonly syncDurations = new Histogram()
   writes = 0
   writtenBytes = 0

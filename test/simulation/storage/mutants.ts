@@ -27,8 +27,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'src/storage/log/segment.js',
-        'const scanned = new Segment(',
-        'this.reset(); const scanned = new Segment(',
+        'const scanned = new ',
+        'this.reset(); const scanned = new ',
       ),
     ],
   },
