@@ -367,6 +367,7 @@ export const EDGES: readonly Edge[] = [
     files: ['src/broker/partition/batch-worker-pool.ts', 'src/broker/partition/batch-worker.ts'],
     modules: ['node:worker_threads'],
   },
+  { files: ['src/broker/partition/scrubber.ts'], modules: ['node:events'] },
   {
     files: ['src/storage/files/node-file-system.ts'],
     modules: ['node:fs', 'node:path'],

@@ -54,7 +54,7 @@ type BootstrapStep =
   | { readonly kind: 'join'; readonly addresses: readonly string[] }
   | { readonly kind: 'wait'; readonly message: string; readonly missing: readonly string[] }
 
-/** What a broker needs to contact other brokers before it has loaded any metadata. */
+/** The dependencies for contacting other brokers before any metadata is loaded. */
 export interface BootstrapContext extends Pick<ClusterContext, 'options' | 'environment' | 'logger'> {
   readonly network: Network
 }

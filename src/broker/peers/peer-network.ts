@@ -50,7 +50,7 @@ const INCARNATIONS_MAX = 20
  * Receives frames and connection events from other brokers. `PeerNetwork` methods never call it
  * synchronously, except that `removePeer` calls `onDisconnected`.
  */
-export interface PeerListener {
+interface PeerListener {
   /**
    * Called when both connections to `node` are established. Unacknowledged messages on earlier connections
    * may have been lost.
