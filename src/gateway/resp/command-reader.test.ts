@@ -82,6 +82,7 @@ describe('protocol errors', () => {
     ['*1\r\n$-1\r\n', `invalid bulk length: the maximum is ${RESP_ARG_BYTES_MAX} bytes`],
     [`*${'9'.repeat(30)}`, 'invalid length'],
     ['*\r\n', 'invalid length'],
+    ['*-\r\n', 'invalid length'],
     ['*1\r\n:5\r\n', "expected '$' and the length of an argument"],
     ['*1\r\n$2\r\nabcd', 'an argument is longer than its declared length'],
     ['x'.repeat(5000), 'too big inline request'],

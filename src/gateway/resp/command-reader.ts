@@ -131,14 +131,15 @@ export class CommandReader implements RespCall {
     const bytes = this.#bytes
     const isNegative = start < end && bytes[start] === MINUS
     let value = 0
-    let position = isNegative ? start + 1 : start
+    const firstDigit = isNegative ? start + 1 : start
+    let position = firstDigit
     for (; position < end && bytes[position] !== CR; position++) {
       const byte = bytes[position]!
       if (byte < ZERO || byte > NINE || position - start > DIGITS_MAX) return this.#fail('invalid length')
       value = value * 10 + byte - ZERO
     }
     if (position + 1 >= end) return READ_INCOMPLETE
-    if (bytes[position + 1] !== LF || position === start) return this.#fail('invalid length')
+    if (bytes[position + 1] !== LF || position === firstDigit) return this.#fail('invalid length')
     this.#number = isNegative ? -value : value
     return position + 2
   }

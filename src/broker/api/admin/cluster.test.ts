@@ -305,6 +305,12 @@ describe('UpdateFeatures', () => {
     return fixture
   }
 
+  it('truncates an unknown feature name, so that the error message fits in a protocol string', async () => {
+    const response = await update(await startFixture(), 1, ['x'.repeat(32_767), 1, 1])
+    expect(response.errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
+    expect(response.errorMessage!.length).toBeLessThan(1000)
+  })
+
   it('succeeds if the feature is already at the requested level', async () => {
     const fixture = await startFixture()
     for (const version of [0, 1, 2]) {

@@ -1,6 +1,7 @@
 import type { RequestOf } from '../../../protocol/api.ts'
 import { type ApiError, apiError, ERROR_CODES, type ErrorName } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
+import { truncateForMessage } from '../truncate-for-message.ts'
 import { controllerResult } from './controller-outcome.ts'
 import { advertisedFeaturesOf } from './features.ts'
 import type { AdminPorts } from './ports.ts'
@@ -39,7 +40,7 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
       if (error !== null)
         return reject(
           'INVALID_UPDATE_VERSION',
-          `No feature was updated: ${update.feature} cannot be set to ${update.maxVersionLevel}: ${error}`,
+          `No feature was updated: ${truncateForMessage(update.feature)} cannot be set to ${update.maxVersionLevel}: ${error}`,
         )
     }
     const levels = featureUpdates.map(({ feature, maxVersionLevel }) => [feature, maxVersionLevel] as const)
