@@ -1,5 +1,6 @@
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
+import { ignoreClientError } from '../../sdk/kafka/client-error.ts'
 import {
   type BrokerDescription,
   describeBrokers,
@@ -10,7 +11,7 @@ import {
 } from '../../sdk/kafka/cluster-admin.ts'
 import { listTopics } from '../../sdk/kafka/topic-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { type CliSession, ignoreClientError } from '../common/connection/cli-session.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import { parseNonNegative } from '../common/option-parsers.ts'

@@ -2,6 +2,7 @@ import { sleep } from '../../base/timing.ts'
 import { planRebalance } from '../../broker/metadata/rebalance-plan.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { alterBrokerState, describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
+import { ignoreClientError } from '../../sdk/kafka/client-error.ts'
 import {
   type BrokerDescription,
   describeBrokers,
@@ -16,7 +17,7 @@ import {
 } from '../../sdk/kafka/reassignments.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { type CliSession, ignoreClientError } from '../common/connection/cli-session.ts'
+import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'

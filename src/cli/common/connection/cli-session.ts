@@ -105,9 +105,3 @@ export async function openCluster(io: Io, waitReasons = new StallTracker(io.envi
     throw new CliError(`cannot reach a broker: ${error.message} (${hint})`, EXIT_UNREACHABLE)
   }
 }
-
-/** A rejection handler for an optional Kafka request: returns null for a ClientError, and rethrows others. */
-export function ignoreClientError(error: unknown): null {
-  if (error instanceof ClientError) return null
-  throw error
-}
