@@ -15,10 +15,10 @@ import { type MarkerTargets, TransactionMarkerSender } from './transactions/tran
 import {
   type CompletionEffect,
   type EndCommand,
+  EPOCH_PER_TRANSACTION_SINCE,
   type InitCommand,
   type ListCommand,
   type ListedTransaction,
-  TRANSACTION_VERSION_2,
   type TransactionCommand,
   type TransactionEvent,
   type TransactionRecord,
@@ -150,7 +150,7 @@ export class TransactionCoordinator implements TransactionVerifier {
     if (write.addsPartitions) {
       const reply = await this.submit({
         kind: 'add-partitions',
-        clientVersion: TRANSACTION_VERSION_2,
+        clientVersion: EPOCH_PER_TRANSACTION_SINCE,
         ...command,
       })
       return { error: 'rejected' in reply ? COORDINATOR_ERRORS[reply.rejected] : reply.error, missing: [] }

@@ -24,7 +24,7 @@ export interface DynamicBrokerConfigs {
 export const NO_DYNAMIC_CONFIGS: DynamicBrokerConfigs = { broker: new Map(), cluster: new Map() }
 
 /** The sources of a config value, from highest to lowest precedence. */
-export type ConfigSource = 'override' | 'dynamic-broker' | 'dynamic-cluster' | 'static' | 'default'
+type ConfigSource = 'override' | 'dynamic-broker' | 'dynamic-cluster' | 'static' | 'default'
 
 /**
  * A candidate value for a config, with the option name and the source that provide it. Kafka calls this a
@@ -40,7 +40,7 @@ export interface ConfigSynonym {
  * An option's effective value and its source. `synonyms` lists all candidate values by precedence, starting
  * with the effective one.
  */
-export interface ResolvedOption {
+interface ResolvedOption {
   readonly value: string | null
   readonly source: ConfigSource
   readonly synonyms: readonly ConfigSynonym[]

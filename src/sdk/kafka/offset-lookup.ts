@@ -14,7 +14,7 @@ const REQUEST_TIMEOUT_MS = 30_000
 export type IsolationLevel = 0 | 1
 
 /** A partition and a start position to resolve to an offset. */
-export interface StartOffsetQuery extends TopicPartition {
+interface StartOffsetQuery extends TopicPartition {
   readonly start: StartPosition
 }
 

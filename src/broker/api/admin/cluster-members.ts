@@ -5,7 +5,7 @@ import { controllerResult } from './controller-outcome.ts'
 import type { AdminPorts } from './ports.ts'
 
 /** The Kafka APIs that unregister brokers and add or remove metadata quorum voters (KIP-500, KIP-853). */
-export type ClusterMemberApi = 'UnregisterBroker' | 'AddRaftVoter' | 'RemoveRaftVoter'
+type ClusterMemberApi = 'UnregisterBroker' | 'AddRaftVoter' | 'RemoveRaftVoter'
 
 /**
  * Creates the cluster membership handlers. A stopped broker can be unregistered, but voters cannot be changed

@@ -12,7 +12,7 @@ import type { AdminPorts } from './ports.ts'
 /** The number of topics per metadata command. Other requests are served between chunks. */
 const TOPICS_PER_CHUNK = 100
 /** The maximum number of partitions that one request may create, as in Kafka's controller. */
-export const PARTITIONS_PER_REQUEST_MAX = 10_000
+const PARTITIONS_PER_REQUEST_MAX = 10_000
 
 export const DUPLICATE_TOPIC = invalidRequest('The topic name appears more than once in the request')
 export const QUOTA_EXCEEDED = apiError('THROTTLING_QUOTA_EXCEEDED')

@@ -5,7 +5,7 @@ import {
   defaultAddPartitionsToTxnResponse,
 } from '../../../protocol/generated/index.ts'
 import { PartitionSet } from '../../coordinator/transactions/partition-set.ts'
-import { TRANSACTION_VERSION_2 } from '../../coordinator/transactions/transaction-types.ts'
+import { EPOCH_PER_TRANSACTION_SINCE } from '../../coordinator/transactions/transaction-types.ts'
 import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
@@ -87,7 +87,7 @@ async function addPartitions(
     producerId,
     producerEpoch,
     partitions: partitionsOf(transaction.topics),
-    clientVersion: apiVersion < BATCH_SINCE ? 0 : TRANSACTION_VERSION_2,
+    clientVersion: apiVersion < BATCH_SINCE ? 0 : EPOCH_PER_TRANSACTION_SINCE,
   })
   const code =
     'rejected' in reply ? coordinatorErrorCode(reply.rejected) : transactionErrorCode(reply.error, apiVersion)

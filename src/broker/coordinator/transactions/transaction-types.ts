@@ -32,7 +32,7 @@ export interface ProducerIdAndEpoch {
 }
 
 /** A transactional ID with the ID and epoch of its producer. */
-export interface TransactionalProducerId extends ProducerIdAndEpoch {
+interface TransactionalProducerId extends ProducerIdAndEpoch {
   readonly transactionalId: string
 }
 
@@ -40,7 +40,7 @@ export interface TransactionalProducerId extends ProducerIdAndEpoch {
  * The transaction version in which a write implicitly adds its partition, and the end of every transaction
  * bumps the producer epoch (KIP-890).
  */
-export const TRANSACTION_VERSION_2 = 2
+export const EPOCH_PER_TRANSACTION_SINCE = 2
 
 /** The state of a transactional ID, as persisted in `__transaction_state`. */
 export interface TransactionRecord extends ProducerIdAndEpoch {

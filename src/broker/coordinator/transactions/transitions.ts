@@ -4,10 +4,10 @@ import { addPartitions, missingPartitions } from './partition-set.ts'
 import {
   type AddPartitionsCommand,
   type EndCommand,
+  EPOCH_PER_TRANSACTION_SINCE,
   type InitCommand,
   type NeedsProducerIdReply,
   type ProducerIdAndEpoch,
-  TRANSACTION_VERSION_2,
   type TransactionRecord,
   type VerifyPartitionsReply,
 } from './transaction-types.ts'
@@ -144,7 +144,7 @@ export function fenceAndAbort(
     ...updated(record, context),
     producerEpoch: record.producerEpoch + 1,
     state: 'PrepareAbort',
-    clientVersion: TRANSACTION_VERSION_2,
+    clientVersion: EPOCH_PER_TRANSACTION_SINCE,
   }
 }
 
@@ -199,7 +199,7 @@ export function endTransaction(
   command: EndCommand,
   context: DecisionContext,
 ): ReplyOnly | Write | NeedsProducerIdReply {
-  return command.clientVersion >= TRANSACTION_VERSION_2
+  return command.clientVersion >= EPOCH_PER_TRANSACTION_SINCE
     ? endWithNewEpoch(record, command, context)
     : endWithSameEpoch(record, command, context)
 }
