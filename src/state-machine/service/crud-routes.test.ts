@@ -1,0 +1,33 @@
+import { expect, expectTypeOf, it } from 'vitest'
+import { httpRequest } from '../../../test/support/fakes/http-request.ts'
+import { resourceAccess } from '../../extensions/api/define-route.ts'
+import { object, string } from '../../extensions/api/json-schemas.ts'
+import { defineCrudRoutes } from './crud-routes.ts'
+
+const NOTE = object('Note', { properties: { text: string('The text.') } })
+
+const crud = defineCrudRoutes('/notes/:id', {
+  access: resourceAccess('topic', 'id', { parameters: { id: string('The ID.') } }),
+  body: NOTE,
+  schema: NOTE,
+  read: async (_, isAlwaysSent: boolean) => ({ json: { text: 'a' }, version: 7, isAlwaysSent }),
+  async save({ body }) {
+    expectTypeOf(body).toEqualTypeOf<{ readonly text: string }>()
+    return { json: body, version: 8, isNew: true }
+  },
+  // @ts-expect-error The result violates the schema.
+  remove: async () => ({ text: 1 }),
+})
+
+it('requires a separate permission to read, save and delete', () => {
+  expect([crud.get, crud.put, crud.delete]).toMatchObject(
+    ['describe', 'alter', 'delete'].map((operation) => ({ requires: { operation, nameParameter: 'id' } })),
+  )
+})
+
+it('honours If-None-Match unless the result must always be sent', async () => {
+  const request = httpRequest({ headers: { 'if-none-match': '"7"' } })
+  const headers = { etag: '"7"', 'cache-control': 'no-store' }
+  expect(await crud.get.handle(request, false)).toMatchObject({ status: 304, headers })
+  expect(await crud.get.handle(request, true)).toMatchObject({ status: 200, headers })
+})
