@@ -400,7 +400,7 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/service/authorized-topics.ts',
   'src/state-machine/service/outbox-sender.ts',
   'src/state-machine/service/source-reader.ts',
-  'src/state-machine/service/source-records.ts',
+  'src/state-machine/service/source-log.ts',
   'src/state-machine/service/service-host.ts',
 ]
 

@@ -2,9 +2,9 @@ import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
-import type { FoundRecords, RecordLookups } from '../../state-machine/service/record-lookups.ts'
 import type { SourceRecord } from '../../state-machine/service/service-machine.ts'
-import { cloneRecord } from '../../state-machine/service/source-records.ts'
+import { cloneRecord } from '../../state-machine/service/source-log.ts'
+import type { FoundRecords, RecordLookups } from '../../state-machine/service/source-topics.ts'
 import { isInternalTopic, serviceTopicSpec } from '../metadata/internal-topics.ts'
 import { BROKER_DEFAULT } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -12,8 +12,12 @@ import { sourceConfigOf } from '../options/source-config.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourcePartition } from '../partition/source-partition.ts'
 import { either, integerInRange, listOf, objectOf } from '../peers/schemas.ts'
-import type { LeaderRouting, PartitionLeaderQuery, SourceDependencies } from './partition-leader-query.ts'
-import { registerLeaderQuery } from './partition-leader-query.ts'
+import {
+  type LeaderRouting,
+  type PartitionLeaderQuery,
+  registerLeaderQuery,
+  type SourceDependencies,
+} from './partition-leader-query.ts'
 import { SourcePartitionCache } from './source-partition-cache.ts'
 
 /** The inter-broker request that fetches the records at specific offsets of a partition. */

@@ -2,8 +2,7 @@ import { autoCreatedTopicPermissions, type Owner } from '../../security/model/ow
 import type { Permission } from '../../security/model/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
 import type { ScheduleDefinition, ScheduleTarget } from './definition.ts'
-import { dependenciesOf } from './state/dag/dependencies.ts'
-import type { DependencyGraph } from './state/dag/dependency-graph.ts'
+import { type DependencyGraph, dependenciesOf } from './state/dag/dependencies.ts'
 
 /**
  * Returns the permission to create or replace one schedule of a bulk request. The route checks

@@ -1,9 +1,8 @@
 import { expect, it } from 'vitest'
 import type { Uuid } from '../../base/uuid.ts'
 import { authorizedLookups, authorizedTopics } from './authorized-topics.ts'
-import type { RecordLookups } from './record-lookups.ts'
 import { type Actor, UNRESTRICTED_ACCESS } from './service-access.ts'
-import type { SourceTopics } from './source-topics.ts'
+import type { RecordLookups, SourceTopics } from './source-topics.ts'
 
 const SOURCE = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
 const PAGE = { startOffset: 0, endOffset: 1, records: [] }

@@ -1,8 +1,7 @@
 import type { Uuid } from '../../base/uuid.ts'
-import type { FoundRecords, RecordLookups } from './record-lookups.ts'
 import type { Actor, ServiceAccess } from './service-access.ts'
 import type { PartitionId } from './service-machine.ts'
-import type { Readers, SourceTopics } from './source-topics.ts'
+import type { FoundRecords, Readers, RecordLookups, SourceTopics } from './source-topics.ts'
 
 /**
  * `RecordLookups` with authorization: the caller specifies on whose behalf it reads records or creates a

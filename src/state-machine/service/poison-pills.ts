@@ -38,7 +38,7 @@ export class PoisonPills {
     if (count !== FAILURES_MAX) return
     const fields = { servicePartition: this.#partition, ...fieldsOf(input) }
     this.#logger.error(
-      'a built-in service (such as counters or webhooks) failed repeatedly on the same input; skipping that input until the broker restarts',
+      'a built-in service (such as counters or webhooks) failed repeatedly on the same input; that input will not be processed until the broker restarts',
       fields,
     )
   }

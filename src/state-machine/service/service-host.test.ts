@@ -23,11 +23,11 @@ import { END_OF_ITERATION } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import { TimerService } from '../timers/timer-service.ts'
 import type { EffectTargets, OutboxProduceResult } from './outbox-sender.ts'
-import type { RecordLookups } from './record-lookups.ts'
 import { UNRESTRICTED_ACCESS } from './service-access.ts'
 import { ServiceHost } from './service-host.ts'
 import type { Effect, PartitionId, ServiceContext, SourceRecord } from './service-machine.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-sizes.ts'
+import type { RecordLookups } from './source-topics.ts'
 
 const NO_LOOKUPS = { find: async () => null, passBarrier: async () => true, configOf: () => null }
 const OUTPUT = 'output-topic-id!' as Uuid

@@ -11,7 +11,6 @@ import { type PartitionMemory, unlimitedMemory } from './memory-budget.ts'
 import { effectRecordBytes, Outbox, type OutboxRecord, partitionKey } from './outbox.ts'
 import { OutboxQuotas } from './outbox-quotas.ts'
 import type { BackgroundInput, PoisonPills } from './poison-pills.ts'
-import { ProgressCommitter } from './progress-committer.ts'
 import {
   type Actor,
   type DefinitionStatus,
@@ -56,6 +55,8 @@ const TRAILER_SHARE = 1 / 4
 const TRAILER_BYTES_MAX = 1_000
 /** Limits one command to a few milliseconds of work. */
 const UNDELIVERABLE_RECORDS_MAX = 1_000
+/** How long progress may be only in memory. After a crash that work is repeated, with no visible effect. */
+const COMMIT_INTERVAL_MS = 5_000
 
 /**
  * Wraps a service's state machine with the features that all built-in services share: an outbox of records
@@ -95,7 +96,9 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   readonly #poisonPills: PoisonPills
   /** The record or timer being processed, or null while a command is processed. */
   #currentInput: BackgroundInput | null = null
-  readonly #progress = new ProgressCommitter(this.inbox)
+  /** The latest acknowledgement of each target partition that is not in the log yet. */
+  readonly #acknowledged = new Map<string, Extract<InternalEvent, { kind: 'delivered' }>>()
+  #isCommitScheduled = false
 
   constructor(
     machine: ServiceMachine<Command, Event, Reply, Query>,
@@ -204,12 +207,13 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
         if (command.isEndOfIteration) return decide()
         return this.#poisonPills.has(command.key) ? EMPTY_DECISION : this.#withInput(command.key, decide)
       }
-      case 'acknowledged':
-        this.quotas.onAcknowledged(command.target)
-        this.#progress.onAcknowledged(command.target, command.sequence)
-        return this.quotas.isBusy || this.outbox.byteLength > this.#sizes.outboxBytesMax * EAGER_COMMIT_SHARE
-          ? this.#progress.commit()
-          : this.#progress.schedule()
+      case 'acknowledged': {
+        const { target, sequence } = command
+        this.quotas.onAcknowledged(target)
+        this.#acknowledged.set(partitionKey(target), { kind: 'delivered', target, sequence })
+        const isLarge = this.outbox.byteLength > this.#sizes.outboxBytesMax * EAGER_COMMIT_SHARE
+        return this.quotas.isBusy || isLarge ? this.#commitProgress() : this.#scheduleCommit()
+      }
       case 'producer-state-lost': {
         const restart = this.outbox.epochBumpEvent(command.target, command.sequence)
         return restart === null ? EMPTY_DECISION : internalDecision([restart])
@@ -223,8 +227,23 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
       case 'producer':
         return internalDecision(this.outbox.producerId === null ? [command] : [])
       case 'commit-progress':
-        return this.#progress.onTimer()
+        this.#isCommitScheduled = false
+        return this.#commitProgress()
     }
+  }
+
+  #scheduleCommit(): WrapperDecision<never, never, never> {
+    if (this.#isCommitScheduled) return EMPTY_DECISION
+    this.#isCommitScheduled = true
+    const command = { kind: 'commit-progress' } as const
+    return { ...EMPTY_DECISION, timers: [{ key: 'wrapper: commit', delayMs: COMMIT_INTERVAL_MS, command }] }
+  }
+
+  /** Stores the consumed offsets and outbox acknowledgements that are only in memory. */
+  #commitProgress(): WrapperDecision<never, never, never> {
+    const events = [...this.inbox.positionEvents(), ...this.#acknowledged.values()]
+    this.#acknowledged.clear()
+    return internalDecision(events)
   }
 
   #timerInput(id: number): BackgroundInput {
@@ -400,7 +419,8 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   #removeTopic(topicId: Uuid): WrapperDecision<Command, Event, Reply> {
     if (this.outbox.pendingRecords(topicId, 1).length > 0) return EMPTY_DECISION
     // Sequences restart if a decision based on stale metadata writes to this topic again.
-    this.#progress.removeTopic(topicId)
+    for (const [key, { target }] of this.#acknowledged)
+      if (target.topicId === topicId) this.#acknowledged.delete(key)
     const events = this.#machine.topicDeleted?.(topicId) ?? []
     return { ...internalDecision([{ kind: 'topic-deleted', topicId }]), next: () => serviceDecision(events) }
   }
@@ -444,7 +464,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
         if (hasEvents || needsPersisting())
           return { ...internalDecision([{ kind: 'position', ...position }]), replies }
         this.inbox.advance(position)
-        return { ...this.#progress.schedule(), replies }
+        return { ...this.#scheduleCommit(), replies }
       },
       digestEvents,
     )

@@ -9,8 +9,7 @@ import type { Rejected } from '../pending-requests.ts'
 import type { SourcePosition, SourceSlice } from './inbox.ts'
 import { type PartitionId, partitionLogFields, type SourceRecord } from './service-machine.ts'
 import type { SourceDigest } from './source-digest.ts'
-import type { SourceLog } from './source-log.ts'
-import { readSourceRecords } from './source-records.ts'
+import { readSourceRecords, type SourceLog } from './source-log.ts'
 
 /**
  * The state machines that consume an input partition, addressed by service partition. A state machine

@@ -2,9 +2,9 @@ import { expect, it } from 'vitest'
 import { settled, until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { FoundRecords } from './record-lookups.ts'
 import { UNRESTRICTED_ACCESS } from './service-access.ts'
 import type { PartitionId, RecordReference, SourceRecord } from './service-machine.ts'
+import type { FoundRecords } from './source-topics.ts'
 import { TimerDispatcher } from './timer-dispatcher.ts'
 
 const HEALTHY_SOURCE: PartitionId = { topicId: 'topic that is up ' as Uuid, partition: 0 }

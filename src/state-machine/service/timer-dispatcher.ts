@@ -5,9 +5,9 @@ import { sleep } from '../../base/timing.ts'
 import { authorizedLookups } from './authorized-topics.ts'
 import { partitionKey } from './outbox.ts'
 import type { OutboxQuotas } from './outbox-quotas.ts'
-import type { RecordLookups } from './record-lookups.ts'
 import type { Actor, ServiceAccess } from './service-access.ts'
 import type { FoundRecord, PartitionId, RecordReference } from './service-machine.ts'
+import type { RecordLookups } from './source-topics.ts'
 import type { WrapperCommand } from './wrapper-command.ts'
 
 /** The parts of a `ServiceWrapper` that are needed to dispatch timers. */

@@ -7,10 +7,8 @@ const RECEIVER = `${FOLDER}/receiver-state.js`
 const PROGRESS = `${FOLDER}/partition-progress.js`
 const COMMITTER = `${FOLDER}/progress-committer.js`
 const SCAN = `${FOLDER}/partition-scan.js`
-const SCANS = `${FOLDER}/partition-scan-manager.js`
 const WORKER = `${FOLDER}/webhook-worker.js`
 const LOADER = `${FOLDER}/record-loader.js`
-const THROTTLE = `${FOLDER}/webhook-rate-limiter.js`
 
 const mutant = (name: string, file: string, find: string, replace: string): Mutant => ({
   name,
@@ -38,7 +36,7 @@ export const MUTANTS: readonly Mutant[] = [
   mutant('new records overtake restored records with the same key', DISPATCHER, 'this.#restoring > 0 ||', ''),
   mutant('the concurrency limit is ignored', RECEIVER, 'concurrency - inFlight', '1'),
   mutant('requests do not count against the rate limit', RECEIVER, 'this.#rateLimiter?.consume()', ''),
-  mutant('a failover resets the rate limit', THROTTLE, 'if (!isNew && isShort)', 'if (false)'),
+  mutant('a failover resets the rate limit', RECEIVER, 'if (!isNew && isShort)', 'if (false)'),
   mutant(
     'Retry-After is ignored',
     RECEIVER,
@@ -114,7 +112,7 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a paused webhook skips new records',
-    SCANS,
+    SCAN,
     'progress.setDetached(true);\n        this.#dependencies.onPositionChanged(progress);\n    }\n    close',
     '}\n    close',
   ),

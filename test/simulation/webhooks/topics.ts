@@ -1,8 +1,9 @@
 import type { Uuid } from '../../../src/base/uuid.ts'
 import type { DecodedRecord } from '../../../src/protocol/records.ts'
-import type { FoundRecords, RecordLookups } from '../../../src/state-machine/service/record-lookups.ts'
 import type { PartitionId, SourceRecord } from '../../../src/state-machine/service/service-machine.ts'
 import type {
+  FoundRecords,
+  RecordLookups,
   SourcePage,
   SourceTopic,
   SourceTopics,

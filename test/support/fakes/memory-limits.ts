@@ -24,6 +24,6 @@ export function reservationsWith(freeBytes: number, growthBytes = 0): MemoryRese
   const capacityBytes = freeBytes + growthBytes
   const reservePercent = growthBytes === 0 ? 0 : (100 * growthBytes) / capacityBytes
   const pool = new MemoryPool(limitedMemory(capacityBytes).state.limits, reservePercent)
-  const namespace = new NamespaceState(pool.of(null))
+  const namespace = new NamespaceState('web', pool.of(null))
   return new MemoryReservations(pool, { get: () => namespace })
 }

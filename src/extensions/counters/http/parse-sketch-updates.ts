@@ -1,7 +1,7 @@
 import { elementHash } from '../../../base/sketch/element-hash.ts'
 import { QUANTILE_VALUE_MAX, quantileBucketOf } from '../../../base/sketch/quantile-sketch.ts'
 import { TOP_K_ITEM_PATTERN } from '../counter-sketch-headers.ts'
-import type { SketchUpdate } from '../state/sketches/sketch-changes.ts'
+import type { SketchUpdate } from '../state/sketches/sketch-store.ts'
 import { INCREMENTS_PER_REQUEST_MAX } from './counter-schemas.ts'
 
 /** A sketch update from a request body, without the counter name. */

@@ -5,7 +5,7 @@ import { HistoryChanges } from './history/history-changes.ts'
 import type { MemoryReservations } from './memory-reservations.ts'
 import { ContributionChanges } from './multi-cluster/contribution-changes.ts'
 import type { NamespaceState } from './namespace-state.ts'
-import type { SketchUnion, SketchUpdate } from './sketches/sketch-changes.ts'
+import type { SketchUnion, SketchUpdate } from './sketches/sketch-store.ts'
 import { DistinctWindowChanges } from './windows/distinct-window-store.ts'
 import { type CalendarCache, WindowChanges } from './windows/window-changes.ts'
 
@@ -50,33 +50,23 @@ export class AuxiliaryChanges {
    * Stages the side effects of an increment made at `atMs` (Unix milliseconds). `before` is the counter's
    * previous value, or undefined for a new counter.
    */
-  add(
-    namespace: string,
-    stored: NamespaceState | undefined,
-    { name, by, isImported }: CounterDelta,
-    before: Int64 | undefined,
-    atMs: number,
-  ): void {
-    if (isImported !== true && this.parts.isTracked(namespace, stored))
-      this.parts.add(namespace, stored, name, by)
-    if (stored?.hasWindows === true)
-      this.#windows.add(namespace, stored, name, by, atMs, before === undefined)
-    if (stored?.hasHistory === true) this.#history.add(namespace, stored, name, by, before)
+  add(stored: NamespaceState, delta: CounterDelta, before: Int64 | undefined, atMs: number): void {
+    const { name, by, isImported } = delta
+    if (isImported !== true && this.parts.isTracked(stored.name, stored))
+      this.parts.add(stored.name, stored, name, by)
+    if (stored.hasWindows) this.#windows.add(stored, name, by, atMs, before === undefined)
+    if (stored.hasHistory) this.#history.add(stored, name, by, before)
   }
 
   /** Stages elements for the counter's windowed distinct count, if the counter tracks time windows. */
-  addElements(
-    namespace: string,
-    stored: NamespaceState | undefined,
-    change: SketchUpdate | SketchUnion,
-  ): void {
+  addElements(stored: NamespaceState | undefined, change: SketchUpdate | SketchUnion): void {
     if (stored?.hasWindows !== true) return
     const { name } = change
     if (!stored.windowSums.has(name)) {
       if (stored.settings?.config.windows !== true) return
-      this.#windows.add(namespace, stored, name, 0, this.#nowMs, false)
+      this.#windows.add(stored, name, 0, this.#nowMs, false)
     }
-    this.#distinctWindows.add(namespace, stored, change)
+    this.#distinctWindows.add(stored, change)
   }
 
   /** Stages the side effects of resetting or deleting a counter. */
@@ -91,7 +81,7 @@ export class AuxiliaryChanges {
       this.#windows.delete(namespace, name)
       this.#distinctWindows.delete(namespace, name)
     }
-    if (stored?.hasHistory === true) this.#history[kind](namespace, stored, name)
+    if (stored?.hasHistory === true) this.#history[kind](stored, name)
   }
 
   /** Yields the log events for the staged changes. They must follow the events for the counter values. */

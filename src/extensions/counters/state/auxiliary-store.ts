@@ -4,12 +4,7 @@ import { AuxiliaryChanges } from './auxiliary-changes.ts'
 import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from './counter-event.ts'
 import { historyBytes, withDirectIncrement } from './history/counter-history.ts'
 import type { MemoryReservations } from './memory-reservations.ts'
-import {
-  type Contributions,
-  contributionsBytes,
-  NO_CONTRIBUTIONS,
-  withLocalContribution,
-} from './multi-cluster/contributions.ts'
+import { contributionsBytes } from './multi-cluster/contributions.ts'
 import type { NamespaceState } from './namespace-state.ts'
 import { applyDistinctWindowEvent, removeDistinctWindow } from './windows/distinct-window-store.ts'
 import { CalendarCache } from './windows/window-changes.ts'
@@ -34,42 +29,20 @@ export class AuxiliaryStore {
    * false for topic records.
    */
   createChanges(context: ServiceContext, isDirect: boolean, memory: MemoryReservations): AuxiliaryChanges {
-    return new AuxiliaryChanges(this.#calendars, memory, context, isDirect, this.#nextEpoch(context))
+    return new AuxiliaryChanges(this.#calendars, memory, context, isDirect, this.nextEpoch(context))
   }
 
   /** Returns the epoch for a new local contribution to a multi-cluster counter. */
-  #nextEpoch({ wallMs }: ServiceContext): number {
+  nextEpoch({ wallMs }: ServiceContext): number {
     return Math.max(Math.floor(wallMs), this.#lastDeletedEpoch + 1)
-  }
-
-  /**
-   * Returns each cluster's contribution to a counter, with `parts` null if the counter does not exist. If the
-   * local contribution is not tracked yet, also returns the event that starts tracking it.
-   */
-  partsOf(
-    stored: NamespaceState | undefined,
-    { namespace, name }: { readonly namespace: string; readonly name: string },
-    context: ServiceContext,
-  ): { readonly parts: Contributions | null; readonly events: readonly CounterEvent[] } {
-    const value = stored?.counts.get(name)
-    if (value === undefined) return { parts: null, events: [] }
-    const before = stored!.parts.get(name) ?? NO_CONTRIBUTIONS
-    if (before.own !== null) return { parts: before, events: [] }
-    const parts = withLocalContribution(before, value, this.#nextEpoch(context))
-    return { parts, events: [{ kind: 'parts', namespace, name, parts }] }
   }
 
   /**
    * Returns the sum of a counter's increments in the last `windowS` seconds, or null if its windows are not
    * tracked.
    */
-  sumOver(
-    stored: NamespaceState | undefined,
-    name: string,
-    windowS: number,
-    { wallMs }: ServiceContext,
-  ): WindowTotal | null {
-    const sums = stored?.windowSums.get(name)
+  sumOver(stored: NamespaceState, name: string, windowS: number, wallMs: number): WindowTotal | null {
+    const sums = stored.windowSums.get(name)
     return sums?.sumOver(windowS, Math.floor(wallMs / 1_000), this.#calendars.daysIn(sums.zone)) ?? null
   }
 

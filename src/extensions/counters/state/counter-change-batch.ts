@@ -7,8 +7,8 @@ import { touchesToPersist } from './expiration/idle-expiry.ts'
 import type { CounterLimitError, MemoryReservations } from './memory-reservations.ts'
 import type { ContributionMerge } from './multi-cluster/contribution-changes.ts'
 import type { NamespaceState, Namespaces } from './namespace-state.ts'
-import type { SketchChanges, SketchUnion, SketchUpdate } from './sketches/sketch-changes.ts'
 import type { SketchKind } from './sketches/sketch-kind.ts'
+import type { SketchChanges, SketchUnion, SketchUpdate } from './sketches/sketch-store.ts'
 import { StagedMap } from './staged-map.ts'
 
 /** An operation on one counter. */
@@ -174,14 +174,14 @@ export class CounterChangeBatch {
           ? this.#sketches.update(namespace, change)
           : this.#sketches.merge(namespace, change)
       const isDistinctCount = change.kind === 'union' || change.sketch === 'uniques'
-      if (isDistinctCount && 'value' in sketchResult) this.#auxiliary.addElements(namespace, stored, change)
+      if (isDistinctCount && 'value' in sketchResult) this.#auxiliary.addElements(stored, change)
       return sketchResult
     }
     if (change.kind === 'merge') return this.#merge(namespace, change, atMs)
     if (change.kind === 'add') {
       const result = this.#add(namespace, name, value, change.by)
       if ('value' in result && stored?.hasAuxiliaryState === true)
-        this.#auxiliary.add(namespace, stored, change, value, atMs)
+        this.#auxiliary.add(stored, change, value, atMs)
       return result
     }
     if (value === undefined) return { error: 'not-found' }
@@ -266,7 +266,7 @@ export class CounterChangeBatch {
     const by = addInt64(positiveSum, negativeSum)!
     const result = this.#add(namespace, name, value, by)
     if ('value' in result && stored?.hasAuxiliaryState === true)
-      this.#stageAuxiliary(namespace, stored, increments, by, value, nowMs)
+      this.#stageAuxiliary(stored, increments, by, value, nowMs)
     return result
   }
 
@@ -275,7 +275,6 @@ export class CounterChangeBatch {
    * `value` is the counter's previous value.
    */
   #stageAuxiliary(
-    namespace: string,
     stored: NamespaceState,
     { name, atS, otherSeconds }: AggregatedIncrements,
     sum: Int64,
@@ -286,7 +285,7 @@ export class CounterChangeBatch {
     const add = (second: number, by: Int64): void => {
       // The producer's clock may be ahead of the broker's.
       const atMs = second === UNKNOWN_TIME_S ? nowMs : Math.min(second * 1_000, nowMs)
-      this.#auxiliary.add(namespace, stored, { name, by }, before, atMs)
+      this.#auxiliary.add(stored, { name, by }, before, atMs)
       before ??= 0
     }
     let firstSecondSum = BigInt(sum)

@@ -29,13 +29,12 @@ import { CounterPageScan } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
 import { MemoryReservations } from './memory-reservations.ts'
-import { contributionsBytes, NO_CONTRIBUTIONS } from './multi-cluster/contributions.ts'
+import { contributionsBytes, NO_CONTRIBUTIONS, withLocalContribution } from './multi-cluster/contributions.ts'
 import { namespacePage } from './namespace-page.ts'
 import { NamespaceState, openNamespaceAccount } from './namespace-state.ts'
 import { expiryDenial } from './settings/namespace-settings.ts'
 import { CounterSettingsStore } from './settings/settings-store.ts'
-import { SketchChanges } from './sketches/sketch-changes.ts'
-import { SketchStore } from './sketches/sketch-store.ts'
+import { SketchChanges, SketchStore } from './sketches/sketch-store.ts'
 import { distinctElementsSince } from './windows/distinct-window-store.ts'
 import { WINDOW_SUMS_BASE_BYTES } from './windows/window-sums.ts'
 
@@ -106,7 +105,7 @@ export class CounterMachine
       const snapshots = this.#namespaces.get(namespace)?.snapshotsOf(names) ?? []
       return replyWith(requestId, { snapshots, until: context.positionsOf(namespace) })
     }
-    if (command.kind === 'parts') return this.#parts(command, requestId, context)
+    if (command.kind === 'parts') return this.#parts(command.namespace, command.name, requestId, context)
     if (command.kind === 'expire')
       return expireIdleCounters(command, this.#namespaces.get(command.namespace), context)
     if (command.kind === 'configure' || command.kind === 'adopt' || command.kind === 'settings')
@@ -230,16 +229,16 @@ export class CounterMachine
     return replyWith(requestId, { hasWindows: true }, [{ kind: 'window-sums', namespace, name, sums, zone }])
   }
 
-  #parts(
-    command: Extract<CounterCommand, { kind: 'parts' }>,
-    requestId: number,
-    context: ServiceContext,
-  ): Decision {
-    const stored = this.#namespaces.get(command.namespace)
-    const { parts, events } = this.#auxiliary.partsOf(stored, command, context)
-    const limit = events.length === 0 ? null : stored!.memory.rejection(contributionsBytes(NO_CONTRIBUTIONS))
+  #parts(namespace: string, name: string, requestId: number, context: ServiceContext): Decision {
+    const stored = this.#namespaces.get(namespace)
+    const value = stored?.counts.get(name)
+    if (stored === undefined || value === undefined) return replyWith(requestId, { parts: null })
+    const before = stored.parts.get(name) ?? NO_CONTRIBUTIONS
+    if (before.own !== null) return replyWith(requestId, { parts: before })
+    const limit = stored.memory.rejection(contributionsBytes(NO_CONTRIBUTIONS))
     if (limit !== null) return replyWith(requestId, { parts: null, limit })
-    return { events, replies: [{ requestId, reply: { parts } }] }
+    const parts = withLocalContribution(before, value, this.#auxiliary.nextEpoch(context))
+    return replyWith(requestId, { parts }, [{ kind: 'parts', namespace, name, parts }])
   }
 
   #flush(context: ServiceContext): Decision {
@@ -277,12 +276,10 @@ export class CounterMachine
   query(query: CounterQuery, context: ServiceContext): CounterValue {
     const { namespace, name, source, windowS, sketch, sinceS = 0 } = query
     const stored = this.#namespaces.get(namespace)
-    const window = windowS === null ? null : this.#auxiliary.sumOver(stored, name, windowS, context)
-    const found = {
-      ...this.#value(namespace, name, context),
-      offsets: source && countedOffsets(source, context),
-      window,
-    }
+    const window =
+      stored && windowS !== null ? this.#auxiliary.sumOver(stored, name, windowS, context.wallMs) : null
+    const offsets = source && countedOffsets(source, context)
+    const found = { ...this.#value(namespace, name, context), offsets, window }
     if (sketch === undefined) return found
     const withSketch = { ...found, encoded: this.#sketches.encode(sketch, namespace, name) }
     if (sketch !== 'uniques' || window === null) return withSketch
@@ -299,7 +296,7 @@ export class CounterMachine
     const { namespace } = event
     const stored =
       this.#namespaces.get(namespace) ??
-      new NamespaceState(openNamespaceAccount(this.#memory, NO_USER, namespace))
+      new NamespaceState(namespace, openNamespaceAccount(this.#memory, NO_USER, namespace))
     if (!this.#sketches.apply(event, stored)) this.#applyTo(stored, event)
     if (stored.isEmpty) {
       stored.memory.clear()

@@ -5,7 +5,7 @@ import type { SourceDigest } from '../../../state-machine/service/source-digest.
 import { type Increment, isCounterName, parseIncrement, tryParseSimpleAmount } from '../counter-increment.ts'
 import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
 import { type AggregatedIncrements, type TopicIncrements, UNKNOWN_TIME_S } from './counter-change-batch.ts'
-import type { SketchUpdate } from './sketches/sketch-changes.ts'
+import type { SketchUpdate } from './sketches/sketch-store.ts'
 
 /** The running totals for one counter while topic records are being aggregated. */
 interface Entry extends AggregatedIncrements {

@@ -31,6 +31,7 @@ export type Namespaces = Pick<ReadonlyMap<string, NamespaceState>, 'get'>
 
 /** The in-memory state of one counter namespace on one partition. All maps are keyed by counter name. */
 export class NamespaceState {
+  readonly name: string
   readonly counts = new StateMap<string, Int64>()
   /**
    * The time-window sums of counters that were queried with a window, or of all counters if the `windows`
@@ -60,7 +61,8 @@ export class NamespaceState {
   /** The memory account for everything in the namespace except its settings. */
   memory: MemoryAccount
 
-  constructor(memory = new MemoryPool().of(NO_USER)) {
+  constructor(name: string, memory = new MemoryPool().of(NO_USER)) {
+    this.name = name
     this.memory = memory
   }
 

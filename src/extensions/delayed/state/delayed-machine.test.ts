@@ -394,3 +394,13 @@ it('restores the same pending records from a checkpoint taken at any point', () 
     ])
   expectCheckpointEquivalence<DelayedEvent, DelayedMachine>(createMachine, decoded, observe)
 })
+
+it("does not apply a deleted delay topic's dead-letter backoff to a new topic with its name", () => {
+  const { machine, timers, enqueue, fireTimer } = createFixture()
+  enqueue([1, 1_000])
+  fireTimer(0, { ...fakeServiceContext(1_000), monotonicMs: 0 }, foundRecord(1))
+  machine.apply({ kind: 'topic-deleted', queue: QUEUE })
+  enqueue([1, 100_000])
+  fireTimer(2, { ...fakeServiceContext(100_000), monotonicMs: 99_000 }, foundRecord(1))
+  expect(timers[3]![0]).toBe(100_500)
+})

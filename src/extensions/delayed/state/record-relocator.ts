@@ -10,7 +10,7 @@ import {
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { DELAYED_COPIES_TOPIC, delayedManifest } from '../manifest.ts'
 import { toCopiedRecord } from './copied-record.ts'
-import type { DelayQueueRegistry } from './delay-queue-registry.ts'
+import type { DelayQueueRegistry } from './delay-queue.ts'
 import type { DelayedEvent } from './delayed-event.ts'
 import type { OffsetTable } from './offset-table.ts'
 

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { SchedulerFixture } from '../../../../test/support/fixtures/scheduler-fixture.ts'
 import type { MisfireSettings } from '../definition.ts'
-import { MISFIRE_THRESHOLD_MS } from './schedules/past-runs.ts'
+import { MISFIRE_THRESHOLD_MS } from './schedules/misfire-resolver.ts'
 
 const NOON = Date.UTC(2026, 11, 24, 12)
 const MINUTE = 60_000

@@ -8,8 +8,7 @@ import type { MisfireSettings } from '../definition.ts'
 import type { SchedulerEvent, SchedulerReply } from './commands.ts'
 import { FINISHED_RUNS_MAX } from './runs/run-store.ts'
 import { SchedulerMachine } from './scheduler-machine.ts'
-import { MISSED_RUNS_COUNTED_MAX } from './schedules/misfire-resolver.ts'
-import { MISFIRE_THRESHOLD_MS } from './schedules/past-runs.ts'
+import { MISFIRE_THRESHOLD_MS, MISSED_RUNS_COUNTED_MAX } from './schedules/misfire-resolver.ts'
 
 const NOON = Date.UTC(2026, 11, 24, 12)
 const MINUTE = 60_000

@@ -27,9 +27,8 @@ import type {
   WorkCommand,
   WorkReply,
 } from './commands.ts'
-import { applyUpstreamRun } from './dag/dependencies.ts'
+import { applyUpstreamRun, validateDependencyGraph } from './dag/dependencies.ts'
 import { DependencyChecker } from './dag/dependency-checker.ts'
-import { validateDependencyGraph } from './dag/dependency-graph.ts'
 import {
   CLOCK_CHECK_TIMER,
   progressEvent,
@@ -52,9 +51,13 @@ import { createCachedTimeFormatter, formatRunTime, runIdOf, runRecord } from './
 import { isActiveRun, type Run, type RunEvent, RunStore, scheduleIdOfRun } from './runs/run-store.ts'
 import { handleUndeliverableRecord } from './runs/undeliverable-records.ts'
 import { nextUnfiredRun, withFiredTime } from './schedules/fired-ranges.ts'
-import { type MisfireResolution, MisfireResolver } from './schedules/misfire-resolver.ts'
+import {
+  MISFIRE_THRESHOLD_MS,
+  type MisfireResolution,
+  MisfireResolver,
+  resolvePastRun,
+} from './schedules/misfire-resolver.ts'
 import { ParsedScheduleCache } from './schedules/parsed-schedule-cache.ts'
-import { MISFIRE_THRESHOLD_MS, resolvePastRun } from './schedules/past-runs.ts'
 import {
   INITIAL_PROGRESS,
   type PendingRun,

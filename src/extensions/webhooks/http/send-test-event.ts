@@ -4,9 +4,9 @@ import type { RecordHeader } from '../../../protocol/records.ts'
 import type { Validated } from '../../api/json-schemas.ts'
 import { ParsedRecord } from '../filter/parsed-record.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
+import { WebhookSigner } from '../message/build-request.ts'
 import type { Webhook } from '../state/commands.ts'
 import { classifyResponse } from '../worker/retry-policy.ts'
-import { WebhookSigner } from '../worker/webhook-signer.ts'
 import type { WEBHOOK_TEST_REQUEST_SCHEMA } from './delivery-schemas.ts'
 
 /** The maximum timeout of a test event, during which the API client waits for the result. */

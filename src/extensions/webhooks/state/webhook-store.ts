@@ -101,13 +101,8 @@ export class WebhookStore {
         this.#releaseMemory(webhook.id)
         const byteLength = webhookBytes(webhook)
         this.#charge(webhook, byteLength)
-        this.#webhooks.set(webhook.id, {
-          webhook,
-          byteLength,
-          cursorBytes: 0,
-          cursors: new Map(),
-          replays: new Set(),
-        })
+        const stored = { webhook, byteLength, cursorBytes: 0, cursors: new Map(), replays: new Set<string>() }
+        this.#webhooks.set(webhook.id, stored)
         this.onChange(webhook.id)
         return
       }

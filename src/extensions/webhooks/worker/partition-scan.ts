@@ -44,7 +44,8 @@ export class PartitionScan {
   #hasStarted = false
   #isRunning = false
   #isClosed = false
-  #wake: () => void = () => {}
+  /** Wakes a waiting scan, such as after a webhook has regained capacity or changed its filter. */
+  wake: () => void = () => {}
 
   constructor(
     dependencies: PartitionScanDependencies,
@@ -86,7 +87,7 @@ export class PartitionScan {
     this.subscriptions.add(progress)
     if (progress.dispatcher.isFull) this.#fullSubscribers.add(progress)
     // The scan may be waiting for a full subscriber, which must not block the new subscriber.
-    this.#wake()
+    this.wake()
     if (!this.#isRunning && !this.#isClosed) void this.#run()
   }
 
@@ -94,17 +95,12 @@ export class PartitionScan {
     this.subscriptions.delete(progress)
     this.#fullSubscribers.delete(progress)
     progress.scan = null
-    this.#wake()
-  }
-
-  /** Wakes a waiting scan after a webhook has regained capacity or changed its filter. */
-  wake(): void {
-    this.#wake()
+    this.wake()
   }
 
   close(): void {
     this.#isClosed = true
-    this.#wake()
+    this.wake()
   }
 
   async #run(): Promise<void> {
@@ -227,11 +223,73 @@ export class PartitionScan {
   #sleep(timeoutMs: number | null): Promise<void> {
     return new Promise((resolve) => {
       const timer = timeoutMs === null ? null : this.#dependencies.environment.setTimer(timeoutMs, resolve)
-      this.#wake = () => {
+      this.wake = () => {
         timer?.cancel()
-        this.#wake = () => {}
+        this.wake = () => {}
         resolve()
       }
     })
+  }
+}
+
+/**
+ * Manages the readers of one partition: a scan that all caught-up webhooks share, and a dedicated scan for
+ * each lagging webhook or replay.
+ */
+export class PartitionScanManager {
+  readonly sharedScan: PartitionScan
+  readonly #dependencies: PartitionScanDependencies
+  readonly #dedicatedScans = new Set<PartitionScan>()
+  /** The position of the shared scan in the latest progress command that included it. */
+  committedOffset: number
+
+  constructor(dependencies: PartitionScanDependencies, source: PartitionId, topic: string, position: number) {
+    this.#dependencies = dependencies
+    this.committedOffset = position
+    this.sharedScan = new PartitionScan(dependencies, source, topic, position, null, (progress) =>
+      this.#detach(progress),
+    )
+  }
+
+  /** Starts reading for a webhook at its position, on the shared scan if possible. */
+  startReading(progress: PartitionProgress): void {
+    if (progress.endOffset !== null) this.#startDedicatedScan(progress, null)
+    else if (!progress.isDetached && progress.position >= this.sharedScan.firstPosition)
+      this.sharedScan.join(progress)
+    else if (
+      progress.position === this.sharedScan.position ||
+      (this.sharedScan.isIdle && progress.position > this.sharedScan.position)
+    ) {
+      progress.setDetached(false)
+      this.#dependencies.onPositionChanged(progress)
+      this.sharedScan.join(progress)
+    } else this.#detach(progress)
+  }
+
+  /** Stops reading for a paused webhook. Detaches it from the shared offset, so that it skips no records. */
+  stopReading(progress: PartitionProgress): void {
+    progress.scan?.leave(progress)
+    if (progress.endOffset !== null) return
+    progress.setDetached(true)
+    this.#dependencies.onPositionChanged(progress)
+  }
+
+  close(): void {
+    this.sharedScan.close()
+    for (const scan of this.#dedicatedScans) scan.close()
+  }
+
+  #detach(progress: PartitionProgress): void {
+    progress.setDetached(true)
+    this.#dependencies.onPositionChanged(progress)
+    this.#startDedicatedScan(progress, this.sharedScan)
+  }
+
+  #startDedicatedScan(progress: PartitionProgress, sharedScan: PartitionScan | null): void {
+    const { source, topic } = this.sharedScan
+    for (const scan of this.#dedicatedScans) if (scan.isIdle) this.#dedicatedScans.delete(scan)
+    const scan = new PartitionScan(this.#dependencies, source, topic, progress.position, sharedScan, () => {})
+    this.#dedicatedScans.add(scan)
+    scan.join(progress)
   }
 }

@@ -6,6 +6,7 @@ import { WEBHOOK_CALLS_TOPIC } from '../../formats/webhook-calls.ts'
 import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../definition.ts'
 import { ParsedRecord } from '../filter/parsed-record.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
+import { WebhookSigner } from '../message/build-request.ts'
 import { messageIdOf } from '../message/message-id.ts'
 import type { Webhook, WebhookLiveStatus } from '../state/commands.ts'
 import type { DeliveryCursor } from '../state/delivery-cursor.ts'
@@ -33,7 +34,6 @@ import {
 } from './retry-policy.ts'
 import { RetryQueue } from './retry-queue.ts'
 import type { SendTimeSlicer } from './send-time-slicer.ts'
-import { WebhookSigner } from './webhook-signer.ts'
 
 interface DispatcherDependencies {
   readonly sender: HttpSender

@@ -226,7 +226,7 @@ it('restores the same TTLs from a checkpoint taken at any point', () => {
 
 it('charges each TTL to the memory budget and rejects new ones when it is exhausted', () => {
   const lifetimes = new ExpirationScheduler({ add: () => {} })
-  const namespace = new NamespaceState()
+  const namespace = new NamespaceState('web')
   const used = [
     ['a', 10],
     ['b', 10],

@@ -1,9 +1,13 @@
 import { expect, it } from 'vitest'
+import { reservationsWith } from '../../../../../test/support/fakes/memory-limits.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import type { Uuid } from '../../../../base/uuid.ts'
 import type { CounterReply } from '../counter-command.ts'
 import { counterCodec } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
+import { NamespaceState } from '../namespace-state.ts'
+import { activateSettings } from '../settings/namespace-settings.ts'
+import { HistoryChanges } from './history-changes.ts'
 
 it('spreads new counter histories over several batches for a topic with many partitions', () => {
   const machine = new CounterMachine()
@@ -37,4 +41,20 @@ it('spreads new counter histories over several batches for a topic with many par
     expect(runIteration()).toBeLessThan(4 * 1024 * 1024)
   }
   expect(startedCount()).toBe(1_000)
+})
+
+it('starts no history for a reset counter if its namespace is out of memory', () => {
+  const namespace = new NamespaceState('web')
+  namespace.settings = activateSettings({
+    config: { history_retention: '1d' },
+    revision: 1,
+    ttlSinceS: 0,
+    historyRevision: 1,
+  })
+  const eventCount = (freeBytes: number): number => {
+    const changes = new HistoryChanges(fakeServiceContext(), true, reservationsWith(freeBytes))
+    changes.reset(namespace, 'home')
+    return [...changes.events()].length
+  }
+  expect([eventCount(10_000), eventCount(0)]).toEqual([1, 0])
 })

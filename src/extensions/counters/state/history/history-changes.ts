@@ -49,11 +49,10 @@ export class HistoryChanges {
    * Records an increment in the counter's history. `before` is the counter's previous value, or undefined for
    * a new counter.
    */
-  add(namespace: string, stored: NamespaceState, name: string, by: Int64, before: Int64 | undefined): void {
-    const byName = this.#staged.in(namespace)
+  add(stored: NamespaceState, name: string, by: Int64, before: Int64 | undefined): void {
+    const byName = this.#staged.in(stored.name)
     const staged =
-      byName.get(name) ??
-      this.#startStaging(namespace, stored, byName.has(name) ? undefined : name, before ?? 0)
+      byName.get(name) ?? this.#startStaging(stored, byName.has(name) ? undefined : name, before ?? 0)
     if (staged === null) return
     byName.set(name, this.#isDirect ? withIncrement(staged, by) : staged)
   }
@@ -63,40 +62,38 @@ export class HistoryChanges {
    * retention time. If a size limit is reached, returns the history unchanged, or null if there is none. A
    * later increment can then start the period from the value at that time.
    */
-  #startStaging(
-    namespace: string,
-    stored: NamespaceState,
-    name: string | undefined,
-    value: Int64,
-  ): StagedHistory | null {
+  #startStaging(stored: NamespaceState, name: string | undefined, value: Int64): StagedHistory | null {
     const nowS = Math.floor(this.#context.wallMs / 1_000)
     const before = name === undefined ? [] : stored.historyOf(name)
     const last = before.at(-1)
     const unchanged = last === undefined ? null : { history: before, isReplaced: false, added: 0 }
     if (last !== undefined && nowS < last.sinceS + stored.settings!.historyRetentionS!) return unchanged
-    const next = this.#createPeriod(namespace, stored, value)
+    const next = this.#createPeriod(stored, value)
     const history = last === undefined ? [next] : [last, next]
     const bytes = historyBytes(history)
-    if (this.#newPeriodBytes + bytes > NEW_PERIOD_BYTES_MAX || !this.#memory.reserveGrowth(namespace, bytes))
+    if (
+      this.#newPeriodBytes + bytes > NEW_PERIOD_BYTES_MAX ||
+      !this.#memory.reserveGrowth(stored.name, bytes)
+    )
       return unchanged
     this.#newPeriodBytes += bytes
     return { history, isReplaced: true, added: 0 }
   }
 
-  #createPeriod(namespace: string, { settings }: NamespaceState, value: Int64): HistoryPeriod {
+  #createPeriod({ name: namespace, settings }: NamespaceState, value: Int64): HistoryPeriod {
     const sinceS = Math.floor(this.#context.wallMs / 1_000)
     const from = getOrCreate(this.#positions, namespace, () => this.#context.positionsOf(namespace))
     return { sinceS, revision: settings!.historyRevision, value, from, directSum: 0 }
   }
 
   /** Replaces the history of a reset counter with a new period that starts at 0. */
-  reset(namespace: string, stored: NamespaceState, name: string): void {
-    const next = this.#createPeriod(namespace, stored, 0)
-    this.#staged.in(namespace).set(name, { history: [next], isReplaced: true, added: 0 })
+  reset(stored: NamespaceState, name: string): void {
+    const next = this.#createPeriod(stored, 0)
+    this.#staged.in(stored.name).set(name, { history: [next], isReplaced: true, added: 0 })
   }
 
-  delete(namespace: string, _stored: NamespaceState, name: string): void {
-    this.#staged.in(namespace).set(name, null)
+  delete(stored: NamespaceState, name: string): void {
+    this.#staged.in(stored.name).set(name, null)
   }
 
   /**

@@ -10,8 +10,7 @@ import { type CounterEvent, counterCodec } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
 import { MemoryReservations } from '../memory-reservations.ts'
 import { NamespaceState } from '../namespace-state.ts'
-import { SketchChanges } from '../sketches/sketch-changes.ts'
-import { SketchStore } from '../sketches/sketch-store.ts'
+import { SketchChanges, SketchStore } from '../sketches/sketch-store.ts'
 import { type Contribution, mergeContribution } from './contributions.ts'
 
 const HUGE = '123456789012345678901234567890'
@@ -41,7 +40,7 @@ class Cluster {
 
   /** The counter's namespace, rebuilt from the event log. */
   get namespace(): NamespaceState {
-    const known = new NamespaceState(limitedMemory(0).state.of(null))
+    const known = new NamespaceState('web', limitedMemory(0).state.of(null))
     const keeper = new AuxiliaryStore()
     for (const event of this.events)
       if (event.kind === 'counted') for (const [name, value] of event.counts) known.counts.set(name, value)

@@ -7,8 +7,8 @@ import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
 import type { CounterChange } from '../counter-change-batch.ts'
 import { type CounterEvent, counterCodec } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
-import type { SketchUpdate } from './sketch-changes.ts'
 import type { SketchKey, SketchKind } from './sketch-kind.ts'
+import type { SketchUpdate } from './sketch-store.ts'
 
 const visit = (name: string, visitor: string | number): SketchUpdate => {
   const key = elementHash(Buffer.from(`${visitor}`))

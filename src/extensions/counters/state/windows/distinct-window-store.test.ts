@@ -11,7 +11,7 @@ import type { CounterChange } from '../counter-change-batch.ts'
 import { type CounterEvent, counterCodec } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
 import { NamespaceState } from '../namespace-state.ts'
-import type { SketchUpdate } from '../sketches/sketch-changes.ts'
+import type { SketchUpdate } from '../sketches/sketch-store.ts'
 import {
   applyDistinctWindowEvent,
   DISTINCT_WINDOW_BASE_BYTES,
@@ -166,10 +166,10 @@ describe('windowed distinct counts', () => {
 })
 
 it('clears a windowed sketch when memory runs out, and reports the new start time', () => {
-  const namespace = new NamespaceState()
+  const namespace = new NamespaceState('web')
   const add = (freeBytes: number, elements: number): readonly string[] => {
     const changes = new DistinctWindowChanges(START_S * 1_000, reservationsWith(freeBytes))
-    for (let index = 0; index < elements; index++) changes.add('web', namespace, visit('a', index))
+    for (let index = 0; index < elements; index++) changes.add(namespace, visit('a', index))
     const events = [...changes.events()]
     for (const event of events) applyDistinctWindowEvent(event as DistinctWindowEvent, namespace)
     return events.map(({ kind }) => kind)

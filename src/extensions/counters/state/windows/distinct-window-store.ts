@@ -4,7 +4,7 @@ import type { DistinctWindowEvent } from '../auxiliary-event.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { MemoryReservations } from '../memory-reservations.ts'
 import type { NamespaceState } from '../namespace-state.ts'
-import type { SketchUnion, SketchUpdate } from '../sketches/sketch-changes.ts'
+import type { SketchUnion, SketchUpdate } from '../sketches/sketch-store.ts'
 import { StagedMap } from '../staged-map.ts'
 
 /** The estimated memory of an empty sliding-window distinct-count sketch. */
@@ -84,9 +84,9 @@ export class DistinctWindowChanges {
   }
 
   /** Stages one element, or all elements of a merged sketch, for a counter that tracks time windows. */
-  add(namespace: string, stored: NamespaceState, change: SketchUpdate | SketchUnion): void {
+  add(stored: NamespaceState, change: SketchUpdate | SketchUnion): void {
     const { name } = change
-    const staged = this.#stagedFor(namespace, stored, name)
+    const staged = this.#stagedFor(stored, name)
     if (staged === 'dropped') return
     if (change.kind === 'union') staged.unions.push(change.encoded)
     else {
@@ -99,7 +99,7 @@ export class DistinctWindowChanges {
     const isNew = staged.before === null && staged.seen.size + staged.unions.length === 1
     const bytes =
       (change.kind === 'union' ? UNION_BYTES : ELEMENT_BYTES) + (isNew ? DISTINCT_WINDOW_BASE_BYTES : 0)
-    if (!this.#memory.reserveGrowth(namespace, bytes)) this.#staged.in(namespace).set(name, 'dropped')
+    if (!this.#memory.reserveGrowth(stored.name, bytes)) this.#staged.in(stored.name).set(name, 'dropped')
   }
 
   /** Discards the staged elements of a deleted counter. */
@@ -107,8 +107,8 @@ export class DistinctWindowChanges {
     this.#staged.in(namespace).set(name, 'deleted')
   }
 
-  #stagedFor(namespace: string, stored: NamespaceState, name: string): StagedElements | 'dropped' {
-    const byName = this.#staged.in(namespace)
+  #stagedFor(stored: NamespaceState, name: string): StagedElements | 'dropped' {
+    const byName = this.#staged.in(stored.name)
     const existing = byName.get(name)
     if (existing !== undefined && existing !== 'deleted') return existing
     const before = existing === undefined ? (stored.distinctWindows.get(name) ?? null) : null

@@ -10,7 +10,7 @@ import { WindowSums } from './window-sums.ts'
  * the events.
  */
 function eventsWithMemory(freeBytes: number, growthBytes = 0): readonly string[] {
-  const namespace = new NamespaceState()
+  const namespace = new NamespaceState('web')
   namespace.settings = activateSettings({
     config: { windows: true },
     revision: 1,
@@ -19,7 +19,7 @@ function eventsWithMemory(freeBytes: number, growthBytes = 0): readonly string[]
   })
   namespace.windowSums.set('known', new WindowSums([0]))
   const changes = new WindowChanges(new CalendarCache(), 0, reservationsWith(freeBytes, growthBytes))
-  for (const name of ['known', 'new']) changes.add('web', namespace, name, 1, 0, false)
+  for (const name of ['known', 'new']) changes.add(namespace, name, 1, 0, false)
   return [...changes.events()].map((event) =>
     event.kind === 'window-increments' ? `added ${event.increments.length}` : event.kind,
   )

@@ -51,41 +51,36 @@ export class WindowChanges {
    * Stages an increment if time windows are tracked for the counter or enabled for its namespace. `isNew` is
    * true if the increment creates the counter.
    */
-  add(
-    namespace: string,
-    stored: NamespaceState,
-    name: string,
-    by: Int64,
-    atMs: number,
-    isNew: boolean,
-  ): void {
-    const byName = this.#staged.in(namespace)
+  add(stored: NamespaceState, name: string, by: Int64, atMs: number, isNew: boolean): void {
+    const byName = this.#staged.in(stored.name)
     const before = byName.get(name)
     const staged =
-      typeof before === 'object'
-        ? before
-        : this.#startStaging(namespace, stored, name, isNew, before !== undefined)
+      typeof before === 'object' ? before : this.#startStaging(stored, name, isNew, before !== undefined)
     if (staged === null) return
     const atS = Math.floor(atMs / 1_000)
     const sameSecond = staged.increments.get(atS)
-    const fits = sameSecond !== undefined || this.#memory.reserveGrowth(namespace, WINDOW_INCREMENT_BYTES_MAX)
+    const fits =
+      sameSecond !== undefined || this.#memory.reserveGrowth(stored.name, WINDOW_INCREMENT_BYTES_MAX)
     byName.set(name, fits ? staged : 'dropped')
     const day = this.#calendars.daysIn(staged.zone).dayAt(atS)
     staged.increments.set(atS, [name, atS, addInt64(sameSecond?.[2] ?? 0, by) ?? by, day])
   }
 
   #startStaging(
-    namespace: string,
-    { windowSums, settings }: NamespaceState,
+    stored: NamespaceState,
     name: string,
     isNew: boolean,
     isRemoved: boolean,
   ): StagedWindow | null {
+    const { windowSums, settings } = stored
     const sums = isRemoved ? undefined : windowSums.get(name)
     const increments = new Map<number, WindowIncrement>()
     if (sums !== undefined)
       return { startS: null, isClockRewound: sums.isAheadOf(this.#nowS), zone: sums.zone, increments }
-    if (settings?.config.windows !== true || this.#memory.reserve(namespace, WINDOW_SUMS_BASE_BYTES) !== null)
+    if (
+      settings?.config.windows !== true ||
+      this.#memory.reserve(stored.name, WINDOW_SUMS_BASE_BYTES) !== null
+    )
       return null
     const startS = isNew ? 0 : this.#nowS
     return { startS, isClockRewound: false, zone: settings.config.zone ?? null, increments }

@@ -95,3 +95,115 @@ export function applyUpstreamRun(
   const after = join.finished.length === upstream.length ? otherJoins : [...otherJoins, join]
   return { joins: after.slice(-JOINS_MAX), shouldRun }
 }
+
+/** The fields of a schedule that the dependency graph needs. */
+interface Dependent {
+  readonly id: string
+  readonly definition: { readonly depends_on?: ScheduleDependencies }
+}
+
+/** The maximum number of schedules that cycle detection visits. */
+const VISITED_MAX = 20_000
+/**
+ * The maximum number of dependent schedules that `find` tests. Testing this many takes a few milliseconds.
+ */
+const TESTED_MAX = 1_000
+
+/** Maps each schedule to the schedules that depend on it. */
+export class DependencyGraph {
+  readonly #children = new Map<string, Set<string>>()
+
+  /**
+   * Updates the graph for a changed schedule. `before` is null for a new schedule, and `after` for a deleted
+   * schedule.
+   */
+  replace(before: Dependent | null, after: Dependent | null): void {
+    if (before?.definition.depends_on === after?.definition.depends_on) return
+    for (const { id } of dependenciesOf(before?.definition.depends_on ?? {})) {
+      const children = this.#children.get(id)!
+      children.delete(before!.id)
+      if (children.size === 0) this.#children.delete(id)
+    }
+    for (const { id } of dependenciesOf(after?.definition.depends_on ?? {})) {
+      const children = this.#children.get(id) ?? new Set()
+      this.#children.set(id, children.add(after!.id))
+    }
+  }
+
+  has(id: string): boolean {
+    return this.#children.has(id)
+  }
+
+  /** Returns a schedule that depends on schedule `id` and passes `test`. */
+  find(id: string, test: (child: string) => boolean): string | undefined {
+    let count = 0
+    for (const child of this.#children.get(id) ?? []) {
+      if (test(child)) return child
+      if (++count === TESTED_MAX) break
+    }
+    return undefined
+  }
+
+  /**
+   * Returns the first dependent of schedule `id` whose name sorts after `after`, or undefined if there is
+   * none.
+   */
+  next(id: string, after: string): string | undefined {
+    let next: string | undefined
+    for (const child of this.#children.get(id) ?? [])
+      if (child > after && (next === undefined || child < next)) next = child
+    return next
+  }
+}
+
+/**
+ * Returns an error message if the changed schedules have missing, cyclic or too many dependencies, and
+ * otherwise null. `find` returns a stored schedule by name.
+ */
+export function validateDependencyGraph(
+  changed: readonly Dependent[],
+  find: (id: string) => Dependent | undefined,
+): string | null {
+  const changedById = new Map(changed.map((item) => [item.id, item]))
+  const parentsOf = (id: string): string[] | undefined => {
+    const dependent = changedById.get(id) ?? find(id)
+    return dependent && dependenciesOf(dependent.definition.depends_on ?? {}).map((item) => item.id)
+  }
+  const visited = new Set<string>()
+  for (const { id: first } of changed) {
+    if (visited.has(first)) continue
+    // The depth-first search stack: each schedule on the current path, with its unvisited dependencies.
+    const path = [{ id: first, unvisited: parentsOf(first)! }]
+    const idsOnPath = new Set([first])
+    for (let last = path.at(-1); last !== undefined; last = path.at(-1)) {
+      const next = last.unvisited.pop()
+      if (next === undefined) {
+        visited.add(last.id)
+        idsOnPath.delete(last.id)
+        path.pop()
+        continue
+      }
+      if (idsOnPath.has(next))
+        return cycleError([...idsOnPath].slice([...idsOnPath].indexOf(next)), changedById)
+      if (visited.has(next)) continue
+      const unvisited = parentsOf(next)
+      // A stored schedule can have lost a dependency, which is not an error of this change.
+      if (unvisited === undefined && !changedById.has(last.id)) continue
+      if (unvisited === undefined) return `schedule ${last.id} depends on ${next}, which does not exist`
+      if (visited.size + path.length > VISITED_MAX)
+        return `schedule ${first} would have too many direct and indirect dependencies`
+      path.push({ id: next, unvisited })
+      idsOnPath.add(next)
+    }
+  }
+  return null
+}
+
+/**
+ * Returns the error message for a cycle. It names only a changed schedule and its direct dependency, because
+ * the client may not be allowed to describe the others.
+ */
+function cycleError(cycle: readonly string[], changed: ReadonlyMap<string, Dependent>): string {
+  const at = cycle.findIndex((id) => changed.has(id))
+  return `dependency cycle: schedule ${cycle[at]} would depend on itself through ${cycle[at + 1] ?? cycle[0]}`
+}
