@@ -48,6 +48,11 @@ export class DeadLetterRouter {
     return effect
   }
 
+  /** Drops the state of a deleted delay topic. */
+  deleteTopic(delayTopic: string): void {
+    this.#missingSinceMs.delete(delayTopic)
+  }
+
   /** Returns a request to create a delay topic's dead-letter topic on behalf of the delay topic's owner. */
   missingTopic(queue: PartitionId, topic: string, context: ServiceContext): MissingTopic {
     return { name: delayDeadLetterTopic(topic), actor: context.sourceOwner(queue.topicId) }

@@ -264,6 +264,7 @@ export class DelayedMachine
     else {
       this.#queues.delete(event.queue)
       this.#stats.deleteTopic(queue.topic)
+      this.#deadLetters.deleteTopic(queue.topic)
     }
     queue.chargeMemory()
   }

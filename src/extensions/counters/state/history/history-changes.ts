@@ -89,7 +89,9 @@ export class HistoryChanges {
   /** Replaces the history of a reset counter with a new period that starts at 0. */
   reset(stored: NamespaceState, name: string): void {
     const next = this.#createPeriod(stored, 0)
-    this.#staged.in(stored.name).set(name, { history: [next], isReplaced: true, added: 0 })
+    // A counter without a history gets one at a later increment, if there is no memory now.
+    const fits = stored.histories.has(name) || this.#memory.reserveGrowth(stored.name, historyBytes([next]))
+    this.#staged.in(stored.name).set(name, fits ? { history: [next], isReplaced: true, added: 0 } : null)
   }
 
   delete(stored: NamespaceState, name: string): void {
