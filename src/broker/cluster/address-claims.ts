@@ -1,5 +1,3 @@
-import { PeriodicTask, withTimeout } from '../../base/timing.ts'
-import type { Infer } from '../peers/schemas.ts'
 /**
  * Keeps a broker that lost its disk from creating a second cluster (ADR 42). An empty data directory holds no
  * trace of the old cluster, so the other brokers send an address claim to the peer address of every
@@ -8,13 +6,14 @@ import type { Infer } from '../peers/schemas.ts'
 
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { PeriodicTask, withTimeout } from '../../base/timing.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import { formatHostAndPort } from '../options/host-and-port.ts'
 import type { PeerContext } from '../peers/hello.ts'
 import { requestAsNonMember } from '../peers/non-member-connection.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
-import { boundedString, objectOf } from '../peers/schemas.ts'
+import { boundedString, type Infer, objectOf } from '../peers/schemas.ts'
 import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
 
 const REQUEST = 'address-claim'

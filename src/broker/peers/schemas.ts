@@ -4,7 +4,6 @@ const TEXT_LENGTH_MAX = 500
 const UUID_LENGTH = 16
 
 /** Returns whether `value` is a string of at most `lengthMax` characters. */
-
 export function isBoundedString(value: unknown, lengthMax: number): value is string {
   return typeof value === 'string' && value.length <= lengthMax
 }

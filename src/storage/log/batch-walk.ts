@@ -66,27 +66,31 @@ export async function walkHeaders(
  * larger than the read buffer is read separately. Resolves to the position at which the visitor stopped, or
  * to `end`.
  */
-export const walkBatches = createWalk(true)
+export const walkBatches = createWalk({ readsAllBodies: true })
 
 /**
  * Like `walkBatches`, but throws StorageError `corrupt` at a batch that fails its CRC check. Use it to derive
  * state.
  */
-export const walkVerifiedBatches = createWalk(true, () => true)
+export const walkVerifiedBatches = createWalk({ readsAllBodies: true, shouldCheckCrc: () => true })
 
 /**
  * Like `walkHeadersAndMarkers`, but throws StorageError `corrupt` at a control batch that fails its CRC
  * check.
  */
-export const walkHeadersAndVerifiedMarkers = createWalk(false, batchIsControl)
+export const walkHeadersAndVerifiedMarkers = createWalk({
+  readsAllBodies: false,
+  shouldCheckCrc: batchIsControl,
+})
 
 /**
  * Like `walkBatches`, but only control batches (transaction markers) are complete. The visitor may read only
  * the header of other batches. The bodies of large batches are not read from disk.
  */
-export const walkHeadersAndMarkers = createWalk(false)
+export const walkHeadersAndMarkers = createWalk({ readsAllBodies: false })
 
-function createWalk(readsAllBodies: boolean, shouldCheckCrc?: typeof batchIsControl) {
+function createWalk(options: { readsAllBodies: boolean; shouldCheckCrc?: typeof batchIsControl }) {
+  const { readsAllBodies, shouldCheckCrc } = options
   return async (
     file: OpenFile,
     path: string,

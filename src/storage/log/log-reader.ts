@@ -518,7 +518,7 @@ export const isGapFillerBatch: BatchSkipPredicate = (buffer, at, offset) =>
   (batchProducerId(buffer, at) < 0 || batchBaseOffset(buffer, at) < offset)
 
 /**
- * Reads the complete batch at file `position` and loads its compression codec.
+ * Reads the complete batch at file position `at` and loads its compression codec.
  * @throws StorageError `corrupt` if no batch starts there
  */
 async function readSegmentBatch(segment: Segment, { file }: RefCountedFile, at: number): Promise<Buffer> {

@@ -57,6 +57,7 @@ interface SegmentOptions {
    */
   readonly preallocatedBytes?: number
 }
+
 /**
  * A log segment in Kafka's format: `<base offset>.log` with its `.index` and `.timeindex`. The size and end
  * offset include queued batches, so readers must stay within the written bytes.
