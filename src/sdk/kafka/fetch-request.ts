@@ -84,12 +84,18 @@ export function fetchOutcomes(
   for (const response of result.responses) {
     const topic = response.topic !== '' ? response.topic : names.get(response.topicId)
     if (topic === undefined) continue
-    for (const { partitionIndex, abortedTransactions, records, ...result } of response.partitions)
+    for (const {
+      partitionIndex,
+      errorCode,
+      highWatermark,
+      abortedTransactions,
+      records,
+    } of response.partitions)
       outcomes.set(partitionKey(topic, partitionIndex), {
         topic,
         partition: partitionIndex,
-        errorCode: result.errorCode,
-        highWatermark: result.highWatermark,
+        errorCode,
+        highWatermark,
         bytes: records ?? NO_BYTES,
         aborted: isolationLevel === 1 ? (abortedTransactions ?? []) : null,
       })

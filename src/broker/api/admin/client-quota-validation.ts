@@ -60,11 +60,20 @@ export function validateQuotaFilter(
 }
 
 function validateMatch(matchType: number, match: string | null): string | null {
-  const name = ['EXACT', 'DEFAULT', 'SPECIFIED'][matchType]
-  if (name === undefined) return `Unknown match type ${matchType}`
-  if (matchType === QUOTA_MATCH_TYPE.exact)
-    return match === null ? 'Request specified MATCH_TYPE_EXACT, but set match string to null.' : null
-  return match === null ? null : `Request specified MATCH_TYPE_${name}, but also specified a match string.`
+  switch (matchType) {
+    case QUOTA_MATCH_TYPE.exact:
+      return match === null ? 'Request specified MATCH_TYPE_EXACT, but set match string to null.' : null
+    case QUOTA_MATCH_TYPE.default:
+      return match === null
+        ? null
+        : 'Request specified MATCH_TYPE_DEFAULT, but also specified a match string.'
+    case QUOTA_MATCH_TYPE.any:
+      return match === null
+        ? null
+        : 'Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.'
+    default:
+      return `Unknown match type ${matchType}`
+  }
 }
 
 /**

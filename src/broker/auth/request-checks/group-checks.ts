@@ -36,8 +36,11 @@ const NO_COORDINATOR = { nodeId: -1, host: '', port: -1 }
 const checkFindCoordinator: RequestCheck<'FindCoordinator'> = (dependencies, api) => {
   const permissionByKeyType = [GROUP.describe, TRANSACTIONAL_ID.describe, CLUSTER['cluster-action']]
   const guards = permissionByKeyType.map((permission) => checkCoordinatorKeys(permission)(dependencies, api))
-  // The handler rejects an unknown key type.
-  return (request, context, handler) => (guards[request.keyType] ?? handler)(request, context, handler)
+  return (request, context, handler) => {
+    const guard = guards[request.keyType]
+    // The handler rejects an unknown key type.
+    return guard === undefined ? handler(request, context) : guard(request, context, handler)
+  }
 }
 
 function checkCoordinatorKeys(permission: RequiredPermission): RequestCheck<'FindCoordinator'> {
