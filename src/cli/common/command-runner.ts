@@ -19,7 +19,7 @@ export function helpWidth({ columns }: Io): number {
  */
 type Action<Context, Args extends unknown[] = []> = (context: Context, ...args: Args) => Promise<ActionResult>
 
-// biome-ignore lint/suspicious/noConfusingVoidType: `Promise<undefined>` would reject `Promise<void>` functions
+// biome-ignore lint/suspicious/noConfusingVoidType: `undefined` would reject `Promise<void>` functions
 type ActionResult = number | void
 
 /** Runs a command's action and stores the resulting exit code. */

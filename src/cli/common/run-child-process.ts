@@ -22,7 +22,7 @@ interface ChildProcessOptions {
 
 /**
  * Runs a child process and returns its exit code. The child gets its own process group, so termination also
- * reaches its descendants. If `lost` is already aborted, starts nothing and returns the exit code for SIGTERM.
+ * reaches its descendants. If `lost` is already aborted, starts nothing and returns 143 (SIGTERM).
  * @throws CliError if the program cannot be started
  */
 export async function runChildProcess(

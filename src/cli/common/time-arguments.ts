@@ -91,7 +91,7 @@ export function formatTimestamp(timestampMs: number): string {
 
 /**
  * Parses the value of a duration option into milliseconds. Returns null if the option is absent.
- * @throws CliError that names `option` and suggests `example` if the value is invalid or below `durationMsMin`
+ * @throws CliError that names `option` and suggests `example` if the value is invalid or too short
  */
 export function parseDurationOption(
   option: string,

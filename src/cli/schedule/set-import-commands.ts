@@ -178,10 +178,9 @@ function parseJsonLine(line: string, location: string): Schedule {
   throw new CliError(`${location} is not a valid schedule: expected one JSON object per line`)
 }
 
-/** Defines the options, help and action of `schedule set` on a subcommand that the caller created. */
-export function defineScheduleSetCommand(command: CliCommand): void {
-  withTimingOptions(withZoneOption(command))
-    .description('create or replace a schedule')
+/** Adds the options for a schedule's target and for the record that each run sends to it. */
+function withTargetOptions(command: CliCommand): CliCommand {
+  return command
     .option('--topic <name>', 'write a record to this topic each time the schedule runs')
     .option('--webhook <name>', 'send a record to this webhook each time the schedule runs')
     .option(
@@ -200,6 +199,12 @@ export function defineScheduleSetCommand(command: CliCommand): void {
       'add a header to the record that each schedule run writes; repeatable',
       collectKeyValues,
     )
+}
+
+/** Defines the options, help and action of `schedule set` on a subcommand that the caller created. */
+export function defineScheduleSetCommand(command: CliCommand): void {
+  withTargetOptions(withTimingOptions(withZoneOption(command)))
+    .description('create or replace a schedule')
     .choiceOption(
       '--misfire <policy>',
       'how to catch up on schedule runs missed while no broker was available (default: fire_once)',

@@ -149,6 +149,17 @@ function readyLogFields({ listeners, http, nodeId, clusterId, dataDirectory }: R
   }
 }
 
+const START_DETAILS = [
+  '--set overrides the other options, which override the --config file. An unknown config name ' +
+    'is an error in --set, and a warning in the file.',
+  'If the default HTTP or peer port is in use, the broker logs a warning and starts without ' +
+    'that listener. If you chose the address, startup fails instead. To disable either listener, ' +
+    'use --set http.listener=none or --set peer.listener=none.',
+  'SIGINT or SIGTERM starts a graceful shutdown, and a second signal exits immediately. With ' +
+    '--json, the broker prints one object with "ready":true and its addresses on stdout when ' +
+    'clients can connect.',
+]
+
 /** Registers the `start` command. */
 export function addStartCommand(program: CliCommand): void {
   program
@@ -209,16 +220,7 @@ export function addStartCommand(program: CliCommand): void {
       const { startBroker } = await import('./start-broker.ts')
       return runStartCommand(io, json, options, startBroker)
     })
-    .details(
-      '--set overrides the other options, which override the --config file. An unknown config name ' +
-        'is an error in --set, and a warning in the file.',
-      'If the default HTTP or peer port is in use, the broker logs a warning and starts without ' +
-        'that listener. If you chose the address, startup fails instead. To disable either listener, ' +
-        'use --set http.listener=none or --set peer.listener=none.',
-      'SIGINT or SIGTERM starts a graceful shutdown, and a second signal exits immediately. With ' +
-        '--json, the broker prints one object with "ready":true and its addresses on stdout when ' +
-        'clients can connect.',
-    )
+    .details(...START_DETAILS)
     .examples(
       'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',
       'millrace start --http :9644 --insecure',

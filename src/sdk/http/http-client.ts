@@ -18,7 +18,7 @@ type Operation<Path extends keyof Paths, Verb extends Method> = Extract<
   Record<string | number, unknown>
 >
 
-/** A request type that also accepts readonly arrays, and `undefined` for optional fields, which are not sent. */
+/** A request type that also accepts readonly arrays, and `undefined` to omit an optional field. */
 export type RequestInput<Value> = Value extends readonly (infer Item)[]
   ? readonly RequestInput<Item>[]
   : Value extends object
