@@ -18,42 +18,50 @@ const ISOLATED = [
   'src/protocol/records-validation.test.ts',
   'src/storage/producers/pending-producer-snapshot.test.ts',
   'test/integration/embedded/embedded.test.ts',
+]
+
+/**
+ * The tests of `npm run test:slow`, longest first: runs of the harnesses, exhaustive sweeps, and clients that
+ * need a Java compiler. CI runs them, but `npm test` does not.
+ */
+const SLOW = [
+  'test/simulation/storage/trials/trials.test.ts',
+  'test/process/crash/backup-restore/backup-restore.test.ts',
+  'test/process/crash/limits/limits.test.ts',
+  'test/integration/authorization/endpoints/matrix.test.ts',
+  'test/process/crash/service/word-count.test.ts',
+  'test/process/chaos/chaos.test.ts',
+  'test/interop/generated-clients.test.ts',
+  'test/process/crash/exactly-once/exactly-once.test.ts',
+  'src/storage/compaction/compaction-faults.test.ts',
+  'test/process/crash/counters/counters.test.ts',
+  'test/process/crash/rolling/rolling.test.ts',
+  'src/storage/recovery/fault-sweep.test.ts',
   'test/fuzz/smoke.test.ts',
+  'test/process/crash/drain/drain.test.ts',
+  'test/interop/client-library-security.test.ts',
+  'test/process/chaos/full-disks.test.ts',
+  'test/process/crash/kill.test.ts',
+  'test/simulation/cluster/simulate.test.ts',
+  'test/simulation/webhooks/deliveries.test.ts',
+  'test/simulation/effects/effects.test.ts',
+  'test/simulation/raft/raft.test.ts',
+  'test/simulation/raft/heartbeats/heartbeats.test.ts',
+  'test/simulation/schedules/cron-oracle.test.ts',
   'test/process/hostile/hostile.test.ts',
   'test/scale/timers.test.ts',
 ]
 
-/** Short runs of the harnesses that kill real processes: `npm run test:slices`. */
-const SLICES = [
-  'test/process/chaos/chaos.test.ts',
-  'test/process/crash/counters/counters.test.ts',
-  'test/process/crash/drain/drain.test.ts',
-  'test/process/crash/backup-restore/backup-restore.test.ts',
-  'test/process/crash/exactly-once/exactly-once.test.ts',
-  'test/process/crash/limits/limits.test.ts',
-  'test/process/crash/rolling/rolling.test.ts',
-  'test/process/crash/service/word-count.test.ts',
-]
-
-/** Path prefixes of the slowest tests. */
+/** Path prefixes of the tests that start first, in this order, so that no core is idle at the end of a run. */
 const LONG = [
-  'test/process/crash/',
-  'test/simulation/storage/trials/',
+  ...SLOW,
+  'test/integration/embedded/',
   'test/interop/',
-  'test/process/chaos/',
-  'test/simulation/cluster/',
-  'test/integration/wire/',
-  'test/integration/authorization/',
-  'test/simulation/effects/',
-  'test/simulation/webhooks/',
-  'src/storage/compaction/compaction-faults.',
-  'src/storage/recovery/fault-sweep.',
   'src/extensions/scheduler/state/fire-times.',
   'src/extensions/counters/state/decision-size.',
   'src/sdk/consumer/consumer.',
   'src/cli/cluster/lost-brokers.',
-  'test/integration/broker/corruption-repair.',
-  'test/integration/embedded/',
+  'test/integration/',
 ]
 
 /** The tests under src/ that start neither a whole broker nor another process, except the slowest. */
@@ -67,15 +75,13 @@ const UNIT = readdirSync(new URL('src', import.meta.url), { recursive: true })
       !/support\/(brokers\/|runtime\/child)/.test(readFileSync(new URL(path, import.meta.url), 'utf8')),
   )
 
-/** Starts the slowest tests first, so that no core is idle at the end of a run. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isLong = ({ moduleId }: TestSpecification): boolean =>
-      LONG.some((start) => moduleId.startsWith(`${this.ctx.config.root}/${start}`))
-    const sorted = await super.sort(files)
-    const alone = sorted.filter(({ project }) => project.name === 'alone')
-    const shared = sorted.filter((file) => !alone.includes(file))
-    return [...alone, ...shared.filter(isLong), ...shared.filter((file) => !isLong(file))]
+    const rank = ({ moduleId, project }: TestSpecification): number =>
+      project.name === 'alone'
+        ? -1
+        : [...LONG, ''].findIndex((start) => moduleId.startsWith(`${this.ctx.config.root}/${start}`))
+    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
   }
 }
 
@@ -104,14 +110,14 @@ export default defineConfig({
         test: {
           name: 'shared',
           include: ['{src,scripts,bench,test}/**/*.test.ts'],
-          exclude: [...UNIT, ...ISOLATED, ...SLICES],
+          exclude: [...UNIT, ...ISOLATED, ...SLOW],
           // Modules are stateless, so test files can share them. Reloading them took 40 % of the time.
           isolate: false,
         },
       },
       { extends: true, test: { name: 'unit', include: UNIT, isolate: false } },
       { extends: true, test: { name: 'alone', include: ISOLATED } },
-      { extends: true, test: { name: 'slices', include: SLICES } },
+      { extends: true, test: { name: 'slow', include: SLOW, testTimeout: 240_000 } },
     ],
   },
 })

@@ -24,9 +24,9 @@ function startStep(name: string, command: string, ...args: readonly string[]): S
 }
 
 const startMs = performance.now()
-const types = startStep('types', 'tsc', '-p', 'tsconfig.json')
+// Parallel checkers repeat much of each other's work, and the other steps need the cores.
+const types = startStep('types', 'tsc', '-p', 'tsconfig.json', '--checkers', '1')
 const build = startStep('build', 'npm', 'run', '-s', 'build')
-// Continue after type errors: the emitted code is still useful for the other checks.
 await build.failure
 const steps: readonly Step[] = [
   types,
@@ -49,7 +49,7 @@ for (const { name, failure } of steps) {
   if (text === null) passed.push(name)
   else {
     failed.push(name)
-    // The build output would repeat the type errors.
+    // The build output would repeat syntax errors.
     if (name !== 'build' || !failed.includes('types')) console.log(`${text}\n`)
   }
 }

@@ -9,6 +9,35 @@ permissions:
   contents: read
 
 jobs:
+  mutants:
+    name: Mutants of ${{ matrix.harness }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        harness:
+          - cluster
+          - raft --runs 12000
+          - raft --model heartbeats
+          - raft --model elections
+          - raft --model disk --runs 1
+          - storage
+          - effects
+          - webhooks
+          - sessions
+          - owners
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "26"
+          cache: npm
+      - run: npm ci --no-audit --no-fund
+      - run: npm run -s harness -- ${{ matrix.harness }} --mutants
+
   simulate:
     name: ${{ matrix.harness }}
     runs-on: ubuntu-24.04

@@ -31,7 +31,7 @@ const FILL_CONCURRENCY = 2_000
 const SAMPLE_EVERY = 64
 
 const task = JSON.parse(process.argv[2]!) as ServiceTask
-const directory = await mkdtemp(join(task.directory, 'systems-'))
+const directory = await mkdtemp(join(task.directory, 'services-'))
 const service = wordCountService(1)
 
 function startBroker(): Promise<Broker> {

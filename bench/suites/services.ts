@@ -13,7 +13,7 @@ const COMMANDS_MIN = 40_000
 const REPLAY_SECONDS_MAX = 5
 
 /** Measures the service framework: durable command throughput and replay time of one state machine. */
-export const servicesSuite: Suite = { name: 'systems', title: 'Service framework', run: runServices }
+export const servicesSuite: Suite = { name: 'services', title: 'Service framework', run: runServices }
 
 async function runServices(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
@@ -25,7 +25,7 @@ async function runServices(plan: Plan): Promise<SuiteOutput> {
     keys: KEYS * plan.scale,
   }
   for (let run = 0; run < runs; run++) {
-    plan.log(`systems: run ${run + 1} of ${runs}`)
+    plan.log(`services: run ${run + 1} of ${runs}`)
     const args = [builtFile('bench/load/service-main.js'), JSON.stringify(task)]
     const [outcome] = await runJson<ServiceOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS })
     const { commandsPerSecond, cpuPerCommand, p99Ms, replaySeconds } = outcome!

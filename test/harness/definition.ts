@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.ts'
 import { type MutantSuite, runMutants } from './mutation.ts'
-import { describeOptions, flag, type Options, parseOptions, text, type Values } from './options.ts'
+import { describeOptions, flag, integer, type Options, parseOptions, text, type Values } from './options.ts'
 
 interface Definition<Declared extends Options, Kind extends Mutant> {
   /** Further help text, such as requirements and pass criteria. */
@@ -8,7 +8,7 @@ interface Definition<Declared extends Options, Kind extends Mutant> {
   readonly options: Declared
   /** Fails by throwing or by resolving to false. */
   readonly run: (options: Values<Declared>) => Promise<boolean> | Promise<void>
-  /** Adds the options --mutants and --mutant. */
+  /** Adds the options --mutants, --mutant and --every. */
   readonly mutants?: (options: Values<Declared>) => MutantSuite<Kind>
 }
 
@@ -21,6 +21,7 @@ export interface Harness {
 const MUTANT_OPTIONS = {
   mutants: flag('inject one known bug at a time, and check that the harness detects it'),
   mutant: text('like --mutants, for the mutants whose name contains TEXT'),
+  every: integer('with --mutants, run only every Nth mutant', 1),
 }
 
 export function defineHarness<Declared extends Options, Kind extends Mutant>(
@@ -34,7 +35,7 @@ export function defineHarness<Declared extends Options, Kind extends Mutant>(
       const values = parseOptions(declared, args) as Values<Declared>
       const mode = values as Values<typeof MUTANT_OPTIONS>
       if (mutants !== undefined && (mode.mutants || mode.mutant !== undefined))
-        return await runMutants(mutants(values), mode.mutant ?? '')
+        return await runMutants(mutants(values), mode.mutant ?? '', mode.every)
       return (await run(values)) !== false
     },
   }

@@ -15,7 +15,7 @@ import { UsageError } from './options.ts'
 
 /** The compiler's output directory. Mutated copies go inside it so that they can resolve node_modules. */
 export const BUILD_DIRECTORY = fileURLToPath(new URL('../..', import.meta.url))
-/** One directory per process, because CI runs two harnesses at once. */
+/** One directory per process, because CI runs several harnesses at once. */
 const MUTANT_DIRECTORY = `${BUILD_DIRECTORY}mutant-${process.pid}/`
 
 /**
@@ -29,12 +29,14 @@ export interface MutantSuite<Kind extends Mutant> {
   readonly detect: (mutant: Kind) => Promise<string | null>
 }
 
-/** Runs the mutants whose name contains `filter`. Resolves to whether all were detected. */
+/** Runs every `stride`th mutant whose name contains `filter`. Resolves to whether all were detected. */
 export async function runMutants<Kind extends Mutant>(
   { list, detect }: MutantSuite<Kind>,
   filter: string,
+  stride = 1,
 ): Promise<boolean> {
-  const selected = list.filter(({ name }) => name.includes(filter))
+  const selected = list.filter(({ name }) => name.includes(filter)).filter((_, index) => index % stride === 0)
+  if (stride === 0) throw new UsageError('--every must be at least 1')
   if (list.length === 0) throw new UsageError('there are no mutants for these options')
   if (selected.length === 0) throw new UsageError(`no mutant name contains '${filter}'`)
   let found = 0

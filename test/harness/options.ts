@@ -43,6 +43,9 @@ export const text = optionType<string>('TEXT', 'text', (input) => input)
 export const integer = optionType<number>('N', 'a non-negative integer', numberIf(Number.isSafeInteger))
 export const decimal = optionType<number>('N', 'a non-negative number', numberIf(Number.isFinite))
 
+/** The option `--untimed` of a harness whose pass criteria include speed. */
+export const untimed = flag('check only for errors and not for speed, so that the machine need not be idle')
+
 export function oneOf<const Name extends string>(names: readonly Name[]): OptionType<Name> {
   return optionType<Name>('NAME', `one of ${names.join(', ')}`, (input) =>
     names.find((name) => name === input),

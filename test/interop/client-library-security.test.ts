@@ -55,7 +55,7 @@ describe.skipIf(python.missing)(`confluent-kafka, with ${python.title}`, () => {
     const modules = await orSkip(fetchFromPypi(CONFLUENT.replace('==', '-'), [CONFLUENT], command), context)
     const input = JSON.stringify({
       topic: uniqueName('alice'),
-      ways: Object.fromEntries(
+      methods: Object.fromEntries(
         AUTH_METHODS.map((method) => [method.name, secured.librdkafka(method, 'alice')]),
       ),
       tokens: { 'SASL_SSL OAUTHBEARER': await secured.token('alice') },
@@ -69,7 +69,7 @@ describe.skipIf(python.missing)(`confluent-kafka, with ${python.title}`, () => {
     const program = [clientProgram('secured-confluent.py')]
     const [results] = await runJson(command, program, { environment, input, timeoutMs: OPTIONS.timeout })
     expect(results).toEqual({
-      ways: EXPECTED_BY_METHOD,
+      methods: EXPECTED_BY_METHOD,
       'wrong password': expect.stringContaining('Authentication failed: Invalid username or password'),
       rules: [['TOPIC_AUTHORIZATION_FAILED'], [null], ['WRITE'], 1, 'CLUSTER_AUTHORIZATION_FAILED'],
       transaction: ['a', 'b'],
@@ -83,7 +83,7 @@ describe.skipIf(kafkaPython.missing)(kafkaPython.title, () => {
   it('works with every authentication method and reports access errors', OPTIONS, async () => {
     const input = JSON.stringify({
       topic: uniqueName('alice'),
-      ways: Object.fromEntries(
+      methods: Object.fromEntries(
         AUTH_METHODS.map((method) => [method.name, secured.librdkafka(method, 'alice')]),
       ),
       tokens: {
@@ -98,7 +98,7 @@ describe.skipIf(kafkaPython.missing)(kafkaPython.title, () => {
     const command = kafkaPython.command ?? 'python3'
     const [results] = await runJson(command, program, { input, timeoutMs: OPTIONS.timeout })
     expect(results).toEqual({
-      ways: EXPECTED_BY_METHOD,
+      methods: EXPECTED_BY_METHOD,
       rules: ['KafkaTimeoutError', 'written', ['WRITE']],
       wrong: 'NoBrokersAvailable',
     })
@@ -114,7 +114,7 @@ describe.skipIf(java.missing)(`the Apache Kafka Java client, with ${java.title}`
     const byToken = await secured.java(REAUTH_METHOD, 'alice')
     const input = JSON.stringify({
       topic,
-      ways: Object.fromEntries(await Promise.all(methods)),
+      methods: Object.fromEntries(await Promise.all(methods)),
       wrong: await secured.java(PASSWORD_METHOD, 'alice', 'wrong'),
       denied: await secured.java(PASSWORD_METHOD, 'bob'),
       admin: await secured.java(PASSWORD_METHOD, 'admin'),
@@ -132,7 +132,7 @@ describe.skipIf(java.missing)(`the Apache Kafka Java client, with ${java.title}`
     const program = [...JVM_FAST_START_FLAGS, urls, '-cp', classes, clientProgram('secured-client.java')]
     const [results] = await runJson('java', program, { input, timeoutMs: OPTIONS.timeout })
     expect(results).toEqual({
-      ways: EXPECTED_BY_METHOD,
+      methods: EXPECTED_BY_METHOD,
       'wrong password': 'Authentication failed: Invalid username or password',
       rules: [
         `Not authorized to access topics: [${topic}]`,

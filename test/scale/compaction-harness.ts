@@ -55,6 +55,7 @@ async function writeLog(options: Values<typeof OPTIONS>) {
     tailCache: new TailCache(16 * MIB),
     configOf: () => ({
       ...DEFAULT_LOG_CONFIG,
+      segmentBytesMax: Math.min(DEFAULT_LOG_CONFIG.segmentBytesMax, Math.floor(bytes / 4)),
       durability: 'cached',
       hasDeletePolicy: false,
       fileDeleteDelayMs: 0,

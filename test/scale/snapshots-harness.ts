@@ -1,6 +1,7 @@
+import { errorName } from '../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../src/protocol/generated/metadata.ts'
 import { defineHarness } from '../harness/definition.ts'
-import { decimal } from '../harness/options.ts'
+import { decimal, integer, untimed } from '../harness/options.ts'
 import { startBroker } from '../support/brokers/broker-process.ts'
 import { percentile } from '../support/checkers/statistics.ts'
 import { batchOf, createTopics, produce } from '../support/clients/data-requests.ts'
@@ -9,12 +10,11 @@ import { freePorts } from '../support/runtime/free-ports.ts'
 import { sleep } from '../support/runtime/wait.ts'
 
 const TOPICS = 10
-const PARTITIONS = 100
 const PRODUCERS = 10
 const PAUSE_MS = 20
 const SNAPSHOT_INTERVAL_MS = 10_000
 
-async function startCluster() {
+async function startCluster(partitions: number) {
   const ports = await freePorts(6)
   const [peer, ...otherPeers] = ports.slice(0, 3)
   const brokers = []
@@ -30,8 +30,7 @@ async function startCluster() {
     )
   const clients = await Promise.all(brokers.map((broker) => WireClient.open(broker.port)))
   const names = Array.from({ length: TOPICS }, (_, index) => `load-${index}`)
-  for (const name of names)
-    await createTopics(clients[0]!, [name], {}, { partitions: PARTITIONS, replicationFactor: 3 })
+  for (const name of names) await createTopics(clients[0]!, [name], {}, { partitions, replicationFactor: 3 })
 
   async function leaders(): Promise<
     { readonly topic: string; readonly index: number; readonly port: number }[]
@@ -46,16 +45,20 @@ async function startCluster() {
     )
   }
   let ledPartitions = await leaders()
-  for (; ledPartitions.length < TOPICS * PARTITIONS; ledPartitions = await leaders()) await sleep(100)
+  for (; ledPartitions.length < TOPICS * partitions; ledPartitions = await leaders()) await sleep(100)
   return { ports, brokers, clients, ledPartitions }
 }
 
 export const harness = defineHarness({
-  details:
-    'Uses three brokers and 1,000 partitions. Six phases alternate between no snapshots and one every 10 s.',
-  options: { seconds: decimal('the duration of each phase', 30) },
-  async run({ seconds }) {
-    const { ports, brokers, clients, ledPartitions } = await startCluster()
+  details: 'Uses three brokers. Six phases alternate between no snapshots and one every 10 s.',
+  options: {
+    seconds: decimal('the duration of each phase', 30),
+    partitions: integer(`the partition count of each of the ${TOPICS} topics`, 100),
+    untimed,
+  },
+  async run(options) {
+    const { seconds } = options
+    const { ports, brokers, clients, ledPartitions } = await startCluster(options.partitions)
     const latencies: number[] = []
     let isStopped = false
     const value = 'x'.repeat(1000)
@@ -68,7 +71,9 @@ export const harness = defineHarness({
         if (!connections.has(port)) connections.set(port, await WireClient.open(port))
         const startedMs = performance.now()
         const { errorCode } = await produce(connections.get(port)!, topic, batchOf([value]), { index })
-        if (errorCode !== 0) throw new Error(`produce failed with error ${errorCode}`)
+        // On a busy machine, a late heartbeat can cause an election.
+        const isExpected = options.untimed && errorName(errorCode) === 'NOT_LEADER_OR_FOLLOWER'
+        if (errorCode !== 0 && !isExpected) throw new Error(`produce failed with ${errorName(errorCode)}`)
         latencies.push(performance.now() - startedMs)
         await sleep(PAUSE_MS * 2 * Math.random())
       }

@@ -9,7 +9,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 
 bootstrap, topic, group = sys.argv[1:4]
-facts = {}
+observations = {}
 admin = AdminClient({"bootstrap.servers": bootstrap})
 
 
@@ -22,10 +22,10 @@ settle(admin.create_topics([NewTopic(topic, 2, 1, config={"retention.ms": "12345
 try:
     settle(admin.create_topics([NewTopic(topic, 2, 1)]))
 except Exception as error:
-    facts["created twice"] = error.args[0].name()
+    observations["created twice"] = error.args[0].name()
 settle(admin.create_partitions([NewPartitions(topic, 3)]))
 resource = ConfigResource("topic", topic)
-facts["retention"] = admin.describe_configs([resource])[resource].result(30)["retention.ms"].value
+observations["retention"] = admin.describe_configs([resource])[resource].result(30)["retention.ms"].value
 
 producer = Producer({"bootstrap.servers": bootstrap, "acks": "all"})
 for index in range(10):
@@ -34,20 +34,20 @@ for index in range(10):
 
 consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "enable.auto.commit": False})
 metadata = consumer.list_topics(topic, 30)
-facts["partitions"] = sorted(metadata.topics[topic].partitions)
+observations["partitions"] = sorted(metadata.topics[topic].partitions)
 [found] = consumer.offsets_for_times([TopicPartition(topic, 0, 1_600_000_006_500)], 30)
-facts["by time"] = found.offset
-facts["watermarks"] = consumer.get_watermark_offsets(TopicPartition(topic, 0), 30)
+observations["by time"] = found.offset
+observations["watermarks"] = consumer.get_watermark_offsets(TopicPartition(topic, 0), 30)
 consumer.assign([found])
 record = consumer.poll(20)
-facts["sought"] = [record.offset(), record.value().decode(), record.timestamp()]
+observations["sought"] = [record.offset(), record.value().decode(), record.timestamp()]
 consumer.commit(offsets=[TopicPartition(topic, 0, 8)], asynchronous=False)
 [committed] = consumer.committed([TopicPartition(topic, 0)], 30)
-facts["committed"] = committed.offset
-facts["lag"] = facts["watermarks"][1] - committed.offset
+observations["committed"] = committed.offset
+observations["lag"] = observations["watermarks"][1] - committed.offset
 consumer.close()
 
-facts["groups"] = group in [each.id for each in admin.list_groups(timeout=30)]
+observations["groups"] = group in [each.id for each in admin.list_groups(timeout=30)]
 settle(admin.delete_topics([topic], operation_timeout=30))
-facts["topic left"] = topic in admin.list_topics(timeout=30).topics
-print(json.dumps(facts))
+observations["topic left"] = topic in admin.list_topics(timeout=30).topics
+print(json.dumps(observations))

@@ -23,25 +23,25 @@ consumer = Consumer(settings)
 held = set()
 
 
-def say(**facts):
-    print(json.dumps(facts), flush=True)
+def emit(**observations):
+    print(json.dumps(observations), flush=True)
 
 
 def assigned(_consumer, partitions):
     numbers = {each.partition for each in partitions}
     held.update(numbers)
-    say(assigned=sorted(numbers), held=sorted(held))
+    emit(assigned=sorted(numbers), held=sorted(held))
 
 
 def revoked(_consumer, partitions):
     numbers = {each.partition for each in partitions}
     held.difference_update(numbers)
-    say(revoked=sorted(numbers), held=sorted(held))
+    emit(revoked=sorted(numbers), held=sorted(held))
 
 
 consumer.subscribe([topic], on_assign=assigned, on_revoke=revoked, on_lost=revoked)
 while not select.select([sys.stdin], [], [], 0)[0]:
     record = consumer.poll(0.05)
     if record is not None and record.error() is None:
-        say(value=(record.value() or b"").decode())
+        emit(value=(record.value() or b"").decode())
 consumer.close()

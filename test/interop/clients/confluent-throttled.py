@@ -5,13 +5,13 @@ import sys
 from confluent_kafka import Producer
 
 bootstrap, topic, client_id, size = sys.argv[1:5]
-told = [0.0]
+reported = [0.0]
 failures = []
 producer = Producer({
     "bootstrap.servers": bootstrap,
     "client.id": client_id,
     "acks": "all",
-    "throttle_cb": lambda event: told.append(event.throttle_time),
+    "throttle_cb": lambda event: reported.append(event.throttle_time),
 })
 for _ in range(int(size) // 100_000):
     producer.produce(
@@ -21,4 +21,4 @@ for _ in range(int(size) // 100_000):
     )
 if producer.flush(30) > 0:
     failures.append("not delivered in time")
-print(json.dumps({"throttleMs": round(max(told) * 1000), "failures": failures}))
+print(json.dumps({"throttleMs": round(max(reported) * 1000), "failures": failures}))

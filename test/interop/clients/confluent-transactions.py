@@ -10,7 +10,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer
 
 bootstrap, source, target, group = sys.argv[1:5]
 COUNT = 60
-facts = {}
+observations = {}
 
 
 def transactional(**more):
@@ -70,9 +70,9 @@ def copy(producer, records):
 
 
 first = transactional()
-for turn in range(6):
+for iteration in range(6):
     records = take(5)
-    if turn % 3 == 2:
+    if iteration % 3 == 2:
         copy(first, records)
         # An abort drops the client's queue. Flush first, so that the aborted records reach the broker.
         first.flush(30)
@@ -87,16 +87,16 @@ second = transactional()
 try:
     first.commit_transaction(30)
 except KafkaException as error:
-    facts["fenced"] = [error.args[0].name(), error.args[0].fatal()]
+    observations["fenced"] = [error.args[0].name(), error.args[0].fatal()]
 copy(second, records)
 second.commit_transaction(30)
-for turn in range(5):
+for iteration in range(5):
     copy(second, take(5))
     second.commit_transaction(30)
 [committed] = consumer.committed([TopicPartition(source, 0)], 30)
-facts["offset"] = committed.offset
+observations["offset"] = committed.offset
 consumer.close()
 
-facts["committed"] = values_of(target, "read_committed")
-facts["uncommitted"] = len(values_of(target, "read_uncommitted"))
-print(json.dumps(facts))
+observations["committed"] = values_of(target, "read_committed")
+observations["uncommitted"] = len(values_of(target, "read_uncommitted"))
+print(json.dumps(observations))

@@ -17,54 +17,54 @@ import millrace.model.*;
 class GeneratedClient {
   public static void main(String[] arguments) throws Exception {
     ApiClient client = new ApiClient().setBasePath(arguments[0]);
-    Map<String, Object> facts = new LinkedHashMap<>();
-    askLimits(new LimitsApi(client), facts);
-    askCounters(new CountersApi(client), facts);
-    askRecords(new RecordsApi(client), arguments[1], facts);
-    System.out.println(new Gson().toJson(facts));
+    Map<String, Object> observations = new LinkedHashMap<>();
+    exerciseLimits(new LimitsApi(client), observations);
+    exerciseCounters(new CountersApi(client), observations);
+    exerciseRecords(new RecordsApi(client), arguments[1], observations);
+    System.out.println(new Gson().toJson(observations));
     System.exit(0); // OkHttp threads would keep the JVM alive for a minute.
   }
 
-  static void askLimits(LimitsApi limits, Map<String, Object> facts) throws ApiException {
+  static void exerciseLimits(LimitsApi limits, Map<String, Object> observations) throws ApiException {
     LimitDefinition login =
         new LimitDefinition().limit(3L).window("1h").algorithm(LimitDefinition.AlgorithmEnum.FIXED_WINDOW);
     limits.putLimit("login", login).execute();
     Checks check = new Checks(new Check().name("login").key("ann").cost(2));
-    facts.put("remaining", limits.checkLimits(check).execute().getCheckResult().getRemaining());
+    observations.put("remaining", limits.checkLimits(check).execute().getCheckResult().getRemaining());
     try {
       limits.checkLimits(check).execute();
     } catch (ApiException error) {
-      RateLimitExceeded refusal = new Gson().fromJson(error.getResponseBody(), RateLimitExceeded.class);
-      facts.put("refused", List.of(error.getCode(), refusal.getRejectedBy()));
+      RateLimitExceeded rejection = new Gson().fromJson(error.getResponseBody(), RateLimitExceeded.class);
+      observations.put("refused", List.of(error.getCode(), rejection.getRejectedBy()));
     }
     List<Check> checks = List.of(new Check().name("login").key("bob"), new Check().name("none"));
     List<Boolean> allowed = new ArrayList<>();
     for (BatchCheckResult result :
         limits.checkLimits(new Checks(checks)).execute().getBatchCheckResponse().getResults())
       allowed.add(result.getAllowed());
-    facts.put("several", allowed);
-    facts.put("counted", limits.getLimit("login").execute().getCounts().getRejected());
+    observations.put("several", allowed);
+    observations.put("counted", limits.getLimit("login").execute().getCounts().getRejected());
   }
 
-  static void askCounters(CountersApi counters, Map<String, Object> facts) throws ApiException {
+  static void exerciseCounters(CountersApi counters, Map<String, Object> observations) throws ApiException {
     Increment views = new Increment().name("views").by(5_000_000_000L).get(true);
-    facts.put("added", counters.addToCounters("shop", new Increments(views)).execute().getIncrementResult().getValue());
+    observations.put("added", counters.addToCounters("shop", new Increments(views)).execute().getIncrementResult().getValue());
     List<Increment> several = List.of(new Increment().name("views"), new Increment().name("orders"));
     counters.addToCounters("shop", new Increments(several)).execute();
     Map<String, String> values = new LinkedHashMap<>();
     for (Counter counter : counters.listCounters("shop").execute().getCounters())
       values.put(counter.getName(), counter.getValue());
-    facts.put("counters", values);
-    facts.put("counter", counters.getCounter("shop", "views").execute().getValue());
+    observations.put("counters", values);
+    observations.put("counter", counters.getCounter("shop", "views").execute().getValue());
   }
 
-  static void askRecords(RecordsApi records, String topic, Map<String, Object> facts) throws ApiException {
+  static void exerciseRecords(RecordsApi records, String topic, Map<String, Object> observations) throws ApiException {
     NewRecord first =
         new NewRecord()
             .key(new Content("ann"))
             .value(new Content("hello"))
             .addHeadersItem(new NewHeader().key("lang").value(new Content("en")));
-    facts.put("written", records.writeRecords(topic, new NewRecords(first)).execute().getRecords().get(0).getOffset());
+    observations.put("written", records.writeRecords(topic, new NewRecords(first)).execute().getRecords().get(0).getOffset());
     List<NewRecord> encoded =
         List.of(
             new NewRecord().value(new Content(new EncodedContent().base64("/wA="))),
@@ -80,6 +80,6 @@ class GeneratedClient {
     members.add(read.get(1).getKey());
     members.add(read.get(1).getValue().getStoredBytes().getBase64());
     members.add(read.get(2).getValue().getString());
-    facts.put("read", members);
+    observations.put("read", members);
   }
 }

@@ -13,35 +13,35 @@ import org.apache.kafka.common.serialization.*;
 /**
  * Runs client operations with each authentication method listed on stdin. Prints one JSON value.
  *
- * stdin: {"topic", "ways": {NAME: alice's settings}, "wrong", "denied", "admin", "again", "byToken":
+ * stdin: {"topic", "methods": {NAME: alice's settings}, "wrong", "denied", "admin", "again", "byToken":
  * settings, "seconds"}.
  */
 class SecuredClient {
   static final ObjectMapper JSON = new ObjectMapper();
-  static Map<String, Object> order;
+  static Map<String, Object> plan;
   static String topic;
 
   public static void main(String[] arguments) throws Exception {
-    order = JSON.readValue(System.in, Map.class);
-    topic = (String) order.get("topic");
+    plan = JSON.readValue(System.in, Map.class);
+    topic = (String) plan.get("topic");
     // Use daemon threads, so that an error ends the program even if other tasks are still running.
     ExecutorService pool = Executors.newCachedThreadPool(work -> {
       Thread thread = new Thread(work);
       thread.setDaemon(true);
       return thread;
     });
-    Map<String, Future<Object>> facts = new LinkedHashMap<>();
-    facts.put("wrong password", pool.submit(() -> write(settings("wrong"), topic, List.of("no"))));
-    facts.put("rules", pool.submit(SecuredClient::rules));
-    facts.put("transaction", pool.submit(SecuredClient::transaction));
-    facts.put("token", pool.submit(SecuredClient::token));
-    facts.put("long session", pool.submit(SecuredClient::longSession));
-    Map<String, Future<Object>> ways = new LinkedHashMap<>();
-    for (String name : ((Map<String, Object>) order.get("ways")).keySet()) ways.put(name, pool.submit(() -> visit(name)));
-    Map<String, Object> told = new LinkedHashMap<>();
-    told.put("ways", resultsOf(ways));
-    told.putAll(resultsOf(facts));
-    System.out.println(JSON.writeValueAsString(told));
+    Map<String, Future<Object>> observations = new LinkedHashMap<>();
+    observations.put("wrong password", pool.submit(() -> write(settings("wrong"), topic, List.of("no"))));
+    observations.put("rules", pool.submit(SecuredClient::rules));
+    observations.put("transaction", pool.submit(SecuredClient::transaction));
+    observations.put("token", pool.submit(SecuredClient::token));
+    observations.put("long session", pool.submit(SecuredClient::longSession));
+    Map<String, Future<Object>> methods = new LinkedHashMap<>();
+    for (String name : ((Map<String, Object>) plan.get("methods")).keySet()) methods.put(name, pool.submit(() -> visit(name)));
+    Map<String, Object> reported = new LinkedHashMap<>();
+    reported.put("methods", resultsOf(methods));
+    reported.putAll(resultsOf(observations));
+    System.out.println(JSON.writeValueAsString(reported));
   }
 
   static Map<String, Object> resultsOf(Map<String, Future<Object>> futures) throws Exception {
@@ -51,7 +51,7 @@ class SecuredClient {
   }
 
   static Map<String, Object> settings(String name) {
-    return new HashMap<>((Map<String, Object>) order.get(name));
+    return new HashMap<>((Map<String, Object>) plan.get(name));
   }
 
   static KafkaProducer<String, String> producer(Map<String, Object> settings) {
@@ -80,7 +80,7 @@ class SecuredClient {
   }
 
   static Object visit(String name) throws Exception {
-    Map<String, Object> settings = (Map<String, Object>) ((Map<String, Object>) order.get("ways")).get(name);
+    Map<String, Object> settings = (Map<String, Object>) ((Map<String, Object>) plan.get("methods")).get(name);
     String own = topic + "-" + name.replace(' ', '-');
     Object written = write(new HashMap<>(settings), own, List.of("hello"));
     return written.equals("written") ? read(new HashMap<>(settings), own, 1) : written;
@@ -88,22 +88,22 @@ class SecuredClient {
 
   /** Checks bob's write access to the topic before an ACL exists, with the ACL, and after its deletion. */
   static Object rules() throws Exception {
-    List<Object> facts = new ArrayList<>();
+    List<Object> observations = new ArrayList<>();
     write(settings("again"), topic, List.of("first"));
-    facts.add(write(settings("denied"), topic, List.of("no")));
+    observations.add(write(settings("denied"), topic, List.of("no")));
     var pattern = new ResourcePattern(ResourceType.TOPIC, topic, PatternType.LITERAL);
     var entry = new AccessControlEntry("User:bob", "*", AclOperation.WRITE, AclPermissionType.ALLOW);
     try (Admin admin = Admin.create(settings("admin")); Admin bob = Admin.create(settings("denied"))) {
       AclBinding rule = new AclBinding(pattern, entry);
       admin.createAcls(List.of(rule)).all().get();
-      facts.add(write(settings("denied"), topic, List.of("yes")));
-      for (AclBinding found : admin.describeAcls(rule.toFilter()).values().get()) facts.add(found.entry().operation().name());
-      facts.add(admin.deleteAcls(List.of(rule.toFilter())).all().get().size());
+      observations.add(write(settings("denied"), topic, List.of("yes")));
+      for (AclBinding found : admin.describeAcls(rule.toFilter()).values().get()) observations.add(found.entry().operation().name());
+      observations.add(admin.deleteAcls(List.of(rule.toFilter())).all().get().size());
       bob.describeAcls(AclBindingFilter.ANY).values().get();
     } catch (ExecutionException error) {
-      facts.add(error.getCause().getClass().getSimpleName());
+      observations.add(error.getCause().getClass().getSimpleName());
     }
-    return facts;
+    return observations;
   }
 
   static Object transaction() throws Exception {
@@ -135,13 +135,13 @@ class SecuredClient {
 
   /**
    * Produces across several session lifetimes. Returns the errors, and whether every record was stored once
-   * and in order.
+   * and in plan.
    */
   static Object longSession() throws Exception {
     List<String> errors = Collections.synchronizedList(new ArrayList<>());
     List<String> sent = new ArrayList<>();
     String own = topic + "-long";
-    long end = System.nanoTime() + ((Number) order.get("seconds")).longValue() * 1_000_000_000L;
+    long end = System.nanoTime() + ((Number) plan.get("seconds")).longValue() * 1_000_000_000L;
     try (var producer = producer(settings("again"))) {
       while (System.nanoTime() < end) {
         sent.add(String.valueOf(sent.size()));

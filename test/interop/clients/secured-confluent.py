@@ -1,6 +1,6 @@
 """Runs client operations with each authentication method listed on stdin. Prints one JSON value.
 
-stdin: {"topic", "ways": {NAME: alice's settings}, "tokens": {NAME: a signed token}, "wrong", "denied",
+stdin: {"topic", "methods": {NAME: alice's settings}, "tokens": {NAME: a signed token}, "wrong", "denied",
 "admin", "again": settings}.
 """
 import json
@@ -20,8 +20,8 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-order = json.load(sys.stdin)
-topic = order["topic"]
+plan = json.load(sys.stdin)
+topic = plan["topic"]
 TIMEOUT = 30
 
 
@@ -52,8 +52,8 @@ def read(settings, source, group, count=1):
 
 
 def visit(name):
-    settings = dict(order["ways"][name])
-    token = order["tokens"].get(name)
+    settings = dict(plan["methods"][name])
+    token = plan["tokens"].get(name)
     if token is not None:
         settings["oauth_cb"] = lambda _: (token, time.time() + 3600)
     own = "%s-%s" % (topic, name.replace(" ", "-"))
@@ -62,42 +62,42 @@ def visit(name):
 
 
 def wrong_password():
-    told = threading.Event()
+    reported = threading.Event()
     texts = []
 
-    def hear(error):
+    def on_error(error):
         texts.append(error.str())
-        told.set()
+        reported.set()
 
-    producer = Producer({**order["wrong"], "error_cb": hear, "log_level": 0})
-    while not told.is_set():
+    producer = Producer({**plan["wrong"], "error_cb": on_error, "log_level": 0})
+    while not reported.is_set():
         producer.poll(0.1)
     return texts[0]
 
 
 def rules():
     """Checks bob's write access to the topic before an ACL exists, with the ACL, and after its deletion."""
-    admin = AdminClient(order["admin"])
-    write(order["again"], topic, ["first"])
-    facts = [write(order["denied"], topic, ["no"])]
+    admin = AdminClient(plan["admin"])
+    write(plan["again"], topic, ["first"])
+    observations = [write(plan["denied"], topic, ["no"])]
     parts = (ResourceType.TOPIC, topic, ResourcePatternType.LITERAL, "User:bob", "*", AclOperation.WRITE)
     rule = AclBinding(*parts, AclPermissionType.ALLOW)
     admin.create_acls([rule])[rule].result()
-    facts.append(write(order["denied"], topic, ["yes"]))
+    observations.append(write(plan["denied"], topic, ["yes"]))
     rules_of_bob = AclBindingFilter(*parts, AclPermissionType.ANY)
-    facts.append([found.operation.name for found in admin.describe_acls(rules_of_bob).result()])
+    observations.append([found.operation.name for found in admin.describe_acls(rules_of_bob).result()])
     deleted = admin.delete_acls([rules_of_bob])[rules_of_bob].result()
-    facts.append(len(deleted))
-    bob = AdminClient(order["denied"])
+    observations.append(len(deleted))
+    bob = AdminClient(plan["denied"])
     try:
         bob.create_acls([rule])[rule].result()
     except KafkaException as error:
-        facts.append(error.args[0].name())
-    return facts
+        observations.append(error.args[0].name())
+    return observations
 
 
 def transaction():
-    settings = {**next(iter(order["ways"].values())), "transactional.id": topic}
+    settings = {**next(iter(plan["methods"].values())), "transactional.id": topic}
     own = topic + "-transaction"
 
     def begin(producer):
@@ -109,11 +109,11 @@ def transaction():
 
 
 def long_session():
-    """Produces across several session lifetimes, and checks that records are stored once and in order."""
-    settings = {**order["again"], "enable.idempotence": True, "log_level": 0}
-    complaints = []
-    settings["error_cb"] = lambda error: complaints.append(error.str())
-    end = time.monotonic() + order["seconds"]
+    """Produces across several session lifetimes, and checks that records are stored once and in plan."""
+    settings = {**plan["again"], "enable.idempotence": True, "log_level": 0}
+    client_errors = []
+    settings["error_cb"] = lambda error: client_errors.append(error.str())
+    end = time.monotonic() + plan["seconds"]
     sent = []
 
     def values():
@@ -124,15 +124,15 @@ def long_session():
 
     own = topic + "-long"
     errors = write(settings, own, values())
-    kept = read(order["again"], own, own, len(sent))
-    return [complaints, [error for error in errors if error is not None], kept == sent]
+    kept = read(plan["again"], own, own, len(sent))
+    return [client_errors, [error for error in errors if error is not None], kept == sent]
 
 
 with ThreadPoolExecutor(16) as pool:
-    errands = {"wrong password": wrong_password, "rules": rules, "transaction": transaction, "long session": long_session}
-    facts = {name: pool.submit(errand) for name, errand in errands.items()}
-    ways = {name: pool.submit(visit, name) for name in order["ways"]}
+    tasks = {"wrong password": wrong_password, "rules": rules, "transaction": transaction, "long session": long_session}
+    observations = {name: pool.submit(task) for name, task in tasks.items()}
+    methods = {name: pool.submit(visit, name) for name in plan["methods"]}
     print(json.dumps({
-        "ways": {name: visited.result() for name, visited in ways.items()},
-        **{name: fact.result() for name, fact in facts.items()},
+        "methods": {name: visited.result() for name, visited in methods.items()},
+        **{name: observation.result() for name, observation in observations.items()},
     }))

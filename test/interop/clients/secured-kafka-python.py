@@ -1,6 +1,6 @@
 """Runs client operations with each authentication method listed on stdin. Prints one JSON value.
 
-stdin: {"topic", "ways": {NAME: alice's settings, with librdkafka names}, "tokens": {NAME: a token}, "wrong",
+stdin: {"topic", "methods": {NAME: alice's settings, with librdkafka names}, "tokens": {NAME: a token}, "wrong",
 "denied", "admin": settings}.
 """
 import json
@@ -26,8 +26,8 @@ try:
 except ImportError:
     from kafka.oauth.abstract import AbstractTokenProvider
 
-order = json.load(sys.stdin)
-topic = order["topic"]
+plan = json.load(sys.stdin)
+topic = plan["topic"]
 NAMES = {
     "bootstrap.servers": "bootstrap_servers",
     "security.protocol": "security_protocol",
@@ -54,10 +54,10 @@ def settings_of(settings, token=None):
     return own if token is None else {**own, "sasl_oauth_token_provider": Tokens(token)}
 
 
-def write(settings, to, value, patience_ms=60000):
+def write(settings, to, value, block_ms=60000):
     """Returns "written", or the name of the error."""
     try:
-        producer = KafkaProducer(**settings, max_block_ms=patience_ms)
+        producer = KafkaProducer(**settings, max_block_ms=block_ms)
         producer.send(to, value=value.encode()).get(60)
         producer.close()
         return "written"
@@ -66,7 +66,7 @@ def write(settings, to, value, patience_ms=60000):
 
 
 def visit(name):
-    settings = settings_of(order["ways"][name], order["tokens"].get(name))
+    settings = settings_of(plan["methods"][name], plan["tokens"].get(name))
     own = "%s-%s" % (topic, name.replace(" ", "-"))
     written = write(settings, own, "hello")
     if written != "written":
@@ -82,24 +82,24 @@ def visit(name):
 
 def rules():
     """Checks bob's write access to the topic before an ACL exists, with the ACL, and after its deletion."""
-    denied = settings_of(order["denied"])
-    write(settings_of(order["admin"]), topic, "first")
+    denied = settings_of(plan["denied"])
+    write(settings_of(plan["admin"]), topic, "first")
     # This client retries requests for an unauthorized topic until it times out.
-    facts = [write(denied, topic, "no", patience_ms=1000)]
-    admin = KafkaAdminClient(**settings_of(order["admin"]))
+    observations = [write(denied, topic, "no", block_ms=1000)]
+    admin = KafkaAdminClient(**settings_of(plan["admin"]))
     rule = ("User:bob", "*", ACLOperation.WRITE)
     admin.create_acls([ACL(*rule, ACLPermissionType.ALLOW, ResourcePattern(ResourceType.TOPIC, topic))])
-    facts.append(write(denied, topic, "yes"))
+    observations.append(write(denied, topic, "yes"))
     pattern = ResourcePatternFilter(ResourceType.TOPIC, topic, ACLResourcePatternType.LITERAL)
     deleted = admin.delete_acls([ACLFilter(*rule, ACLPermissionType.ANY, pattern)])
-    facts.append([found.operation.name for _, found_rules, _ in deleted for found, _ in found_rules])
+    observations.append([found.operation.name for _, found_rules, _ in deleted for found, _ in found_rules])
     admin.close()
-    return facts
+    return observations
 
 
 with ThreadPoolExecutor(16) as pool:
-    ways = {name: pool.submit(visit, name) for name in order["ways"]}
+    methods = {name: pool.submit(visit, name) for name in plan["methods"]}
     rules = pool.submit(rules)
-    wrong = pool.submit(write, settings_of(order["wrong"]), topic, "no")
-    told = {"ways": {name: way.result() for name, way in ways.items()}, "rules": rules.result(), "wrong": wrong.result()}
-    print(json.dumps(told))
+    wrong = pool.submit(write, settings_of(plan["wrong"]), topic, "no")
+    reported = {"methods": {name: method.result() for name, method in methods.items()}, "rules": rules.result(), "wrong": wrong.result()}
+    print(json.dumps(reported))

@@ -10,7 +10,7 @@ import sys
 from standardwebhooks import Webhook, WebhookAsymmetric, WebhookVerificationError
 
 
-def believes(checker, delivery):
+def verifies(checker, delivery):
     try:
         checker.verify(delivery["body"], delivery["headers"])
         return True
@@ -21,4 +21,4 @@ def believes(checker, delivery):
 for delivery in json.load(sys.stdin):
     checkers = [Webhook(secret) for secret in delivery["secrets"]]
     checkers += [WebhookAsymmetric(delivery["webhook"], [key]) for key in delivery["keys"]]
-    print(json.dumps([believes(checker, delivery) for checker in checkers]))
+    print(json.dumps([verifies(checker, delivery) for checker in checkers]))

@@ -35,7 +35,7 @@ const OPTIONS = {
 }
 
 export const harness = defineHarness({
-  details: "The service 'due' covers delayed records and schedules.",
+  details: "The service 'scheduling' covers delayed records and schedules.",
   options: OPTIONS,
   async run(options) {
     if (isInNamespace) return await run(options)

@@ -8,11 +8,11 @@ import type { ServiceWorkload, ServiceWorkloadContext } from '../crash/service-w
 import type { Violation } from '../crash/violations.ts'
 import { startWebhookWorkload } from '../crash/webhooks/workload.ts'
 
-/** The workload of each service. `due` covers delayed records and schedules. */
+/** The workload of each service. `scheduling` covers delayed records and schedules. */
 const SERVICES: Readonly<Record<string, (brokers: ServiceWorkloadContext) => Promise<ServiceWorkload>>> = {
   limits: startLimitWorkload,
   counters: startCounterWorkload,
-  due: startSchedulingWorkload,
+  scheduling: startSchedulingWorkload,
   webhooks: startWebhookWorkload,
   locks: startLockWorkload,
 }

@@ -21,7 +21,7 @@ import {
   runRollingUpgrade,
 } from './rolling/rounds.ts'
 import { type CrashServer, runCrashRounds } from './rounds.ts'
-import { runDueRounds } from './scheduling/rounds.ts'
+import { runSchedulingRounds } from './scheduling/rounds.ts'
 import { clusterServer, kafkaServer, standaloneServer } from './servers.ts'
 import { runWordCountRounds } from './service/rounds.ts'
 import { LEAKING, runSoak } from './soak/rounds.ts'
@@ -193,7 +193,7 @@ async function counters(plan: Plan): Promise<readonly Violation[]> {
 }
 
 async function scheduling(plan: Plan): Promise<readonly Violation[]> {
-  const { violations, kills, delayed, aborted, runs } = await runDueRounds(plan)
+  const { violations, kills, delayed, aborted, runs } = await runSchedulingRounds(plan)
   console.log(`${kills} kills; ${delayed} delayed records, ${aborted} aborted records, ${runs} schedule runs`)
   console.log(
     violations.length === 0 ? 'everything was delivered exactly once, and never early' : 'violations found',

@@ -174,7 +174,7 @@ export const ABUSES: readonly Abuse[] = [
     },
   },
   {
-    name: 'slow readers of large answers',
+    name: 'slow readers of large responses',
     pauseMs: 100,
     async prepare(port) {
       const client = await WireClient.open(port)
@@ -208,11 +208,11 @@ export const ABUSES: readonly Abuse[] = [
     ),
   },
   {
-    name: 'batches of 1 MB of gzip to a compacted topic',
+    name: '1 MB gzip batches to a compacted topic',
     prepare: repeatProduce('gzipped', () => [largeGzip(1_000_000)], COMPACTED),
   },
   {
-    name: 'batches of 1 MB of gzip that compaction thins',
+    name: '1 MB gzip batches that compaction rewrites',
     pauseMs: 100,
     prepare: repeatProduce('thinned', () => range(4).map(() => largeGzip(9000)), {
       ...COMPACTED,
@@ -222,11 +222,11 @@ export const ABUSES: readonly Abuse[] = [
     }),
   },
   {
-    name: 'batches of 1 MB of gzip to a topic of another codec',
+    name: '1 MB gzip batches to a topic of another codec',
     prepare: repeatProduce('recompressed', () => [largeGzip(1_000_000)], { 'compression.type': 'lz4' }),
   },
   {
-    name: 'a time looked up in batches of 1 MB of gzip',
+    name: 'timestamp lookups in 1 MB gzip batches',
     async prepare(port) {
       const client = await WireClient.open(port)
       await createTopics(client, ['timed'], { 'message.timestamp.type': 'CreateTime' })
@@ -239,7 +239,7 @@ export const ABUSES: readonly Abuse[] = [
     },
   },
   {
-    name: '10,000 topics asked for at once, none of them there',
+    name: 'metadata of 10,000 unknown topics',
     prepare: repeatRequest('Metadata', 9, {
       ...defaultMetadataRequest(),
       topics: numberedNames('asked', MANY).map((name) => ({ ...defaultMetadataRequestTopic(), name })),
@@ -247,7 +247,7 @@ export const ABUSES: readonly Abuse[] = [
     }),
   },
   {
-    name: '10,000 topics created in one request, tried only',
+    name: '10,000 topics created in one validate-only request',
     prepare: async (port) => {
       const client = await WireClient.open(port)
       const names = numberedNames('tried', MANY)
@@ -284,7 +284,7 @@ export const ABUSES: readonly Abuse[] = [
       'DescribeConfigs',
       4,
       {
-        resources: numberedNames('standing', EXISTING_TOPICS).map((resourceName) => ({
+        resources: numberedNames('existing', EXISTING_TOPICS).map((resourceName) => ({
           resourceType: 2,
           resourceName,
           configurationKeys: null,
@@ -299,7 +299,7 @@ export const ABUSES: readonly Abuse[] = [
     name: 'committed offsets of 19,000 partitions',
     prepare: repeatRequest('OffsetFetch', 7, {
       groupId: 'group',
-      topics: [{ name: 'standing-0', partitionIndexes: range(19_000) }],
+      topics: [{ name: 'existing-0', partitionIndexes: range(19_000) }],
       groups: [],
       requireStable: false,
     }),
@@ -316,7 +316,7 @@ export const ABUSES: readonly Abuse[] = [
       {
         ...fetchRequest([], 1000),
         maxWaitMs: 0,
-        topics: numberedNames('standing', EXISTING_TOPICS).map((topic) => ({
+        topics: numberedNames('existing', EXISTING_TOPICS).map((topic) => ({
           ...fetchRequest([0], 1000).topics[0]!,
           topic,
         })),
@@ -332,7 +332,7 @@ export const ABUSES: readonly Abuse[] = [
       timeoutMs: 0,
       topics: [
         {
-          name: 'standing-0',
+          name: 'existing-0',
           partitions: range(19_000).map((partitionIndex) => ({
             partitionIndex,
             currentLeaderEpoch: -1,
@@ -367,7 +367,7 @@ export const ABUSES: readonly Abuse[] = [
       retentionTimeMs: -1,
       topics: [
         {
-          name: 'standing-0',
+          name: 'existing-0',
           topicId: ZERO_UUID,
           partitions: range(19_000).map((partitionIndex) => ({
             partitionIndex,
@@ -387,7 +387,7 @@ export const ABUSES: readonly Abuse[] = [
     }),
   },
   {
-    name: 'connections opened and closed as fast as it goes',
+    name: 'connections opened and closed in a tight loop',
     async prepare(port) {
       return async () => {
         const sockets = await Promise.all(range(50).map(() => dial(port)))
@@ -397,7 +397,7 @@ export const ABUSES: readonly Abuse[] = [
     },
   },
   {
-    name: `${PRODUCERS} producers of one partition, and a segment for every few more`,
+    name: `${PRODUCERS} producers of one partition, with frequent segment rolls`,
     pauseMs: 100,
     async prepare(port) {
       const client = await WireClient.open(port)
@@ -411,7 +411,7 @@ export const ABUSES: readonly Abuse[] = [
     },
   },
   {
-    name: 'gzip of nothing: 1 MB of empty members',
+    name: '1 MB of empty gzip members',
     prepare: repeatProduce('members', () => {
       const member = gzipSync(Buffer.alloc(0))
       const batch = encodeBatch({ compression: 'gzip', records: [{ timestamp: 1, key: null, value: null }] })
@@ -421,7 +421,7 @@ export const ABUSES: readonly Abuse[] = [
 ]
 
 async function createExistingTopics(client: WireClient): Promise<void> {
-  await createTopics(client, numberedNames('standing', EXISTING_TOPICS))
+  await createTopics(client, numberedNames('existing', EXISTING_TOPICS))
 }
 
 function fetchRequest(partitions: readonly number[], maxBytes: number) {

@@ -3,7 +3,7 @@ import { systemEnvironment } from '../../../src/base/environment.ts'
 import { Cluster } from '../../../src/sdk/kafka/cluster.ts'
 import { createTopic } from '../../../src/sdk/kafka/topic-admin.ts'
 import { defineHarness } from '../../harness/definition.ts'
-import { integer } from '../../harness/options.ts'
+import { integer, untimed } from '../../harness/options.ts'
 import { median, percentile } from '../../support/checkers/statistics.ts'
 import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
 import { sleep } from '../../support/runtime/wait.ts'
@@ -86,7 +86,7 @@ async function loadsOf({ ports, kafkaPort }: SecuredBroker): Promise<Loads> {
 export const harness = defineHarness({
   details: `Sends the same loads to two brokers at once. Both use TLS and passwords; one also has 1,000 ACLs.
 Prints the ratio of their CPU times, and fails if a median exceeds ${RATIO_MAX}.`,
-  options: { runs: integer('measurements per load', 15) },
+  options: { runs: integer('measurements per load', 15), untimed },
   async run(options) {
     let hasPassed = true
     const settings = { 'egress.allowed.networks': '127.0.0.0/8' }
@@ -108,13 +108,13 @@ Prints the ratio of their CPU times, and fails if a median exceeds ${RATIO_MAX}.
           return cpuMsOf(brokers[index]!.pid) - startMs
         }
         const ratios: number[] = []
-        for (let round = -WARM_UP_ROUNDS; round < options.runs; round++) {
+        for (let round = options.untimed ? 0 : -WARM_UP_ROUNDS; round < options.runs; round++) {
           const [withMs, withoutMs] = await Promise.all([cpuMs(0), cpuMs(1)])
           if (round >= 0) ratios.push(withMs / withoutMs)
         }
         const [low, high] = [0.25, 0.75].map((share) => percentile(ratios, share).toFixed(2))
         console.log(`${name}: ${median(ratios).toFixed(2)} (quartiles ${low} to ${high})`)
-        if (median(ratios) > RATIO_MAX) hasPassed = false
+        if (median(ratios) > RATIO_MAX && !options.untimed) hasPassed = false
       }
     } finally {
       await Promise.all(brokers.map(({ stop }) => stop()))

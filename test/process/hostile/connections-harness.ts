@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { defineHarness } from '../../harness/definition.ts'
-import { flag, integer, type Values } from '../../harness/options.ts'
+import { flag, integer, untimed, type Values } from '../../harness/options.ts'
 import { startBroker } from '../../support/brokers/broker-process.ts'
 import { median } from '../../support/checkers/statistics.ts'
 import { runUnchecked } from '../../support/runtime/child.ts'
@@ -39,6 +39,7 @@ const OPTIONS = {
   runs: integer('the number of measurements', 5),
   connections: integer(`the number of connections to compare with ${FEW}`, 10_000),
   secure: flag('use TLS, a password and ACLs; the handshakes are part of the measured time'),
+  untimed,
 }
 
 export const harness = defineHarness({
@@ -58,6 +59,7 @@ async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
     const args = ['-t1', `-c${connections}`, `-d${seconds}s`, '--latency', '-s', script]
     const url = `${broker.url}/v1/limit-checks?domain=${USER}`
     const startMs = cpuMsOf(broker.pid)
+    if (options.untimed) args.push('--timeout', '60s')
     const { stdout, stderr } = await runUnchecked('wrk', [...args, url], { timeoutMs: (seconds + 60) * 1000 })
     const rate = Number(/Requests\/sec:\s+([\d.]+)/.exec(stdout)?.[1])
     const eachUs = (1000 * (cpuMsOf(broker.pid) - startMs)) / Number(/(\d+) requests in/.exec(stdout)?.[1])
@@ -89,7 +91,7 @@ async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
       `rate with ${options.connections} connections: ${middle} % of the rate with ${FEW} (${all.join(', ')})`,
     )
     console.log(`peak memory of the broker: ${await peakMemoryMib(broker.pid)} MiB`)
-    return !hasErrors && median(ratios) >= RATIO_MIN
+    return !hasErrors && (options.untimed || median(ratios) >= RATIO_MIN)
   } finally {
     await broker.stop()
     await rm(directory, { recursive: true, force: true })

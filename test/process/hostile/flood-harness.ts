@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { defineHarness } from '../../harness/definition.ts'
-import { decimal, integer, text } from '../../harness/options.ts'
+import { decimal, integer, text, untimed } from '../../harness/options.ts'
 import { percentile } from '../../support/checkers/statistics.ts'
 import { Child } from '../../support/runtime/child.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
@@ -86,6 +86,7 @@ Fails if a request of the other user fails, or its p99 reaches ${P99_MS_MAX} ms.
     'warm-up': decimal('seconds of flooding before the measurement', 5),
     connections: integer('connections per load', 20),
     only: text('run only the loads whose name contains TEXT', ''),
+    untimed,
   },
   async run(options) {
     const broker = await startSecuredBroker([FLOODER, USER])
@@ -104,7 +105,7 @@ Fails if a request of the other user fails, or its p99 reaches ${P99_MS_MAX} ms.
       console.log(`responses to the flooder: ${await flooder.nextLine()}`)
       console.log(metrics.match(/^millrace_endpoint_(rejections|request_memory).*/gm)?.join('\n'))
       console.log(`peak memory of the broker: ${await peakMemoryMib(broker.pid)} MiB`)
-      return !results.some(({ errors, p99Ms }) => errors > 0 || p99Ms >= P99_MS_MAX)
+      return !results.some(({ errors, p99Ms }) => errors > 0 || (p99Ms >= P99_MS_MAX && !options.untimed))
     } finally {
       await broker.stop()
     }

@@ -89,7 +89,7 @@ function rowOf(results: readonly Result[]): string {
   return `| ${cells.join(' | ')} |`
 }
 
-const HEAD = `| a client does this                                  | produce p99 alone, ms | beside, ms | ratio | fetch p99 alone, ms | beside, ms | ratio | longest turn, ms | RSS, MiB |
+const HEAD = `| abuse | produce p99 alone, ms | under abuse, ms | ratio | fetch p99 alone, ms | under abuse, ms | ratio | longest event loop delay, ms | RSS, MiB |
 | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |`
 
 export const harness = defineHarness({

@@ -54,6 +54,12 @@ function describeClient(name: string, command: string | null, debianPackage: str
   return { name, command, missing: command === null && !required, title }
 }
 
+const probeResults = new Map<string, boolean>()
+
+/** Returns whether a command succeeds. The result is cached, because starting a JVM is slow. */
 function runs(command: string, args: readonly string[]): boolean {
-  return spawnSync(command, args, { stdio: 'ignore' }).status === 0
+  const key = [command, ...args].join(' ')
+  if (!probeResults.has(key))
+    probeResults.set(key, spawnSync(command, args, { stdio: 'ignore' }).status === 0)
+  return probeResults.get(key)!
 }

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -18,10 +18,14 @@ const SOURCE_IMPORT =
 
 /** Vitest global setup that compiles the sources. Each module keeps the URL of its source file. */
 export default async function setup(): Promise<() => void> {
+  // Vitest runs a global setup once for each project.
+  if (process.env.MILLRACE_COMPILED !== undefined) return () => {}
   const outdir = mkdtempSync(join(tmpdir(), PREFIX))
   const { outputFiles } = await build({
     absWorkingDir: packageRoot,
-    entryPoints: FOLDERS.map((folder) => `${folder}/**/*.ts`),
+    entryPoints: FOLDERS.flatMap((folder) =>
+      readdirSync(join(packageRoot, folder), { recursive: true }).map((name) => `${folder}/${name}`),
+    ).filter((path) => /(?<!\.test)\.ts$/.test(path)),
     outbase: '.',
     outdir,
     format: 'esm',
@@ -31,7 +35,6 @@ export default async function setup(): Promise<() => void> {
     write: false,
   })
   for (const { path, text } of outputFiles) {
-    if (path.endsWith('.test.js')) continue
     const source = pathToFileURL(join(packageRoot, relative(outdir, path).replace(/js$/, 'ts')))
     mkdirSync(dirname(path), { recursive: true })
     const code = text.replace(SOURCE_IMPORT, '$1.js"')

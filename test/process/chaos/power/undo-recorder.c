@@ -75,7 +75,7 @@ int close(int fd) {
   return REAL(close)(fd);
 }
 
-static int open_it(int (*real)(const char *, int, ...), const char *path, int flags, mode_t mode) {
+static int recorded_open(int (*real)(const char *, int, ...), const char *path, int flags, mode_t mode) {
   if (!counts(path) || (flags & O_ACCMODE) == O_RDONLY) {
     int fd = real(path, flags, mode);
     if (fd >= 0 && fd < FDS_MAX) isTracked[fd] = 0;
@@ -102,7 +102,7 @@ int open(const char *path, int flags, ...) {
   va_start(rest, flags);
   mode_t mode = flags & O_CREAT ? va_arg(rest, mode_t) : 0;
   va_end(rest);
-  return open_it(REAL(open), path, flags, mode);
+  return recorded_open(REAL(open), path, flags, mode);
 }
 
 int open64(const char *path, int flags, ...) {
@@ -110,7 +110,7 @@ int open64(const char *path, int flags, ...) {
   va_start(rest, flags);
   mode_t mode = flags & O_CREAT ? va_arg(rest, mode_t) : 0;
   va_end(rest);
-  return open_it(REAL(open64), path, flags, mode);
+  return recorded_open(REAL(open64), path, flags, mode);
 }
 
 /* Saves the existing bytes in [position, position + count) to the undo log. */
@@ -150,11 +150,11 @@ static size_t total(const struct iovec *parts, int count) {
   return bytes;
 }
 
-static off_t here(int fd) { return lseek(fd, 0, SEEK_CUR); }
+static off_t file_position(int fd) { return lseek(fd, 0, SEEK_CUR); }
 
-ssize_t write(int fd, const void *data, size_t count) { CHANGE(ssize_t, REAL(write)(fd, data, count), 'W', here(fd), count); }
+ssize_t write(int fd, const void *data, size_t count) { CHANGE(ssize_t, REAL(write)(fd, data, count), 'W', file_position(fd), count); }
 ssize_t writev(int fd, const struct iovec *parts, int count) {
-  CHANGE(ssize_t, REAL(writev)(fd, parts, count), 'W', here(fd), total(parts, count));
+  CHANGE(ssize_t, REAL(writev)(fd, parts, count), 'W', file_position(fd), total(parts, count));
 }
 ssize_t pwrite(int fd, const void *data, size_t count, off_t at) { CHANGE(ssize_t, REAL(pwrite)(fd, data, count, at), 'W', at, count); }
 ssize_t pwrite64(int fd, const void *data, size_t count, off64_t at) {
@@ -169,7 +169,7 @@ ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t at) {
 int ftruncate(int fd, off_t length) { CHANGE(int, REAL(ftruncate)(fd, length), 'T', length, UINT32_MAX); }
 int ftruncate64(int fd, off64_t length) { CHANGE(int, REAL(ftruncate64)(fd, length), 'T', length, UINT32_MAX); }
 
-static int sync_it(int (*real)(int), int fd) {
+static int recorded_sync(int (*real)(int), int fd) {
   if (log_fd < 0) return real(fd);
   struct stat s;
   if (fstat(fd, &s) != 0) return real(fd);
@@ -190,8 +190,8 @@ static int sync_it(int (*real)(int), int fd) {
   return 0;
 }
 
-int fsync(int fd) { return sync_it(REAL(fsync), fd); }
-int fdatasync(int fd) { return sync_it(REAL(fdatasync), fd); }
+int fsync(int fd) { return recorded_sync(REAL(fsync), fd); }
+int fdatasync(int fd) { return recorded_sync(REAL(fdatasync), fd); }
 
 /*
  * Logs the paths of a directory change, separated by a NUL byte. A file that loses its name is preserved

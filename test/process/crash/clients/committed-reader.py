@@ -22,10 +22,10 @@ consumer = Consumer({
     "reconnect.backoff.max.ms": 200,
     "log_level": 0,
 })
-places = []
+assignment = []
 for topic, count in (argument.rsplit(":", 1) for argument in sys.argv[2:]):
-    places += [TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(int(count))]
-consumer.assign(places)
+    assignment += [TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(int(count))]
+consumer.assign(assignment)
 while not select.select([sys.stdin], [], [], 0)[0]:
     for record in consumer.consume(500, 0.1):
         if record.error() is None:

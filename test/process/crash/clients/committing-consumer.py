@@ -35,8 +35,8 @@ out = sys.stdout
 def name_of(value):
     name, _, padding = value.decode().rpartition(":")
     sequence = name.rpartition(":")[2]
-    is_whole = sequence.isdigit() and padding == "x" * (int(sequence) * 37 % 900)
-    return name if is_whole else "?"
+    is_intact = sequence.isdigit() and padding == "x" * (int(sequence) * 37 % 900)
+    return name if is_intact else "?"
 
 
 consumer.subscribe([topic])

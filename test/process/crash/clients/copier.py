@@ -53,12 +53,12 @@ consumer = Consumer({
 })
 
 
-def say(line):
+def emit(line):
     sys.stdout.write(line + "\n")
     sys.stdout.flush()
 
 
-def patiently(call):
+def with_retries(call):
     while True:
         try:
             return call()
@@ -94,10 +94,10 @@ class Transaction:
             self.commit_carelessly(offsets)
         else:
             group = consumer.consumer_group_metadata()
-            patiently(lambda: producer.send_offsets_to_transaction(offsets, group, TRY_S))
-            patiently(lambda: producer.commit_transaction(TRY_S))
+            with_retries(lambda: producer.send_offsets_to_transaction(offsets, group, TRY_S))
+            with_retries(lambda: producer.commit_transaction(TRY_S))
         taken = [f"{partition}:{first}:{end}" for partition, (first, end) in self.ranges.items()]
-        say("committed " + " ".join(taken))
+        emit("committed " + " ".join(taken))
         self.ranges = {}
 
     def commit_carelessly(self, offsets):
@@ -105,7 +105,7 @@ class Transaction:
         steps = [
             lambda: consumer.commit(offsets=offsets, asynchronous=False),
             lambda: time.sleep(CARELESS_S),
-            lambda: patiently(lambda: producer.commit_transaction(TRY_S)),
+            lambda: with_retries(lambda: producer.commit_transaction(TRY_S)),
         ]
         for step in random.choice([steps, steps[::-1]]):
             step()
@@ -113,7 +113,7 @@ class Transaction:
     def abort(self):
         """Aborts the open transaction and rewinds, so that the same records are consumed again."""
         ranges, self.ranges = self.ranges, {}
-        patiently(lambda: producer.abort_transaction(TRY_S))
+        with_retries(lambda: producer.abort_transaction(TRY_S))
         for partition in consumer.assignment():
             if partition.partition in ranges:
                 first, _ = ranges[partition.partition]
@@ -123,7 +123,7 @@ class Transaction:
         """Handles revoked partitions. Their new owners resume from the committed offsets."""
         if self.ranges:
             self.ranges = {}
-            patiently(lambda: producer.abort_transaction(TRY_S))
+            with_retries(lambda: producer.abort_transaction(TRY_S))
 
 
 def work(transaction):
@@ -146,8 +146,8 @@ def work(transaction):
 
 
 def run():
-    patiently(lambda: producer.init_transactions(TRY_S))
-    say("ready")
+    with_retries(lambda: producer.init_transactions(TRY_S))
+    emit("ready")
     transaction = Transaction()
     consumer.subscribe([source], on_revoke=transaction.leave, on_lost=transaction.leave)
     while not select.select([sys.stdin], [], [], 0)[0]:
@@ -160,5 +160,5 @@ def run():
 try:
     run()
 except KafkaException as problem:
-    say(f"ended {problem.args[0].name()}: {problem.args[0].str()}")
+    emit(f"ended {problem.args[0].name()}: {problem.args[0].str()}")
     sys.exit(3)

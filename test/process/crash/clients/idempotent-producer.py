@@ -55,13 +55,13 @@ def reporter(partition, sequence):
 
 
 sequences = [0] * partitions
-turn = 0
+iteration = 0
 while not select.select([sys.stdin], [], [], TICK_S)[0]:
     for _ in range(max(1, int(rate * TICK_S))):
         if len(producer) >= OUTSTANDING_MAX:
             break
-        partition = turn % partitions
-        turn += 1
+        partition = iteration % partitions
+        iteration += 1
         sequence = sequences[partition]
         sequences[partition] += 1
         value = f"librdkafka:{partition}:{sequence}:{'x' * (sequence * 37 % 900)}"

@@ -17,7 +17,7 @@ const LOAD_MS_MAX = 1_500
  * Kills a leader among three brokers, or sometimes all, `rounds` times while delayed records and schedules
  * fire. Each must be delivered exactly once, and each run must appear once in the run history.
  */
-export async function runDueRounds(plan: MillraceCrashPlan): Promise<DueReport> {
+export async function runSchedulingRounds(plan: MillraceCrashPlan): Promise<DueReport> {
   const random = seededRandom(plan.seed)
   const server = await clusterServer(plan.directory, {}, BROKERS, plan.seed, {
     choose: (bootstrap) => randomLeader(bootstrap, DUE_TOPICS, random),
