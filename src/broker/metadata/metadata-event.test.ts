@@ -128,7 +128,7 @@ describe('metadata event codec', () => {
 
   it('writes the version as the first field', () => {
     const { value } = metadataEventCodec.encode({ kind: 'producer-ids-allocated', brokerId: 1, end: 1000 })
-    expect(packr.unpack(value!)).toEqual([2, 'producer-ids-allocated', 1, 1000])
+    expect(packr.unpack(value!)).toEqual([3, 'producer-ids-allocated', 1, 1000])
   })
 
   it('fits 10,000 partitions in one batch, even with one topic per partition', () => {
@@ -170,7 +170,7 @@ describe('metadata event codec', () => {
   })
 
   it('throws on records from a newer release instead of skipping them', () => {
-    for (const record of [[3, 'topic-deleted'], [2, 'topic-renamed', 'a'], []])
+    for (const record of [[4, 'topic-deleted'], [3, 'topic-renamed', 'a'], []])
       expect(() => metadataEventCodec.decode(null, packr.pack(record))).toThrow(MetadataRecordError)
   })
 

@@ -17,8 +17,8 @@ import {
 /** Identifies the inter-broker protocol in the first frame of a connection. */
 const MAGIC = 'millrace-peer'
 /** The range of inter-broker protocol versions that this release supports. */
-const VERSION_MIN = 2
-const VERSION_MAX = 2
+const VERSION_MIN = 3
+const VERSION_MAX = 3
 
 export const NONCE_BYTES = 32
 const CLUSTER_ID_LENGTH_MAX = 100
@@ -92,8 +92,8 @@ export function decodeHello(fields: readonly unknown[]): { readonly hello: Hello
     // Both brokers log this message, so it cannot refer to "this broker".
     const versions = `the rejected broker supports ${versionMin} to ${versionMax}, its peer ${VERSION_MIN} to ${VERSION_MAX}`
     const advice =
-      versionMax === 1
-        ? 'run the same release on all brokers; version 1 has no rolling upgrade (see docs/operations/upgrades.md)'
+      versionMax <= 2
+        ? 'run the same release on all brokers; older development builds have no rolling upgrade (see docs/operations/upgrades.md)'
         : 'upgrade the older broker'
     throw new PeerRejectedError(
       'no-common-version',

@@ -47,13 +47,13 @@ it.each<[string, (disk: MemoryFileSystem) => unknown]>([
   const records = [{ timestamp: 1, key: null, value: pack([1, 'producer-ids-allocated', 1, 1000]) }]
   await writeFileAndSync(disk, SEGMENT, encodeBatch({ baseOffset: 0, leaderEpoch: 1, records }))
   await damage(disk)
-  await expectRejected(disk, /has format version 1, .* only version 2.*empty --data directory/)
+  await expectRejected(disk, /has format version 1, .* only version 3.*empty --data directory/)
 })
 
 it('rejects a directory of a newer version without changes', async () => {
   const disk = await stoppedBrokerDisk()
-  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(3))
-  await expectRejected(disk, /has format version 3, .*upgrade/)
+  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(4))
+  await expectRejected(disk, /has format version 4, .*upgrade/)
 })
 
 it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) => {
@@ -61,7 +61,7 @@ it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) 
   if (state === 'lost') await fileSystem.unlink(FORMAT_FILE)
   else fileSystem.poke(FORMAT_FILE, 0, Buffer.from('3'))
   await (await MemoryBroker.start({}, { fileSystem })).stop()
-  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(2))
+  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(3))
 })
 
 it.each([1, 3])('does not skip, restore or prune a backup of format version %i', async (format) => {
@@ -76,4 +76,10 @@ it.each([1, 3])('does not skip, restore or prune a backup of format version %i',
   await expect(repository.delete([], () => true)).rejects.toMatchObject(error)
   expect(await store.list('backups/')).toHaveLength(1)
   expect(await store.list('packs/')).toHaveLength(1)
+})
+
+it('rejects a version 2 directory without changes', async () => {
+  const disk = await stoppedBrokerDisk()
+  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(2))
+  await expectRejected(disk, /has format version 2, .*empty --data directory/)
 })
