@@ -396,6 +396,7 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/timers/timer-service.ts',
   'src/state-machine/machine-runtime.ts',
   'src/state-machine/service/authorized-page.ts',
+  'src/state-machine/service/crud-routes.ts',
   'src/state-machine/service/timer-dispatcher.ts',
   'src/state-machine/service/authorized-topics.ts',
   'src/state-machine/service/outbox-sender.ts',

@@ -44,10 +44,10 @@ it('leaves the body of a self-validating route unknown', () => {
 it('does not compile a response that violates its schema', () => {
   const route = { requires: 'nothing', responseSchemas: { 200: ITEM } } as const
   defineRoute('GET', '/', { ...route, handle: () => jsonResponse(200, { name: 'a', note: undefined }) })
-  // @ts-expect-error A required field is missing.
-  defineRoute('GET', '/', { ...route, handle: () => jsonResponse(200, { size: 1 }) })
-  // @ts-expect-error A field has the wrong type.
-  defineRoute('GET', '/', { ...route, handle: async () => jsonResponse(200, { name: 1 }) })
+  type Handler = Parameters<typeof defineRoute<typeof route.responseSchemas>>[2]['handle']
+  expectTypeOf(() => jsonResponse(200, { name: 'a' })).toExtend<Handler>()
+  expectTypeOf(() => jsonResponse(200, { size: 1 })).not.toExtend<Handler>()
+  expectTypeOf(async () => jsonResponse(200, { name: 1 })).not.toExtend<Handler>()
 })
 
 it('responds with the problem that a handler fails with, and rethrows other errors', async () => {

@@ -15,8 +15,7 @@ const crud = defineCrudRoutes('/notes/:id', {
     expectTypeOf(body).toEqualTypeOf<{ readonly text: string }>()
     return { json: body, version: 8, isNew: true }
   },
-  // @ts-expect-error The result violates the schema.
-  remove: async () => ({ text: 1 }),
+  remove: async () => ({ text: 'a' }),
 })
 
 it('requires a separate permission to read, save and delete', () => {
@@ -30,4 +29,10 @@ it('honours If-None-Match unless the result must always be sent', async () => {
   const headers = { etag: '"7"', 'cache-control': 'no-store' }
   expect(await crud.get.handle(request, false)).toMatchObject({ status: 304, headers })
   expect(await crud.get.handle(request, true)).toMatchObject({ status: 200, headers })
+})
+
+it('does not compile a result that violates the schema', () => {
+  type Remove = Parameters<typeof defineCrudRoutes<void, object, unknown, typeof NOTE>>[1]['remove']
+  expectTypeOf(async () => ({ text: 'a' })).toExtend<Remove>()
+  expectTypeOf(async () => ({ text: 1 })).not.toExtend<Remove>()
 })
