@@ -1,7 +1,6 @@
 import { parseOption } from '../../base/options.ts'
 import type { TlsOptions, TlsOptionValues } from '../../security/tls/tls-options.ts'
-import { validateTlsStores } from '../../security/tls/tls-stores.ts'
-import { TlsTerminator } from '../../security/tls/tls-terminator.ts'
+import type { TlsTerminator } from '../../security/tls/tls-terminator.ts'
 import type { BrokerSettings } from '../broker-settings.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { type BrokerOptionValues, brokerOptions } from '../options/broker-option-table.ts'
@@ -38,6 +37,7 @@ export async function openListenerTls(
         }
   // On non-Kafka listeners, the pool of unauthenticated connections already limits concurrent handshakes.
   const handshakesMax = metadata === undefined ? Number.POSITIVE_INFINITY : undefined
+  const { TlsTerminator } = await import('../../security/tls/tls-terminator.ts')
   const tlsTerminator = await TlsTerminator.open({
     name,
     ...configSource,
@@ -68,6 +68,7 @@ export async function openPeerTls({
     get: (name) =>
       name === 'ssl.client.auth' ? ('required' as TlsOptionValues[typeof name]) : peerOptions.get(name),
   }
+  const { TlsTerminator } = await import('../../security/tls/tls-terminator.ts')
   return TlsTerminator.open({ name: 'PEER', options: mutualTlsOptions, environment, logger })
 }
 
@@ -89,6 +90,7 @@ export async function validateListenerCertificates(
       !changedNames.some((configName) => configName.startsWith(prefix))
     )
       continue
+    const { validateTlsStores } = await import('../../security/tls/tls-stores.ts')
     const error = await validateTlsStores(dynamicTlsOptions(name, options, () => configs))
     if (error !== null) return `${prefix}${error}`
   }

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { assert } from '../../base/assert.ts'
 import type { FileRegion } from '../../base/byte-source.ts'
-import { DRAIN_PROBE_BYTES, type SendfileSyscalls } from './sendfile-syscalls.ts'
+import { DRAIN_PROBE_BYTES, loadSendfileSyscalls, type SendfileSyscalls } from './sendfile-syscalls.ts'
 
 /**
  * The bytes per sendfile call on the event loop thread, for data in the page cache. A call takes about 40 us.
@@ -46,7 +46,7 @@ type TransferDone = (error: Error | null) => void
  * calls and pools the copy buffers.
  */
 export class FileRegionSender {
-  readonly syscalls: SendfileSyscalls | null
+  readonly #syscalls: SendfileSyscalls | null | undefined
   /** The bytes sent with sendfile(2). */
   sendfileBytes = 0
   /**
@@ -58,9 +58,16 @@ export class FileRegionSender {
   readonly #coldWaiting: (() => void)[] = []
   readonly #spareBuffers: Buffer[] = []
 
-  /** If `syscalls` is null, all regions are copied through a buffer. */
-  constructor(syscalls: SendfileSyscalls | null) {
-    this.syscalls = syscalls
+  /**
+   * If `syscalls` is null, all regions are copied through a buffer. Default: the native bindings, which are
+   * loaded on first use.
+   */
+  constructor(syscalls?: SendfileSyscalls | null) {
+    this.#syscalls = syscalls
+  }
+
+  get syscalls(): SendfileSyscalls | null {
+    return this.#syscalls === undefined ? loadSendfileSyscalls() : this.#syscalls
   }
 
   /**

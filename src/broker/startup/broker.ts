@@ -296,8 +296,10 @@ async function startServing(
   await member?.registerAddresses(await resolveAdvertisedEndpoints(settings, opened.listeners))
   add(opened, startMaintenanceTasks(settings, opened))
   httpServer?.onReady(opened, tcpListeners)
+  if (directory.health.failure !== null) throw directory.health.failure
   add(opened, { gateways: new GatewayListeners() })
   await opened.gateways.open(settings, security)
+  // `Broker` handles disk failures only from its construction on.
   if (directory.health.failure !== null) throw directory.health.failure
   return opened
 }

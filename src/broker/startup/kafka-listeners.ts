@@ -11,7 +11,6 @@ import { FrameBufferPool } from '../net/frame-buffer-pool.ts'
 import { HostConnectionLimits } from '../net/host-connection-limits.ts'
 import { KafkaListener } from '../net/kafka-listener.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
-import { loadSendfileSyscalls } from '../net/sendfile-syscalls.ts'
 import { UnreadResponseLimiter } from '../net/unread-response-limiter.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { BrokerComponents } from './broker-components.ts'
@@ -33,7 +32,7 @@ export async function openKafkaListeners(
   const budget = new ByteBudget(options.requestMemoryBytes)
   const unread = new UnreadResponseLimiter(options.get('queued.max.response.bytes'))
   const waiting = new ByteAccount(options.get('queued.max.waiting.request.bytes'))
-  const sender = new FileRegionSender(loadSendfileSyscalls())
+  const sender = new FileRegionSender()
   const memory = new FrameBufferPool({ recycling: true })
   const connectionsMax = dynamicOption('max.connections', options, metadata)
   const connectionsPerHostMax = dynamicOption('max.connections.per.ip', options, metadata)

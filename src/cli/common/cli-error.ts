@@ -9,6 +9,15 @@ export const EXIT_NOT_FOUND = 3
 /** Exit code if no broker is reachable. */
 export const EXIT_UNREACHABLE = 4
 
+/** Kafka error codes that mean that the requested resource does not exist. */
+export const NOT_FOUND_ERRORS: ReadonlySet<string> = new Set([
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'UNKNOWN_TOPIC_ID',
+  'GROUP_ID_NOT_FOUND',
+  'TRANSACTIONAL_ID_NOT_FOUND',
+  'RESOURCE_NOT_FOUND',
+])
+
 /**
  * An expected command failure. The CLI prints the message without a stack trace and exits with `exitCode`.
  */

@@ -1,6 +1,4 @@
 import { createReadStream } from 'node:fs'
-import { get as httpGet } from 'node:http'
-import { get } from 'node:https'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import type { Environment } from '../../base/environment.ts'
@@ -30,9 +28,10 @@ async function download(url: URL, environment: Environment): Promise<string> {
   const controller = new AbortController()
   const timer = environment.setTimer(TIMEOUT_MS, () => controller.abort())
   try {
+    const { get } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
     return await new Promise<string>((resolve, reject) => {
       const options = { signal: controller.signal, agent: false, headers: { accept: 'application/json' } }
-      const request = (url.protocol === 'https:' ? get : httpGet)(url, options, (response) => {
+      const request = get(url, options, (response) => {
         if (response.statusCode === OK) readText(response).then(resolve, reject)
         else {
           response.destroy()

@@ -7,7 +7,7 @@ import {
   SecurityError,
   TimeoutError,
 } from '../../../sdk/kafka/client-error.ts'
-import { Cluster } from '../../../sdk/kafka/cluster.ts'
+import type { Cluster } from '../../../sdk/kafka/cluster.ts'
 import { StallTracker } from '../../../sdk/kafka/stall-tracker.ts'
 import {
   CliError,
@@ -15,11 +15,12 @@ import {
   EXIT_NOT_FOUND,
   EXIT_UNREACHABLE,
   EXIT_USAGE,
+  NOT_FOUND_ERRORS,
   usageError,
 } from '../cli-error.ts'
+
 import type { CommandContext } from '../command-context.ts'
 import type { Io } from '../io/io.ts'
-import { NOT_FOUND_ERRORS, withNameSuggestions } from '../names/name-suggestions.ts'
 import { BOOTSTRAP_ENV, loadCommandConfig, securityHint } from './command-config.ts'
 import { reportWaitReasons } from './report-wait-reasons.ts'
 
@@ -50,6 +51,7 @@ export async function withSession<Result>(
     try {
       return await action({ ...context, cluster })
     } catch (error) {
+      const { withNameSuggestions } = await import('../names/name-suggestions.ts')
       throw await withNameSuggestions(cluster, error)
     } finally {
       cluster.close()
@@ -88,6 +90,8 @@ export async function openCluster(io: Io, waitReasons = new StallTracker(io.envi
   const bootstrap = parseBootstrap(text, KAFKA_PORT)
   if (bootstrap === null)
     throw usageError(`invalid bootstrap address '${text}': expected HOST:PORT, or a comma-separated list`)
+  // `millrace start` loads this file too, and needs no Kafka client.
+  const { Cluster } = await import('../../../sdk/kafka/cluster.ts')
   try {
     return await Cluster.open({
       bootstrap,

@@ -4,7 +4,6 @@ import { type Environment, systemEnvironment } from '../../../base/environment.t
 import { withTimeout } from '../../../base/timing.ts'
 import { EXIT_FAILED } from '../cli-error.ts'
 import { lowerPriority } from './lower-priority.ts'
-import { promptSecrets } from './prompt-secrets.ts'
 
 /**
  * A CLI command's access to the standard streams, signals and environment. `out` writes data to stdout, and
@@ -95,7 +94,7 @@ export function processIo(): Io {
     setStatus,
     input: () => readChunks(stdin),
     isInteractive: stdin.isTTY === true,
-    promptSecrets,
+    promptSecrets: async (prompts) => (await import('./prompt-secrets.ts')).promptSecrets(prompts),
     onInterrupt(callback) {
       process.on('SIGINT', callback)
       process.on('SIGTERM', callback)

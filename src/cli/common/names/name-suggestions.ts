@@ -5,15 +5,7 @@ import { listGroups } from '../../../sdk/kafka/group-admin.ts'
 import { listTopics } from '../../../sdk/kafka/topic-admin.ts'
 import { listTransactions } from '../../../sdk/kafka/transaction-admin.ts'
 import { describeUsers } from '../../../sdk/kafka/user-admin.ts'
-
-/** Kafka error codes that mean that the requested resource does not exist. */
-export const NOT_FOUND_ERRORS: ReadonlySet<string> = new Set([
-  'UNKNOWN_TOPIC_OR_PARTITION',
-  'UNKNOWN_TOPIC_ID',
-  'GROUP_ID_NOT_FOUND',
-  'TRANSACTIONAL_ID_NOT_FOUND',
-  'RESOURCE_NOT_FOUND',
-])
+import { NOT_FOUND_ERRORS } from '../cli-error.ts'
 
 /**
  * Returns a hint such as `did you mean orders or borders?` from the names in the cluster, or null if no name

@@ -1,0 +1,117 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { systemEnvironment } from '../../../src/base/environment.ts'
+import { silentLogger } from '../../../src/base/logger.ts'
+import { PartitionLeaderRpc } from '../../../src/broker/cluster/partition-leader-rpc.ts'
+import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
+import { Broker } from '../../../src/broker/startup/broker.ts'
+import { delayedManifest } from '../../../src/extensions/delayed/manifest.ts'
+import { delayedService } from '../../../src/extensions/delayed/service.ts'
+import { lockManifest } from '../../../src/extensions/locks/manifest.ts'
+import { lockService } from '../../../src/extensions/locks/service.ts'
+import type { BuiltInService, HostingManifest } from '../../../src/state-machine/service/define-service.ts'
+import { lazyService } from '../../../src/state-machine/service/define-service.ts'
+import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { startBroker } from '../../support/brokers/broker-process.ts'
+import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
+import { createTopics } from '../../support/clients/data-requests.ts'
+import { DelayTopicFixture } from '../../support/fixtures/delay-topic-fixture.ts'
+
+/** Runs `millrace start`, and returns the text of all bundle files that the process has loaded. */
+async function loadedCode(settings: Record<string, string>): Promise<string> {
+  const directory = mkdtempSync(join(tmpdir(), 'millrace-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const broker = await startBroker({ settings, environment: { NODE_V8_COVERAGE: directory } })
+  await broker.stop()
+  const reports = readdirSync(directory).map((name) => readFileSync(join(directory, name), 'utf8'))
+  const urls = reports.join().match(/file:[^"]+\/bundle\/[^"]+/g)!
+  return urls.map((url) => readFileSync(new URL(url), 'utf8')).join()
+}
+
+it('an idle broker loads no service code, and no command other than start', async () => {
+  const machines = ['Limiter', 'Counter', 'Lock', 'Delayed', 'Scheduler', 'Webhook'].map(
+    (name) => `${name}Machine`,
+  )
+  const names = [...machines, 'addStartCommand', 'addTopicCommands']
+  const namesIn = (code: string) => names.filter((name) => code.includes(name))
+  expect(namesIn(await loadedCode({ 'peer.listener': '127.0.0.1:0' }))).toEqual(['addStartCommand'])
+  expect(namesIn(await loadedCode({ 'resp.listener': '127.0.0.1:0' }))).toEqual([
+    ...machines,
+    'addStartCommand',
+  ])
+})
+
+/** Returns a lazy copy of a service, which finishes loading when the test calls `finishLoad`. */
+function slowService(manifest: HostingManifest, loaded: BuiltInService) {
+  let finishLoad = () => {}
+  const loading = new Promise<BuiltInService>((resolve) => {
+    finishLoad = () => resolve(loaded)
+  })
+  const load = vi.fn(() => loading)
+  return { service: lazyService(manifest, load), load, finishLoad }
+}
+
+it('the default HTTP listener serves metrics without loading a service, and loads it for its routes', async () => {
+  const { service, load, finishLoad } = slowService(lockManifest, lockService)
+  const listeners = { listeners: 'PLAINTEXT://127.0.0.1:0', 'http.listener': '127.0.0.1:0' }
+  const broker = await Broker.start({
+    options: BrokerOptions.from({ 'log.dirs': '/data', ...listeners }),
+    environment: systemEnvironment,
+    logger: silentLogger,
+    fileSystem: new MemoryFileSystem(),
+    isHttpListenerOptional: true,
+    services: [service],
+  })
+  onTestFinished(() => broker.close())
+  const get = (path: string) => fetch(`http://127.0.0.1:${broker.http!.port}${path}`)
+  expect(await (await get('/metrics')).text()).toContain(lockManifest.metrics[0]!.name)
+  expect(load).not.toHaveBeenCalled()
+  finishLoad()
+  expect(await (await get('/openapi.json')).text()).toContain('/v1/locks')
+  expect((await get('/v1/locks/job')).status).toBe(200)
+})
+
+it('a source topic loads its service, and retention keeps the records in the meantime', async () => {
+  const { service, load, finishLoad } = slowService(delayedManifest, delayedService)
+  const settings = { 'http.listener': 'none', 'log.retention.check.interval.ms': '1000' }
+  const fixture = await DelayTopicFixture.start(settings, service)
+  onTestFinished(() => fixture.stop())
+  await fixture.done(createTopics(fixture.client, ['due']))
+  expect(load).not.toHaveBeenCalled()
+  await fixture.done(
+    createTopics(fixture.client, ['later'], { 'delayed.target': 'due', 'retention.ms': '1000' }),
+  )
+  await fixture.write('later', [
+    { value: Buffer.from('a'), headers: { 'deliver-at': String(fixture.nowMs) } },
+  ])
+  for (let step = 0; step < 60; step++) await fixture.pass(1000)
+  expect(await fixture.valuesOf('later')).toEqual(['a'])
+  finishLoad()
+  for (let step = 0; step < 3; step++) await fixture.pass(1000)
+  expect(await fixture.valuesOf('due')).toEqual(['a'])
+})
+
+it('a broker loads a service whose topic another broker has created, and forwarded commands wait for it', async () => {
+  const { service, load, finishLoad } = slowService(lockManifest, lockService)
+  load.mockResolvedValueOnce(lockService)
+  const cluster = await MemoryCluster.start({}, 2, [service])
+  onTestFinished(() => cluster.stop())
+  const { broker } = await cluster.join({ 'http.listener': '127.0.0.1:0' })
+  const body = JSON.stringify({ owner: 'ann', ttl_ms: 600_000 })
+  const init = { method: 'PUT', headers: { 'content-type': 'application/json' }, body }
+  const forwarded = vi.spyOn(PartitionLeaderRpc.prototype, 'requestMachine')
+  onTestFinished(() => forwarded.mockRestore())
+  const requests = [...'abcdefgh'].map((name) => fetch(`${broker.httpUrl}/v1/locks/${name}`, init))
+  await cluster.until(
+    () => load.mock.calls.length === 3 && forwarded.mock.results.some(({ value }) => value !== null),
+  )
+  await cluster.pass(6000)
+  finishLoad()
+  for (const { status } of await cluster.done(Promise.all(requests))) expect(status).toBe(200)
+
+  // A broker that starts later loads the service before it accepts clients.
+  await cluster.join()
+  expect(load).toHaveBeenCalledTimes(4)
+})
