@@ -174,6 +174,7 @@ export const LAYERS: readonly Layer[] = [
       'src/broker/partition/',
     ],
   },
+  { folder: 'src/broker/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/auth/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/service-host/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/startup/', mayImport: ['src/'] },
@@ -390,6 +391,7 @@ export const PURE = ['src/state-machine/', 'src/storage/recovery/recovery-decisi
 
 /** The files in `PURE` folders that perform I/O for the pure code. */
 export const PURE_EXCEPTIONS = [
+  'src/state-machine/service/define-service.ts',
   'src/state-machine/machine-host.ts',
   'src/state-machine/machine-supervisor.ts',
   'src/state-machine/timers/spilled-timers.ts',

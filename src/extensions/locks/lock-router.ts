@@ -16,7 +16,7 @@ import { LockWithdrawalQueue } from './worker/withdrawal-queue.ts'
  * The number of partitions, each with one state machine, across which locks are sharded. Must never change,
  * or existing locks would map to other partitions.
  */
-export const LOCK_PARTITION_COUNT = lockManifest.partitionCount
+const LOCK_PARTITION_COUNT = lockManifest.partitionCount
 /** One routing key for each partition of the lock service, for queries that span all partitions. */
 const MACHINE_KEYS: readonly string[] = Array.from({ length: LOCK_PARTITION_COUNT }, (_, index) =>
   String(index),

@@ -2,11 +2,8 @@ import { defineRoute } from '../../../src/extensions/api/define-route.ts'
 import { type HttpResponse, jsonResponse } from '../../../src/extensions/api/http-route.ts'
 import { object, string } from '../../../src/extensions/api/json-schemas.ts'
 import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
-import {
-  type BuiltInService,
-  defineService,
-  type ServicePort,
-} from '../../../src/state-machine/service/define-service.ts'
+import type { TypedService } from '../../../src/state-machine/service/define-service.ts'
+import { defineService } from '../../../src/state-machine/service/define-service.ts'
 import {
   type WordCommand,
   WordCount,
@@ -30,7 +27,7 @@ const COMMAND_SCHEMA = {
  */
 export function wordCountService(
   partitionCount = 2,
-): BuiltInService & { readonly port: ServicePort<WordCommand, WordReply, WordQuery> } {
+): TypedService<WordCommand, WordEvent, WordReply, WordQuery> {
   return defineService<WordCommand, WordEvent, WordReply, WordQuery>({
     name: 'word-count',
     partitionCount,

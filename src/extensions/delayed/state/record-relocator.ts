@@ -18,7 +18,7 @@ import type { OffsetTable } from './offset-table.ts'
  * Number of state machines that share the delay topic partitions. Must never change, because the assignment
  * of partitions to state machines depends on it.
  */
-export const DELAYED_PARTITION_COUNT = delayedManifest.partitionCount
+const DELAYED_PARTITION_COUNT = delayedManifest.partitionCount
 
 /**
  * Records are copied only if at most one in this many is still pending, so that copying frees more space than
