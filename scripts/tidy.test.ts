@@ -36,6 +36,17 @@ describe('layering', () => {
     ])
   })
 
+  it('requires pure manifests, but not pure services, if a state machine reads the list of services', () => {
+    const impure = 'await x()\n'
+    const files = {
+      'src/broker/metadata/a.ts': `${importing('../../extensions/services.ts')}class A implements StateMachine<B> {}\n`,
+      'src/extensions/services.ts': `${importing('./locks/manifest.ts')}await import('./locks/service.ts')\n`,
+      'src/extensions/locks/manifest.ts': impure,
+      'src/extensions/locks/service.ts': impure,
+    }
+    expect(lint(files)).toEqual(['src/extensions/locks/manifest.ts 1 pure'])
+  })
+
   it('keeps the files of a service private', () => {
     const manifest = importing('../../extensions/locks/manifest.ts')
     for (const folder of ['broker/startup', 'security/acl', 'extensions/counters'])

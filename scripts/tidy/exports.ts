@@ -8,6 +8,9 @@ const DECLARATION =
 /** Matches paths of compiled files. Another process loads these, so all their exports count as used. */
 const BUILT_FILE = /(?:\bdist\/|\bbuiltFile\(')([\w/-]+)\.js\b/g
 
+/** Matches a module augmentation, which can extend an interface only if it is exported. */
+const AUGMENTATION = /^declare module '(\.[^']+)' \{\s*interface (\w+)/gm
+
 /**
  * Reports exports that no other file imports, counting tests. `entries` are the package's entry points, which
  * are exempt. Without entry points every file is public, so nothing is reported.
@@ -17,6 +20,8 @@ export function checkExports(files: readonly SourceFile[], entries: readonly str
   const used = new Set<string>()
   for (const file of files) {
     for (const [, built] of file.text.matchAll(BUILT_FILE)) used.add(`${built}.ts *`)
+    for (const [, specifier, name] of file.text.matchAll(AUGMENTATION))
+      used.add(`${resolveImport(file.path, specifier!)} ${name}`)
     for (const { specifier, names } of file.imports) {
       if (!specifier.startsWith('.')) continue
       const path = resolveImport(file.path, specifier)

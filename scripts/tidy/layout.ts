@@ -44,9 +44,12 @@ export const CONTRACTS = [
   'src/extensions/formats/',
 ]
 
+/** The file that lists each built-in service's manifest, and the function that loads its code. */
+export const SERVICE_LIST = 'src/extensions/services.ts'
+
 /** The list of built-in services, and the tables that are derived from their manifests (ADR 54). */
 export const DECLARATIONS = [
-  'src/extensions/services.ts',
+  SERVICE_LIST,
   'src/extensions/declarations.ts',
   'src/security/protected-topics.ts',
 ]
@@ -55,7 +58,7 @@ export const DECLARATIONS = [
 export const DECLARATION_READERS = ['src/broker/', 'src/gateway/', 'src/security/']
 
 /** The only code under src/ that may import a file of a service from outside that service's folder. */
-export const SERVICE_IMPORTERS = ['src/extensions/services.ts', 'src/cli/', 'src/sdk/', 'src/index.ts']
+export const SERVICE_IMPORTERS = [SERVICE_LIST, 'src/cli/', 'src/sdk/', 'src/index.ts']
 
 /** Returns the folder of the built-in service that contains `path`, or null. */
 export function serviceFolderOf(path: string): string | null {

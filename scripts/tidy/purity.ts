@@ -1,5 +1,5 @@
 import { resolveImport } from './imports.ts'
-import { EDGES, isTest, matches, PORTS, PURE, PURE_EXCEPTIONS } from './layout.ts'
+import { EDGES, isTest, matches, PORTS, PURE, PURE_EXCEPTIONS, SERVICE_LIST } from './layout.ts'
 import { type Finding, lineOf, type SourceFile } from './source-file.ts'
 
 /** Matches a class that implements a state machine interface, or a function that returns one. */
@@ -18,6 +18,8 @@ export function checkPurity(files: readonly SourceFile[]): Finding[] {
     for (const { specifier, line, isTypeOnly } of file.imports) {
       if (!specifier.startsWith('.')) continue
       const path = resolveImport(file.path, specifier)
+      // State machines read the manifests in the list of services, but never call its loaders.
+      if (file.path === SERVICE_LIST && !path.endsWith('/manifest.ts')) continue
       const isEdge = EDGES.some((edge) => matches(path, edge.files))
       if (matches(path, PORTS) || (isEdge && !isTypeOnly)) {
         findings.push({
@@ -31,6 +33,7 @@ export function checkPurity(files: readonly SourceFile[]): Finding[] {
   }
   const listed = shipped.filter(({ path }) => matches(path, PURE) && !matches(path, PURE_EXCEPTIONS))
   for (const { path, code, lineStarts } of new Set([...listed, ...machineFiles])) {
+    if (path === SERVICE_LIST) continue
     for (const match of code.matchAll(/\b(?:await|async)\b/g)) {
       const message = `${match[0]} is not allowed in pure code`
       findings.push({ path, line: lineOf(lineStarts, match.index), rule: 'pure', message })

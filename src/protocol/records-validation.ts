@@ -65,7 +65,7 @@ export const NO_RECORD_CONSTRAINTS: RecordConstraints = {
 export const STORED_RECORD_CONSTRAINTS: RecordConstraints = { ...NO_RECORD_CONSTRAINTS, canHaveGaps: true }
 
 /** A well-formed record that violates the topic's constraints. */
-export interface RejectedRecord {
+interface RejectedRecord {
   readonly index: number
   /** `no-key`, `timestamp`, or a reason from a `RecordCheck`. */
   readonly reason: string
@@ -239,7 +239,14 @@ export function validateUncompressedRecords(
   }
   if (at !== end) return malformed('trailing-bytes', -1, maxTimestamp, rejected)
   if (checks.length > 0) rejected = runChecks(rejected, checks, count, bytes, start)
-  const result = validRecordsResult(maxTimestamp, end - start)
+  return withFindings(validRecordsResult(maxTimestamp, end - start), rejected)
+}
+
+/** Adds the rejected records or the ignored header to `result`. Allocates only if there is either. */
+function withFindings(
+  result: RecordValidationResult,
+  rejected: readonly RejectedRecord[],
+): RecordValidationResult {
   if (rejected.length > 0) return { ...result, rejected }
   return ignoredHeader === null ? result : { ...result, ignoredHeader }
 }

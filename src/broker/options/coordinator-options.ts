@@ -19,8 +19,8 @@ function groupConfigOption(relation: string) {
 }
 
 const defaultOf = groupConfigOption('Default for')
-const maxOf = groupConfigOption('Upper bound of')
-const minOf = groupConfigOption('Lower bound of')
+const upperBound = groupConfigOption('Upper bound of')
+const lowerBound = groupConfigOption('Lower bound of')
 
 /** The broker options for groups, committed offsets and transactions. */
 export const coordinatorOptions = {
@@ -34,11 +34,13 @@ export const coordinatorOptions = {
       'Server-side assignors for consumer groups. The first is the default.',
     ),
     'group.consumer.heartbeat.interval.ms': defaultOf('consumer.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.consumer.max.assignment.interval.ms': maxOf('consumer.assignment.interval.ms', '15000', {
+    'group.consumer.max.assignment.interval.ms': upperBound('consumer.assignment.interval.ms', '15000', {
       min: 0,
     }),
-    'group.consumer.max.heartbeat.interval.ms': maxOf('consumer.heartbeat.interval.ms', '15000', { min: 1 }),
-    'group.consumer.max.session.timeout.ms': maxOf('consumer.session.timeout.ms', '60000', { min: 1 }),
+    'group.consumer.max.heartbeat.interval.ms': upperBound('consumer.heartbeat.interval.ms', '15000', {
+      min: 1,
+    }),
+    'group.consumer.max.session.timeout.ms': upperBound('consumer.session.timeout.ms', '60000', { min: 1 }),
     'group.consumer.max.size': int('2147483647', 'Maximum number of members in a consumer group.', {
       min: 1,
     }),
@@ -47,9 +49,13 @@ export const coordinatorOptions = {
       'The directions in which a group may migrate between the classic and consumer protocols.',
       { oneOf: ['DISABLED', 'DOWNGRADE', 'UPGRADE', 'BIDIRECTIONAL'], ignoreCase: true },
     ),
-    'group.consumer.min.assignment.interval.ms': minOf('consumer.assignment.interval.ms', '0', { min: 0 }),
-    'group.consumer.min.heartbeat.interval.ms': minOf('consumer.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.consumer.min.session.timeout.ms': minOf('consumer.session.timeout.ms', '45000', { min: 1 }),
+    'group.consumer.min.assignment.interval.ms': lowerBound('consumer.assignment.interval.ms', '0', {
+      min: 0,
+    }),
+    'group.consumer.min.heartbeat.interval.ms': lowerBound('consumer.heartbeat.interval.ms', '5000', {
+      min: 1,
+    }),
+    'group.consumer.min.session.timeout.ms': lowerBound('consumer.session.timeout.ms', '45000', { min: 1 }),
     'group.consumer.session.timeout.ms': defaultOf('consumer.session.timeout.ms', '45000', { min: 1 }),
   }),
   'group.coordinator.append.linger.ms': int(
@@ -102,32 +108,35 @@ export const coordinatorOptions = {
     'group.share.assignors': list('simple', 'Server-side assignors of share groups.'),
     'group.share.delivery.count.limit': defaultOf('share.delivery.count.limit', '5', { min: 2, max: 10 }),
     'group.share.heartbeat.interval.ms': defaultOf('share.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.share.max.assignment.interval.ms': maxOf('share.assignment.interval.ms', '15000', { min: 0 }),
-    'group.share.max.delivery.count.limit': maxOf('share.delivery.count.limit', '10', { min: 5, max: 25 }),
-    'group.share.max.heartbeat.interval.ms': maxOf('share.heartbeat.interval.ms', '15000', { min: 1 }),
-    'group.share.max.partition.max.record.locks': maxOf('share.partition.max.record.locks', '4000', {
+    'group.share.max.assignment.interval.ms': upperBound('share.assignment.interval.ms', '15000', { min: 0 }),
+    'group.share.max.delivery.count.limit': upperBound('share.delivery.count.limit', '10', {
+      min: 5,
+      max: 25,
+    }),
+    'group.share.max.heartbeat.interval.ms': upperBound('share.heartbeat.interval.ms', '15000', { min: 1 }),
+    'group.share.max.partition.max.record.locks': upperBound('share.partition.max.record.locks', '4000', {
       min: 2000,
       max: 10000,
     }),
-    'group.share.max.record.lock.duration.ms': maxOf('share.record.lock.duration.ms', '60000', {
+    'group.share.max.record.lock.duration.ms': upperBound('share.record.lock.duration.ms', '60000', {
       min: 30000,
       max: 3600000,
     }),
-    'group.share.max.session.timeout.ms': maxOf('share.session.timeout.ms', '60000', { min: 1 }),
+    'group.share.max.session.timeout.ms': upperBound('share.session.timeout.ms', '60000', { min: 1 }),
     'group.share.max.share.sessions': int('2000', 'Maximum number of share sessions.', { min: 1 }),
     'group.share.max.size': int('200', 'Maximum number of members in a share group.', { min: 1, max: 1000 }),
-    'group.share.min.assignment.interval.ms': minOf('share.assignment.interval.ms', '0', { min: 0 }),
-    'group.share.min.delivery.count.limit': minOf('share.delivery.count.limit', '2', { min: 2, max: 5 }),
-    'group.share.min.heartbeat.interval.ms': minOf('share.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.share.min.partition.max.record.locks': minOf('share.partition.max.record.locks', '100', {
+    'group.share.min.assignment.interval.ms': lowerBound('share.assignment.interval.ms', '0', { min: 0 }),
+    'group.share.min.delivery.count.limit': lowerBound('share.delivery.count.limit', '2', { min: 2, max: 5 }),
+    'group.share.min.heartbeat.interval.ms': lowerBound('share.heartbeat.interval.ms', '5000', { min: 1 }),
+    'group.share.min.partition.max.record.locks': lowerBound('share.partition.max.record.locks', '100', {
       min: 100,
       max: 2000,
     }),
-    'group.share.min.record.lock.duration.ms': minOf('share.record.lock.duration.ms', '15000', {
+    'group.share.min.record.lock.duration.ms': lowerBound('share.record.lock.duration.ms', '15000', {
       min: 1000,
       max: 30000,
     }),
-    'group.share.min.session.timeout.ms': minOf('share.session.timeout.ms', '45000', { min: 1 }),
+    'group.share.min.session.timeout.ms': lowerBound('share.session.timeout.ms', '45000', { min: 1 }),
     'group.share.partition.max.record.locks': defaultOf('share.partition.max.record.locks', '2000', {
       min: 100,
       max: 10000,
@@ -147,14 +156,20 @@ export const coordinatorOptions = {
     'group.streams.initial.rebalance.delay.ms': defaultOf('streams.initial.rebalance.delay.ms', '3000', {
       min: 0,
     }),
-    'group.streams.max.assignment.interval.ms': maxOf('streams.assignment.interval.ms', '15000', { min: 0 }),
-    'group.streams.max.heartbeat.interval.ms': maxOf('streams.heartbeat.interval.ms', '15000', { min: 1 }),
-    'group.streams.max.session.timeout.ms': maxOf('streams.session.timeout.ms', '60000', { min: 1 }),
+    'group.streams.max.assignment.interval.ms': upperBound('streams.assignment.interval.ms', '15000', {
+      min: 0,
+    }),
+    'group.streams.max.heartbeat.interval.ms': upperBound('streams.heartbeat.interval.ms', '15000', {
+      min: 1,
+    }),
+    'group.streams.max.session.timeout.ms': upperBound('streams.session.timeout.ms', '60000', { min: 1 }),
     'group.streams.max.size': int('2147483647', 'Maximum number of members in a streams group.', { min: 1 }),
-    'group.streams.max.standby.replicas': maxOf('streams.num.standby.replicas', '2', { min: 0 }),
-    'group.streams.min.assignment.interval.ms': minOf('streams.assignment.interval.ms', '0', { min: 0 }),
-    'group.streams.min.heartbeat.interval.ms': minOf('streams.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.streams.min.session.timeout.ms': minOf('streams.session.timeout.ms', '45000', { min: 1 }),
+    'group.streams.max.standby.replicas': upperBound('streams.num.standby.replicas', '2', { min: 0 }),
+    'group.streams.min.assignment.interval.ms': lowerBound('streams.assignment.interval.ms', '0', { min: 0 }),
+    'group.streams.min.heartbeat.interval.ms': lowerBound('streams.heartbeat.interval.ms', '5000', {
+      min: 1,
+    }),
+    'group.streams.min.session.timeout.ms': lowerBound('streams.session.timeout.ms', '45000', { min: 1 }),
     'group.streams.num.standby.replicas': defaultOf('streams.num.standby.replicas', '0', { min: 0 }),
     'group.streams.session.timeout.ms': defaultOf('streams.session.timeout.ms', '45000', { min: 1 }),
   }),

@@ -2,7 +2,7 @@ import type { ResourceType } from '../../security/model/access-control.ts'
 import type { SourceOption } from './source-option.ts'
 
 /**
- * What a built-in service needs from the broker. Every broker loads all manifests at startup, so a manifest
+ * The declared needs of a built-in service. Every broker loads all manifests at startup, so a manifest
  * must not import the service's state machine or endpoints.
  */
 export interface ServiceManifest {
