@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { nextRun } from '../../src/extensions/scheduler/cron/next-run.ts'
 import { parseSchedule } from '../../src/extensions/scheduler/cron/parse-schedule.ts'
-import { ScheduleError } from '../../src/extensions/scheduler/cron/parsed-schedule.ts'
+import { ScheduleError } from '../../src/extensions/scheduler/cron/schedule-error.ts'
 import { TimeZoneCache } from '../../src/extensions/scheduler/cron/time-zone-cache.ts'
 import { percentile } from '../../test/support/checkers/statistics.ts'
 

@@ -311,7 +311,14 @@ export const EDGES: readonly Edge[] = [
     ],
     modules: ['node:http', 'node:net'],
   },
-  { files: ['src/extensions/webhooks/message/headers.ts'], modules: ['node:buffer'] },
+  {
+    files: [
+      'src/extensions/webhooks/message/headers.ts',
+      'src/extensions/webhooks/message/body-formats.ts',
+      'src/extensions/webhooks/message/json-syntax.ts',
+    ],
+    modules: ['node:buffer'],
+  },
   {
     files: ['src/extensions/webhooks/message/signatures.ts', 'src/extensions/webhooks/validate-webhook.ts'],
     modules: ['node:crypto'],

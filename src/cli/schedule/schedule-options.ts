@@ -5,8 +5,8 @@ import {
   DST_MODES,
   type DstMode,
   type ParsedSchedule,
-  ScheduleError,
 } from '../../extensions/scheduler/cron/parsed-schedule.ts'
+import { ScheduleError } from '../../extensions/scheduler/cron/schedule-error.ts'
 import { TimeZoneCache } from '../../extensions/scheduler/cron/time-zone-cache.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -12,7 +12,8 @@ import {
 import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
-import { DST_MODES, type ParsedSchedule, ScheduleError } from './cron/parsed-schedule.ts'
+import { DST_MODES, type ParsedSchedule } from './cron/parsed-schedule.ts'
+import { ScheduleError } from './cron/schedule-error.ts'
 import type { TimeZoneCache } from './cron/time-zone-cache.ts'
 import { DEPENDENCIES_SCHEMA, dependenciesOf, type ScheduleDependencies } from './state/dag/dependencies.ts'
 

@@ -106,7 +106,7 @@ function validateSigning(
 }
 
 /** Returns an error message if a webhook's `rate_limit` is invalid, and otherwise null. */
-export function validateWebhookRateLimit({ rate_limit: rate }: WebhookDefinition): string | null {
+function validateWebhookRateLimit({ rate_limit: rate }: WebhookDefinition): string | null {
   if (rate === undefined) return null
   const error = validateFields(rate, LIMIT_FIELDS) ?? validateLimitDefinition(rate)
   return error === null ? null : `rate_limit: ${error}`

@@ -24,7 +24,7 @@ export interface IdempotencyRejection {
 }
 
 /** An Idempotency-Key and the user that sent it. */
-export interface UserIdempotencyKey extends IdempotencyKey {
+interface UserIdempotencyKey extends IdempotencyKey {
   readonly user: string
 }
 

@@ -4,8 +4,8 @@ import {
   DST_MODES,
   type DstMode,
   type ParsedSchedule,
-  ScheduleError,
 } from '../../../src/extensions/scheduler/cron/parsed-schedule.ts'
+import { ScheduleError } from '../../../src/extensions/scheduler/cron/schedule-error.ts'
 import { TimeZoneCache } from '../../../src/extensions/scheduler/cron/time-zone-cache.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { LocalTimeFactory, localTimesOf } from './local-time.ts'

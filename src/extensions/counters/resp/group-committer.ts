@@ -10,7 +10,7 @@ import { submitCounterChanges } from '../submit-counter-changes.ts'
 export type CounterPort = ServicePort<CounterCommand, CounterReply, CounterQuery>
 
 /** A queued counter operation, with the callbacks that complete the client's request. */
-export interface PendingCounterChange {
+interface PendingCounterChange {
   readonly namespace: string
   readonly change: CounterChange
   readonly principal: Principal

@@ -4,7 +4,7 @@ import { nextRuns, parseStoredSchedule, type ScheduleDefinition, validateSchedul
 import { ParsedScheduleCache } from '../state/schedules/parsed-schedule-cache.ts'
 import type { DialectName } from './dialect.ts'
 import { parseSchedule, type ScheduleSettings } from './parse-schedule.ts'
-import { ScheduleError } from './parsed-schedule.ts'
+import { ScheduleError } from './schedule-error.ts'
 import { TimeZoneCache } from './time-zone-cache.ts'
 
 /**

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { nextRun } from './next-run.ts'
 import { parseSchedule } from './parse-schedule.ts'
-import { type DstMode, ScheduleError } from './parsed-schedule.ts'
+import type { DstMode } from './parsed-schedule.ts'
+import { ScheduleError } from './schedule-error.ts'
 import { TimeZoneCache } from './time-zone-cache.ts'
 
 const HOUR_MS = 3_600_000

@@ -1,6 +1,6 @@
 import { keyHash } from '../../../base/rate/key-hash.ts'
 import { type CronDialect, type CronFieldSpec, WEEKDAY_FIELD, YEAR_FIELD } from './dialect.ts'
-import type { ScheduleErrorCollector } from './parsed-schedule.ts'
+import type { ScheduleErrorCollector } from './schedule-error.ts'
 
 /** A piece of a cron expression, with its character index in the full text for error messages. */
 export interface CronToken {

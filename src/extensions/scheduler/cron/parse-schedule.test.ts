@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { dueTime, nextRun } from './next-run.ts'
 import { parseSchedule, type ScheduleSettings } from './parse-schedule.ts'
-import { type ParsedSchedule, ScheduleError } from './parsed-schedule.ts'
+import type { ParsedSchedule } from './parsed-schedule.ts'
+import { ScheduleError } from './schedule-error.ts'
 import { TimeZoneCache } from './time-zone-cache.ts'
 
 const zones = new TimeZoneCache()

@@ -2,14 +2,9 @@ import type { TimeZone } from '../../../base/time-zone.ts'
 import { DIALECTS, type DialectName } from './dialect.ts'
 import { type CronToken, splitToken } from './field-parser.ts'
 import { nextRun, runTimes } from './next-run.ts'
-import {
-  type DstMode,
-  type ParsedSchedule,
-  ScheduleError,
-  ScheduleErrorCollector,
-  type Timetable,
-} from './parsed-schedule.ts'
+import type { DstMode, ParsedSchedule, Timetable } from './parsed-schedule.ts'
 import { CronPattern } from './pattern.ts'
+import { ScheduleError, ScheduleErrorCollector } from './schedule-error.ts'
 import type { TimeZoneCache } from './time-zone-cache.ts'
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }

@@ -50,26 +50,3 @@ export interface ParsedSchedule {
   /** The schedule does not run at or after this time. */
   readonly endMs: number
 }
-
-/** A validation error in a schedule, with a message for the user. It is returned, not thrown. */
-export class ScheduleError {
-  readonly message: string
-  /**
-   * The character index of the error in the schedule expression, or null if the error is in another setting.
-   */
-  readonly position: number | null
-
-  constructor(message: string, position: number | null = null) {
-    this.message = message
-    this.position = position
-  }
-}
-
-/** Keeps the first error of a parser that continues to the end of its input after errors. */
-export class ScheduleErrorCollector {
-  first: ScheduleError | null = null
-
-  add(position: number, message: string): void {
-    this.first ??= new ScheduleError(message, position)
-  }
-}

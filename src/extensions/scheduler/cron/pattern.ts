@@ -8,7 +8,7 @@ import {
   YEAR_FIELD,
 } from './dialect.ts'
 import { CronFieldParser, type CronToken } from './field-parser.ts'
-import type { ScheduleErrorCollector } from './parsed-schedule.ts'
+import type { ScheduleErrorCollector } from './schedule-error.ts'
 
 const MINUTE_S = 60
 const HOUR_S = 3_600

@@ -570,7 +570,7 @@ function startBackfill(
 const SCHEDULES_SCANNED_MAX = 5_000
 
 /** Returns one page of the runs that match a query. The runs of one schedule are never split across pages. */
-export function listRuns(
+function listRuns(
   { schedule, state, after, limit }: Extract<SchedulerQuery, { kind: 'runs' }>,
   scheduleStore: ScheduleStore,
   runStore: RunStore,

@@ -71,7 +71,7 @@ export function envelopeContent(message: WebhookMessage): WebhookContent {
  * Returns a JSON field for `bytes`: text under `name`, or base64 under `name` plus `_base64` if the bytes are
  * binary or large.
  */
-export function bytesField(name: string, bytes: Buffer | null): Readonly<Record<string, string | null>> {
+function bytesField(name: string, bytes: Buffer | null): Readonly<Record<string, string | null>> {
   if (bytes === null || (bytes.length <= TEXT_BYTES_MAX && isUtf8(bytes)))
     return { [name]: bytes?.toString() ?? null }
   return { [`${name}_base64`]: bytes.toString('base64') }
@@ -81,7 +81,7 @@ export function bytesField(name: string, bytes: Buffer | null): Readonly<Record<
  * Serializes an object with an extra `data` field whose JSON text is inserted verbatim, so that large numbers
  * keep their precision.
  */
-export function stringifyWithRawData(fields: object, data: string): Buffer {
+function stringifyWithRawData(fields: object, data: string): Buffer {
   return Buffer.from(`${JSON.stringify(fields).slice(0, -1)},"data":${data}}`)
 }
 

@@ -1,12 +1,5 @@
 import type { OutboundResponse, SendErrorCode } from '../../../base/http-sender.ts'
-import {
-  type EffectRecord,
-  type SourceRecord,
-  textHeader,
-} from '../../../state-machine/service/service-machine.ts'
-import { WEBHOOK_ENDPOINT_HEADER, WEBHOOK_ID_HEADER } from '../../formats/webhook-calls.ts'
-import { CONNECT_HEADER_PREFIX } from '../dead-letter-topic.ts'
-import { messageIdOf } from '../message/message-id.ts'
+import type { EffectRecord } from '../../../state-machine/service/service-machine.ts'
 import type { Webhook, WebhookPauseReason } from '../state/commands.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
 
@@ -90,25 +83,4 @@ function historyRecord({ id, instance }: Webhook, type: string, fields: object):
   const value = { type, webhook: id, ...fields }
   const headers = instance === undefined ? [] : [{ key: INSTANCE_HEADER, value: Buffer.from(instance) }]
   return { key: Buffer.from(id), value: Buffer.from(JSON.stringify(value)), headers }
-}
-
-/**
- * Builds the dead letter for a record that a webhook could not deliver. It has Kafka Connect's error headers,
- * and headers that route it to only this webhook if it is republished.
- */
-export function webhookDeadLetter(record: SourceRecord, id: string, outcome: AttemptOutcome): EffectRecord {
-  const { source, topic, offset, key, value, headers } = record
-  const webhook = `webhook ${id}`
-  const reason = 'error' in outcome ? outcome.error : `HTTP status ${outcome.status}`
-  const addedHeaders: Readonly<Record<string, string>> = {
-    [WEBHOOK_ID_HEADER]: messageIdOf(source.topicId, source.partition, offset, headers),
-    [WEBHOOK_ENDPOINT_HEADER]: id,
-    [`${CONNECT_HEADER_PREFIX}topic`]: topic,
-    [`${CONNECT_HEADER_PREFIX}partition`]: String(source.partition),
-    [`${CONNECT_HEADER_PREFIX}offset`]: String(offset),
-    [`${CONNECT_HEADER_PREFIX}connector.name`]: webhook,
-    [`${CONNECT_HEADER_PREFIX}exception.message`]: `${webhook}: ${reason}`,
-  }
-  const added = Object.entries(addedHeaders).map(([name, text]) => textHeader(name, text))
-  return { key, value, headers: [...headers.filter((header) => !(header.key in addedHeaders)), ...added] }
 }

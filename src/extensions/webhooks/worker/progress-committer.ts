@@ -8,13 +8,8 @@ import { subscribedTopics } from '../definition.ts'
 import type { Webhook, WebhookCommand, WebhookPauseReason, WebhookReply } from '../state/commands.ts'
 import type { CursorUpdate } from '../state/delivery-cursor.ts'
 import type { WebhookStore } from '../state/webhook-store.ts'
-import {
-  attemptRecord,
-  breakerRecord,
-  type DeliveryAttempt,
-  missedRecord,
-  webhookDeadLetter,
-} from './attempt-record.ts'
+import { attemptRecord, breakerRecord, type DeliveryAttempt, missedRecord } from './attempt-record.ts'
+import { webhookDeadLetter } from './dead-letter.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
 import type { PartitionScanManager } from './partition-scan.ts'
 

@@ -9,7 +9,7 @@ import { UNRESTRICTED_ACCESS } from '../../../state-machine/service/service-acce
 import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
 import type { WebhookCommand } from '../state/commands.ts'
 import { WebhookMachine } from '../state/webhook-machine.ts'
-import { webhookDeadLetter } from './attempt-record.ts'
+import { webhookDeadLetter } from './dead-letter.ts'
 import { WebhookWorker } from './webhook-worker.ts'
 
 const topicId = 'topic of orders ' as Uuid

@@ -18,7 +18,7 @@ interface StoredSketch {
 }
 
 /** Returns the estimated memory in bytes of an empty sketch for the named counter. */
-export function sketchBaseBytes(name: string): number {
+function sketchBaseBytes(name: string): number {
   return 600 + 4 * name.length
 }
 

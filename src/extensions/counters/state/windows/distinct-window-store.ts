@@ -29,6 +29,7 @@ export function distinctElementsSince(stored: NamespaceState, name: string, atS:
   return { sinceS, encoded: sketch.since(sinceS).encode() }
 }
 
+/** Updates a counter's sliding-window sketch and its memory charge. Creates the sketch if it is missing. */
 export function applyDistinctWindowEvent(event: DistinctWindowEvent, stored: NamespaceState): void {
   const { name } = event
   const before = stored.distinctWindows.get(name)
@@ -46,6 +47,7 @@ export function applyDistinctWindowEvent(event: DistinctWindowEvent, stored: Nam
   stored.memory.add(bytesOf(sketch) - beforeBytes)
 }
 
+/** Removes a counter's sliding-window sketch, if it has one, and releases its memory. */
 export function removeDistinctWindow({ distinctWindows, memory }: NamespaceState, name: string): void {
   memory.add(-bytesOf(distinctWindows.get(name)))
   distinctWindows.delete(name)

@@ -86,7 +86,7 @@ export function rewindProgress(progress: ScheduleProgress, fromMs: number, nowMs
 }
 
 /** A backfill in progress: the remaining range of past times that a schedule runs for, one at a time. */
-export interface Backfill {
+interface Backfill {
   readonly nextMs: number
   /** The end of the range to backfill, exclusive. */
   readonly endMs: number

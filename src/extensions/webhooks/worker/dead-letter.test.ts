@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
-import { webhookDeadLetter } from './attempt-record.ts'
+import { webhookDeadLetter } from './dead-letter.ts'
 
 const record: SourceRecord = {
   source: { topicId: 'topic of orders ' as Uuid, partition: 2 },
