@@ -44,11 +44,11 @@ export async function loadOrCreateIdentity(options: IdentityOptions): Promise<Di
   const { fileSystem, environment, path, nodeId } = options
   const stored = await readMetaProperties(fileSystem, path)
   if (stored !== null) {
-    const mismatch = (owner: string) =>
-      new StorageError('mismatch', `${path}/${META_NAME}`, `the data directory belongs to ${owner}`)
-    if (stored.nodeId !== nodeId) throw mismatch(`node ${stored.nodeId}, but this broker is node ${nodeId}`)
+    const mismatch = (message: string) => new StorageError('mismatch', `${path}/${META_NAME}`, message)
+    if (stored.nodeId !== nodeId)
+      throw mismatch(`the data directory belongs to node ${stored.nodeId}, but this broker is node ${nodeId}`)
     if (options.clusterId !== null && stored.clusterId !== options.clusterId)
-      throw mismatch(`cluster ${stored.clusterId}, not ${options.clusterId}`)
+      throw mismatch(`the data directory belongs to cluster ${stored.clusterId}, not ${options.clusterId}`)
     const directoryId = stored.directoryId === null ? null : uuidFromString(stored.directoryId)
     if (directoryId !== null) return { clusterId: stored.clusterId, directoryId }
   }

@@ -24,13 +24,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an index is empty while it is rebuilt',
-    edits: [
-      edit(
-        'src/storage/log/segment.js',
-        'const scanned = new ',
-        'this.reset(); const scanned = new ',
-      ),
-    ],
+    edits: [edit('src/storage/log/segment.js', 'const scanned = new ', 'this.reset(); const scanned = new ')],
   },
   {
     name: 'an index rebuilt from a corrupt segment is treated as complete',
