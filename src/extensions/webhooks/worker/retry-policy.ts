@@ -1,5 +1,4 @@
 import type { OutboundResponse, SendErrorCode } from '../../../base/http-sender.ts'
-import { backoffMs } from '../../../base/timing.ts'
 import { arrayOf, enumOf, exactObject, type JsonOf, number } from '../../api/json-schemas.ts'
 
 const SECOND_MS = 1_000
@@ -75,7 +74,7 @@ export function throttleBackoffMs(
   delayMsMax: number,
   random: number,
 ): number {
-  return Math.round(backoffMs(count - 1, SECOND_MS, delayMsMax) * (1 + jitter * random))
+  return Math.round(Math.min(delayMsMax, SECOND_MS * 2 ** (count - 1)) * (1 + jitter * random))
 }
 
 /** The longest Retry-After delay that is honoured. */
