@@ -49,6 +49,13 @@ it.each<[Partial<WebhookDefinition>, string]>([
   expect(keep(update)).toContain(reason)
 })
 
+it('does not keep a redacted value for another non-ASCII host, even after V8 has optimized the code', () => {
+  const previous = { url: 'https://bücher.example/', topics: ['orders'], headers: { 'X-Shop': 'token' } }
+  const update = { url: 'https://böse.example/', topics: ['orders'], headers: { 'X-Shop': REDACTED } }
+  const results = Array.from({ length: 30_000 }, () => restoreRedactedCredentials(update, previous, String))
+  expect(results.find((result) => typeof result !== 'string')).toBeUndefined()
+})
+
 it('binds ciphertext to the webhook, the field and the origin', () => {
   const cipher = new WebhookCipher(new Keyring([Buffer.alloc(32)]))
   const definition = cipher.encryptDefinition('shop', DEFINITION)

@@ -80,7 +80,12 @@ export function credentialsOf(definition: WebhookDefinition): ReadonlyMap<string
  * Returns the scheme, host and port to which a webhook sends its credentials, or null if the URL is invalid.
  */
 export function webhookOrigin({ url }: WebhookDefinition): string | null {
-  return URL.canParse(url) ? new URL(url).origin : null
+  // Avoid `URL.canParse`: in Node.js 20 it rejects hosts with letters such as ü after a few thousand calls.
+  try {
+    return new URL(url).origin
+  } catch {
+    return null
+  }
 }
 
 /**
