@@ -3,7 +3,7 @@ import { ANONYMOUS } from '../../security/model/access-control.ts'
 import type { HostedMachine } from '../machine-runtime.ts'
 import type { CheckpointSizes } from '../rolling-checkpoint.ts'
 import { type DecisionContext, EMPTY_DECISION } from '../state-machine.ts'
-import { FencingTokenStore, isFenceRejection } from './fencing-token-store.ts'
+import { FencingTokenStore } from './fencing-token-store.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
 import { Inbox, type SourcePosition, type SourceSlice } from './inbox.ts'
 import { LogStartValidator } from './log-start-validator.ts'
@@ -142,7 +142,11 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   ): WrapperDecision<Command, Event, Reply> {
     this.#currentInput = null
     this.#contextFactory.reset()
-    if (command.kind === 'command') return this.#decideCommand(command, requestId, context)
+    if (command.kind === 'command') {
+      const outcome = this.#decideFenced(command, requestId, context)
+      command.onDecided?.(outcome.replies.find((entry) => entry.requestId === requestId)?.reply)
+      return outcome
+    }
     if (command.kind === 'consume') return this.#consume(command.slice, requestId, context)
     if (command.kind === 'source-start')
       return this.#decideSourceStart(command, requestId, this.#contextFactory.create(context))
@@ -152,33 +156,42 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   }
 
   /**
-   * Handles a command from a client or worker. Its fencing token is stored in the same batch as its events, so
-   * no write by an earlier lock holder can follow them.
+   * Checks a command's fencing token, if it has one. The token is stored in the same batch as the command's
+   * events, so no write by an earlier lock holder can follow them.
    */
+  #decideFenced(
+    request: ClientCommand<Command>,
+    requestId: number,
+    context: DecisionContext,
+  ): WrapperDecision<Command, Event, Reply> {
+    const { fence, idempotency, principal: user = ANONYMOUS.name } = request
+    // A retry gets its original reply, even if the lock has a new holder.
+    if (
+      fence === undefined ||
+      (idempotency && this.#idempotency.has({ ...idempotency, user }, context.wallMs))
+    )
+      return this.#decideCommand(request, requestId, context)
+    const rejection = this.#fencingTokens.rejection(fence)
+    if (rejection !== null) return { ...EMPTY_DECISION, replies: [{ requestId, reply: rejection }] }
+    const outcome = this.#decideCommand(request, requestId, context)
+    return withInternalEvent(outcome, this.#fencingTokens.eventFor(fence, user))
+  }
+
+  /** Passes a command to the state machine, unless its idempotency key already determines the reply. */
   #decideCommand(
-    { command, principal, idempotency, fence, onDecided }: ClientCommand<Command>,
+    { command, principal, idempotency }: ClientCommand<Command>,
     requestId: number,
     baseContext: DecisionContext,
   ): WrapperDecision<Command, Event, Reply> {
     const context = this.#contextFactory.create(baseContext, principal)
-    const user = principal ?? ANONYMOUS.name
-    const userKey = idempotency && { ...idempotency, user }
-    // A retry gets its original reply, even if the lock has a new holder.
-    const isFenced = fence !== undefined && !(userKey && this.#idempotency.has(userKey, context.wallMs))
-    const earlyReply =
-      (isFenced ? this.#fencingTokens.rejection(fence) : null) ??
-      (userKey ? this.#idempotency.begin(userKey, requestId, context.wallMs) : null)
-    const outcome =
-      earlyReply === null
-        ? this.#toWrapperDecision(this.#machine.decide(command, requestId, context), context)
-        : { ...EMPTY_DECISION, replies: [{ requestId, reply: earlyReply }] }
-    onDecided?.(outcome.replies.find((entry) => entry.requestId === requestId)?.reply)
-    if ((userKey === undefined && !isFenced) || isFenceRejection(earlyReply)) return outcome
-    const trailer = [
-      outcome.events.length > 0 ? this.#idempotency.deferredReplyEvent(requestId, context.wallMs) : null,
-      isFenced ? this.#fencingTokens.eventFor(fence, user) : null,
-    ].filter((event) => event !== null)
-    return { ...outcome, events: [...outcome.events, ...internalDecision(trailer).events] }
+    if (idempotency !== undefined) {
+      const userKey = { ...idempotency, user: principal ?? ANONYMOUS.name }
+      const reply = this.#idempotency.begin(userKey, requestId, context.wallMs)
+      if (reply !== null) return { ...EMPTY_DECISION, replies: [{ requestId, reply }] }
+    }
+    const outcome = this.#toWrapperDecision(this.#machine.decide(command, requestId, context), context)
+    if (idempotency === undefined || outcome.events.length === 0) return outcome
+    return withInternalEvent(outcome, this.#idempotency.deferredReplyEvent(requestId, context.wallMs))
   }
 
   #decideInternal(
@@ -566,4 +579,13 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     }
     return { ...outcome, effects: outgoing }
   }
+}
+
+function withInternalEvent<Command, Event, Reply>(
+  decision: WrapperDecision<Command, Event, Reply>,
+  internal: InternalEvent | null,
+): WrapperDecision<Command, Event, Reply> {
+  return internal === null
+    ? decision
+    : { ...decision, events: [...decision.events, { internal, event: null }] }
 }

@@ -359,8 +359,9 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
 
   #describeLimits(domain: string, name: string | null, context: ServiceContext): readonly LimitState[] {
     const limits = this.#domains.get(domain) ?? NO_LIMITS
-    const selected = name === null ? Array.from(limits.entries(), ([, limit]) => limit) : limits.get(name)
-    return [selected ?? []].flat().map(({ rule, counts, owner }) => ({
+    const selected = name === null ? Array.from(limits.entries(), ([, limit]) => limit) : [limits.get(name)]
+    const existing = selected.filter((limit) => limit !== undefined)
+    return existing.map(({ rule, counts, owner }) => ({
       rule,
       counts,
       owner,
