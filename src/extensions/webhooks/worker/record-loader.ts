@@ -49,13 +49,17 @@ export class RecordLoader {
   load({ progress, offset }: WebhookDelivery): Promise<SourceRecord | null> {
     const { source } = progress
     const key = partitionKey(source)
-    const pending = getOrCreate(this.#pending, key, () => {
-      this.#environment.defer(() => void this.#read(key, this.#pending.get(key)!))
-      return { source, waiters: new Map(), requesters: new Set<PartitionProgress>() }
-    })
+    const isReading = this.#pending.has(key)
+    const pending = getOrCreate(this.#pending, key, () => ({
+      source,
+      waiters: new Map(),
+      requesters: new Set<PartitionProgress>(),
+    }))
     pending.requesters.add(progress)
     return new Promise((resolve) => {
       getOrCreate(pending.waiters, offset, () => []).push(resolve)
+      // This comes last, because `ManualEnvironment` runs the callback immediately.
+      if (!isReading) this.#environment.defer(() => void this.#read(key, pending))
     })
   }
 
