@@ -1,7 +1,8 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
+import { backoffMs } from './backoff.ts'
 import { ManualEnvironment } from './environment.ts'
-import { backoffMs, PeriodicTask, sleep, withTimeout } from './timing.ts'
+import { PeriodicTask, sleep, withTimeout } from './timing.ts'
 
 describe('sleep', () => {
   it('resolves after the delay and removes its abort listener', async () => {

@@ -1,5 +1,6 @@
+import { backoffMs } from '../../base/backoff.ts'
 import { OptionsError } from '../../base/options.ts'
-import { backoffMs, PeriodicTask } from '../../base/timing.ts'
+import { PeriodicTask } from '../../base/timing.ts'
 import {
   formatKeyFile,
   Keyring,

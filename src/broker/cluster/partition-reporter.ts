@@ -1,5 +1,5 @@
+import { backoffMs } from '../../base/backoff.ts'
 import type { Environment } from '../../base/environment.ts'
-import { backoffMs } from '../../base/timing.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import type { ReportedPartition } from '../metadata/metadata-command.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'

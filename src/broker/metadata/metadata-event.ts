@@ -1,9 +1,7 @@
 import { Packr } from 'msgpackr'
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import { batchBytes } from '../../protocol/record-batch.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
-import { visitEventBatch } from '../../state-machine/event-batcher.ts'
 import type { EventCodec } from '../../state-machine/state-machine.ts'
 import type { BrokerImage } from './broker-image.ts'
 import { SUPPORTED_FEATURE_RANGES, validateFeatureRanges } from './features.ts'
@@ -160,21 +158,6 @@ export const metadataEventCodec: EventCodec<MetadataEvent> = {
     if (fields[0] !== FORMAT_VERSION) throw unsupportedRecordError(`of version ${String(fields[0])}`)
     return decodeEvent(String(fields[1]), new MetadataFieldReader(fields.slice(2)))
   },
-}
-
-/** Decodes the events in whole batches of the metadata log, skipping those before `fromOffset`. */
-export function decodeMetadataBatches(bytes: Buffer, fromOffset?: number): MetadataEvent[] {
-  const events: MetadataEvent[] = []
-  const visitor = {
-    event: (event: MetadataEvent) => events.push(event),
-    eventInTransaction() {},
-    marker() {},
-  }
-  for (let position = 0; position < bytes.length; position += batchBytes(bytes, position)) {
-    const batch = bytes.subarray(position, position + batchBytes(bytes, position))
-    visitEventBatch(batch, metadataEventCodec, visitor, fromOffset)
-  }
-  return events
 }
 
 function encodeEvent(event: MetadataEvent): unknown[] {

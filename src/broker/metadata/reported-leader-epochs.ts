@@ -1,5 +1,6 @@
 import type { Uuid } from '../../base/uuid.ts'
-import { decodeMetadataBatches, type MetadataEvent } from './metadata-event.ts'
+import { decodeMetadataBatches } from './decode-metadata-batches.ts'
+import type { MetadataEvent } from './metadata-event.ts'
 
 /** Collects the highest leader epoch of each partition from metadata log batches, committed or not. */
 export class ReportedLeaderEpochs {

@@ -1,6 +1,6 @@
+import { backoffMs } from '../../base/backoff.ts'
 import type { Timer } from '../../base/environment.ts'
 import type { NetworkConnection } from '../../base/network.ts'
-import { backoffMs } from '../../base/timing.ts'
 import { ConnectionPair, type ConnectionPairOwner, type PeerChannel } from './connection-pair.ts'
 import type { FrameConnection } from './frame-connection.ts'
 import { type ConnectionPurpose, checkRelease, type Hello, type PeerContext } from './hello.ts'

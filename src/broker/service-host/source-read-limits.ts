@@ -1,4 +1,5 @@
-import { backoffMs, sleep } from '../../base/timing.ts'
+import { backoffMs } from '../../base/backoff.ts'
+import { sleep } from '../../base/timing.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourceDependencies } from './partition-leader-query.ts'

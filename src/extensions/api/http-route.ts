@@ -4,6 +4,7 @@ import type { UserTraffic } from '../../broker/model/user-traffic.ts'
 import type { Caller, Operation, ResourceType } from '../../security/model/access-control.ts'
 import type { Permission, PermissionCheck } from '../../security/model/permissions.ts'
 import type { IdempotencyKey } from './idempotency-key.ts'
+import type { JsonSchema } from './json-schemas.ts'
 
 type ParameterValues = Readonly<Record<string, unknown>>
 
@@ -60,20 +61,6 @@ export interface HttpResponse<Json = unknown> {
   /** Never set. Lets the compiler check the value in `body` against the route's response schemas. */
   readonly jsonType?: Json
 }
-
-/**
- * A JSON Schema. Its `description` appears in the OpenAPI document. The extension `x-also` gives an
- * alternative form that is also accepted. Only Millrace's own client uses that form, because a union would
- * force generated clients to wrap every value.
- */
-export type JsonSchema = Readonly<Record<string, unknown>> & { readonly [OPENAPI_SCHEMA]?: JsonSchema }
-
-/**
- * The key under which a validation schema stores its replacement for the OpenAPI document. Validation uses
- * lists of types, which give short error messages, whereas client generators need a named schema for each
- * alternative.
- */
-export const OPENAPI_SCHEMA = Symbol('described as')
 
 /** One example call for the API reference. A test validates each part against its schema. */
 interface HttpExample {

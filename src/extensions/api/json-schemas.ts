@@ -1,5 +1,18 @@
 import type { FromSchema, JSONSchema } from 'json-schema-to-ts'
-import { type JsonSchema, OPENAPI_SCHEMA } from './http-route.ts'
+
+/**
+ * A JSON Schema. Its `description` appears in the OpenAPI document. The extension `x-also` gives an
+ * alternative form that is also accepted. Only Millrace's own client uses that form, because a union would
+ * force generated clients to wrap every value.
+ */
+export type JsonSchema = Readonly<Record<string, unknown>> & { readonly [OPENAPI_SCHEMA]?: JsonSchema }
+
+/**
+ * The key under which a validation schema stores its replacement for the OpenAPI document. Validation uses
+ * lists of types, which give short error messages, whereas client generators need a named schema for each
+ * alternative.
+ */
+export const OPENAPI_SCHEMA = Symbol('described as')
 
 /** JSON Schemas by field or parameter name. */
 type Properties = Readonly<Record<string, JsonSchema>>

@@ -1,5 +1,6 @@
 import { type Fence, LOCK_NAME } from '../../broker/model/fencing-token.ts'
-import type { HttpRoute, JsonSchema } from '../../extensions/api/http-route.ts'
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { JsonSchema } from '../../extensions/api/json-schemas.ts'
 import { httpProblemError } from './problem.ts'
 
 /** A fencing token has at most 15 digits, so that it is a safe integer. */

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
-import type { HttpRoute, JsonSchema } from '../../extensions/api/http-route.ts'
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
 import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
+import type { JsonSchema } from '../../extensions/api/json-schemas.ts'
 import { ANONYMOUS, type Principal } from '../../security/model/access-control.ts'
 import { httpProblemError } from './problem.ts'
 

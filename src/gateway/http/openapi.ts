@@ -1,12 +1,8 @@
 import { VERSION } from '../../base/version.ts'
 import { PRECONDITION_FAILED } from '../../extensions/api/conditional-requests.ts'
 import { PERMISSION_DENIED } from '../../extensions/api/http-problem.ts'
-import {
-  type HttpRoute,
-  type JsonSchema,
-  jsonResponse,
-  OPENAPI_SCHEMA,
-} from '../../extensions/api/http-route.ts'
+import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
+import { type JsonSchema, OPENAPI_SCHEMA } from '../../extensions/api/json-schemas.ts'
 import { FENCE_HEADERS } from './fencing-headers.ts'
 import type { HttpRoutes } from './http-routes.ts'
 import { IDEMPOTENCY_KEY_SCHEMA } from './idempotency.ts'

@@ -1,5 +1,12 @@
-import { OPENAPI_SCHEMA } from '../../extensions/api/http-route.ts'
-import { arrayOf, eventStream, integer, number, object, string } from '../../extensions/api/json-schemas.ts'
+import {
+  arrayOf,
+  eventStream,
+  integer,
+  number,
+  OPENAPI_SCHEMA,
+  object,
+  string,
+} from '../../extensions/api/json-schemas.ts'
 
 /** The maximum number of records that one request can write or read. */
 const RECORDS_MAX = 1000

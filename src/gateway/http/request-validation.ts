@@ -1,4 +1,5 @@
-import type { HttpRoute, JsonSchema } from '../../extensions/api/http-route.ts'
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { JsonSchema } from '../../extensions/api/json-schemas.ts'
 
 /** Returns the validation schemas of a route in Fastify's format. */
 export function fastifySchemaOf({

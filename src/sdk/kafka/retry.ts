@@ -1,5 +1,6 @@
+import { backoffMs } from '../../base/backoff.ts'
 import type { Environment } from '../../base/environment.ts'
-import { backoffMs, sleep } from '../../base/timing.ts'
+import { sleep } from '../../base/timing.ts'
 import { ClientError } from './client-error.ts'
 
 /** The timeout and exponential backoff for retries. */

@@ -1,7 +1,7 @@
 import type { CompactJWSHeaderParameters, CryptoKey, FlattenedJWSInput, LocalJWKSet } from 'jose'
+import { backoffMs } from '../../base/backoff.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { backoffMs } from '../../base/timing.ts'
 import type { JwksSource } from './jwks-source.ts'
 
 /** The JWKS refresh and retry intervals, from Kafka's `sasl.oauthbearer.jwks.endpoint.*` configs. */

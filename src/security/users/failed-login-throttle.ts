@@ -1,6 +1,6 @@
+import { backoffMs } from '../../base/backoff.ts'
 import type { Environment } from '../../base/environment.ts'
 import { parseIpAddress } from '../../base/ip-network.ts'
-import { backoffMs } from '../../base/timing.ts'
 
 /** The number of failed logins from one address that get only the normal delay. */
 const FREE_FAILURES_MAX = 10

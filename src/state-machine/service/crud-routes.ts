@@ -11,11 +11,10 @@ import { failWith, type ProblemResponse } from '../../extensions/api/http-proble
 import {
   type HttpRequest,
   type HttpRoute,
-  type JsonSchema,
   jsonResponse,
   withNoStore,
 } from '../../extensions/api/http-route.ts'
-import { type JsonOf, pageQuery, type Validated } from '../../extensions/api/json-schemas.ts'
+import { type JsonOf, type JsonSchema, pageQuery, type Validated } from '../../extensions/api/json-schemas.ts'
 import type { Operation, ResourceType } from '../../security/model/access-control.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
 import { type ItemPage, readAuthorizedPage } from './authorized-page.ts'

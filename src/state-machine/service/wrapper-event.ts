@@ -103,7 +103,7 @@ export type WrapperEvent<Event> =
  * Marks a record as an `InternalEvent`. The record's value is a MessagePack array of a type number followed
  * by the fields.
  */
-const INTERNAL_HEADERS: readonly RecordHeader[] = [{ key: 'shell', value: null }]
+const INTERNAL_HEADERS: readonly RecordHeader[] = [{ key: 'wrapper', value: null }]
 
 const packr = new Packr({ useRecords: false })
 

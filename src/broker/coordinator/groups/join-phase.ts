@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../base/backoff.ts'
 /**
  * The timing of a rebalance's join phase. By the protocol, the phase ends when all members have joined or the
  * deadline passes. An additional delay lets joins in quick succession share one rebalance.
@@ -141,5 +142,5 @@ export function extendJoinPhase(phase: JoinPhase, delayMs: number | null, nowMs:
 }
 
 function quietMs(churn: GroupChurn): number {
-  return churn.level === 0 ? 0 : Math.min(QUIET_MS * 2 ** (churn.level - 1), QUIET_MS_MAX)
+  return churn.level === 0 ? 0 : backoffMs(churn.level - 1, QUIET_MS, QUIET_MS_MAX)
 }

@@ -1,6 +1,14 @@
 import { defineRoute } from '../../api/define-route.ts'
-import { type HttpRoute, jsonResponse, OPENAPI_SCHEMA } from '../../api/http-route.ts'
-import { arrayOf, boolean, documentedAs, type JsonOf, object, string } from '../../api/json-schemas.ts'
+import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import {
+  arrayOf,
+  boolean,
+  documentedAs,
+  type JsonOf,
+  OPENAPI_SCHEMA,
+  object,
+  string,
+} from '../../api/json-schemas.ts'
 import { limiterProblem } from '../http/problems.ts'
 import { LIMITER_ROUTE_DOCS } from '../http/route-docs.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../base/backoff.ts'
 import type { OutboundResponse, SendErrorCode } from '../../../base/http-sender.ts'
 import { arrayOf, enumOf, exactObject, type JsonOf, number } from '../../api/json-schemas.ts'
 
@@ -74,7 +75,7 @@ export function throttleBackoffMs(
   delayMsMax: number,
   random: number,
 ): number {
-  return Math.round(Math.min(delayMsMax, SECOND_MS * 2 ** (count - 1)) * (1 + jitter * random))
+  return Math.round(backoffMs(count - 1, SECOND_MS, delayMsMax) * (1 + jitter * random))
 }
 
 /** The longest Retry-After delay that is honoured. */

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../../base/backoff.ts'
 import {
   NO_CHANGE,
   replyWith,
@@ -346,7 +347,7 @@ type Timer = TimerChange<WorkCommand>
 /** Returns the exponential backoff after the failed attempt with this number. */
 function retryDelayMs(attempt: number, retry: ScheduleDefinition['retry'] = {}): number {
   const { delay_ms: delayMs = DEFAULT_RETRY_MS, delay_max_ms: delayMsMax = DEFAULT_RETRY_MS_MAX } = retry
-  return Math.min(delayMs * 2 ** Math.max(0, attempt - 1), Math.max(delayMs, delayMsMax))
+  return backoffMs(Math.max(0, attempt - 1), delayMs, Math.max(delayMs, delayMsMax))
 }
 
 /** Adds a reply that contains the run as `decision` updates it. */
