@@ -84,6 +84,8 @@ export class HostedServices implements ServiceHooks {
   readonly #services: readonly BuiltInService[]
   readonly #dependencies: HostedServicesDependencies
   #locks: { readonly service: BuiltInService; readonly topic: StateMachineTopic } | null = null
+  /** The services whose code failed to load, by name. Node.js caches a failed import, so a retry would fail. */
+  readonly #loadFailures = new Map<string, HealthProblem>()
   #isClosed = false
 
   constructor(services: readonly BuiltInService[], dependencies: HostedServicesDependencies) {
@@ -176,6 +178,7 @@ export class HostedServices implements ServiceHooks {
       if (error instanceof AssertionError) throw error
       const message = `failed to load the code of the ${service.name} service; restart the broker`
       this.#dependencies.logger.error(message, errorFields(error))
+      this.#loadFailures.set(service.name, { kind: 'service-load-failed', message })
       return false
     }
   }
@@ -186,7 +189,7 @@ export class HostedServices implements ServiceHooks {
   }
 
   healthProblems(): readonly HealthProblem[] {
-    return this.#truncationMonitor.problems()
+    return [...this.#loadFailures.values(), ...this.#truncationMonitor.problems()]
   }
 
   firstNeededOffset(partition: Partition): Promise<number> | null {

@@ -5,6 +5,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { silentLogger } from '../../../src/base/logger.ts'
 import { PartitionLeaderRpc } from '../../../src/broker/cluster/partition-leader-rpc.ts'
+import { HEALTH_CONFIG } from '../../../src/broker/model/health-report.ts'
 import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
 import { Broker } from '../../../src/broker/startup/broker.ts'
 import { delayedManifest } from '../../../src/extensions/delayed/manifest.ts'
@@ -18,6 +19,8 @@ import { startBroker } from '../../support/brokers/broker-process.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { createTopics } from '../../support/clients/data-requests.ts'
 import { DelayTopicFixture } from '../../support/fixtures/delay-topic-fixture.ts'
+
+const BROKER_RESOURCE = 4
 
 /** Runs `millrace start`, and returns the text of all bundle files that the process has loaded. */
 async function loadedCode(settings: Record<string, string>): Promise<string> {
@@ -114,4 +117,27 @@ it('a broker loads a service whose topic another broker has created, and forward
   // A broker that starts later loads the service before it accepts clients.
   await cluster.join()
   expect(load).toHaveBeenCalledTimes(4)
+})
+
+it('a service whose code fails to load is a health problem, and its source records cannot be deleted', async () => {
+  const service = lazyService(delayedManifest, () => Promise.reject(new Error('EMFILE')))
+  const fixture = await DelayTopicFixture.start({ 'http.listener': 'none' }, service)
+  onTestFinished(() => fixture.stop())
+  await fixture.done(createTopics(fixture.client, ['due']))
+  await fixture.done(createTopics(fixture.client, ['later'], { 'delayed.target': 'due' }))
+  await fixture.write('later', [{ value: Buffer.from('a'), headers: { 'deliver-after': '1s' } }])
+  await fixture.pass(1000)
+  const topics = [{ name: 'later', partitions: [{ partitionIndex: 0, offset: 1 }] }]
+  await fixture.done(fixture.client.call('DeleteRecords', 2, { topics, timeoutMs: 1000 }))
+  expect(await fixture.valuesOf('later')).toEqual(['a'])
+
+  const resourceName = String(fixture.broker.broker.nodeId)
+  const { results } = await fixture.done(
+    fixture.client.call('DescribeConfigs', 4, {
+      resources: [{ resourceType: BROKER_RESOURCE, resourceName, configurationKeys: [HEALTH_CONFIG] }],
+      includeSynonyms: false,
+      includeDocumentation: false,
+    }),
+  )
+  expect(JSON.parse(results[0]!.configs[0]!.value!).problems).toMatchObject([{ kind: 'service-load-failed' }])
 })
