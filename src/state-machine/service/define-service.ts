@@ -376,11 +376,20 @@ export function defineService<
   return createService<Command, Event, Reply, Query>(definition, definition)
 }
 
+/** Fields that `defineService` accepts, but that the broker reads before it loads a lazy service's code. */
+const HOSTING_FIELDS = ['memorySplit', 'metrics', 'sources', 'hasWorkers', 'issuesFencingTokens'] as const
+
 /** Creates a built-in service that calls `load` on first use, to import the result of `defineService`. */
 export function lazyService(manifest: HostingManifest, load: () => Promise<BuiltInService>): BuiltInService {
-  return createService(manifest, async () =>
-    ((await load()) as TypedService<never, never, never, never>).code(),
-  )
+  return createService(manifest, async () => {
+    const service = (await load()) as TypedService<never, never, never, never>
+    for (const field of HOSTING_FIELDS)
+      assert(
+        !service[field] || field in manifest,
+        `service ${manifest.name} sets ${field} only in defineService, which has no effect: move it to the manifest`,
+      )
+    return service.code()
+  })
 }
 
 function createService<Command, Event, Reply, Query>(

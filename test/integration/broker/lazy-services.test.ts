@@ -46,6 +46,11 @@ it('an idle broker loads no service code, and no command other than start', asyn
   ])
 })
 
+it('a service fails to load if its metrics are missing from the manifest', async () => {
+  const service = lazyService({ name: 'locks', partitionCount: 4, memorySplit: {} }, async () => lockService)
+  await expect(service.load()).rejects.toThrow('service locks sets metrics only in defineService')
+})
+
 /** Returns a lazy copy of a service, which finishes loading when the test calls `finishLoad`. */
 function slowService(manifest: HostingManifest, loaded: BuiltInService) {
   let finishLoad = () => {}

@@ -62,7 +62,10 @@ describe('the OpenAPI document', () => {
 
   it('defines every object and anyOf schema as a named component', () => {
     const unnamed = pathsMatching(({ properties, anyOf }) => properties !== undefined || Array.isArray(anyOf))
-    expect(unnamed.filter((path) => !/^\/components\/schemas\/\w+$/.test(path))).toEqual([])
+    expect(
+      unnamed.filter((path) => !/^\/components\/schemas\/\w+$/.test(path)),
+      'give each of these schemas a title',
+    ).toEqual([])
   })
 
   it('expresses type unions only with anyOf, and never with a map alternative', () => {
@@ -96,13 +99,14 @@ const SENTENCE = /^[A-Z].*\.$/s
 
 /** Lists the texts of an operation that are missing or malformed. */
 function* textErrors({ summary = '', description, responses }: Operation): Generator<string> {
-  if (!/^[A-Z].{0,58}[^.]$/.test(summary)) yield `summary: ${summary}`
+  if (!/^[A-Z].{0,58}[^.]$/.test(summary))
+    yield `summary must be capitalized, with at most 60 characters and no final period: ${summary}`
   // The permission sentence is generated, so it does not count as a description.
   if (!SENTENCE.test(description) || description.startsWith('If authorization is enabled'))
-    yield `description: ${description}`
+    yield `description must be a sentence: ${description}`
   for (const [status, response] of Object.entries(responses))
     if (!SENTENCE.test(response.description) || response.description.split(' ').length < 3)
-      yield `response ${status}: ${response.description}`
+      yield `response ${status} must be a sentence of at least three words: ${response.description}`
 }
 
 /** Lists the parts of an operation that have an example or need one. */

@@ -1,7 +1,11 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
+import {
+  type BuiltInService,
+  type HostingManifest,
+  lazyService,
+} from '../../../src/state-machine/service/define-service.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
 
@@ -21,7 +25,10 @@ afterAll(() => rmSync(directory, { recursive: true }))
 it('the example service from the docs counts votes across a restart', async () => {
   const path = join(directory, 'service.ts')
   const { votes } = (await import(path)) as { votes: BuiltInService }
-  const broker = await MemoryBroker.withServices(votes)
+  const { votesManifest } = (await import(join(directory, 'manifest.ts'))) as {
+    votesManifest: HostingManifest
+  }
+  const broker = await MemoryBroker.withServices(lazyService(votesManifest, async () => votes))
   const vote = async () => {
     const url = `${broker.httpUrl}/votes/lunch/soup`
     return (await fetch(url, { method: 'POST' })).json()
@@ -30,5 +37,6 @@ it('the example service from the docs counts votes across a restart', async () =
   expect(await vote()).toEqual({ count: 2 })
   await broker.restart()
   expect(await vote()).toEqual({ count: 3 })
+  expect(await (await fetch(`${broker.httpUrl}/metrics`)).text()).toContain('millrace_vote_choices 1')
   await broker.stop()
 })
