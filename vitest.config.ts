@@ -8,6 +8,7 @@ import { COMPILED_SOURCES } from './test/support/runtime/compiled-sources.ts'
  * import another test file to run it with different defaults.
  */
 const ISOLATED = [
+  'src/base/handle-set.test.ts',
   'src/base/system-timers.test.ts',
   'src/broker/net/data-events.test.ts',
   'src/broker/net/encrypted.test.ts',
@@ -18,6 +19,7 @@ const ISOLATED = [
   'src/protocol/records-validation.test.ts',
   'src/storage/producers/pending-producer-snapshot.test.ts',
   'test/integration/embedded/embedded.test.ts',
+  'test/scale/timers.test.ts',
 ]
 
 /**
@@ -49,7 +51,6 @@ const SLOW = [
   'test/simulation/raft/heartbeats/heartbeats.test.ts',
   'test/simulation/schedules/cron-oracle.test.ts',
   'test/process/hostile/hostile.test.ts',
-  'test/scale/timers.test.ts',
 ]
 
 /** Path prefixes of the tests that start first, in this order, so that no core is idle at the end of a run. */
@@ -64,7 +65,7 @@ const LONG = [
   'test/integration/',
 ]
 
-/** The tests under src/ that start neither a whole broker nor another process, except the slowest. */
+/** The tests under src/ that use neither a whole broker, another process nor random inputs. */
 const UNIT = readdirSync(new URL('src', import.meta.url), { recursive: true })
   .map((name) => `src/${name}`)
   .filter(
@@ -72,8 +73,19 @@ const UNIT = readdirSync(new URL('src', import.meta.url), { recursive: true })
   )
   .filter(
     (path) =>
-      !/support\/(brokers\/|runtime\/child)/.test(readFileSync(new URL(path, import.meta.url), 'utf8')),
+      !/support\/(brokers\/|runtime\/child|fixtures\/(delay-topic|webhook)-fixture|data\/(property|seeded-random|random-bits))/.test(
+        readFileSync(new URL(path, import.meta.url), 'utf8'),
+      ),
   )
+
+/** Lets V8 collect garbage less often. */
+const LARGE_HEAP = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--initial-old-space-size=600']
+
+/**
+ * Modules are stateless, so test files can share a process. Reloading them took 40 % of the time. Inlining is
+ * off, because most tests end before it pays: the optimizing compiler took 20 % of the CPU time.
+ */
+const SHARED_PROCESS = { isolate: false, execArgv: [...LARGE_HEAP, '--no-turbo-inlining'] }
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -111,13 +123,12 @@ export default defineConfig({
           name: 'shared',
           include: ['{src,scripts,bench,test}/**/*.test.ts'],
           exclude: [...UNIT, ...ISOLATED, ...SLOW],
-          // Modules are stateless, so test files can share them. Reloading them took 40 % of the time.
-          isolate: false,
+          ...SHARED_PROCESS,
         },
       },
-      { extends: true, test: { name: 'unit', include: UNIT, isolate: false } },
+      { extends: true, test: { name: 'unit', include: UNIT, ...SHARED_PROCESS } },
       { extends: true, test: { name: 'alone', include: ISOLATED } },
-      { extends: true, test: { name: 'slow', include: SLOW, testTimeout: 240_000 } },
+      { extends: true, test: { name: 'slow', include: SLOW, testTimeout: 240_000, execArgv: LARGE_HEAP } },
     ],
   },
 })

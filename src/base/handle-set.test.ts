@@ -4,21 +4,21 @@ import { expect, it } from 'vitest'
 import { HandleSet, type ItemHandle } from './handle-set.ts'
 
 it('iterates over the current items in insertion order', () => {
-  const roster = new HandleSet<{ readonly name: string }>()
-  const [first, second] = ['first', 'second', 'third'].map((name) => roster.add({ name }))
-  roster.remove(second!)
-  roster.remove(second!)
-  expect([roster.size, ...roster].map((one) => (typeof one === 'number' ? one : one.name))).toEqual([
+  const items = new HandleSet<{ readonly name: string }>()
+  const [first, second] = ['first', 'second', 'third'].map((name) => items.add({ name }))
+  items.remove(second!)
+  items.remove(second!)
+  expect([items.size, ...items].map((one) => (typeof one === 'number' ? one : one.name))).toEqual([
     2,
     'first',
     'third',
   ])
   const visited = []
-  for (const { name } of roster) {
+  for (const { name } of items) {
     visited.push(name)
-    roster.remove(first!)
+    items.remove(first!)
   }
-  expect([visited, roster.size]).toEqual([['first', 'third'], 1])
+  expect([visited, items.size]).toEqual([['first', 'third'], 1])
 })
 
 const ITEM_BYTES = 8192
@@ -49,10 +49,10 @@ it('lets a minor GC collect removed items, unlike a Set', () => {
     set.add(item)
     return () => set.delete(item)
   })
-  const roster = new HandleSet<object>()
-  const inRoster = heapGrowthOf((item) => {
-    const slot: ItemHandle<object> = roster.add(item)
-    return () => roster.remove(slot)
+  const items = new HandleSet<object>()
+  const inHandleSet = heapGrowthOf((item) => {
+    const slot: ItemHandle<object> = items.add(item)
+    return () => items.remove(slot)
   })
-  expect(inRoster).toBeLessThan(inSet / 4)
+  expect(inHandleSet).toBeLessThan(inSet / 4)
 })

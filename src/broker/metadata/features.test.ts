@@ -95,7 +95,7 @@ describe('a feature level', () => {
 
   it('fails metadata decoding with ReleaseTooOldError if this release does not support it', () => {
     const value = new Packr({ useRecords: false }).pack([
-      2,
+      3,
       'features-finalized',
       9,
       [['millrace.version', 9]],

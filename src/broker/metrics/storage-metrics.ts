@@ -127,7 +127,7 @@ export function directoryMetrics(
       gaugeBy(
         ['outcome'],
         'millrace_recovered_logs',
-        'Number of partition logs opened at startup, by outcome: clean (no scan needed), intact (scanned), truncated (torn write removed), imported (copied from Kafka) or damaged.',
+        'Number of partition logs opened at startup, by outcome: clean (no scan needed), intact (scanned), truncated (torn write removed), adopted (copied from Kafka) or damaged.',
         () => outcomes,
       ),
     ],

@@ -155,7 +155,7 @@ export async function reconcileLogs(
   const mayHaveMissedDeletions = !deletions.isComplete && recoveries.every(({ isReported }) => isReported)
   const importedLogs = new Set<Log | undefined>()
   for (const { topic, partition, outcome } of directory.recoveryReports)
-    if (outcome === 'imported') importedLogs.add(directory.get(topic, partition))
+    if (outcome === 'adopted') importedLogs.add(directory.get(topic, partition))
   const topicsToImport = new Map<string, DiscoveredTopic>()
   for (const log of unknownLogs) {
     const { topic: name, topicId: id, partition } = log

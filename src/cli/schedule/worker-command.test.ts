@@ -54,6 +54,7 @@ describe('millrace schedule worker', () => {
     expect(await exitCode).toBe(0)
     expect(io.notes.slice(1)).toEqual([expect.stringMatching(/ retrying$/)])
     const waiting = startWorker('busy', 'exit 0')
+    await until(() => waiting.io.notes.length > 0)
     waiting.io.interrupt()
     expect(await waiting.exitCode).toBe(0)
   })

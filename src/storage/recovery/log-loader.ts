@@ -25,13 +25,13 @@ const SEGMENT_OFFSETS_MAX = 2 ** 31
  * - `clean`: the shutdown was clean, so the log was not scanned.
  * - `intact`: the scan found no errors.
  * - `truncated`: a torn write was removed from the end.
- * - `imported`: the log was imported from a Kafka directory and scanned in full.
+ * - `adopted`: the log was imported from a Kafka directory and scanned in full.
  * - `damaged`: the log is readable only up to `endOffset`; see `error`.
  */
 export interface RecoveryReport {
   readonly topic: string
   readonly partition: number
-  readonly outcome: 'clean' | 'intact' | 'truncated' | 'imported' | 'damaged'
+  readonly outcome: 'clean' | 'intact' | 'truncated' | 'adopted' | 'damaged'
   readonly endOffset: number
   readonly scannedBytes: number
   readonly truncatedBytes: number
@@ -231,7 +231,7 @@ export class LogLoader {
 
   async #recover(): Promise<RecoveryReport['outcome']> {
     const { group, wasCleanShutdown } = this.#request
-    if (group === null) return (await this.#scan(0, 0)) === 'damaged' ? 'damaged' : 'imported'
+    if (group === null) return (await this.#scan(0, 0)) === 'damaged' ? 'damaged' : 'adopted'
     if (wasCleanShutdown && (await this.#openAfterCleanShutdown(group))) return 'clean'
     const claimedEnd = group.damagedFrom ?? group.claim?.offset ?? group.startOffset
     const trustedEnd = Math.max(claimedEnd, group.startOffset)

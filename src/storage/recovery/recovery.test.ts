@@ -407,7 +407,7 @@ describe('importing a Kafka log directory', () => {
     for (const name of ['raft.journal', 'meta.properties']) await next.unlink(`/data/${name}`)
     next.poke('/data/t-0/leader-epoch-checkpoint', 0, Buffer.from('0\n3\n1 0\n5 30\n8 35\n'))
     const { log: restarted, outcome } = await reopen(next, SMALL_SEGMENTS)
-    expect([outcome, restarted.endOffset, restarted.replica.hardState.term]).toEqual(['imported', 35, 8])
+    expect([outcome, restarted.endOffset, restarted.replica.hardState.term]).toEqual(['adopted', 35, 8])
     expect(restarted.topicId).toBe(TOPIC_ID)
     expect(restarted.marks.list().map(({ term, startOffset }) => [term, startOffset])).toEqual([
       [1, 0],

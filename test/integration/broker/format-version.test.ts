@@ -64,7 +64,7 @@ it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) 
   expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(3))
 })
 
-it.each([1, 3])('does not skip, restore or prune a backup of format version %i', async (format) => {
+it.each([1, 2, 4])('does not skip, restore or prune a backup of format version %i', async (format) => {
   const backups = new MemoryBackups()
   const { store, repository } = backups
   const writer = new PackWriter(store, (count) => Buffer.alloc(count), 1)

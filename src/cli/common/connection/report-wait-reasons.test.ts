@@ -73,6 +73,8 @@ describe('blocked commands', () => {
       if (Number.isNaN(firstMs)) firstMs = environment.monotonicMs()
       log.call(io, line)
     }
+    // The CLI loads its Kafka client on first use, and the manual clock would advance meanwhile.
+    await import('../../../sdk/kafka/cluster.ts')
     const { host, port } = fake!.bootstrap[0]!
     const running = runCli([...args.split(' '), '--bootstrap', `${host}:${port}`], io)
     const startMs = environment.monotonicMs()
