@@ -53,7 +53,9 @@ const SLOW = [
   'test/process/hostile/hostile.test.ts',
 ]
 
-/** Path prefixes of the tests that start first, in this order, so that no core is idle at the end of a run. */
+/**
+ * Path prefixes of the tests that start first, in this order, so that no core is idle at the end of a run.
+ */
 const LONG = [
   ...SLOW,
   'test/integration/embedded/',

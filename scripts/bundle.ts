@@ -9,7 +9,8 @@ import { bundleProgram } from './bundle-program.ts'
  * declarations.
  *
  * Bundling saves Node from loading hundreds of modules, which speeds up startup by about 100 ms
- * (docs/internals/adr/0007-bundle-for-fast-startup.md). Names are not minified, and dependencies stay external.
+ * (docs/internals/adr/0007-bundle-for-fast-startup.md). Names are not minified, and dependencies stay
+ * external.
  *
  *     node dist/scripts/bundle.js
  */

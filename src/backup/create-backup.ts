@@ -376,8 +376,8 @@ class BackupRun {
   }
 
   /**
-   * Builds the manifest for a fully copied snapshot. The previous backup's packs are merged only now, so that a
-   * run that fails earlier does not waste that work.
+   * Builds the manifest for a fully copied snapshot. The previous backup's packs are merged only now, so that
+   * a run that fails earlier does not waste that work.
    */
   async #buildManifest(
     { clusterId, takenAtMs, partitions: copied, skippedPartitions }: ClusterSnapshot,

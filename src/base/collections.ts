@@ -44,7 +44,9 @@ export function findDuplicates<Key>(keys: Iterable<Key>): Set<Key> {
   return duplicates
 }
 
-/** Yields the items in arrays of `size`; the last may be shorter. Never reads ahead of the array it yields. */
+/**
+ * Yields the items in arrays of `size`; the last may be shorter. Never reads ahead of the array it yields.
+ */
 export function* chunksOf<Item>(items: Iterable<Item>, size: number): Generator<Item[], void, undefined> {
   const chunk: Item[] = []
   for (const item of items) if (chunk.push(item) === size) yield chunk.splice(0)

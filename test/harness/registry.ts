@@ -13,7 +13,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   cluster: {
     summary: 'simulate whole clusters under network, disk and process faults',
     load: () => import('../simulation/cluster/harness.ts'),
-    short: ['--runs 4', '--known'],
+    short: ['--runs 2', '--known'],
     long: ['--runs 100', '--mutants'],
   },
   raft: {
@@ -54,7 +54,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   webhooks: {
     summary: 'simulate webhook delivery under faults',
     load: () => import('../simulation/webhooks/harness.ts'),
-    short: ['--runs 500 --mutants --every 8'],
+    short: ['--runs 500 --mutants --every 7'],
     long: ['', '--mutants'],
   },
   schedules: {

@@ -100,7 +100,9 @@ interface SnapshotRejection {
   readonly isPartialPossible: boolean
 }
 
-/** With `isPartial`, partitions that have had no leader for several seconds are skipped instead of failing. */
+/**
+ * With `isPartial`, partitions that have had no leader for several seconds are skipped instead of failing.
+ */
 const isSnapshotRequest = objectOf({ isPartial: booleanValue })
 type SnapshotRequest = Infer<typeof isSnapshotRequest>
 

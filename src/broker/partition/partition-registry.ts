@@ -105,7 +105,9 @@ export class PartitionRegistry {
     environment: Environment
     logger: Logger
     network: ReplicaNetwork
-    /** Returns the built-in services, which start after the registry. Null until then, or if there are none. */
+    /**
+     * Returns the built-in services, which start after the registry. Null until then, or if there are none.
+     */
     services?: () => ServiceHooks | null
   }) {
     this.#services = options.services ?? (() => null)

@@ -486,8 +486,8 @@ export class PeerNetwork {
   }
 
   /**
-   * Logs why an inter-broker connection closed. An error with a `cause` is an internal error of this broker and
-   * is logged with its stack.
+   * Logs why an inter-broker connection closed. An error with a `cause` is an internal error of this broker
+   * and is logged with its stack.
    */
   #logDisconnect(message: string, fields: LogFields, error: Error | null): void {
     if (error?.cause === undefined)

@@ -84,7 +84,9 @@ export class HostedServices implements ServiceHooks {
   readonly #services: readonly BuiltInService[]
   readonly #dependencies: HostedServicesDependencies
   #locks: { readonly service: BuiltInService; readonly topic: StateMachineTopic } | null = null
-  /** The services whose code failed to load, by name. Node.js caches a failed import, so a retry would fail. */
+  /**
+   * The services whose code failed to load, by name. Node.js caches a failed import, so a retry would fail.
+   */
   readonly #loadFailures = new Map<string, HealthProblem>()
   #isClosed = false
 

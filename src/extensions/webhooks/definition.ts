@@ -71,7 +71,10 @@ const TLS = exactObject('WebhookTls', {
   required: [],
 })
 
-/** The schemas of a webhook's fields. Stored definitions use the same names, so these are also the disk format. */
+/**
+ * The schemas of a webhook's fields. Stored definitions use the same names, so these are also the disk
+ * format.
+ */
 export const WEBHOOK_FIELDS = {
   url: string(
     'The URL of the webhook receiver. Each record is sent to it in a POST request. Query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged.',

@@ -79,7 +79,14 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     frameworkErrors: ({ code, message }, _request, reply) =>
       send(reply, gatewayProblemResponse('bad-request', code === 'FST_ERR_BAD_URL' ? INVALID_PATH : message)),
     ajv: {
-      customOptions: { removeAdditional: false, coerceTypes: false, allowUnionTypes: true, verbose: true },
+      customOptions: {
+        removeAdditional: false,
+        coerceTypes: false,
+        allowUnionTypes: true,
+        verbose: true,
+        // This pass only removes unused variables from the generated validators, and slows down compilation.
+        code: { optimize: false },
+      },
     },
     schemaErrorFormatter: ([error], location) => new Error(formatValidationError(error!, location)),
   })

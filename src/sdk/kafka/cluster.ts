@@ -358,7 +358,9 @@ export class Cluster {
   }
 }
 
-/** Returns the cached lookup for `key`, or starts one. Concurrent callers share it. Failures are not cached. */
+/**
+ * Returns the cached lookup for `key`, or starts one. Concurrent callers share it. Failures are not cached.
+ */
 function cachedLookup<Value>(cache: Map<string, Promise<Value>>, key: string, load: () => Promise<Value>) {
   return getOrCreate(cache, key, () => {
     const loading = load()

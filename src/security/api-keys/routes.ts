@@ -63,7 +63,8 @@ const createApiKey = defineRoute('POST', '/v1/api-keys', {
     const { keys, audit } = getContext()
     const { principal, body } = request
     const { owner = principal.name, description, expires_in_ms: lifetimeMs = null, scope = null } = body
-    // Otherwise a short-lived or restricted key could create a key with a longer lifetime or more permissions.
+    // Otherwise a short-lived or restricted key could create a key with a longer lifetime or more
+    // permissions.
     if (principal.scope !== null)
       return problem(
         'api-key-not-allowed',

@@ -131,7 +131,9 @@ interface ListDefinition<Plural extends string, Schema, Item, Context> {
 
 type ItemOf<Page, Key extends string> = Page extends Record<Key, readonly (infer Item)[]> ? Item : never
 
-/** Defines the route that lists resources by name, in pages. It omits those that the client may not describe. */
+/**
+ * Defines the route that lists resources by name, in pages. It omits those that the client may not describe.
+ */
 export function defineListRoute<Plural extends string, Schema, Item, Context>(
   path: string,
   list: ListDefinition<Plural, Schema, Item, Context>,

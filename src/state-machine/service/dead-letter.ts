@@ -1,7 +1,9 @@
 import type { Owner } from '../../security/model/owner.ts'
 import type { Effect, EffectRecord, PartitionId, ServiceContext } from './service-machine.ts'
 
-/** A record to write to a dead-letter topic on behalf of `owner`. `origin` is the partition that it came from. */
+/**
+ * A record to write to a dead-letter topic on behalf of `owner`. `origin` is the partition that it came from.
+ */
 export interface DeadLetter {
   readonly topic: string
   readonly record: EffectRecord

@@ -127,7 +127,9 @@ export interface HostingManifest extends ServiceManifest {
   /** The metrics that the state machines report through `samples`. */
   readonly metrics?: readonly ServiceMetric[]
   readonly sources?: RecordSources | Omit<DigestSources, 'createDigest'>
-  /** Set if the service has workers but no `sources`. The workers may read any topic, and delay its retention. */
+  /**
+   * Set if the service has workers but no `sources`. The workers may read any topic, and delay its retention.
+   */
   readonly hasWorkers?: true
   /** Set if the service implements `lockTokensOf`. */
   readonly issuesFencingTokens?: true
@@ -443,7 +445,10 @@ function createService<Command, Event, Reply, Query>(
   }
 }
 
-/** Loads the services and returns all their endpoints. Loads one at a time, so that other work runs in between. */
+/**
+ * Loads the services and returns all their endpoints. Loads one at a time, so that other work runs in
+ * between.
+ */
 export async function loadEndpoints<Kind extends keyof ServiceEndpoints>(
   services: readonly BuiltInService[],
   kind: Kind,

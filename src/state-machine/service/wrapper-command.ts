@@ -129,8 +129,8 @@ export interface OutgoingEffects {
 }
 
 /**
- * The result of a command to a `ServiceWrapper`. It combines the service's events and replies with the wrapper's
- * bookkeeping.
+ * The result of a command to a `ServiceWrapper`. It combines the service's events and replies with the
+ * wrapper's bookkeeping.
  */
 export type WrapperDecision<Command, Event, Reply> = HostedDecision<
   WrapperCommand<Command>,

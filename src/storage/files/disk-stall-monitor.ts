@@ -35,8 +35,8 @@ export class DiskStallMonitor {
   readonly #task: PeriodicTask
 
   /**
-   * `busyLogs` must include every log with unsynced writes; the monitor removes logs that have none. `journal`
-   * is the Raft journal, whose writes can stall while all logs are idle.
+   * `busyLogs` must include every log with unsynced writes; the monitor removes logs that have none.
+   * `journal` is the Raft journal, whose writes can stall while all logs are idle.
    */
   constructor(context: DiskContext, busyLogs: Set<MonitoredLog>, journal: MonitoredLog) {
     this.#context = context

@@ -387,7 +387,9 @@ export class LogReplica {
     this.#onProgress()
   }
 
-  /** Schedules a journal update if the durable position has changed. Recovery uses it to detect lost records. */
+  /**
+   * Schedules a journal update if the durable position has changed. Recovery uses it to detect lost records.
+   */
   #updateClaim(): void {
     const position = this.#syncedPosition()
     if (comparePositions(position, this.#claimedPosition) === 0) return
@@ -399,7 +401,9 @@ export class LogReplica {
     this.#claimedBytes = syncedBytes
   }
 
-  /** Schedules the final journal update before the log closes, unless its end is already recorded in any term. */
+  /**
+   * Schedules the final journal update before the log closes, unless its end is already recorded in any term.
+   */
   updateClaimOnClose(): void {
     const claimedOffset = this.#group.claim?.offset ?? this.#group.startOffset
     if (this.#batches.durableEndOffset !== claimedOffset)

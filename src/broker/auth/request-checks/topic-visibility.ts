@@ -191,7 +191,9 @@ async function expandToVisibleTopics(
   }
 }
 
-/** Resolves to the names of the topics that the client may describe, without those that sort before `from`. */
+/**
+ * Resolves to the names of the topics that the client may describe, without those that sort before `from`.
+ */
 function visibleTopicNames(dependencies: RequestCheckDependencies, context: RequestContext, from = '') {
   const names = dependencies.topics.names()
   return filterAuthorized(dependencies, context, TOPIC.describe, names, (name) => (name < from ? null : name))

@@ -175,8 +175,8 @@ function countUniques(merger: SketchMerger) {
       let found = await readAll(0)
       const windowStarts = found.flatMap(({ distinctWindow }) => distinctWindow?.sinceS ?? [])
       const sinceS = Math.max(...windowStarts)
-      // Read again with a common window start. The starts differ if one counter has less data, or if the clock
-      // advanced between reads.
+      // Read again with a common window start. The starts differ if one counter has less data, or if the
+      // clock advanced between reads.
       if (windowStarts.some((startS) => startS < sinceS)) found = await readAll(sinceS)
       if (found.every(({ value }) => value === null)) return counterNotFound(namespace, name)
       const offsets = found.flatMap((result) => (result.offsets === null ? [] : [result.offsets]))

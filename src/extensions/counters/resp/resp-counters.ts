@@ -72,8 +72,8 @@ export class RespCounters {
   }
 
   /**
-   * Submits operations in order on the counter that the first argument names. Returns 1 if any of them changed
-   * the counter, 0 if none did, or the first error. `createChanges` may return an error instead.
+   * Submits operations in order on the counter that the first argument names. Returns 1 if any of them
+   * changed the counter, 0 if none did, or the first error. `createChanges` may return an error instead.
    */
   async change(call: RespCall, createChanges: (name: string) => CounterChange[] | RespLine) {
     const counter = this.#keys.parse(call, 0)

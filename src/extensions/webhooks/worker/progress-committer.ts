@@ -224,7 +224,9 @@ export class ProgressCommitter {
     return (this.#dueScans()?.length ?? 0) > 0
   }
 
-  /** Returns the scans that are ahead of their committed offsets, or null until the commit interval passes. */
+  /**
+   * Returns the scans that are ahead of their committed offsets, or null until the commit interval passes.
+   */
   #dueScans(): PartitionScanManager[] | null {
     const { environment, scans } = this.#dependencies
     if (environment.monotonicMs() - this.#sharedOffsetsCommittedMs < SHARED_OFFSET_INTERVAL_MS) return null
