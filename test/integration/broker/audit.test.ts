@@ -14,6 +14,8 @@ const SETTINGS = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users': 'User:admin',
   'connection.failed.authentication.delay.ms': '0',
+  // `readAuditEvents` polls, and a sample of its own fetches would appear among the events.
+  'audit.sample.every': '0',
 }
 /** Enables authentication on the HTTP listener. */
 const HTTP_SETTINGS = {
