@@ -36,6 +36,12 @@ describe('millrace counter', () => {
     expect((await cli(`${order} --by 2`)).notes.join()).toContain('use a new key for each request')
   })
 
+  it('reports an idempotency key that is not a valid header value as a usage error', async () => {
+    const { exitCode, notes } = await cli('add web orders --idempotency-key 注文-17')
+    expect(notes.join()).toContain("invalid --idempotency-key '注文-17'")
+    expect(exitCode).toBe(2)
+  })
+
   it('limits the list to --count entries', async () => {
     await cli('add many a b c')
     const page = await cli('list many --count 2')

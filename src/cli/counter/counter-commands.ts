@@ -1,5 +1,5 @@
 import type { Counter, CounterDetails } from '../../sdk/http/generated/paths.ts'
-import { CliError } from '../common/cli-error.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
@@ -26,6 +26,9 @@ async function counterAdd(
 ): Promise<void> {
   const { http } = context
   checkCounterName(namespace)
+  // The HTTP client throws a TypeError for a header value that it cannot encode.
+  if (idempotencyKey !== undefined && /[\r\n\u0100-\uffff]/.test(idempotencyKey))
+    throw usageError(`invalid --idempotency-key '${idempotencyKey}': use printable ASCII characters`)
   const { data } = await http.POST('/v1/counters/{namespace}', {
     params: { path: { namespace }, header: { 'Idempotency-Key': idempotencyKey } },
     body: names.map((name) => ({ name, by, get: true })),
