@@ -79,14 +79,15 @@ export class S3Store implements ObjectStore {
   }
 
   async put(key: string, content: AsyncIterable<Buffer> | Buffer): Promise<void> {
+    const params = { ...this.#objectParams(key), IfNoneMatch: '*' }
     if (Buffer.isBuffer(content)) {
-      const command = new PutObjectCommand({ ...this.#objectParams(key), Body: content, IfNoneMatch: '*' })
+      const command = new PutObjectCommand({ ...params, Body: content })
       await this.#translateErrors(key, () => this.#client.send(command))
       return
     }
     const upload = new Upload({
       client: this.#client,
-      params: { ...this.#objectParams(key), Body: Readable.from(copyChunks(content), { objectMode: false }) },
+      params: { ...params, Body: Readable.from(copyChunks(content), { objectMode: false }) },
       partSize: PART_BYTES,
       queueSize: CONCURRENT_PARTS_MAX,
     })

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { findMinio, MINIO_LOGIN, Minio } from '../../../test/support/runtime/minio.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
@@ -60,6 +61,17 @@ for (const [name, open] of Object.entries(stores)) {
       await expect(store.put('backups/1', Buffer.from('second'))).rejects.toMatchObject({ kind: 'exists' })
       expect((await store.get('backups/1', 0, 9)).toString()).toBe('first')
     })
+
+    it.each([10, 20_000_000])(
+      'does not overwrite an existing object with a stream of %i bytes',
+      async (size) => {
+        const store = await open()
+        await store.put('packs/a', Buffer.from('first'))
+        const stream = Readable.from([Buffer.alloc(size)])
+        await expect(store.put('packs/a', stream)).rejects.toMatchObject({ kind: 'exists' })
+        expect((await store.get('packs/a', 0, 9)).toString()).toBe('first')
+      },
+    )
 
     it('leaves no partial object if the source fails', async () => {
       const store = await open()
