@@ -36,7 +36,7 @@ import { planPartitionReports, planReassignment, planReplicaReconciliation } fro
 import { sourceOptionValidator } from './source-option-validator.ts'
 import { planPartitionsAddition, planTopicCreation, planTopicDeletion } from './topic-changes.ts'
 import { TopicDeletions } from './topic-deletions.ts'
-import { validateTopicName } from './topic-name.ts'
+import { collisionKey, validateTopicName } from './topic-name.ts'
 
 /**
  * The number of producer ids allocated to a broker at a time. Ids left in a block after a crash are never
@@ -201,6 +201,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   #createTopics(command: CommandOf<'create-topics'>, context: DecisionContext): CommandResult {
     const events: MetadataEvent[] = []
     const names = new Set<string>()
+    const createdByCollisionKey = new Map<string, string>()
     const validateSources = sourceOptionValidator(this.state)
     let remainingPartitions = this.#remainingPartitions
     let remainingLength = this.#remainingConfigsLength
@@ -213,11 +214,17 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
         : planTopicCreation(creation, this.state, this.#options, command.internal, partitionsMax, context)
       names.add(creation.name)
       if ('errorCode' in event) return { ...event, topic: null }
+      const colliding = createdByCollisionKey.get(collisionKey(event.name))
+      if (colliding !== undefined) {
+        const message = `Topic '${event.name}' collides with the topic ${colliding} in the same request`
+        return { ...reject('INVALID_TOPIC_EXCEPTION', message), topic: null }
+      }
       const topic = createTopicImage(event)
       const configsLength = configsLengthOf(topic.configs)
       if (configsLength > remainingLength && !isExempt) return { ...TOO_MANY_CONFIGS, topic: null }
       const sourceError = validateSources(topic.name, topic.configs)
       if (sourceError !== null) return { ...invalidConfig(sourceError), topic: null }
+      createdByCollisionKey.set(collisionKey(event.name), event.name)
       remainingLength -= configsLength
       remainingPartitions -= event.replicaIds.length
       events.push(event)

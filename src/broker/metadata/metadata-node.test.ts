@@ -147,6 +147,16 @@ describe('topics', () => {
     expect(node.image.topicsById.has(first!.topic!.id)).toBe(false)
   })
 
+  it('cannot collide with a topic that the same command creates', async () => {
+    const node = await startMetadataNode(new MemoryMachineLog())
+    const outcomes = await create(node, topic('a.b.c', { partitionCount: 0 }), topic('a.b_c'), topic('a_b_c'))
+    expect(outcomes.map(({ errorCode }) => errorCode)).toEqual([
+      ERROR_CODES.INVALID_PARTITIONS,
+      ERROR_CODES.NONE,
+      ERROR_CODES.INVALID_TOPIC_EXCEPTION,
+    ])
+  })
+
   it('can use a colliding name after the other topic is deleted', async () => {
     const node = await startMetadataNode(new MemoryMachineLog())
     await create(node, topic('a.b'))
