@@ -90,8 +90,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
       client.protocol = 2
       client.name = ''
       client.transaction.state = 'none'
-      client.login.logOut()
-      return { sign: '+', line: 'RESET' }
+      return client.login.logOut() ?? { sign: '+', line: 'RESET' }
     },
   },
 ]

@@ -7,7 +7,10 @@ import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { RespCommand } from '../../extensions/api/resp-command.ts'
+import { AdmissionControl } from '../admission/admission-control.ts'
+import { Endpoint } from '../admission/endpoint.ts'
 import { RespListener } from './resp-listener.ts'
+import { RespLogin } from './resp-login.ts'
 
 const NOAUTH = '-NOAUTH Authentication required.'
 const WRONGPASS = '-WRONGPASS invalid username-password pair or user is disabled.'
@@ -131,4 +134,32 @@ it('authenticates with HELLO and replies in the requested protocol version', asy
   const replies = await repliesTo('HELLO 3 AUTH ann ann SETNAME it', 'CLIENT GETNAME')
   expect(replies[0]).toBe('%7')
   expect(replies.slice(-2)).toEqual(['$2', 'it'])
+})
+
+/** Connects with a certificate of bob, who may have one connection, and then authenticates as ann. */
+async function switchFromCertificateUser() {
+  const environment = new ManualEnvironment()
+  const admission = new AdmissionControl(environment, { 'endpoint.max.connections.per.user': 1 })
+  const limits = { connectionsLimitName: 'max', connectionsMax: 10 }
+  const endpoint = new Endpoint('redis', { environment, logger: silentLogger, admission }, limits)
+  const slot = endpoint.accept('host', () => {})!
+  endpoint.logIn(slot, 'bob')
+  const security = fakeAccessControl(new Set(['ann read counter web']))
+  const login = new RespLogin(security, slot, { name: 'bob', scope: null })
+  expect(await login.logIn('ann', 'ann')).toBeNull()
+  return { endpoint, slot, login }
+}
+
+it('charges the connection to the certificate user again after RESET', async () => {
+  const { slot, login } = await switchFromCertificateUser()
+  login.logOut()
+  expect([login.principal.name, slot.account.user]).toEqual(['bob', 'bob'])
+})
+
+it('leaves the connection unauthenticated after RESET if the certificate user has too many', async () => {
+  const { endpoint, login } = await switchFromCertificateUser()
+  endpoint.logIn(endpoint.accept('host', () => {})!, 'bob')
+  const error = login.logOut()
+  expect(login.isAuthenticated).toBe(false)
+  expect(error?.line).toContain('max number of clients reached')
 })

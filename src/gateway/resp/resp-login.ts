@@ -84,19 +84,27 @@ export class RespLogin implements Caller {
           : authenticator.verifyPassword(name, secret, this.clientHost)
       const principal = (await this.#slot.unlessClosed(login)) ?? null
       this.hasFailed = principal === null
-      if (principal === null) return INVALID_CREDENTIALS
-      const limit = this.#slot.endpoint.logIn(this.#slot, principal.name)
-      if (limit !== null) return respError(`ERR max number of clients reached (${limit})`)
-      this.#setPrincipal(principal)
-      return null
+      return principal === null ? INVALID_CREDENTIALS : this.#switchUser(principal)
     } finally {
       this.isInProgress = false
     }
   }
 
-  /** Restores the principal that the connection started with. */
-  logOut(): void {
-    this.#setPrincipal(this.#initialPrincipal)
+  /**
+   * Restores the principal that the connection started with. If that user has too many connections, returns
+   * an error and leaves this one unauthenticated. An unauthenticated connection stays charged to its last
+   * user until it authenticates or times out.
+   */
+  logOut(): RespLine | null {
+    this.#setPrincipal(ANONYMOUS)
+    return this.#initialPrincipal === ANONYMOUS ? null : this.#switchUser(this.#initialPrincipal)
+  }
+
+  #switchUser(principal: Principal): RespLine | null {
+    const limit = this.#slot.endpoint.logIn(this.#slot, principal.name)
+    if (limit !== null) return respError(`ERR max number of clients reached (${limit})`)
+    this.#setPrincipal(principal)
+    return null
   }
 
   #setPrincipal(principal: Principal): void {
