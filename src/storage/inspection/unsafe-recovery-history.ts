@@ -31,7 +31,7 @@ export async function recordUnsafeRecovery(
   directory: string,
   recovery: Omit<UnsafeRecovery, 'isReported'>,
 ): Promise<void> {
-  const existing = await readUnsafeRecoveries(fileSystem, directory)
+  const existing = await readEntries(fileSystem, directory)
   await writeHistory(fileSystem, directory, [...existing, { ...recovery, isReported: false }])
 }
 
@@ -44,13 +44,22 @@ export async function readUnsafeRecoveries(
   fileSystem: FileSystem,
   directory: string,
 ): Promise<UnsafeRecovery[]> {
+  return (await readEntries(fileSystem, directory)).filter(isRecovery)
+}
+
+/**
+ * Returns all entries of the history, including invalid ones, so that a rewrite keeps them. The text of a
+ * file that is not a JSON array becomes one entry.
+ */
+async function readEntries(fileSystem: FileSystem, directory: string): Promise<unknown[]> {
   const bytes = await readFileIfExists(fileSystem, `${directory}/${HISTORY_FILE_NAME}`)
   if (bytes === null) return []
+  const text = bytes.toString('utf8')
   try {
-    const recoveries: unknown = JSON.parse(bytes.toString('utf8'))
-    return Array.isArray(recoveries) ? recoveries.filter(isRecovery) : []
+    const entries: unknown = JSON.parse(text)
+    return Array.isArray(entries) ? entries : [{ malformed: text }]
   } catch {
-    return []
+    return [{ malformed: text }]
   }
 }
 
@@ -59,17 +68,13 @@ export async function readUnsafeRecoveries(
  * @throws StorageError on I/O errors.
  */
 export async function markRecoveriesReported(fileSystem: FileSystem, directory: string): Promise<void> {
-  const recoveries = await readUnsafeRecoveries(fileSystem, directory)
-  const reported = recoveries.map((recovery) => ({ ...recovery, isReported: true }))
+  const entries = await readEntries(fileSystem, directory)
+  const reported = entries.map((entry) => (isRecovery(entry) ? { ...entry, isReported: true } : entry))
   await writeHistory(fileSystem, directory, reported)
 }
 
-function writeHistory(
-  fileSystem: FileSystem,
-  directory: string,
-  recoveries: readonly UnsafeRecovery[],
-): Promise<void> {
-  const content = Buffer.from(`${JSON.stringify(recoveries, null, 2)}\n`)
+function writeHistory(fileSystem: FileSystem, directory: string, entries: readonly unknown[]): Promise<void> {
+  const content = Buffer.from(`${JSON.stringify(entries, null, 2)}\n`)
   return replaceFileAtomically(fileSystem, directory, HISTORY_FILE_NAME, content)
 }
 
