@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { CHROMIUM_MISSING, CHROMIUM_PATH } from './test/support/browser/chromium.ts'
 import { COMPILED_SOURCES } from './test/support/runtime/compiled-sources.ts'
 
 /**
@@ -80,6 +81,12 @@ const UNIT = readdirSync(new URL('src', import.meta.url), { recursive: true })
       ),
   )
 
+/** The tests of the web console, which need Chromium. */
+const BROWSER = ['test/console/*.test.ts']
+const isBrowserSkipped = CHROMIUM_PATH === undefined && process.env['MILLRACE_REQUIRE_CLIENTS'] !== '1'
+if (isBrowserSkipped && process.argv.includes('browser'))
+  console.warn(`Skipping the web console tests. ${CHROMIUM_MISSING}.`)
+
 /** Lets V8 collect garbage less often. */
 const LARGE_HEAP = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--initial-old-space-size=600']
 
@@ -124,12 +131,21 @@ export default defineConfig({
         test: {
           name: 'shared',
           include: ['{src,scripts,bench,test}/**/*.test.ts'],
-          exclude: [...UNIT, ...ISOLATED, ...SLOW],
+          exclude: [...UNIT, ...ISOLATED, ...SLOW, ...BROWSER],
           ...SHARED_PROCESS,
         },
       },
       { extends: true, test: { name: 'unit', include: UNIT, ...SHARED_PROCESS } },
       { extends: true, test: { name: 'alone', include: ISOLATED } },
+      {
+        extends: true,
+        test: {
+          name: 'browser',
+          include: isBrowserSkipped ? [] : BROWSER,
+          testTimeout: 180_000,
+          ...SHARED_PROCESS,
+        },
+      },
       { extends: true, test: { name: 'slow', include: SLOW, testTimeout: 240_000, execArgv: LARGE_HEAP } },
     ],
   },

@@ -2,6 +2,7 @@ import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { bundleConsole } from './bundle-console.ts'
 import { bundleProgram } from './bundle-program.ts'
 
 /**
@@ -53,6 +54,8 @@ for (const name of SWAGGER_UI) {
   const contents = await readFile(join(dist, '../node_modules/swagger-ui-dist', name))
   bundle.set(join(dist, 'bundle/swagger-ui', name), contents)
 }
+for (const [name, contents] of await bundleConsole(join(dist, '..')))
+  bundle.set(join(dist, 'bundle/console', name), contents)
 await replaceFolder(join(dist, 'bundle'), bundle)
 await replaceFolder(
   join(dist, 'types'),

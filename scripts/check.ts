@@ -30,6 +30,7 @@ const build = startStep('build', 'npm', 'run', '-s', 'build')
 await build.failure
 const steps: readonly Step[] = [
   types,
+  startStep('console types', 'tsc', '-p', 'src/console', '--checkers', '1'),
   startStep('tidy', 'node', 'dist/scripts/tidy.js'),
   startStep('format and lint', 'biome', 'check', '.'),
   startStep('codecs', 'node', 'dist/scripts/generate-codecs.js', '--check'),

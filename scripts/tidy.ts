@@ -23,7 +23,7 @@ const SKIPPED_FOLDERS = new Set([
   'tutorial-data',
 ])
 const SKIPPED_FILES = new Set(['package-lock.json', 'LICENSE'])
-const TEXT_FILE = /\.(?:ts|md|json|py|sh|xml|yml|yaml|txt|js|mjs)$|(?:^|\/)(?:run|\.gitignore)$/
+const TEXT_FILE = /\.(?:tsx?|md|json|py|sh|xml|yml|yaml|txt|js|mjs)$|(?:^|\/)(?:run|\.gitignore)$/
 
 /**
  * Runs the project's lint rules. A `tidy: allow RULE: why` comment suppresses a finding on its line or the
@@ -33,7 +33,7 @@ export function tidy(files: readonly TextFile[], packages: DeclaredPackages): Fi
   const paths = new Set(files.map((file) => file.path))
   const texts = new Map(files.map((file) => [file.path, file.text]))
   const sources = files
-    .filter((file) => file.path.endsWith('.ts'))
+    .filter((file) => /\.tsx?$/.test(file.path))
     .map((file) => parseSource(file.path, file.text))
   const findings = [
     ...checkImports(sources, packages),

@@ -1,4 +1,5 @@
 import {
+  CONSOLE,
   CONTRACTS,
   DECLARATION_READERS,
   DECLARATIONS,
@@ -131,7 +132,8 @@ function checkPackageImport(
   if (!packages.devDependencies.has(name)) {
     return { rule: 'package', message: `${name} is not declared in package.json` }
   }
-  if (isAbsentFromBundle || matches(path, ['test/', 'bench/', 'scripts/', 'vitest.config.ts'])) return null
+  if (isAbsentFromBundle || matches(path, [CONSOLE, 'test/', 'bench/', 'scripts/', 'vitest.config.ts']))
+    return null
   return { rule: 'package', message: `${name} is a development dependency, and this file is shipped` }
 }
 

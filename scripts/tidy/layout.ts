@@ -65,6 +65,9 @@ export function serviceFolderOf(path: string): string | null {
   return matches(path, CONTRACTS) ? null : (/^src\/extensions\/[^/]+\//.exec(path)?.[0] ?? null)
 }
 
+/** The web console. It runs in a browser, and its bundle includes the packages that it imports. */
+export const CONSOLE = 'src/console/'
+
 /** The import rules, one per folder. The most specific folder applies. */
 export const LAYERS: readonly Layer[] = [
   { folder: 'src/', mayImport: ['src/'] },
@@ -103,6 +106,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/sdk/kafka/', mayImport: [...CONTRACTS, 'src/protocol/'] },
   { folder: 'src/sdk/consumer/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/'] },
   { folder: 'src/sdk/http/', mayImport: [] },
+  { folder: CONSOLE, mayImport: ['src/sdk/http/'] },
   { folder: 'src/extensions/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },
   { folder: 'src/broker/options/', mayImport: [...CONTRACTS, 'src/protocol/'] },
   {
@@ -224,7 +228,7 @@ export const ENTRIES = ['src/index.ts', 'src/sdk/consumer/consumer.ts', 'src/sdk
 export const FOR_SERVICES = ['src/state-machine/service/message-pack-codec.ts']
 
 /** Paths that may use real clocks, processes and files directly. */
-export const OUTSIDE = ['bin/', 'src/cli/', 'bench/', 'test/', 'scripts/', 'vitest.config.ts']
+export const OUTSIDE = ['bin/', 'src/cli/', CONSOLE, 'bench/', 'test/', 'scripts/', 'vitest.config.ts']
 
 /** Files under src/ that may access the operating system, and what they may use. */
 export interface Edge {
@@ -356,7 +360,10 @@ export const EDGES: readonly Edge[] = [
     ],
     modules: ['node:stream'],
   },
-  { files: ['src/gateway/http/api-reference.ts'], modules: ['node:fs/promises', 'node:module'] },
+  {
+    files: ['src/gateway/http/api-reference.ts', 'src/gateway/http/console-routes.ts'],
+    modules: ['node:fs/promises', 'node:module', 'node:path'],
+  },
   {
     files: ['src/gateway/http/profiler.ts'],
     modules: ['node:inspector', 'node:stream', 'node:v8'],

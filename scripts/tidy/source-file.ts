@@ -103,6 +103,8 @@ function maskLiterals(text: string): { code: string; comments: string } {
       const to = stop < at + 2 ? text.length : stop
       comments.push({ from: at, to })
       marks.lastIndex = to
+    } else if (isJsxPunctuation(text, at)) {
+      marks.lastIndex = at + 1
     } else if (mark[0] === "'" || mark[0] === '"') {
       const to = literalEnd(text, at + 1, mark[0])
       literals.push({ from: at + 1, to })
@@ -122,6 +124,11 @@ function maskLiterals(text: string): { code: string; comments: string } {
   }
   const notCode = [...literals, ...comments].sort((a, b) => a.from - b.from)
   return { code: parts(text, notCode).outside, comments: parts(text, comments).inside }
+}
+
+/** Returns whether the character is the slash of a JSX closing tag, or an apostrophe in JSX text. */
+function isJsxPunctuation(text: string, at: number): boolean {
+  return /^(?:<\/|\w')$/.test(text.slice(at - 1, at + 1))
 }
 
 interface Span {

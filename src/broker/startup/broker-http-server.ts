@@ -1,6 +1,7 @@
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
 import { apiReferenceRoutes } from '../../gateway/http/api-reference.ts'
 import { backupRoutes } from '../../gateway/http/backup-routes.ts'
+import { consoleRoutes } from '../../gateway/http/console-routes.ts'
 import type { LocalBrokerAddress } from '../../gateway/http/gateway-kafka-client.ts'
 import { HealthProbes, healthRoutes } from '../../gateway/http/health.ts'
 import type { HttpListener, HttpListenerOptions } from '../../gateway/http/http-listener.ts'
@@ -104,7 +105,7 @@ export class BrokerHttpServer {
       ...(settings.httpRoutes ?? []),
     )
     routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
-    routes.add(openApiRoute(routes), ...apiReferenceRoutes())
+    routes.add(openApiRoute(routes), ...apiReferenceRoutes(), ...consoleRoutes())
     const listenerOptions = {
       ...options.httpListener!,
       routes,

@@ -1,0 +1,34 @@
+import { signal } from '@preact/signals'
+import { createClient, HttpProblemError } from '../../sdk/http/client.ts'
+
+/** The root URL of the HTTP API, including any proxy prefix, without a final slash. */
+export const API_URL = new URL('..', location.href).href.slice(0, -1)
+
+/** Whether the latest request failed to reach the broker. */
+export const isOffline = signal(false)
+
+/** The typed client of the broker that served this page. */
+export const api = createClient(API_URL, {
+  async fetch(request) {
+    try {
+      const response = await fetch(request)
+      isOffline.value = false
+      return response
+    } catch (cause) {
+      if (request.signal.aborted) throw cause
+      isOffline.value = true
+      throw new Error('The broker is not responding.', { cause })
+    }
+  },
+})
+
+/** Returns whether `error` is an HTTP response with this status. */
+export function hasStatus(error: unknown, status: number): boolean {
+  return error instanceof HttpProblemError && error.status === status
+}
+
+/** Returns the text to show for a failed request or an invalid input. */
+export function errorMessage(error: unknown): string {
+  if (error instanceof HttpProblemError) return error.detail ? error.message : error.title
+  return error instanceof Error ? error.message : String(error)
+}

@@ -1,0 +1,50 @@
+const EXACT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 2 })
+const COMPACT = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSignificantDigits: 3 })
+const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
+const UNIT_MS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }
+
+/** Adds thousands separators. A decimal string keeps all of its integer digits. */
+export function formatNumber(value: number | bigint | string): string {
+  return EXACT.format(value as number)
+}
+
+/** Rounds a rate or an estimate to three digits, such as "12.3K". */
+export function formatCompact(value: number): string {
+  return COMPACT.format(value)
+}
+
+/** Returns a count with its noun, such as "1 topic" or "2 topics". */
+export function formatCount(count: number, noun: string, plural = `${noun}s`): string {
+  return `${formatNumber(count)} ${count === 1 ? noun : plural}`
+}
+
+/** Formats a size in binary units, such as "1.5 MiB". */
+export function formatBytes(bytes: number): string {
+  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), BYTE_UNITS.length - 1)
+  return `${Number((bytes / 1024 ** power).toFixed(1))} ${BYTE_UNITS[power]}`
+}
+
+/** Rounds a duration to its largest unit, such as "1.5 h". */
+export function formatDuration(durationMs: number): string {
+  const [unit, unitMs] = Object.entries(UNIT_MS).find(([, each]) => durationMs >= each) ?? ['ms', 1]
+  const count = durationMs / unitMs
+  return `${formatNumber(count.toFixed(count < 1 ? 2 : count < 10 ? 1 : 0))} ${unit === 'm' ? 'min' : unit}`
+}
+
+/**
+ * Converts a duration such as `30s` to milliseconds.
+ * @throws Error with a message for the user if the text is invalid
+ */
+export function parseDuration(text: string): number {
+  const match = /^(\d+(?:\.\d+)?)(ms|[smhd])$/.exec(text.trim())
+  if (match === null) throw new Error(`"${text}" is not a duration. Use a form such as 30s, 5m, 2h or 7d.`)
+  return Math.round(Number(match[1]) * UNIT_MS[match[2]!]!)
+}
+
+/** Replaces control, bidirectional and zero-width characters with their code points. Keeps tabs and newlines. */
+export function revealControls(text: string): string {
+  return text.replace(
+    /(?![\t\n])[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\u2060\ufeff]/gu,
+    (character) => `‹U+${character.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}›`,
+  )
+}

@@ -1,0 +1,14 @@
+import type { IconNode } from 'lucide'
+import type { ComponentType } from 'preact'
+
+/** An entry of the console's navigation, with all the pages below its path. */
+export interface Section {
+  /** The first segment of the URL fragment, such as `topics`. */
+  readonly path: string
+  readonly label: string
+  readonly icon: IconNode
+  /** Renders the page for the remaining path segments. */
+  readonly View: ComponentType<{ readonly segments: readonly string[] }>
+  /** Returns a few names that match the text of the global search. Each has a page at `#/PATH/NAME`. */
+  readonly search?: (text: string, signal: AbortSignal) => Promise<readonly string[]>
+}

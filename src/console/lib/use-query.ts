@@ -1,0 +1,65 @@
+import { signal } from '@preact/signals'
+import { useEffect, useState } from 'preact/hooks'
+import { HttpProblemError } from '../../sdk/http/client.ts'
+
+const REFRESH_MS = 3_000
+const TIMEOUT_MS = 20_000
+const revision = signal(0)
+
+/** The state of a request. After a temporary failure, `data` still holds the previous result. */
+export interface Query<Data> {
+  readonly data?: Data | undefined
+  readonly error?: unknown
+}
+
+interface QueryOptions {
+  /** The pause between requests, or null to repeat only after a temporary failure. Default: 3 s. */
+  readonly refreshMs?: number | null
+  /** The delay before the first request, for a key that changes while the user types. Default: 0. */
+  readonly debounceMs?: number
+}
+
+/** Reloads every query on the page. */
+export function refreshQueries(): void {
+  revision.value++
+}
+
+/**
+ * Loads data, and polls for changes while the tab is visible. Polling stops after a client error such as 403.
+ * @param key the JSON values that `load` depends on, or null to load nothing
+ */
+export function useQuery<Data>(
+  key: readonly unknown[] | null,
+  load: (signal: AbortSignal) => Promise<{ readonly data: Data }>,
+  { refreshMs = REFRESH_MS, debounceMs = 0 }: QueryOptions = {},
+): Query<Data> {
+  const id = JSON.stringify(key)
+  const [state, setState] = useState<Query<Data> & { readonly id?: string }>({})
+  useEffect(() => {
+    if (key === null) return
+    const controller = new AbortController()
+    const { signal } = controller
+    let timer = setTimeout(poll, debounceMs)
+    async function poll(): Promise<void> {
+      if (document.hidden) return document.addEventListener('visibilitychange', poll, { once: true, signal })
+      const timeout = AbortSignal.timeout(TIMEOUT_MS)
+      try {
+        const { data } = await load(AbortSignal.any([signal, timeout]))
+        if (signal.aborted) return
+        setState({ id, data })
+        if (refreshMs !== null) timer = setTimeout(poll, refreshMs)
+      } catch (cause) {
+        if (signal.aborted) return
+        const error = timeout.aborted ? new Error('The broker did not respond in time.') : cause
+        const isTemporary = !(error instanceof HttpProblemError) || error.status >= 429
+        setState((last) => ({ id, error, data: isTemporary && last.id === id ? last.data : undefined }))
+        if (isTemporary) timer = setTimeout(poll, REFRESH_MS)
+      }
+    }
+    return () => {
+      controller.abort()
+      clearTimeout(timer)
+    }
+  }, [id, revision.value, refreshMs])
+  return state.id === id ? state : {}
+}

@@ -1,0 +1,115 @@
+import { Lock } from 'lucide'
+import { api } from '../../lib/api.ts'
+import { formatDuration, formatNumber } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import type { Section } from '../../lib/section.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
+import { Empty, Loaded } from '../../ui/status.tsx'
+import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { AcquireLock, HolderActions } from './lock-actions.tsx'
+
+export const LOCKS_SECTION: Section = {
+  path: 'locks',
+  label: 'Locks',
+  icon: Lock,
+  View: ({ segments: [name] }) => (name ? <LockPage name={name} /> : <LockList />),
+  async search(prefix, signal) {
+    const { data } = await api.GET('/v1/locks', { params: { query: { prefix, limit: 5 } }, signal })
+    return data.locks.map(({ name }) => name)
+  },
+}
+
+function LockList() {
+  const { filter: prefix, ...page } = listParameters()
+  const query = useQuery([prefix, page], (signal) =>
+    api.GET('/v1/locks', { params: { query: { prefix, ...page } }, signal }),
+  )
+  return (
+    <Page
+      title="Locks"
+      description="Distributed locks and semaphores that are held right now."
+      actions={<AcquireLock />}
+    >
+      <Filter label="Filter by name prefix" />
+      <Loaded query={query}>
+        {({ locks }) => (
+          <Table
+            label="Locks"
+            rows={locks}
+            rowKey={({ name }) => name}
+            empty={
+              <EmptyList title="No locks are held">
+                <p>A lock lets one process at a time run a job. It appears here while it has a holder.</p>
+              </EmptyList>
+            }
+            columns={[
+              { header: 'Name', cell: ({ name }) => <a href={href(['locks', name])}>{name}</a> },
+              {
+                header: 'Held by',
+                cell: ({ holders }) => holders.map(({ owner }) => owner || 'unnamed').join(', '),
+              },
+              {
+                header: 'Holders',
+                kind: 'number',
+                cell: ({ holders }) => holders[0] && `${holders.length} of ${holders[0].limit}`,
+              },
+              { header: 'Waiting', kind: 'number', cell: ({ waiting }) => formatNumber(waiting) },
+              {
+                header: 'Expires in',
+                kind: 'number',
+                cell: ({ holders }) => holders[0] && formatDuration(holders[0].expires_in_ms),
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+      <Pager next={query.data?.next} />
+    </Page>
+  )
+}
+
+function LockPage({ name }: { readonly name: string }) {
+  const query = useQuery([name], (signal) =>
+    api.GET('/v1/locks/{name}', { params: { path: { name } }, signal }),
+  )
+  return (
+    <Page title={name} parents={[['Locks', href(['locks'])]]} actions={<AcquireLock name={name} />}>
+      <Loaded query={query}>
+        {({ holders, waiting }) => (
+          <>
+            <Stats>
+              <Stat label="Holders" value={holders.length} />
+              <Stat label="Holder limit" value={holders[0]?.limit} />
+              <Stat label="Waiting" value={formatNumber(waiting)} />
+            </Stats>
+            <Card title="Holders">
+              <Table
+                label="Holders"
+                rows={holders}
+                rowKey={({ token }) => token}
+                empty={<Empty title="This lock is free" />}
+                columns={[
+                  { header: 'Owner', cell: ({ owner }) => owner || null },
+                  { header: 'Data', kind: 'wrap', cell: ({ data }) => data || null },
+                  { header: 'Fencing token', kind: 'number', cell: ({ token }) => token },
+                  { header: 'Lease', kind: 'number', cell: ({ ttl_ms }) => formatDuration(ttl_ms) },
+                  {
+                    header: 'Expires in',
+                    kind: 'number',
+                    cell: (holder) => formatDuration(holder.expires_in_ms),
+                  },
+                  {
+                    header: 'Actions',
+                    kind: 'actions',
+                    cell: ({ token }) => <HolderActions name={name} token={token} />,
+                  },
+                ]}
+              />
+            </Card>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}

@@ -1,0 +1,106 @@
+import { Menu, Waves } from 'lucide'
+import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { errorMessage, isOffline } from '../lib/api.ts'
+import { href, route } from '../lib/router.ts'
+import { isUtc } from '../lib/time-zone.ts'
+import { Segmented } from '../ui/fields.tsx'
+import { Icon } from '../ui/icon.tsx'
+import { Page } from '../ui/layout.tsx'
+import { Overlays } from '../ui/overlays.tsx'
+import { Notice } from '../ui/status.tsx'
+import { SearchButton } from './search.tsx'
+import { NAVIGATION, SECTIONS } from './sections.ts'
+
+/** The whole console: the navigation and the page that the URL selects. */
+export function App() {
+  const path = href(route.value.segments)
+  const main = useRef<HTMLElement>(null)
+  // As after a full page load, keyboard users continue at the top of the new page.
+  useLayoutEffect(() => {
+    main.current?.focus({ preventScroll: true })
+    scrollTo(0, 0)
+  }, [path])
+  return (
+    <div class="app">
+      <Sidebar />
+      <main ref={main} class="stack" tabIndex={-1}>
+        {isOffline.value && (
+          <Notice tone="bad" title="Cannot reach the broker">
+            The data on this page may be out of date. The console reconnects automatically.
+          </Notice>
+        )}
+        <CurrentPage key={path} />
+        <Overlays />
+      </main>
+    </div>
+  )
+}
+
+function CurrentPage() {
+  const [error] = useErrorBoundary(reportError)
+  const [first, ...segments] = route.value.segments
+  const section = SECTIONS.find(({ path }) => path === first)
+  if (error)
+    return (
+      <Page title="This page failed to display">
+        <Notice tone="bad">{errorMessage(error)}</Notice>
+      </Page>
+    )
+  if (section === undefined)
+    return (
+      <Page title="Page not found">
+        <a href={href([])}>Go to the overview</a>
+      </Page>
+    )
+  return <section.View segments={segments} />
+}
+
+function Sidebar() {
+  const [isOpen, setOpen] = useState(false)
+  return (
+    <header class="sidebar" data-open={isOpen}>
+      <div class="heading">
+        <a class="brand" href={href([])}>
+          <Icon of={Waves} />
+          Millrace
+        </a>
+        <button
+          type="button"
+          class="quiet menu"
+          aria-label="Menu"
+          aria-expanded={isOpen}
+          onClick={() => setOpen(!isOpen)}
+        >
+          <Icon of={Menu} />
+        </button>
+      </div>
+      <SearchButton />
+      <nav aria-label="Main">
+        {NAVIGATION.map(({ heading, sections }) => (
+          <div key={heading}>
+            {heading && <p>{heading}</p>}
+            {sections.map(({ path, label, icon }) => (
+              <a
+                key={path}
+                href={href([path])}
+                aria-current={path === route.value.segments[0]}
+                onClick={() => setOpen(false)}
+              >
+                <Icon of={icon} />
+                {label}
+              </a>
+            ))}
+          </div>
+        ))}
+      </nav>
+      <Segmented
+        label="Time zone"
+        options={{ local: 'Local time', utc: 'UTC' }}
+        value={isUtc.value ? 'utc' : 'local'}
+        onChange={(zone) => {
+          isUtc.value = zone === 'utc'
+        }}
+      />
+    </header>
+  )
+}

@@ -1,0 +1,170 @@
+import type { ComponentChildren } from 'preact'
+import { useMemo, useRef, useState } from 'preact/hooks'
+import { errorMessage } from '../lib/api.ts'
+import { revealControls } from '../lib/format.ts'
+import { type Permission, useDenial } from '../lib/permissions.ts'
+import { refreshQueries } from '../lib/use-query.ts'
+import { type Binding, TextField } from './fields.tsx'
+import { closeDialog, openDialog, showToast } from './overlays.tsx'
+import { Notice } from './status.tsx'
+import { Code } from './values.tsx'
+
+/** The state of the form in an `Action` dialog. Spread `bind(name)` into a field. */
+export interface Form<Values> {
+  readonly values: Values
+  readonly set: (changes: Partial<Values>) => void
+  readonly bind: <Name extends keyof Values>(name: Name) => Binding<Values[Name]>
+}
+
+interface ActionProps<Values, Result> {
+  /** The text of the button that opens the dialog, and of its submit button. */
+  readonly label: string
+  /** The heading of the dialog. Default: `label`. */
+  readonly title?: string
+  /** Explains the effect of the change. */
+  readonly description?: ComponentChildren
+  readonly variant?: 'primary' | 'danger'
+  readonly isWide?: boolean
+  /** The permission without which the button is disabled. Null if every user may make the change. */
+  readonly permission: Permission | null
+  /** Disables the button for a reason other than permissions. */
+  readonly disabledReason?: string | null | undefined
+  /** Text that the user must type to confirm, such as the name of the resource to delete. */
+  readonly confirmText?: string
+  readonly initial?: Values
+  /** Renders the fields. It runs as a component, so it can use hooks to load a preview. */
+  readonly fields?: (form: Form<Values>) => ComponentChildren
+  /** Returns the equivalent command line. It may throw while the values are invalid. */
+  readonly command: (values: Values) => string
+  /** Makes the change. The dialog shows any error. Send `header` if the route accepts it. */
+  readonly submit: (values: Values, header: { readonly 'Idempotency-Key': string }) => Promise<Result>
+  /** The confirmation, such as "Topic created". */
+  readonly success: string
+  /** Replaces the form after the change, for example to show a new secret. Default: the dialog closes. */
+  readonly result?: (result: Result, values: Values) => ComponentChildren
+  /** Runs when the dialog closes after the change, for example to navigate. */
+  readonly onDone?: (values: Values, result: Result) => void
+}
+
+/**
+ * A button that opens a dialog for one change, and reloads the page's data afterwards. The dialog keeps the
+ * props that it was opened with, so an `If-Match` version in `submit` is the one that the user saw.
+ */
+export function Action<Values extends object, Result>(props: ActionProps<Values, Result>) {
+  const { label, title = label, variant, isWide } = props
+  const reason = useDenial(props.permission) ?? props.disabledReason ?? undefined
+  const open = () => openDialog({ title, isWide, content: <ActionForm {...props} /> })
+  // Unlike `disabled`, `aria-disabled` lets keyboard and touch users reach the reason.
+  return (
+    <button
+      type="button"
+      class={variant}
+      aria-disabled={reason !== undefined}
+      title={reason}
+      onClick={reason === undefined ? open : () => showToast(reason)}
+    >
+      {label}
+    </button>
+  )
+}
+
+function ActionForm<Values extends object, Result>(props: ActionProps<Values, Result>) {
+  const { fields: Fields, confirmText } = props
+  const [values, setValues] = useState(props.initial ?? ({} as Values))
+  const [typed, setTyped] = useState('')
+  const [state, setState] = useState<{ isPending?: true; error?: unknown; done?: { result: Result } }>({})
+  const form = useRef<HTMLFormElement>(null)
+  // A retry with the same values must not apply the change twice.
+  const key = useMemo(() => crypto.getRandomValues(new Uint32Array(4)).join('-'), [values])
+  const set = (changes: object) => setValues((last) => ({ ...last, ...changes }))
+  const bind: Form<Values>['bind'] = (name) => ({
+    value: values[name],
+    onChange: (value) => set({ [name]: value }),
+  })
+  const isConfirmed = confirmText === undefined || revealControls(typed) === revealControls(confirmText)
+
+  function finish(result: Result): void {
+    closeDialog()
+    props.onDone?.(values, result)
+  }
+
+  async function submit(event: Event): Promise<void> {
+    event.preventDefault()
+    if (state.isPending) return
+    setState({ isPending: true })
+    try {
+      const result = await props.submit(values, { 'Idempotency-Key': key })
+      showToast(props.success)
+      if (props.result !== undefined) setState({ done: { result } })
+      else if (form.current?.isConnected) finish(result)
+    } catch (error) {
+      if (form.current?.isConnected) setState({ error })
+      else showToast(errorMessage(error))
+    }
+    refreshQueries()
+  }
+
+  const { done } = state
+  if (done !== undefined)
+    return <Outcome onDone={() => finish(done.result)}>{props.result!(done.result, values)}</Outcome>
+  return (
+    <form ref={form} class="stack" onSubmit={submit}>
+      {props.description && <div class="muted">{props.description}</div>}
+      {Fields && <Fields values={values} set={set} bind={bind} />}
+      {confirmText !== undefined && (
+        <TextField label={`Type ${confirmText} to confirm`} value={typed} onChange={setTyped} />
+      )}
+      <CommandPreview build={() => props.command(values)} />
+      <div class="dialog-footer">
+        {state.error !== undefined && <Notice tone="bad">{errorMessage(state.error)}</Notice>}
+        <button type="button" onClick={closeDialog}>
+          Cancel
+        </button>
+        <button
+          type="submit"
+          class={props.variant ?? 'primary'}
+          disabled={!isConfirmed}
+          aria-busy={state.isPending}
+        >
+          {props.label}
+        </button>
+      </div>
+    </form>
+  )
+}
+
+const focus = (element: HTMLElement | null) => element?.focus()
+
+function Outcome({
+  onDone,
+  children,
+}: {
+  readonly onDone: () => void
+  readonly children: ComponentChildren
+}) {
+  return (
+    <>
+      {children}
+      <div class="dialog-footer">
+        <button ref={focus} type="button" class="primary" onClick={onDone}>
+          Done
+        </button>
+      </div>
+    </>
+  )
+}
+
+function CommandPreview({ build }: { readonly build: () => string }) {
+  let text: string
+  try {
+    text = build()
+  } catch {
+    text = '# Complete the form to see the command'
+  }
+  return (
+    <figure aria-label="CLI command">
+      <figcaption class="muted small">The same change with the CLI</figcaption>
+      <Code label="command" text={text} />
+    </figure>
+  )
+}

@@ -1,0 +1,29 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
+
+const open = useBrowser()
+let broker: MemoryBroker
+beforeAll(async () => {
+  broker = await MemoryBroker.withServices(...BUILT_IN_SERVICES)
+})
+afterAll(() => broker.stop())
+
+test('acquires, renews and releases a lock, and shows a hostile owner as text', async () => {
+  const ui = await open(broker.httpUrl, 'locks')
+  await ui.see('No locks are held')
+  await ui.click('Acquire lock')
+  await ui.fill({ Name: 'nightly', Owner: `${MARKUP}\u202e` })
+  await ui.audit('lock-acquire')
+  expect(await ui.submit()).toMatch(/^millrace lock acquire nightly --owner .* --ttl 5m --limit 1$/)
+  await ui.see(`${MARKUP}‹U+202E›`)
+  await ui.audit('lock')
+  await ui.click('Locks')
+  await ui.see('1 of 1', ui.row('nightly'))
+  await ui.audit('locks')
+  await ui.click('nightly')
+  await ui.act('Renew')
+  await ui.act('Release')
+  await ui.see('This lock is free')
+})

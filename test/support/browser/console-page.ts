@@ -1,0 +1,166 @@
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import type { Browser, Locator, Page } from 'playwright-core'
+import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
+import { launchChromium } from './chromium.ts'
+
+const AXE_SOURCE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
+const DESKTOP = { width: 1280, height: 800 }
+const PHONE = { width: 360, height: 740 }
+
+/** Text that would create an element and run a script if a page treated it as HTML. */
+export const MARKUP = '<img src=x onerror="alert(1)">'
+
+/** Form values by field label: text, the label or value of an option, or the state of a checkbox. */
+type FieldValues = Readonly<Record<string, string | boolean>>
+
+/**
+ * Runs Chromium for the tests of one file. Returns a function that opens the console of the broker at `httpUrl`.
+ * A test fails on any console error, CSP violation, request to another origin or unexpected failed request.
+ */
+export function useBrowser(): (httpUrl: string, path?: string) => Promise<ConsolePage> {
+  let browser: Browser
+  beforeAll(async () => {
+    browser = await launchChromium()
+  })
+  afterAll(() => browser.close())
+  return async (httpUrl, path = '') => {
+    const page = await browser.newPage({
+      viewport: DESKTOP,
+      timezoneId: 'Asia/Tokyo',
+      ignoreHTTPSErrors: true,
+    })
+    const ui = new ConsolePage(page, httpUrl)
+    await ui.goto(path)
+    return ui
+  }
+}
+
+/** A browser tab with the web console. Finds elements by role and name, as a user does. */
+export class ConsolePage {
+  readonly page: Page
+  readonly #httpUrl: string
+  readonly #allowedFailures: string[] = []
+
+  constructor(page: Page, httpUrl: string) {
+    this.page = page
+    this.#httpUrl = httpUrl
+    const errors: string[] = []
+    page.on('pageerror', (error) => errors.push(error.stack ?? error.message))
+    page.on('console', (message) => {
+      const text = message.text()
+      if (message.type() === 'error' && !this.#allowedFailures.some((part) => text.includes(part)))
+        errors.push(`${text} (${message.location().url})`)
+    })
+    page.on('request', (request) => {
+      const url = request.url()
+      if (url.startsWith('http') && !url.startsWith(`${httpUrl}/`)) errors.push(`request to ${url}`)
+    })
+    onTestFinished(async ({ task }) => {
+      if (task.result?.state === 'fail') console.error(await page.locator('body').innerText())
+      await page.close()
+      expect(errors).toEqual([])
+    })
+  }
+
+  /** Accepts failed requests from now on: those with one of these HTTP statuses, or network errors. */
+  allowFailures(...kinds: readonly (number | 'network')[]): void {
+    this.#allowedFailures.push(
+      ...kinds.map((kind) => (kind === 'network' ? 'net::ERR_' : `status of ${kind}`)),
+    )
+  }
+
+  /** Opens a page by the part of its URL after `#/`. */
+  async goto(path: string): Promise<void> {
+    await this.page.goto(`${this.#httpUrl}/console/#/${path}`)
+  }
+
+  get dialog(): Locator {
+    return this.page.getByRole('dialog')
+  }
+
+  /** Returns the first table row that contains `text`. */
+  row(text: string | RegExp): Locator {
+    return this.page.getByRole('row').filter({ hasText: text }).first()
+  }
+
+  /** Waits until `text` is visible. */
+  see(text: string | RegExp, within: Locator | Page = this.page): Promise<void> {
+    return within.getByText(text).filter({ visible: true }).first().waitFor()
+  }
+
+  /** Clicks the first button or link with exactly this name. */
+  click(name: string, within: Locator | Page = this.page): Promise<void> {
+    const options = { name, exact: true }
+    return within.getByRole('button', options).or(within.getByRole('link', options)).first().click()
+  }
+
+  async fill(values: FieldValues, within: Locator | Page = this.dialog): Promise<void> {
+    for (const [label, value] of Object.entries(values)) {
+      const field = within
+        .getByLabel(label, { exact: true })
+        .and(this.page.locator('input, select, textarea'))
+      if (typeof value === 'boolean') await field.setChecked(value)
+      else if (await field.evaluate((element) => element.tagName === 'SELECT'))
+        await field.selectOption(value)
+      else await field.fill(value)
+    }
+  }
+
+  /** Opens the dialog of an action, fills it in and submits it. Resolves to the CLI command that it showed. */
+  async act(button: string, values: FieldValues = {}, within?: Locator): Promise<string> {
+    await this.click(button, within)
+    await this.fill(values)
+    return this.submit()
+  }
+
+  /** Checks the accessibility of the open dialog, submits it and expects success. Resolves to its CLI command. */
+  async submit(): Promise<string> {
+    await this.#runAxe('document.querySelector("dialog")')
+    const command = await this.dialog.getByRole('figure', { name: 'CLI command' }).locator('pre').innerText()
+    await this.dialog.locator('[type=submit]').click()
+    await this.dialog
+      .locator('.dialog-footer:not(:has([role=alert])) [type=submit]')
+      .waitFor({ state: 'detached' })
+    expect(await this.dialog.locator('.dialog-footer [role=alert]').allInnerTexts()).toEqual([])
+    return command
+  }
+
+  /**
+   * Waits for the page to load, and checks it with axe in dark mode at 360 px and in light mode at 1280 px.
+   * If MILLRACE_SCREENSHOTS names a directory, saves both views there.
+   */
+  async audit(name: string): Promise<void> {
+    const { page } = this
+    await page.locator('h1').waitFor()
+    await page.locator('.skeleton').first().waitFor({ state: 'detached' })
+    for (const [colorScheme, viewport] of [
+      ['dark', PHONE],
+      ['light', DESKTOP],
+    ] as const) {
+      await page.emulateMedia({ colorScheme })
+      await page.setViewportSize(viewport)
+      const directory = process.env['MILLRACE_SCREENSHOTS']
+      if (directory)
+        await page.screenshot({
+          path: join(directory, `${name}-${colorScheme}.png`),
+          fullPage: true,
+          caret: 'initial',
+        })
+      await this.#runAxe('document')
+      expect(await page.evaluate('document.documentElement.scrollWidth'), `width of ${name}`).toBe(
+        viewport.width,
+      )
+    }
+  }
+
+  async #runAxe(root: string): Promise<void> {
+    // The content security policy would block a script tag.
+    if (await this.page.evaluate('window.axe === undefined')) await this.page.evaluate(AXE_SOURCE)
+    const violations = await this.page.evaluate(`
+      axe.run(${root}, { resultTypes: ['violations'], preload: false }).then(({ violations }) =>
+        violations.flatMap(({ id, nodes }) => nodes.map((node) => [id, node.html, node.failureSummary])))`)
+    expect(violations).toEqual([])
+  }
+}
