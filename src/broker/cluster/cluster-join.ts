@@ -61,7 +61,7 @@ interface JoinContext extends BootstrapContext {
   readonly fileSystem: FileSystem
   /** Whether the directory has a metadata log already. */
   readonly isMember: boolean
-  /** Whether to listen for the address claims of an existing cluster before creating a new one. */
+  /** Whether to wait, before creating a cluster, for an existing one to report this address as its member. */
   readonly listensForClaims: boolean
 }
 

@@ -255,7 +255,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'src/storage/log/log-segments.js',
         'health.failUnlessExhausted(error, newSegment.path);',
-        'health.fail(asStorageError(error, newSegment.path));',
+        'health.fail(error);',
       ),
     ],
   },

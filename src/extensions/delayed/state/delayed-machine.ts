@@ -60,7 +60,7 @@ export type DelayedReply =
 
 type Decision = ServiceDecision<DelayedCommand, DelayedEvent, DelayedReply>
 
-/** The delay before a record is tried again if its owner has just lost a permission. */
+/** The delay before retrying a due record, if the user who configured the delay topic lost a permission. */
 const DENIED_RETRY_MS = 1_000
 
 /**
