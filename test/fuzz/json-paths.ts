@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { type JsonPath, parseJsonPath, valueAt } from '../../src/extensions/webhooks/filter/json-path.ts'
-import { extractRawJson } from '../../src/extensions/webhooks/filter/raw-json.ts'
+import { type JsonPath, parseJsonPath, valueAt } from '../../src/base/json-path.ts'
+import { extractRawJson } from '../../src/base/raw-json.ts'
 import { MEMBER_NAMES, randomJson } from './json-values.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'

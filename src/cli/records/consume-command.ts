@@ -5,6 +5,7 @@ import { GroupConsumer } from '../../sdk/kafka/group-consumer.ts'
 import { recordToJson } from '../../sdk/kafka/json-record.ts'
 import type { IsolationLevel } from '../../sdk/kafka/offset-lookup.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
+import type { RecordConditions } from '../../sdk/kafka/record-filter.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey, type StartPosition, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
@@ -21,7 +22,7 @@ import { formatOptionParser } from './format-string.ts'
 import { compileOutputFormat } from './output-format.ts'
 
 /** The options of `consume`. */
-interface ConsumeOptions {
+interface ConsumeOptions extends RecordConditions {
   readonly from: string
   readonly group?: string
   readonly count?: number
@@ -32,9 +33,6 @@ interface ConsumeOptions {
   readonly format: string
   readonly base64?: boolean
   readonly readUncommitted?: boolean
-  readonly key?: string
-  readonly value?: string
-  readonly header?: readonly (readonly [string, string])[]
 }
 
 const POLL_TIMEOUT_MS = 500
@@ -327,6 +325,12 @@ export function addConsumeCommand(program: CliCommand): void {
       'print only records whose header contains this text or matches /regex/; repeatable',
       collectPairs,
     )
+    .option(
+      '--text <text>',
+      'print only records whose key, value or headers contain this text or match /regex/',
+    )
+    .option('--path <path>', 'print only records whose JSON value has this field, such as $.user.id')
+    .option('--equals <value>', 'with --path, print only records in which the field has this value')
     .option(
       '-e, --exit-at-end',
       'exit at the current end of each partition instead of waiting for new records',

@@ -1,8 +1,8 @@
+import { invalidJsonPathMessage, type JsonPath, parseJsonPath, valueAt } from '../../../base/json-path.ts'
+import { extractRawJson } from '../../../base/raw-json.ts'
 import type { FieldsOf, JsonOf } from '../../api/json-schemas.ts'
 import { FILTER_CONDITION_SCHEMA, type RECORD_FILTER_FIELDS } from './filter-schemas.ts'
-import { type JsonPath, parseJsonPath, valueAt } from './json-path.ts'
 import type { ParsedRecord } from './parsed-record.ts'
-import { extractRawJson } from './raw-json.ts'
 
 /**
  * Selects the records that a webhook receives and the fields that are sent. Default: all records, unchanged.
@@ -159,11 +159,6 @@ function compileCondition(condition: FilterCondition): RecordPredicate | string 
   const parts = parseJsonPath(path!)
   if (parts === null) return invalidJsonPathMessage(path!)
   return ({ json }) => json !== undefined && matchesAll(predicates, valueAt(json, parts))
-}
-
-/** Returns the error message for a string that is not a JSON path to a single value. */
-function invalidJsonPathMessage(path: string): string {
-  return `invalid JSON path '${path}': select a single value by field names and array indexes, as in $.data.items[0]['first name']`
 }
 
 function matchesAll(predicates: readonly ValuePredicate[], value: unknown): boolean {

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
-import { eventTypeOf, parseRecordJson } from '../filter/parsed-record.ts'
+import { parseRecordJson } from '../../../base/raw-json.ts'
+import { eventTypeOf } from '../filter/parsed-record.ts'
 import {
   declaredContentType,
   guessContentType,

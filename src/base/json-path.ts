@@ -83,3 +83,8 @@ function resolveSegment(value: unknown, segment: string | number): string | numb
   const index = segment < 0 ? value.length + segment : segment
   return index >= 0 && index < value.length ? index : null
 }
+
+/** Returns the error message for a string that is not a JSON path to a single value. */
+export function invalidJsonPathMessage(path: string): string {
+  return `invalid JSON path '${path}': select a single value by field names and array indexes, as in $.data.items[0]['first name']`
+}

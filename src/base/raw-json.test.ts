@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../../test/support/data/property.ts'
-import { misparsesEscapedKeys } from '../../../base/json-text.ts'
+import fc from '../../test/support/data/property.ts'
 import { type JsonPath, valueAt } from './json-path.ts'
+import { misparsesEscapedKeys } from './json-text.ts'
 import { extractRawJson, isNestedWithin } from './raw-json.ts'
 
 // JSON.parse is the oracle here. On Node.js releases where a backslash key corrupts it, that key is left out.
