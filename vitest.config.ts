@@ -9,10 +9,10 @@ import { COMPILED_SOURCES } from './test/support/runtime/compiled-sources.ts'
  * import another test file to run it with different defaults.
  */
 const ISOLATED = [
-  'src/base/handle-set.test.ts',
+  'src/base/high-churn-set.test.ts',
   'src/base/system-timers.test.ts',
-  'src/broker/net/data-events.test.ts',
-  'src/broker/net/encrypted.test.ts',
+  'src/broker/net/connection-data-events.test.ts',
+  'src/broker/net/connection-over-tls.test.ts',
   'src/broker/net/kafka-listener.test.ts',
   'src/broker/net/file-region-sender.test.ts',
   'src/gateway/http/profile-routes.test.ts',

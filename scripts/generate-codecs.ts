@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { FAMILIES } from '../src/protocol/messages/families.ts'
+import { FAMILIES } from '../src/protocol/messages/all-schemas.ts'
 import type { Message } from '../src/protocol/schema.ts'
 import { readerSource } from './codecs/reader-source.ts'
 import {

@@ -1,7 +1,7 @@
 import { fdatasyncSync, writeSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { uniqueName } from '../../test/support/data/names.ts'
+import { uniqueName } from '../../test/support/data/unique-names.ts'
 
 /** The file is sized in advance, like a preallocated log segment. */
 const FILE_BYTES = 64 * 1024 * 1024

@@ -5,7 +5,7 @@ import {
   RANGE_ASSIGNOR,
 } from '../../src/sdk/kafka/consumer-protocol.ts'
 import { percentile } from '../../test/support/checkers/statistics.ts'
-import { uniqueName } from '../../test/support/data/names.ts'
+import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
 import { openAll } from './open-connections.ts'
 import { parseResponse, prepareRequest, type Request, type WireConnection } from './wire-connection.ts'

@@ -1,9 +1,9 @@
 import { createInterface } from 'node:readline'
+import { pullLoad } from './baseline-fetch-load.ts'
 import { fetchLoad } from './fetch-load.ts'
 import { heartbeatLoad, rebalanceLoad } from './group-load.ts'
 import { idleLoad } from './idle-load.ts'
 import { produceLoad } from './produce-load.ts'
-import { pullLoad } from './pull-load.ts'
 import type { LoadControl, WireTask } from './wire-tasks.ts'
 
 const lines = createInterface({ input: process.stdin })

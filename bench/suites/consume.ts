@@ -1,9 +1,9 @@
-import { uniqueName } from '../../test/support/data/names.ts'
+import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
 import { runWireLoad, WireLoad } from '../load/wire-load.ts'
-import type { RunningPeer } from '../peers/running-peer.ts'
-import { settleDisk } from '../peers/running-peer.ts'
 import type { Row, Section, Target } from '../report/result.ts'
+import type { RunningPeer } from '../systems/running-broker.ts'
+import { settleDisk } from '../systems/running-broker.ts'
 import { Samples } from './samples.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 

@@ -1,17 +1,17 @@
 import { join } from 'node:path'
-import { uniqueName } from '../../test/support/data/names.ts'
+import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { run, runJson } from '../../test/support/runtime/child.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
-import type { CountsOutcome, CountsTask } from '../load/counts-main.ts'
+import type { CountsOutcome, CountsTask } from '../load/counter-increments-main.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import type { ProduceTask } from '../load/wire-tasks.ts'
-import { prepareNats, startNats } from '../peers/nats.ts'
-import type { Peer } from '../peers/peer.ts'
-import { startRedis } from '../peers/rate-limiter-flexible.ts'
-import { RunningPeer } from '../peers/running-peer.ts'
 import type { Row, Section } from '../report/result.ts'
+import type { Peer } from '../systems/broker-under-test.ts'
+import { prepareNats, startNats } from '../systems/nats.ts'
+import { startRedis } from '../systems/rate-limiter-flexible.ts'
+import { RunningPeer } from '../systems/running-broker.ts'
 import { Samples } from './samples.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 import { uniquesSection } from './uniques.ts'
@@ -148,7 +148,7 @@ async function measureIncrements(plan: Plan, servers: Servers, samples: Samples)
   const { http, resp, redis, nats } = servers
   const seconds = SECONDS * plan.scale
   const measure = async (subject: string, what: string, task: CountsTask): Promise<void> => {
-    const args = [builtFile('bench/load/counts-main.js'), JSON.stringify(task)]
+    const args = [builtFile('bench/load/counter-increments-main.js'), JSON.stringify(task)]
     const [outcome] = await runJson<CountsOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS })
     samples.add(subject, what, outcome!.countsPerSecond)
     samples.add(subject, `${what}, p99`, outcome!.p99Ms)

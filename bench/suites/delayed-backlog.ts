@@ -3,10 +3,10 @@ import { run, runJson } from '../../test/support/runtime/child.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
-import type { DueTask } from '../load/due-main.ts'
-import type { PendingMemoryOutcome, PendingMemoryTask } from '../load/pending-memory-main.ts'
-import { RunningPeer } from '../peers/running-peer.ts'
+import type { DueTask } from '../load/delayed-delivery-main.ts'
+import type { PendingMemoryOutcome, PendingMemoryTask } from '../load/delayed-record-memory-main.ts'
 import type { Section } from '../report/result.ts'
+import { RunningPeer } from '../systems/running-broker.ts'
 import type { Plan } from './suite.ts'
 
 const RECORDS = 1_000_000
@@ -58,7 +58,7 @@ export async function pendingSection(plan: Plan): Promise<Section> {
 }
 
 async function write(task: DueTask): Promise<void> {
-  const args = [builtFile('bench/load/due-main.js'), JSON.stringify(task)]
+  const args = [builtFile('bench/load/delayed-delivery-main.js'), JSON.stringify(task)]
   await run(process.execPath, args, { timeoutMs: TIMEOUT_MS })
 }
 
@@ -67,7 +67,7 @@ async function write(task: DueTask): Promise<void> {
  */
 async function usedBytes({ directory }: RunningPeer, count: number): Promise<number> {
   const task: PendingMemoryTask = { dataDirectory: join(directory, 'data'), delayTopic: DELAY_TOPIC, count }
-  const args = ['--expose-gc', builtFile('bench/load/pending-memory-main.js'), JSON.stringify(task)]
+  const args = ['--expose-gc', builtFile('bench/load/delayed-record-memory-main.js'), JSON.stringify(task)]
   const [outcome] = await runJson<PendingMemoryOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS })
   return outcome!.usedBytes
 }

@@ -1,16 +1,16 @@
 import { join } from 'node:path'
-import { uniqueName } from '../../test/support/data/names.ts'
+import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { runJson } from '../../test/support/runtime/child.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { ArrivalsOutcome } from '../load/arrival-tracker.ts'
-import type { DelayBackend, DueTask } from '../load/due-main.ts'
-import { prepareBullmq, preparePgBoss } from '../peers/job-queues.ts'
-import { prepareNats, startNats } from '../peers/nats.ts'
-import type { Peer } from '../peers/peer.ts'
-import { startPostgres } from '../peers/postgres.ts'
-import { startRedis } from '../peers/rate-limiter-flexible.ts'
-import { RunningPeer } from '../peers/running-peer.ts'
+import type { DelayBackend, DueTask } from '../load/delayed-delivery-main.ts'
 import type { Row, Section } from '../report/result.ts'
+import type { Peer } from '../systems/broker-under-test.ts'
+import { prepareBullmq, preparePgBoss } from '../systems/job-queues.ts'
+import { prepareNats, startNats } from '../systems/nats.ts'
+import { startPostgres } from '../systems/postgres.ts'
+import { startRedis } from '../systems/rate-limiter-flexible.ts'
+import { RunningPeer } from '../systems/running-broker.ts'
 import { pendingSection } from './delayed-backlog.ts'
 import { Samples } from './samples.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
@@ -154,7 +154,7 @@ async function measure(
 ): Promise<void> {
   const count = Math.ceil(fullCount * scale)
   const task: DueTask = { ...backend, count, leadMs: LEAD_MS + count * writeMs, spreadMs: spreadMs * scale }
-  const args = [builtFile('bench/load/due-main.js'), JSON.stringify(task)]
+  const args = [builtFile('bench/load/delayed-delivery-main.js'), JSON.stringify(task)]
   const [outcome] = await runJson<ArrivalsOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS })
   const { early, slowestMs, p50Ms, p99Ms, seconds } = outcome!
   samples.add(subject, `${what}, p50`, p50Ms)

@@ -1,6 +1,6 @@
 import { runWireLoad } from '../load/wire-load.ts'
-import { RunningPeer } from '../peers/running-peer.ts'
 import type { Row, Section, Target } from '../report/result.ts'
+import { RunningPeer } from '../systems/running-broker.ts'
 import { Samples } from './samples.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 

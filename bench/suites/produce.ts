@@ -1,7 +1,7 @@
 import { median } from '../../test/support/checkers/statistics.ts'
-import { uniqueName } from '../../test/support/data/names.ts'
-import type { RunningPeer } from '../peers/running-peer.ts'
+import { uniqueName } from '../../test/support/data/unique-names.ts'
 import type { Row, Section, Target } from '../report/result.ts'
+import type { RunningPeer } from '../systems/running-broker.ts'
 import { Samples } from './samples.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 

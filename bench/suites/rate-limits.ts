@@ -1,12 +1,12 @@
 import { join } from 'node:path'
-import { uniqueName } from '../../test/support/data/names.ts'
+import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { runJson } from '../../test/support/runtime/child.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
-import type { ChecksOutcome, ChecksTask } from '../load/checks-main.ts'
-import { prepareRateLimiterFlexible, startRedis } from '../peers/rate-limiter-flexible.ts'
-import { RunningPeer } from '../peers/running-peer.ts'
+import type { ChecksOutcome, ChecksTask } from '../load/rate-limit-checks-main.ts'
 import type { Row, Section } from '../report/result.ts'
+import { prepareRateLimiterFlexible, startRedis } from '../systems/rate-limiter-flexible.ts'
+import { RunningPeer } from '../systems/running-broker.ts'
 import { Samples } from './samples.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
@@ -38,7 +38,7 @@ async function runRateLimits(plan: Plan): Promise<SuiteOutput> {
   })
   const redis = missing === null ? await startRedis(join(plan.directory, uniqueName('redis'))) : null
   const measure = async (subject: string, what: string, task: ChecksTask): Promise<void> => {
-    const args = ['--expose-gc', builtFile('bench/load/checks-main.js'), JSON.stringify(task)]
+    const args = ['--expose-gc', builtFile('bench/load/rate-limit-checks-main.js'), JSON.stringify(task)]
     const [outcome] = await runJson<ChecksOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS })
     samples.add(subject, what, outcome!.checksPerSecond)
     samples.add(subject, `${what}, p99`, outcome!.p99Ms)

@@ -1,6 +1,6 @@
 import { runJson } from '../../test/support/runtime/child.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
-import type { ServiceOutcome, ServiceTask } from '../load/service-main.ts'
+import type { ServiceOutcome, ServiceTask } from '../load/service-framework-main.ts'
 import { Samples } from './samples.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
@@ -26,7 +26,7 @@ async function runServices(plan: Plan): Promise<SuiteOutput> {
   }
   for (let run = 0; run < runs; run++) {
     plan.log(`services: run ${run + 1} of ${runs}`)
-    const args = [builtFile('bench/load/service-main.js'), JSON.stringify(task)]
+    const args = [builtFile('bench/load/service-framework-main.js'), JSON.stringify(task)]
     const [outcome] = await runJson<ServiceOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS })
     const { commandsPerSecond, cpuPerCommand, p99Ms, replaySeconds } = outcome!
     samples.add('one', 'commands', commandsPerSecond)

@@ -3,7 +3,7 @@ import { ZERO_UUID } from '../../src/base/uuid.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
 import { parseResponse, prepareRequest, type Request, WireConnection } from '../load/wire-connection.ts'
-import { type RunningPeer, settleDisk } from '../peers/running-peer.ts'
+import { type RunningPeer, settleDisk } from '../systems/running-broker.ts'
 
 const VERSION = 9
 const RETRY_MS = 2

@@ -1,7 +1,7 @@
 import type { LoadGenerator } from '../load/load-generator.ts'
-import type { Contender } from '../peers/peer.ts'
-import { RunningPeer } from '../peers/running-peer.ts'
 import type { Curve, Section } from '../report/result.ts'
+import type { Contender } from '../systems/broker-under-test.ts'
+import { RunningPeer } from '../systems/running-broker.ts'
 
 /** The brokers and settings for a benchmark session. */
 export interface Plan {

@@ -209,7 +209,7 @@ export const LAYERS: readonly Layer[] = [
     ],
   },
   { folder: 'bin/', mayImport: ['src/'] },
-  { folder: 'test/', mayImport: ['src/', 'bin/', 'scripts/', 'bench/peers/'] },
+  { folder: 'test/', mayImport: ['src/', 'bin/', 'scripts/', 'bench/systems/'] },
   { folder: 'bench/', mayImport: ['src/', 'test/support/'] },
   { folder: 'scripts/', mayImport: ['src/', 'bin/', 'test/support/'] },
 ]
@@ -251,7 +251,10 @@ export const EDGES: readonly Edge[] = [
     calls: ['next-tick'],
   },
   { files: ['src/base/local-address.ts'], modules: ['node:dgram'] },
-  { files: ['src/base/channel-binding.ts', 'src/base/encryption.ts'], modules: ['node:net', 'node:tls'] },
+  {
+    files: ['src/base/channel-binding.ts', 'src/base/tls-termination-types.ts'],
+    modules: ['node:net', 'node:tls'],
+  },
   {
     files: ['src/security/model/keyring.ts', 'src/broker/peers/handshake-proof.ts'],
     modules: ['node:crypto'],

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { DirectorySource } from '../../test/support/fakes/directory-source.ts'
+import { DirectorySource } from '../../test/support/fakes/directory-backup-source.ts'
 import { fill, flush, openCompacted, persistProgress } from '../../test/support/fixtures/compacted-log.ts'
 import { compact } from '../../test/support/fixtures/compaction.ts'
 import { MemoryBackups } from '../../test/support/fixtures/memory-backups.ts'

@@ -1,6 +1,7 @@
 import type { Environment } from '../base/environment.ts'
 import { sleep } from '../base/timing.ts'
 import { isReservedTopic } from '../broker/metadata/internal-topics.ts'
+import { StoredPartitions } from './backed-up-offset-ranges.ts'
 import {
   type ClusterSnapshot,
   type ClusterSource,
@@ -18,7 +19,6 @@ import { comparePartitionRefs, type PackRef, PackWriter } from './repository/pac
 import { PackRewriter, partitionRefKey } from './repository/pack-maintenance.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { StoreError, type StoreLock } from './store/object-store.ts'
-import { StoredPartitions } from './stored-partitions.ts'
 
 /** A new pack file is started when the current pack would exceed this size. */
 const PACK_BYTES_MAX = 256 * 1024 * 1024

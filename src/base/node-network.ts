@@ -7,8 +7,8 @@ import {
   type Socket,
 } from 'node:net'
 import { type DirectReader, enableDirectRead, onreadOption } from './direct-read.ts'
-import type { MutualEncryption } from './encryption.ts'
 import type { ConnectionReader, Network, NetworkConnection, NetworkListener } from './network.ts'
+import type { MutualEncryption } from './tls-termination-types.ts'
 
 /**
  * `allowHalfOpen` stops Node.js from ending a connection automatically. TCP keep-alive detects dead idle

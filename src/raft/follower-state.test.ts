@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { FollowerState } from './follower-state.ts'
 import type { AppendEntries } from './messages.ts'
-import { Marks } from './model/marks.ts'
+import { Marks } from './model/term-marks.ts'
 import type { ReplicatedLog } from './replicated-log.ts'
 
 it('a follower that restarted on a full disk requests only the entries it rejected, not the whole log', () => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { matchEntries } from './log-matching.ts'
 import type { AppendEntries } from './messages.ts'
-import { type Mark, Marks } from './model/marks.ts'
+import { type Mark, Marks } from './model/term-marks.ts'
 import type { ReplicatedLog } from './replicated-log.ts'
 
 function mark(term: number, startOffset: number): Mark {

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts'
 import type { AppendEntries, MarkEntry, RaftEntry } from './messages.ts'
 import { comparePositions, type LogPosition } from './model/log-position.ts'
-import type { Mark } from './model/marks.ts'
+import type { Mark } from './model/term-marks.ts'
 import { containsPosition, type LogChange, type ReplicatedLog } from './replicated-log.ts'
 
 /** The result of comparing a leader's entries with a follower's log. */

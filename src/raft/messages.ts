@@ -1,6 +1,6 @@
 import type { LogPosition } from './model/log-position.ts'
-import type { Mark } from './model/marks.ts'
 import type { ReplicaId } from './model/replica-id.ts'
+import type { Mark } from './model/term-marks.ts'
 
 /**
  * A term mark in an AppendEntries message: a log entry without records that starts a term or changes the

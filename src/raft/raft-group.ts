@@ -12,8 +12,8 @@ import type {
   VoteRequest,
 } from './messages.ts'
 import { comparePositions, type LogPosition } from './model/log-position.ts'
-import type { Mark } from './model/marks.ts'
 import type { ReplicaId } from './model/replica-id.ts'
+import type { Mark } from './model/term-marks.ts'
 import { allVoters, electionVotersOf, type Voters } from './quorum.ts'
 import {
   containsPosition,

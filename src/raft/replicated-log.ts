@@ -1,7 +1,7 @@
 import type { RaftEntry } from './messages.ts'
 import { comparePositions, type LogPosition } from './model/log-position.ts'
-import type { Mark, Marks } from './model/marks.ts'
 import type { ReplicaId } from './model/replica-id.ts'
+import type { Mark, Marks } from './model/term-marks.ts'
 
 /**
  * The read-only view of a replica's log that `RaftGroup` uses. It includes writes that are not durable yet.

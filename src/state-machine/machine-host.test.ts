@@ -1,6 +1,12 @@
 import { expect, test, vi } from 'vitest'
 import { MemoryMachineLog } from '../../test/support/fakes/memory-machine-log.ts'
-import { type Command, type Event, type Reply, Tally, tallyCodec } from '../../test/support/fakes/tally.ts'
+import {
+  type Command,
+  type Event,
+  type Reply,
+  Tally,
+  tallyCodec,
+} from '../../test/support/fakes/sum-state-machine.ts'
 import { nextTurn } from '../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { silentLogger } from '../base/logger.ts'

@@ -13,7 +13,10 @@ import type {
 import type { CounterCommand, CounterReply } from '../../src/extensions/counters/state/counter-command.ts'
 import { type CounterEvent, counterCodec } from '../../src/extensions/counters/state/counter-event.ts'
 import { CounterMachine } from '../../src/extensions/counters/state/counter-machine.ts'
-import { IncrementDigest, recordSketchUpdates } from '../../src/extensions/counters/state/increment-digest.ts'
+import {
+  IncrementDigest,
+  recordSketchUpdates,
+} from '../../src/extensions/counters/state/increment-aggregation.ts'
 import type { NamespaceSettings } from '../../src/extensions/counters/state/settings/namespace-settings.ts'
 import { SKETCH_KINDS } from '../../src/extensions/counters/state/sketches/sketch-kind.ts'
 import type { SketchUpdate } from '../../src/extensions/counters/state/sketches/sketch-store.ts'

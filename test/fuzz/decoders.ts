@@ -1,6 +1,6 @@
 import { API_NAMES, API_TABLE } from '../../src/protocol/api.ts'
 import { FrameSplitter } from '../../src/protocol/frame-splitter.ts'
-import { FAMILIES } from '../../src/protocol/messages/families.ts'
+import { FAMILIES } from '../../src/protocol/messages/all-schemas.ts'
 import { MalformedError, Reader } from '../../src/protocol/reader.ts'
 import type { Message } from '../../src/protocol/schema.ts'
 import { UnwritableError, Writer } from '../../src/protocol/writer.ts'

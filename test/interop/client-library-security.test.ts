@@ -8,7 +8,7 @@ import {
   JVM_FAST_START_FLAGS,
 } from '../support/clients/client-generator.ts'
 import { clientProgram, findJava, findPythonWith } from '../support/clients/external-clients.ts'
-import { uniqueName } from '../support/data/names.ts'
+import { uniqueName } from '../support/data/unique-names.ts'
 import { runJson } from '../support/runtime/child.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 

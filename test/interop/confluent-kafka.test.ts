@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
 import { createTopic } from '../support/clients/topics.ts'
-import { uniqueName } from '../support/data/names.ts'
+import { uniqueName } from '../support/data/unique-names.ts'
 import { Child, runJson } from '../support/runtime/child.ts'
 
 const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { delayedService } from '../../src/extensions/delayed/service.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { clientProgram, findKcat, findPythonWith } from '../support/clients/external-clients.ts'
-import { uniqueName } from '../support/data/names.ts'
+import { uniqueName } from '../support/data/unique-names.ts'
 import { run } from '../support/runtime/child.ts'
 
 const kcat = findKcat()

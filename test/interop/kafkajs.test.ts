@@ -13,7 +13,7 @@ import {
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
 import { createTopic } from '../support/clients/topics.ts'
-import { patternBytes, uniqueName } from '../support/data/names.ts'
+import { patternBytes, uniqueName } from '../support/data/unique-names.ts'
 
 let broker: BrokerProcess
 let kafka: Kafka

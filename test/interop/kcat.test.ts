@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
-import { patternBytes, uniqueName } from '../support/data/names.ts'
+import { patternBytes, uniqueName } from '../support/data/unique-names.ts'
 import { Child, run, runJson } from '../support/runtime/child.ts'
 import { until } from '../support/runtime/wait.ts'
 

@@ -3,7 +3,7 @@ import { type BrokerProcess, startBroker } from '../support/brokers/broker-proce
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
 import { runCli } from '../support/clients/run-cli.ts'
 import { createTopic } from '../support/clients/topics.ts'
-import { uniqueName } from '../support/data/names.ts'
+import { uniqueName } from '../support/data/unique-names.ts'
 import { runJson } from '../support/runtime/child.ts'
 
 const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')

@@ -10,7 +10,7 @@ import {
   type User,
 } from '../support/brokers/multi-auth-broker.ts'
 import { findCurl, findKcat, findRedisCli } from '../support/clients/external-clients.ts'
-import { uniqueName } from '../support/data/names.ts'
+import { uniqueName } from '../support/data/unique-names.ts'
 import { run, runJson, runUnchecked } from '../support/runtime/child.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 

@@ -8,7 +8,7 @@ import {
   produce,
 } from '../../../test/support/clients/data-requests.ts'
 import { TransactionalClient } from '../../../test/support/clients/transactional-client.ts'
-import { DirectorySource } from '../../../test/support/fakes/directory-source.ts'
+import { DirectorySource } from '../../../test/support/fakes/directory-backup-source.ts'
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
 import { openDirectory } from '../../../test/support/fixtures/storage.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'

@@ -1,4 +1,4 @@
-import type { CertificateWithKey } from '../../base/encryption.ts'
+import type { CertificateWithKey } from '../../base/tls-termination-types.ts'
 import { ConnectionError, throwOnError } from '../../sdk/kafka/client-error.ts'
 import type { TlsOptions } from '../../sdk/kafka/client-security.ts'
 import type { Connection } from '../../sdk/kafka/connection.ts'

@@ -1,6 +1,6 @@
 import { PeriodicTask } from '../../base/timing.ts'
-import type { Mark } from '../../raft/model/marks.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import type { Mark } from '../../raft/model/term-marks.ts'
 import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ClusterContext } from './cluster-context.ts'

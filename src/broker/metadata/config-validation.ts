@@ -13,7 +13,12 @@ import {
   resolveTopicOption,
   type StaticSettings,
 } from '../options/resolved-option.ts'
-import { enabledSourceOptions, isOwnerConfig, ownerChanges, sourceValueOf } from '../options/source-config.ts'
+import {
+  enabledSourceOptions,
+  isOwnerConfig,
+  ownerChanges,
+  sourceValueOf,
+} from '../options/service-topic-configs.ts'
 import { validateTopicDefaults } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
 import { type ConfigAlteration, type ItemOutcome, reject } from './metadata-command.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
-import type { ItemHandle } from '../../base/handle-set.ts'
+import type { ItemHandle } from '../../base/high-churn-set.ts'
 import { HandshakeTimeouts, type PendingHandshake } from './handshake-timeouts.ts'
 
 interface FakeConnection {

@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { HandleSet, type ItemHandle } from '../../base/handle-set.ts'
+import { HandleSet, type ItemHandle } from '../../base/high-churn-set.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 
 const CHECK_INTERVAL_MS = 1000

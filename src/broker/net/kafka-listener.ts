@@ -2,14 +2,18 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import { type CertificateWithKey, certificatePrincipal, type Encryption } from '../../base/encryption.ts'
 import type { Environment } from '../../base/environment.ts'
-import { HandleSet } from '../../base/handle-set.ts'
+import { HandleSet } from '../../base/high-churn-set.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { PeriodicTask } from '../../base/timing.ts'
+import {
+  type CertificateWithKey,
+  certificatePrincipal,
+  type Encryption,
+} from '../../base/tls-termination-types.ts'
 import { FRAME_BYTES_MAX } from '../../protocol/frame-splitter.ts'
 import type { AcceptRateLimiter } from './accept-rate-limiter.ts'
 import { Connection, type KafkaConnectionContext } from './connection.ts'

@@ -7,7 +7,7 @@ import {
   startNetFixture,
 } from '../../../test/support/fixtures/net-fixture.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
-import type { ItemHandle } from '../../base/handle-set.ts'
+import type { ItemHandle } from '../../base/high-churn-set.ts'
 import { type EvictableConnection, UnreadResponseLimiter } from './unread-response-limiter.ts'
 
 let fixture: NetFixture

@@ -1,4 +1,4 @@
-import { HandleSet, type ItemHandle } from '../../base/handle-set.ts'
+import { HandleSet, type ItemHandle } from '../../base/high-churn-set.ts'
 
 /** A connection that `UnreadResponseLimiter` can close to free the memory of its unread responses. */
 export interface EvictableConnection {

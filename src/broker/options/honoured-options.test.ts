@@ -6,7 +6,7 @@ import { type OptionTable, optionSupport } from '../../base/options.ts'
 import { brokerOptions } from './broker-option-table.ts'
 import { BrokerOptions } from './broker-options.ts'
 import { brokerSynonymNames, isTopicOption } from './resolved-option.ts'
-import { SOURCE_CONFIG_NAMES } from './source-config.ts'
+import { SOURCE_CONFIG_NAMES } from './service-topic-configs.ts'
 import { topicConfigOf } from './topic-config.ts'
 import { topicOptions } from './topic-options.ts'
 

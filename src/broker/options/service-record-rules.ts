@@ -1,4 +1,4 @@
-import type { SourceOption } from '../../extensions/api/source-option.ts'
+import type { SourceOption } from '../../extensions/api/service-topic-option.ts'
 import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
 import type { ServiceRecordRules } from '../../protocol/records-validation.ts'
 

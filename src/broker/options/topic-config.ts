@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { type OptionDefinition, type OptionValues, parseOption } from '../../base/options.ts'
-import type { SourceConfig } from '../../extensions/api/source-option.ts'
+import type { SourceConfig } from '../../extensions/api/service-topic-option.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
 import type { ServiceRecordRules } from '../../protocol/records-validation.ts'
 import {
@@ -11,7 +11,7 @@ import {
   type TopicOptionName,
 } from './resolved-option.ts'
 import { recordRulesFor } from './service-record-rules.ts'
-import { enabledSourceOptions, hasBeenSource, sourceValuesOf } from './source-config.ts'
+import { enabledSourceOptions, hasBeenSource, sourceValuesOf } from './service-topic-configs.ts'
 import { type TopicOption, type TopicOptionFields, topicOptions } from './topic-options.ts'
 
 /**

@@ -1,4 +1,4 @@
-import type { RecordFormat } from '../../extensions/api/source-option.ts'
+import type { RecordFormat } from '../../extensions/api/service-topic-option.ts'
 import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
 import {
   DECOMPRESSION_LIMITS,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { ReplicaGroup, type TestReplica } from '../../../test/support/fixtures/replica-group.ts'
 import { readAll } from '../../../test/support/fixtures/storage.ts'
-import type { Mark } from '../../raft/model/marks.ts'
+import type { Mark } from '../../raft/model/term-marks.ts'
 import { decodeJournalFrame, encodeJournalFrame } from '../../storage/journal/journal-record.ts'
 
 const VOTERS = ['1', '2', '3']

@@ -16,7 +16,7 @@ import type { ReplicaNetwork } from './consensus.ts'
 import { DamageReports } from './damage-reports.ts'
 import { logConfigOf } from './log-config-of.ts'
 import { Partition } from './partition.ts'
-import { createProducerHooks } from './producer-hooks.ts'
+import { createProducerHooks } from './producer-state-log-hooks.ts'
 import type { Replica } from './replica.ts'
 import type { ServiceHooks } from './service-hooks.ts'
 

@@ -32,10 +32,14 @@ import {
 import { FencingTokenValidator } from './fencing-token-validator.ts'
 import { logConfigOf } from './log-config-of.ts'
 import { PartitionTraffic } from './partition-traffic.ts'
-import { RecentRejections } from './recent-rejections.ts'
+import { RecentRejections } from './recent-produce-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
 import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
-import { isAdmitted, type TransactionAdmission, TransactionAdmissions } from './transaction-admissions.ts'
+import {
+  isAdmitted,
+  type TransactionAdmission,
+  TransactionAdmissions,
+} from './transaction-verification-guards.ts'
 
 /** The result of reading one partition for a fetch. */
 export interface PartitionRead {

@@ -12,7 +12,7 @@ import { type ReplicaBatchSource, SegmentRepair } from '../../storage/recovery/s
 import { LeaderlessRepair } from './leaderless-repair.ts'
 import type { Partition } from './partition.ts'
 import type { PartitionRegistry, PartitionTaskContext } from './partition-registry.ts'
-import { createProducerHooks } from './producer-hooks.ts'
+import { createProducerHooks } from './producer-state-log-hooks.ts'
 
 /** The delay before a failed repair is retried. It doubles after each attempt, up to the maximum. */
 const RETRY_MS_MIN = 250

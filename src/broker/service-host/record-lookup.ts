@@ -8,9 +8,9 @@ import type { FoundRecords, RecordLookups } from '../../state-machine/service/so
 import { isInternalTopic, serviceTopicSpec } from '../metadata/internal-topics.ts'
 import { BROKER_DEFAULT } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { sourceConfigOf } from '../options/source-config.ts'
+import { sourceConfigOf } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { SourcePartition } from '../partition/source-partition.ts'
+import type { SourcePartition } from '../partition/service-input-partition.ts'
 import { either, integerInRange, listOf, objectOf } from '../peers/schemas.ts'
 import {
   type LeaderRouting,

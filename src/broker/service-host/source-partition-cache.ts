@@ -1,6 +1,6 @@
 import type { Timer } from '../../base/environment.ts'
 import type { Partition } from '../partition/partition.ts'
-import { SourcePartition } from '../partition/source-partition.ts'
+import { SourcePartition } from '../partition/service-input-partition.ts'
 import type { SourceDependencies } from './partition-leader-query.ts'
 
 /** How long a partition reader is cached after use. It may hold a large decompressed batch. */

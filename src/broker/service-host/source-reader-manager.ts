@@ -6,7 +6,7 @@ import type { DefinitionStatus, ServiceAccess } from '../../state-machine/servic
 import { type SourceDispatchMode, SourceReader } from '../../state-machine/service/source-reader.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
-import { SourcePartition } from '../partition/source-partition.ts'
+import { SourcePartition } from '../partition/service-input-partition.ts'
 import type { SourceDependencies } from './partition-leader-query.ts'
 import { SourceReadLimits } from './source-read-limits.ts'
 

@@ -1,6 +1,6 @@
 import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
-import type { Encryption } from '../../base/encryption.ts'
+import type { Encryption } from '../../base/tls-termination-types.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
 import type { BrokerSettings } from '../broker-settings.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'

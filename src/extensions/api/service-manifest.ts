@@ -1,5 +1,5 @@
 import type { ResourceType } from '../../security/model/access-control.ts'
-import type { SourceOption } from './source-option.ts'
+import type { SourceOption } from './service-topic-option.ts'
 
 /**
  * The declared needs of a built-in service. Every broker loads all manifests at startup, so a manifest

@@ -9,7 +9,7 @@ import { counterCommands } from './resp/counter-commands.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from './state/counter-command.ts'
 import { type CounterEvent, counterCodec } from './state/counter-event.ts'
 import { CounterMachine } from './state/counter-machine.ts'
-import { IncrementDigest } from './state/increment-digest.ts'
+import { IncrementDigest } from './state/increment-aggregation.ts'
 import { SettingsReconciler } from './worker/settings-reconciler.ts'
 
 /** The built-in counter service. Counters are sharded across its state machines by namespace and name. */

@@ -1,7 +1,7 @@
 import { string } from '../../base/options.ts'
 import { autoCreatedTopicPermissions } from '../../security/model/owner.ts'
 import { fencedTargetError } from '../../security/model/service-permissions.ts'
-import type { RecordFormat, SourceOption, TopicCatalog } from '../api/source-option.ts'
+import type { RecordFormat, SourceOption, TopicCatalog } from '../api/service-topic-option.ts'
 import { DELIVER_AFTER, DELIVER_AT } from '../formats/delay-headers.ts'
 import {
   DELAYED_RECORD_BYTES_MAX,

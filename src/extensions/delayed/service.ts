@@ -1,7 +1,6 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { delayedRoutes } from './http/routes.ts'
 import { DELAYED_COPIES_TOPIC, delayedManifest } from './manifest.ts'
-import { CopiesDigest } from './state/copied-record.ts'
 import { type DelayedEvent, delayedCodec } from './state/delayed-event.ts'
 import {
   type DelayedCommand,
@@ -10,6 +9,7 @@ import {
   type PendingRecordsQuery,
 } from './state/delayed-machine.ts'
 import { PendingRecordsDigest } from './state/pending-records-digest.ts'
+import { CopiesDigest } from './state/relocated-record.ts'
 
 /**
  * The delayed records service. It delivers each record of a delay topic to the topic in its `delayed.target`

@@ -10,7 +10,7 @@ import { ProblemError, recheckAccess } from '../api/http-problem.ts'
 import type { HttpRequest } from '../api/http-route.ts'
 import { lockManifest } from './manifest.ts'
 import type { AcquireRequest, LockCommand, LockQuery, LockReply, LockState } from './state/lock-command.ts'
-import { LockWithdrawalQueue } from './worker/withdrawal-queue.ts'
+import { LockWithdrawalQueue } from './worker/abandoned-request-queue.ts'
 
 /**
  * The number of partitions, each with one state machine, across which locks are sharded. Must never change,

@@ -1,5 +1,5 @@
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../formats/webhook-calls.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../formats/scheduled-webhook-records.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from './attempts-topic.ts'
 import { WEBHOOK_METRICS } from './metrics.ts'
 

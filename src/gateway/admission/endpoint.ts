@@ -1,9 +1,9 @@
 import { ByteAccount } from '../../base/byte-account.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import type { Encryption } from '../../base/encryption.ts'
 import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { Encryption } from '../../base/tls-termination-types.ts'
 import type { ListenerAuth } from '../../security/model/permissions.ts'
 import {
   AdmissionControl,

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { certificatePrincipal } from '../../base/encryption.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
+import { certificatePrincipal } from '../../base/tls-termination-types.ts'
 import type { HttpResponse } from '../../extensions/api/http-route.ts'
 import { ANONYMOUS, type Principal } from '../../security/model/access-control.ts'
 import { authenticateHeader } from '../../security/model/authorization-header.ts'

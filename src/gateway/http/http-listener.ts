@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
-import type { Encryption } from '../../base/encryption.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
+import type { Encryption } from '../../base/tls-termination-types.ts'
 import { ProblemError } from '../../extensions/api/http-problem.ts'
 import type { HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
 import { ANONYMOUS } from '../../security/model/access-control.ts'

@@ -10,10 +10,10 @@ import {
   status,
 } from '@grpc/grpc-js'
 import { AssertionError } from '../../base/assert.ts'
-import type { TlsClient } from '../../base/encryption.ts'
 import { errorFields } from '../../base/logger.ts'
 import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
+import type { TlsClient } from '../../base/tls-termination-types.ts'
 import type { GrpcMethod } from '../../extensions/api/grpc-method.ts'
 import { ANONYMOUS, type Caller, type Principal } from '../../security/model/access-control.ts'
 import { authenticateHeader } from '../../security/model/authorization-header.ts'

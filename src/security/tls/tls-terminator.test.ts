@@ -14,8 +14,8 @@ import {
 import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
-import type { TlsClient } from '../../base/encryption.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import type { TlsClient } from '../../base/tls-termination-types.ts'
 import type { TlsOptionValues } from './tls-options.ts'
 import { TlsTerminator } from './tls-terminator.ts'
 

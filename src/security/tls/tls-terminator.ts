@@ -9,12 +9,12 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls'
-import type { CertificateWithKey, MutualEncryption, TlsClient } from '../../base/encryption.ts'
 import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { PeriodicTask } from '../../base/timing.ts'
+import type { CertificateWithKey, MutualEncryption, TlsClient } from '../../base/tls-termination-types.ts'
 import { distinguishedNameOf, PrincipalMapper } from './principal-mapper.ts'
 import { TlsError, type TlsOptions } from './tls-options.ts'
 import { loadTlsStores, type TlsStores } from './tls-stores.ts'

@@ -6,8 +6,8 @@ import { silentLogger } from '../../base/logger.ts'
 import type { PartitionMemory } from './memory-budget.ts'
 import { PoisonPills } from './poison-pills.ts'
 import type { ServiceMachine } from './service-machine.ts'
+import { type WrapperEvent, wrapperCodec } from './service-runtime-event.ts'
 import { ServiceWrapper } from './service-wrapper.ts'
-import { type WrapperEvent, wrapperCodec } from './wrapper-event.ts'
 
 /** Writes each command as an event and echoes it in the reply. */
 const echoMachine: ServiceMachine<string, string, string> = {

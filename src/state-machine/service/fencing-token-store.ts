@@ -3,7 +3,7 @@ import { createProblemResponse } from '../../extensions/api/http-problem.ts'
 import type { HttpResponse } from '../../extensions/api/http-route.ts'
 import { StateMap } from '../state-map.ts'
 import type { MemoryPool } from './memory-account.ts'
-import type { FencingTokenEvent, InternalEvent } from './wrapper-event.ts'
+import type { FencingTokenEvent, InternalEvent } from './service-runtime-event.ts'
 
 /**
  * A request's fencing token, together with the lock's smallest valid token (`floor`) when the request was

@@ -6,9 +6,9 @@ import { silentLogger } from '../../base/logger.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
 import { PoisonPills } from './poison-pills.ts'
 import type { ServiceMachine } from './service-machine.ts'
-import { DEFAULT_SERVICE_SIZES } from './service-sizes.ts'
+import type { WrapperEvent } from './service-runtime-event.ts'
+import { DEFAULT_SERVICE_SIZES } from './service-size-limits.ts'
 import { ServiceWrapper } from './service-wrapper.ts'
-import type { WrapperEvent } from './wrapper-event.ts'
 
 const DAY_MS = 86_400_000
 

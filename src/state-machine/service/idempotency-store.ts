@@ -5,7 +5,7 @@ import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
 import type { RequestReply } from '../state-machine.ts'
 import { StateMap } from '../state-map.ts'
 import type { MemoryPool } from './memory-account.ts'
-import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
+import type { InternalEvent, WrapperEvent } from './service-runtime-event.ts'
 
 /**
  * Why a command with an Idempotency-Key was rejected.

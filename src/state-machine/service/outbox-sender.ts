@@ -6,7 +6,7 @@ import { sleep } from '../../base/timing.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import type { Outbox, PendingSequenceRange } from './outbox.ts'
 import { type PartitionId, partitionLogFields } from './service-machine.ts'
-import type { OutgoingEffects } from './wrapper-command.ts'
+import type { OutgoingEffects } from './service-runtime-command.ts'
 
 /** The result of producing a batch of outbox records to a partition. */
 export type OutboxProduceResult =

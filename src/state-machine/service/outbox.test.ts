@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Uuid } from '../../base/uuid.ts'
 import { Outbox } from './outbox.ts'
-import type { EffectsEvent } from './wrapper-event.ts'
+import type { EffectsEvent } from './service-runtime-event.ts'
 
 const TARGET = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
 

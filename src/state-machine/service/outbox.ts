@@ -3,7 +3,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { StateMap } from '../state-map.ts'
 import { MemoryPool } from './memory-account.ts'
 import type { Effect, EffectRecord, PartitionId } from './service-machine.ts'
-import type { EffectsEvent, InternalEvent, OutboxTargetEvent } from './wrapper-event.ts'
+import type { EffectsEvent, InternalEvent, OutboxTargetEvent } from './service-runtime-event.ts'
 
 /**
  * The delivery state of one target partition. Its sequences are outbox sequences, which never wrap or reset.

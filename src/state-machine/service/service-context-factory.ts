@@ -1,6 +1,6 @@
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import type { DecisionContext } from '../state-machine.ts'
-import type { Inbox } from './inbox.ts'
+import type { Inbox } from './input-positions.ts'
 import type { OutboxQuotas } from './outbox-quotas.ts'
 import type { ServiceAccess } from './service-access.ts'
 import type { Effect, EffectRecord, EffectRouter, PartitionId, ServiceContext } from './service-machine.ts'

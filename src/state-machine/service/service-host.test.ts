@@ -26,7 +26,7 @@ import type { EffectTargets, OutboxProduceResult } from './outbox-sender.ts'
 import { UNRESTRICTED_ACCESS } from './service-access.ts'
 import { ServiceHost } from './service-host.ts'
 import type { Effect, PartitionId, ServiceContext, SourceRecord } from './service-machine.ts'
-import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-sizes.ts'
+import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-size-limits.ts'
 import type { RecordLookups } from './source-topics.ts'
 
 const NO_LOOKUPS = { find: async () => null, passBarrier: async () => true, configOf: () => null }

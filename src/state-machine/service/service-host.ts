@@ -24,19 +24,13 @@ import {
   tokenNeverIssuedProblem,
 } from './fencing-token-store.ts'
 import { idempotencyProblem, isIdempotencyRejection } from './idempotency-store.ts'
-import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
+import type { SourceLimit, SourcePosition, SourceSlice } from './input-positions.ts'
 import { MemoryBudget, type MemoryUsage } from './memory-budget.ts'
 import { type EffectTargets, OutboxSender } from './outbox-sender.ts'
 import { PoisonPills } from './poison-pills.ts'
 import type { DefinitionStatus, ServiceAccess } from './service-access.ts'
 import type { EffectRouter, PartitionId, ServiceMachine, ServiceMachineFactory } from './service-machine.ts'
 import type { ServiceMetric, ServiceSample } from './service-metric.ts'
-import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-sizes.ts'
-import type { ServiceWorker, WorkerContext } from './service-worker.ts'
-import { ServiceWrapper } from './service-wrapper.ts'
-import type { ConsumeResult, SourceConsumers } from './source-reader.ts'
-import type { RecordLookups, SourceTopics } from './source-topics.ts'
-import { createMissingTopics, TimerDispatcher } from './timer-dispatcher.ts'
 import type {
   LimitsReply,
   OutgoingEffects,
@@ -46,8 +40,14 @@ import type {
   WrapperCommand,
   WrapperQuery,
   WrapperReply,
-} from './wrapper-command.ts'
-import { type WrapperEvent, wrapperCodec } from './wrapper-event.ts'
+} from './service-runtime-command.ts'
+import { type WrapperEvent, wrapperCodec } from './service-runtime-event.ts'
+import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-size-limits.ts'
+import type { ServiceWorker, WorkerContext } from './service-worker.ts'
+import { ServiceWrapper } from './service-wrapper.ts'
+import type { ConsumeResult, SourceConsumers } from './source-reader.ts'
+import type { RecordLookups, SourceTopics } from './source-topics.ts'
+import { createMissingTopics, TimerDispatcher } from './timer-dispatcher.ts'
 
 /** Opens a timer queue for each state machine instance. Implemented by `TimerService`. */
 export interface TimerQueueFactory {

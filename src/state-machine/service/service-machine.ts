@@ -1,6 +1,6 @@
 import type { LogFields } from '../../base/logger.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import type { SourceConfig } from '../../extensions/api/source-option.ts'
+import type { SourceConfig } from '../../extensions/api/service-topic-option.ts'
 import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { Owner } from '../../security/model/owner.ts'
 import type { Decision, DecisionContext, TimerChange } from '../state-machine.ts'

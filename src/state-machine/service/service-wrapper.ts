@@ -5,7 +5,7 @@ import type { CheckpointSizes } from '../rolling-checkpoint.ts'
 import { type DecisionContext, EMPTY_DECISION } from '../state-machine.ts'
 import { FencingTokenStore } from './fencing-token-store.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
-import { Inbox, type SourcePosition, type SourceSlice } from './inbox.ts'
+import { Inbox, type SourcePosition, type SourceSlice } from './input-positions.ts'
 import { LogStartValidator } from './log-start-validator.ts'
 import { type PartitionMemory, unlimitedMemory } from './memory-budget.ts'
 import { effectRecordBytes, Outbox, type OutboxRecord, partitionKey } from './outbox.ts'
@@ -29,7 +29,6 @@ import {
   type ServiceMachine,
 } from './service-machine.ts'
 import type { ServiceSample } from './service-metric.ts'
-import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-sizes.ts'
 import {
   internalDecision,
   type OutgoingEffects,
@@ -40,8 +39,9 @@ import {
   type WrapperDecision,
   type WrapperQuery,
   type WrapperReply,
-} from './wrapper-command.ts'
-import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
+} from './service-runtime-command.ts'
+import type { InternalEvent, WrapperEvent } from './service-runtime-event.ts'
+import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-size-limits.ts'
 
 type ClientCommand<Command> = Extract<WrapperCommand<Command>, { kind: 'command' }>
 

@@ -6,8 +6,8 @@ import { silentLogger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { encodeBatch, RecordCursor, type RecordInput } from '../../protocol/records.ts'
 import type { Rejection } from '../state-machine.ts'
-import type { SourceSlice } from './inbox.ts'
-import type { SourceDigest } from './source-digest.ts'
+import type { SourceDigest } from './input-aggregation.ts'
+import type { SourceSlice } from './input-positions.ts'
 import { type ConsumeResult, SourceReader } from './source-reader.ts'
 
 const SOURCE = { topicId: 'source-topic-id!' as Uuid, partition: 0 }

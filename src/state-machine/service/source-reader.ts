@@ -6,9 +6,9 @@ import { errorFields, type Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
 import type { Rejected } from '../pending-requests.ts'
-import type { SourcePosition, SourceSlice } from './inbox.ts'
+import type { SourceDigest } from './input-aggregation.ts'
+import type { SourcePosition, SourceSlice } from './input-positions.ts'
 import { type PartitionId, partitionLogFields, type SourceRecord } from './service-machine.ts'
-import type { SourceDigest } from './source-digest.ts'
 import { readSourceRecords, type SourceLog } from './source-log.ts'
 
 /**

@@ -1,5 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
-import type { SourceConfig } from '../../extensions/api/source-option.ts'
+import type { SourceConfig } from '../../extensions/api/service-topic-option.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
 import type { Owner } from '../../security/model/owner.ts'
 import type { Actor } from './service-access.ts'

@@ -7,8 +7,8 @@ import { partitionKey } from './outbox.ts'
 import type { OutboxQuotas } from './outbox-quotas.ts'
 import type { Actor, ServiceAccess } from './service-access.ts'
 import type { FoundRecord, PartitionId, RecordReference } from './service-machine.ts'
+import type { WrapperCommand } from './service-runtime-command.ts'
 import type { RecordLookups } from './source-topics.ts'
-import type { WrapperCommand } from './wrapper-command.ts'
 
 /** The parts of a `ServiceWrapper` that are needed to dispatch timers. */
 interface DispatchTarget {

@@ -7,7 +7,7 @@ import {
   readCommitted,
 } from '../../../test/support/fixtures/compaction.ts'
 import { openTestLog } from '../../../test/support/fixtures/storage.ts'
-import { createProducerHooks } from '../../broker/partition/producer-hooks.ts'
+import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { stampBatch } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 

@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
-import { hasOtherVoters } from '../../raft/model/marks.ts'
 import { directoryOfReplica, nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { type FileSystem, replaceFileAtomically } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { loadJournal } from '../journal/journal-loader.ts'

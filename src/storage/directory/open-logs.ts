@@ -1,6 +1,6 @@
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { Mark } from '../../raft/model/marks.ts'
+import type { Mark } from '../../raft/model/term-marks.ts'
 import { parsePartitionName, partitionName } from '../files/file-names.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import { groupsByPartitionName } from '../journal/journal-loader.ts'

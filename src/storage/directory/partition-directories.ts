@@ -1,5 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
-import { hasOtherVoters } from '../../raft/model/marks.ts'
+import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { isDeletedPartitionName } from '../files/file-names.ts'
 import { type FileSystem, replaceFileAtomically } from '../files/file-system.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type DiskSlots, diskSlots } from '../../../test/support/fakes/disk-slots.ts'
+import { type DiskSlots, diskSlots } from '../../../test/support/fakes/open-file-limit.ts'
 import {
   append,
   baseOffsets,

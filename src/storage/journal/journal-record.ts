@@ -3,8 +3,8 @@ import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.t
 import type { Uuid } from '../../base/uuid.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
 import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
-import { type Mark, Marks } from '../../raft/model/marks.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { type Mark, Marks } from '../../raft/model/term-marks.ts'
 import { decodeSegmentSummary, encodeSegmentSummary, type SegmentSummary } from './segment-summary.ts'
 
 /**

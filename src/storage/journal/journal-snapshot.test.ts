@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { yieldingEnvironment } from '../../../test/support/fakes/yielding-environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { Mark } from '../../raft/model/marks.ts'
+import type { Mark } from '../../raft/model/term-marks.ts'
 import { applyJournalRecord, type JournalGroup, type JournalRecord } from './journal-record.ts'
 import { decodeJournalSnapshot, JournalSnapshotEncoder } from './journal-snapshot.ts'
 

@@ -2,8 +2,8 @@ import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.t
 import type { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
-import { Marks } from '../../raft/model/marks.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { Marks } from '../../raft/model/term-marks.ts'
 import {
   decodeLogPosition,
   decodeMarkFields,

@@ -1,5 +1,5 @@
 import { emptyBatch } from '../../protocol/record-batch.ts'
-import type { Marks } from '../../raft/model/marks.ts'
+import type { Marks } from '../../raft/model/term-marks.ts'
 
 /** The maximum number of offsets that one batch can span. */
 const BATCH_OFFSETS_MAX = 2 ** 31

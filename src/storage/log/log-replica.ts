@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
-import { hasOtherVoters, type Mark, type Marks } from '../../raft/model/marks.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { hasOtherVoters, type Mark, type Marks } from '../../raft/model/term-marks.ts'
 import { hasInternalTopicPrefix } from '../files/file-names.ts'
 import { StorageError } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'

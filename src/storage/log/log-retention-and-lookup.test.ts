@@ -12,7 +12,7 @@ import {
 } from '../../../test/support/fixtures/storage.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { createProducerHooks } from '../../broker/partition/producer-hooks.ts'
+import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import type { Log } from './log.ts'
 import { TailCache } from './tail-cache.ts'

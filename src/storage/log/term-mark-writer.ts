@@ -1,5 +1,5 @@
 import type { LogPosition } from '../../raft/model/log-position.ts'
-import type { Mark } from '../../raft/model/marks.ts'
+import type { Mark } from '../../raft/model/term-marks.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 

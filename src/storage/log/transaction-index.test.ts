@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import fc from '../../../test/support/data/property.ts'
 import { openAsLeader, openTestLog } from '../../../test/support/fixtures/storage.ts'
-import { createProducerHooks } from '../../broker/partition/producer-hooks.ts'
+import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import { stampBatch } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'

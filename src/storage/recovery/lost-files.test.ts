@@ -15,7 +15,7 @@ import {
 import { baseOffsets, openDirectory, readBytes } from '../../../test/support/fixtures/storage.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { createProducerHooks } from '../../broker/partition/producer-hooks.ts'
+import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { replaceFileAtomically } from '../files/file-system.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'

@@ -1,5 +1,5 @@
 import { emptyBatch } from '../../protocol/record-batch.ts'
-import { hasOtherVoters } from '../../raft/model/marks.ts'
+import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { DELETED_SUFFIX, parseFileOffset } from '../files/file-names.ts'
 import { writeFully } from '../files/file-system.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'

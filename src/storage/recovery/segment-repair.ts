@@ -14,7 +14,7 @@ import {
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
 import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
-import type { Marks } from '../../raft/model/marks.ts'
+import type { Marks } from '../../raft/model/term-marks.ts'
 import { CLEANED_SUFFIX, REPAIR_TEMP_SUFFIX } from '../files/file-names.ts'
 import { type OpenFile, writeFully } from '../files/file-system.ts'
 import { createEmptyBatches } from '../log/empty-batches.ts'

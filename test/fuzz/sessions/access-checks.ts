@@ -1,7 +1,7 @@
 import type { ApiName } from '../../../src/protocol/api.ts'
 import { type Actor, CLUSTER, may, OPERATION, RESOURCE_TYPE } from './acl-model.ts'
+import type { BrokerSnapshot, Change } from './broker-state-snapshot.ts'
 import { CANARY } from './requests.ts'
-import type { BrokerSnapshot, Change } from './state.ts'
 
 const INTERNAL = '__consumer_offsets'
 /** Kafka's resource type codes in DescribeConfigs. */

@@ -19,6 +19,7 @@ import {
   RESOURCE_TYPE,
 } from './acl-model.ts'
 import { type BrokerSimulation, type RawClient, SESSION_MS_MAX } from './broker-simulation.ts'
+import { type BrokerSnapshot, changesBetween, stateOf } from './broker-state-snapshot.ts'
 import { attackInternalTopics } from './internal-topics.ts'
 import { logIn, passwordOf, tryInvalidLogin } from './logins.ts'
 import {
@@ -31,7 +32,6 @@ import {
   TRANSACTIONS,
   USERS,
 } from './requests.ts'
-import { type BrokerSnapshot, changesBetween, stateOf } from './state.ts'
 
 const ANONYMOUS = 'ANONYMOUS'
 const AUDIT = '__audit'

@@ -6,8 +6,8 @@ import { CREDENTIAL, NAMES } from '../../integration/authorization/endpoints/res
 import { settled } from '../../support/runtime/wait.ts'
 import { Random } from '../random.ts'
 import { invariant } from '../target.ts'
-import { DEFINITIONS, OwnedDefinitions } from './definitions.ts'
-import { attackSharedState } from './shared-state.ts'
+import { DEFINITIONS, OwnedDefinitions } from './service-ownership-model.ts'
+import { attackSharedState } from './user-isolation.ts'
 
 /** The number of steps in one run. Most are a single request. */
 export const SERVICE_STEPS = 600

@@ -14,7 +14,7 @@ export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] 
   mutant(
     'a definition is saved without authorization',
     'a limit',
-    'src/broker/service-host/broker-service-access.js',
+    'src/broker/service-host/service-topic-authorizer.js',
     'if (missing !== null)',
     'if (false)',
   ),

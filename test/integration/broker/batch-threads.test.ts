@@ -7,7 +7,7 @@ import { type BrokerProcess, startBroker } from '../../support/brokers/broker-pr
 import { createTopics, fetchOne, produce } from '../../support/clients/data-requests.ts'
 import { createTopic } from '../../support/clients/topics.ts'
 import { WireClient } from '../../support/clients/wire-client.ts'
-import { uniqueName } from '../../support/data/names.ts'
+import { uniqueName } from '../../support/data/unique-names.ts'
 
 // Uses the built broker, because only that runs worker threads.
 

@@ -8,7 +8,7 @@ import {
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { batchOf, fetchOne, offsetAt } from '../../support/clients/data-requests.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
-import { uniqueName } from '../../support/data/names.ts'
+import { uniqueName } from '../../support/data/unique-names.ts'
 
 const { ELECTION_NOT_NEEDED, FENCED_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH } = ERROR_CODES
 

@@ -1,7 +1,7 @@
 import { Kafka, logLevel, Partitioners, type Producer } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { uniqueName } from '../../support/data/names.ts'
+import { uniqueName } from '../../support/data/unique-names.ts'
 
 const brokers: MemoryBroker[] = []
 let kafka: Kafka

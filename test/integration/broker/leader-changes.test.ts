@@ -11,7 +11,7 @@ import type { RequestContext } from '../../../src/broker/net/handler.ts'
 import type { PartitionRegistry } from '../../../src/broker/partition/partition-registry.ts'
 import { ReplicationThrottle } from '../../../src/broker/partition/replication-throttle.ts'
 import { StateMachinePartition } from '../../../src/broker/partition/state-machine-partition.ts'
-import { EffectWriter } from '../../../src/broker/service-host/effect-writer.ts'
+import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import {
   defaultFetchRequest,

@@ -1,5 +1,5 @@
 import * as generated from '../../../src/protocol/generated/index.ts'
-import { FAMILIES } from '../../../src/protocol/messages/families.ts'
+import { FAMILIES } from '../../../src/protocol/messages/all-schemas.ts'
 import { MalformedError, type Reader } from '../../../src/protocol/reader.ts'
 import type { AnyField, Fields, Message, Versions } from '../../../src/protocol/schema.ts'
 import { Writer } from '../../../src/protocol/writer.ts'

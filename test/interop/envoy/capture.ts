@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { packageRoot } from '../../support/runtime/package-root.ts'
-import { type RlsJson, resetsOf, responsesOf, summaryOf, trialOf } from './trials.ts'
+import { type RlsJson, resetsOf, responsesOf, summaryOf, trialOf } from './random-configs.ts'
 
 /*
  * Compares Millrace with a real envoyproxy/ratelimit, and stores its responses for `envoy-decisions.test.ts`:

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { capturedLines } from '../../support/data/captured.ts'
-import { resetsOf, responsesOf, summaryOf, trialOf } from './trials.ts'
+import { resetsOf, responsesOf, summaryOf, trialOf } from './random-configs.ts'
 
 it('imported configurations produce the responses captured from envoyproxy/ratelimit', async () => {
   const lines = capturedLines('envoy-decisions')

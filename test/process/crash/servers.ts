@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { prepareKafka, startKafka } from '../../../bench/peers/kafka.ts'
+import { prepareKafka, startKafka } from '../../../bench/systems/kafka.ts'
 import { BrokerCluster } from '../../support/brokers/broker-cluster.ts'
 import { type BrokerProcess, killWhileStarting, startBroker } from '../../support/brokers/broker-process.ts'
 import { secureBrokers } from '../../support/brokers/security-init.ts'

@@ -5,7 +5,7 @@ import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { MachineRuntime } from '../../../src/state-machine/machine-runtime.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { tryCommitOffset } from './offset-commits.ts'
-import type { OpenReplicas } from './open-replicas.ts'
+import type { OpenReplicas } from './replica-inspector.ts'
 import { Violation } from './violation.ts'
 
 const IDLE_TOPIC = 'idle'

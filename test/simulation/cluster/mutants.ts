@@ -151,7 +151,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
       symptom: /table(-0)?:/,
       isQuick: true,
     },
-    edit('src/broker/partition/purge-guard.js', 'purged.endOffset <= log.endOffset', 'true'),
+    edit('src/broker/partition/tombstone-purge-guard.js', 'purged.endOffset <= log.endOffset', 'true'),
   ),
   mutant(
     'DeleteRecords is acknowledged before a quorum has the new log start',

@@ -4,7 +4,7 @@ import { errorName } from '../../../src/protocol/error-codes.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { type FetchedRecord, fetchedRecords } from './fetched-records.ts'
 import { tableOf } from './key-history.ts'
-import type { OpenReplica, OpenReplicas } from './open-replicas.ts'
+import type { OpenReplica, OpenReplicas } from './replica-inspector.ts'
 import { Violation } from './violation.ts'
 
 const READ_BYTES = 1024 * 1024

@@ -6,9 +6,9 @@ import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
 import type { EffectTargets, OutboxProduceResult } from '../../../src/state-machine/service/outbox-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../../../src/state-machine/service/service-access.ts'
 import { ServiceHost } from '../../../src/state-machine/service/service-host.ts'
-import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/service-sizes.ts'
+import type { InternalEvent } from '../../../src/state-machine/service/service-runtime-event.ts'
+import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/service-size-limits.ts'
 import { type SourceConsumers, SourceReader } from '../../../src/state-machine/service/source-reader.ts'
-import type { InternalEvent } from '../../../src/state-machine/service/wrapper-event.ts'
 import { Random } from '../../fuzz/random.ts'
 import {
   type WordCommand,

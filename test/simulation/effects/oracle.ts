@@ -5,12 +5,12 @@ import { visitEventBatch } from '../../../src/state-machine/event-batcher.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
 import { PoisonPills } from '../../../src/state-machine/service/poison-pills.ts'
 import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
-import { ServiceWrapper } from '../../../src/state-machine/service/service-wrapper.ts'
 import {
   type InternalEvent,
   type WrapperEvent,
   wrapperCodec,
-} from '../../../src/state-machine/service/wrapper-event.ts'
+} from '../../../src/state-machine/service/service-runtime-event.ts'
+import { ServiceWrapper } from '../../../src/state-machine/service/service-wrapper.ts'
 import { type WordEvent, wordCodec } from '../../support/fakes/word-count.ts'
 import { EffectHistory, keyOf } from './effect-history.ts'
 import type { MachineObserver, MachinePartition } from './machine-partition.ts'

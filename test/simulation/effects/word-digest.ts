@@ -1,6 +1,6 @@
 import { type RecordCursor, readRecord } from '../../../src/protocol/records.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
-import type { SourceDigest } from '../../../src/state-machine/service/source-digest.ts'
+import type { SourceDigest } from '../../../src/state-machine/service/input-aggregation.ts'
 
 /** The part of a digest for one state machine: record names, by word. */
 export interface DigestedWords {

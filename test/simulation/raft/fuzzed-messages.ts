@@ -1,7 +1,7 @@
 import type { RaftEntry, RaftMessage } from '../../../src/raft/messages.ts'
 import type { LogPosition } from '../../../src/raft/model/log-position.ts'
-import type { Mark } from '../../../src/raft/model/marks.ts'
 import type { ReplicaId } from '../../../src/raft/model/replica-id.ts'
+import type { Mark } from '../../../src/raft/model/term-marks.ts'
 import type { RaftGroup } from '../../../src/raft/raft-group.ts'
 import { endPosition } from '../../../src/raft/replicated-log.ts'
 import type { ModelLog } from './model-log.ts'

@@ -1,7 +1,7 @@
 import type { BatchesEntry, RaftEntry } from '../../../src/raft/messages.ts'
 import { comparePositions, type LogPosition } from '../../../src/raft/model/log-position.ts'
-import { type Mark, Marks } from '../../../src/raft/model/marks.ts'
 import type { ReplicaId } from '../../../src/raft/model/replica-id.ts'
+import { type Mark, Marks } from '../../../src/raft/model/term-marks.ts'
 import type { HardState } from '../../../src/raft/raft-group.ts'
 import { endPosition, type LogChange, type ReplicatedLog } from '../../../src/raft/replicated-log.ts'
 

@@ -45,7 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
         '{ await this.#dropQueued(); this.snapshots.take(this.#endOffset); }',
       ),
       edit(
-        'src/broker/partition/producer-hooks.js',
+        'src/broker/partition/producer-state-log-hooks.js',
         'producers.load(snapshot, offset, timeSlice)',
         'producers.load(snapshot, Number.MAX_SAFE_INTEGER, timeSlice)',
       ),

@@ -12,7 +12,7 @@ import {
 } from '../../../security/model/permissions.ts'
 import { findMissingServicePermission } from '../../../security/model/service-permissions.ts'
 import type { RequestContext } from '../../net/handler.ts'
-import { enabledSourceOptions } from '../../options/source-config.ts'
+import { enabledSourceOptions } from '../../options/service-topic-configs.ts'
 import { mapResponse, type RequestCheck, type RequestCheckDependencies } from './request-check.ts'
 
 const TOPIC_RESOURCE = 2

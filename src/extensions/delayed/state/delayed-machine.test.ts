@@ -6,11 +6,11 @@ import { encodeBatch, RecordCursor } from '../../../protocol/records.ts'
 import type { FoundRecord, ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { DELAYED_COPIES_TOPIC } from '../manifest.ts'
 import { DELAYED_COMPLETED_METRIC } from '../metrics.ts'
-import { CopiesDigest } from './copied-record.ts'
 import { REMOVAL_BATCH_MAX } from './delay-queue.ts'
 import { type DelayedEvent, delayedCodec } from './delayed-event.ts'
 import { DelayedMachine } from './delayed-machine.ts'
 import { COPIES_PER_PASS_MAX } from './record-relocator.ts'
+import { CopiesDigest } from './relocated-record.ts'
 
 const QUEUE = { topicId: 'waiting room id ' as Uuid, partition: 3 }
 const TARGET = { topicId: 'the target of it' as Uuid, partition: 1 }

@@ -16,13 +16,13 @@ import type { ServiceSample } from '../../../state-machine/service/service-metri
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { DELAYED_TARGET } from '../delayed-target-option.ts'
 import { BlockedRecords, type RetryCommand } from './blocked-records.ts'
-import { toOriginalRecord } from './copied-record.ts'
 import { DeadLetterRouter } from './dead-letter-router.ts'
 import { type DelayQueue, DelayQueueRegistry } from './delay-queue.ts'
 import { type DelayedOutcome, DelayTopicStats } from './delay-topic-stats.ts'
 import type { DelayedEvent } from './delayed-event.ts'
 import { firedAtHeader, parseBouncedRecord, toDeliveredRecord, toRequeuedRecord } from './delivered-record.ts'
 import { decodeCopyTimerId, RecordRelocator } from './record-relocator.ts'
+import { toOriginalRecord } from './relocated-record.ts'
 
 /** Cancels the pending record whose schedule ID is `name`. */
 interface CancelCommand {

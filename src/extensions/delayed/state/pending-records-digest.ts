@@ -1,6 +1,6 @@
 import type { RecordCursor } from '../../../protocol/records.ts'
+import type { SourceDigest } from '../../../state-machine/service/input-aggregation.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
-import type { SourceDigest } from '../../../state-machine/service/source-digest.ts'
 import { DelayHeaders } from '../delay-header-parser.ts'
 import { delayQueueKey } from '../manifest.ts'
 import type { RecordsPendingEvent } from './delayed-event.ts'

@@ -9,10 +9,10 @@ import {
 } from '../../../state-machine/service/service-machine.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { DELAYED_COPIES_TOPIC, delayedManifest } from '../manifest.ts'
-import { toCopiedRecord } from './copied-record.ts'
 import type { DelayQueueRegistry } from './delay-queue.ts'
 import type { DelayedEvent } from './delayed-event.ts'
 import type { OffsetTable } from './offset-table.ts'
+import { toCopiedRecord } from './relocated-record.ts'
 
 /**
  * Number of state machines that share the delay topic partitions. Must never change, because the assignment

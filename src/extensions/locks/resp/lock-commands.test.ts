@@ -1,7 +1,7 @@
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
-import { uniqueName } from '../../../../test/support/data/names.ts'
+import { uniqueName } from '../../../../test/support/data/unique-names.ts'
 import { lockService } from '../service.ts'
 
 const LISTENERS = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }

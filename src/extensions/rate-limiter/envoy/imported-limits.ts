@@ -4,7 +4,7 @@ import type { CheckableLimit, LimitLevel, ReadonlyLimits } from '../checks/evalu
 import type { LimitAction, LimitCheck, LimitCheckTarget } from '../checks/limit-check.ts'
 import { compileWildcardPattern } from '../rules/descriptor-matcher.ts'
 import { LIMIT_KEY_LENGTH_MAX, type LimitRule, stableHashHex } from '../rules/limit-rule.ts'
-import type { LeaderLimit } from '../state/leader-limit.ts'
+import type { LeaderLimit } from '../state/leader-limit-state.ts'
 import { compositeKey, type DescriptorStep, ENVOY_COUNTERS_NAME } from './imported-rule.ts'
 import type { RlsEntry } from './rls-messages.ts'
 

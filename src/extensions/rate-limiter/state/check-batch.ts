@@ -9,7 +9,7 @@ import {
 } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import type { ImportedLimits, ReplacedLimits } from '../envoy/imported-limits.ts'
-import type { LeaderLimit } from './leader-limit.ts'
+import type { LeaderLimit } from './leader-limit-state.ts'
 
 /** The progress of a batch of rate limit checks that spans several event loop iterations. */
 export interface CheckBatchProgress {

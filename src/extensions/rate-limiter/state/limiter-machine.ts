@@ -21,7 +21,7 @@ import { ImportedLimits } from '../envoy/imported-limits.ts'
 import { LIMIT_METRICS } from '../metrics.ts'
 import { type LimitRule, limitOwnerPermissions, ruleVersion } from '../rules/limit-rule.ts'
 import { type CheckBatchProgress, continueCheckBatch, UsedKeys } from './check-batch.ts'
-import { LeaderLimit, type LimitCounts, type LimitEventEmitter } from './leader-limit.ts'
+import { LeaderLimit, type LimitCounts, type LimitEventEmitter } from './leader-limit-state.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 import { LimitMemory } from './limit-memory.ts'
 import {

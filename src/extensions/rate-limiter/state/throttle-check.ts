@@ -1,6 +1,6 @@
 import { TokenBucketMeter } from '../../../base/rate/token-bucket-meter.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
-import type { LeaderLimit } from './leader-limit.ts'
+import type { LeaderLimit } from './leader-limit-state.ts'
 
 /**
  * A check that carries its own limit parameters, as in redis-cell's CL.THROTTLE. All numbers are positive

@@ -3,7 +3,7 @@ import type { LimitResult } from '../../../base/rate/meter.ts'
 import type { StateMap } from '../../../state-machine/state-map.ts'
 import type { CheckStats } from '../checks/check-stats.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
-import type { LeaderLimit, QuotaGrant } from './leader-limit.ts'
+import type { LeaderLimit, QuotaGrant } from './leader-limit-state.ts'
 
 /**
  * One key's usage since the previous report, sent to the leader by a broker that decides rate limit checks

@@ -3,7 +3,7 @@ import { isRejected, type Rejected } from '../../../state-machine/pending-reques
 import type { ItemPage } from '../../../state-machine/service/authorized-page.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { HttpRequest } from '../../api/http-route.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../formats/webhook-calls.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../formats/scheduled-webhook-records.ts'
 import { subscribedTopics, type WebhookDefinition } from '../definition.ts'
 import { webhookManifest } from '../manifest.ts'
 import { publicKeyOf } from '../message/signatures.ts'

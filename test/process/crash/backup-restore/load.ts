@@ -4,7 +4,7 @@ import { Consumer } from '../../../../src/sdk/kafka/consumer.ts'
 import { Producer } from '../../../../src/sdk/kafka/producer.ts'
 import { openCluster } from '../../../support/clients/open-cluster.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
-import { targetPartition, writeCopy } from '../exactly-once/copy.ts'
+import { targetPartition, writeCopy } from '../exactly-once/copied-record.ts'
 import { TransactionalWriter } from '../exactly-once/transactional-writer.ts'
 
 /** The topics, group and transactional id of the copy workload. */

@@ -1,7 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { type FinalRecord, writeValue } from '../history.ts'
 import { checkCopies } from './checker.ts'
-import { type CopiedRecord, type FinalState, type PipelineOutcome, parseCopy, writeCopy } from './copy.ts'
+import {
+  type CopiedRecord,
+  type FinalState,
+  type PipelineOutcome,
+  parseCopy,
+  writeCopy,
+} from './copied-record.ts'
 
 const written = (sequence: number) => ({ producer: 'a', partition: 0, sequence })
 const original = (offset: number): FinalRecord => ({ offset, written: written(offset) })

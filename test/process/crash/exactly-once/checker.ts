@@ -1,6 +1,6 @@
 import type { WrittenValue } from '../history.ts'
 import { type Violation, Violations } from '../violations.ts'
-import type { CopiedRecord, FinalState, PipelineOutcome, SourceRange } from './copy.ts'
+import type { CopiedRecord, FinalState, PipelineOutcome, SourceRange } from './copied-record.ts'
 
 /** The rules that copies can violate. */
 type CopyRule =

@@ -1,4 +1,4 @@
-import type { SourceRange } from './copy.ts'
+import type { SourceRange } from './copied-record.ts'
 
 /** The settings of a copier (a consume-transform-produce process), passed as JSON in its only argument. */
 export interface CopierSettings {

@@ -5,7 +5,7 @@ import { openCluster } from '../../../support/clients/open-cluster.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { readCommittedRecords, topicEnds } from '../committed-records.ts'
 import { type FinalRecord, parseValue } from '../history.ts'
-import { type BlockedPartition, type CopiedRecord, type FinalState, parseCopy } from './copy.ts'
+import { type BlockedPartition, type CopiedRecord, type FinalState, parseCopy } from './copied-record.ts'
 import type { Pipeline } from './pipeline.ts'
 
 const WAIT_MS = 100

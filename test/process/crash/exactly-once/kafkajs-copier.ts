@@ -1,6 +1,7 @@
 import { type EachBatchPayload, type KafkaMessage, Partitioners, type Transaction } from 'kafkajs'
 import { openKafkajs } from '../../../support/clients/client-security.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
+import { targetPartition, writeCopy } from './copied-record.ts'
 import {
   ABORT_PROBABILITY,
   copierSettings,
@@ -11,7 +12,6 @@ import {
   RECORDS_PER_TRANSACTION_MAX,
   TRANSACTION_MS_MAX,
 } from './copier-program.ts'
-import { targetPartition, writeCopy } from './copy.ts'
 
 interface Copied {
   readonly partition: number

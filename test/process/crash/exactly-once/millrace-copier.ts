@@ -3,6 +3,7 @@ import { fetchCommittedOffsets } from '../../../../src/sdk/kafka/committed-offse
 import { Consumer } from '../../../../src/sdk/kafka/consumer.ts'
 import { openCluster } from '../../../support/clients/open-cluster.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
+import { type SourceRange, targetPartition, writeCopy } from './copied-record.ts'
 import {
   ABORT_PROBABILITY,
   copierSettings,
@@ -13,7 +14,6 @@ import {
   RECORDS_PER_TRANSACTION_MAX,
   TRANSACTION_MS_MAX,
 } from './copier-program.ts'
-import { type SourceRange, targetPartition, writeCopy } from './copy.ts'
 import { TransactionalWriter } from './transactional-writer.ts'
 
 /**

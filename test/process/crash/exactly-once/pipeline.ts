@@ -1,8 +1,8 @@
 import { clientProgram } from '../../../support/clients/external-clients.ts'
 import { Child } from '../../../support/runtime/child.ts'
 import { builtFile } from '../../../support/runtime/package-root.ts'
+import type { SourceRange } from './copied-record.ts'
 import type { CopierSettings } from './copier-program.ts'
-import type { SourceRange } from './copy.ts'
 
 /** Describes the copiers of one client library. */
 interface PipelinePlan {

@@ -9,7 +9,7 @@ import type { CrashPlan, CrashServer } from '../rounds.ts'
 import type { Violation } from '../violations.ts'
 import { librdkafkaProducer, millraceProducer, type Workload, type WorkloadTarget } from '../workload.ts'
 import { checkCopies } from './checker.ts'
-import { type CopiedRecord, parseCopy } from './copy.ts'
+import { type CopiedRecord, parseCopy } from './copied-record.ts'
 import { Observer } from './final-state.ts'
 import { Pipeline, pipelinePlans } from './pipeline.ts'
 

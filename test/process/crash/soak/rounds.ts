@@ -9,8 +9,8 @@ import { sleep } from '../../../support/runtime/wait.ts'
 import { buildMutantBroker } from '../build-mutant.ts'
 import { ClusterLoad, withStepTimeout } from '../cluster-load.ts'
 import type { Violation } from '../violations.ts'
+import { formatUsage, growthViolations, measure, probeEnvironment } from './resource-usage.ts'
 import { SteadyLoad } from './steady-load.ts'
-import { formatUsage, growthViolations, measure, probeEnvironment } from './usage.ts'
 
 interface SoakPlan {
   readonly directory: string

@@ -4,8 +4,8 @@ import {
   ELECTION_TIMEOUT_MS,
 } from '../../../../src/raft/heartbeats/coalesced-heartbeat.ts'
 import { comparePositions, type LogPosition } from '../../../../src/raft/model/log-position.ts'
-import { BLANK_MARK } from '../../../../src/raft/model/marks.ts'
 import type { ReplicaId } from '../../../../src/raft/model/replica-id.ts'
+import { BLANK_MARK } from '../../../../src/raft/model/term-marks.ts'
 import type { InitialLog } from '../model-log.ts'
 import { Oracle, Violation } from '../oracle.ts'
 

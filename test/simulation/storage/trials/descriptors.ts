@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
-import { diskSlots } from '../../../support/fakes/disk-slots.ts'
+import { diskSlots } from '../../../support/fakes/open-file-limit.ts'
 import { append, openDirectory, readBytes, startTerm, TOPIC_ID } from '../../../support/fixtures/storage.ts'
 import { type Trial, variation } from './trial.ts'
 

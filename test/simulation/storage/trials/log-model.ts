@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { ManualEnvironment } from '../../../../src/base/environment.ts'
-import { createProducerHooks } from '../../../../src/broker/partition/producer-hooks.ts'
+import { createProducerHooks } from '../../../../src/broker/partition/producer-state-log-hooks.ts'
 import { batchBytes, batchNextOffset, isBatchCrcValid } from '../../../../src/protocol/record-batch.ts'
 import type { DataDirectory, DataDirectoryOptions } from '../../../../src/storage/directory/data-directory.ts'
 import type { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { createProducerHooks } from '../../../../src/broker/partition/producer-hooks.ts'
+import { createProducerHooks } from '../../../../src/broker/partition/producer-state-log-hooks.ts'
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
 import { appendKeyed, compact, readCommitted } from '../../../support/fixtures/compaction.ts'
 import { openAsLeader, openDirectory } from '../../../support/fixtures/storage.ts'

@@ -4,7 +4,7 @@ import type { BatchRejection, ValidatedBatch } from '../../../partition/batch-va
 import type { Partition } from '../../../partition/partition.ts'
 import type { OffsetWaiter } from '../../../partition/purgatory.ts'
 import { queuedBatchErrorMessage } from '../../../partition/storage-error-messages.ts'
-import type { TransactionAdmission } from '../../../partition/transaction-admissions.ts'
+import type { TransactionAdmission } from '../../../partition/transaction-verification-guards.ts'
 import type { PartitionResponse, ProduceResponseBuilder } from './produce-response-builder.ts'
 
 /**

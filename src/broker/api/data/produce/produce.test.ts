@@ -19,7 +19,7 @@ import { type BatchWork, processBatch } from '../../../partition/batch-work.ts'
 import type { BatchWorkerPool } from '../../../partition/batch-worker-pool.ts'
 import type { Partition } from '../../../partition/partition.ts'
 import type { PartitionRegistry } from '../../../partition/partition-registry.ts'
-import { RecentRejections } from '../../../partition/recent-rejections.ts'
+import { RecentRejections } from '../../../partition/recent-produce-rejections.ts'
 import { produceHandler } from './produce.ts'
 
 const CONFIG = topicConfigOf(new Map(), BrokerOptions.from({ 'log.dirs': '/data' }))

@@ -8,7 +8,7 @@ import type {
   PartitionId,
   ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../formats/webhook-calls.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../formats/scheduled-webhook-records.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { scheduleOwnerPermissions } from '../../permissions.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'

@@ -6,7 +6,7 @@ import {
   type ServiceContext,
   timerOnly,
 } from '../../../../state-machine/service/service-machine.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../formats/webhook-calls.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../formats/scheduled-webhook-records.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'
 import type { SchedulerDecision } from '../decision.ts'
 import type { ScheduleStore } from '../schedules/schedule-store.ts'

@@ -1,0 +1,86 @@
+import type { SourceConfig, SourceOption } from '../../extensions/api/service-topic-option.ts'
+import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
+import type { Owner } from '../../security/model/owner.ts'
+
+/** The names of the topic configs that make a built-in service consume a topic. */
+export const SOURCE_CONFIG_NAMES: readonly string[] = SOURCE_OPTIONS.map(({ name }) => name)
+
+/** Returns the value of a service's topic config, or undefined unless it is enabled. Accepts invalid text. */
+export function sourceValueOf(
+  option: SourceOption,
+  configs: ReadonlyMap<string, string>,
+): string | undefined {
+  const text = configs.get(option.name)?.trim() ?? ''
+  const isEnabled = option.definition.type === 'boolean' ? text.toLowerCase() === 'true' : text !== ''
+  return isEnabled ? text : undefined
+}
+
+/** Returns the topic configs of built-in services that `configs` enables. */
+export function enabledSourceOptions(configs: ReadonlyMap<string, string>): readonly SourceOption[] {
+  return SOURCE_OPTIONS.filter((option) => sourceValueOf(option, configs) !== undefined)
+}
+
+/** Returns the values of the services' topic configs that `configs` enables, by name. */
+export function sourceValuesOf(configs: ReadonlyMap<string, string>): SourceConfig['sourceValues'] {
+  return Object.fromEntries(
+    enabledSourceOptions(configs).map(({ name }) => [name, configs.get(name)!.trim()]),
+  )
+}
+
+const cache = new WeakMap<ReadonlyMap<string, string>, SourceConfig>()
+
+/**
+ * Returns the part of a topic's config that built-in services use. The result is cached, so `configs` must
+ * not change afterwards.
+ */
+export function sourceConfigOf(configs: ReadonlyMap<string, string>): SourceConfig {
+  const cached = cache.get(configs)
+  if (cached !== undefined) return cached
+  const owners = SOURCE_OPTIONS.map((option) => [option.name, parseOwner(configs.get(ownerConfigOf(option)))])
+  const config = { sourceValues: sourceValuesOf(configs), sourceOwners: Object.fromEntries(owners) }
+  cache.set(configs, config)
+  return config
+}
+
+/** Returns the hidden topic config that stores, as JSON, who last enabled `option` (ADR 45). */
+function ownerConfigOf(option: SourceOption): string {
+  return `${option.name}.owner`
+}
+
+/**
+ * Parses an owner config, or returns undefined if it is missing or invalid JSON. The text can come from an
+ * unvalidated client request.
+ */
+function parseOwner(text: string | undefined): Owner | undefined {
+  try {
+    return text === undefined ? undefined : (JSON.parse(text) as Owner)
+  } catch {
+    return undefined
+  }
+}
+
+/** Returns whether a built-in service consumes a topic or ever did. Owner configs are never removed. */
+export function hasBeenSource(configs: ReadonlyMap<string, string>): boolean {
+  return SOURCE_OPTIONS.some((option) => configs.has(ownerConfigOf(option)))
+}
+
+/**
+ * Returns whether `name` is a hidden topic config that records which client enabled a service on the topic.
+ * Clients cannot read, set or delete these configs.
+ */
+export function isOwnerConfig(name: string): boolean {
+  return SOURCE_OPTIONS.some((option) => name === ownerConfigOf(option))
+}
+
+/**
+ * Returns the config changes that record `owner` for each service that `configs` enables. A removed config
+ * keeps its owner: the service still has records to process, and the client that removed the config has not
+ * been authorized for them. A missing owner is stored as an empty string, so that `hasBeenSource` also works
+ * without authentication.
+ */
+export function ownerChanges(
+  configs: ReadonlyMap<string, string>,
+  owner: string | undefined,
+): readonly (readonly [name: string, value: string])[] {
+  return enabledSourceOptions(configs).map((option) => [ownerConfigOf(option), owner ?? ''])
+}

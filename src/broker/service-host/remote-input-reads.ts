@@ -1,0 +1,126 @@
+import { readByteSource } from '../../base/byte-source.ts'
+import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
+import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
+import type { ServiceSources } from '../../state-machine/service/define-service.ts'
+import { readSourceRecords } from '../../state-machine/service/source-log.ts'
+import type { SourceEnd, SourcePage, SourceTopics } from '../../state-machine/service/source-topics.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { hasBeenSource, sourceConfigOf } from '../options/service-topic-configs.ts'
+import type { Partition } from '../partition/partition.ts'
+import { integerInRange } from '../peers/schemas.ts'
+import { type LeaderRouting, registerLeaderQuery, type SourceDependencies } from './partition-leader-query.ts'
+import { SourcePartitionCache } from './source-partition-cache.ts'
+
+/** How long a long poll waits for new records. Must be shorter than the inter-broker request timeout. */
+const LONG_POLL_TIMEOUT_MS = 25_000
+
+/**
+ * Gives built-in services the equivalents of ListOffsets and Fetch, which run on any partition's leader.
+ * Also serves these queries to other brokers.
+ */
+export function registerSourceQueries(
+  dependencies: LeaderRouting & SourceDependencies,
+): Omit<SourceTopics, 'find'> {
+  const { metadata, environment } = dependencies
+  const readers = new SourcePartitionCache(dependencies)
+  const register = <Result>(
+    name: string,
+    handler: (partition: Partition, at: number) => Promise<Result | null>,
+  ) => registerLeaderQuery(dependencies, name, integerInRange(0), handler)
+  return {
+    passBarrier: () => metadata.barrier.pass(),
+    endOf: register('source-end', (partition, position) => localEnd(partition, position, environment)),
+    offsetAt: register('source-offset', localOffsetForTimestamp),
+    read: register('source-page', async (partition, offset) => {
+      const startMs = environment.monotonicMs()
+      const page = await readPage(partition, offset, readers)
+      // Sleep for as long as the read took, which leaves half of the time for other work.
+      await sleep(environment, environment.monotonicMs() - startMs)
+      return page
+    }),
+    longPoll: register('source-next-page', async (partition, offset) => {
+      const { replica } = partition
+      if (replica.lastStableOffset <= offset) await waitForRecords(partition, offset, environment)
+      return replica.isReadyLeader ? readPage(partition, offset, readers) : null
+    }),
+  }
+}
+
+/** Creates a lookup of the topics that a service reads or, on request, used to read. */
+export function createSourceFinder(
+  { image }: MetadataNode,
+  sources: Pick<ServiceSources, 'reads'> | null,
+): SourceTopics['find'] {
+  return (name, includesFormer = false) => {
+    const topic = image.topics.get(name)
+    if (topic === undefined || sources === null) return null
+    const isFound =
+      sources.reads(name, sourceConfigOf(topic.configs)) || (includesFormer && hasBeenSource(topic.configs))
+    return isFound ? { topicId: topic.id, partitionCount: topic.partitions.length } : null
+  }
+}
+
+/**
+ * Waits until the last stable offset exceeds `offset`, this broker loses the leadership, or the long poll
+ * times out.
+ */
+function waitForRecords({ replica }: Partition, offset: number, environment: Environment): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      timer.cancel()
+      unsubscribe()
+      resolve()
+    }
+    const timer = environment.setTimer(LONG_POLL_TIMEOUT_MS, finish)
+    const unsubscribe = replica.onCommit(() => {
+      if (replica.lastStableOffset > offset || !replica.isReadyLeader) finish()
+    })
+  })
+}
+
+async function readPage(
+  partition: Partition,
+  offset: number,
+  readers: SourcePartitionCache,
+): Promise<SourcePage | null> {
+  const source = readers.acquire(partition)
+  const { startOffset, lastStableOffset } = source
+  const fromOffset = Math.max(offset, startOffset)
+  if (fromOffset >= lastStableOffset) return { startOffset, endOffset: fromOffset, records: [] }
+  const read = await readSourceRecords(source, fromOffset).catch(() => null)
+  if (read === null) return null
+  if (read.endOffset < lastStableOffset) readers.release(partition, source)
+  const records = read.records.map(({ source: _, topic: _topic, ...record }) => record)
+  return { startOffset, endOffset: read.endOffset, records }
+}
+
+async function localEnd(
+  partition: Partition,
+  position: number,
+  environment: Environment,
+): Promise<SourceEnd | null> {
+  // This broker may have been deposed without knowing it, and a new leader may have acknowledged more
+  // records.
+  const isLeader = partition.replica.confirmLeadership()
+  if (isLeader !== null && !(await isLeader)) return null
+  const endOffset = partition.replica.highWatermark
+  const { startOffset } = partition.log
+  if (position >= endOffset) return { startOffset, endOffset, lagMs: 0 }
+  const read = await partition.read(Math.max(position, startOffset), 1, 'uncommitted', true)
+  const bytes = read.errorCode === 0 ? await readByteSource(read.source) : null
+  if (bytes === null || bytes.length === 0) return { startOffset, endOffset, lagMs: 0 }
+  const lagMs = Math.max(0, environment.wallMs() - batchMaxTimestamp(bytes, 0))
+  return { startOffset, endOffset, lagMs }
+}
+
+async function localOffsetForTimestamp(
+  { replica, log }: Partition,
+  timestampMs: number,
+): Promise<number | null> {
+  const isLeader = replica.confirmLeadership()
+  if (isLeader !== null && !(await isLeader)) return null
+  const endOffset = replica.highWatermark
+  const found = await log.offsetForTimestamp(timestampMs, endOffset).catch(() => undefined)
+  return found === undefined ? null : (found?.offset ?? endOffset)
+}
