@@ -50,7 +50,10 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'producer state is not rebuilt after a truncation',
-    { seed: 1, options: { only: 'isolate,one-way partition', workloads: 'transactions' } },
+    {
+      seed: 3,
+      options: { only: 'isolate,isolation of new,election', faults: 40, workloads: 'transactions' },
+    },
     edit('src/storage/log/log-replica.js', 'await this.#restoreState();', ''),
   ),
   mutant(
