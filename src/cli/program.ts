@@ -15,6 +15,7 @@ import { addCompletionCommand } from './completion/completion-command.ts'
 import { addConfigCommands } from './config/config-commands.ts'
 import { addCounterCommands } from './counter/counter-commands.ts'
 import { addDelayedCommands } from './delayed/delayed-commands.ts'
+import { addDemoCommand } from './demo/demo-command.ts'
 import { addDlqCommands } from './dlq/dlq-commands.ts'
 import { addDoctorCommand } from './doctor/doctor-command.ts'
 import { addGroupCommands } from './group/group-commands.ts'
@@ -41,7 +42,7 @@ type AddCommands = (program: CliCommand) => void
 
 /** The top-level commands, under their headings in `millrace --help`. */
 const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
-  'Run a broker:': [addStartCommand, addDoctorCommand],
+  'Run a broker:': [addStartCommand, (program) => addDemoCommand(program, runCli), addDoctorCommand],
   'Topics and records:': [
     addTopicCommands,
     addProduceCommand,

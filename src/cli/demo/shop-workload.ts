@@ -1,0 +1,212 @@
+import { setMaxListeners } from 'node:events'
+import { sleep } from '../../base/timing.ts'
+import { Consumer, type Handler } from '../../sdk/consumer/consumer.ts'
+import type { EmbeddedBroker } from '../../sdk/embedded/embedded-broker.ts'
+import { createClient, type HttpClient } from '../../sdk/http/client.ts'
+import { Cluster } from '../../sdk/kafka/cluster.ts'
+import { commitOffsets } from '../../sdk/kafka/committed-offsets.ts'
+import { Producer } from '../../sdk/kafka/producer.ts'
+import type { OutgoingRecord } from '../../sdk/kafka/record.ts'
+import { TransactionalProducer } from '../../sdk/kafka/transactional-producer.ts'
+import type { Io } from '../common/io/io.ts'
+
+const CUSTOMERS = ['ada', 'bruno', 'chen', 'dara', 'emre', 'fatima', 'gus', 'hana']
+const PRODUCTS = ['espresso-beans', 'filter-papers', 'hand-grinder', 'kettle', 'mug', 'scale']
+const PAGES = ['home', 'search', 'product', 'cart', 'checkout']
+const REGIONS = ['us', 'eu', 'apac']
+const BACKLOG_ORDERS = 60
+const ERROR_PAUSE_MS = 5_000
+
+/** The producers, consumers, workers and HTTP clients of the demo's online shop. */
+export class ShopWorkload {
+  readonly #broker: EmbeddedBroker
+  readonly #io: Io
+  readonly #http: HttpClient
+  readonly #stop = new AbortController()
+  readonly #clients: { close(): unknown }[] = []
+  #orderNumber = 1_000
+
+  constructor(broker: EmbeddedBroker, io: Io) {
+    this.#broker = broker
+    this.#io = io
+    this.#http = createClient(broker.httpUrl!)
+    setMaxListeners(0, this.#stop.signal)
+  }
+
+  /** Writes some past orders and starts the traffic. Call `close` even if this rejects. */
+  async start(): Promise<void> {
+    const { environment } = this.#io
+    const cluster = await Cluster.open({ bootstrap: [this.#broker], environment, clientId: 'storefront' })
+    this.#clients.push(cluster)
+    const producer = new Producer(cluster, {})
+    await Promise.all(
+      times(BACKLOG_ORDERS, (index) => this.#placeOrder(producer, (BACKLOG_ORDERS - index) * 5_000)),
+    )
+    // This group has offsets but no members, like an application that has crashed.
+    await commitOffsets(
+      cluster,
+      'analytics',
+      times(3, (partition) => ({ topic: 'orders', partition, offset: 2 })),
+    )
+    await Promise.all([
+      this.#consume('fulfilment', 'orders', () => {}),
+      this.#consume('billing', 'payments', ({ value }) => {
+        if (JSON.parse(String(value)).currency === 'XTS') throw new RangeError('unsupported currency XTS')
+      }),
+    ])
+    this.#repeat('orders', 500, () => this.#placeOrder(producer, 0))
+    this.#repeat('page views', 200, () => this.#viewPages(producer))
+    this.#repeat('cart reminders', 4_000, () => this.#remind(producer))
+    this.#repeat('stock updates', 1_000, () => this.#updateStock(cluster))
+    this.#repeat('rate limit checks', 250, () => this.#checkLimits())
+    this.#repeat('scheduled jobs', 0, () => this.#runJob())
+    for (const owner of ['worker-1', 'worker-2', 'worker-3'])
+      this.#repeat('locks', 0, () => this.#holdLock(owner))
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort()
+    await Promise.allSettled(this.#clients.map((client) => client.close()))
+  }
+
+  /** Runs `step` until the demo stops. Errors are expected, because the user can delete any resource. */
+  async #repeat(name: string, pauseMs: number, step: () => Promise<unknown>): Promise<void> {
+    const { signal } = this.#stop
+    let isFailing = false
+    while (!signal.aborted) {
+      try {
+        await step()
+        isFailing = false
+      } catch (error) {
+        if (!isFailing && !signal.aborted)
+          this.#io.log(`the demo's ${name} failed and will be retried: ${error}`)
+        isFailing = true
+      }
+      await this.#sleep(isFailing ? ERROR_PAUSE_MS : pauseMs)
+    }
+  }
+
+  #sleep(durationMs: number): Promise<void> {
+    return sleep(this.#io.environment, durationMs, this.#stop.signal)
+  }
+
+  async #consume(group: string, topic: string, handler: Handler): Promise<void> {
+    const brokers = this.#broker.bootstrap
+    this.#clients.push(await Consumer.start({ brokers, group, topics: [topic], handler, retries: ['100ms'] }))
+  }
+
+  #placeOrder(producer: Producer, ageMs: number): Promise<unknown> {
+    const id = `order-${++this.#orderNumber}`
+    const items = times(1 + skewed(3), () => ({ sku: pick(PRODUCTS), quantity: 1 + skewed(4) }))
+    const cents = 900 + skewed(15_000)
+    const order = { id, customer: pick(CUSTOMERS), total: cents / 100, items }
+    const payment = { order: id, amount: order.total, currency: this.#orderNumber % 25 === 0 ? 'XTS' : 'EUR' }
+    const timestampMs = Date.now() - ageMs
+    return Promise.all([
+      producer.send('orders', {
+        ...record(id, order, { type: 'order.placed', region: pick(REGIONS) }),
+        timestampMs,
+      }),
+      producer.send('payments', { ...record(id, payment), timestampMs }),
+      ageMs === 0 &&
+        this.#http.POST('/v1/counters/{namespace}', {
+          params: { path: { namespace: 'sales' } },
+          body: [{ name: 'orders' }, { name: 'revenue-cents', by: cents }],
+        }),
+    ])
+  }
+
+  #viewPages(producer: Producer): Promise<unknown> {
+    const view = () =>
+      record(pick(PAGES), 1, {
+        'counter.uniq': `visitor-${skewed(5_000)}`,
+        'counter.topk': pick(PRODUCTS),
+        'counter.value': String(20 + skewed(400)),
+      })
+    return Promise.all(times(varying(20), () => producer.send('page-views', view())))
+  }
+
+  #remind(producer: Producer): Promise<unknown> {
+    const customer = pick(CUSTOMERS)
+    const headers = { 'deliver-after': `${60 + skewed(600)}s`, 'schedule-id': `cart-${this.#orderNumber}` }
+    return producer.send('cart-reminders.delay', record(customer, { customer, sku: pick(PRODUCTS) }, headers))
+  }
+
+  async #updateStock(cluster: Cluster): Promise<void> {
+    const producer = await TransactionalProducer.open(cluster, 'stock-updater', 60_000)
+    try {
+      await Promise.all(
+        PRODUCTS.map((sku) => producer.send('inventory', record(sku, { in_stock: skewed(500) }))),
+      )
+      await this.#sleep(2_000)
+      await producer.commit('stock-updater', [])
+    } finally {
+      await producer.close()
+    }
+  }
+
+  #checkLimits(): Promise<unknown> {
+    const body = [
+      ...times(varying(8), () => ({ name: 'api', key: pick(CUSTOMERS) })),
+      { name: 'login', key: `203.0.113.${skewed(40)}` },
+      { name: 'search', key: pick(CUSTOMERS) },
+    ]
+    return this.#http.POST('/v1/limit-checks', { body })
+  }
+
+  async #runJob(): Promise<void> {
+    const {
+      data: { run },
+    } = await this.#http.POST('/v1/workers/{worker}/take', {
+      params: { path: { worker: 'jobs' } },
+      body: { owner: 'worker-1', wait_ms: 10_000 },
+      signal: this.#stop.signal,
+    })
+    if (!run) return
+    await this.#sleep(300 + skewed(900))
+    const { run_id, token } = run
+    const params = { path: { run_id } }
+    const error = 'rates.example.com returned 401: the API key has expired'
+    if (run.schedule_id === 'sync-exchange-rates')
+      await this.#http.POST('/v1/runs/{run_id}/fail', { params, body: { token, error } })
+    else await this.#http.POST('/v1/runs/{run_id}/complete', { params, body: { token } })
+  }
+
+  async #holdLock(owner: string): Promise<void> {
+    const path = { name: 'reindex-catalog' }
+    const body = { owner, wait_ms: 600_000 }
+    const { data } = await this.#http.PUT('/v1/locks/{name}', {
+      params: { path },
+      body,
+      signal: this.#stop.signal,
+    })
+    await this.#sleep(20_000)
+    await this.#http.DELETE('/v1/locks/{name}', { params: { path, query: { token: data.token } } })
+  }
+}
+
+function record(key: string, value: unknown, headers: Readonly<Record<string, string>> = {}): OutgoingRecord {
+  return {
+    key: Buffer.from(key),
+    value: Buffer.from(JSON.stringify(value)),
+    headers: Object.entries(headers).map(([key, text]) => ({ key, value: Buffer.from(text) })),
+  }
+}
+
+function times<Item>(count: number, create: (index: number) => Item): Item[] {
+  return Array.from({ length: count }, (_, index) => create(index))
+}
+
+/** Returns a random integer below `end`. Small ones are more likely, so that rankings have a clear order. */
+function skewed(end: number): number {
+  return Math.floor(Math.random() ** 2 * end)
+}
+
+function pick(choices: readonly string[]): string {
+  return choices[skewed(choices.length)]!
+}
+
+/** Returns a count that rises and falls around `mean` over time. */
+function varying(mean: number): number {
+  return Math.round(mean * (1 + 0.35 * Math.sin(Date.now() / 7_000) + 0.15 * Math.sin(Date.now() / 1_900)))
+}
